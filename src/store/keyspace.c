@@ -783,11 +783,15 @@ static bool visit_database(struct databases *databases,
     Word_t hash = walk->cursor.hash;
     bool more = true;
     void **entry = JudyLFirst(keyspace->keys, &hash, PJE0);
-    for (; entry != NULL && more; entry = JudyLNext(keyspace->keys, &hash, PJE0)) {
-        for (const struct key *key = *entry; key != NULL; key = key->next)
+    while (entry != NULL && more) {
+        const struct key *key = *entry;
+        walk->cursor.hash = hash + 1;
+        entry = JudyLNext(keyspace->keys, &hash, PJE0);
+        if (entry != NULL) /* keys lie anywhere in memory, so the walk mostly waits for them */
+            __builtin_prefetch(*entry);
+        for (; key != NULL; key = key->next)
             if (key->version <= walk->index)
                 more &= each(context, number_of(keyspace), key);
-        walk->cursor.hash = hash + 1;
     }
     if (entry == NULL)
         walk->cursor = (struct cursor){walk->cursor.database + 1, 0};
