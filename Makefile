@@ -284,7 +284,8 @@ lint: $(B)/generated/raft_message.pb-c.c
 bench:
 	@bin/install-packages $(BENCH_PACKAGES)
 	@$(MAKE_ALL) $(JOBS) programs $(B)/bench $(B)/proposerd
-	$(B)/bench $(if $(QUICK),--quick) $(if $(LOG),--log) $(if $(SERVICE),--service) $(B)/mailraftd $(B)/proposerd $(B)
+	$(B)/bench $(if $(QUICK),--quick) $(if $(LOG),--log) $(if $(SERVICE),--service) \
+	    $(if $(SNAPSHOTS),--snapshots) $(B)/mailraftd $(B)/proposerd $(B)
 
 $(B)/generated/raft_message.pb-c.c: src/mail/raft_message.proto
 	@mkdir -p $(@D)
@@ -345,5 +346,6 @@ help:
 	@echo 'make lint                 run cppcheck'
 	@echo 'make bench                run the benchmark. QUICK=1: fewer samples. LOG=1: only the replicated log.'
 	@echo '                          SERVICE=1: only the key-value service, compared with redis-server and etcd.'
+	@echo '                          SNAPSHOTS=1: only snapshots.'
 	@echo
 	@echo 'Every target accepts CC=clang, SANITIZE=thread or SANITIZE=address,undefined, and WERROR=1.'

@@ -10,9 +10,10 @@
 #include "log_figures.h"
 #include "machine.h"
 #include "service_figures.h"
+#include "service_snapshots.h"
 #include "start.h"
 
-static const char USAGE[] = "usage: bench [--quick] [--log] [--service] MAILRAFTD PROPOSERD FOLDER\n"
+static const char USAGE[] = "usage: bench [--quick] [--log] [--service] [--snapshots] MAILRAFTD PROPOSERD FOLDER\n"
                             "\n"
                             "Measures mailraftd and prints Markdown tables. MAILRAFTD and PROPOSERD are the paths of "
                             "the programs. FOLDER gets\n"
@@ -20,9 +21,10 @@ static const char USAGE[] = "usage: bench [--quick] [--log] [--service] MAILRAFT
                             "because every election and\n"
                             "every commit waits for a sync.\n"
                             "\n"
-                            "  --quick    take fewer samples; the results are not exact\n"
-                            "  --log      measure only the replicated log\n"
-                            "  --service  measure only the key-value service, compared with redis-server and etcd\n";
+                            "  --quick      take fewer samples; the results are not exact\n"
+                            "  --log        measure only the replicated log\n"
+                            "  --service    measure only the key-value service, compared with redis-server and etcd\n"
+                            "  --snapshots  measure only snapshots, compared with redis-server\n";
 
 /* One row of the failover table. */
 struct row {
@@ -44,13 +46,14 @@ static const struct row ROWS[] = {
 #define ROW_COUNT (int)(sizeof ROWS / sizeof ROWS[0])
 
 struct bench {
-    bool quick, log_only, service_only;
+    bool quick, log_only, service_only, snapshots_only;
     struct workplace workplace;
     struct figures sync_ms, start_ms;
     struct failover failovers[ROW_COUNT];
     struct idle idle[2];
     struct log_figures log;
     struct service_figures service;
+    struct service_snapshots snapshots;
 };
 
 /* ---- Measuring ---- */
@@ -204,6 +207,8 @@ static bool read_option(struct bench *bench, const char *argument)
         return bench->log_only = true;
     if (strcmp(argument, "--service") == 0)
         return bench->service_only = true;
+    if (strcmp(argument, "--snapshots") == 0)
+        return bench->snapshots_only = true;
     return false;
 }
 
@@ -230,6 +235,14 @@ static void service(struct bench *bench)
     service_figures_print(&bench->service);
 }
 
+static void snapshots(struct bench *bench)
+{
+    bench->snapshots =
+        (struct service_snapshots){.keys = bench->quick ? 100000 : 1000000, .turns = bench->quick ? 1 : 5};
+    service_snapshots_measure(&bench->snapshots, &bench->workplace);
+    service_snapshots_print(&bench->snapshots);
+}
+
 int main(int count, char **arguments)
 {
     static struct bench bench; /* static, because it may be too large for the stack */
@@ -242,11 +255,13 @@ int main(int count, char **arguments)
     }
     workplace_make(&bench.workplace, arguments[at + 2], arguments[at], arguments[at + 1]);
     machine_sample_syncs(&bench.sync_ms, 100, &bench.workplace);
-    bool all = !bench.log_only && !bench.service_only;
+    bool all = !bench.log_only && !bench.service_only && !bench.snapshots_only;
     if (all)
         elections(&bench);
     if (all || bench.service_only)
         service(&bench);
+    if (all || bench.snapshots_only)
+        snapshots(&bench);
     if (all || bench.log_only)
         replicated_log(&bench);
     print_machine(&bench);

@@ -5,14 +5,12 @@
 #include "service_failover.h"
 #include "service_load.h"
 #include "service_memory.h"
-#include "service_snapshots.h"
 
 struct service_figures {
     struct service_load load;
     struct service_failover failover;
     struct service_start start;
     struct service_memory memory;
-    struct service_snapshots snapshots;
 };
 
 void service_figures_measure(struct service_figures *figures, bool quick, const struct workplace *workplace);
