@@ -131,6 +131,7 @@ struct snapshot {
     int64_t time_us;        /* the cluster's time of that entry */
     int64_t wall_offset_us; /* how far the wall clock was ahead of that */
     int64_t written_us;     /* when it was begun, by the wall clock of the node that wrote it */
+    uint64_t file_bytes;    /* the size of its file; 0: it is not written yet */
     struct entry *config;   /* the newest CONFIG entry up to that one */
     struct disk_file *file; /* open, so that it can be read even if a newer one replaces it; NULL: it is not open */
 };
@@ -223,7 +224,7 @@ struct snapshot_status {
     int64_t took_us;     /* how long the last one took */
     int64_t saved_us;    /* when the newest one was begun, by the wall clock; 0: there is none */
     raft_index index;    /* the last entry that it holds */
-    uint64_t file_bytes; /* its size; 0: not known */
+    uint64_t file_bytes; /* its size */
 };
 
 /* How a server is, and whether its clients can reach the leader. */
@@ -291,7 +292,6 @@ struct letter {
         };
         struct {
             struct snapshot *snapshot;
-            uint64_t file_bytes;            /* of LETTER_SNAPSHOT_SAVED; like the next one */
             bool received;                  /* it came from the leader; otherwise this node has written it */
             struct mailraft_error *failure; /* why it was given up; NULL: it is durable */
         } saved;

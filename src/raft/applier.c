@@ -19,6 +19,8 @@
 #define PORTIONS_AHEAD      64                 /* that the keeper has not written yet: some 4 MiB */
 #define PAUSE_FACTOR        30                 /* how many times longer than a portion the pause after it is */
 #define KEPT_BYTES_LEAST    (1024 * 1024)      /* entries never wait for a snapshot that keeps less than this */
+#define LOG_BYTES_FREE      (64 * 1024 * 1024) /* during a snapshot, the log may grow by this and half of the state */
+#define OWED_BYTES_MAX      (16 * 1024 * 1024) /* entries wait if they are this far ahead of that pace */
 
 struct applier {
     const struct mailraft_machine *machine; /* NULL: none */
@@ -50,9 +52,9 @@ struct applier {
     void *saved;               /* the state machine's part of it */
     struct snapshot *snapshot; /* goes with the first portion; NULL: it has gone */
     unsigned portions_ahead;   /* how many the keeper has not written yet; also of one that was given up */
-    int64_t write_due_us;      /* when to write the next portion ... */
-    size_t portion_bytes;      /* ... how large the last one was ... */
-    size_t bytes_since;        /* ... and how many bytes of entries were applied after it */
+    int64_t write_due_us;      /* when the pause after the last portion ends */
+    bool applied_since;        /* entries were applied after the last portion */
+    int64_t owed_bytes;        /* how far the entries since its beginning are ahead of their pace; negative: behind */
     unsigned loads;            /* how many snapshots were loaded since the last LETTER_APPLIED */
 
     struct bundle { /* letters that leave for one pile together, so that its owner wakes up once */
@@ -295,20 +297,22 @@ static void begin_saving(struct applier *applier, struct letter *letter)
     applier->saved = applier->machine->snapshot_begin(applier->machine->context);
     applier->saving = true;
     applier->write_due_us = clock_now_us();
-    applier->portion_bytes = PORTION_BYTES;
-    applier->bytes_since = 0;
+    applier->owed_bytes = 0;
 }
 
-static bool may_write(const struct applier *applier)
-{
-    return applier->saving && applier->portions_ahead < PORTIONS_AHEAD;
-}
-
-/* Returns whether the state machine keeps so much for the snapshot that entries must wait for the disk. */
+/* Returns whether entries must wait for the snapshot. Otherwise the log would grow too much, or the memory that the
+ * state machine keeps for the snapshot. */
 static bool must_wait(const struct applier *applier)
 {
     size_t kept = applier->standing.snapshot_bytes;
-    return applier->saving && kept > KEPT_BYTES_LEAST && kept > applier->standing.memory_bytes / 10;
+    bool keeps_much = kept > KEPT_BYTES_LEAST && kept > applier->standing.memory_bytes / 10;
+    return applier->saving && (keeps_much || applier->owed_bytes > OWED_BYTES_MAX);
+}
+
+/* Returns how many bytes of entries may be applied for a portion of this size. */
+static int64_t pace_bytes(const struct applier *applier, uint64_t size)
+{
+    return (int64_t)(size / 2 + size * LOG_BYTES_FREE / (applier->standing.memory_bytes + PORTION_BYTES));
 }
 
 static void write_portion(struct applier *applier)
@@ -326,7 +330,7 @@ static void write_portion(struct applier *applier)
         memory_free(failure);
         failure = NULL;
     }
-    applier->portion_bytes = bytes.size;
+    applier->owed_bytes -= pace_bytes(applier, bytes.size);
     size_t *kept = &applier->standing.snapshot_bytes;
     *kept -= bytes.size < *kept ? bytes.size : *kept; /* what was kept is written first */
     if (bytes.size > 0 || !more || !good) {
@@ -338,16 +342,22 @@ static void write_portion(struct applier *applier)
     if (!good || !more)
         end_saving(applier);
     int64_t ended_us = clock_now_us();
-    applier->write_due_us = ended_us + (applier->bytes_since > 0 ? PAUSE_FACTOR * (ended_us - began_us) : 0);
-    applier->bytes_since = 0;
+    applier->write_due_us = ended_us + (applier->applied_since ? PAUSE_FACTOR * (ended_us - began_us) : 0);
+    applier->applied_since = false;
 }
 
-/* Clients should notice little of a snapshot, so there are pauses between the portions. But while one is written, the
- * log must not grow by more than three quarters of the snapshot's size. */
+/* Returns when the next portion is due; 0: at once. Clients should notice little of a snapshot, so there are pauses between the
+ * portions, unless the log grows too fast. */
+static int64_t portion_due_us(const struct applier *applier)
+{
+    if (!applier->saving || applier->portions_ahead >= PORTIONS_AHEAD)
+        return CLOCK_NEVER;
+    return applier->owed_bytes > 0 || must_wait(applier) ? 0 : applier->write_due_us;
+}
+
 static void write_if_due(struct applier *applier)
 {
-    if (may_write(applier) &&
-        (applier->bytes_since >= applier->portion_bytes / 4 * 3 || clock_now_us() >= applier->write_due_us))
+    if (applier->saving && clock_now_us() >= portion_due_us(applier))
         write_portion(applier);
 }
 
@@ -409,6 +419,7 @@ static void load(struct applier *applier, struct snapshot *snapshot)
     applier->feature_level = configuration_level(snapshot->config);
     applier->noted_second = snapshot->time_us / 1000000;
     applier->digest = (struct digest){.index = 0};
+    applier->standing.memory_bytes = snapshot->file_bytes; /* an estimate, until the next entry is applied */
     applier->loads++;
 }
 
@@ -460,7 +471,9 @@ static struct letter *try_next(struct applier *applier)
 /* Waits for a letter until the next portion of a snapshot is due. Returns the letter if it has work. */
 static struct letter *await_next(struct applier *applier)
 {
-    int64_t now_us, due_us = may_write(applier) ? applier->write_due_us : CLOCK_NEVER;
+    int64_t now_us, due_us = portion_due_us(applier);
+    if (due_us == 0)
+        return try_next(applier);
     struct letter *letter = pile_take(applier->pile, lane_upto(applier), due_us, &now_us);
     return letter == NULL || take_control(applier, letter) ? NULL : letter;
 }
@@ -482,7 +495,8 @@ static size_t handle(struct applier *applier, struct letter *letter)
     default: /* LETTER_APPLY */
         apply(applier, letter);
         entry_bytes = letter->entries->bytes;
-        applier->bytes_since += entry_bytes;
+        applier->applied_since = true;
+        applier->owed_bytes += (int64_t)entry_bytes;
     }
     letter_free(letter);
     return entry_bytes;

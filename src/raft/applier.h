@@ -8,7 +8,7 @@
  * Snapshots: applier_save() begins a snapshot. The applier writes it in portions, with pauses while there are entries
  *            to apply. The portions go to the keeper (storage/snapshot_keeper.h), which tells the server when the
  *            snapshot is durable. If the disk is slow, so that the state machine has to keep too much for the snapshot,
- *            entries wait.
+ *            entries wait. They also wait if they come so fast that the log would outgrow its bound (compaction.h).
  * Bounds:    about 16 MiB of large answers may be unhandled. Above that, the applier waits. The receivers of answers
  *            must handle them without waiting for the applier. */
 #ifndef RAFT_APPLIER_H

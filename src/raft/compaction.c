@@ -5,6 +5,8 @@
 #include "base/memory.h"
 
 #define RETRY_US 10000000 /* after a failed snapshot, mostly because the disk is full */
+#define CUT_US   1000000  /* between two looks for files of the log that can go */
+#define HOLD_US  30000000 /* how long the log waits for a silent follower that was being sent a snapshot */
 
 /* ---- When ---- */
 
@@ -17,7 +19,7 @@ static int place(const struct server *server)
     return server->self < members_find(&server->settings.members, server->leader_id) ? server->self : server->self - 1;
 }
 
-static uint64_t log_bytes_max(const struct server *server)
+static uint64_t waste_bytes_max(const struct server *server)
 {
     uint64_t least = server->settings.snapshot_log_bytes, quarter = server->machine_bytes / 4;
     uint64_t bytes = quarter > least ? quarter : least;
@@ -35,18 +37,20 @@ static uint64_t log_bytes_after(const struct server *server, raft_index index)
     return bytes;
 }
 
-static void look_whether_due(struct server *server)
+/* Returns how much of the disk a new snapshot would free: the log since the last one, and data that was deleted. */
+static uint64_t waste_bytes(const struct server *server)
 {
-    struct compaction *compaction = &server->compaction;
-    if (compaction->due_index == 0 && compaction->log_bytes >= log_bytes_max(server) &&
-        applier_has_snapshots(server->settings.machine))
-        compaction->due_index = server->raft_log.durable_index;
+    const struct compaction *compaction = &server->compaction;
+    bool shrunk = server->machine_bytes < compaction->state_bytes;
+    return compaction->log_bytes + (shrunk ? compaction->state_bytes - server->machine_bytes : 0);
 }
 
 void compaction_begin(struct server *server, const struct snapshot *newest)
 {
     const struct catalog *catalog = &server->raft_log.catalog;
-    server->compaction = (struct compaction){.status = {.index = newest->index, .saved_us = newest->written_us}};
+    server->compaction = (struct compaction){
+        .status = {.index = newest->index, .saved_us = newest->written_us, .file_bytes = newest->file_bytes},
+        .state_bytes = newest->file_bytes};
     if (catalog->count > 0)
         server->compaction.last_file = catalog->list[catalog->count - 1].file;
     server->compaction.log_bytes = log_bytes_after(server, newest->index);
@@ -57,16 +61,6 @@ void compaction_logged(struct server *server)
     const struct run *place_in_log = &server->letter->place;
     server->compaction.log_bytes += place_in_log->bytes;
     server->compaction.last_file = place_in_log->file;
-    look_whether_due(server);
-}
-
-void compaction_tend(struct server *server)
-{
-    struct compaction *compaction = &server->compaction;
-    look_whether_due(server);
-    if (compaction->due_index > 0 && server->applied_index >= compaction->due_index &&
-        server->now_us >= compaction->retry_us)
-        compaction_save(server);
 }
 
 /* ---- Writing ---- */
@@ -133,6 +127,7 @@ void compaction_save(struct server *server)
                                   .cluster_uuid = server->cluster_uuid,
                                   .written_us = clock_wall_us(),
                                   .config = entry_hold(config)};
+    compaction->saving_bytes = server->machine_bytes;
     compaction->status.saving = true;
     compaction->status.began_us = server->now_us;
     log_info(server->log, "Writing a snapshot index=%" PRIu64 " log_bytes=%" PRIu64, snapshot->index,
@@ -146,10 +141,10 @@ void compaction_saved(struct server *server)
     end(server, letter->saved.failure);
     if (letter->saved.failure != NULL)
         return;
-    server->compaction.status.file_bytes = letter->saved.file_bytes;
     log_info(server->log, "Wrote a snapshot index=%" PRIu64 " bytes=%" PRIu64 " took_ms=%.1f",
-             letter->saved.snapshot->index, letter->saved.file_bytes, (double)server->compaction.status.took_us / 1000);
-    compaction_take(server, letter->saved.snapshot);
+             letter->saved.snapshot->index, letter->saved.snapshot->file_bytes,
+             (double)server->compaction.status.took_us / 1000);
+    compaction_take(server, letter->saved.snapshot, server->compaction.saving_bytes);
 }
 
 /* ---- What goes ---- */
@@ -163,8 +158,9 @@ static raft_index unneeded(const struct server *server, raft_index index)
     for (int i = 0; i < server->settings.members.count && server->room == MAILRAFT_ROOM_ENOUGH; i++) {
         const struct peer *peer = &server->peers[i];
         raft_index needed = peer->install.sending ? peer->install.part.index : peer->progress.match_index;
-        if (server->role == LEADER && i != server->self && peer->install.holds_log && server_is_answered(server, i) &&
-            needed >= raft_log_base_index(&server->raft_log) && needed < index)
+        if (server->role == LEADER && i != server->self && peer->install.holds_log &&
+            server->now_us - peer->answered_sent_us < HOLD_US && needed >= raft_log_base_index(&server->raft_log) &&
+            needed < index)
             index = needed;
     }
     return index;
@@ -184,17 +180,40 @@ static uint64_t first_needed_file(const struct server *server, raft_index index)
     return file;
 }
 
-void compaction_take(struct server *server, const struct snapshot *snapshot)
+static void cut_log(struct server *server)
 {
     struct compaction *compaction = &server->compaction;
-    compaction->status.index = snapshot->index;
-    compaction->status.saved_us = snapshot->written_us;
-    compaction->log_bytes = log_bytes_after(server, snapshot->index);
-    compaction->due_index = 0;
-    uint64_t file = first_needed_file(server, unneeded(server, snapshot->index));
+    uint64_t file = first_needed_file(server, unneeded(server, compaction->status.index));
+    compaction->cut_us = server->now_us + CUT_US;
     if (file <= compaction->first_file)
         return;
     compaction->first_file = file;
     raft_log_drop(&server->raft_log, file);
     log_reader_remove(server->log_reader, file);
+}
+
+void compaction_take(struct server *server, const struct snapshot *snapshot, uint64_t state_bytes)
+{
+    struct compaction *compaction = &server->compaction;
+    compaction->status.index = snapshot->index;
+    compaction->status.saved_us = snapshot->written_us;
+    compaction->status.file_bytes = snapshot->file_bytes;
+    compaction->state_bytes = state_bytes;
+    compaction->log_bytes = log_bytes_after(server, snapshot->index);
+    compaction->due_index = 0;
+    cut_log(server);
+}
+
+void compaction_go_on(struct server *server)
+{
+    struct compaction *compaction = &server->compaction;
+    if (!applier_has_snapshots(server->settings.machine) || server_loads(server) || server->parted)
+        return;
+    if (compaction->status.index > 0 && server->now_us >= compaction->cut_us)
+        cut_log(server);
+    if (compaction->due_index == 0 && waste_bytes(server) >= waste_bytes_max(server))
+        compaction->due_index = server->raft_log.durable_index;
+    if (compaction->due_index > 0 && server->applied_index >= compaction->due_index &&
+        server->applied_index > compaction->status.index && server->now_us >= compaction->retry_us)
+        compaction_save(server);
 }

@@ -245,7 +245,6 @@ static enum mail open_letter(struct server *server)
         break;
     case LETTER_APPLIED:
         commit_applied(server);
-        compaction_tend(server);
         break;
     case LETTER_SNAPSHOT_SAVED:
         if (letter->saved.received)
@@ -406,6 +405,7 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
     server_check(server);
     if (!server->waiting) /* otherwise nothing is known of the new term, so the route stays as it is */
         look_at_route(server);
+    compaction_go_on(server);
     if (has_finished(server)) {
         inbox_flush(server);
         server->stop_phase = STOPPED;

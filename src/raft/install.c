@@ -246,8 +246,7 @@ void install_saved(struct server *server)
 {
     const struct letter *letter = server->letter;
     struct snapshot *snapshot = letter->saved.snapshot;
-    struct part part = {
-        snapshot->index, snapshot->term, letter->saved.file_bytes, letter->saved.file_bytes, {.bytes = NULL}};
+    struct part part = {snapshot->index, snapshot->term, snapshot->file_bytes, snapshot->file_bytes, {.bytes = NULL}};
     if (letter->saved.failure != NULL) {
         log_warn(server->log, "Gave up a snapshot of the leader: %s", letter->saved.failure->message);
         if (letter->saved.failure->os_errno == 0) /* our disk is not to blame */
@@ -255,10 +254,9 @@ void install_saved(struct server *server)
         return;
     }
     log_info(server->log, "Got a snapshot of the leader index=%" PRIu64 " bytes=%" PRIu64, snapshot->index,
-             letter->saved.file_bytes);
+             snapshot->file_bytes);
     take(server, snapshot);
-    compaction_take(server, snapshot);
-    server->compaction.status.file_bytes = letter->saved.file_bytes;
+    compaction_take(server, snapshot, snapshot->file_bytes);
     note_proven(server, snapshot->index);
     answer(server, &part, snapshot->index, false);
 }

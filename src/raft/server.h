@@ -155,8 +155,11 @@ struct round_mark {
 struct compaction {
     struct snapshot_status status; /* about the newest durable snapshot, and the one that is being written */
     uint64_t log_bytes;            /* written to the log since that snapshot */
+    uint64_t state_bytes;          /* how large the state in that snapshot is ... */
+    uint64_t saving_bytes;         /* ... and in the one that is being written */
     raft_index due_index;          /* when this entry is applied, the next one is due; 0: the log is too short for it */
     int64_t retry_us;              /* not before this time, because the last one failed */
+    int64_t cut_us;                /* when to look again for files of the log that can go */
     uint64_t first_file;           /* all files of the log before this one were removed */
     uint64_t last_file;            /* the file with the newest frame; 0: not known */
 };

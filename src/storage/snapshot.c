@@ -267,7 +267,8 @@ static bool decode_head(const struct snapshot_reader *reader, struct snapshot *s
                                   .term = bytes_get_u64(head + 32),
                                   .time_us = (int64_t)bytes_get_u64(head + 40),
                                   .wall_offset_us = (int64_t)bytes_get_u64(head + 48),
-                                  .written_us = (int64_t)bytes_get_u64(head + 56)};
+                                  .written_us = (int64_t)bytes_get_u64(head + 56),
+                                  .file_bytes = reader->size};
     memcpy(snapshot->cluster_uuid.bytes, head + 8, CLUSTER_UUID_SIZE);
     snapshot->config = entry_decode(head + HEAD_BYTES, reader->buffer.size - HEAD_BYTES, CONFIG_BYTES_MAX, &cause);
     if (snapshot->config == NULL)

@@ -61,7 +61,7 @@ static void tell_saved(struct snapshot_keeper *keeper, struct snapshot *snapshot
 {
     struct letter *letter = letter_new(LETTER_SNAPSHOT_SAVED);
     letter->saved.snapshot = snapshot;
-    letter->saved.file_bytes = file_bytes;
+    snapshot->file_bytes = file_bytes;
     letter->saved.received = received;
     letter->saved.failure = failure == NULL ? NULL : copy_error(failure);
     pile_put(keeper->answers, LANE_INNER, letter);
@@ -273,17 +273,25 @@ static void answer_part(struct snapshot_keeper *keeper, const struct letter *req
 
 /* ---- The thread ---- */
 
+static struct letter *take_letter(struct snapshot_keeper *keeper)
+{
+    int64_t now_us;
+    struct letter *letter = NULL;
+    if (keeper->sending != NULL)
+        letter = pile_take(keeper->pile, LANE_INNER, keeper->sent_us + SENT_STAYS_US, &now_us);
+    if (letter != NULL)
+        return letter;
+    stop_sending(keeper);
+    return pile_take(keeper->pile, LANE_INNER, CLOCK_NEVER, &now_us);
+}
+
 static void keeper_main(void *context)
 {
     struct snapshot_keeper *keeper = context;
     struct letter *letter;
-    int64_t now_us;
     remove_temporary(keeper, WRITING);
     remove_temporary(keeper, RECEIVING);
-    while ((letter = pile_take(keeper->pile, LANE_INNER, CLOCK_NEVER, &now_us)) != NULL &&
-           letter->kind != LETTER_NO_MORE) {
-        if (now_us - keeper->sent_us > SENT_STAYS_US)
-            stop_sending(keeper);
+    while ((letter = take_letter(keeper)) != NULL && letter->kind != LETTER_NO_MORE) {
         if (letter->kind == LETTER_SAVE_PORTION)
             save_portion(keeper, letter);
         else if (letter->kind == LETTER_SAVE_PART)

@@ -152,6 +152,26 @@ Test(snapshots, keep_the_folder_small_and_nodes_start_from_them)
     cluster_free(cluster);
 }
 
+static bool are_small(struct cluster *cluster, void *context)
+{
+    uint64_t bytes = 0;
+    (void)context;
+    for (int id = 1; id <= 3; id++)
+        bytes += bytes_of_files(cluster, id, "snapshot/*");
+    return bytes < VALUE_BYTES;
+}
+
+Test(snapshots, shrink_when_data_is_deleted_though_nothing_else_is_written)
+{
+    struct cluster *cluster = serving_start(3, STEADY SMALL_LOG);
+    fill(cluster, 1, 50, 1);
+    for (int id = 1; id <= 3; id++)
+        await_save(cluster, id, "OK");
+    assert_answer_of(cluster, 1, "OK", "FLUSHALL");
+    cluster_wait(cluster, "small snapshots", are_small, NULL);
+    cluster_free(cluster);
+}
+
 /* The state has many parts, and clients write more meanwhile than the log keeps. */
 Test(snapshots, reach_a_follower_that_is_paused_and_killed_while_clients_write)
 {

@@ -21,6 +21,16 @@ struct scene {
     struct counter counter;
 };
 
+static void await_keeper(struct scene *scene)
+{
+    int64_t now_us;
+    for (bool ended = false; !ended;) {
+        struct letter *letter = pile_take(scene->server, LANE_CONTROL, CLOCK_NEVER, &now_us);
+        ended = letter->kind == LETTER_KEEPER_ENDED;
+        letter_free(letter);
+    }
+}
+
 static void live(void *context)
 {
     struct scene *scene = context;
@@ -32,11 +42,12 @@ static void live(void *context)
     scene->applier =
         applier_start(scene->machine, SIM_DATA_DIR, scene->keeper, scene->server, sim_log(scene->sim, 1), &err);
     scene->play(scene);
+    keeper_close(scene->keeper);
+    await_keeper(scene); /* until then, it may write to the applier */
     if (scene->applier != NULL) {
         applier_close(scene->applier);
         applier_join(scene->applier);
     }
-    keeper_close(scene->keeper);
     keeper_join(scene->keeper);
     pile_free(scene->server);
     pile_free(scene->client);
@@ -475,4 +486,55 @@ Test(applier, reports_a_command_that_the_machine_does_not_know_and_applies_nothi
 {
     static const struct mailraft_machine OLD = {.apply = know_only_no_ops};
     play_with(&OLD, fail_at_the_second_entry);
+}
+
+/* ---- Snapshots ---- */
+
+#define MIB (1024 * 1024)
+
+static size_t applied_bytes, written_bytes;
+
+/* The state has a tebibyte, so the constant part of the log's bound does not count. */
+static bool apply_to_much(void *context, const struct mailraft_entry *const *entries, size_t count,
+                          struct mailraft_standing *standing, struct mailraft_error *err)
+{
+    (void)context, (void)err;
+    cr_assert_leq(applied_bytes, written_bytes / 2 + 17 * MIB);
+    for (size_t i = 0; i < count; i++)
+        applied_bytes += entries[i]->size;
+    standing->memory_bytes = (size_t)MIB * MIB;
+    return true;
+}
+
+static bool write_for_ever(void *context, void *snapshot, size_t size, struct mailraft_buffer *bytes, bool *more,
+                           struct mailraft_error *err)
+{
+    (void)context, (void)snapshot, (void)err;
+    *bytes = (struct mailraft_buffer){memory_new(size), size, size};
+    written_bytes += size;
+    return *more = true;
+}
+
+static void apply_large_entries(struct scene *scene)
+{
+    static char command[MIB];
+    memset(command, 'x', MIB - 1);
+    struct snapshot *snapshot = memory_new(sizeof *snapshot);
+    *snapshot = (struct snapshot){.index = 1, .term = 3, .config = entry_new(ENTRY_CONFIG, 3, 1, 0, "c", 1)};
+    applier_apply(scene->applier, BATCH(1, ""), NULL, 0);
+    applier_save(scene->applier, snapshot);
+    for (raft_index index = 2; index < 22; index++) {
+        int64_t now_us;
+        applier_apply(scene->applier, BATCH(index, command), wait_for(scene, index, 1), 1);
+        letter_free(pile_take(scene->client, LANE_CLIENTS, CLOCK_NEVER, &now_us));
+    }
+}
+
+Test(applier, lets_entries_wait_if_the_log_would_outgrow_a_snapshot)
+{
+    static struct counter counter;
+    struct mailraft_machine machine = counter_machine(&counter);
+    machine.apply = apply_to_much;
+    machine.snapshot_write = write_for_ever;
+    play_with(&machine, apply_large_entries);
 }
