@@ -200,7 +200,7 @@ static void change(int times)
 Test(dump, a_snapshot_shows_the_data_as_they_were_when_it_began)
 {
     databases_set_secret(databases, (const uint8_t *)"sixteen letters!");
-    for (int round = 0; round < 200; round++) {
+    for (int round = 0; round < CHECK_MANY(50); round++) {
         change(500);
         uint64_t digest = databases_digest(databases);
         size_t size = databases_bytes(databases);
