@@ -82,7 +82,7 @@ static void carry_out(struct session *session, const struct text *arguments, siz
     const struct command *command = command_of(arguments, count, session_reply(session));
     session->command = command;
     session->sessions->commands++;
-    if (command == NULL || !subscriptions_allow(session, command)) {
+    if (command == NULL || !subscriptions_allow(session, command) || !transaction_allows(session, command)) {
         refuse(session, arguments[0]);
     } else if (transaction_takes(session, arguments[0])) {
         transaction_queue(session, command, arguments, count);

@@ -306,6 +306,14 @@ void run_discard(struct session *session, const struct text *arguments, size_t c
     reply_put_simple(session_reply(session), "OK");
 }
 
+bool transaction_allows(struct session *session, const struct command *command)
+{
+    if (session->transaction == NULL || strstr(command->flags, "no_multi") == NULL)
+        return true;
+    reply_put_error(session_reply(session), "ERR Command not allowed inside a transaction");
+    return false;
+}
+
 bool transaction_takes(const struct session *session, struct text name)
 {
     static const char *const CARRIED_OUT[] = {"multi", "exec", "discard", "watch", "quit", "reset"};

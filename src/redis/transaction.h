@@ -17,6 +17,9 @@
 #include "redis/commands.h"
 #include "redis/session_state.h"
 
+/* Returns false, with an error in session_reply(), if a transaction is open and must not contain this command. */
+bool transaction_allows(struct session *session, const struct command *command);
+
 /* Returns whether the session is between MULTI and EXEC, and so queues this command instead of carrying it out. */
 bool transaction_takes(const struct session *session, struct text name);
 

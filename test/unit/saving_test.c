@@ -56,3 +56,10 @@ Test(saving, save_waits_until_the_snapshot_is_durable_or_given_up)
                          i == 0 ? "+OK\r\n" : "-ERR the snapshot failed, and this node's log says why\r\n");
     }
 }
+
+Test(saving, save_is_not_allowed_in_a_transaction)
+{
+    client_says(client, "MULTI\r\nSAVE\r\nEXEC\r\n");
+    cr_assert_str_eq(client_hears(client), "+OK\r\n-ERR Command not allowed inside a transaction\r\n"
+                                           "-EXECABORT Transaction discarded because of previous errors.\r\n");
+}
