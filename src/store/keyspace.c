@@ -36,6 +36,8 @@
 /* While the walk has this much to write, cleared keyspaces wait. Otherwise all their keys would be kept for it. */
 #define WALK_BYTES_AHEAD (1024 * 1024)
 
+#define WALK_STEPS_MAX 4096 /* keys that a walk looks at in one go, even if all of them are too new for it */
+
 /* databases_bytes() counts this if there are no keys. It is the size of struct databases, rounded up. */
 #define EMPTY_BYTES (4 * 1024)
 
@@ -217,11 +219,20 @@ static bool is_ahead(const struct walk *walk, struct cursor walked, size_t datab
            (database > walked.database || (database == walked.database && hash >= walked.hash));
 }
 
+/* Returns how much memory it costs to keep a key. A large value shares its pieces with the key that has replaced it,
+ * except for the few that were changed. If a command replaces all of them, its size in the log slows the entries down
+ * (raft/applier.h). */
+static size_t kept_bytes_of(const struct key *key)
+{
+    size_t size = key_value_size(key);
+    return key_bytes_of(key_name(key).size, size < 2 * PIECE_BYTES ? size : 2 * PIECE_BYTES, key_expires(key));
+}
+
 static void keep_key(struct walk *walk, size_t database, struct key *key)
 {
     key->next = walk->kept[database];
     walk->kept[database] = key;
-    walk->kept_bytes += key_memory_bytes(key);
+    walk->kept_bytes += kept_bytes_of(key);
 }
 
 /* Frees a key that was taken out of the tables, or keeps it for the walk. */
@@ -767,14 +778,14 @@ static bool visit_kept(struct walk *walk, bool (*each)(void *context, size_t dat
         while (more && walk->kept[i] != NULL) {
             struct key *key = walk->kept[i];
             walk->kept[i] = key->next;
-            walk->kept_bytes -= key_memory_bytes(key);
+            walk->kept_bytes -= kept_bytes_of(key);
             more = each(context, i, key);
             key_free(key);
         }
     return more;
 }
 
-/* Visits keys of the database where the cursor is, and moves it. Returns false after `each` has returned false. */
+/* Visits keys of the database where the cursor is, and moves it. Returns false if the walk has to pause. */
 static bool visit_database(struct databases *databases,
                            bool (*each)(void *context, size_t database, const struct key *key), void *context)
 {
@@ -783,15 +794,19 @@ static bool visit_database(struct databases *databases,
     Word_t hash = walk->cursor.hash;
     bool more = true;
     void **entry = JudyLFirst(keyspace->keys, &hash, PJE0);
-    while (entry != NULL && more) {
+    for (int steps = 1; entry != NULL && more; steps++) {
         const struct key *key = *entry;
         walk->cursor.hash = hash + 1;
         entry = JudyLNext(keyspace->keys, &hash, PJE0);
         if (entry != NULL) /* keys lie anywhere in memory, so the walk mostly waits for them */
             __builtin_prefetch(*entry);
-        for (; key != NULL; key = key->next)
-            if (key->version <= walk->index)
-                more &= each(context, number_of(keyspace), key);
+        for (; key != NULL; key = key->next) {
+            if (key->version <= walk->index && more)
+                more = each(context, number_of(keyspace), key);
+            else if (key->version <= walk->index) /* the cursor cannot stay between keys with the same hash */
+                keep_key(walk, number_of(keyspace), key_copy(key, key_name(key)));
+        }
+        more = more && steps < WALK_STEPS_MAX;
     }
     if (entry == NULL)
         walk->cursor = (struct cursor){walk->cursor.database + 1, 0};

@@ -157,7 +157,8 @@ bool keyspace_add(struct keyspace *keyspace, struct key *key);
  * such keys first, and the caller limits them by letting changes wait. There is one walk at a time. */
 
 void databases_begin_walk(struct databases *databases);
-/* Calls `each` for more keys, until it returns false. Returns false after the last key. */
+/* Calls `each` for more keys, until it returns false or the walk has done enough for one go. Returns false after the
+ * last key. */
 bool databases_walk(struct databases *databases, bool (*each)(void *context, size_t database, const struct key *key),
                     void *context);
 void databases_end_walk(struct databases *databases);           /* also ends a walk that is not complete */

@@ -219,6 +219,25 @@ Test(dump, a_snapshot_shows_the_data_as_they_were_when_it_began)
     decoded = NULL;
 }
 
+Test(dump, neither_a_large_value_nor_many_new_keys_make_a_step_long)
+{
+    char name[20];
+    int portions = 0;
+    databases_set_secret(databases, (const uint8_t *)"sixteen letters!");
+    keyspace_write(keyspace, text("large"), 20 * PIECE_BYTES, text("end"), 0);
+    struct dump *dump = dump_begin(databases, &HEAD);
+    keyspace_write(keyspace, text("large"), 5, text("x"), 1);
+    cr_assert_lt(databases_walk_bytes(databases), 3 * PIECE_BYTES);
+    for (int i = 0; i < 50000; i++) {
+        snprintf(name, sizeof name, "%d", i);
+        put(name, name, KEY_STAYS, 1);
+    }
+    while (write_portion(dump))
+        portions++;
+    dump_end(dump);
+    cr_assert_geq(portions, 20 + 10, "the pieces, and empty portions for the new keys");
+}
+
 Test(dump, what_a_cleared_keyspace_held_is_written_in_portions)
 {
     char name[20];
