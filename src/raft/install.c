@@ -59,7 +59,7 @@ static void send(struct server *server, int position, const char *cause)
 {
     struct peer *peer = &server->peers[position];
     struct install *install = &peer->install;
-    if (peer->reached[CHANNEL_CLIENTS] == 0 || (install->sending && !is_lost(server, peer)))
+    if (server->parted || peer->reached[CHANNEL_CLIENTS] == 0 || (install->sending && !is_lost(server, peer)))
         return;
     if (!install->sending && !has_needed(server, install)) {
         write_another(server);
@@ -107,6 +107,8 @@ void install_read(struct server *server)
         return;
     struct install *install = &peer->install;
     install->read_number = 0;
+    if (server->parted) /* our snapshot may be wrong, too, and two wrong nodes could outvote the right one */
+        return;
     if (part->index == 0) { /* a newer snapshot has replaced it, or the newest one cannot be read */
         if (install->part.index == 0)
             write_another(server);
@@ -151,6 +153,8 @@ void install_answered(struct server *server)
         want_new(server, install);
         return;
     }
+    if (answer->part_offset > 0 && answer->part_offset == install->part.offset)
+        return; /* the part before was sent twice, and this one is on its way */
     install->sent_us = server->now_us;
     install->complete = answer->part_offset == install->part.file_bytes;
     if (install->complete)

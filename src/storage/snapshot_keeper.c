@@ -7,8 +7,16 @@
 #include "base/thread.h"
 #include "storage/snapshot.h"
 
-/* A snapshot that nobody has wanted for so long is closed. While it is open, a newer one does not free its space. */
-#define SENT_STAYS_US 60000000
+/* A transfer that has not moved for this long is given up, because its file takes space on the disk. */
+#define STAYS_US 60000000
+
+#define SENT_MAX 4 /* how many different snapshots can be on their way to followers */
+
+/* A snapshot that is being sent. Its file stays open, so it can be read after a newer one has replaced it. */
+struct sent {
+    struct snapshot snapshot; /* index 0: none */
+    int64_t read_us;          /* when a part was last wanted */
+};
 
 struct snapshot_keeper {
     char data_dir[DISK_PATH_MAX];
@@ -21,9 +29,8 @@ struct snapshot_keeper {
     struct snapshot_writer writer;
     struct part received; /* the leader's: which one, and how much is there. index 0: none */
     struct disk_file *receiving;
-    struct part sent; /* the one that was read last. index 0: none */
-    struct disk_file *sending;
-    int64_t sent_us; /* when a part was last wanted */
+    int64_t received_us; /* when its last part came */
+    struct sent sent[SENT_MAX];
 };
 
 /* ---- Names ---- */
@@ -202,6 +209,7 @@ static bool write_part(struct snapshot_keeper *keeper, const struct part *part, 
 static void save_part(struct snapshot_keeper *keeper, const struct part *part)
 {
     struct mailraft_error err;
+    keeper->received_us = clock_now_us();
     if (!write_part(keeper, part, &err)) {
         end_receiving(keeper);
         remove_temporary(keeper, RECEIVING);
@@ -219,44 +227,59 @@ static void save_part(struct snapshot_keeper *keeper, const struct part *part)
 
 /* ---- Sending ---- */
 
-static void stop_sending(struct snapshot_keeper *keeper)
+static void stop_sending(struct sent *sent)
 {
-    disk_close(keeper->sending);
-    keeper->sending = NULL;
+    snapshot_fini(&sent->snapshot);
+    *sent = (struct sent){.read_us = 0};
 }
 
-static bool open_sent(struct snapshot_keeper *keeper, const struct part *wanted)
+/* Returns the place of this snapshot, or else the place that was not used for the longest time. */
+static struct sent *find_sent(struct snapshot_keeper *keeper, raft_index index)
+{
+    struct sent *oldest = keeper->sent;
+    for (struct sent *sent = keeper->sent; sent < keeper->sent + SENT_MAX; sent++) {
+        if (sent->snapshot.index == index)
+            return sent;
+        if (sent->read_us < oldest->read_us)
+            oldest = sent;
+    }
+    return oldest;
+}
+
+/* Returns the open snapshot with this index, or NULL if it is gone. index 0: the newest one. */
+static struct sent *open_sent(struct snapshot_keeper *keeper, raft_index index)
 {
     struct snapshot newest;
     struct mailraft_error err;
-    if (keeper->sending != NULL && keeper->sent.index == wanted->index && keeper->sent.term == wanted->term)
-        return true;
-    stop_sending(keeper);
+    struct sent *sent = find_sent(keeper, index);
+    if (index != 0 && sent->snapshot.index == index)
+        return sent;
     if (!snapshot_find(keeper->data_dir, &newest, &err) || newest.index == 0)
-        return false;
-    if (wanted->index != 0 && (newest.index != wanted->index || newest.term != wanted->term)) {
+        return NULL;
+    if (index != 0 && newest.index != index) {
         snapshot_fini(&newest);
-        return false;
+        return NULL;
     }
-    entry_drop(newest.config);
-    keeper->sending = newest.file;
-    keeper->sent = (struct part){.index = newest.index, .term = newest.term};
-    return disk_size(keeper->sending, &keeper->sent.file_bytes, &err);
+    sent = find_sent(keeper, newest.index);
+    stop_sending(sent);
+    sent->snapshot = newest;
+    return sent;
 }
 
 /* Reads a part. Returns false if that snapshot is gone, or cannot be read. */
 static bool read_part(struct snapshot_keeper *keeper, const struct part *wanted, struct part *part)
 {
     struct mailraft_error err;
-    keeper->sent_us = clock_now_us();
-    if (!open_sent(keeper, wanted) || wanted->offset >= keeper->sent.file_bytes)
+    struct sent *sent = open_sent(keeper, wanted->index);
+    if (sent == NULL || wanted->offset >= sent->snapshot.file_bytes)
         return false;
-    uint64_t left = keeper->sent.file_bytes - wanted->offset;
+    const struct snapshot *snapshot = &sent->snapshot;
+    sent->read_us = clock_now_us();
+    uint64_t left = snapshot->file_bytes - wanted->offset;
     size_t size = left < SNAPSHOT_PART_BYTES ? (size_t)left : SNAPSHOT_PART_BYTES, got;
-    *part = keeper->sent;
-    part->offset = wanted->offset;
-    part->bytes = (struct mailraft_buffer){memory_resize(NULL, size), size, size};
-    if (disk_read(keeper->sending, part->offset, part->bytes.bytes, size, &got, &err) && got == size)
+    *part = (struct part){
+        snapshot->index, snapshot->term, wanted->offset, snapshot->file_bytes, {memory_resize(NULL, size), size, size}};
+    if (disk_read(snapshot->file, part->offset, part->bytes.bytes, size, &got, &err) && got == size)
         return true;
     buffer_fini(&part->bytes);
     return false;
@@ -273,16 +296,30 @@ static void answer_part(struct snapshot_keeper *keeper, const struct letter *req
 
 /* ---- The thread ---- */
 
+/* Gives up the transfers that have not moved since this time. Returns whether others go on. */
+static bool end_transfers(struct snapshot_keeper *keeper, int64_t since_us)
+{
+    if (keeper->receiving != NULL && keeper->received_us < since_us) {
+        end_receiving(keeper);
+        remove_temporary(keeper, RECEIVING);
+    }
+    bool others = keeper->receiving != NULL;
+    for (struct sent *sent = keeper->sent; sent < keeper->sent + SENT_MAX; sent++) {
+        if (sent->read_us < since_us)
+            stop_sending(sent);
+        others = others || sent->snapshot.index > 0;
+    }
+    return others;
+}
+
 static struct letter *take_letter(struct snapshot_keeper *keeper)
 {
-    int64_t now_us;
     struct letter *letter = NULL;
-    if (keeper->sending != NULL)
-        letter = pile_take(keeper->pile, LANE_INNER, keeper->sent_us + SENT_STAYS_US, &now_us);
-    if (letter != NULL)
-        return letter;
-    stop_sending(keeper);
-    return pile_take(keeper->pile, LANE_INNER, CLOCK_NEVER, &now_us);
+    for (int64_t now_us = clock_now_us(); letter == NULL;) {
+        bool transfers = end_transfers(keeper, now_us - STAYS_US);
+        letter = pile_take(keeper->pile, LANE_INNER, transfers ? now_us + STAYS_US / 4 : CLOCK_NEVER, &now_us);
+    }
+    return letter;
 }
 
 static void keeper_main(void *context)
@@ -291,7 +328,7 @@ static void keeper_main(void *context)
     struct letter *letter;
     remove_temporary(keeper, WRITING);
     remove_temporary(keeper, RECEIVING);
-    while ((letter = take_letter(keeper)) != NULL && letter->kind != LETTER_NO_MORE) {
+    while ((letter = take_letter(keeper))->kind != LETTER_NO_MORE) {
         if (letter->kind == LETTER_SAVE_PORTION)
             save_portion(keeper, letter);
         else if (letter->kind == LETTER_SAVE_PART)
@@ -304,7 +341,7 @@ static void keeper_main(void *context)
     snapshot_writer_close(&keeper->writer);
     snapshot_free(keeper->written);
     end_receiving(keeper);
-    stop_sending(keeper);
+    end_transfers(keeper, CLOCK_NEVER);
     pile_put(keeper->answers, LANE_CONTROL, letter_new(LETTER_KEEPER_ENDED));
 }
 

@@ -10,8 +10,9 @@
  *            reason comes instead. A complete file is read and checked as a whole before it counts.
  * Durable:   a LETTER_SNAPSHOT_SAVED to the server says that a snapshot of either kind is durable under its name, and
  *            that all older ones are gone. If that failed, it says why. The file is removed then, and the node goes on.
- * Sent:      keeper_read_part() is answered by a LETTER_PART_READ. The keeper leaves the file open that it read last,
- *            for a minute. So it can go on sending a snapshot after a newer one has replaced it.
+ * Sent:      keeper_read_part() is answered by a LETTER_PART_READ. The keeper leaves the file open. So it can go on
+ *            sending a snapshot after a newer one has replaced it.
+ * Stalled:   a transfer in either direction is given up after a minute without a part.
  * End:       LETTER_KEEPER_ENDED is the last letter, after keeper_close().
  * Threads:   any thread may call these functions. Only the keeper's own thread touches the files, apart from the
  *            applier's, which reads a snapshot to load it. */

@@ -62,6 +62,18 @@ Test(snapshots, a_leader_whose_snapshot_is_damaged_writes_another_one_for_the_fo
     cr_assert(recovers(false), "only the follower reads the rest");
 }
 
+Test(snapshots, a_leader_whose_data_is_wrong_sends_none)
+{
+    struct sim *sim = hands_open_with(1, 3, write_snapshots_often);
+    raft_id leader = sim_leader(sim), behind = leave_behind(sim, leader);
+    sim_kill(sim, hands_next(leader, 2, 3));
+    sim_restart(sim, behind);
+    sim_server(sim, leader)->parted = true;
+    sim_run_us(sim, SECOND);
+    cr_assert_not(sim_log_has(sim, behind, "Got a snapshot"));
+    hands_close(sim);
+}
+
 static bool is_complete(struct sim *sim, void *context)
 {
     const raft_id *ids = context;

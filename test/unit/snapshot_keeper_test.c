@@ -172,7 +172,7 @@ static void send(void)
     cr_assert(is_saved(5) && exists(FOLLOWER, 5));
     part = read_part(6, 0);
     cr_assert_eq(pass(part), SNAPSHOT_PART_BYTES, "a newer one begins anew");
-    cr_assert_eq(read_part(5, 0).index, 0, "now the old one is gone");
+    cr_assert_eq(read_part(5, 0).index, 5, "another follower may still read the old one");
     part = read_part(6, SNAPSHOT_PART_BYTES);
     part.bytes.bytes[part.bytes.size / 2] ^= 1;
     cr_assert_eq(pass(part), part.file_bytes);
@@ -180,6 +180,11 @@ static void send(void)
     cr_assert_eq(pass(read_part(6, 0)), SNAPSHOT_PART_BYTES);
     pass(read_part(6, SNAPSHOT_PART_BYTES));
     cr_assert(is_saved(6) && exists(FOLLOWER, 6) && !exists(FOLLOWER, 5));
+    int64_t now_us;
+    pass(read_part(6, 0));
+    cr_assert_null(pile_take(scene.server, LANE_INNER, clock_now_us() + 90000000, &now_us));
+    cr_assert_eq(read_part(5, 0).index, 0, "nobody has wanted it for long");
+    cr_assert_not(sim_disk_exists(scene.sim, 1, FOLLOWER "/snapshot/receiving.tmp"));
 }
 
 /* Checks that an open file holds a whole snapshot. */
