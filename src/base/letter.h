@@ -81,8 +81,8 @@ enum letter_kind {
 
     /* To the scribe, in the inner lane. */
     LETTER_SAVE_BALLOT,  /* make a term and a vote durable [number, ballot] */
-    LETTER_SAVE_ENTRIES, /* make entries durable. They replace all from their first index on [number, entries,
-                          * spare_bytes] */
+    LETTER_SAVE_ENTRIES, /* make entries durable. They replace all from their first index on [number, entries] */
+    LETTER_SPARE,        /* leave this much of the disk to the next snapshot [spare_bytes] */
     LETTER_SAVE_UUID,    /* write the cluster's uuid into the data folder [cluster_uuid] */
     LETTER_BEGIN_ANEW,   /* the next entry follows one that only a snapshot holds [part: index, term] */
     LETTER_NO_MORE,      /* the last letter: finish your work and end. The applier gets one, too, in the control lane */
@@ -288,7 +288,7 @@ struct letter {
         struct {
             struct data_id data_id; /* of the folder that the file is for */
             size_t entry_bytes;     /* an entry of this size must fit into the file */
-            uint64_t spare_bytes;   /* of the disk, for the next snapshot; also in a LETTER_SAVE_ENTRIES */
+            uint64_t spare_bytes;   /* of the disk, for the next snapshot; also in a LETTER_SPARE */
         };
         struct {
             struct snapshot *snapshot;

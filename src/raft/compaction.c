@@ -23,6 +23,8 @@ static uint64_t waste_bytes_max(const struct server *server)
 {
     uint64_t least = server->settings.snapshot_log_bytes, quarter = server->machine_bytes / 4;
     uint64_t bytes = quarter > least ? quarter : least;
+    if (server->room != MAILRAFT_ROOM_ENOUGH && bytes > server->settings.segment_bytes)
+        return server->settings.segment_bytes; /* the log can hardly grow now, so it would never reach the limit */
     return bytes +
            bytes / 4 * (uint64_t)(place(server) < 0 ? 0 : place(server)) / (uint64_t)server->settings.members.count;
 }
@@ -172,7 +174,8 @@ static uint64_t first_needed_file(const struct server *server, raft_index index)
     const struct catalog *catalog = &server->raft_log.catalog;
     const struct run *next = catalog_find(catalog, index + 1);
     uint64_t file = next != NULL ? next->file : server->compaction.last_file, bytes = 0;
-    for (size_t i = catalog->count; i > 0 && bytes < server->settings.log_keep_bytes; i--) {
+    uint64_t keep_bytes = server->room == MAILRAFT_ROOM_ENOUGH ? server->settings.log_keep_bytes : 0;
+    for (size_t i = catalog->count; i > 0 && bytes < keep_bytes; i--) {
         bytes += catalog->list[i - 1].bytes;
         if (catalog->list[i - 1].file < file)
             file = catalog->list[i - 1].file;
@@ -204,11 +207,22 @@ void compaction_take(struct server *server, const struct snapshot *snapshot, uin
     cut_log(server);
 }
 
+/* Tells the scribe how large the next snapshot may be, if that has changed by more than a quarter of a log file. */
+static void spare_room(struct server *server)
+{
+    uint64_t *spare = &server->compaction.spare_bytes, step = server->settings.segment_bytes / 4;
+    if (server->machine_bytes <= *spare + step && server->machine_bytes + step >= *spare)
+        return;
+    *spare = server->machine_bytes;
+    scribe_spare(server->scribe, *spare);
+}
+
 void compaction_go_on(struct server *server)
 {
     struct compaction *compaction = &server->compaction;
     if (!applier_has_snapshots(server->settings.machine) || server_loads(server) || server->parted)
         return;
+    spare_room(server);
     if (compaction->status.index > 0 && server->now_us >= compaction->cut_us)
         cut_log(server);
     if (compaction->due_index == 0 && waste_bytes(server) >= waste_bytes_max(server))

@@ -9,8 +9,9 @@
  *            times the data and a constant.
  * What goes: whole files of the log, if a durable snapshot holds all their entries. The newest log_keep_bytes stay, so
  *            that a follower that was away for a short time needs no snapshot. While a follower is being sent a
- *            snapshot, the entries after that snapshot stay, too. Otherwise it would never catch up under load. If the
- *            disk is short of room, they go all the same.
+ *            snapshot, the entries after that snapshot stay, too. Otherwise it would never catch up under load.
+ * Room:      the log leaves room on the disk for the next snapshot. If the disk is short of room, a snapshot is due as
+ *            soon as it would free one file, and no log stays for followers.
  * Threads:   the server's thread only. */
 #ifndef RAFT_COMPACTION_H
 #define RAFT_COMPACTION_H

@@ -41,20 +41,13 @@ void server_transition(struct server *server, enum role role, const char *cause,
 
 /* ---- Disk ---- */
 
-/* Returns how much of the disk the next snapshot may need. One that is being written takes its space by itself. */
-static uint64_t spare_bytes(const struct server *server)
-{
-    return server->compaction.status.saving || !applier_has_snapshots(server->settings.machine) ? 0
-                                                                                                : server->machine_bytes;
-}
-
 void server_save_entries(struct server *server)
 {
     uint64_t number;
     struct batch *unsaved = raft_log_take_unsaved(&server->raft_log, &number);
     if (unsaved == NULL)
         return;
-    scribe_save_entries(server->scribe, number, unsaved, spare_bytes(server));
+    scribe_save_entries(server->scribe, number, unsaved);
     if (server->unsaved_since_us == CLOCK_NEVER)
         server->unsaved_since_us = server->now_us;
 }

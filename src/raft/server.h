@@ -159,6 +159,7 @@ struct compaction {
     uint64_t saving_bytes;         /* ... and in the one that is being written */
     raft_index due_index;          /* when this entry is applied, the next one is due; 0: the log is too short for it */
     int64_t retry_us;              /* not before this time, because the last one failed */
+    uint64_t spare_bytes;          /* how much of the disk the scribe leaves to the next snapshot */
     int64_t cut_us;                /* when to look again for files of the log that can go */
     uint64_t first_file;           /* all files of the log before this one were removed */
     uint64_t last_file;            /* the file with the newest frame; 0: not known */

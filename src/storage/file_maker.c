@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "base/thread.h"
 #include "storage/segment.h"
+#include "storage/snapshot.h"
 
 struct file_maker {
     char data_dir[DISK_PATH_MAX];
@@ -16,13 +17,13 @@ struct file_maker {
     struct thread thread;
 };
 
-/* Checks that the disk has free space for two segments of this size, and for what else must fit. So no file is begun in
+/* Checks that the disk has free space for two segments of this size, and for the rest of a snapshot. So no file is begun in
  * vain, and some space is left for the identity, the state log and other programs. */
 static bool check_space(const struct file_maker *maker, uint64_t size, uint64_t spare_bytes, struct mailraft_error *err)
 {
     char folder[DISK_PATH_MAX];
     uint64_t left = disk_space(segment_folder(maker->data_dir, folder)), needed = 2 * size + spare_bytes;
-    return left >= needed ||
+    return left >= needed || (left >= 2 * size && left + snapshot_written_bytes(maker->data_dir) >= needed) ||
            error_raise(err, &FULL_ERROR, "%s has %" PRIu64 " KiB of free space, and %" PRIu64 " KiB are needed", folder,
                        left / 1024, needed / 1024);
 }

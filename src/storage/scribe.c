@@ -293,7 +293,6 @@ static void gather(struct scribe *scribe, struct letter *request)
 {
     struct gathered *gathered = &scribe->gathered;
     gather_request(gathered, request);
-    scribe->spare_bytes = request->spare_bytes;
     struct letter *next;
     while (gathered->entries->bytes < GATHERED_BYTES_MAX && (next = try_request(scribe)) != NULL) {
         if (!continues(gathered, next)) {
@@ -301,7 +300,6 @@ static void gather(struct scribe *scribe, struct letter *request)
             return;
         }
         gather_request(gathered, next);
-        scribe->spare_bytes = next->spare_bytes;
         letter_free(next);
     }
 }
@@ -425,6 +423,9 @@ static bool handle_request(struct scribe *scribe, struct letter *request, struct
         return save_entries(scribe, request, err);
     case LETTER_SAVE_UUID:
         return save_uuid(scribe, request, err);
+    case LETTER_SPARE:
+        scribe->spare_bytes = request->spare_bytes;
+        return true;
     case LETTER_BEGIN_ANEW:
         appender_begin_anew(&scribe->appender, request->part.index, request->part.term);
         return true;
@@ -537,13 +538,12 @@ void scribe_save_ballot(struct scribe *scribe, uint64_t number, struct ballot ba
     pile_put(scribe->pile, LANE_INNER, letter);
 }
 
-void scribe_save_entries(struct scribe *scribe, uint64_t number, struct batch *entries, uint64_t spare_bytes)
+void scribe_save_entries(struct scribe *scribe, uint64_t number, struct batch *entries)
 {
     assert(entries->count > 0);
     struct letter *letter = letter_new(LETTER_SAVE_ENTRIES);
     letter->number = number;
     letter->entries = entries;
-    letter->spare_bytes = spare_bytes;
     pile_put(scribe->pile, LANE_INNER, letter);
 }
 
@@ -552,6 +552,13 @@ void scribe_begin_anew(struct scribe *scribe, raft_index index, raft_term term)
     struct letter *letter = letter_new(LETTER_BEGIN_ANEW);
     letter->part.index = index;
     letter->part.term = term;
+    pile_put(scribe->pile, LANE_INNER, letter);
+}
+
+void scribe_spare(struct scribe *scribe, uint64_t bytes)
+{
+    struct letter *letter = letter_new(LETTER_SPARE);
+    letter->spare_bytes = bytes;
     pile_put(scribe->pile, LANE_INNER, letter);
 }
 

@@ -56,9 +56,11 @@ void scribe_save_ballot(struct scribe *scribe, uint64_t number, struct ballot ba
 
 /* Asks for entries to be made durable. Takes over the batch, which is not empty. If N is the last index asked for so
  * far, the batch begins with N+1. A smaller index means that it replaces the entry with that index and all after it.
- * number: larger than that of any earlier batch. spare_bytes: how much of the disk the log must leave to the next
- * snapshot. */
-void scribe_save_entries(struct scribe *scribe, uint64_t number, struct batch *entries, uint64_t spare_bytes);
+ * number: larger than that of any earlier batch. */
+void scribe_save_entries(struct scribe *scribe, uint64_t number, struct batch *entries);
+
+/* Says how much of the disk the next snapshot may need. No file of the log is made that would take this space. */
+void scribe_spare(struct scribe *scribe, uint64_t bytes);
 
 /* Lets the log begin anew: the entries of the next request follow one of this index and term, which a durable snapshot
  * holds. All entries before it do not count any more. There is no answer. */

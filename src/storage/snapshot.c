@@ -141,6 +141,19 @@ bool snapshot_publish(const char *data_dir, const char *temporary, raft_index in
 
 /* ---- Writing ---- */
 
+uint64_t snapshot_written_bytes(const char *data_dir)
+{
+    char path[DISK_PATH_MAX + 32];
+    struct mailraft_error ignored;
+    uint64_t bytes = 0;
+    snprintf(path, sizeof path, "%s/snapshot/" SNAPSHOT_WRITING ".tmp", data_dir);
+    struct disk_file *file = disk_open(path, DISK_READ, &ignored);
+    if (file != NULL)
+        disk_size(file, &bytes, &ignored);
+    disk_close(file);
+    return bytes;
+}
+
 /* Writes the buffer to the end of the file. */
 static bool write_buffer(struct snapshot_writer *writer, size_t skipped, struct mailraft_error *err)
 {

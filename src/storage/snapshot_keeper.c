@@ -35,7 +35,6 @@ struct snapshot_keeper {
 
 /* ---- Names ---- */
 
-#define WRITING   "writing"
 #define RECEIVING "receiving"
 
 static const char *temporary_path(const struct snapshot_keeper *keeper, const char *name, char *path)
@@ -82,14 +81,14 @@ static void end_writing(struct snapshot_keeper *keeper, const struct mailraft_er
     keeper->written = NULL;
     snapshot_writer_close(&keeper->writer);
     if (failure != NULL)
-        remove_temporary(keeper, WRITING);
+        remove_temporary(keeper, SNAPSHOT_WRITING);
     tell_saved(keeper, written, keeper->writer.size, false, failure);
 }
 
 static bool write_portion(struct snapshot_keeper *keeper, struct letter *letter, struct mailraft_error *err)
 {
     char path[DISK_PATH_MAX];
-    temporary_path(keeper, WRITING, path);
+    temporary_path(keeper, SNAPSHOT_WRITING, path);
     if (letter->portion.snapshot != NULL) {
         keeper->written = letter->portion.snapshot;
         letter->portion.snapshot = NULL;
@@ -326,7 +325,7 @@ static void keeper_main(void *context)
 {
     struct snapshot_keeper *keeper = context;
     struct letter *letter;
-    remove_temporary(keeper, WRITING);
+    remove_temporary(keeper, SNAPSHOT_WRITING);
     remove_temporary(keeper, RECEIVING);
     while ((letter = take_letter(keeper))->kind != LETTER_NO_MORE) {
         if (letter->kind == LETTER_SAVE_PORTION)

@@ -198,6 +198,18 @@ Test(snapshots, reach_a_follower_that_is_paused_and_killed_while_clients_write)
     cluster_free(cluster);
 }
 
+/* Makes a folder that is a disk of 24 MiB. */
+static void mount_disk(struct cluster *cluster, const char *path)
+{
+    cr_assert_eq(mkdir(path, 0700), 0);
+    if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
+        mount("tmpfs", path, "tmpfs", 0, "size=24m") != 0) {
+        int why = errno;
+        cluster_free(cluster);
+        cr_skip_test("skipped: may not mount a tmpfs: %s", strerror(why));
+    }
+}
+
 /* Writes until node 1 needs the next file of its log. If it leads, it hands over, and may refuse writes before. */
 static bool leaves_space(struct cluster *cluster, void *context)
 {
@@ -215,13 +227,7 @@ Test(snapshots, are_given_up_when_the_disk_is_full_and_the_service_goes_on)
     char path[CLUSTER_PATH_MAX], ballast[CLUSTER_PATH_MAX];
     cluster_path(cluster, "data1", path);
     cluster_path(cluster, "data1/ballast", ballast);
-    cr_assert_eq(mkdir(path, 0700), 0);
-    if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
-        mount("tmpfs", path, "tmpfs", 0, "size=24m") != 0) {
-        int why = errno;
-        cluster_free(cluster);
-        cr_skip_test("skipped: may not mount a tmpfs: %s", strerror(why));
-    }
+    mount_disk(cluster, path);
     for (int id = 1; id <= 3; id++)
         cluster_start_node(cluster, id, NULL);
     cluster_settle(cluster);
@@ -242,5 +248,31 @@ Test(snapshots, are_given_up_when_the_disk_is_full_and_the_service_goes_on)
     cr_assert_eq(unlink(ballast), 0);
     await_save(cluster, 1, "OK");
     assert_filled(cluster, 1, 200, 1);
+    cluster_free(cluster);
+}
+
+/* Writes until the node refuses. Returns whether it has taken twice as much as its disk holds. */
+static bool has_taken_all(struct cluster *cluster, void *context)
+{
+    static char value[VALUE_BYTES + 1];
+    int *taken = context;
+    memset(value, 'v', VALUE_BYTES);
+    redisContext *client = serving_connect(cluster, 1);
+    while (*taken < 3300 && strcmp(serving_ask(client, "SET key%d %s", *taken % 100, value), "OK") == 0)
+        ++*taken;
+    redisFree(client);
+    return *taken == 3300;
+}
+
+Test(snapshots, are_written_early_if_the_log_fills_the_disk)
+{
+    struct cluster *cluster = serving_new(1, STEADY ",\"segment_bytes\":1048576");
+    char path[CLUSTER_PATH_MAX];
+    int taken = 0;
+    cluster_path(cluster, "data1", path);
+    mount_disk(cluster, path);
+    cluster_start_node(cluster, 1, NULL);
+    cluster_settle(cluster);
+    cluster_wait(cluster, "all writes", has_taken_all, &taken);
     cluster_free(cluster);
 }

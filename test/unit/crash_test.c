@@ -223,7 +223,7 @@ static void take_step(struct life *life, struct scribe *scribe, struct pile *pil
         break;
     case SAVE_ENTRIES:
         life->last_asked = step->last;
-        scribe_save_entries(scribe, ++life->entries_asked, make_batch(life, step), 0);
+        scribe_save_entries(scribe, ++life->entries_asked, make_batch(life, step));
         break;
     case SAVE_UUID:
         scribe_save_uuid(scribe, &UUID);
