@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "base/memory.h"
+#include "storage/ballot.h"
 #include "storage/identity.h"
 #include "storage/recovery.h"
 #include "storage/snapshot.h"
@@ -78,6 +79,7 @@ static bool verify_log(const char *path, const struct identity *identity, const 
 {
     struct recovery_settings settings = {.data_dir = path,
                                          .data_id = identity->data_id,
+                                         .cluster_uuid = identity->cluster_uuid,
                                          .snapshot = snapshot->index > 0 ? snapshot : NULL,
                                          .changes_nothing = true};
     struct storage_opened *opened = memory_new(sizeof *opened);
@@ -91,13 +93,23 @@ static bool verify_log(const char *path, const struct identity *identity, const 
     return good;
 }
 
+static bool verify_ballot(const char *path, struct mailraft_error *err)
+{
+    char name[DISK_PATH_MAX + 16];
+    struct ballot_file file;
+    snprintf(name, sizeof name, "%s/ballot", path);
+    bool good = ballot_open(&file, name, err);
+    ballot_close(&file);
+    return good;
+}
+
 static bool verify_contents(const char *path, struct mailraft_error *err)
 {
     char name[DISK_PATH_MAX + 16];
     struct identity identity;
     struct snapshot snapshot;
     snprintf(name, sizeof name, "%s/identity", path);
-    if (!identity_read(name, &identity, err) || !snapshot_find(path, &snapshot, err))
+    if (!identity_read(name, &identity, err) || !verify_ballot(path, err) || !snapshot_find(path, &snapshot, err))
         return false;
     bool good = snapshot.index == 0 || verify_snapshot(snapshot_path(path, snapshot.index, snapshot.term, name), err);
     good = good && verify_log(path, &identity, &snapshot, err);

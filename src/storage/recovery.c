@@ -700,6 +700,10 @@ static void hand_over(struct recovery *recovery, struct tail *tail)
 bool recovery_run(const struct recovery_settings *settings, struct storage_opened *opened, struct tail *tail,
                   struct mailraft_error *err)
 {
+    if (settings->snapshot != NULL && !cluster_uuid_fits(&settings->snapshot->cluster_uuid, &settings->cluster_uuid))
+        return error_raise(err, &DAMAGED_ERROR,
+                           "The newest file in %s/snapshot belongs to another cluster; move it away",
+                           settings->data_dir);
     struct recovery *recovery = memory_new(sizeof *recovery);
     int64_t began_us = clock_now_us();
     recovery->settings = settings;

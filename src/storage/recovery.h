@@ -41,7 +41,8 @@ struct tail {
 
 struct recovery_settings {
     const char *data_dir;
-    struct data_id data_id; /* all segments must have the same */
+    struct data_id data_id;           /* all segments must have the same */
+    struct cluster_uuid cluster_uuid; /* the snapshot must be of this cluster; zeros: not known */
     size_t cache_bytes; /* how many bytes of the newest entries opened->tail may have; at least one entry is there */
     const struct snapshot *snapshot; /* the newest one; NULL: there is none */
     bool changes_nothing;            /* only reads the log, and leaves *tail alone */

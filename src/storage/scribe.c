@@ -221,8 +221,10 @@ static bool refuse_log(struct mailraft_error *err)
 
 static bool open_log(struct scribe *scribe, struct storage_opened *opened, struct mailraft_error *err)
 {
-    struct recovery_settings settings = {
-        .data_dir = scribe->settings.data_dir, .data_id = opened->data_id, .cache_bytes = scribe->settings.cache_bytes};
+    struct recovery_settings settings = {.data_dir = scribe->settings.data_dir,
+                                         .data_id = opened->data_id,
+                                         .cluster_uuid = opened->cluster_uuid,
+                                         .cache_bytes = scribe->settings.cache_bytes};
     struct tail tail;
     if (!snapshot_find(scribe->settings.data_dir, &opened->snapshot, err))
         return refuse_log(err);

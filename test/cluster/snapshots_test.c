@@ -152,6 +152,26 @@ Test(snapshots, keep_the_folder_small_and_nodes_start_from_them)
     cluster_free(cluster);
 }
 
+Test(snapshots, of_another_cluster_are_refused_and_so_is_a_folder_without_its_ballot)
+{
+    char path[CLUSTER_PATH_MAX], data[CLUSTER_PATH_MAX], moved[2 * CLUSTER_PATH_MAX];
+    struct cluster *ours = serving_start(1, STEADY), *other = serving_start(1, STEADY);
+    await_save(other, 1, "OK");
+    cluster_stop(ours, 1);
+    find_files(other, 1, "snapshot/*.snap", path);
+    cluster_path(ours, "data1", data);
+    snprintf(moved, sizeof moved, "%s%s", data, strstr(path, "/snapshot/"));
+    cr_assert_eq(rename(path, moved), 0);
+    verify(data, 3, "belongs to another cluster");
+    cluster_start_node(ours, 1, NULL);
+    cr_assert_eq(cluster_await_end(ours, 1), 3);
+    cluster_path(ours, "data1/ballot", path);
+    cr_assert_eq(unlink(path), 0);
+    verify(data, 3, "ballot");
+    cluster_free(ours);
+    cluster_free(other);
+}
+
 static bool are_small(struct cluster *cluster, void *context)
 {
     uint64_t bytes = 0;
