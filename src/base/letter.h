@@ -77,7 +77,7 @@ enum letter_kind {
     LETTER_READ,          /* a client's query [request, proposer, view, behind] */
     LETTER_REPLICAS,      /* on how many other members is the entry at this index durable? [index, proposer, view] */
     LETTER_STATUS_WANTED, /* the watcher wants a LETTER_STATUS */
-    LETTER_SAVE_WANTED,   /* a client wants a snapshot of this node's state */
+    LETTER_SAVE_WANTED,   /* a client wants a snapshot of this node's state [index: its last write] */
 
     /* To the scribe, in the inner lane. */
     LETTER_SAVE_BALLOT,  /* make a term and a vote durable [number, ballot] */
@@ -217,6 +217,7 @@ enum outcome {
 /* How far a node is with its snapshots. */
 struct snapshot_status {
     bool loading;        /* the state machine is loading one */
+    bool asked;          /* a client has asked for one, which has not ended yet */
     bool saving;         /* it is writing one ... */
     int64_t began_us;    /* ... since then (clock_now_us) */
     uint64_t ended;      /* how many were written or given up since the node started ... */

@@ -82,6 +82,7 @@ static void end(struct server *server, const struct mailraft_error *failure)
     struct snapshot_status *status = &server->compaction.status;
     status->took_us = status->saving ? server->now_us - status->began_us : 0;
     status->saving = false;
+    status->asked = server->compaction.asked_us != 0;
     status->failed = failure != NULL;
     status->ended++;
     if (failure == NULL)
@@ -135,6 +136,26 @@ void compaction_save(struct server *server)
     log_info(server->log, "Writing a snapshot index=%" PRIu64 " log_bytes=%" PRIu64, snapshot->index,
              compaction->log_bytes);
     applier_save(server->applier, snapshot);
+}
+
+void compaction_ask(struct server *server)
+{
+    struct compaction *compaction = &server->compaction;
+    raft_index last = raft_log_last_index(&server->raft_log);
+    compaction->status.asked = true;
+    compaction->asked_index = server->letter->index > last ? server->letter->index : last;
+    if (compaction->asked_us == 0)
+        compaction->asked_us = server->now_us + server->settings.election_timeout_max_us;
+}
+
+static void save_if_asked(struct server *server)
+{
+    struct compaction *compaction = &server->compaction;
+    if (compaction->asked_us == 0 || compaction->status.saving ||
+        (server->handed_index < compaction->asked_index && server->now_us < compaction->asked_us))
+        return;
+    compaction->asked_us = 0;
+    compaction_save(server);
 }
 
 void compaction_saved(struct server *server)
@@ -220,6 +241,7 @@ static void spare_room(struct server *server)
 void compaction_go_on(struct server *server)
 {
     struct compaction *compaction = &server->compaction;
+    save_if_asked(server);
     if (!applier_has_snapshots(server->settings.machine) || server_loads(server) || server->parted)
         return;
     spare_room(server);

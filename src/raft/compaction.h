@@ -27,6 +27,10 @@ void compaction_logged(struct server *server); /* the present letter is a LETTER
  * letters. */
 void compaction_go_on(struct server *server);
 
+/* The present letter is a LETTER_SAVE_WANTED. The snapshot begins when the present one has ended, and when the entries
+ * that we have by now are committed. A follower hears of commits a little later than clients do. */
+void compaction_ask(struct server *server);
+
 /* Begins a snapshot now, unless one is being written. If this node cannot write one, logs why. */
 void compaction_save(struct server *server);
 

@@ -270,7 +270,7 @@ static enum mail open_letter(struct server *server)
         route_tell(server);
         break;
     case LETTER_SAVE_WANTED:
-        compaction_save(server);
+        compaction_ask(server);
         break;
     case LETTER_ROOM:
         room_note(server);

@@ -158,6 +158,8 @@ struct compaction {
     uint64_t state_bytes;          /* how large the state in that snapshot is ... */
     uint64_t saving_bytes;         /* ... and in the one that is being written */
     raft_index due_index;          /* when this entry is applied, the next one is due; 0: the log is too short for it */
+    raft_index asked_index;        /* a client wants a snapshot with this entry ... */
+    int64_t asked_us;              /* ... or at this time without it; 0: no such snapshot waits to begin */
     int64_t retry_us;              /* not before this time, because the last one failed */
     uint64_t spare_bytes;          /* how much of the disk the scribe leaves to the next snapshot */
     int64_t cut_us;                /* when to look again for files of the log that can go */

@@ -115,7 +115,7 @@ static void put_persistence(struct report *report)
     put(report, "async_loading:0");
     put(report, "rdb_changes_since_last_save:%" PRIu64,
         status->commit_index > snapshot->index ? status->commit_index - snapshot->index : 0);
-    put(report, "rdb_bgsave_in_progress:%d", snapshot->saving);
+    put(report, "rdb_bgsave_in_progress:%d", snapshot->saving || snapshot->asked);
     put(report, "rdb_last_save_time:%" PRId64, snapshot->saved_us / 1000000);
     put(report, "rdb_last_bgsave_status:%s", snapshot->failed ? "err" : "ok");
     put(report, "rdb_last_bgsave_time_sec:%" PRId64, snapshot->ended > 0 ? snapshot->took_us / 1000000 : -1);

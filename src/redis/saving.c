@@ -12,15 +12,12 @@ static const struct snapshot_status *newest(const struct session *session)
     return &session->sessions->status.snapshot;
 }
 
-/* Asks the server for a snapshot. If one is being written already, answers with Redis's error and returns false. */
-static bool begin(struct session *session)
+/* Asks the server for a snapshot that holds the client's own writes. */
+static void begin(struct session *session)
 {
-    if (newest(session)->saving) {
-        reply_put_error(session_reply(session), "ERR Background save already in progress");
-        return false;
-    }
-    letter_list_add(&session->sessions->letters, letter_new(LETTER_SAVE_WANTED));
-    return true;
+    struct letter *letter = letter_new(LETTER_SAVE_WANTED);
+    letter->index = session->last_index;
+    letter_list_add(&session->sessions->letters, letter);
 }
 
 /* ---- BGSAVE ---- */
@@ -28,8 +25,12 @@ static bool begin(struct session *session)
 static void begin_in_background(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)bytes, (void)size;
-    if (begin(session))
-        reply_put_simple(session_reply(session), "Background saving started");
+    if (newest(session)->saving || newest(session)->asked) {
+        reply_put_error(session_reply(session), "ERR Background save already in progress");
+        return;
+    }
+    begin(session);
+    reply_put_simple(session_reply(session), "Background saving started");
 }
 
 /* Accepts SCHEDULE, and ignores it. In Redis, the snapshot then waits until the log has been rewritten, which never
@@ -49,7 +50,7 @@ static void look_again(struct session *session);
 static void look(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)bytes, (void)size;
-    if (newest(session)->ended == session->saves_before)
+    if (newest(session)->ended == session->saves_before || newest(session)->asked)
         session_await_time(session, clock_now_us() + LOOK_EVERY_US, look_again);
     else if (newest(session)->failed)
         reply_put_error(session_reply(session), "ERR the snapshot failed, and this node's log says why");
@@ -66,14 +67,19 @@ static void begin_and_wait(struct session *session, void *context, const uint8_t
 {
     (void)context, (void)bytes, (void)size;
     session->saves_before = newest(session)->ended;
-    if (begin(session))
-        look_again(session);
+    begin(session);
+    look_again(session);
+}
+
+static void take_turn(struct session *session)
+{
+    session_ask_status(session, begin_and_wait, NULL, NULL);
 }
 
 void run_save(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
-    session_ask_status(session, begin_and_wait, NULL, NULL);
+    session_await_turn(session, take_turn);
 }
 
 /* ---- LASTSAVE ---- */

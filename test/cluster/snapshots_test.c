@@ -93,22 +93,10 @@ static void assert_filled(struct cluster *cluster, int id, int count, int round)
 
 /* ---- SAVE ---- */
 
-struct save {
-    int id;
-    const char *answer;
-};
-
-static bool answers_save(struct cluster *cluster, void *context)
+static void await_save(struct cluster *cluster, int id, const char *expected)
 {
-    const struct save *save = context;
-    return strncmp(serving_ask_node(cluster, save->id, "SAVE"), save->answer, strlen(save->answer)) == 0;
-}
-
-/* Waits until a node answers SAVE like this. The node also saves by itself, and refuses the command meanwhile. */
-static void await_save(struct cluster *cluster, int id, const char *answer)
-{
-    struct save save = {id, answer};
-    cluster_wait(cluster, answer, answers_save, &save);
+    const char *answer = serving_ask_node(cluster, id, "SAVE");
+    cr_assert_eq(strncmp(answer, expected, strlen(expected)), 0, "%s", answer);
 }
 
 /* ---- Tests ---- */
@@ -149,6 +137,21 @@ Test(snapshots, keep_the_folder_small_and_nodes_start_from_them)
     cluster_start_node(cluster, 1, NULL);
     cr_assert_eq(cluster_await_end(cluster, 1), 3);
     verify("/nowhere", 3, "/nowhere");
+    cluster_free(cluster);
+}
+
+Test(snapshots, that_a_client_asks_of_a_follower_hold_its_last_write)
+{
+    char path[CLUSTER_PATH_MAX];
+    struct cluster *cluster = serving_start(3, STEADY);
+    int follower = cluster_settle(cluster) % 3 + 1;
+    redisContext *client = serving_connect(cluster, follower);
+    assert_answer(client, "OK", "FLUSHALL");
+    assert_answer(client, "OK", "MSET a 1 b 2 c 3");
+    assert_answer(client, "OK", "SAVE");
+    find_files(cluster, follower, "snapshot/*.snap", path);
+    verify(path, 0, " keys=3 ");
+    redisFree(client);
     cluster_free(cluster);
 }
 
