@@ -6,7 +6,7 @@
 
 #define RETRY_US 10000000 /* after a failed snapshot, mostly because the disk is full */
 #define CUT_US   1000000  /* between two looks for files of the log that can go */
-#define HOLD_US  30000000 /* how long the log waits for a silent follower that was being sent a snapshot */
+#define HOLD_US  5000000  /* how long the log waits for a silent follower that was being sent a snapshot */
 
 /* ---- When ---- */
 

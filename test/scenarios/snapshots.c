@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "sim/world.h"
 #include "storage/snapshot.h"
 
 static void write_snapshots_often(struct node_settings *settings)
@@ -42,6 +43,7 @@ static bool recovers(bool head)
 {
     struct sim *sim = hands_open_with(1, 3, write_snapshots_often);
     raft_id leader = sim_leader(sim), behind = leave_behind(sim, leader), ids[] = {leader, behind};
+    sim_run_us(sim, SECOND); /* another snapshot may have begun */
     raft_index index = sim_server(sim, leader)->compaction.status.index;
     char path[DISK_PATH_MAX];
     snapshot_path(SIM_DATA_DIR, index, raft_log_term_at(&sim_server(sim, leader)->raft_log, index), path);
@@ -68,7 +70,7 @@ Test(snapshots, a_leader_whose_data_is_wrong_sends_none)
     raft_id leader = sim_leader(sim), behind = leave_behind(sim, leader);
     sim_kill(sim, hands_next(leader, 2, 3));
     sim_restart(sim, behind);
-    sim_server(sim, leader)->parted = true;
+    sim_server(sim, leader)->parted = sim_machine(sim, leader)->ghost.spoiled = true;
     sim_run_us(sim, SECOND);
     cr_assert_not(sim_log_has(sim, behind, "Got a snapshot"));
     hands_close(sim);
@@ -101,6 +103,7 @@ Test(snapshots, a_follower_whose_last_answer_is_lost_gets_the_next_one_at_once)
             sim_break_connection(sim, behind, leader);
             cr_assert(sim_run_until(sim, 5 * SECOND, is_taken, ids));
         }
+        sim_run_us(sim, 5 * SECOND); /* until then, the leader keeps its log for the follower */
         write_on(sim, leader);
         if (restarts == 1)
             sim_restart(sim, behind);

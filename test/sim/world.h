@@ -206,6 +206,7 @@ struct ghost {
     struct durable_log log;          /* synced log of all lives */
     bool emptied;                    /* the data folder was removed, with all promises in it */
     bool loaded;                     /* in this life, the server has read its log */
+    bool spoiled;                    /* the test has told the server that its data is wrong */
     bool may_refuse;                 /* it loads a snapshot from a decayed disk, and may find the snapshot damaged */
     raft_index commit_index;         /* newest one of this life; must not go back */
     raft_index applied_index;        /* newest entry given to the state machine in this life */

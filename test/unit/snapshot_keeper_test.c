@@ -172,7 +172,9 @@ static void send(void)
     cr_assert(is_saved(5) && exists(FOLLOWER, 5));
     part = read_part(6, 0);
     cr_assert_eq(pass(part), SNAPSHOT_PART_BYTES, "a newer one begins anew");
-    cr_assert_eq(read_part(5, 0).index, 5, "another follower may still read the old one");
+    part = read_part(5, 0);
+    cr_assert_eq(part.index, 5, "another follower may still read the old one");
+    buffer_fini(&part.bytes);
     part = read_part(6, SNAPSHOT_PART_BYTES);
     part.bytes.bytes[part.bytes.size / 2] ^= 1;
     cr_assert_eq(pass(part), part.file_bytes);
