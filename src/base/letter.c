@@ -65,6 +65,9 @@ void snapshot_free(struct snapshot *snapshot)
 static void free_contents(struct letter *letter)
 {
     switch (letter->kind) {
+    case LETTER_CONNECTED:
+        memory_free(letter->member);
+        break;
     case LETTER_STORAGE_OPENED:
         storage_opened_free(letter->opened);
         break;
@@ -93,6 +96,7 @@ static void free_contents(struct letter *letter)
         buffer_fini(&letter->body);
         buffer_fini(&letter->large);
         break;
+    case LETTER_ADMIN:
     case LETTER_PROPOSE:
     case LETTER_READ:
     case LETTER_QUERY:

@@ -60,7 +60,7 @@ enum letter_kind {
 
     /* To the server, in the inner lane. */
     LETTER_MESSAGE,        /* another member has sent a message [link, message, entries, body, large] */
-    LETTER_CONNECTED,      /* another member has opened a connection to this node [link, hello] */
+    LETTER_CONNECTED,      /* another member has opened a connection to this node [link, hello, member] */
     LETTER_DISCONNECTED,   /* such a connection has closed; all its messages came before this letter [link] */
     LETTER_REACHED,        /* this node has opened a connection to another member [link, hello] */
     LETTER_LOST,           /* such a connection has closed [link] */
@@ -76,6 +76,7 @@ enum letter_kind {
     LETTER_PROPOSE,       /* a client's request that changes the state [request, proposer, view] */
     LETTER_READ,          /* a client's query [request, proposer, view, behind] */
     LETTER_REPLICAS,      /* on how many other members is the entry at this index durable? [index, proposer, view] */
+    LETTER_ADMIN,         /* an operator's request about the members (admin.h) [request, proposer, view] */
     LETTER_STATUS_WANTED, /* the watcher wants a LETTER_STATUS */
     LETTER_SAVE_WANTED,   /* a client wants a snapshot of this node's state [index: its last write] */
 
@@ -211,7 +212,8 @@ enum outcome {
     OUTCOME_TOO_LARGE,    /* it does not fit into an entry, and was not executed */
     OUTCOME_READ,         /* the answer to a query; bytes: the state machine's answer */
     OUTCOME_COUNTED,      /* the answer to LETTER_REPLICAS; index: the number of members */
-    OUTCOME_LAST = OUTCOME_COUNTED
+    OUTCOME_ADMIN,        /* the answer to LETTER_ADMIN; bytes: see admin.h */
+    OUTCOME_LAST = OUTCOME_ADMIN
 };
 
 /* How far a node is with its snapshots. */
@@ -226,6 +228,19 @@ struct snapshot_status {
     int64_t saved_us;    /* when the newest one was begun, by the wall clock; 0: there is none */
     raft_index index;    /* the last entry that it holds */
     uint64_t file_bytes; /* its size */
+};
+
+/* How a member is, as far as this node knows. */
+struct member_status {
+    raft_id id;
+    bool connected;          /* is connected to us and, if we lead, answers heartbeats; true for this node */
+    raft_index match_index;  /* up to here its log is durable and the same as ours; 0 if we do not lead */
+    enum mailraft_room room; /* of its disk; ENOUGH for other nodes if we do not lead */
+    bool learner;            /* it has no vote */
+    const char *state;       /* in a word, such as "ok" or "down"; a constant */
+    bool has_answered;       /* we lead, and it has answered a heartbeat ... */
+    int64_t round_trip_us;   /* ... this fast ... */
+    int64_t silent_us;       /* ... and this long ago */
 };
 
 /* How a server is, and whether its clients can reach the leader. */
@@ -243,13 +258,11 @@ struct status {
     uint32_t feature_level;    /* in force; 0: the cluster is not born */
     struct digest digest;      /* this node's newest */
     struct snapshot_status snapshot;
+    bool excluded;                  /* this node is not a member: it was removed, or has not been added yet */
+    raft_id joining_id, leaving_id; /* the change that is under way (raft/configuration.h) */
+    struct members configured;      /* the members of the newest CONFIG entry; count 0: there is none */
     int member_count;
-    struct {
-        raft_id id;
-        bool connected;          /* is connected to us and, if we lead, answers heartbeats; true for this node */
-        raft_index match_index;  /* up to here its log is durable and the same as ours; 0 if we do not lead */
-        enum mailraft_room room; /* of its disk; ENOUGH for other nodes if we do not lead */
-    } members[MEMBERS_MAX];
+    struct member_status members[MEMBERS_MAX]; /* sorted by id */
 };
 
 struct letter {
@@ -271,7 +284,10 @@ struct letter {
             struct link link;
             union {
                 struct message message;
-                struct introduction hello; /* of the other member */
+                struct {
+                    struct introduction hello; /* of the other member ... */
+                    struct member *member;     /* ... and the addresses that it has named; NULL: none */
+                };
             };
             struct mailraft_buffer body;  /* the requests or replies that follow a message (requests.h) ... */
             struct mailraft_buffer large; /* ... and the bytes of the last one, if they are many */

@@ -80,3 +80,8 @@ const char *address_format(const struct address *address, char *text, size_t siz
     snprintf(text, size, bracket ? "[%s]:%u" : "%s:%u", address->host, (unsigned)address->port);
     return text;
 }
+
+bool address_equal(const struct address *left, const struct address *right)
+{
+    return left->port == right->port && strcmp(left->host, right->host) == 0;
+}

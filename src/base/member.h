@@ -27,8 +27,10 @@ struct members {
 /* Returns the position of a member in the list, or -1 if no member has this id. */
 int members_find(const struct members *members, raft_id id);
 
-/* Returns a checksum over the ids, without the addresses. Two nodes can only connect if theirs are equal. */
+/* Returns a checksum over the ids, without the addresses. Nodes found a cluster only if theirs are equal. */
 uint64_t members_checksum(const struct members *members);
+
+bool address_equal(const struct address *left, const struct address *right);
 
 /* Parses "host:port" or "[ipv6]:port", with a port from 1 to 65535. Does not look up the name. If the text is neither,
  * returns false and leaves *address as it is. */

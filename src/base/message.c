@@ -17,6 +17,7 @@ static const char *const TYPE_NAMES[MESSAGE_TYPE_LAST + 1] = {
     [FORWARDED] = "FORWARDED",
     [REQUEST_INSTALL_SNAPSHOT] = "REQUEST_INSTALL_SNAPSHOT",
     [RESPONSE_INSTALL_SNAPSHOT] = "RESPONSE_INSTALL_SNAPSHOT",
+    [NOT_A_MEMBER] = "NOT_A_MEMBER",
 };
 
 static const char *const REFUSAL_NAMES[REFUSAL_LAST + 1] = {
@@ -79,6 +80,8 @@ static void add_append_result(struct description *description, const struct mess
 {
     add(description, " room=%d wants_snapshot=%d entries_appended=%d match_index=%" PRIu64, message->room,
         message->wants_snapshot, message->entries_appended, message->match_index);
+    if (message->loading)
+        add(description, " loading=1");
     if (!message->entries_appended)
         add(description, " rejected_index=%" PRIu64 " conflict_term=%" PRIu64 " conflict_index=%" PRIu64,
             message->rejected_index, message->conflict_term, message->conflict_index);
@@ -117,6 +120,9 @@ const char *message_describe(const struct message *message, char *text, size_t s
     case RESPONSE_APPEND_ENTRIES:
         add_append_result(&description, message);
         add_request_link(&description, message);
+        break;
+    case NOT_A_MEMBER:
+        add(&description, " prev_index=%" PRIu64 " prev_term=%" PRIu64, message->prev_index, message->prev_term);
         break;
     case FORWARDED:
         add_request_link(&description, message);

@@ -21,6 +21,7 @@ typedef int32_t raft_id;     /* of a member: 1 to 2147483647, or NO_ONE */
 
 #define NO_ONE              ((raft_id)-1)
 #define MEMBERS_MAX         31
+#define PEERS_MAX           64            /* members, and nodes that are about to be added or were removed */
 #define SNAPSHOT_PART_BYTES (1024 * 1024) /* the largest part of a snapshot that one message brings */
 
 enum message_type {
@@ -37,7 +38,8 @@ enum message_type {
     /* From the leader: a part of a snapshot's file follows the message (the paper, section 7). */
     REQUEST_INSTALL_SNAPSHOT = 11,
     RESPONSE_INSTALL_SNAPSHOT = 12,
-    MESSAGE_TYPE_LAST = RESPONSE_INSTALL_SNAPSHOT
+    NOT_A_MEMBER = 13, /* at the committed entry that prev_index and prev_term name, the receiver is not a member */
+    MESSAGE_TYPE_LAST = NOT_A_MEMBER
 };
 
 /* Why a voter refuses a vote or a pre-vote. */
@@ -94,6 +96,7 @@ struct message {
     raft_term conflict_term;   /* ... the term that this entry has in the sender's log; 0: there is no such entry ... */
     raft_index conflict_index; /* ... and the first entry of that term; without such an entry the last index plus 1 */
     enum mailraft_room room;   /* if entries_appended is true: how much room the sender's disk has for the log */
+    bool loading;              /* the sender's state machine is loading a snapshot */
     bool wants_snapshot;       /* the sender's data is wrong. In a RESPONSE_INSTALL_SNAPSHOT: it needs another one */
 
     /* REQUEST_INSTALL_SNAPSHOT, RESPONSE_INSTALL_SNAPSHOT: prev_index and prev_term name the snapshot by its last

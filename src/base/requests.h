@@ -37,7 +37,8 @@ enum request_kind {
     REQUEST_QUERY = 2,        /* LETTER_READ */
     REQUEST_QUERY_BEHIND = 3, /* LETTER_READ with `behind` */
     REQUEST_REPLICAS = 4,     /* LETTER_REPLICAS */
-    REQUEST_KIND_LAST = REQUEST_REPLICAS
+    REQUEST_ADMIN = 5,        /* LETTER_ADMIN */
+    REQUEST_KIND_LAST = REQUEST_ADMIN
 };
 
 struct request {

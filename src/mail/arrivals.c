@@ -18,7 +18,8 @@ struct arrivals {
     struct arrival_list left; /* their readers have left, and are still to be joined */
     int stranger_count;       /* open arrivals that are not admitted */
     bool shut;
-    struct arrival *newest[MEMBERS_MAX][CHANNEL_COUNT]; /* the admitted one of each peer and channel; NULL: none */
+    raft_id ids[PEERS_MAX];                           /* the peer that had each position last */
+    struct arrival *newest[PEERS_MAX][CHANNEL_COUNT]; /* the admitted one of each peer and channel; NULL: none */
 };
 
 struct arrivals *arrivals_new(struct mailbox_shared *shared)
@@ -102,7 +103,7 @@ static void shut_older(struct arrivals *arrivals, const struct arrival *than)
 {
     struct arrival *arrival;
     TAILQ_FOREACH (arrival, &arrivals->open, in_list)
-        if (arrival->admitted && arrival->position == than->position && arrival->link.channel == than->link.channel &&
+        if (arrival->admitted && arrival->link.peer == than->link.peer && arrival->link.channel == than->link.channel &&
             arrival->link.connection < than->link.connection)
             stream_shutdown(arrival->stream);
 }
@@ -179,14 +180,31 @@ static bool check_newer(struct arrival *const open[CHANNEL_COUNT], const struct 
     return true;
 }
 
+/* Returns the position of a peer, or else a free one. Returns -1 if there is neither. The mutex is held. */
+static int find_position(const struct arrivals *arrivals, raft_id id)
+{
+    int vacant = -1;
+    for (int i = 0; i < PEERS_MAX; i++) {
+        struct arrival *const *open = arrivals->newest[i];
+        if (arrivals->ids[i] == id)
+            return i;
+        if (open[CHANNEL_URGENT] == NULL && open[CHANNEL_BULK] == NULL && open[CHANNEL_CLIENTS] == NULL)
+            vacant = i;
+    }
+    return vacant;
+}
+
 bool arrivals_admit(struct arrival *arrival, const struct hello *hello, struct mailraft_error *err)
 {
     struct arrivals *arrivals = arrival->arrivals;
-    int position = members_find(&arrivals->shared->self.members, hello->sender);
-    assert(position >= 0 && hello->channel < CHANNEL_COUNT);
+    assert(hello->channel < CHANNEL_COUNT);
     mutex_lock(&arrivals->mutex);
-    bool good = check_newer(arrivals->newest[position], hello, err);
+    int position = find_position(arrivals, hello->sender);
+    bool good = position >= 0 && check_newer(arrivals->newest[position], hello, err);
+    if (position < 0)
+        error_raise(err, &PROTOCOL_ERROR, "%d other nodes are connected already", PEERS_MAX);
     if (good) {
+        arrivals->ids[position] = hello->sender;
         arrival->admitted = true;
         arrival->link = (struct link){hello->sender, hello->channel, hello->incarnation, hello->connection};
         arrival->position = position;

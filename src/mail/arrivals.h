@@ -30,7 +30,7 @@ struct arrival {
     /* Set by arrivals_admit(). */
     bool admitted;
     struct link link; /* who is connected, and over which connection */
-    int position;     /* of the peer in the shared list of members */
+    int position;     /* below PEERS_MAX; the same for all open connections of a peer */
 };
 
 struct arrivals *arrivals_new(struct mailbox_shared *shared);

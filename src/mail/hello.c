@@ -16,7 +16,7 @@ void speaker_init(struct speaker *self, const struct mailbox_settings *settings)
     self->feature_highest = settings->feature_highest;
     self->feature_allowed = settings->feature_allowed;
     self->memory_bytes_max = settings->memory_bytes_max;
-    self->members = settings->members;
+    self->addresses = settings->members.list[members_find(&settings->members, settings->id)];
     self->members_checksum = members_checksum(&settings->members);
     while (self->incarnation == 0)
         random_bytes(&self->incarnation, sizeof self->incarnation);
@@ -77,6 +77,9 @@ void hello_make(struct hello *hello, struct speaker *self, raft_id receiver, enu
         .feature_allowed = self->feature_allowed,
         .feature_level = get_feature_level(self),
         .memory_bytes_max = self->memory_bytes_max,
+        .peer = self->addresses.peer,
+        .client = self->addresses.client,
+        .admin = self->addresses.admin,
     };
     memcpy(hello->cluster_name, self->cluster_name, sizeof hello->cluster_name);
 }
@@ -103,29 +106,36 @@ static bool check_version(const struct hello *hello, uint32_t *version, struct m
     return true;
 }
 
-static bool check_cluster(const struct hello *hello, struct speaker *self, struct mailraft_error *err)
+bool hello_is_of_namesake(const struct hello *hello, struct speaker *self)
 {
     const struct cluster_uuid ours = get_uuid(self);
+    return strcmp(hello->cluster_name, self->cluster_name) == 0 && !cluster_uuid_fits(&hello->cluster_uuid, &ours);
+}
+
+static bool check_cluster(const struct hello *hello, struct speaker *self, struct mailraft_error *err)
+{
     if (strcmp(hello->cluster_name, self->cluster_name) != 0)
         return error_raise(err, &PROTOCOL_ERROR, "it belongs to cluster \"%s\", this node to \"%s\"",
                            hello->cluster_name, self->cluster_name);
-    if (!cluster_uuid_fits(&hello->cluster_uuid, &ours))
+    if (hello_is_of_namesake(hello, self))
         return error_raise(err, &PROTOCOL_ERROR, "it belongs to another cluster with the name \"%s\": the uuids differ",
                            self->cluster_name);
     return true;
 }
 
-static bool check_ends(const struct hello *hello, const struct speaker *self, struct mailraft_error *err)
+static bool check_ends(const struct hello *hello, struct speaker *self, struct mailraft_error *err)
 {
+    const struct cluster_uuid ours = get_uuid(self);
     if (hello->receiver != self->id)
         return error_raise(err, &PROTOCOL_ERROR, "it wants to reach member %" PRId32 ", but this is member %" PRId32,
                            hello->receiver, self->id);
     if (hello->sender == self->id)
         return error_raise(err, &PROTOCOL_ERROR, "it claims to be member %" PRId32 ", but that is this node",
                            hello->sender);
-    if (members_find(&self->members, hello->sender) < 0)
-        return error_raise(err, &PROTOCOL_ERROR, "it claims to be %" PRId32 ", which is not a member", hello->sender);
-    if (hello->members_checksum != self->members_checksum)
+    if (hello->sender < 1)
+        return error_raise(err, &PROTOCOL_ERROR, "it claims to be %" PRId32 ", which is not a valid id", hello->sender);
+    if (cluster_uuid_is_none(&ours) && cluster_uuid_is_none(&hello->cluster_uuid) &&
+        hello->members_checksum != self->members_checksum)
         return error_raise(err, &PROTOCOL_ERROR, "the config of member %" PRId32 " lists other members", hello->sender);
     return true;
 }

@@ -5,7 +5,8 @@
  *            2. The caller sends its hello first: who it is, whom it wants to reach, which protocol versions it speaks.
  *            3. The acceptor checks this hello (hello_check), and that the member has no newer connection (arrivals.h).
  *               If all is well, the acceptor answers with a hello of its own, which repeats the channel and the number
- *               of the connection. Otherwise it closes the connection without an answer, and logs the reason.
+ *               of the connection. Otherwise it closes the connection, and logs the reason. A caller from
+ *               another cluster of the same name first gets an answer, so that it can log the reason, too.
  *            4. The caller checks the answer in the same way. If it is bad, the caller closes the connection, logs the
  *               reason, and tries again later.
  *            5. From then on only the caller sends (wire.h). What the acceptor has to say, answers included, goes over
@@ -39,6 +40,7 @@ struct hello { /* as its sender wrote it: do not trust a field before hello_chec
     uint32_t feature_allowed;  /* the highest level that the sender lets the cluster use; at most feature_highest */
     uint32_t feature_level;    /* the level in force, as the sender's log says; 0: it does not know */
     uint64_t memory_bytes_max; /* how much memory the sender has for the state machine's state; 0: no limit */
+    struct address peer, client, admin; /* the sender's, as its own config has them */
 };
 
 /* This node says these things about itself in each hello. */
@@ -48,7 +50,7 @@ struct speaker {
     uint64_t incarnation;
     struct data_id data_id;
     bool rejoin_empty;
-    struct members members;
+    struct member addresses;
     uint64_t members_checksum;
 
     uint32_t feature_highest, feature_allowed;
@@ -71,9 +73,13 @@ void hello_make(struct hello *hello, struct speaker *self, raft_id receiver, enu
 /* Returns what the server needs to know about the sender of a hello. */
 struct introduction hello_introduction(const struct hello *hello);
 
-/* Checks a hello that this node received. It must be of a version that this node speaks, come from a member of the same
- * cluster with the same list of members, and be meant for this node. Both programs must understand the feature level in
- * force. *version: the one that the connection uses. Raises PROTOCOL_ERROR. */
+/* Returns whether a hello comes from another cluster with the same name, such as the one before a recovery. */
+bool hello_is_of_namesake(const struct hello *hello, struct speaker *self);
+
+/* Checks a hello that this node received. It must be of a version that this node speaks, come from the same cluster, and
+ * be meant for this node. Its sender need not be a member. If neither node knows of the cluster's birth, their configs
+ * must list the same members. Both programs must understand the feature level in force. *version: the one that the
+ * connection uses. Raises PROTOCOL_ERROR. */
 bool hello_check(const struct hello *hello, struct speaker *self, uint32_t *version, struct mailraft_error *err);
 
 /* Checks, for the caller, that an answer comes from the member that it called and belongs to this connection. `answer`

@@ -11,38 +11,20 @@
 static const size_t CREDIT_BYTES[CHANNEL_COUNT] = {
     [CHANNEL_URGENT] = 256 * 1024, [CHANNEL_BULK] = 1024 * 1024, [CHANNEL_CLIENTS] = 1024 * 1024};
 
-#define URGENT_BYTES (256 * 1024) /* how much may wait in an outbox of the urgent channel */
+struct call {
+    raft_id id; /* NO_ONE: we have hung up, and the writers are about to end */
+    struct writers *writers;
+};
 
 struct mailbox {
     struct mailbox_shared shared;
+    struct members members; /* are called at the start */
     struct arrivals *arrivals;
     struct listener listener;
-    struct writer writers[MEMBERS_MAX * CHANNEL_COUNT];
-    int writer_count; /* how many were started */
+    struct call *calls;
+    size_t call_count;
+    uint64_t hang_ups; /* the upper half of new connections' numbers, so that they grow if a peer is called again */
 };
-
-static size_t outbox_bytes_max(const struct mailbox_shared *shared, enum channel channel)
-{
-    return channel == CHANNEL_BULK ? MAILBOX_BULK_BYTES + WIRE_BULK_BYTES_MAX(shared->entry_bytes_max) : URGENT_BYTES;
-}
-
-/* Makes an outbox and a credit for each peer and channel. Returns false if no descriptors are left. Then mailbox_free()
- * frees those that were made. */
-static bool make_outboxes(struct mailbox_shared *shared, struct mailraft_error *err)
-{
-    const struct members *members = &shared->self.members;
-    for (int i = 0; i < members->count; i++) {
-        if (members->list[i].id == shared->self.id)
-            continue;
-        for (int channel = 0; channel < CHANNEL_COUNT; channel++) {
-            shared->credits[i][channel] = credit_new(CREDIT_BYTES[channel]);
-            shared->outboxes[i][channel] = outbox_new(outbox_bytes_max(shared, (enum channel)channel), err);
-            if (shared->outboxes[i][channel] == NULL)
-                return false;
-        }
-    }
-    return true;
-}
 
 static struct mailbox *mailbox_new(const struct mailbox_settings *settings, struct pile *pile, struct log *log,
                                    struct mailraft_error *err)
@@ -59,40 +41,25 @@ static struct mailbox *mailbox_new(const struct mailbox_settings *settings, stru
     shared->log = log;
     shared->entry_bytes_max = settings->entry_bytes_max;
     complaints_init(&shared->complaints, log);
-    if (make_outboxes(shared, err))
-        return mailbox;
-    mailbox_free(mailbox);
-    return NULL;
+    mailbox->members = settings->members;
+    for (int i = 0; i < PEERS_MAX; i++)
+        for (int channel = 0; channel < CHANNEL_COUNT; channel++)
+            shared->credits[i][channel] = credit_new(CREDIT_BYTES[channel]);
+    return mailbox;
 }
 
 void mailbox_free(struct mailbox *mailbox)
 {
     if (mailbox == NULL)
         return;
-    for (int i = 0; i < MEMBERS_MAX; i++)
-        for (int channel = 0; channel < CHANNEL_COUNT; channel++) {
-            outbox_free(mailbox->shared.outboxes[i][channel]);
+    for (int i = 0; i < PEERS_MAX; i++)
+        for (int channel = 0; channel < CHANNEL_COUNT; channel++)
             credit_free(mailbox->shared.credits[i][channel]);
-        }
+    memory_free(mailbox->calls);
     complaints_fini(&mailbox->shared.complaints);
     speaker_fini(&mailbox->shared.self);
     bell_fini(&mailbox->shared.stop);
     memory_free(mailbox);
-}
-
-/* Starts the writers of the urgent channel first, so that elections need not wait for the others to connect. */
-static bool start_writers(struct mailbox *mailbox, struct mailraft_error *err)
-{
-    struct mailbox_shared *shared = &mailbox->shared;
-    for (int channel = 0; channel < CHANNEL_COUNT; channel++)
-        for (int i = 0; i < shared->self.members.count; i++) {
-            if (shared->outboxes[i][channel] == NULL) /* this node */
-                continue;
-            if (!writer_start(&mailbox->writers[mailbox->writer_count], shared, i, (enum channel)channel, err))
-                return false;
-            mailbox->writer_count++;
-        }
-    return true;
 }
 
 struct mailbox *mailbox_open(const struct mailbox_settings *settings, struct pile *pile, struct log *log,
@@ -111,21 +78,74 @@ struct mailbox *mailbox_open(const struct mailbox_settings *settings, struct pil
 
 bool mailbox_start(struct mailbox *mailbox, struct mailraft_error *err)
 {
-    return listener_start(&mailbox->listener, err) && start_writers(mailbox, err);
+    bool good = listener_start(&mailbox->listener, err);
+    for (int i = 0; good && i < mailbox->members.count; i++) {
+        const struct member *member = &mailbox->members.list[i];
+        if (member->id != mailbox->shared.self.id)
+            good = mailbox_call(mailbox, member->id, &(struct hints){1, {member->peer}}, err);
+    }
+    return good;
 }
 
-static struct outbox *outbox_to(const struct mailbox *mailbox, raft_id to, enum channel channel)
+static struct call *find_call(const struct mailbox *mailbox, raft_id id)
 {
-    int position = members_find(&mailbox->shared.self.members, to);
-    assert(position >= 0 && to != mailbox->shared.self.id);
-    return mailbox->shared.outboxes[position][channel];
+    for (size_t i = 0; i < mailbox->call_count; i++)
+        if (mailbox->calls[i].id == id)
+            return &mailbox->calls[i];
+    return NULL;
+}
+
+/* Frees the writers that have ended since we hung up. */
+static void sweep_calls(struct mailbox *mailbox)
+{
+    for (size_t i = mailbox->call_count; i-- > 0;)
+        if (writers_have_ended(mailbox->calls[i].writers)) {
+            writers_stop(mailbox->calls[i].writers);
+            mailbox->calls[i] = mailbox->calls[--mailbox->call_count];
+        }
+}
+
+bool mailbox_call(struct mailbox *mailbox, raft_id id, const struct hints *hints, struct mailraft_error *err)
+{
+    sweep_calls(mailbox);
+    const struct call *call = find_call(mailbox, id);
+    if (call != NULL) {
+        writers_redirect(call->writers, hints);
+        return true;
+    }
+    struct writers *writers = writers_start(&mailbox->shared, id, hints, mailbox->hang_ups << 32, err);
+    if (writers == NULL)
+        return false;
+    mailbox->calls = memory_resize(mailbox->calls, (mailbox->call_count + 1) * sizeof *mailbox->calls);
+    mailbox->calls[mailbox->call_count++] = (struct call){id, writers};
+    return true;
+}
+
+void mailbox_hang_up(struct mailbox *mailbox, raft_id id)
+{
+    struct call *call = find_call(mailbox, id);
+    if (call == NULL)
+        return;
+    writers_close(call->writers);
+    call->id = NO_ONE;
+    mailbox->hang_ups++;
+}
+
+/* Takes the frame. */
+static void send_frame(const struct mailbox *mailbox, raft_id to, enum channel channel, struct frame *frame)
+{
+    const struct call *call = find_call(mailbox, to);
+    if (call != NULL)
+        outbox_send(writers_outbox(call->writers, channel), frame);
+    else
+        frame_free(frame);
 }
 
 void mailbox_send(struct mailbox *mailbox, raft_id to, enum channel channel, const struct message *message,
                   const struct batch *entries)
 {
     assert(entries == NULL || channel == CHANNEL_BULK);
-    outbox_send(outbox_to(mailbox, to, channel), wire_write_message(message, entries, true));
+    send_frame(mailbox, to, channel, wire_write_message(message, entries, true));
 }
 
 void mailbox_forward(struct mailbox *mailbox, raft_id to, const struct message *message,
@@ -136,12 +156,13 @@ void mailbox_forward(struct mailbox *mailbox, raft_id to, const struct message *
     sized.large_bytes = large->size;
     struct frame *frame = wire_write_body(&sized, body->bytes, body->size);
     frame_add_large(frame, large);
-    outbox_send(outbox_to(mailbox, to, CHANNEL_CLIENTS), frame);
+    send_frame(mailbox, to, CHANNEL_CLIENTS, frame);
 }
 
 size_t mailbox_waiting_bytes(struct mailbox *mailbox, raft_id to, enum channel channel)
 {
-    return outbox_waiting_bytes(outbox_to(mailbox, to, channel));
+    const struct call *call = find_call(mailbox, to);
+    return call != NULL ? outbox_waiting_bytes(writers_outbox(call->writers, channel)) : 0;
 }
 
 uint64_t mailbox_incarnation(const struct mailbox *mailbox)
@@ -161,19 +182,20 @@ void mailbox_set_feature_level(struct mailbox *mailbox, uint32_t level)
 
 static void close_credits(struct mailbox_shared *shared)
 {
-    for (int i = 0; i < shared->self.members.count; i++)
+    for (int i = 0; i < PEERS_MAX; i++)
         for (int channel = 0; channel < CHANNEL_COUNT; channel++)
-            if (shared->credits[i][channel] != NULL)
-                credit_close(shared->credits[i][channel]);
+            credit_close(shared->credits[i][channel]);
 }
 
 void mailbox_stop(struct mailbox *mailbox)
 {
     bell_ring(&mailbox->shared.stop);
+    for (size_t i = 0; i < mailbox->call_count; i++)
+        writers_close(mailbox->calls[i].writers);
     close_credits(&mailbox->shared);
     arrivals_shut(mailbox->arrivals);
     listener_stop(&mailbox->listener);
-    for (int i = 0; i < mailbox->writer_count; i++)
-        thread_join(&mailbox->writers[i].thread);
+    while (mailbox->call_count > 0)
+        writers_stop(mailbox->calls[--mailbox->call_count].writers);
     arrivals_free(mailbox->arrivals);
 }

@@ -4,6 +4,8 @@
  * Channels:    each pair of members has three connections in each direction. The urgent channel carries elections,
  *              heartbeats and answers. The bulk channel carries log entries. The clients channel carries the requests
  *              of clients, and the replies. So no load delays a heartbeat, and no request or reply delays an entry.
+ * Peers:       any node of the same cluster may connect to this one, because it may be a member that this node does
+ *              not know yet. This node connects to the members in the settings, and to those that the server calls.
  * Threads:     a listener, a reader for each connection that a peer opens to this node, and a writer for each peer and
  *              channel, which connects to the peer. Only the server's thread, which takes letters from the pile, may
  *              send. Any thread may call mailbox_set_uuid() and mailbox_set_feature_level(). The rest is for the thread
@@ -30,12 +32,20 @@
 #define MAILBOX_BULK_BYTES      (2 * 1024 * 1024)
 #define MAILBOX_ENTRY_BYTES_MAX (64 * 1024 * 1024) /* the largest max_entry_bytes that a config may have */
 
+#define HINTS_MAX 3
+
 struct mailbox;
+
+/* The addresses at which a peer may be. Its hello shows which one is right. */
+struct hints {
+    int count;
+    struct address list[HINTS_MAX];
+};
 
 struct mailbox_settings {
     char cluster_name[CLUSTER_NAME_MAX];
-    raft_id id; /* of this node, which is one of the members */
-    struct members members;
+    raft_id id;                                /* of this node, which is one of the members */
+    struct members members;                    /* as the config lists them */
     struct address listen;                     /* where to bind; the port is not 0 */
     struct data_id data_id;                    /* of this node's data folder */
     struct cluster_uuid cluster_uuid;          /* zeros: not known yet */
@@ -58,6 +68,14 @@ struct mailbox *mailbox_open(const struct mailbox_settings *settings, struct pil
 
 /* Starts the threads. From then on mail is sent and received. Raises SERVER_ERROR if a thread cannot be started. */
 bool mailbox_start(struct mailbox *mailbox, struct mailraft_error *err);
+
+/* Keeps connections to a peer open from now on. If the mailbox does so already, it takes the new addresses, and tries at
+ * once to open the connections that are missing. Raises SERVER_ERROR if there are no threads or descriptors left. */
+bool mailbox_call(struct mailbox *mailbox, raft_id id, const struct hints *hints, struct mailraft_error *err);
+
+/* Closes this node's connections to a peer, without waiting. Messages to the peer are thrown away until it is called
+ * again. */
+void mailbox_hang_up(struct mailbox *mailbox, raft_id id);
 
 /* Sends a message to a member. entries: those that a REQUEST_APPEND_ENTRIES on the bulk channel carries, or NULL. They
  * stay the caller's; the outbox takes references. Without a connection the message waits. A full outbox may drop it. */

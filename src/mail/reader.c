@@ -26,12 +26,14 @@ static bool shake_hands(struct arrival *arrival, struct hello *theirs, struct ma
     struct speaker *self = &arrival->shared->self;
     int64_t deadline_us = clock_now_us() + HANDSHAKE_US;
     uint32_t version;
-    if (!handshake_hear(arrival->stream, theirs, deadline_us, NULL, err) || !hello_check(theirs, self, &version, err) ||
-        !arrivals_admit(arrival, theirs, err))
+    if (!handshake_hear(arrival->stream, theirs, deadline_us, NULL, err))
         return false;
     struct hello ours;
     hello_make(&ours, self, theirs->sender, theirs->channel, theirs->connection);
-    if (!handshake_say(arrival->stream, &ours, err))
+    if (hello_is_of_namesake(theirs, self))
+        handshake_say(arrival->stream, &ours, err); /* so both ends refuse each other, with a reason */
+    if (!hello_check(theirs, self, &version, err) || !arrivals_admit(arrival, theirs, err) ||
+        !handshake_say(arrival->stream, &ours, err))
         return false;
     log_debug(arrival->shared->log, "Connection %" PRIu64 " of %" PRId32 " from %s version=%" PRIu32,
               theirs->connection, theirs->sender, stream_peer(arrival->stream), version);
@@ -141,9 +143,10 @@ static void read_connection(struct arrival *arrival, const struct hello *hello, 
     };
     struct letter *connected = letter_new(LETTER_CONNECTED);
     connected->hello = hello_introduction(hello);
+    connected->member = memory_new(sizeof *connected->member);
+    *connected->member = (struct member){hello->sender, hello->peer, hello->client, hello->admin};
     deliver(&reader, connected);
     arrivals_replace(arrival);
-    outbox_nudge(shared->outboxes[arrival->position][hello->channel]); /* the peer runs, so our writer can connect */
     while (read_message(&reader, err))
         ;
     deliver(&reader, letter_new(LETTER_DISCONNECTED));

@@ -17,17 +17,16 @@
 #define FLOWING_EVERY_US 100000
 
 struct mailbox_shared {
-    struct speaker self;          /* what this node says about itself, and the list of members */
+    struct speaker self;          /* what this node says about itself */
     struct pile *pile;            /* where readers and writers put letters for the server; borrowed from the node */
     struct log *log;              /* borrowed from the node */
     size_t entry_bytes_max;       /* a received entry may not be larger */
     bool local;                   /* only this machine can connect to us */
     struct complaints complaints; /* limits the log lines about what others do wrong */
-    struct bell stop;             /* rung once, by mailbox_stop(): threads that wait for a socket wait for this, too */
+    struct bell stop;             /* rung once, by mailbox_stop(): it ends the listener */
 
-    /* One per peer and channel. The first index is the peer's position in self.members.list; NULL for this node. */
-    struct outbox *outboxes[MEMBERS_MAX][CHANNEL_COUNT]; /* what waits to be sent to the peer */
-    struct credit *credits[MEMBERS_MAX][CHANNEL_COUNT];  /* how much received mail may lie on the pile */
+    /* How much received mail may lie on the pile. The first index is the position of an arrival (arrivals.h). */
+    struct credit *credits[PEERS_MAX][CHANNEL_COUNT];
 };
 
 #endif

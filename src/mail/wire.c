@@ -114,6 +114,7 @@ static struct frame *write_packet(const struct message *message, size_t body_siz
     packet.part_offset = message->part_offset;
     packet.file_bytes = message->file_bytes;
     packet.wants_snapshot = message->wants_snapshot;
+    packet.loading = message->loading;
     return frame_pack(&packet, body_size, entries, droppable);
 }
 
@@ -148,6 +149,14 @@ struct frame *wire_write_body(const struct message *message, const uint8_t *body
     return frame;
 }
 
+static char *write_address(const struct address *address, char text[ADDRESS_TEXT_MAX])
+{
+    text[0] = '\0';
+    if (address->port != 0)
+        address_format(address, text, ADDRESS_TEXT_MAX);
+    return text;
+}
+
 struct frame *wire_write_hello(const struct hello *hello)
 {
     struct hello said = *hello; /* a copy, as above */
@@ -168,6 +177,10 @@ struct frame *wire_write_hello(const struct hello *hello)
     hello_packet.feature_allowed = said.feature_allowed;
     hello_packet.feature_level = said.feature_level;
     hello_packet.memory_bytes_max = said.memory_bytes_max;
+    char peer[ADDRESS_TEXT_MAX], client[ADDRESS_TEXT_MAX], admin[ADDRESS_TEXT_MAX];
+    hello_packet.peer = write_address(&said.peer, peer);
+    hello_packet.client = write_address(&said.client, client);
+    hello_packet.admin = write_address(&said.admin, admin);
     Mailraft__RaftMessage packet = MAILRAFT__RAFT_MESSAGE__INIT;
     packet.type_of_message = HELLO;
     packet.server_id = said.sender;
@@ -309,6 +322,7 @@ static void copy_message(struct message *message, const Mailraft__RaftMessage *p
         .part_offset = packet->part_offset,
         .file_bytes = packet->file_bytes,
         .wants_snapshot = packet->wants_snapshot,
+        .loading = packet->loading,
     };
     if (packet->data_id.len == DATA_ID_SIZE)
         memcpy(message->data_id.bytes, packet->data_id.data, DATA_ID_SIZE);
@@ -404,6 +418,12 @@ static bool check_hello(const Mailraft__RaftMessage *packet, struct mailraft_err
     return true;
 }
 
+static bool read_address(const char *text, struct address *address, struct mailraft_error *err)
+{
+    return text[0] == '\0' || address_parse(text, address) ||
+           error_raise(err, &PROTOCOL_ERROR, "a hello names an address that is not host:port");
+}
+
 bool wire_read_hello(const uint8_t *rest, size_t size, struct hello *hello, struct mailraft_error *err)
 {
     struct arena arena;
@@ -429,5 +449,6 @@ bool wire_read_hello(const uint8_t *rest, size_t size, struct hello *hello, stru
     strcpy(hello->cluster_name, said->cluster_name);
     memcpy(hello->cluster_uuid.bytes, said->cluster_uuid.data, CLUSTER_UUID_SIZE);
     memcpy(hello->data_id.bytes, said->data_id.data, DATA_ID_SIZE);
-    return true;
+    return read_address(said->peer, &hello->peer, err) && read_address(said->client, &hello->client, err) &&
+           read_address(said->admin, &hello->admin, err);
 }

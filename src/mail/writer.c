@@ -1,12 +1,49 @@
 #include "mail/writer.h"
 
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/memory.h"
 #include "base/random.h"
 #include "mail/handshake.h"
 #include "net/resolve.h"
+
+#define URGENT_BYTES (256 * 1024) /* how much may wait in an outbox of the urgent channel */
+
+/* Where the last logged reason for "Can't reach" was raised. file NULL: none was logged since a success. */
+struct reason {
+    const char *file;
+    int line, os_errno;
+};
+
+struct writer {
+    struct mailbox_shared *shared;
+    struct writers *peer; /* what the writers to this peer share */
+    enum channel channel;
+    struct outbox *outbox;
+    struct thread thread;
+
+    /* Only the writer's thread uses these. */
+    int hint;                       /* which of the peer's addresses it tries or uses ... */
+    char address[ADDRESS_TEXT_MAX]; /* ... and that one as text, for the log */
+    uint64_t connection;            /* the number of the last attempt */
+    int64_t backoff_us;             /* the longest pause before the next attempt */
+    int64_t flowing_us;             /* since when frames wait for the socket, or when the last LETTER_FLOWING was put */
+    bool warned;                    /* that the peer cannot reach us */
+    struct reason logged[HINTS_MAX];
+};
+
+struct writers {
+    raft_id id;
+    struct bell stop; /* threads that wait for a socket wait for this, too */
+    struct writer list[CHANNEL_COUNT];
+    int started;        /* how many threads */
+    _Atomic int ended;  /* how many of them */
+    struct mutex mutex; /* guards the hints */
+    struct hints hints;
+};
 
 /* ---- Reports to the operator and to the server ---- */
 
@@ -22,11 +59,9 @@ static void log_event(const struct writer *writer, enum log_level level, const c
 
 static void log_unreached(struct writer *writer, const struct mailraft_error *err)
 {
-    bool repeated = writer->logged.file == err->file && writer->logged.line == err->line &&
-                    writer->logged.os_errno == err->os_errno;
-    writer->logged.file = err->file;
-    writer->logged.line = err->line;
-    writer->logged.os_errno = err->os_errno;
+    struct reason *logged = &writer->logged[writer->hint];
+    bool repeated = logged->file == err->file && logged->line == err->line && logged->os_errno == err->os_errno;
+    *logged = (struct reason){err->file, err->line, err->os_errno};
     log_event(writer, repeated ? LOG_DEBUG : error_is(err, &PROTOCOL_ERROR) ? LOG_WARN : LOG_INFO, "Can't reach", err);
 }
 
@@ -71,13 +106,13 @@ static void put_letter(struct writer *writer, enum letter_kind kind, const struc
 
 /* ---- Connecting ---- */
 
-/* Connects to the first of the peer's addresses that answers. */
-static struct stream *connect_to_peer(struct writer *writer, struct mailraft_error *err)
+/* Connects to the first IP address of a host that answers. */
+static struct stream *connect_to_peer(struct writer *writer, const struct address *address, struct mailraft_error *err)
 {
-    const struct bell *stop = &writer->shared->stop;
+    const struct bell *stop = &writer->peer->stop;
     const struct patience patience = {.deadline_us = CLOCK_NEVER, .stop = stop};
     struct resolved resolved;
-    if (!resolve(&writer->peer->peer, &patience, &resolved, err))
+    if (!resolve(address, &patience, &resolved, err))
         return NULL;
     warn_local(writer, &resolved.list[0]);
     struct stream *stream = NULL;
@@ -95,18 +130,31 @@ static bool shake_hands(struct writer *writer, struct stream *stream, struct hel
     hello_make(&ours, &shared->self, writer->peer->id, writer->channel, ++writer->connection);
     if (!handshake_say(stream, &ours, err))
         return false;
-    if (!handshake_hear(stream, theirs, deadline_us, &shared->stop, err))
+    if (!handshake_hear(stream, theirs, deadline_us, &writer->peer->stop, err))
         return error_prefix(err, "no answer to our hello");
     uint32_t version;
     return hello_check(theirs, &shared->self, &version, err) && hello_check_answer(theirs, &ours, err);
 }
 
-static struct stream *open_connection(struct writer *writer, struct hello *theirs, struct mailraft_error *err)
+/* Returns a connection to one of the peer's addresses, or NULL. Logs why the others failed. */
+static struct stream *open_connection(struct writer *writer, struct hello *theirs)
 {
-    struct stream *stream = connect_to_peer(writer, err);
-    if (stream == NULL || shake_hands(writer, stream, theirs, err))
-        return stream;
-    stream_close(stream);
+    mutex_lock(&writer->peer->mutex);
+    const struct hints hints = writer->peer->hints;
+    mutex_unlock(&writer->peer->mutex);
+    for (int i = 0; i < hints.count; i++, writer->hint++) {
+        struct mailraft_error err;
+        writer->hint %= hints.count;
+        address_format(&hints.list[writer->hint], writer->address, sizeof writer->address);
+        struct stream *stream = connect_to_peer(writer, &hints.list[writer->hint], &err);
+        if (stream != NULL && shake_hands(writer, stream, theirs, &err))
+            return stream;
+        if (stream != NULL)
+            stream_close(stream);
+        if (bell_is_rung(&writer->peer->stop))
+            break;
+        log_unreached(writer, &err);
+    }
     return NULL;
 }
 
@@ -124,14 +172,14 @@ static void tell_flowing(struct writer *writer)
 
 /* Waits until there is something to do, and sends what the socket takes. *waiting: whether frames wait for room in the
  * socket, before the call and after it. Returns false if the connection has ended, with the reason in err, or if the
- * mailbox stops, with no class in err. */
+ * writer is closed, with no class in err. */
 static bool wait_and_send(struct writer *writer, struct stream *stream, bool *waiting, struct mailraft_error *err)
 {
     const struct bell *bell = outbox_bell(writer->outbox);
     struct pollfd fds[] = {
         {.fd = stream_fd(stream), .events = *waiting ? POLLIN | POLLOUT : POLLIN},
         {.fd = bell->fd, .events = POLLIN},
-        {.fd = writer->shared->stop.fd, .events = POLLIN},
+        {.fd = writer->peer->stop.fd, .events = POLLIN},
     };
     poll_until(fds, 3, CLOCK_NEVER);
     if (!*waiting)
@@ -147,7 +195,7 @@ static bool wait_and_send(struct writer *writer, struct stream *stream, bool *wa
     return fds[2].revents == 0;
 }
 
-/* Sends what comes into the outbox, until the connection ends or the mailbox stops. */
+/* Sends what comes into the outbox, until the connection ends or the writer is closed. */
 static void use_connection(struct writer *writer, struct stream *stream, const struct hello *theirs,
                            struct mailraft_error *err)
 {
@@ -171,14 +219,11 @@ static void attempt(struct writer *writer)
 {
     struct mailraft_error err;
     struct hello theirs;
-    struct stream *stream = open_connection(writer, &theirs, &err);
+    struct stream *stream = open_connection(writer, &theirs);
     int64_t connected_us = clock_now_us();
-    if (stream == NULL) {
-        if (!bell_is_rung(&writer->shared->stop))
-            log_unreached(writer, &err);
+    if (stream == NULL)
         return;
-    }
-    writer->logged.file = NULL;
+    writer->logged[writer->hint].file = NULL;
     use_connection(writer, stream, &theirs, &err);
     stream_close(stream);
     if (err.class != NULL)
@@ -194,7 +239,7 @@ static void attempt(struct writer *writer)
 static void pause_before_next(struct writer *writer)
 {
     const struct bell *bell = outbox_bell(writer->outbox);
-    struct pollfd fds[] = {{.fd = bell->fd, .events = POLLIN}, {.fd = writer->shared->stop.fd, .events = POLLIN}};
+    struct pollfd fds[] = {{.fd = bell->fd, .events = POLLIN}, {.fd = writer->peer->stop.fd, .events = POLLIN}};
     int64_t pause_us = random_between(writer->backoff_us / 2, writer->backoff_us);
     poll_until(fds, 2, clock_now_us() + pause_us);
     bell_silence(bell);
@@ -206,24 +251,85 @@ static void pause_before_next(struct writer *writer)
 static void writer_main(void *context)
 {
     struct writer *writer = context;
-    while (!bell_is_rung(&writer->shared->stop)) {
+    while (!bell_is_rung(&writer->peer->stop)) {
         attempt(writer);
         pause_before_next(writer);
     }
+    writer->peer->ended++;
 }
 
-bool writer_start(struct writer *writer, struct mailbox_shared *shared, int position, enum channel channel,
-                  struct mailraft_error *err)
+/* ---- All writers to a peer ---- */
+
+static bool start_next(struct writers *writers, struct mailbox_shared *shared, uint64_t connection,
+                       struct mailraft_error *err)
 {
+    enum channel channel = (enum channel)writers->started;
+    struct writer *writer = &writers->list[channel];
+    size_t bulk_bytes = MAILBOX_BULK_BYTES + WIRE_BULK_BYTES_MAX(shared->entry_bytes_max);
     *writer = (struct writer){
         .shared = shared,
-        .peer = &shared->self.members.list[position],
+        .peer = writers,
         .channel = channel,
-        .outbox = shared->outboxes[position][channel],
+        .outbox = outbox_new(channel == CHANNEL_BULK ? bulk_bytes : URGENT_BYTES, err),
+        .connection = connection,
         .backoff_us = WRITER_BACKOFF_MIN_US,
     };
-    address_format(&writer->peer->peer, writer->address, sizeof writer->address);
     char name[16];
-    snprintf(name, sizeof name, "to %" PRId32, writer->peer->id);
-    return thread_start(&writer->thread, name, writer_main, writer, err);
+    snprintf(name, sizeof name, "to %" PRId32, writers->id);
+    return writer->outbox != NULL && thread_start(&writer->thread, name, writer_main, writer, err);
+}
+
+struct writers *writers_start(struct mailbox_shared *shared, raft_id id, const struct hints *hints, uint64_t connection,
+                              struct mailraft_error *err)
+{
+    struct writers *writers = memory_new(sizeof *writers);
+    if (!bell_init(&writers->stop, err)) {
+        memory_free(writers);
+        return NULL;
+    }
+    writers->id = id;
+    writers->hints = *hints;
+    mutex_init(&writers->mutex);
+    while (writers->started < CHANNEL_COUNT && start_next(writers, shared, connection, err))
+        writers->started++;
+    if (writers->started == CHANNEL_COUNT)
+        return writers;
+    writers_stop(writers);
+    return NULL;
+}
+
+void writers_redirect(struct writers *writers, const struct hints *hints)
+{
+    mutex_lock(&writers->mutex);
+    writers->hints = *hints;
+    mutex_unlock(&writers->mutex);
+    for (int channel = 0; channel < CHANNEL_COUNT; channel++)
+        outbox_nudge(writers->list[channel].outbox);
+}
+
+struct outbox *writers_outbox(const struct writers *writers, enum channel channel)
+{
+    return writers->list[channel].outbox;
+}
+
+void writers_close(struct writers *writers)
+{
+    bell_ring(&writers->stop);
+}
+
+bool writers_have_ended(const struct writers *writers)
+{
+    return writers->ended == writers->started;
+}
+
+void writers_stop(struct writers *writers)
+{
+    writers_close(writers);
+    for (int channel = 0; channel < writers->started; channel++)
+        thread_join(&writers->list[channel].thread);
+    for (int channel = 0; channel < CHANNEL_COUNT; channel++)
+        outbox_free(writers->list[channel].outbox);
+    mutex_fini(&writers->mutex);
+    bell_fini(&writers->stop);
+    memory_free(writers);
 }

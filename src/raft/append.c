@@ -50,6 +50,7 @@ static void acknowledge(struct server *server, raft_id to, const struct link *li
                              .entries_appended = true,
                              .match_index = acknowledgeable(server),
                              .room = server->room,
+                             .loading = server_loads(server),
                              .wants_snapshot = server->parted,
                              .round = round,
                              .digest = digest_newest(server)};

@@ -44,7 +44,7 @@ static void begin_round(struct server *server, enum campaign_phase phase)
 {
     server->phase = phase;
     server->campaign_round++;
-    server->granted = quorum_counts(server, server->self) ? 1U << server->self : 0;
+    server->granted = quorum_counts(server, server->self) ? 1ULL << server->self : 0;
     server->refused = 0;
     server->round_lost = false;
     timer_start_round(server);
@@ -52,7 +52,7 @@ static void begin_round(struct server *server, enum campaign_phase phase)
 
 static void ask(struct server *server, enum message_type type, raft_term term)
 {
-    for (int i = 0; i < server->settings.members.count; i++) {
+    for (int i = 0; i < server->peer_count; i++) {
         struct message request = {.type_of_message = type,
                                   .curr_term = term,
                                   .last_log_index = raft_log_last_index(&server->raft_log),
@@ -60,8 +60,8 @@ static void ask(struct server *server, enum message_type type, raft_term term)
                                   .transfer = server->transfer,
                                   .data_id = quorum_data_id(server, i),
                                   .round = server->campaign_round};
-        if (i != server->self)
-            server_send(server, server->settings.members.list[i].id, &request);
+        if (i != server->self && quorum_is_voter(server, i))
+            server_send(server, server->peers[i].id, &request);
     }
 }
 
@@ -77,16 +77,14 @@ static void count_pre_votes(struct server *server)
     if (!quorum_has(server, server->granted))
         return;
     char why[60];
-    snprintf(why, sizeof why, "pre-vote won %d/%d", __builtin_popcount(server->granted),
-             server->settings.members.count);
+    snprintf(why, sizeof why, "pre-vote won %d/%d", __builtin_popcountll(server->granted), quorum_voters(server));
     stand(server, why);
 }
 
 static void count_votes(struct server *server)
 {
     if (quorum_has(server, server->granted))
-        server_transition(server, LEADER, "votes %d/%d", __builtin_popcount(server->granted),
-                          server->settings.members.count);
+        server_transition(server, LEADER, "votes %d/%d", __builtin_popcountll(server->granted), quorum_voters(server));
 }
 
 static void ask_pre_votes(struct server *server)
@@ -119,18 +117,18 @@ static void go_on(struct server *server)
 /* Returns whether too few members can still grant. A member that has no connection to us is not expected to answer. */
 static bool is_lost(const struct server *server)
 {
-    uint32_t hopes = server->granted;
-    for (int i = 0; i < server->settings.members.count; i++)
+    peer_set hopes = server->granted;
+    for (int i = 0; i < server->peer_count; i++)
         if (server->peers[i].connected[CHANNEL_URGENT] && quorum_counts(server, i) && (server->refused >> i & 1U) == 0)
-            hopes |= 1U << i;
+            hopes |= 1ULL << i;
     return !quorum_has(server, hopes);
 }
 
 /* Notes who granted or refused. Votes are sets of members, so an answer that arrives twice counts once. */
 static void note_answer(struct server *server, const char *what)
 {
-    int position = members_find(&server->settings.members, server->message->server_id);
-    uint32_t voter = 1U << position;
+    int position = server_find(server, server->message->server_id);
+    peer_set voter = 1ULL << position;
     vote_log(server, is_logged(server) ? LOG_INFO : LOG_DEBUG, "Reading mail from", server->message->server_id, what,
              server->message);
     if (server->message->vote_granted && quorum_counts(server, position))
@@ -226,6 +224,7 @@ static void handle_message(struct server *server)
     case REQUEST_PRE_VOTE:
     case FORWARD:
     case FORWARDED:
+    case NOT_A_MEMBER:
         break;
     }
 }
@@ -239,10 +238,10 @@ static void log_summary(struct server *server)
     server->summary_due_us = server->now_us + SUMMARY_EVERY_US;
     char missing[MEMBERS_MAX * 12] = "";
     size_t used = 0;
-    for (int i = 0; i < server->settings.members.count; i++)
-        if (((server->granted | server->refused) >> i & 1U) == 0)
+    for (int i = 0; i < server->peer_count; i++)
+        if (quorum_is_voter(server, i) && ((server->granted | server->refused) >> i & 1U) == 0)
             used += (size_t)snprintf(missing + used, sizeof missing - used, "%s%d", used > 0 ? "," : "",
-                                     server->settings.members.list[i].id);
+                                     server->peers[i].id);
     log_info(server->log, "Still no leader rounds=%d not_reached=%s", server->rounds_failed,
              used > 0 ? missing : "none");
 }
@@ -261,8 +260,8 @@ static void start_over(struct server *server)
     if (is_logged(server))
         log_info(server->log, "Pre-vote! cause=\"%s, %s granted %d/%d\" term_wanted=%" PRIu64,
                  server->round_lost && server->hint_span_us > 0 ? "round lost" : "election timeout",
-                 server->phase == VOTING ? "votes" : "pre-votes", __builtin_popcount(server->granted),
-                 server->settings.members.count, server->current_term + 1);
+                 server->phase == VOTING ? "votes" : "pre-votes", __builtin_popcountll(server->granted),
+                 quorum_voters(server), server->current_term + 1);
     else
         log_summary(server);
     timer_round_failed(server);

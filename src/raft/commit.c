@@ -49,9 +49,13 @@ void commit_advance(struct server *server, raft_index index)
     if (index <= server->commit_index)
         return;
     assert(index <= raft_log_last_index(&server->raft_log));
+    bool was_settled = server_is_settled(server) && server->commit_index >= server->term_begin_index;
     server->commit_index = index;
     membership_save_uuid(server);
-    joining_propose(server);
+    if (!was_settled && server_is_settled(server)) {
+        membership_settled(server);
+        joining_propose(server);
+    }
     hand_over_all(server);
 }
 

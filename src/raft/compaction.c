@@ -13,10 +13,11 @@
 /* Returns the place of this node in the order in which the members write: the leader is the last one. */
 static int place(const struct server *server)
 {
-    int count = server->settings.members.count;
+    int count = server->configuration.members.count;
     if (server->role == LEADER)
         return count - 1;
-    return server->self < members_find(&server->settings.members, server->leader_id) ? server->self : server->self - 1;
+    int ours = server->peers[server->self].place;
+    return server->settings.id < server->leader_id ? ours : ours - 1;
 }
 
 static uint64_t waste_bytes_max(const struct server *server)
@@ -25,8 +26,8 @@ static uint64_t waste_bytes_max(const struct server *server)
     uint64_t bytes = quarter > least ? quarter : least;
     if (server->room != MAILRAFT_ROOM_ENOUGH && bytes > server->settings.segment_bytes)
         return server->settings.segment_bytes; /* the log can hardly grow now, so it would never reach the limit */
-    return bytes +
-           bytes / 4 * (uint64_t)(place(server) < 0 ? 0 : place(server)) / (uint64_t)server->settings.members.count;
+    uint64_t members = (uint64_t)server->configuration.members.count;
+    return bytes + bytes / 4 * (uint64_t)(place(server) < 0 ? 0 : place(server)) / members;
 }
 
 /* Returns how many bytes of the log's files hold entries after `index`. */
@@ -178,10 +179,10 @@ static raft_index unneeded(const struct server *server, raft_index index)
 {
     if (index > server->handed_index)
         index = server->handed_index;
-    for (int i = 0; i < server->settings.members.count && server->room == MAILRAFT_ROOM_ENOUGH; i++) {
+    for (int i = 0; i < server->peer_count && server->room == MAILRAFT_ROOM_ENOUGH; i++) {
         const struct peer *peer = &server->peers[i];
         raft_index needed = peer->install.sending ? peer->install.part.index : peer->progress.match_index;
-        if (server->role == LEADER && i != server->self && peer->install.holds_log &&
+        if (server->role == LEADER && server_has_follower(server, i) && peer->install.holds_log &&
             server->now_us - peer->answered_sent_us < HOLD_US && needed >= raft_log_base_index(&server->raft_log) &&
             needed < index)
             index = needed;

@@ -1,9 +1,52 @@
 #include "raft/configuration.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <string.h>
 
 #include "base/bytes.h"
+
+/* ---- Members ---- */
+
+bool configuration_has(const struct configuration *configuration, raft_id id)
+{
+    return members_find(&configuration->members, id) >= 0;
+}
+
+bool configuration_has_voter(const struct configuration *configuration, raft_id id)
+{
+    int place = members_find(&configuration->members, id);
+    return place >= 0 && configuration->suffrages[place] == VOTER;
+}
+
+static void move_member(struct configuration *configuration, int from, int to)
+{
+    configuration->members.list[to] = configuration->members.list[from];
+    configuration->data_ids[to] = configuration->data_ids[from];
+    configuration->memory_bytes_max[to] = configuration->memory_bytes_max[from];
+    configuration->suffrages[to] = configuration->suffrages[from];
+}
+
+void configuration_add(struct configuration *configuration, const struct member *member, const struct data_id *data_id,
+                       enum suffrage suffrage)
+{
+    assert(configuration->members.count < MEMBERS_MAX);
+    int place = configuration->members.count++;
+    for (; place > 0 && configuration->members.list[place - 1].id > member->id; place--)
+        move_member(configuration, place - 1, place);
+    configuration->members.list[place] = *member;
+    configuration->data_ids[place] = *data_id;
+    configuration->memory_bytes_max[place] = 0;
+    configuration->suffrages[place] = suffrage;
+}
+
+void configuration_remove(struct configuration *configuration, raft_id id)
+{
+    int place = members_find(&configuration->members, id);
+    assert(place >= 0);
+    for (configuration->members.count--; place < configuration->members.count; place++)
+        move_member(configuration, place + 1, place);
+}
 
 /* ---- Encoding ---- */
 
@@ -52,6 +95,10 @@ void configuration_encode(const struct configuration *configuration, struct mail
         put_address(payload, &member->client);
         put_address(payload, &member->admin);
     }
+    for (int i = 0; i < configuration->members.count; i++)
+        mailraft_buffer_put(payload, &(uint8_t){(uint8_t)configuration->suffrages[i]}, 1);
+    put_u32(payload, (uint32_t)configuration->joining_id);
+    put_u32(payload, (uint32_t)configuration->leaving_id);
 }
 
 /* ---- Decoding ---- */
@@ -131,6 +178,30 @@ static bool take_member(struct payload *payload, struct configuration *configura
            take_address(payload, &member->client) && take_address(payload, &member->admin);
 }
 
+static bool take_suffrages(struct payload *payload, struct configuration *configuration)
+{
+    size_t count = (size_t)configuration->members.count;
+    const uint8_t *bytes = take(payload, count);
+    if (bytes == NULL || memchr(bytes, VOTER, count) == NULL)
+        return false;
+    for (size_t i = 0; i < count; i++) {
+        if (bytes[i] > NEWCOMER)
+            return false;
+        configuration->suffrages[i] = bytes[i];
+    }
+    return true;
+}
+
+/* Takes the id of a member, or 0. */
+static bool take_listed(struct payload *payload, const struct configuration *configuration, raft_id *id)
+{
+    uint32_t number = 0;
+    if (!take_u32(payload, &number) || number > INT32_MAX)
+        return false;
+    *id = (raft_id)number;
+    return *id == 0 || configuration_has(configuration, *id);
+}
+
 static bool take_all(struct payload *payload, struct configuration *configuration)
 {
     uint32_t count = 0;
@@ -143,7 +214,9 @@ static bool take_all(struct payload *payload, struct configuration *configuratio
         if (!take_member(payload, configuration, i))
             return false;
     configuration->members.count = (int)count;
-    return payload->left == 0;
+    return take_suffrages(payload, configuration) && take_listed(payload, configuration, &configuration->joining_id) &&
+           !configuration_has_voter(configuration, configuration->joining_id) &&
+           take_listed(payload, configuration, &configuration->leaving_id) && payload->left == 0;
 }
 
 bool configuration_decode(const struct entry *entry, struct configuration *configuration, struct mailraft_error *err)

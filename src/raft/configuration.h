@@ -1,6 +1,6 @@
 /* configuration.h - who belongs to the cluster, as a CONFIG entry of the log says it: the cluster's uuid, and each
- * member's id, addresses, data id and memory. The newest CONFIG entry of a log counts, even before it is committed
- * (dissertation, section 4.1).
+ * member's id, vote, addresses, data id and memory. The newest CONFIG entry of a log counts, even before it is
+ * committed (dissertation, section 4.1).
  *
  * Payload, with little-endian numbers:
  *
@@ -11,7 +11,11 @@
  *                    u32  id
  *                    16   data id of its folder; zeros: it has not connected yet, or its folder was taken out
  *                    u64  how much memory it has for the state machine's state; 0: no limit is known
- *                    3 x  u16 length, text: its addresses for peers, clients and admins, "host:port"; length 0: none */
+ *                    3 x  u16 length, text: its addresses for peers, clients and admins, "host:port"; length 0: none
+ *                         after the last member:
+ *                    u8   for each member: enum suffrage
+ *                    u32  joining_id
+ *                    u32  leaving_id */
 #ifndef RAFT_CONFIGURATION_H
 #define RAFT_CONFIGURATION_H
 
@@ -20,6 +24,12 @@
 #include "base/member.h"
 
 #define CONFIGURATION_VERSION_MAX 32 /* bytes, with the final zero */
+
+enum suffrage {
+    VOTER = 0,
+    LEARNER = 1, /* gets the log, but does not count for any majority (dissertation, section 4.2.1) */
+    NEWCOMER = 2 /* a learner that was added only to become a voter; it is removed if that change is taken back */
+};
 
 struct configuration {
     raft_index index; /* of the entry; 0: there is none, because the cluster is not born */
@@ -30,7 +40,20 @@ struct configuration {
     struct members members;
     struct data_id data_ids[MEMBERS_MAX]; /* by position in members, like the next ones */
     uint64_t memory_bytes_max[MEMBERS_MAX];
+    enum suffrage suffrages[MEMBERS_MAX]; /* at least one is VOTER */
+
+    /* The change that an operator wants. It is in the log so that every later leader goes on with it (joining.h). */
+    raft_id joining_id; /* this learner is to get a vote; 0: none */
+    raft_id leaving_id; /* then this member is to be removed; 0: none */
 };
+
+bool configuration_has(const struct configuration *configuration, raft_id id);
+bool configuration_has_voter(const struct configuration *configuration, raft_id id);
+
+/* Adds a member whose id is not listed yet. There must be room for it. */
+void configuration_add(struct configuration *configuration, const struct member *member, const struct data_id *data_id,
+                       enum suffrage suffrage);
+void configuration_remove(struct configuration *configuration, raft_id id); /* the id must be listed */
 
 void configuration_encode(const struct configuration *configuration, struct mailraft_buffer *payload);
 

@@ -43,17 +43,17 @@ static void compare(struct server *server)
 }
 
 /* Which members, one bit for each position, have reported a digest at an entry; `same`: those with this value. */
-static uint32_t reporters(const struct server *server, struct digest digest, uint32_t *same)
+static peer_set reporters(const struct server *server, struct digest digest, peer_set *same)
 {
-    uint32_t all = 0;
+    peer_set all = 0;
     *same = 0;
-    for (int i = 0; i < server->settings.members.count; i++) {
+    for (int i = 0; i < server->peer_count; i++) {
         struct digest theirs = i == server->self ? own_digest(server, digest.index) : server->peers[i].digest;
         if (theirs.index != digest.index || !quorum_counts(server, i))
             continue;
-        all |= 1U << i;
+        all |= 1ULL << i;
         if (theirs.value == digest.value)
-            *same |= 1U << i;
+            *same |= 1ULL << i;
     }
     return all;
 }
@@ -63,11 +63,11 @@ static void look_for_agreement(struct server *server, struct digest digest)
 {
     if (digest.index <= server->agreed_digest.index)
         return;
-    uint32_t same, all = reporters(server, digest, &same);
+    peer_set same, all = reporters(server, digest, &same);
     if (quorum_has(server, same)) {
         server->agreed_digest = digest;
         compare(server);
-    } else if (__builtin_popcount(all) == server->settings.members.count &&
+    } else if (__builtin_popcountll(all) == quorum_voters(server) &&
                server->disagreed_index <= server->agreed_digest.index) {
         server->disagreed_index = digest.index;
         log_error(
@@ -80,7 +80,7 @@ static void look_for_agreement(struct server *server, struct digest digest)
 /* Notes which members have wrong data, as far as their newest digests tell. */
 static void compare_peers(struct server *server)
 {
-    for (int i = 0; i < server->settings.members.count; i++) {
+    for (int i = 0; i < server->peer_count; i++) {
         struct peer *peer = &server->peers[i];
         if (peer->digest.index != 0 && peer->digest.index == server->agreed_digest.index)
             peer->parted = peer->digest.value != server->agreed_digest.value;
@@ -111,7 +111,7 @@ void digest_applied(struct server *server)
 void digest_reported(struct server *server)
 {
     const struct message *answer = server->message;
-    struct peer *peer = &server->peers[members_find(&server->settings.members, answer->server_id)];
+    struct peer *peer = &server->peers[server_find(server, answer->server_id)];
     if (answer->digest.index == 0 ||
         (answer->digest.index == peer->digest.index && answer->digest.value == peer->digest.value))
         return;

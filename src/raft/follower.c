@@ -5,6 +5,7 @@
 #include "raft/inbox.h"
 #include "raft/install.h"
 #include "raft/membership.h"
+#include "raft/proposals.h"
 #include "raft/roles.h"
 #include "raft/timer.h"
 #include "raft/vote.h"
@@ -49,6 +50,8 @@ static void answer_append(struct server *server)
     }
     hear_leader(server);
     append_take(server);
+    if (server->commit_index >= server->message->commit_index)
+        membership_tell_others(server);
     if (server->stop_phase != RUNNING) /* we led and handed over, and this is our successor */
         server_finish(server, server->settings.heartbeat_us);
 }
@@ -115,6 +118,7 @@ static void handle_message(struct server *server)
     case REQUEST_PRE_VOTE:
     case FORWARD:
     case FORWARDED:
+    case NOT_A_MEMBER:
         break;
     }
 }
@@ -126,6 +130,8 @@ static void handle_message(struct server *server)
 static void become_candidate(struct server *server)
 {
     if (!may_stand(server)) {
+        server->leader_silent = true; /* clients must not wait for this leader */
+        proposals_abandon(server);
         timer_restart(server);
         return;
     }

@@ -2,6 +2,7 @@
 
 #include "base/buffer.h"
 #include "base/clock.h"
+#include "raft/changes.h"
 #include "raft/proposals.h"
 #include "raft/reads.h"
 #include "raft/route.h"
@@ -198,6 +199,9 @@ static void take_request(struct server *server, const struct request *request, c
     case REQUEST_QUERY_BEHIND:
         reads_take_forwarded(server, request->bytes, request->size, proposer, request->kind == REQUEST_QUERY_BEHIND);
         break;
+    case REQUEST_ADMIN:
+        changes_take(server, request->bytes, request->size, proposer);
+        break;
     case REQUEST_REPLICAS:
         proposals_count(server, request->index, proposer);
         break;
@@ -209,7 +213,7 @@ static void take_all(struct server *server, bool refuse)
 {
     const struct letter *letter = server->letter;
     struct proposer proposer = {.pile = server->pile, .link = letter->link};
-    bool stuffed = is_stuffed(server, &server->peers[members_find(&server->settings.members, letter->link.peer)]);
+    bool stuffed = is_stuffed(server, &server->peers[server_find(server, letter->link.peer)]);
     struct request request;
     size_t at = 0;
     while (requests_next(&letter->body, &at, &request)) {
@@ -293,11 +297,12 @@ void forward_reply(struct server *server)
 {
     struct letter *letter = server->letter;
     const struct link *link = &letter->reply.link;
-    struct peer *peer = &server->peers[members_find(&server->settings.members, link->peer)];
-    if (!is_present(peer, link)) { /* the member has already told its client that the outcome is uncertain */
-        discard(server, &letter->reply.bytes);
+    int position = server_find(server, link->peer);
+    if (position < 0 || !is_present(&server->peers[position], link)) {
+        discard(server, &letter->reply.bytes); /* the member has told its client that the outcome is uncertain */
         return;
     }
+    struct peer *peer = &server->peers[position];
     bool is_small = letter->reply.bytes.size <= FORWARD_SMALL_BYTES;
     if (is_wrong(server, letter->reply.outcome) || (!is_small && is_stuffed(server, peer))) {
         letter->reply.outcome = OUTCOME_UNCERTAIN; /* for a query, too: NOT_EXECUTED would say that we do not lead */
@@ -318,7 +323,7 @@ void forward_reply(struct server *server)
 
 bool forward_has_gathered(const struct server *server)
 {
-    for (int i = 0; i < server->settings.members.count; i++)
+    for (int i = 0; i < server->peer_count; i++)
         if (server->peers[i].answers.first != NULL)
             return true;
     return server->forwarding.size > 0;
@@ -332,7 +337,7 @@ bool forward_is_full(const struct server *server)
 void forward_flush(struct server *server)
 {
     flush_requests(server);
-    for (int i = 0; i < server->settings.members.count; i++)
+    for (int i = 0; i < server->peer_count; i++)
         flush_answers(server, &server->peers[i]);
 }
 
@@ -343,6 +348,6 @@ void forward_fini(struct server *server)
     slots_fini(&server->forwarded);
     buffer_fini(&server->forwarding);
     buffer_fini(&server->answering);
-    for (int i = 0; i < server->settings.members.count; i++)
+    for (int i = 0; i < server->peer_count; i++)
         drop_answers(server, &server->peers[i]);
 }

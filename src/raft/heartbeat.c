@@ -11,7 +11,7 @@ void heartbeat_begin(struct server *server)
     server->round_marks_set = 0;
     server->clients_room = MAILRAFT_ROOM_ENOUGH;
     server->heartbeat_due_us = server->now_us;
-    for (int i = 0; i < server->settings.members.count; i++) {
+    for (int i = 0; i < server->peer_count; i++) {
         server->peers[i].answered_round = server->earlier_rounds;
         server->peers[i].answered_sent_us = server->now_us;
         server->peers[i].round_trip_us = 0;
@@ -72,9 +72,9 @@ static void number_round(struct server *server)
 static uint32_t round_trip_max_us(const struct server *server)
 {
     int64_t max_us = 0;
-    for (int i = 0; i < server->settings.members.count; i++) {
+    for (int i = 0; i < server->peer_count; i++) {
         const struct peer *peer = &server->peers[i];
-        if (server_is_answered(server, i) && peer->round_trip_us > max_us)
+        if (quorum_is_voter(server, i) && server_is_answered(server, i) && peer->round_trip_us > max_us)
             max_us = peer->round_trip_us;
     }
     return max_us < UINT32_MAX ? (uint32_t)max_us : UINT32_MAX;
@@ -103,8 +103,8 @@ static void send_heartbeat(struct server *server, int position)
 static void send_round(struct server *server)
 {
     server->heartbeat_due_us = server->now_us + server->settings.heartbeat_us;
-    for (int i = 0; i < server->settings.members.count; i++)
-        if (i != server->self)
+    for (int i = 0; i < server->peer_count; i++)
+        if (server_has_follower(server, i))
             send_heartbeat(server, i);
 }
 
@@ -128,7 +128,7 @@ void heartbeat_confirm_reads(struct server *server)
 void heartbeat_answered(struct server *server)
 {
     const struct message *answer = server->message;
-    struct peer *peer = &server->peers[members_find(&server->settings.members, answer->server_id)];
+    struct peer *peer = &server->peers[server_find(server, answer->server_id)];
     int64_t sent_us;
     if (answer->round <= peer->answered_round || answer->round > server->heartbeat_round ||
         !find_round(server, answer->round, &sent_us))
@@ -143,8 +143,8 @@ void heartbeat_answered(struct server *server)
 
 int64_t heartbeat_quorum_us(const struct server *server)
 {
-    int64_t heard_us[MEMBERS_MAX];
-    for (int i = 0; i < server->settings.members.count; i++)
+    int64_t heard_us[PEERS_MAX];
+    for (int i = 0; i < server->peer_count; i++)
         heard_us[i] = i == server->self ? server->now_us : server->peers[i].answered_sent_us;
     return quorum_reached(server, heard_us);
 }

@@ -4,17 +4,20 @@
 
 #include "base/clock.h"
 #include "raft/append.h"
+#include "raft/changes.h"
 #include "raft/commit.h"
 #include "raft/compaction.h"
 #include "raft/forward.h"
 #include "raft/heartbeat.h"
 #include "raft/install.h"
 #include "raft/invariants.h"
+#include "raft/membership.h"
 #include "raft/peers.h"
 #include "raft/proposals.h"
 #include "raft/reads.h"
 #include "raft/replication.h"
 #include "raft/room.h"
+#include "raft/roster.h"
 #include "raft/route.h"
 #include "raft/transfer.h"
 #include "raft/vote.h"
@@ -117,8 +120,8 @@ static enum mail sort_by_term(struct server *server)
 /* Returns whether a correct member of our cluster can have sent a message. Otherwise logs a warning. */
 static bool is_acceptable(struct server *server, const struct message *message)
 {
-    int sender = members_find(&server->settings.members, message->server_id);
-    if (sender < 0 || sender == server->self) {
+    int sender = server_find(server, message->server_id);
+    if (sender < 0 || sender == server->self || !membership_is_same_cluster(server, sender)) {
         if (server_may_warn(server, &server->stranger_due_us))
             log_warn(server->log, "Dropped mail of %d, which is no other member", message->server_id);
         return false;
@@ -147,6 +150,10 @@ static enum mail open_message(struct server *server)
         vote_answer_pre_vote(server);
         return MAIL_CHANGED;
     }
+    if (message->type_of_message == NOT_A_MEMBER) { /* is about a committed entry, and so holds in every term */
+        membership_told(server);
+        return MAIL_CHANGED;
+    }
     if (message->type_of_message == FORWARDED && message->curr_term <= server->current_term) {
         forward_answered(server); /* a deposed leader still knows what became of the requests that it took */
         return MAIL_CHANGED;
@@ -166,6 +173,7 @@ static void take_request(struct server *server)
     const struct letter *letter = server->letter;
     enum request_kind kind = letter->kind == LETTER_PROPOSE    ? REQUEST_COMMAND
                              : letter->kind == LETTER_REPLICAS ? REQUEST_REPLICAS
+                             : letter->kind == LETTER_ADMIN    ? REQUEST_ADMIN
                              : letter->behind                  ? REQUEST_QUERY_BEHIND
                                                                : REQUEST_QUERY;
     if (route_leads_on(server))
@@ -176,6 +184,8 @@ static void take_request(struct server *server)
         proposals_take(server);
     else if (kind == REQUEST_REPLICAS)
         proposals_count(server, letter->index, &letter->proposer);
+    else if (kind == REQUEST_ADMIN)
+        changes_take(server, letter->request.bytes, letter->request.size, &letter->proposer);
     else
         reads_take(server);
 }
@@ -186,10 +196,13 @@ static void note_saved(struct server *server)
     raft_log_saved(&server->raft_log, letter->number, &letter->place);
     compaction_logged(server);
     server->unsaved_since_us = raft_log_is_saved(&server->raft_log, letter) ? CLOCK_NEVER : server->now_us;
-    if (server->role == LEADER)
-        replication_count(server);
-    else
+    if (server->role != LEADER) {
         append_saved(server);
+        return;
+    }
+    replication_count(server);
+    if (server->successor_id != 0)
+        transfer_go_on(server);
 }
 
 static void note_uuid(struct server *server)
@@ -261,6 +274,7 @@ static enum mail open_letter(struct server *server)
     case LETTER_PROPOSE:
     case LETTER_READ:
     case LETTER_REPLICAS:
+    case LETTER_ADMIN:
         take_request(server);
         break;
     case LETTER_REPLY: /* the applier's, to a client of another member */
@@ -369,10 +383,11 @@ static bool has_finished(const struct server *server)
 static void look_at_route(struct server *server)
 {
     forward_expire(server);
-    if (!route_update(server))
-        return;
-    forward_leave_behind(server);
-    route_tell(server);
+    bool changed = route_update(server);
+    if (changed)
+        forward_leave_behind(server);
+    if (changed || server->members_changed)
+        route_tell(server);
 }
 
 static enum mail meet_deadline(struct server *server)
@@ -406,6 +421,7 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
     if (!server->waiting) /* otherwise nothing is known of the new term, so the route stays as it is */
         look_at_route(server);
     compaction_go_on(server);
+    roster_sweep(server);
     if (has_finished(server)) {
         inbox_flush(server);
         server->stop_phase = STOPPED;

@@ -82,7 +82,7 @@ void install_send(struct server *server, int position)
 
 void install_heal(struct server *server)
 {
-    int position = members_find(&server->settings.members, server->message->server_id);
+    int position = server_find(server, server->message->server_id);
     struct install *install = &server->peers[position].install;
     if (!server->message->wants_snapshot || server->parted || server->commit_index < server->term_begin_index)
         return; /* before the first commit of our term, the follower may know of more commits than we do */
@@ -93,7 +93,7 @@ void install_heal(struct server *server)
 
 static struct peer *find_reader(struct server *server, uint64_t number)
 {
-    for (int i = 0; i < server->settings.members.count; i++)
+    for (int i = 0; i < server->peer_count; i++)
         if (server->peers[i].install.read_number == number)
             return &server->peers[i];
     return NULL;
@@ -140,7 +140,7 @@ static void finish(struct server *server, int position)
 void install_answered(struct server *server)
 {
     const struct message *answer = server->message;
-    int position = members_find(&server->settings.members, answer->server_id);
+    int position = server_find(server, answer->server_id);
     struct install *install = &server->peers[position].install;
     if (answer->match_index > 0 && answer->match_index <= server->commit_index) {
         finish(server, position);

@@ -6,8 +6,7 @@
 
 static void check_role(const struct server *server)
 {
-    const struct members *members = &server->settings.members;
-    assert(server->leader_id == NO_ONE || members_find(members, server->leader_id) >= 0);
+    assert(server->leader_id == NO_ONE || server_find(server, server->leader_id) >= 0);
     if (server->role != LEADER) {
         assert(server->leader_id != server->settings.id);
         assert(server->role != CANDIDATE || server->phase != VOTING || server->voted_for == server->settings.id);
@@ -16,8 +15,8 @@ static void check_role(const struct server *server)
     assert(!server->waiting);
     assert(server->voted_for == server->settings.id);
     assert(server->leader_id == server->settings.id);
-    assert(quorum_has(server, server->granted));
-    for (int i = 0; i < members->count; i++)
+    assert(server->configuration.index > server->term_begin_index || quorum_has(server, server->granted));
+    for (int i = 0; i < server->peer_count; i++)
         if (i != server->self)
             progress_check(&server->peers[i].progress, raft_log_last_index(&server->raft_log));
 }

@@ -8,49 +8,65 @@
 #include "base/random.h"
 #include "raft/entries.h"
 #include "raft/quorum.h"
-
-static void propose(struct server *server, const struct configuration *configuration)
-{
-    struct mailraft_buffer payload = {.bytes = NULL};
-    configuration_encode(configuration, &payload);
-    entries_append(server, ENTRY_CONFIG, payload.bytes, payload.size);
-    buffer_fini(&payload);
-}
+#include "raft/reads.h"
 
 /* The highest feature level that this node and all other members allow now. A member that is not connected counts as
  * one that allows no more than `least`: its program may be an old one. */
 static uint32_t allowed_level(const struct server *server, uint32_t least)
 {
     uint32_t level = server->settings.feature_allowed;
-    for (int i = 0; i < server->settings.members.count; i++) {
+    for (int i = 0; i < server->peer_count; i++) {
         const struct peer *peer = &server->peers[i];
         uint32_t theirs = peer->connected[CHANNEL_URGENT] ? peer->hello.feature_allowed : least;
-        if (i != server->self && theirs < level)
+        if (server_has_follower(server, i) && theirs < level)
             level = theirs;
     }
     return level > least ? level : least;
 }
 
-/* Returns how much memory a member has, as it said when it last connected. Until it connects, the log counts. */
-static uint64_t present_memory(const struct server *server, int position)
+/* Notes how much memory a member has, as it said when it last connected. Returns whether that is news. */
+static bool update_memory(const struct server *server, int position, uint64_t *listed)
 {
-    const struct introduction *hello = &server->peers[position].hello;
+    uint64_t before = *listed;
     if (position == server->self)
-        return server->settings.memory_bytes_max;
-    return data_id_is_none(&hello->data_id) ? server->configuration.memory_bytes_max[position]
-                                            : hello->memory_bytes_max;
+        *listed = server->settings.memory_bytes_max;
+    else if (server->peers[position].incarnation != 0)
+        *listed = server->peers[position].hello.memory_bytes_max;
+    return *listed != before;
 }
 
-/* Notes the present memory of all members. Returns whether one of them has changed. */
-static bool update_memory(const struct server *server, struct configuration *configuration)
+/* Notes the addresses that a member has in its own config. Returns whether they are news. */
+static bool update_addresses(const struct server *server, int position, struct member *listed)
+{
+    const struct member *said =
+        position == server->self ? &server->settings.members.list[position] : &server->peers[position].said;
+    if (said->peer.port == 0 ||
+        (address_equal(&said->peer, &listed->peer) && address_equal(&said->client, &listed->client) &&
+         address_equal(&said->admin, &listed->admin)))
+        return false;
+    *listed = *said;
+    return true;
+}
+
+static bool update_members(const struct server *server, struct configuration *next)
 {
     bool changed = false;
-    for (int i = 0; i < configuration->members.count; i++) {
-        uint64_t present = present_memory(server, i);
-        changed |= configuration->memory_bytes_max[i] != present;
-        configuration->memory_bytes_max[i] = present;
+    for (int i = 0; i < next->members.count; i++) {
+        int position = server_find(server, next->members.list[i].id);
+        changed |= update_memory(server, position, &next->memory_bytes_max[i]);
+        changed |= update_addresses(server, position, &next->members.list[i]);
     }
     return changed;
+}
+
+void joining_append(struct server *server, struct configuration *next)
+{
+    struct mailraft_buffer payload = {.bytes = NULL};
+    update_members(server, next);
+    configuration_encode(next, &payload);
+    entries_append(server, ENTRY_CONFIG, payload.bytes, payload.size);
+    buffer_fini(&payload);
+    reads_count(server); /* fewer answers may be a majority now */
 }
 
 static void set_level(struct configuration *configuration, uint32_t level)
@@ -66,9 +82,9 @@ void joining_give_birth(struct server *server)
     set_level(configuration, allowed_level(server, FEATURE_BASIS));
     random_bytes(configuration->uuid.bytes, sizeof configuration->uuid.bytes);
     for (int i = 0; i < configuration->members.count; i++)
-        configuration->data_ids[i] = *quorum_present_data_id(server, i);
-    update_memory(server, configuration);
-    propose(server, configuration);
+        configuration->data_ids[i] =
+            *quorum_present_data_id(server, server_find(server, configuration->members.list[i].id));
+    joining_append(server, configuration);
     memory_free(configuration);
 }
 
@@ -94,7 +110,7 @@ static struct data_id due_data_id(struct server *server, int position)
     struct data_id listed = quorum_data_id(server, position), present = *quorum_present_data_id(server, position);
     if (data_id_is_none(&present) || data_id_equal(&listed, &present))
         return listed;
-    if (data_id_is_none(&listed))
+    if (data_id_is_none(&listed) || !quorum_is_voter(server, position))
         return present; /* perhaps ours: we may have missed the birth, and have been elected by the others */
     if (position == server->self)
         return listed;
@@ -104,10 +120,10 @@ static struct data_id due_data_id(struct server *server, int position)
 
 /* There is one change at a time (dissertation, section 4.1), and none before an entry of our own term is committed
  * (Ongaro's correction of 2015). Otherwise two leaders could each commit a change that the other does not know. */
-static bool may_change(const struct server *server)
+bool joining_may_change(const struct server *server)
 {
-    return server->role == LEADER && server->stop_phase == RUNNING && server->configuration.index > 0 &&
-           server->configuration.index <= server->commit_index &&
+    return server->role == LEADER && server->stop_phase == RUNNING && server->successor_id == 0 &&
+           server_is_settled(server) &&
            raft_log_term_at(&server->raft_log, server->commit_index) == server->current_term;
 }
 
@@ -121,21 +137,52 @@ static void log_change(const struct server *server, int position, const struct d
         log_info(server->log, "Taking the data folder of node %d in data_id=%s", id, id_format(due->bytes, text));
 }
 
-/* Puts the next change into `next`, which is a copy of the present configuration. False: none is due. */
-static bool change(struct server *server, struct configuration *next)
+/* The next functions put a change into `next`, which is a copy of the present configuration. They return false if none
+ * is due. */
+
+static bool change_folder(struct server *server, struct configuration *next)
 {
-    bool changed = update_memory(server, next);
-    for (int i = 0; i < server->settings.members.count; i++) {
-        struct data_id due = due_data_id(server, i);
+    for (int i = 0; i < next->members.count; i++) {
+        int position = server_find(server, next->members.list[i].id);
+        struct data_id due = due_data_id(server, position);
         if (data_id_equal(&next->data_ids[i], &due))
             continue;
         next->data_ids[i] = due;
-        log_change(server, i, &due);
+        log_change(server, position, &due);
         return true;
     }
+    return false;
+}
+
+static bool promote(const struct server *server, struct configuration *next)
+{
+    int position = server_find(server, next->joining_id);
+    if (position < 0 || !server_keeps_up(server, position) ||
+        server->peers[position].progress.match_index < next->index ||
+        !quorum_would_answer(server, next->joining_id, 0, next->index))
+        return false;
+    log_info(server->log, "Giving node %d a vote: it has caught up", next->joining_id);
+    next->suffrages[server->peers[position].place] = VOTER;
+    next->joining_id = 0;
+    return true;
+}
+
+static bool dismiss(const struct server *server, struct configuration *next)
+{
+    if (next->joining_id != 0 || next->leaving_id == 0 || next->leaving_id == server->settings.id ||
+        !quorum_would_answer(server, 0, next->leaving_id, next->index))
+        return false;
+    log_info(server->log, "Removing node %d", next->leaving_id);
+    configuration_remove(next, next->leaving_id);
+    next->leaving_id = 0;
+    return true;
+}
+
+static bool raise_level(const struct server *server, struct configuration *next)
+{
     uint32_t level = allowed_level(server, next->feature_level);
     if (level == next->feature_level)
-        return changed;
+        return false;
     log_info(server->log, "Raising the feature level level=%" PRIu32 " from=%" PRIu32, level, next->feature_level);
     set_level(next, level);
     return true;
@@ -143,11 +190,18 @@ static bool change(struct server *server, struct configuration *next)
 
 void joining_propose(struct server *server)
 {
-    if (!may_change(server))
+    if (!joining_may_change(server))
         return;
     struct configuration *next = memory_new(sizeof *next);
     *next = server->configuration;
-    if (change(server, next))
-        propose(server, next);
+    if (change_folder(server, next) || promote(server, next) || dismiss(server, next) || raise_level(server, next) ||
+        update_members(server, next))
+        joining_append(server, next);
     memory_free(next);
+}
+
+void joining_go_on(struct server *server)
+{
+    if (server->configuration.joining_id != 0 || server->configuration.leaving_id != 0)
+        joining_propose(server);
 }

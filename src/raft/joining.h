@@ -11,7 +11,17 @@
  *            smallest limit of all members, because each of them holds the whole state.
  * Return:    a member that comes back with an empty data folder, and with --rejoin-empty, is taken back in two steps.
  *            One CONFIG entry removes its old data id. When that entry is committed, the next one adds the new data
- *            id. */
+ *            id. A learner has promised nothing, so its new folder is listed at once.
+ * Addresses: when a member's hello names other addresses, a CONFIG entry notes them.
+ * Voters:    one entry adds or removes at most one voter, so any old majority overlaps with any new one. To replace
+ *            member 2 by node 4 takes three entries, and each waits until the one before it is committed:
+ *
+ *                voters   learners  joining_id  leaving_id  proposed when
+ *                1 2 3    4         4           2           an operator asks for it (changes.h)
+ *                1 2 3 4                        2           4 has caught up
+ *                1 3 4                                      a majority of 1, 3 and 4 has the entry before
+ *
+ *            A leader never proposes its own removal. It hands over, and its successor goes on (transfer.h). */
 #ifndef RAFT_JOINING_H
 #define RAFT_JOINING_H
 
@@ -21,7 +31,16 @@
 void joining_give_birth(struct server *server);
 
 /* Proposes the next CONFIG entry, if we lead and one is due. To be called when a member has connected, and when the
- * commit index has grown. */
+ * newest CONFIG entry or the first entry of our term has been committed. */
 void joining_propose(struct server *server);
+
+/* Does the same if a change of the voters is under way. To be called when a follower has answered. */
+void joining_go_on(struct server *server);
+
+/* Returns whether we lead, and may propose a CONFIG entry now. */
+bool joining_may_change(const struct server *server);
+
+/* Appends a CONFIG entry, after noting each member's present addresses and memory in it. */
+void joining_append(struct server *server, struct configuration *next);
 
 #endif

@@ -7,6 +7,7 @@
 #include "raft/heartbeat.h"
 #include "raft/inbox.h"
 #include "raft/install.h"
+#include "raft/joining.h"
 #include "raft/membership.h"
 #include "raft/proposals.h"
 #include "raft/quorum.h"
@@ -37,6 +38,7 @@ static void begin(struct server *server)
 static void end(struct server *server)
 {
     reads_abandon(server);
+    server->successor_id = 0;
     server->led_us = heartbeat_quorum_us(server);
     server->leader_id = NO_ONE;
     timer_restart(server);
@@ -62,6 +64,7 @@ static void handle_answer(struct server *server)
     digest_reported(server);
     replication_answered(server);
     install_heal(server);
+    joining_go_on(server);
     transfer_go_on(server);
 }
 
@@ -89,6 +92,7 @@ static void handle_message(struct server *server)
     case REQUEST_PRE_VOTE:
     case FORWARD:
     case FORWARDED:
+    case NOT_A_MEMBER:
         break;
     }
 }
@@ -174,12 +178,13 @@ static int64_t next_deadline_us(const struct server *server)
  * seems to be missing. */
 static void meet_deadlines(struct server *server)
 {
-    if (!check_quorum(server) || !check_disk(server) || !check_machine(server))
+    if (!check_quorum(server) || !check_disk(server) || !check_machine(server) || !transfer_check(server))
         return;
     append_time(server);
     if (server->now_us >= server->heartbeat_due_us) {
         room_decide(server);
         heartbeat_send(server);
+        membership_tell_others(server);
     }
 }
 

@@ -1,14 +1,16 @@
 #include "raft/membership.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/line.h"
 #include "base/memory.h"
 #include "raft/quorum.h"
+#include "raft/roster.h"
 
 static bool is_connected_to_born(const struct server *server)
 {
-    for (int i = 0; i < server->settings.members.count; i++) {
+    for (int i = 0; i < server->peer_count; i++) {
         const struct peer *peer = &server->peers[i];
         bool connected = peer->connected[CHANNEL_URGENT] || peer->connected[CHANNEL_BULK];
         bool reached = peer->reached[CHANNEL_URGENT] != 0 || peer->reached[CHANNEL_BULK] != 0;
@@ -18,9 +20,15 @@ static bool is_connected_to_born(const struct server *server)
     return false;
 }
 
+/* Returns whether our removal may still be undone, as far as we know. */
+static bool is_being_removed(const struct server *server)
+{
+    return server->was_voter && server->peers[server->self].place < 0 && !server_is_settled(server);
+}
+
 static bool lists_us(const struct server *server)
 {
-    return server->configuration.index > 0 && quorum_counts(server, server->self);
+    return quorum_is_listed(server, server->self) || is_being_removed(server);
 }
 
 /* A node that was started with --rejoin-empty takes part in no birth, because that option says that there is a
@@ -35,19 +43,25 @@ bool membership_is_born(const struct server *server)
     return server->commit_index > 0 || !cluster_uuid_is_none(&server->cluster_uuid);
 }
 
+bool membership_is_same_cluster(const struct server *server, int position)
+{
+    const struct cluster_uuid *ours = server->commit_index > 0 ? &server->configuration.uuid : &server->cluster_uuid;
+    return cluster_uuid_fits(ours, &server->peers[position].hello.cluster_uuid);
+}
+
 /* ---- Standing for election ---- */
 
 /* Returns the members without whom the cluster cannot be founded, one bit for each position. To vote, a member needs a
  * connection in each direction. */
-static uint32_t missing_founders(const struct server *server)
+static peer_set missing_founders(const struct server *server)
 {
-    uint32_t missing = 0;
+    peer_set missing = 0;
     if (!server->settings.birth_all || server->configuration.index > 0)
         return 0;
-    for (int i = 0; i < server->settings.members.count; i++) {
+    for (int i = 0; i < server->peer_count; i++) {
         const struct peer *peer = &server->peers[i];
-        if (i != server->self && (!peer->connected[CHANNEL_URGENT] || peer->reached[CHANNEL_URGENT] == 0))
-            missing |= 1U << i;
+        if (server_has_follower(server, i) && (!peer->connected[CHANNEL_URGENT] || peer->reached[CHANNEL_URGENT] == 0))
+            missing |= 1ULL << i;
     }
     return missing;
 }
@@ -58,7 +72,7 @@ static void log_missing(const struct server *server)
     size_t used = 0;
     for (int i = 0; i < server->settings.members.count && used < sizeof list; i++) {
         const struct member *member = &server->settings.members.list[i];
-        if ((server->founders_missing >> i & 1U) != 0)
+        if ((server->founders_missing >> server_find(server, member->id) & 1U) != 0)
             used += (size_t)snprintf(list + used, sizeof list - used, "%s%d at %s", used > 0 ? ", " : "", member->id,
                                      address_format(&member->peer, address, sizeof address));
     }
@@ -67,9 +81,11 @@ static void log_missing(const struct server *server)
 
 const char *membership_obstacle(struct server *server)
 {
+    if (server->excluded || (!quorum_is_voter(server, server->self) && !is_being_removed(server)))
+        return "we are not a voter";
     if (membership_is_outsider(server))
         return "our data folder is new to the cluster";
-    uint32_t missing = missing_founders(server);
+    peer_set missing = missing_founders(server);
     bool news = missing != server->founders_missing;
     server->founders_missing = missing;
     if (missing == 0)
@@ -77,6 +93,78 @@ const char *membership_obstacle(struct server *server)
     if (news)
         log_missing(server);
     return "members are missing that must found the cluster with us";
+}
+
+/* ---- Nodes that are not members ---- */
+
+/* Returns whether one entry comes after another. A later term decides, as in an election. */
+static bool is_after(raft_index index, raft_term term, raft_index other_index, raft_term other_term)
+{
+    return term != other_term ? term > other_term : index > other_index;
+}
+
+/* Notes that we are not a member at a committed entry, unless we know of something later. */
+static void exclude(struct server *server, raft_index index, raft_term term)
+{
+    if (is_after(server->configuration.index, server->configuration.term, index, term) ||
+        !is_after(index, term, server->excluded_index, server->excluded_term))
+        return;
+    if (!server->excluded && membership_is_born(server))
+        log_warn(server->log, "This node was removed from the cluster: it serves no clients, and can be stopped");
+    else if (!server->excluded)
+        log_warn(server->log, "This node is not a member yet; to add it, tell a member: redis-cli RAFT ADD %d",
+                 server->settings.id);
+    server->members_changed |= !server->excluded;
+    server->excluded = true;
+    server->excluded_index = index;
+    server->excluded_term = term;
+}
+
+static void note_added(struct server *server)
+{
+    if (!server->excluded || server->peers[server->self].place < 0 ||
+        !is_after(server->configuration.index, server->configuration.term, server->excluded_index,
+                  server->excluded_term))
+        return;
+    server->excluded = false;
+    log_info(server->log, "This node is a member now");
+}
+
+void membership_settled(struct server *server)
+{
+    if (server->was_voter && server->peers[server->self].place < 0)
+        exclude(server, server->configuration.index, server->configuration.term);
+    if (server->role == LEADER)
+        membership_tell_others(server);
+}
+
+void membership_told(struct server *server)
+{
+    exclude(server, server->message->prev_index, server->message->prev_term);
+}
+
+static void tell_excluded(struct server *server, struct peer *peer)
+{
+    bool first = peer->told_incarnation != peer->incarnation;
+    if (!first && server->now_us < peer->tell_us)
+        return;
+    peer->told_incarnation = peer->incarnation;
+    peer->tell_us = server->now_us + server->settings.election_timeout_max_us;
+    if (first)
+        log_info(server->log, "Node %d is connected, but is not a member; to add it: redis-cli RAFT ADD %d", peer->id,
+                 peer->id);
+    struct message message = {.type_of_message = NOT_A_MEMBER,
+                              .curr_term = server->current_term,
+                              .prev_index = server->commit_index,
+                              .prev_term = raft_log_term_at(&server->raft_log, server->commit_index)};
+    server_send(server, peer->id, &message);
+}
+
+void membership_tell_others(struct server *server)
+{
+    for (int i = 0; i < server->peer_count && server_is_settled(server); i++)
+        if (server->peers[i].place < 0 && server->peers[i].connected[CHANNEL_URGENT])
+            tell_excluded(server, &server->peers[i]);
 }
 
 /* ---- Following the log ---- */
@@ -108,7 +196,8 @@ void membership_warn(struct server *server)
 {
     struct data_id listed = quorum_data_id(server, server->self);
     enum outsider_kind news = data_id_is_none(&listed) ? OUTSIDER_NEW : OUTSIDER_LOST;
-    if (!membership_is_outsider(server) || news <= server->outsider_logged)
+    if (server->excluded || server->peers[server->self].place < 0 || !membership_is_outsider(server) ||
+        news <= server->outsider_logged)
         return;
     server->outsider_logged = news;
     char ours[ID_TEXT_MAX], known[ID_TEXT_MAX];
@@ -122,12 +211,23 @@ void membership_warn(struct server *server)
 
 static void log_listed(struct server *server)
 {
-    if (server->outsider_logged == OUTSIDER_NOT || !lists_us(server))
+    if (server->outsider_logged == OUTSIDER_NOT || !quorum_counts(server, server->self))
         return;
     server->outsider_logged = OUTSIDER_NOT;
     char ours[ID_TEXT_MAX];
     log_info(server->log, "The cluster lists our data folder: our votes and acknowledgements count data_id=%s",
              id_format(server->data_id.bytes, ours));
+}
+
+/* Writes the ids of the voters or of the learners, as "1,2,4". */
+static const char *write_ids(const struct configuration *configuration, bool voters, char text[MEMBERS_MAX * 12])
+{
+    size_t used = 0;
+    for (int i = 0; i < configuration->members.count; i++)
+        if ((configuration->suffrages[i] == VOTER) == voters)
+            used += (size_t)snprintf(text + used, MEMBERS_MAX * 12 - used, "%s%d", used > 0 ? "," : "",
+                                     configuration->members.list[i].id);
+    return used > 0 ? text : "none";
 }
 
 static void log_configuration(const struct server *server)
@@ -136,30 +236,65 @@ static void log_configuration(const struct server *server)
     int known = 0;
     for (int i = 0; i < configuration->members.count; i++)
         known += !data_id_is_none(&configuration->data_ids[i]);
-    char uuid[ID_TEXT_MAX];
+    char uuid[ID_TEXT_MAX], voters[MEMBERS_MAX * 12], learners[MEMBERS_MAX * 12];
     log_info(server->log,
-             "Configuration index=%" PRIu64 " cluster_uuid=%s members=%d known=%d max_memory_bytes=%" PRIu64,
+             "Configuration index=%" PRIu64 " cluster_uuid=%s members=%d known=%d max_memory_bytes=%" PRIu64
+             " voters=%s learners=%s",
              configuration->index, id_format(configuration->uuid.bytes, uuid), configuration->members.count, known,
-             configuration_memory(configuration));
+             configuration_memory(configuration), write_ids(configuration, true, voters),
+             write_ids(configuration, false, learners));
+}
+
+void membership_compare(const struct server *server)
+{
+    const struct configuration *configuration = &server->configuration;
+    char voters[MEMBERS_MAX * 12], learners[MEMBERS_MAX * 12];
+    if (members_checksum(&configuration->members) != members_checksum(&server->settings.members))
+        log_info(server->log,
+                 "The config lists other members than the cluster has; the cluster's count voters=%s learners=%s",
+                 write_ids(configuration, true, voters), write_ids(configuration, false, learners));
+}
+
+/* Decodes a CONFIG entry of the log. age: how many newer ones there are. Without such an entry, there are no members. */
+static bool decode(const struct raft_log *log, size_t age, struct configuration *configuration,
+                   struct mailraft_error *err)
+{
+    memset(configuration, 0, sizeof *configuration);
+    return age >= log->config_count ||
+           configuration_decode(log->configs[log->config_count - 1 - age], configuration, err);
+}
+
+bool membership_read(struct server *server, struct mailraft_error *err)
+{
+    struct configuration *former = memory_new(sizeof *former);
+    bool valid = decode(&server->raft_log, 0, &server->configuration, err) && decode(&server->raft_log, 1, former, err);
+    if (server->configuration.index == 0)
+        server->configuration.members = server->settings.members;
+    int place = members_find(&former->members, server->settings.id);
+    server->was_voter =
+        place >= 0 && former->suffrages[place] == VOTER && data_id_equal(&former->data_ids[place], &server->data_id);
+    roster_adopt(server, &former->members);
+    memory_free(former);
+    return valid;
 }
 
 void membership_adopt(struct server *server)
 {
     const struct entry *newest = raft_log_config(&server->raft_log);
-    struct configuration *configuration = &server->configuration;
-    if (newest == NULL) {
-        *configuration = (struct configuration){.index = 0};
-        return;
-    }
-    if (newest->index == configuration->index && newest->term == configuration->term)
+    const struct configuration *configuration = &server->configuration;
+    if (newest != NULL && newest->index == configuration->index && newest->term == configuration->term)
         return;
     struct mailraft_error err;
-    if (!configuration_decode(newest, configuration, &err)) { /* cannot happen: it was checked before it was appended */
+    if (!membership_read(server, &err)) { /* cannot happen: it was checked before it was appended */
         server_fail(server, &err);
         return;
     }
+    if (newest == NULL)
+        return;
+    server->members_changed = true;
     mailbox_set_feature_level(server->mailbox, configuration->feature_level);
     log_configuration(server);
+    note_added(server);
     log_listed(server);
     membership_warn(server);
 }

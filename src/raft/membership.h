@@ -8,7 +8,13 @@
  *            it has no CONFIG entry, or its newest one does not list its data id. Second, it is connected to a member
  *            that knows the cluster's uuid, or it was started with --rejoin-empty. An outsider does not stand for
  *            election. It votes only for a candidate whose CONFIG entry lists its present folder. Otherwise it could
- *            break promises that it has forgotten: votes, and entries that it acknowledged. */
+ *            break promises that it has forgotten: votes, and entries that it acknowledged.
+ * Excluded:  a node that knows that it is not a member. It was removed, or has not been added yet. The members say so
+ *            with a NOT_A_MEMBER, which names a committed entry. A CONFIG entry behind that one can add the node again,
+ *            so a late NOT_A_MEMBER does no harm. An excluded node serves no clients, and keeps its folder as it is.
+ * Standing:  only voters stand for election. A removed voter stands until it knows that its removal is committed,
+ *            because it may be the only node with the newest log (dissertation, section 4.2.2). Every node answers
+ *            requests for its vote, because it may have become a voter without knowing. */
 #ifndef RAFT_MEMBERSHIP_H
 #define RAFT_MEMBERSHIP_H
 
@@ -17,11 +23,21 @@
 /* Returns whether this node knows that the cluster is born, from this life or an earlier one. */
 bool membership_is_born(const struct server *server);
 
+/* Returns whether a peer may belong to our cluster. While this node had no uuid, its mailbox accepted every cluster of the
+ * right name. After a recovery, there are two of them. */
+bool membership_is_same_cluster(const struct server *server, int position);
+
 bool membership_is_outsider(const struct server *server);
 
 /* Returns why this node must not stand for election; NULL: it may. If it waits for members to found the cluster with,
  * logs which, whenever others are missing than at the last call. */
 const char *membership_obstacle(struct server *server);
+
+/* Takes the members from the log at the start of the node. Raises PROTOCOL_ERROR if its CONFIG entry is not valid. */
+bool membership_read(struct server *server, struct mailraft_error *err);
+
+/* Logs a line if the config file lists other members than the cluster has. */
+void membership_compare(const struct server *server);
 
 /* Takes the log's newest CONFIG entry into server->configuration. To be called when CONFIG entries were appended or cut
  * off. */
@@ -30,6 +46,14 @@ void membership_adopt(struct server *server);
 /* Writes the cluster's uuid down once it is certain. To be called when the commit index has grown. */
 void membership_save_uuid(struct server *server);
 void membership_take_uuid(struct server *server, const struct cluster_uuid *uuid); /* the one that a snapshot names */
+
+/* Lets a removal take effect: our own, or as the leader that of another node. To be called when the newest CONFIG entry has been committed. */
+void membership_settled(struct server *server);
+
+/* Sends a NOT_A_MEMBER to each connected node that is none, at most once in an election timeout. Our commit index must
+ * be up to date. */
+void membership_tell_others(struct server *server);
+void membership_told(struct server *server); /* the message is a NOT_A_MEMBER */
 
 /* Logs a warning if this node is an outsider, once for each state that it is in. To be called when a connection or the
  * CONFIG entry has changed. */

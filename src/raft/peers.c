@@ -4,12 +4,14 @@
 #include "raft/joining.h"
 #include "raft/membership.h"
 #include "raft/replication.h"
+#include "raft/roster.h"
 #include "raft/timer.h"
 
 /* A member has started anew: the connections of its earlier process are closed, or will be. */
 static void begin_incarnation(struct peer *peer, uint64_t incarnation)
 {
     peer->incarnation = incarnation;
+    peer->keeps_up_us = 0;
     peer->digest = (struct digest){.index = 0};
     peer->install = (struct install){.sending = false}; /* it has lost the parts that had arrived */
     for (int channel = 0; channel < CHANNEL_COUNT; channel++) {
@@ -30,6 +32,9 @@ static void note_connected(struct server *server, struct peer *peer)
     peer->connected[link->channel] = true;
     bool another_folder = !data_id_equal(&peer->hello.data_id, &letter->hello.data_id);
     peer->hello = letter->hello;
+    if (letter->member != NULL)
+        peer->said = *letter->member;
+    roster_call(server, (int)(peer - server->peers)); /* the peer runs, so our writers can connect */
     if (another_folder)
         replication_forget(server, (int)(peer - server->peers));
     membership_warn(server);
@@ -51,6 +56,8 @@ static void note_disconnected(struct server *server, struct peer *peer)
 static void note_reached(struct server *server, struct peer *peer, int position)
 {
     const struct letter *letter = server->letter;
+    if (letter->link.connection < peer->reached[letter->link.channel])
+        return; /* we have hung up and called again since */
     peer->reached[letter->link.channel] = letter->link.connection;
     peer->reached_born = !cluster_uuid_is_none(&letter->hello.cluster_uuid);
     membership_warn(server);
@@ -71,7 +78,8 @@ static void note_lost(struct server *server, struct peer *peer, int position)
 void peers_note(struct server *server)
 {
     const struct link *link = &server->letter->link;
-    int position = members_find(&server->settings.members, link->peer);
+    bool comes = server->letter->kind == LETTER_CONNECTED;
+    int position = comes ? roster_admit(server, link->peer) : server_find(server, link->peer);
     if (position < 0 || position == server->self || link->channel >= CHANNEL_COUNT)
         return;
     struct peer *peer = &server->peers[position];

@@ -97,7 +97,7 @@ void proposals_take(struct server *server)
 void proposals_count(struct server *server, raft_index index, const struct proposer *proposer)
 {
     raft_index count = 0;
-    for (int i = 0; i < server->settings.members.count; i++)
+    for (int i = 0; i < server->peer_count; i++)
         if (i != server->self && quorum_counts(server, i) && server_is_answered(server, i) &&
             server->peers[i].progress.match_index >= index)
             count++;

@@ -2,7 +2,8 @@
 
 struct data_id quorum_data_id(const struct server *server, int position)
 {
-    return server->configuration.data_ids[position]; /* zeros if there is no CONFIG entry */
+    int place = server->peers[position].place;
+    return place >= 0 ? server->configuration.data_ids[place] : (struct data_id){{0}};
 }
 
 const struct data_id *quorum_present_data_id(const struct server *server, int position)
@@ -10,35 +11,68 @@ const struct data_id *quorum_present_data_id(const struct server *server, int po
     return position == server->self ? &server->data_id : &server->peers[position].hello.data_id;
 }
 
-bool quorum_counts(const struct server *server, int position)
+bool quorum_is_voter(const struct server *server, int position)
 {
-    if (server->configuration.index == 0)
-        return true;
+    int place = server->peers[position].place;
+    return place >= 0 && server->configuration.suffrages[place] == VOTER;
+}
+
+bool quorum_is_listed(const struct server *server, int position)
+{
     struct data_id listed = quorum_data_id(server, position);
     return !data_id_is_none(&listed) && data_id_equal(&listed, quorum_present_data_id(server, position));
 }
 
-static int majority(const struct server *server)
+bool quorum_counts(const struct server *server, int position)
 {
-    return server->settings.members.count / 2 + 1;
+    return quorum_is_voter(server, position) &&
+           (server->configuration.index == 0 || quorum_is_listed(server, position));
 }
 
-bool quorum_has(const struct server *server, uint32_t set)
+int quorum_voters(const struct server *server)
+{
+    int voters = 0;
+    for (int i = 0; i < server->configuration.members.count; i++)
+        voters += server->configuration.suffrages[i] == VOTER;
+    return voters;
+}
+
+static int majority(int voters)
+{
+    return voters / 2 + 1;
+}
+
+bool quorum_has(const struct server *server, peer_set set)
 {
     if (server->configuration.index == 0 && server->settings.birth_all)
-        return __builtin_popcount(set) == server->settings.members.count;
-    return __builtin_popcount(set) >= majority(server);
+        return __builtin_popcountll(set) == quorum_voters(server);
+    return __builtin_popcountll(set) >= majority(quorum_voters(server));
+}
+
+bool quorum_would_answer(const struct server *server, raft_id joining_id, raft_id leaving_id, raft_index index)
+{
+    int voters = joining_id != 0, answering = voters;
+    for (int i = 0; i < server->peer_count; i++) {
+        const struct peer *peer = &server->peers[i];
+        if (!quorum_is_voter(server, i) || peer->id == leaving_id)
+            continue;
+        voters++;
+        answering += quorum_counts(server, i) &&
+                     (i == server->self || (server_keeps_up(server, i) && peer->progress.match_index >= index));
+    }
+    return answering >= majority(voters);
 }
 
 /* There are at most 31 members, so comparing each value with all others is cheaper than sorting them. */
 int64_t quorum_reached(const struct server *server, const int64_t *values)
 {
     int64_t reached = QUORUM_NONE;
-    for (int i = 0; i < server->settings.members.count; i++) {
+    int needed = majority(quorum_voters(server));
+    for (int i = 0; i < server->peer_count; i++) {
         int at_least = 0;
-        for (int j = 0; j < server->settings.members.count; j++)
+        for (int j = 0; j < server->peer_count; j++)
             at_least += quorum_counts(server, j) && values[j] >= values[i];
-        if (at_least >= majority(server) && values[i] > reached)
+        if (at_least >= needed && values[i] > reached)
             reached = values[i];
     }
     return reached;

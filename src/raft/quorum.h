@@ -1,15 +1,20 @@
 /* quorum.h - whose votes and acknowledgements count, and how many of them make a majority. No other file decides this.
  *
- * A member counts if the newest CONFIG entry lists the data folder that it has now. If its folder was lost, it may have
- * forgotten votes and entries that it acknowledged, so it does not count until the leader lists the new folder
- * (joining.h). Before the cluster's birth there is no CONFIG entry, and every member counts. */
+ * A majority is more than half of the voters in the newest CONFIG entry. A voter counts if that entry lists the data
+ * folder that the voter has now. If its folder was lost, it may have forgotten votes and entries that it acknowledged,
+ * so it does not count until the leader lists the new folder (joining.h). Before the cluster's birth there is no CONFIG
+ * entry, and every member of the settings counts. */
 #ifndef RAFT_QUORUM_H
 #define RAFT_QUORUM_H
 
 #include "raft/server.h"
 
-/* Returns whether a member counts, by its position in settings.members (ours included). */
-bool quorum_counts(const struct server *server, int position);
+/* These three take a position in server->peers, which may be ours. */
+bool quorum_is_voter(const struct server *server, int position);
+bool quorum_is_listed(const struct server *server, int position); /* it is a member, with the folder that it has now */
+bool quorum_counts(const struct server *server, int position);    /* both */
+
+int quorum_voters(const struct server *server); /* how many there are */
 
 /* Returns the data id that the newest CONFIG entry lists for a member; zeros: none. */
 struct data_id quorum_data_id(const struct server *server, int position);
@@ -17,9 +22,13 @@ struct data_id quorum_data_id(const struct server *server, int position);
 /* Returns the data id that a member has now, as its last hello said; zeros: it has never connected. */
 const struct data_id *quorum_present_data_id(const struct server *server, int position);
 
-/* Returns whether the members in a set (one bit for each position), all of which count, are a majority. The first
+/* Returns whether the members in a set, all of which count, are a majority. The first
  * leader of all needs every member if settings.birth_all is set. */
-bool quorum_has(const struct server *server, uint32_t set);
+bool quorum_has(const struct server *server, peer_set set);
+
+/* Returns whether a majority would answer this leader if node joining_id had a vote, and member leaving_id had none. Either
+ * may be 0. The new voter is expected to answer. Other followers must keep up, and have the entry at `index`. */
+bool quorum_would_answer(const struct server *server, raft_id joining_id, raft_id leaving_id, raft_index index);
 
 #define QUORUM_NONE (INT64_MIN / 4)
 

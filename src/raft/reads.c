@@ -53,10 +53,10 @@ void reads_begin_round(struct server *server)
 
 void reads_count(struct server *server)
 {
-    int64_t rounds[MEMBERS_MAX];
+    int64_t rounds[PEERS_MAX];
     if (server->reads_confirming.first == NULL)
         return;
-    for (int i = 0; i < server->settings.members.count; i++)
+    for (int i = 0; i < server->peer_count; i++)
         rounds[i] = (int64_t)server->peers[i].answered_round;
     rounds[server->self] = (int64_t)server->heartbeat_round;
     int64_t answered = quorum_reached(server, rounds);

@@ -17,12 +17,14 @@ static void expect(struct server *server, int position, raft_index last_index)
 {
     progress_begin(&server->peers[position].progress, last_index, server->now_us);
     install_forget(server, position);
+    server->peers[position].goal_index = 0;
+    server->peers[position].keeps_up_us = 0;
 }
 
 void replication_begin(struct server *server)
 {
     raft_index last = raft_log_last_index(&server->raft_log);
-    for (int i = 0; i < server->settings.members.count; i++)
+    for (int i = 0; i < server->peer_count; i++)
         expect(server, i, last);
     if (!cluster_time_known(&server->time)) /* the first leader of all starts the cluster's time */
         cluster_time_hear(&server->time, clock_wall_us(), server->now_us);
@@ -71,12 +73,20 @@ static void read_old(struct server *server, struct progress *progress)
     log_reader_read(server->log_reader, progress->read_number, &place, REPLICATION_GATHER_BYTES);
 }
 
+/* Learners get nothing until an entry of our term is committed. Otherwise a learner could be left with the newest log. It
+ * would refuse its vote to a candidate that takes it for a voter, and would not stand itself. */
+static bool may_send(const struct server *server, int position)
+{
+    return server_has_follower(server, position) && server->peers[position].reached[CHANNEL_BULK] != 0 &&
+           (quorum_is_voter(server, position) || server->commit_index >= server->term_begin_index);
+}
+
 /* Sends to one follower what may leave. answered: it has just acknowledged something. */
 static void send_to(struct server *server, int position, bool answered)
 {
     struct raft_log *log = &server->raft_log;
     struct progress *progress = &server->peers[position].progress;
-    if (position == server->self || server->peers[position].reached[CHANNEL_BULK] == 0)
+    if (!may_send(server, position))
         return;
     if (progress->next_index <= raft_log_base_index(log)) {
         install_send(server, position);
@@ -101,14 +111,14 @@ static void send_to(struct server *server, int position, bool answered)
 
 void replication_send(struct server *server)
 {
-    for (int i = 0; i < server->settings.members.count; i++)
+    for (int i = 0; i < server->peer_count; i++)
         send_to(server, i, false);
 }
 
 void replication_read(struct server *server)
 {
     struct batch *entries = server->letter->entries;
-    for (int i = 0; i < server->settings.members.count; i++) {
+    for (int i = 0; i < server->peer_count; i++) {
         struct progress *progress = &server->peers[i].progress;
         if (server->role != LEADER || progress->read_number != server->letter->number)
             continue;
@@ -156,8 +166,8 @@ void replication_forget(struct server *server, int position)
  * set commitIndex = N" (sections 5.3, 5.4). Our own log counts as far as it is durable. */
 void replication_count(struct server *server)
 {
-    int64_t match[MEMBERS_MAX];
-    for (int i = 0; i < server->settings.members.count; i++)
+    int64_t match[PEERS_MAX];
+    for (int i = 0; i < server->peer_count; i++)
         match[i] = (int64_t)server->peers[i].progress.match_index;
     match[server->self] = (int64_t)server->raft_log.durable_index;
     int64_t reached = quorum_reached(server, match);
@@ -171,8 +181,10 @@ void replication_count(struct server *server)
 bool replication_is_of_the_past(const struct server *server)
 {
     const struct message *answer = server->message;
-    const struct peer *peer = &server->peers[members_find(&server->settings.members, answer->server_id)];
-    return !server_is_present(server) || answer->request_incarnation != mailbox_incarnation(server->mailbox) ||
+    int position = server_find(server, answer->server_id);
+    const struct peer *peer = &server->peers[position];
+    return !server_has_follower(server, position) || !server_is_present(server) ||
+           answer->request_incarnation != mailbox_incarnation(server->mailbox) ||
            answer->request_channel >= CHANNEL_COUNT ||
            answer->request_connection != peer->reached[answer->request_channel];
 }
@@ -246,12 +258,28 @@ static void resend_lost(struct server *server, int position)
     progress->resent++;
 }
 
+/* A follower catches up in rounds. The goal of each round is the entry that was our last one when the round began. If a
+ * round takes less than an election timeout, the follower keeps up (dissertation, section 4.2.1). */
+static void note_pace(const struct server *server, struct peer *peer)
+{
+    int64_t timeout_us = server->settings.election_timeout_max_us;
+    raft_index last = raft_log_last_index(&server->raft_log);
+    peer->loading = server->message->loading;
+    if (peer->progress.match_index < peer->goal_index)
+        return;
+    if (peer->progress.match_index == last || (peer->goal_index > 0 && server->now_us - peer->goal_us < timeout_us))
+        peer->keeps_up_us = server->now_us + timeout_us;
+    peer->goal_index = last;
+    peer->goal_us = server->now_us;
+}
+
 static void acknowledged(struct server *server, int position)
 {
     struct progress *progress = &server->peers[position].progress;
     const struct message *answer = server->message;
     unsigned on_the_way = progress->count;
     bool news = progress_acknowledged(progress, answer->match_index, server->now_us);
+    note_pace(server, &server->peers[position]);
     if (news)
         replication_count(server);
     if (answer->request_channel == CHANNEL_URGENT)
@@ -272,7 +300,7 @@ void replication_installed(struct server *server, int position, raft_index match
 void replication_answered(struct server *server)
 {
     const struct message *answer = server->message;
-    int position = members_find(&server->settings.members, answer->server_id);
+    int position = server_find(server, answer->server_id);
     if (answer->match_index > raft_log_last_index(&server->raft_log))
         complain(server, "acknowledges entries that we do not have");
     else if (answer->entries_appended)

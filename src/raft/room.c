@@ -17,10 +17,10 @@ static void log_decision(const struct server *server)
 {
     char list[MEMBERS_MAX * 12] = "";
     size_t length = 0;
-    for (int i = 0; i < server->settings.members.count; i++)
-        if (room_of(server, i) != MAILRAFT_ROOM_ENOUGH)
+    for (int i = 0; i < server->peer_count; i++)
+        if (quorum_is_voter(server, i) && room_of(server, i) != MAILRAFT_ROOM_ENOUGH)
             length += (size_t)snprintf(list + length, sizeof list - length, "%s%d", length > 0 ? "," : "",
-                                       server->settings.members.list[i].id);
+                                       server->peers[i].id);
     if (server->clients_room == MAILRAFT_ROOM_ENOUGH)
         log_info(server->log, "Clients can write again: enough disks have room");
     else
@@ -30,8 +30,8 @@ static void log_decision(const struct server *server)
 
 void room_decide(struct server *server)
 {
-    int64_t room[MEMBERS_MAX]; /* the more, the higher */
-    for (int i = 0; i < server->settings.members.count; i++)
+    int64_t room[PEERS_MAX]; /* the more, the higher */
+    for (int i = 0; i < server->peer_count; i++)
         room[i] = MAILRAFT_ROOM_LAST - (int)room_of(server, i);
     int64_t reached = quorum_reached(server, room);
     enum mailraft_room decided = server->room;
@@ -61,7 +61,7 @@ void room_note(struct server *server)
 void room_answered(struct server *server)
 {
     const struct message *answer = server->message;
-    struct peer *peer = &server->peers[members_find(&server->settings.members, answer->server_id)];
+    struct peer *peer = &server->peers[server_find(server, answer->server_id)];
     if (!answer->entries_appended || answer->room == peer->room)
         return;
     peer->room = answer->room;

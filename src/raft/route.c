@@ -3,10 +3,11 @@
 #include "base/memory.h"
 #include "raft/digest.h"
 #include "raft/membership.h"
+#include "raft/quorum.h"
 
 static bool leads(const struct server *server)
 {
-    return server->role == LEADER && server->stop_phase == RUNNING && !server->parted &&
+    return server->role == LEADER && server->stop_phase == RUNNING && !server->parted && server->successor_id == 0 &&
            server->settings.machine != NULL;
 }
 
@@ -27,12 +28,12 @@ static struct route look(const struct server *server)
 {
     struct route route = {.term = server->current_term, .leader_id = server->leader_id};
     if (server->role == LEADER) {
-        route.open = route_may_lead(server);
+        route.open = route_may_lead(server) && !server->excluded;
         return route;
     }
-    if (server->role != FOLLOWER || server->leader_id == NO_ONE || server->waiting)
+    if (server->role != FOLLOWER || server->leader_id == NO_ONE || server->waiting || server->excluded)
         return route;
-    const struct peer *peer = &server->peers[members_find(&server->settings.members, server->leader_id)];
+    const struct peer *peer = &server->peers[server_find(server, server->leader_id)];
     route.incarnation = peer->incarnation;
     route.reached = peer->reached[CHANNEL_CLIENTS];
     route.connection = peer->connected[CHANNEL_CLIENTS] ? peer->connection[CHANNEL_CLIENTS] : 0;
@@ -49,19 +50,66 @@ bool route_is_same(const struct route *left, const struct route *right)
            left->connection == right->connection;
 }
 
-void route_tell(struct server *server)
+/* Returns the word for a member's state that RAFT MEMBERS shows. Only a leader knows more than its connections. */
+static const char *state_of(const struct server *server, int position, bool connected)
 {
-    const struct members *members = &server->settings.members;
-    if (server->settings.watcher == NULL)
-        return;
-    struct letter *letter = letter_new(LETTER_STATUS);
-    struct status *status = letter->status = memory_new(sizeof *status);
+    const struct peer *peer = &server->peers[position];
+    if (!connected)
+        return "down";
+    if (server->role != LEADER)
+        return "connected";
+    if (position == server->self)
+        return server->room == MAILRAFT_ROOM_ENOUGH ? "ok" : "disk-full";
+    if (!quorum_is_listed(server, position))
+        return "lost-folder";
+    if (peer->install.sending || peer->loading)
+        return "snapshot";
+    if (peer->parted)
+        return "wrong-data";
+    if (peer->room != MAILRAFT_ROOM_ENOUGH)
+        return "disk-full";
+    return server_keeps_up(server, position) ? "ok" : "behind";
+}
+
+static void describe_member(const struct server *server, int position, struct member_status *member)
+{
+    const struct peer *peer = &server->peers[position];
+    bool we_lead = server->role == LEADER;
+    member->id = peer->id;
+    member->connected = position == server->self ||
+                        (peer->connected[CHANNEL_URGENT] && (!we_lead || server_is_answered(server, position)));
+    member->learner = !quorum_is_voter(server, position);
+    member->state = state_of(server, position, member->connected);
+    if (position == server->self) {
+        member->room = server->room;
+        member->has_answered = we_lead;
+    } else if (we_lead) {
+        member->match_index = peer->progress.match_index;
+        member->room = peer->room;
+        member->has_answered = peer->answered_round != server->earlier_rounds;
+        member->round_trip_us = peer->round_trip_us;
+        member->silent_us = server->now_us - peer->answered_sent_us - peer->round_trip_us;
+    }
+}
+
+/* Returns when a leader last answered this node. A planned hand-over is no outage. */
+static int64_t answered_us(const struct server *server)
+{
+    if (server->successor_id != 0)
+        return server->now_us;
+    return server->led_us > server->heard_us ? server->led_us : server->heard_us;
+}
+
+struct status *route_status(const struct server *server)
+{
+    const struct members *members = &server->configuration.members;
+    struct status *status = memory_new(sizeof *status);
     *status = (struct status){.view = server->view,
                               .open = server->route.open,
                               .role = ROLE_NAMES[server->role],
                               .term = server->current_term,
                               .leader_id = server->leader_id,
-                              .answered_us = server->led_us > server->heard_us ? server->led_us : server->heard_us,
+                              .answered_us = answered_us(server),
                               .commit_index = server->commit_index,
                               .applied_index = server->applied_index,
                               .last_index = raft_log_last_index(&server->raft_log),
@@ -71,20 +119,25 @@ void route_tell(struct server *server)
                               .feature_level = server->configuration.feature_level,
                               .digest = digest_newest(server),
                               .snapshot = server->compaction.status,
+                              .excluded = server->excluded,
+                              .joining_id = server->configuration.joining_id,
+                              .leaving_id = server->configuration.leaving_id,
                               .member_count = members->count};
     status->snapshot.loading = server_loads(server);
-    for (int i = 0; i < members->count; i++) {
-        const struct peer *peer = &server->peers[i];
-        status->members[i].id = members->list[i].id;
-        status->members[i].connected = i == server->self || (peer->connected[CHANNEL_URGENT] &&
-                                                             (server->role != LEADER || server_is_answered(server, i)));
-        if (i == server->self) {
-            status->members[i].room = server->room;
-        } else if (server->role == LEADER) {
-            status->members[i].match_index = peer->progress.match_index;
-            status->members[i].room = peer->room;
-        }
-    }
+    if (server->configuration.index > 0)
+        status->configured = *members;
+    for (int i = 0; i < members->count; i++)
+        describe_member(server, server_find(server, members->list[i].id), &status->members[i]);
+    return status;
+}
+
+void route_tell(struct server *server)
+{
+    server->members_changed = false;
+    if (server->settings.watcher == NULL)
+        return;
+    struct letter *letter = letter_new(LETTER_STATUS);
+    letter->status = route_status(server);
     pile_put(server->settings.watcher, LANE_INNER, letter);
 }
 

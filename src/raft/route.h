@@ -13,6 +13,9 @@
 /* Finds the present route. Returns whether it has changed. Then it has the next view. */
 bool route_update(struct server *server);
 
+/* Returns how this server is. The caller frees the status. */
+struct status *route_status(const struct server *server);
+
 /* Sends the watcher a LETTER_STATUS. */
 void route_tell(struct server *server);
 

@@ -1,8 +1,5 @@
 #include "raft/run.h"
 
-#include <assert.h>
-#include <stdio.h>
-
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
@@ -14,24 +11,9 @@
 #include "raft/proposals.h"
 #include "raft/reads.h"
 #include "raft/roles.h"
+#include "raft/roster.h"
 #include "raft/route.h"
 #include "raft/timer.h"
-
-/* The members are fixed, so the settings must list those that the log does. */
-static bool check_members(const struct server *server, struct mailraft_error *err)
-{
-    const struct members *ours = &server->settings.members, *theirs = &server->configuration.members;
-    bool same = ours->count == theirs->count;
-    for (int i = 0; same && i < ours->count; i++)
-        same = ours->list[i].id == theirs->list[i].id;
-    if (server->configuration.index == 0 || same)
-        return true;
-    char text[MEMBERS_MAX * 12] = "";
-    size_t used = 0;
-    for (int i = 0; i < theirs->count; i++)
-        used += (size_t)snprintf(text + used, sizeof text - used, "%s%d", i > 0 ? ", " : "", theirs->list[i].id);
-    return error_raise(err, &CONFIG_ERROR, "The config lists other members than the cluster has, which are %s", text);
-}
 
 /* An older program could not apply all entries of the log, and its data would part from the others'. */
 static bool check_features(const struct server *server, struct mailraft_error *err)
@@ -51,7 +33,6 @@ static bool read_log(struct server *server, const struct snapshot *snapshot, str
 {
     const struct raft_log *log = &server->raft_log;
     raft_index last = raft_log_last_index(log);
-    const struct entry *newest = raft_log_config(log);
     cluster_time_begin(&server->time, raft_log_has(log, last) ? raft_log_at(log, last)->time_us : snapshot->time_us,
                        server->now_us);
     if (raft_log_last_term(log) > server->current_term) /* every term is durable before its entries */
@@ -61,11 +42,11 @@ static bool read_log(struct server *server, const struct snapshot *snapshot, str
                            ": it is an older one, and votes may have been forgotten; restore the folder as a whole, or "
                            "empty it and start with --rejoin-empty",
                            server->settings.data_dir, raft_log_last_term(log), server->current_term);
-    if (newest != NULL && !configuration_decode(newest, &server->configuration, err)) {
+    if (!membership_read(server, err)) {
         err->class = &DAMAGED_ERROR;
         return error_prefix(err, "data_dir %s", server->settings.data_dir);
     }
-    return check_features(server, err) && check_members(server, err);
+    return check_features(server, err);
 }
 
 /* The state begins with the newest snapshot. All its entries are committed. */
@@ -82,7 +63,6 @@ bool server_init(struct server *server, const struct node_settings *settings, co
                  struct storage_opened *opened, struct mailraft_error *err)
 {
     *server = (struct server){.settings = *settings,
-                              .self = members_find(&settings->members, settings->id),
                               .pile = tools->pile,
                               .log = tools->log,
                               .scribe = tools->scribe,
@@ -102,9 +82,7 @@ bool server_init(struct server *server, const struct node_settings *settings, co
                               .forwarded_due_us = CLOCK_NEVER,
                               .campaign_round = (uint64_t)random_between(1, INT64_MAX / 2),
                               .now_us = clock_now_us()};
-    assert(server->self >= 0);
-    for (int i = 0; i < settings->members.count; i++)
-        server->peers[i].id = settings->members.list[i].id;
+    roster_begin(server);
     slots_init(&server->forwarded, sizeof(struct forwarded));
     raft_log_init(&server->raft_log, opened, settings->log_cache_bytes);
     if (!read_log(server, &opened->snapshot, err)) {
@@ -114,6 +92,7 @@ bool server_init(struct server *server, const struct node_settings *settings, co
     log_set_state(server->log, server->current_term, ROLE_NAMES[FOLLOWER]);
     log_info(server->log, "Follower! cause=\"started\"");
     timer_restart(server);
+    membership_compare(server);
     membership_warn(server);
     begin_with_snapshot(server, &opened->snapshot);
     return true;
@@ -125,7 +104,7 @@ static void refuse_mail(struct server *server)
     inbox_drop(server);
     while ((server->letter = pile_try(server->pile, LANE_CLIENTS, &server->now_us)) != NULL) {
         enum letter_kind kind = server->letter->kind;
-        if (kind == LETTER_PROPOSE || kind == LETTER_READ || kind == LETTER_REPLICAS)
+        if (kind == LETTER_PROPOSE || kind == LETTER_READ || kind == LETTER_REPLICAS || kind == LETTER_ADMIN)
             route_refuse(server, &server->letter->proposer);
         inbox_drop(server);
     }

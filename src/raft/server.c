@@ -95,12 +95,39 @@ bool server_loads(const struct server *server)
     return server->loads > 0;
 }
 
-/* ---- Mail ---- */
+/* ---- Peers ---- */
+
+int server_find(const struct server *server, raft_id id)
+{
+    for (int i = 0; i < server->peer_count && id != 0; i++)
+        if (server->peers[i].id == id)
+            return i;
+    return -1;
+}
+
+bool server_is_settled(const struct server *server)
+{
+    return server->configuration.index > 0 && server->configuration.index <= server->commit_index;
+}
+
+bool server_has_follower(const struct server *server, int position)
+{
+    const struct peer *peer = &server->peers[position];
+    return position != server->self && (peer->place >= 0 || (peer->was_member && !server_is_settled(server)));
+}
+
+bool server_keeps_up(const struct server *server, int position)
+{
+    const struct peer *peer = &server->peers[position];
+    return peer->connected[CHANNEL_URGENT] && !peer->loading && server->now_us < peer->keeps_up_us;
+}
 
 bool server_is_answered(const struct server *server, int position)
 {
     return server->now_us - server->peers[position].answered_sent_us < server->settings.election_timeout_max_us;
 }
+
+/* ---- Mail ---- */
 
 void server_keep_mail(struct server *server)
 {
@@ -112,7 +139,7 @@ void server_keep_mail(struct server *server)
 bool server_is_present(const struct server *server)
 {
     const struct link *link = &server->letter->link;
-    int position = members_find(&server->settings.members, link->peer);
+    int position = server_find(server, link->peer);
     return position >= 0 && server->peers[position].incarnation == link->incarnation;
 }
 

@@ -83,9 +83,15 @@ struct install {
     bool holds_log;          /* the log behind the snapshot stays until the follower has caught up */
 };
 
-/* Another member, as this server knows it. */
+typedef uint64_t peer_set; /* one bit for each position in server->peers */
+
+/* Another node, as this server knows it. Most peers are members (roster.h). */
 struct peer {
-    raft_id id;
+    raft_id id;                         /* 0: this position is free */
+    int place;                          /* in the members of server->configuration; -1: it is not a member */
+    bool was_member;                    /* in the CONFIG entry before that one */
+    bool called;                        /* the mailbox keeps connections to it */
+    struct member said;                 /* the addresses in its last hello; id 0: it has named none */
     uint64_t incarnation;               /* its present process; 0: it has never connected to us */
     uint64_t connection[CHANNEL_COUNT]; /* number of the newest connection that this process opened to us ... */
     bool connected[CHANNEL_COUNT];      /* ... and whether it is still open */
@@ -93,6 +99,8 @@ struct peer {
     struct introduction hello;          /* what it said of itself when it last connected; data_id zeros: never */
     bool reached_born;                  /* it knew the cluster's uuid when we last reached it */
     uint64_t warned_incarnation;        /* the process about whose empty data folder we logged a warning */
+    uint64_t told_incarnation;          /* the process that we have told that it is not a member ... */
+    int64_t tell_us;                    /* ... and when to tell it again */
 
     /* Only for a leader. */
     uint64_t answered_round;  /* newest round of heartbeats that it answered; earlier_rounds: none in this term */
@@ -100,6 +108,10 @@ struct peer {
     int64_t round_trip_us;    /* how long that answer took; 0: none yet */
     struct progress progress; /* how far its log is */
     struct install install;
+    raft_index goal_index;   /* the entry that it should reach next. It was our last one ... */
+    int64_t goal_us;         /* ... at this time */
+    int64_t keeps_up_us;     /* until when it counts as one that has caught up (server_keeps_up) */
+    bool loading;            /* it loads a snapshot, as it said when it last answered */
     enum mailraft_room room; /* of its disk, as it said when it last answered */
     struct digest digest;    /* the newest that it has reported */
     bool parted;             /* the last one that could be compared differed from that of the majority */
@@ -170,7 +182,7 @@ struct compaction {
 struct server {
     /* Fixed while the server runs. */
     struct node_settings settings;
-    int self; /* our position in settings.members */
+    int self; /* our position in `peers` */
     struct pile *pile;
     struct log *log;
     struct scribe *scribe;
@@ -187,8 +199,15 @@ struct server {
     struct cluster_uuid cluster_uuid; /* written down when entry 1 is committed; zeros: not yet */
     bool uuid_asked;                  /* the scribe is writing it down */
 
-    /* The newest CONFIG entry of the log (configuration.h). It counts as soon as it is appended. */
+    /* The newest CONFIG entry of the log (configuration.h). It counts as soon as it is appended. Until there is one,
+     * the members are those of the settings. */
     struct configuration configuration;
+    bool was_voter; /* the CONFIG entry before that one lists our folder as a voter's */
+
+    /* Whether this node belongs to the cluster (membership.h). */
+    raft_index excluded_index; /* the newest committed entry at which we are known not to be a member; 0: none */
+    raft_term excluded_term;   /* of that entry */
+    bool excluded;             /* no later entry of our log has added us */
 
     /* A term and vote on their way to the disk. */
     bool waiting;
@@ -200,13 +219,15 @@ struct server {
 
     /* Volatile state of every role. */
     enum role role;
-    raft_id leader_id;              /* leader of current_term; NO_ONE: not known */
-    raft_index commit_index;        /* highest entry known to be on a majority; only grows; lost at restart */
-    int64_t now_us;                 /* when the last letter was taken; the server reads no other clock */
-    int64_t heard_us;               /* when leader_id last spoke to us */
-    int64_t led_us;                 /* when we last led: until when a majority followed us */
-    int64_t election_deadline_us;   /* follower, candidate: when to stand (again) */
-    struct peer peers[MEMBERS_MAX]; /* by position in settings.members; our own is unused */
+    raft_id leader_id;            /* leader of current_term; NO_ONE: not known */
+    raft_index commit_index;      /* highest entry known to be on a majority; only grows; lost at restart */
+    int64_t now_us;               /* when the last letter was taken; the server reads no other clock */
+    int64_t heard_us;             /* when leader_id last spoke to us */
+    int64_t led_us;               /* when we last led: until when a majority followed us */
+    int64_t election_deadline_us; /* follower, candidate: when to stand (again) */
+    struct peer peers[PEERS_MAX]; /* each keeps its position; of our own, only `id`, `place` and `was_member` count */
+    int peer_count;               /* all later positions are free */
+    int64_t sweep_us;             /* when to look again for peers that can be forgotten */
 
     /* Committed entries on their way to the state machine (commit.h). */
     raft_index handed_index;     /* last entry given to the applier */
@@ -250,7 +271,7 @@ struct server {
     struct link append_link;            /* ... over this connection */
     struct link install_link;           /* the leader's last part of a snapshot came over this connection */
     enum outsider_kind outsider_logged; /* what we have logged about our data folder */
-    uint32_t founders_missing;          /* those for whom we last waited (membership_obstacle) */
+    peer_set founders_missing;          /* those for whom we last waited (membership_obstacle) */
 
     /* The message that the role handles. */
     struct letter *letter; /* freed by the next inbox_take() unless server_keep_mail() put it back */
@@ -262,7 +283,7 @@ struct server {
     int64_t nonsense_due_us; /* what no correct member says */
 
     /* The hint of a closed connection (timer.h). */
-    bool leader_silent;           /* the leader's connection closed, and it has not spoken since */
+    bool leader_silent;           /* the leader's connection closed or its time ran out, and it has not spoken since */
     int64_t hint_span_us;         /* early standing is drawn from 0 to this; 0: no hint */
     int64_t leader_round_trip_us; /* slowest round trip to a follower, as the last heartbeat said */
 
@@ -271,7 +292,7 @@ struct server {
     bool transfer;             /* the leader told us to take over: no pre-vote, and our vote requests say so */
     uint64_t campaign_round;   /* numbers each round of pre-votes or votes; answers echo it. It starts at random, so
                                 * that an answer to an earlier process of ours never fits */
-    uint32_t granted, refused; /* members that have answered in this round, one bit for each position */
+    peer_set granted, refused; /* members that have answered in this round */
     int64_t campaign_began_us; /* when we stopped being a follower */
     bool round_lost;           /* this round cannot be won any more */
     int rounds_failed;         /* in a row, since we became a candidate */
@@ -288,6 +309,10 @@ struct server {
     raft_index term_begin_index;                     /* first entry of our term */
     enum mailraft_room clients_room;                 /* what clients may write (room.h) */
 
+    /* Leader: a planned hand-over (transfer.h). */
+    raft_id successor_id;     /* 0: none is planned */
+    int64_t successor_due_us; /* when we stop waiting for it */
+
     /* Leader: queries (reads.h), in the order of their stages. */
     struct letter_list reads_gathered;   /* they came after the last round for queries began */
     struct letter_list reads_confirming; /* they wait for answers to the round in their `number` */
@@ -296,6 +321,7 @@ struct server {
     /* The route of this node's clients to the leader (route.h), and what went over it (forward.h). */
     struct route route;
     uint64_t view;                     /* number of the route; 0: none yet */
+    bool members_changed;              /* since the watcher was last told */
     raft_term refused_term;            /* the leader of this term has refused what came over the route */
     struct slots forwarded;            /* requests that wait for an answer (struct forwarded) */
     size_t forwarded_bytes;            /* of all of them */
@@ -330,6 +356,20 @@ bool server_disk_hangs(const struct server *server);
 /* Returns whether the state machine has been in the same call for longer than machine_stall_us. */
 bool server_machine_hangs(const struct server *server);
 void server_watch_machine(struct server *server); /* after each wait, so that a long call is noticed */
+
+/* Returns the position of a node in server->peers, or -1 if it is not known. */
+int server_find(const struct server *server, raft_id id);
+
+/* Returns whether the newest CONFIG entry is known to be committed. */
+bool server_is_settled(const struct server *server);
+
+/* Returns whether a leader sends heartbeats and entries to a peer. A removed member gets them until its removal is
+ * committed, because that may still fail. */
+bool server_has_follower(const struct server *server, int position);
+
+/* Returns whether a follower could vote or lead without delaying anybody: it is connected, loads no snapshot, and has
+ * caught up with our log within the last election timeout. Only for a leader. */
+bool server_keeps_up(const struct server *server, int position);
 
 /* Returns whether a member has answered a heartbeat that we sent within the last election timeout. Only for a leader.
  * When it begins to lead, every member counts as one that has answered. */

@@ -12,7 +12,7 @@ struct pile;
 struct node_settings {
     raft_id id;
     char cluster_name[CLUSTER_NAME_MAX];
-    struct members members; /* all nodes of the cluster, this one included */
+    struct members members; /* who founds the cluster, and where to look for it; this node included */
     struct address listen;  /* where this node binds for its peers */
     /* Other addresses at which this node reaches members, by position in `members`. Port 0: the member's peer address
      * counts. NULL: all peer addresses count. Borrowed until node_free(). */

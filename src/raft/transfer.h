@@ -1,6 +1,10 @@
-/* transfer.h - a leader hands leadership over if it stops, if its data is wrong, or if its disk has less room than a
- * follower's. So clients need not wait for an election timeout (dissertation, section 3.10). It brings a follower's log
- * up to date, and tells it to stand at once. */
+/* transfer.h - a leader hands leadership over, so that clients need not wait for an election timeout (dissertation,
+ * section 3.10). It brings a follower's log up to date, and tells that follower to stand at once.
+ *
+ * Forced:    the leader stops, its data is wrong, or its disk has less room than a follower's.
+ * Planned:   an operator wants another leader, or the leader is to be removed. The leader takes no more requests, and
+ *            first commits those that it has taken. So no client gets an error. A member that was refused asks no more
+ *            in this term (route.h). So the leader steps down even if the successor fails. */
 #ifndef RAFT_TRANSFER_H
 #define RAFT_TRANSFER_H
 
@@ -12,5 +16,17 @@ bool transfer_begin(struct server *server);
 /* If leadership is to be handed over: tells the most up-to-date follower to take over if it has our whole log. To be
  * called when a follower has acknowledged something. */
 void transfer_go_on(struct server *server);
+
+/* Returns whether a follower could take over at once. */
+bool transfer_is_fit(const struct server *server, int position);
+
+/* Returns the follower that is fit and best suited, or 0 if there is none. */
+raft_id transfer_best(const struct server *server);
+
+/* Begins a planned hand-over to a follower that is fit. */
+void transfer_plan(struct server *server, raft_id successor_id);
+
+/* Steps down, and returns false, if a planned hand-over has taken longer than an election timeout. */
+bool transfer_check(struct server *server);
 
 #endif

@@ -57,6 +57,12 @@ void session_ask_replicas(struct session *session, int64_t until_us, finish_func
     queue_wake_at(session->current, until_us);
 }
 
+void session_ask_admin(struct session *session, int64_t until_us, finish_function *finish)
+{
+    await(session, NEEDS_ADMIN, (struct continuation){.finish = finish});
+    queue_wake_at(session->current, until_us);
+}
+
 void session_await_leader(struct session *session, void (*finish)(struct session *session))
 {
     const struct sessions *sessions = session->sessions;

@@ -67,6 +67,17 @@ static const struct command OBJECT_SUBCOMMANDS[] = {
     {0},
 };
 
+static const struct command RAFT_SUBCOMMANDS[] = {
+    {"raft|add", -3, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_add},
+    {"raft|cancel", 2, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_cancel},
+    {"raft|help", 2, "loading stale", NO_KEYS, "@slow", .run = run_help},
+    {"raft|members", 2, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_members},
+    {"raft|remove", 3, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_remove},
+    {"raft|replace", 4, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_remove},
+    {"raft|transfer", -2, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_transfer},
+    {0},
+};
+
 static const struct command SENTINEL_SUBCOMMANDS[] = {
     {"sentinel|ckquorum", 3, "admin", NO_KEYS, "@admin @slow @dangerous", .run = run_sentinel_ckquorum},
     {"sentinel|get-master-addr-by-name", 3, "admin", NO_KEYS, "@admin @slow @dangerous",
@@ -157,6 +168,7 @@ const struct command COMMANDS[] = {
      .op = STORE_PTTL, .key_flags = {"RO access"}, .tips = "nondeterministic_output"},
     {"punsubscribe", -1, "pubsub noscript loading stale", NO_KEYS, "@pubsub @slow", .run = run_punsubscribe},
     {"quit", -1, "noscript loading stale fast no_auth allow_busy", NO_KEYS, "@fast @connection", .run = run_quit},
+    {"raft", -2, "admin", NO_KEYS, "@admin @slow @dangerous", .subcommands = RAFT_SUBCOMMANDS},
     {"randomkey", 1, "readonly", NO_KEYS, "@keyspace @read @slow",
      .op = STORE_RANDOMKEY, .tips = "request_policy:all_shards nondeterministic_output"},
     {"rename", 3, "write", TWO_KEYS, "@keyspace @write @slow",

@@ -31,6 +31,9 @@ local_command run_config_get, run_config_set, run_config_resetstat, run_config_r
 /* info.c: the state of the node */
 local_command run_info, run_role;
 
+/* raft_commands.c: RAFT */
+local_command run_raft_add, run_raft_cancel, run_raft_members, run_raft_remove, run_raft_transfer;
+
 /* saving.c: snapshots */
 local_command run_bgsave, run_save, run_lastsave;
 

@@ -160,7 +160,7 @@ static void set_needs(struct exchange *exchange, enum exchange_needs needs)
 void queue_await(struct exchange *exchange, enum exchange_needs needs)
 {
     struct sessions *sessions = exchange->session->sessions;
-    bool is_timed = needs == NEEDS_TIME || needs == NEEDS_REPLICAS;
+    bool is_timed = needs == NEEDS_TIME || needs == NEEDS_REPLICAS || needs == NEEDS_ADMIN;
     struct exchange_list *list = is_timed ? &sessions->timers : needs == NEEDS_TURN ? NULL : &sessions->unanswered;
     assert(exchange->state != EXCHANGE_IN_FLIGHT && needs != NEEDS_NOTHING);
     if (exchange->list != list) {
@@ -174,7 +174,7 @@ void queue_await(struct exchange *exchange, enum exchange_needs needs)
     exchange->state = EXCHANGE_WAITING;
     if (is_timed || needs == NEEDS_TURN)
         exchange->session->blocking = exchange;
-    if (needs == NEEDS_COMMAND || needs == NEEDS_QUERY || needs == NEEDS_REPLICAS)
+    if (needs == NEEDS_COMMAND || needs == NEEDS_QUERY || needs == NEEDS_REPLICAS || needs == NEEDS_ADMIN)
         hold(exchange);
 }
 
@@ -222,6 +222,11 @@ static struct letter *new_request(const struct exchange *exchange)
     if (exchange->needs == NEEDS_REPLICAS) {
         struct letter *letter = letter_new(LETTER_REPLICAS);
         letter->index = session->last_index;
+        return letter;
+    }
+    if (exchange->needs == NEEDS_ADMIN) {
+        struct letter *letter = letter_new(LETTER_ADMIN);
+        admin_put(&letter->request, &session->admin);
         return letter;
     }
     bool is_query = exchange->needs == NEEDS_QUERY;
@@ -498,7 +503,8 @@ static enum outcome outcome_of(const struct exchange *exchange, const struct let
     static const enum exchange_needs NEEDS[] = {[OUTCOME_APPLIED] = NEEDS_COMMAND,
                                                 [OUTCOME_REFUSED] = NEEDS_COMMAND,
                                                 [OUTCOME_READ] = NEEDS_QUERY,
-                                                [OUTCOME_COUNTED] = NEEDS_REPLICAS};
+                                                [OUTCOME_COUNTED] = NEEDS_REPLICAS,
+                                                [OUTCOME_ADMIN] = NEEDS_ADMIN};
     enum outcome outcome = letter->reply.outcome;
     bool is_empty = letter->reply.bytes.size == 0 && exchange->then.finish == NULL;
     if (NEEDS[outcome] == NEEDS_NOTHING)
@@ -517,6 +523,9 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
         break;
     case OUTCOME_READ:
         take_read(exchange, &letter->reply.bytes);
+        break;
+    case OUTCOME_ADMIN:
+        take_answer(exchange, &letter->reply.bytes);
         break;
     case OUTCOME_COUNTED:
         queue_finish(exchange, (const uint8_t *)&letter->reply.index, sizeof letter->reply.index);
@@ -561,7 +570,8 @@ void queue_reply(struct sessions *sessions, struct letter *letter)
 /* Returns whether this node cannot know if the command of an exchange is executed. */
 static bool is_in_doubt(const struct exchange *exchange)
 {
-    return exchange->state == EXCHANGE_IN_FLIGHT && exchange->needs == NEEDS_COMMAND;
+    return (exchange->state == EXCHANGE_IN_FLIGHT && exchange->needs == NEEDS_COMMAND) ||
+           exchange->session->admin.stage != ADMIN_NEW;
 }
 
 /* Returns whether a request may wait longer than client_timeout_us. It may while a large request or reply moves between
@@ -608,6 +618,8 @@ void queue_end(struct session *session, const char *reason)
 {
     struct exchange *first;
     session->closing = true;
+    if (session->sessions->status.excluded && session->blocking != NULL && session->admin.stage != ADMIN_NEW)
+        queue_finish(session->blocking, NULL, 0); /* this may be the RAFT REMOVE that has succeeded */
     while ((first = STAILQ_FIRST(&session->queue)) != NULL)
         give_up(first, is_in_doubt(first), reason);
     queue_flush(session);

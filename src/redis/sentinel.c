@@ -56,9 +56,12 @@ static int count_others(const struct sessions_settings *settings, raft_id but)
     return count;
 }
 
-static int majority_of(const struct members *members)
+static int majority_of(const struct sessions *sessions)
 {
-    return members->count / 2 + 1;
+    int voters = sessions->settings.members.count;
+    for (int i = 0; i < sessions->status.member_count; i++)
+        voters -= sessions->status.members[i].learner;
+    return voters / 2 + 1;
 }
 
 /* ---- Facts about one master, replica or sentinel: a map of names and texts ---- */
@@ -124,7 +127,7 @@ static void put_master(struct session *session)
     put_number(&facts, "config-epoch", (int64_t)sessions->status.term);
     put_number(&facts, "num-slaves", count_others(settings, leader_id));
     put_number(&facts, "num-other-sentinels", count_others(settings, settings->id));
-    put_number(&facts, "quorum", majority_of(&settings->members));
+    put_number(&facts, "quorum", majority_of(session->sessions));
     put_number(&facts, "failover-timeout", FAILOVER_TIMEOUT_MS);
     put_number(&facts, "parallel-syncs", 1);
     put_facts(session, &facts);
@@ -293,7 +296,7 @@ static void finish_ckquorum(struct session *session, void *context, const uint8_
     int usable = 1 + (int)others;
     char text[128];
     snprintf(text, sizeof text, "OK %d usable Sentinels. Quorum and failover authorization can be reached", usable);
-    if (usable >= majority_of(&session->sessions->settings.members))
+    if (usable >= majority_of(session->sessions))
         reply_put_simple(session_reply(session), text);
     else
         reply_put_error(session_reply(session),

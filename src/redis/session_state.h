@@ -7,6 +7,7 @@
 
 #include <sys/queue.h>
 
+#include "base/admin.h"
 #include "base/letter.h"
 #include "base/log.h"
 #include "base/slots.h"
@@ -40,6 +41,7 @@ enum exchange_needs {
     NEEDS_COMMAND,  /* to log and apply a command */
     NEEDS_QUERY,    /* to read from the store */
     NEEDS_REPLICAS, /* to count the members that have the session's last write on disk */
+    NEEDS_ADMIN,    /* to answer session->admin */
     /* On this node: */
     NEEDS_STATUS, /* the server's present status */
     NEEDS_LEADER, /* a route to the leader, or an outage */
@@ -126,6 +128,8 @@ struct session {
     int64_t replicas_wanted, replicas_counted;
     uint64_t saves_before;          /* SAVE: how many snapshots had ended when it began */
     int64_t wait_us, wait_until_us; /* how long it may take from its turn on, and when that is over; or CLOCK_NEVER */
+
+    struct admin admin; /* the RAFT command that blocks the session; zeros: none. It uses wait_until_us, too */
 
     struct transaction *transaction;     /* between MULTI and EXEC; otherwise NULL */
     struct watches *watches;             /* the keys that WATCH named; NULL: none */

@@ -177,7 +177,7 @@ static void log_start(const struct sessions *sessions)
 }
 
 /* Answers every request by what is known of it, and closes all connections. */
-static void disconnect_all(struct sessions *sessions)
+static void disconnect_all(struct sessions *sessions, const char *reason)
 {
     sessions->ended = true;
     for (struct letter *letter; (letter = letter_list_take(&sessions->letters)) != NULL;) {
@@ -186,7 +186,7 @@ static void disconnect_all(struct sessions *sessions)
     }
     struct session *session;
     TAILQ_FOREACH (session, &sessions->all, in_all)
-        queue_end(session, "this node stops");
+        queue_end(session, reason);
 }
 
 static void take_status(struct sessions *sessions, const struct status *status)
@@ -196,7 +196,10 @@ static void take_status(struct sessions *sessions, const struct status *status)
     if (status->view != sessions->status.view || status->open != sessions->status.open)
         sessions->resume_us = 0;
     outage_take_status(sessions, status);
+    bool removed = status->excluded && !sessions->status.excluded;
     sessions->status = *status;
+    if (status->configured.count > 0)
+        sessions->settings.members = status->configured;
     sessions->status_asked_us = 0;
     subscriptions_publish(sessions);
     finish_awaiting(sessions, NEEDS_STATUS);
@@ -204,7 +207,9 @@ static void take_status(struct sessions *sessions, const struct status *status)
         finish_awaiting(sessions, NEEDS_LEADER);
     send_held(sessions);
     if (status->parted && !sessions->ended) /* this node's data is wrong, so clients must find another one */
-        disconnect_all(sessions);
+        disconnect_all(sessions, "this node stops");
+    if (removed && !sessions->ended)
+        disconnect_all(sessions, "this node is not a member");
     sessions->ended = sessions->stopped || status->parted;
 }
 
@@ -316,7 +321,7 @@ static void due(void *context, int64_t now_us)
 void sessions_end(struct sessions *sessions)
 {
     sessions->stopped = true;
-    disconnect_all(sessions);
+    disconnect_all(sessions, "this node stops");
 }
 
 static void stopping(void *context)

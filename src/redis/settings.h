@@ -10,7 +10,7 @@ struct connection; /* net/clients.h */
 struct sessions_settings {
     raft_id id; /* of this node */
     char cluster_name[CLUSTER_NAME_MAX];
-    struct members members; /* their `client` addresses are what clients are told */
+    struct members members; /* clients are told their addresses; each status brings the present members */
     struct address client;  /* where this node serves clients */
     const char *bound;      /* the addresses that are bound for them; read at the first status; NULL: not known */
     int64_t client_timeout_us;

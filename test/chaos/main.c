@@ -95,19 +95,19 @@ static void draw_settings(struct chaos *chaos, char *settings, size_t size)
     chaos_tell(chaos, "settings: %s", settings);
 }
 
-/* Writes a node's config. With relays, other nodes have other hosts. */
+/* Writes a node's config. With relays, it reaches the other nodes through them. */
 static void write_config(struct chaos *chaos, int id, const char *settings)
 {
     struct cluster *cluster = chaos->cluster;
     int ports[CLUSTER_NODES_MAX];
     for (int other = 1; other <= chaos->count; other++) {
         struct cluster_node *node = cluster_node(cluster, other);
-        node->host = chaos->is_relayed && other != id ? relays_host(other) : wires_host(other);
+        node->host = wires_host(other);
+        if (chaos->is_relayed && other != id)
+            cluster_reach(cluster, id, other, relays_host(other), node->port);
         ports[other - 1] = node->port;
     }
     cluster_write_config(cluster, id, ports, settings);
-    for (int other = 1; other <= chaos->count; other++)
-        cluster_node(cluster, other)->host = wires_host(other);
 }
 
 /* Gives each node its own host, and keeps all its files in memory. */

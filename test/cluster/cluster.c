@@ -89,6 +89,12 @@ void cluster_write_configs(struct cluster *cluster, const char *settings)
         cluster_write_config(cluster, id, ports, settings);
 }
 
+void cluster_reach(struct cluster *cluster, int from, int to, const char *host, int port)
+{
+    struct cluster_node *node = cluster_node(cluster, from);
+    snprintf(node->reach[to - 1], sizeof node->reach[0], "%d=%s:%d", to, host, port);
+}
+
 struct cluster *cluster_new(int count, const char *settings)
 {
     struct cluster *cluster = calloc(1, sizeof(*cluster));
@@ -340,7 +346,14 @@ void cluster_start_node(struct cluster *cluster, int id, const char *const *envi
     node->asked = 0;
     node->follows = 0;
     node->told_term = 0;
-    process_start(&node->process, node->name, (const char *[]){program, path, node->option, NULL}, environment);
+    const char *arguments[2 * CLUSTER_NODES_MAX + 4] = {program, path}, **next = arguments + 2;
+    for (int i = 0; i < cluster->count; i++)
+        if (node->reach[i][0] != '\0') {
+            *next++ = "--reach";
+            *next++ = node->reach[i];
+        }
+    *next = node->option;
+    process_start(&node->process, node->name, arguments, environment);
 }
 
 int cluster_await_end(struct cluster *cluster, int id)

@@ -29,8 +29,9 @@ struct cluster_node {
     int port, port_holder;
     int client_port, client_port_holder; /* 0: it serves no clients (serving.h) */
     bool paused;
-    const char *option; /* one more argument for its next start; NULL: none */
-    uint64_t asked;     /* lines written to its standard input since its start */
+    const char *option;                /* one more argument for its next start; NULL: none */
+    char reach[CLUSTER_NODES_MAX][64]; /* the value of --reach for each other node; "": none */
+    uint64_t asked;                    /* lines written to its standard input since its start */
     /* Read from its state log. */
     uint64_t term;
     int follows;           /* the leader that it follows, or itself; 0: none */
@@ -65,6 +66,8 @@ void cluster_write_configs(struct cluster *cluster, const char *settings);
 /* Writes a node's config again, with other ports for the nodes. So nodes can have different views of where the others
  * are. ports: by node; the node listens on its own. */
 void cluster_write_config(struct cluster *cluster, int id, const int *ports, const char *settings);
+/* From its next start on, a node reaches another one only at this address, such as that of a relay. */
+void cluster_reach(struct cluster *cluster, int from, int to, const char *host, int port);
 /* Path of a file in the cluster's folder. */
 void cluster_path(const struct cluster *cluster, const char *name, char path[CLUSTER_PATH_MAX]);
 

@@ -37,14 +37,12 @@ struct proxy *proxy_start(struct cluster *cluster, const char *settings)
     cr_assert_not_null(proxy);
     cr_assert(program != NULL, "MAILRAFT_RELAY must name mailraft-relay");
     process_start(&proxy->relay, "mailraft-relay", (const char *[]){program, NULL}, NULL);
-    for (int from = 1; from <= cluster->count; from++) {
-        int ports[CLUSTER_NODES_MAX];
-        for (int to = 1; to <= cluster->count; to++) {
-            int port = cluster_node(cluster, to)->port;
-            ports[to - 1] = to == from ? port : add_wire(proxy, from, to, port);
-        }
-        cluster_write_config(cluster, from, ports, settings);
-    }
+    cluster_write_configs(cluster, settings);
+    for (int from = 1; from <= cluster->count; from++)
+        for (int to = 1; to <= cluster->count; to++)
+            if (to != from)
+                cluster_reach(cluster, from, to, "127.0.0.1",
+                              add_wire(proxy, from, to, cluster_node(cluster, to)->port));
     return proxy;
 }
 

@@ -41,11 +41,9 @@ static void set_up(void)
     shared.log = log_open(1, 1, LOG_TRACE, &err);
     shared.entry_bytes_max = settings.entry_bytes_max;
     complaints_init(&shared.complaints, shared.log);
-    for (int i = 1; i < settings.members.count; i++)
-        for (int channel = 0; channel < CHANNEL_COUNT; channel++) {
-            shared.outboxes[i][channel] = outbox_new(MAILBOX_BULK_BYTES, &err);
+    for (int i = 0; i < PEERS_MAX; i++)
+        for (int channel = 0; channel < CHANNEL_COUNT; channel++)
             shared.credits[i][channel] = credit_new(CREDIT_BYTES);
-        }
 }
 
 /* ---- Correcting checksums ---- */

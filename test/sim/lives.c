@@ -120,6 +120,14 @@ void sim_add_machine(struct sim *sim, raft_id id)
     network_add_machine(sim, machine);
 }
 
+struct member sim_member(raft_id id)
+{
+    struct member member = {.id = id, .peer.port = 7100};
+
+    snprintf(member.peer.host, sizeof member.peer.host, "node%d", id);
+    return member;
+}
+
 void sim_configure(struct node_settings *settings, raft_id id, int count)
 {
     *settings = (struct node_settings){
@@ -142,15 +150,9 @@ void sim_configure(struct node_settings *settings, raft_id id, int count)
     };
     settings->pid = id;
     settings->members.count = count;
-    for (int i = 0; i < count; i++) {
-        struct member *member = &settings->members.list[i];
-
-        member->id = i + 1;
-        snprintf(member->peer.host, sizeof member->peer.host, "node%d", i + 1);
-        member->peer.port = 7100;
-        if (member->id == id)
-            settings->listen = member->peer;
-    }
+    for (int i = 0; i < count; i++)
+        settings->members.list[i] = sim_member(i + 1);
+    settings->listen = sim_member(id).peer;
 }
 
 /* ---- How a life begins ---- */

@@ -33,6 +33,7 @@ void sim_free(struct sim *sim); /* kills all lives and frees everything */
  * majority can found the cluster, so that tests can leave members out. */
 #define SIM_DATA_DIR "/data"
 void sim_configure(struct node_settings *settings, raft_id id, int count);
+struct member sim_member(raft_id id); /* with the address that these settings give it */
 
 /* Adds a machine and starts a node on it. The node runs as soon as time passes, for example in sim_settle(). */
 void sim_add_node(struct sim *sim, const struct node_settings *settings);

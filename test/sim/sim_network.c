@@ -38,6 +38,7 @@ struct mailbox {
     uint64_t incarnation;
     uint32_t feature_level; /* in force, as the server has told */
     struct pile *pile;
+    bool called[MEMBERS_MAX]; /* the machines to which it keeps connections, by their position */
 };
 
 /* The path from one machine to another over one channel. */
@@ -126,6 +127,19 @@ static void trace_arrival(struct sim *sim, raft_id to, enum letter_kind kind, co
               (unsigned long long)link->connection, text);
 }
 
+/* Returns the addresses in a node's hello. A node that the test plays has those that sim_configure() would give it. */
+static struct member *addresses_of(const struct sim *sim, raft_id id)
+{
+    const struct machine *machine = sim_find_machine(sim, id);
+    struct member *member = memory_new(sizeof *member);
+
+    if (machine != NULL && machine->is_node)
+        *member = machine->settings.members.list[members_find(&machine->settings.members, id)];
+    else
+        *member = sim_member(id);
+    return member;
+}
+
 void mailbox_arrive(struct sim *sim, struct life *life, enum letter_kind kind, const struct link *link,
                     const struct parcel *parcel, const struct introduction *hello)
 {
@@ -143,6 +157,8 @@ void mailbox_arrive(struct sim *sim, struct life *life, enum letter_kind kind, c
     } else if (hello != NULL) {
         letter->hello = *hello;
     }
+    if (kind == LETTER_CONNECTED)
+        letter->member = addresses_of(sim, link->peer);
     pile_put(life->mailbox->pile, LANE_INNER, letter);
     life_leave(sim);
 }
@@ -351,7 +367,8 @@ static void mailbox_post(const struct mailbox *mailbox, raft_id to, struct parce
     parcel->to = to;
     if (sim->scripted)
         parcels_put(&from->sent, parcel);
-    else if (receiver != NULL && (sim->lets_pass == NULL || sim->lets_pass(sim, from, parcel)))
+    else if (receiver != NULL && mailbox->called[receiver->position] &&
+             (sim->lets_pass == NULL || sim->lets_pass(sim, from, parcel)))
         path_send(sim, path_between(sim, from, receiver, parcel->channel), parcel);
     else
         free(parcel);
@@ -522,6 +539,9 @@ static bool is_refused_as_duplicate(struct sim *sim, const struct path *path)
 
 static bool belong_together(const struct mailbox *mailbox, const struct mailbox *other)
 {
+    if (cluster_uuid_is_none(&mailbox->settings.cluster_uuid) && cluster_uuid_is_none(&other->settings.cluster_uuid) &&
+        members_checksum(&mailbox->settings.members) != members_checksum(&other->settings.members))
+        return false;
     return cluster_uuid_fits(&mailbox->settings.cluster_uuid, &other->settings.cluster_uuid) &&
            mailbox->settings.feature_highest >= other->feature_level &&
            other->settings.feature_highest >= mailbox->feature_level;
@@ -574,7 +594,8 @@ static void retry_fire(struct event *event)
 {
     struct path *path = (struct path *)event;
 
-    if (path->open || path->from->life == NULL || path->from->life->mailbox == NULL)
+    if (path->open || path->from->life == NULL || path->from->life->mailbox == NULL ||
+        !path->from->life->mailbox->called[path->to->position])
         return;
     if (can_connect(the_sim, path)) {
         path_hasten_closing(the_sim, path);
@@ -676,11 +697,41 @@ bool mailbox_start(struct mailbox *mailbox, struct mailraft_error *err)
         for (int channel = 0; channel < CHANNEL_COUNT && i != machine->position; channel++) {
             struct path *out = path_between(sim, machine, sim->machines[i], (enum channel)channel);
 
+            mailbox->called[i] = members_find(&mailbox->settings.members, sim->machines[i]->id) >= 0;
             path_retry(sim, out, 100, RETRY_US_MIN);
             if (!is_cut_off(sim, out))
                 path_reset(sim, path_back(sim, out));
         }
     return true;
+}
+
+bool mailbox_call(struct mailbox *mailbox, raft_id id, const struct hints *hints, struct mailraft_error *err)
+{
+    const struct machine *to = sim_find_machine(the_sim, id);
+
+    (void)hints, (void)err;
+    if (the_sim->scripted || to == NULL || mailbox->called[to->position])
+        return true;
+    mailbox->called[to->position] = true;
+    for (int channel = 0; channel < CHANNEL_COUNT; channel++)
+        path_retry(the_sim, path_between(the_sim, mailbox->life->machine, to, (enum channel)channel), 100,
+                   RETRY_US_MIN);
+    return true;
+}
+
+void mailbox_hang_up(struct mailbox *mailbox, raft_id id)
+{
+    const struct machine *to = sim_find_machine(the_sim, id);
+
+    if (the_sim->scripted || to == NULL)
+        return;
+    mailbox->called[to->position] = false;
+    for (int channel = 0; channel < CHANNEL_COUNT; channel++) {
+        struct path *path = path_between(the_sim, mailbox->life->machine, to, (enum channel)channel);
+
+        path_close(the_sim, path, notice_us(the_sim, path, false));
+        parcels_empty(&path->held);
+    }
 }
 
 uint64_t mailbox_incarnation(const struct mailbox *mailbox)

@@ -51,7 +51,7 @@ Test(hello, a_hello_says_who_speaks_to_whom)
     cr_assert_eq(hello.channel, (uint32_t)CHANNEL_URGENT);
     cr_assert_eq(hello.connection, (uint64_t)4);
     cr_assert_arr_eq(hello.data_id.bytes, "0123456789abcde", DATA_ID_SIZE);
-    cr_assert_eq(hello.members_checksum, members_checksum(&self.members));
+    cr_assert_eq(hello.members_checksum, self.members_checksum);
     cr_assert(hello.rejoin_empty);
 }
 
