@@ -251,7 +251,7 @@ void membership_compare(const struct server *server)
     char voters[MEMBERS_MAX * 12], learners[MEMBERS_MAX * 12];
     if (members_checksum(&configuration->members) != members_checksum(&server->settings.members))
         log_info(server->log,
-                 "The config lists other members than the cluster has; the cluster's count voters=%s learners=%s",
+                 "The config lists other members than the cluster has, which does no harm voters=%s learners=%s",
                  write_ids(configuration, true, voters), write_ids(configuration, false, learners));
 }
 

@@ -351,8 +351,10 @@ static void settle(struct exchange *exchange)
     release(exchange);
     move_to(NULL, exchange);
     set_needs(exchange, NEEDS_NOTHING);
-    if (session->blocking == exchange)
+    if (session->blocking == exchange) {
         session->blocking = NULL;
+        session->admin = (struct admin){.stage = ADMIN_NEW};
+    }
     if (exchange->then.drop != NULL)
         exchange->then.drop(exchange->then.context);
     exchange->then = (struct continuation){.finish = NULL};

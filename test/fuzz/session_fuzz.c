@@ -9,6 +9,7 @@
 
 #include <string.h>
 
+#include "base/admin.h"
 #include "base/clock.h"
 #include "base/feature.h"
 #include "base/log.h"
@@ -163,6 +164,13 @@ static void answer_well(const struct letter *question, struct letter *reply)
         reply->reply.outcome = OUTCOME_READ;
         desk.machine.read(desk.machine.context, question->request.bytes, question->request.size, TIME_US,
                           &reply->reply.bytes);
+    } else if (question->kind == LETTER_ADMIN) {
+        struct admin admin;
+        bool valid = admin_read(question->request.bytes, question->request.size, &admin);
+        assert(valid);
+        admin.stage++;
+        reply->reply.outcome = OUTCOME_ADMIN;
+        admin_put(&reply->reply.bytes, &admin);
     } else {
         reply->reply.outcome = OUTCOME_COUNTED;
         reply->reply.index = 2;

@@ -196,6 +196,27 @@ static void put_members(uint32_t count, const char *text, size_t length)
         mailraft_buffer_put(&payload, text, length);
         mailraft_buffer_put(&payload, NO_ADDRESSES, sizeof NO_ADDRESSES);
     }
+    for (uint32_t i = 0; i < count + 8; i++) /* all are voters, and no change is wanted */
+        mailraft_buffer_put(&payload, "", 1);
+}
+
+Test(configuration, needs_a_voter_and_a_change_that_can_be_carried_out)
+{
+    static const struct {
+        uint8_t end[10]; /* two suffrages, joining_id, leaving_id */
+        bool valid;
+    } CASES[] = {{{VOTER, NEWCOMER, 2, 0, 0, 0, 1}, true},
+                 {{LEARNER, LEARNER}, false},
+                 {{VOTER, 3}, false},
+                 {{VOTER, VOTER, 2}, false},
+                 {{VOTER, LEARNER, 3}, false},
+                 {{VOTER, VOTER, 0, 0, 0, 0, 3}, false}};
+    struct configuration decoded;
+    put_members(2, "a:1", 3);
+    for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
+        memcpy(payload.bytes + payload.size - 10, CASES[i].end, 10);
+        cr_assert_eq(decode(payload.bytes, payload.size, &decoded), CASES[i].valid, "case %zu", i);
+    }
 }
 
 Test(configuration, is_refused_with_too_many_members)

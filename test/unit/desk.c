@@ -155,6 +155,9 @@ static void on_ask(void *context, struct letter_list *letters)
             put("STATUS");
         } else if (letter->kind == LETTER_SAVE_WANTED) {
             put("SAVE");
+        } else if (letter->kind == LETTER_ADMIN) {
+            put("ADMIN");
+            note(letter);
         } else if (letter->kind == LETTER_REPLICAS) {
             put("COUNT %llu", (unsigned long long)letter->index);
             note(letter);

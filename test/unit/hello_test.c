@@ -148,16 +148,20 @@ Test(hello, a_sender_with_our_own_id_is_refused)
     assert_refused("it claims to be member 1, but that is this node");
 }
 
-Test(hello, a_sender_that_is_not_a_member_is_refused)
+Test(hello, a_sender_need_not_be_a_member_but_needs_a_valid_id)
 {
     hello.sender = 4;
-    assert_refused("it claims to be 4, which is not a member");
+    cr_assert(hello_check(&hello, &self, &version, &err));
+    hello.sender = 0;
+    assert_refused("it claims to be 0, which is not a valid id");
 }
 
 Test(hello, of_who_lists_other_members_is_refused)
 {
     hello.members_checksum++;
     assert_refused("the config of member 2 lists other members");
+    hello.cluster_uuid.bytes[0] = 1;
+    cr_assert(hello_check(&hello, &self, &version, &err), "only before the birth");
 }
 
 Test(hello, an_unknown_channel_is_refused)

@@ -87,6 +87,6 @@ Test(listener, goes_on_when_there_are_descriptors_again)
         close(taken[--count]);
     post_say_frame(fd, wire_write_hello(&hello));
     await_close(fd);
-    post_await_lines(1, ": it claims to be 2, which is not a member level=warn", 1);
+    post_await_lines(1, ": the config of member 2 lists other members level=warn", 1);
     close(fd);
 }

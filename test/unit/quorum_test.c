@@ -72,7 +72,7 @@ Test(quorum, does_not_count_acknowledgements_of_a_folder_that_is_not_listed)
 static const struct server *server_among(int count)
 {
     static struct server server;
-    server.settings.members.count = count;
+    server.configuration.members.count = server.peer_count = count;
     return &server;
 }
 

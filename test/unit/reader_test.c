@@ -24,6 +24,7 @@ Test(reader, reports_a_connection_before_its_first_message_and_after_its_last)
     uint64_t incarnation = letter->link.incarnation;
     cr_assert_eq(incarnation, mailbox_incarnation(post_node(2)->mailbox));
     cr_assert(letter->hello.rejoin_empty);
+    cr_assert_eq(letter->member->peer.port, post_port(2));
     letter_free(letter);
     post_await_connected(2, 1, 1);
     for (uint64_t round = 1; round <= 100; round++)
@@ -53,8 +54,8 @@ Test(reader, refuses_wrong_hellos)
     hello.sender = 1;
     post_assert_refused(&hello, "it claims to be member 1, but that is this node level=warn");
     hello = post_hello(1);
-    hello.sender = 4;
-    post_assert_refused(&hello, "it claims to be 4, which is not a member level=warn");
+    hello.sender = -4;
+    post_assert_refused(&hello, "it claims to be -4, which is not a valid id level=warn");
     hello = post_hello(1);
     hello.members_checksum++;
     post_assert_refused(&hello, "the config of member 2 lists other members level=warn");
@@ -62,6 +63,22 @@ Test(reader, refuses_wrong_hellos)
     hello.channel = CHANNEL_COUNT;
     post_assert_refused(&hello, "member 2 asks for the unknown channel 3 level=warn");
     post_assert_open(1); /* no letter has come from the refused ones */
+}
+
+Test(reader, hears_only_so_many_nodes_at_a_time)
+{
+    int fds[PEERS_MAX];
+    struct hello hello = post_hello(1), answer;
+    post_start(1);
+    for (int i = 0; i < PEERS_MAX; i++) {
+        hello.sender = 100 + i;
+        fds[i] = post_call_with(&hello);
+        cr_assert(post_hear_hello(fds[i], &answer));
+    }
+    hello.sender++;
+    post_assert_refused(&hello, "64 other nodes are connected already level=warn");
+    for (int i = 0; i < PEERS_MAX; i++)
+        close(fds[i]);
 }
 
 Test(reader, closes_a_connection_without_a_complete_hello)

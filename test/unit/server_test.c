@@ -153,15 +153,18 @@ static void expect_refused_start(const struct mailraft_error_class *class, const
     stage_close(sim);
 }
 
-static void list_another_member(struct configuration *configuration)
+Test(server, starts_with_the_members_of_its_log_though_the_config_lists_others)
 {
+    struct sim *sim = stage_open(3);
+    struct configuration *configuration = listing(sim, 3);
     configuration->members.list[2].id = 77;
-}
-
-Test(server, does_not_start_with_other_members_than_the_log_lists)
-{
-    expect_refused_start(&CONFIG_ERROR, "The config lists other members than the cluster has, which are 1, 2, 77",
-                         list_another_member);
+    leader_sends_config(sim, 1, configuration);
+    sim_kill(sim, 1);
+    sim_restart(sim, 1);
+    sim_settle(sim);
+    cr_assert(
+        sim_log_has(sim, 1, "The config lists other members than the cluster has, which does no harm voters=1,2,77"));
+    stage_close(sim);
 }
 
 static void use_a_later_level(struct configuration *configuration)

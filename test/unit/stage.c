@@ -272,6 +272,23 @@ void stage_ask_count(struct sim *sim, uint64_t number, raft_index index)
     ask(sim, request, stage_server(sim)->view, number);
 }
 
+const char *stage_admin(struct sim *sim, struct admin *admin)
+{
+    static char text[1000];
+    int64_t now_us;
+    struct letter *request = request_new(sim, LETTER_ADMIN, "");
+    admin_put(&request->request, admin);
+    ask(sim, request, stage_server(sim)->view, 0);
+    life_enter(sim, sim_machine(sim, 1)->life);
+    struct letter *reply = pile_try(replies, LANE_INNER, &now_us);
+    const struct mailraft_buffer *answer = &reply->reply.bytes;
+    cr_assert(admin_read(answer->bytes, answer->size, admin));
+    snprintf(text, sizeof text, "%.*s", (int)answer->size - ADMIN_BYTES, (const char *)answer->bytes + ADMIN_BYTES);
+    letter_free(reply);
+    life_leave(sim);
+    return text;
+}
+
 static void describe(const struct letter *reply, char *text, size_t size)
 {
     static const char *const OUTCOMES[] = {"APPLIED",   "REFUSED", "NOT_EXECUTED", "UNCERTAIN",

@@ -3,6 +3,7 @@
 #ifndef TEST_STAGE_H
 #define TEST_STAGE_H
 
+#include "base/admin.h"
 #include "check.h"
 #include "counter.h"
 #include "sim/sim.h"
@@ -72,6 +73,9 @@ void stage_ask_over(struct sim *sim, uint64_t view, enum letter_kind kind, uint6
 /* Returns the next answer as text: number, outcome, index, and the machine's answer, such as "7 APPLIED 2 5".
  * NOT_EXECUTED has the leader's id instead. Returns "" if there is no answer. The node must still be running. */
 const char *stage_reply(struct sim *sim);
+
+/* Sends the leader an operator's request, and replaces it by the answer. Returns the text of the answer. */
+const char *stage_admin(struct sim *sim, struct admin *admin);
 
 /* ---- Entries ---- */
 

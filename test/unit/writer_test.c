@@ -30,6 +30,23 @@ Test(writer, reconnects_to_a_restarted_peer)
     }
 }
 
+Test(writer, finds_the_right_peer_among_its_hints_after_it_was_hung_up)
+{
+    const struct member *members = post_node(1)->settings.members.list;
+    for (int id = 1; id <= 2; id++)
+        post_start(id);
+    struct letter *first = post_take(1, LETTER_REACHED);
+    mailbox_hang_up(post_node(1)->mailbox, 2);
+    letter_free(post_take(1, LETTER_LOST));
+    post_send(1, 2, 7);
+    cr_assert(mailbox_call(post_node(1)->mailbox, 2, &(struct hints){2, {members[2].peer, members[1].peer}}, &err));
+    struct letter *second = post_take(1, LETTER_REACHED);
+    cr_assert_eq(second->link.peer, 2);
+    cr_assert_gt(second->link.connection, first->link.connection);
+    letter_free(first);
+    letter_free(second);
+}
+
 Test(writer, logs_once_that_a_peer_cannot_be_reached)
 {
     post_start(1);
