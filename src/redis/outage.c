@@ -27,6 +27,8 @@ int64_t outage_due_us(const struct sessions *sessions)
     const struct outage *outage = &sessions->outage;
     if (sessions->status.open || sessions->ended)
         return CLOCK_NEVER;
+    if (sessions->status.excluded && !outage->lasts) /* no leader is going to answer */
+        return outage->answered_us;
     return outage->lasts ? outage->checked_us + sessions->settings.client_timeout_us
                          : outage->answered_us + sessions->settings.leader_timeout_us;
 }

@@ -128,3 +128,15 @@ Test(outage, accepts_new_clients_which_may_stay_as_long)
     desk_pass(10 * SECOND);
     cr_assert(client_is_closing(client));
 }
+
+Test(outage, begins_at_once_on_a_node_that_is_not_a_member)
+{
+    struct client *old = client_open();
+    desk_tells(&(struct status){.view = 2, .answered_us = clock_now_us(), .excluded = true});
+    desk_pass(0);
+    cr_assert(client_is_closing(old));
+    struct client *later = client_open();
+    client_says(later, "PING\r\nGET a\r\n");
+    cr_assert_str_eq(client_hears(later), "-MASTERDOWN no leader answers this node\r\n"
+                                          "-CLUSTERDOWN this node is not a member; not executed\r\n");
+}
