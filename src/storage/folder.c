@@ -208,11 +208,11 @@ static bool make_ballot(const struct folder *folder, struct mailraft_error *err)
            disk_rename(temporary, path_of(folder, "ballot", path), err);
 }
 
-static bool make_log(const struct folder *folder, const struct folder_settings *settings,
-                     const struct identity *identity, struct mailraft_error *err)
+static bool make_log(const struct folder *folder, uint64_t segment_bytes, const struct identity *identity,
+                     struct mailraft_error *err)
 {
     struct segment_header header = {
-        .data_id = identity->data_id, .number = 1, .size = segment_size(1, settings->segment_bytes, 0)};
+        .data_id = identity->data_id, .number = 1, .size = segment_size(1, segment_bytes, 0)};
     return segment_make(folder->path, &header, err);
 }
 
@@ -230,8 +230,8 @@ static bool make_all(struct folder *folder, const struct folder_settings *settin
     struct identity identity = settings->owner;
     random_bytes(identity.data_id.bytes, sizeof identity.data_id.bytes);
     memset(&identity.cluster_uuid, 0, sizeof identity.cluster_uuid);
-    return make_subfolders(folder, err) && make_log(folder, settings, &identity, err) && make_ballot(folder, err) &&
-           disk_sync_folder(folder->path, err) && make_identity(folder, &identity, err);
+    return make_subfolders(folder, err) && make_log(folder, settings->segment_bytes, &identity, err) &&
+           make_ballot(folder, err) && disk_sync_folder(folder->path, err) && make_identity(folder, &identity, err);
 }
 
 /* Makes everything in a folder that has no identity, unless something in it was used before. */
@@ -262,6 +262,16 @@ static bool open_ballot(struct folder *folder, struct mailraft_error *err)
     return ballot_open(&folder->ballot, path_of(folder, "ballot", path), err);
 }
 
+static bool check_founding(struct folder *folder, bool refounds, struct mailraft_error *err)
+{
+    if (!has(folder, FOLDER_FOUNDING, &folder->founding, err))
+        return false;
+    return !folder->founding || refounds ||
+           error_raise(err, &LOCKED_ERROR,
+                       "data_dir %s: --restore or --force-new-cluster was interrupted; repeat that command",
+                       folder->path);
+}
+
 bool folder_is_to_blame(int os_errno)
 {
     static const int REFUSALS[] = {EACCES, EPERM, EROFS,        ENOTDIR, EISDIR, EEXIST,
@@ -278,7 +288,8 @@ bool folder_open(struct folder *folder, const struct folder_settings *settings, 
     *folder = (struct folder){.made = false};
     snprintf(folder->path, sizeof folder->path, "%s", settings->path);
     if (disk_make_folder(folder->path, err) && check_names(folder, err) && take_lock(folder, settings->pid, err) &&
-        make_missing(folder, settings, err) && check_owner(folder, &settings->owner, err) && open_ballot(folder, err) &&
+        make_missing(folder, settings, err) && check_owner(folder, &settings->owner, err) &&
+        check_founding(folder, settings->refounds, err) && open_ballot(folder, err) &&
         disk_sync_folder(folder->path, err) && ballot_renew(&folder->ballot, err))
         return true;
     folder_close(folder);
@@ -304,4 +315,37 @@ bool folder_save_uuid(struct folder *folder, const struct cluster_uuid *uuid, st
         return false;
     folder->identity = identity;
     return true;
+}
+
+bool folder_check_snapshot(const struct folder *folder, const struct snapshot *snapshot, struct mailraft_error *err)
+{
+    return cluster_uuid_fits(&folder->identity.cluster_uuid, &snapshot->cluster_uuid) ||
+           error_raise(err, &DAMAGED_ERROR,
+                       "The newest file in %s/snapshot belongs to another cluster; move it away. To use a backup, see "
+                       "--restore",
+                       folder->path);
+}
+
+static bool remove_log(const struct folder *folder, struct mailraft_error *err)
+{
+    char path[DISK_PATH_MAX];
+    struct disk_names names;
+    uint64_t number;
+    if (!disk_list(segment_folder(folder->path, path), &names, err))
+        return false;
+    bool good = true;
+    for (size_t i = 0; good && i < names.count; i++)
+        if (segment_number(names.names[i], &number))
+            good = disk_unlink(segment_path(folder->path, number, path), err);
+    disk_names_free(&names);
+    return good;
+}
+
+bool folder_begin_anew(struct folder *folder, const struct identity *identity, raft_term term, uint64_t segment_bytes,
+                       struct mailraft_error *err)
+{
+    folder->identity = *identity;
+    return remove_log(folder, err) && make_log(folder, segment_bytes, identity, err) &&
+           ballot_save(&folder->ballot, (struct ballot){term, NO_ONE}, err) && ballot_copy(&folder->ballot, err) &&
+           make_identity(folder, identity, err) && disk_sync_folder(folder->path, err);
 }

@@ -14,7 +14,8 @@
  *            have died between a rename and its sync. It does not look at the log. That is the task of recovery.h.
  * Refused:   - a folder that another process uses, or that belongs to another node or cluster;
  *            - a folder without an identity that has other people's files in it, or a used log or ballot;
- *            - a folder with an identity but without a ballot.
+ *            - a folder with an identity but without a ballot;
+ *            - a folder in which the founding of a new cluster was interrupted (raft/refound.h).
  *            Nothing in such a folder is changed, except for the content of `lock`. A missing file is never replaced by
  *            an empty one, because the node would forget what it has promised.
  * Errors:    LOCKED_ERROR if the folder is not ours to use, or if the system does not let us use it (no permission, a
@@ -28,12 +29,16 @@
 #include "storage/ballot.h"
 #include "storage/identity.h"
 
+/* The first snapshot of a new cluster has this name until the rest of the folder matches it. */
+#define FOLDER_FOUNDING "snapshot/founding"
+
 struct folder {
     char path[DISK_PATH_MAX];
     struct disk_file *lock; /* NULL: the folder is not open */
     struct identity identity;
     struct ballot_file ballot;
-    bool made; /* folder_open() has made it, so this node has no past */
+    bool made;     /* folder_open() has made it, so this node has no past */
+    bool founding; /* folder_open() has found FOLDER_FOUNDING */
 };
 
 struct folder_settings {
@@ -41,6 +46,7 @@ struct folder_settings {
     struct identity owner;  /* only node_id and cluster_name count: the folder must have the same */
     int32_t pid;            /* of this process */
     uint64_t segment_bytes; /* limits the size of the first segment (segment_size) */
+    bool refounds;          /* the caller can complete an interrupted founding */
 };
 
 /* Opens the folder. If it is missing, makes it together with its parents, and draws its data id. The caller finds the
@@ -54,5 +60,13 @@ bool folder_is_to_blame(int os_errno);
 
 /* Makes the cluster's uuid durable, by replacing the identity file. */
 bool folder_save_uuid(struct folder *folder, const struct cluster_uuid *uuid, struct mailraft_error *err);
+
+/* Raises DAMAGED_ERROR if a snapshot that was found in the folder belongs to another cluster. */
+bool folder_check_snapshot(const struct folder *folder, const struct snapshot *snapshot, struct mailraft_error *err);
+
+/* Empties the log, raises the term and replaces the identity, all durably. FOLDER_FOUNDING must be durable before,
+ * because a crash leaves a mix of old and new files. The call can then be repeated. */
+bool folder_begin_anew(struct folder *folder, const struct identity *identity, raft_term term, uint64_t segment_bytes,
+                       struct mailraft_error *err);
 
 #endif

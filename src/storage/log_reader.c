@@ -303,3 +303,15 @@ void log_reader_abandon(struct log_reader *reader)
     thread_abandon(&reader->thread);
     /* The struct, its pile and its open file are never freed, because the thread may go on and use them. */
 }
+
+struct batch *log_reader_read_now(const char *data_dir, const struct run *place, struct mailraft_error *err)
+{
+    struct log_reader reader = {.file = NULL};
+    snprintf(reader.data_dir, sizeof reader.data_dir, "%s", data_dir);
+    const struct batch *entries = find_entries(&reader, place, err);
+    struct batch *wanted = entries != NULL ? take_portion(entries, place, SIZE_MAX) : NULL;
+    if (reader.cached_count > 0)
+        drop_oldest(&reader);
+    close_file(&reader);
+    return wanted;
+}

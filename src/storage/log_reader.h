@@ -39,4 +39,8 @@ void log_reader_close(struct log_reader *reader);   /* ends the thread after all
 void log_reader_join(struct log_reader *reader);    /* frees the reader; call it after LETTER_LOG_READER_ENDED */
 void log_reader_abandon(struct log_reader *reader); /* leaves a thread alone that hangs, as scribe_abandon() does */
 
+/* Reads the entries place->first to place->last in the calling thread, without a reader. The caller frees them. Returns
+ * NULL after a failure. */
+struct batch *log_reader_read_now(const char *data_dir, const struct run *place, struct mailraft_error *err);
+
 #endif

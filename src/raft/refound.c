@@ -1,0 +1,299 @@
+#include "raft/refound.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/random.h"
+#include "raft/applier.h"
+#include "storage/folder.h"
+#include "storage/log_reader.h"
+#include "storage/recovery.h"
+#include "storage/snapshot.h"
+
+#define PORTION_BYTES (64 * 1024)
+
+struct refounding {
+    const struct node_settings *settings;
+    struct refound_report *report;
+    struct folder folder;
+    struct storage_opened *opened;      /* the folder's snapshot and log; zeros: there are none */
+    struct snapshot head;               /* describes the state that the machine has */
+    char founding[DISK_PATH_MAX + 32];  /* the path of the new snapshot after step 2 */
+    char temporary[DISK_PATH_MAX + 32]; /* its path before */
+};
+
+/* ---- The folder ---- */
+
+static bool open_folder(struct refounding *work, struct mailraft_error *err)
+{
+    const struct node_settings *node = work->settings;
+    struct folder_settings settings = {.path = node->data_dir,
+                                       .owner = {.node_id = node->id},
+                                       .pid = node->pid,
+                                       .segment_bytes = node->segment_bytes,
+                                       .refounds = true};
+    snprintf(settings.owner.cluster_name, sizeof settings.owner.cluster_name, "%s", node->cluster_name);
+    if (!folder_open(&work->folder, &settings, err))
+        return false;
+    if (work->folder.founding)
+        return true; /* a part of the old log may be gone */
+    struct snapshot *snapshot = &work->opened->snapshot;
+    if (!snapshot_find(node->data_dir, snapshot, err) || !folder_check_snapshot(&work->folder, snapshot, err))
+        return false;
+    struct recovery_settings log = {.data_dir = node->data_dir,
+                                    .data_id = work->folder.identity.data_id,
+                                    .snapshot = snapshot->index > 0 ? snapshot : NULL,
+                                    .changes_nothing = true};
+    return recovery_run(&log, work->opened, NULL, err);
+}
+
+static bool open_folder_if_made(struct refounding *work, struct mailraft_error *err)
+{
+    char path[DISK_PATH_MAX + 16];
+    bool made;
+    snprintf(path, sizeof path, "%s/identity", work->settings->data_dir);
+    return disk_exists(path, &made, err) && (!made || open_folder(work, err));
+}
+
+static bool has_data(const struct refounding *work)
+{
+    return work->folder.founding || work->opened->terms.last_index > 0;
+}
+
+/* ---- Step 1: loading ---- */
+
+static bool load_snapshot(struct refounding *work, const char *path, struct mailraft_error *err)
+{
+    const struct mailraft_machine *machine = work->settings->machine;
+    struct snapshot_reader *reader = memory_new(sizeof *reader);
+    const uint8_t *bytes;
+    size_t size;
+    bool good = snapshot_reader_open(reader, NULL, path, "", &work->head, err);
+    for (bool first = true, last = false; good && !last; first = false)
+        good = snapshot_reader_next(reader, &bytes, &size, &last, err) &&
+               (machine->restore(machine->context, bytes, size, first, last, err) || error_prefix(err, "%s", path));
+    snapshot_reader_close(reader);
+    memory_free(reader);
+    if (!good && folder_is_to_blame(err->os_errno))
+        err->class = &DAMAGED_ERROR;
+    return good;
+}
+
+static bool apply(struct refounding *work, struct entry *entry, struct mailraft_error *err)
+{
+    struct snapshot *head = &work->head;
+    head->index = entry->index;
+    head->term = entry->term;
+    head->time_us = entry->time_us;
+    entry_wall_offset(entry, &head->wall_offset_us);
+    if (entry->kind == ENTRY_CONFIG) {
+        entry_drop(head->config);
+        head->config = entry_hold(entry);
+    }
+    if (head->config == NULL)
+        return error_raise(err, &DAMAGED_ERROR, "The log in %s does not begin with its members", work->folder.path);
+    bool is_command = entry->kind == ENTRY_COMMAND;
+    const struct mailraft_entry *shown = &(struct mailraft_entry){.index = entry->index,
+                                                                  .time_us = entry->time_us,
+                                                                  .wall_offset_us = head->wall_offset_us,
+                                                                  .command = is_command ? entry_payload(entry) : NULL,
+                                                                  .size = is_command ? entry_payload_size(entry) : 0,
+                                                                  .feature_level = configuration_level(head->config)};
+    const struct mailraft_machine *machine = work->settings->machine;
+    struct mailraft_standing standing = {.deadline_us = MAILRAFT_NO_DEADLINE};
+    *err = (struct mailraft_error){.class = &SERVER_ERROR}; /* a machine that fails may set only the message */
+    return machine->apply(machine->context, &shown, 1, &standing, err);
+}
+
+static bool load_folder(struct refounding *work, struct mailraft_error *err)
+{
+    const struct snapshot *snapshot = &work->opened->snapshot;
+    char path[DISK_PATH_MAX];
+    bool good = snapshot->index == 0 ||
+                load_snapshot(work, snapshot_path(work->folder.path, snapshot->index, snapshot->term, path), err);
+    while (good && work->head.index < work->opened->terms.last_index) {
+        struct run run = *catalog_find(&work->opened->catalog, work->head.index + 1);
+        run.first = work->head.index + 1;
+        struct batch *entries = log_reader_read_now(work->folder.path, &run, err);
+        good = entries != NULL;
+        for (size_t i = 0; good && i < entries->count; i++)
+            good = apply(work, entries->list[i], err);
+        batch_free(entries);
+    }
+    return good;
+}
+
+/* Decodes the newest CONFIG entry of what was loaded. */
+static bool read_members(const struct refounding *work, struct configuration *configuration, struct mailraft_error *err)
+{
+    if (!configuration_decode(work->head.config, configuration, err)) {
+        err->class = &DAMAGED_ERROR;
+        return false;
+    }
+    return configuration->feature_level <= work->settings->feature_highest ||
+           error_raise(err, &DAMAGED_ERROR,
+                       "The data uses feature level %" PRIu32 ", and this version of mailraft knows level %" PRIu32
+                       "; use version %s or a later one",
+                       configuration->feature_level, work->settings->feature_highest, configuration->version);
+}
+
+static bool report_old_data(struct refounding *work, struct mailraft_error *err)
+{
+    struct refound_report *report = work->report;
+    report->source = REFOUND_OLD_DATA;
+    report->last_index = work->head.index;
+    report->last_term = work->head.term;
+    report->last_wall_us = work->head.time_us + work->head.wall_offset_us;
+    return read_members(work, &report->former, err);
+}
+
+/* ---- Step 2: the new snapshot ---- */
+
+static void draw_configuration(struct refounding *work)
+{
+    const struct node_settings *settings = work->settings;
+    struct configuration *founded = &work->report->founded;
+    raft_term voted_term = work->folder.ballot.ballot.term;
+    struct data_id data_id;
+    founded->index = work->head.index + REFOUND_INDEX_GAP;
+    founded->term = (voted_term > work->head.term ? voted_term : work->head.term) + REFOUND_TERM_GAP;
+    founded->feature_level = work->report->former.feature_level;
+    memcpy(founded->version, work->report->former.version, sizeof founded->version);
+    random_bytes(founded->uuid.bytes, sizeof founded->uuid.bytes);
+    random_bytes(data_id.bytes, sizeof data_id.bytes);
+    configuration_add(founded, &settings->members.list[members_find(&settings->members, settings->id)], &data_id,
+                      VOTER);
+    founded->memory_bytes_max[0] = settings->memory_bytes_max;
+}
+
+/* Applies the new CONFIG entry like any other, because the state may contain the index of its last entry. */
+static bool apply_configuration(struct refounding *work, struct mailraft_error *err)
+{
+    const struct configuration *founded = &work->report->founded;
+    struct mailraft_buffer payload = {.bytes = NULL};
+    configuration_encode(founded, &payload);
+    struct entry *entry =
+        entry_new(ENTRY_CONFIG, founded->term, founded->index, work->head.time_us, payload.bytes, payload.size);
+    bool good = apply(work, entry, err);
+    entry_drop(entry);
+    buffer_fini(&payload);
+    return good;
+}
+
+static bool write_portions(const struct mailraft_machine *machine, struct snapshot_writer *writer,
+                           struct mailraft_error *err)
+{
+    struct mailraft_buffer portion = {.bytes = NULL};
+    void *snapshot = machine->snapshot_begin(machine->context);
+    bool good = true, more = true;
+    *err = (struct mailraft_error){.class = &SERVER_ERROR};
+    while (good && more) {
+        buffer_clear(&portion);
+        good = machine->snapshot_write(machine->context, snapshot, PORTION_BYTES, &portion, &more, err) &&
+               ((portion.size == 0 && more) || snapshot_writer_add(writer, &portion, !more, err));
+    }
+    machine->snapshot_end(machine->context, snapshot);
+    buffer_fini(&portion);
+    return good;
+}
+
+static bool write_snapshot(struct refounding *work, struct mailraft_error *err)
+{
+    struct snapshot_writer writer;
+    struct mailraft_error ignored;
+    work->head.cluster_uuid = work->report->founded.uuid;
+    work->head.written_us = clock_wall_us();
+    bool good = snapshot_writer_open(&writer, work->temporary, &work->head, err) &&
+                write_portions(work->settings->machine, &writer, err) && disk_sync(writer.file, err);
+    snapshot_writer_close(&writer);
+    if (!good)
+        disk_unlink(work->temporary, &ignored); /* it may have filled the disk */
+    return good && disk_rename(work->temporary, work->founding, err);
+}
+
+/* ---- Steps 3 and 4 ---- */
+
+/* Syncs the name of the new snapshot first, because after the next step no other file has the data. */
+static bool complete(struct refounding *work, struct mailraft_error *err)
+{
+    const struct configuration *founded = &work->report->founded;
+    struct identity identity = work->folder.identity;
+    char path[DISK_PATH_MAX];
+    identity.data_id = founded->data_ids[0];
+    identity.cluster_uuid = founded->uuid;
+    return disk_sync_folder(snapshot_folder(work->folder.path, path), err) &&
+           folder_begin_anew(&work->folder, &identity, founded->term, work->settings->segment_bytes, err) &&
+           snapshot_publish(work->folder.path, work->founding, founded->index, founded->term, err);
+}
+
+/* ---- The whole ---- */
+
+static bool found(struct refounding *work, struct mailraft_error *err)
+{
+    draw_configuration(work);
+    return apply_configuration(work, err) && write_snapshot(work, err) && complete(work, err);
+}
+
+static bool restore(struct refounding *work, const char *backup, struct mailraft_error *err)
+{
+    if (has_data(work))
+        return true;
+    if (!load_snapshot(work, backup, err) || !report_old_data(work, err) ||
+        (work->folder.lock == NULL && !open_folder(work, err)))
+        return false;
+    if (has_data(work))
+        return error_raise(err, &LOCKED_ERROR, "data_dir %s was used while the backup was read", work->folder.path);
+    return found(work, err);
+}
+
+static bool run(struct refounding *work, const char *backup, bool only_plans, struct mailraft_error *err)
+{
+    if (!applier_has_snapshots(work->settings->machine))
+        return error_raise(err, &CONFIG_ERROR, "A new cluster needs a snapshot, and this state machine writes none");
+    if (!open_folder_if_made(work, err))
+        return false;
+    if (work->folder.founding) {
+        work->report->source = REFOUND_INTERRUPTED;
+        return load_snapshot(work, work->founding, err) && read_members(work, &work->report->founded, err) &&
+               (only_plans || complete(work, err));
+    }
+    if (backup != NULL)
+        return restore(work, backup, err);
+    if (!has_data(work))
+        return error_raise(err, &LOCKED_ERROR, "data_dir %s has no data; choose another survivor, or restore a backup",
+                           work->settings->data_dir);
+    return load_folder(work, err) && report_old_data(work, err) && (only_plans || found(work, err));
+}
+
+static bool refound(const struct node_settings *settings, const char *backup, bool only_plans,
+                    struct refound_report *report, struct mailraft_error *err)
+{
+    struct refounding *work = memory_new(sizeof *work);
+    memset(report, 0, sizeof *report);
+    work->settings = settings;
+    work->report = report;
+    work->opened = memory_new(sizeof *work->opened);
+    snprintf(work->founding, sizeof work->founding, "%s/" FOLDER_FOUNDING, settings->data_dir);
+    snprintf(work->temporary, sizeof work->temporary, "%s/" FOLDER_FOUNDING ".tmp", settings->data_dir);
+    bool good = run(work, backup, only_plans, err);
+    snapshot_fini(&work->head);
+    storage_opened_free(work->opened);
+    folder_close(&work->folder);
+    memory_free(work);
+    return good;
+}
+
+bool refound_from_backup(const struct node_settings *settings, const char *backup, struct refound_report *report,
+                         struct mailraft_error *err)
+{
+    return refound(settings, backup, false, report, err);
+}
+
+bool refound_from_folder(const struct node_settings *settings, bool only_plans, struct refound_report *report,
+                         struct mailraft_error *err)
+{
+    return refound(settings, NULL, only_plans, report, err);
+}

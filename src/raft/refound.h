@@ -1,0 +1,54 @@
+/* refound.h - founds a new cluster on old data: on a backup, or on the data folder of a node that has survived the loss
+ * of its cluster's majority. The node must be stopped.
+ *
+ * Result:    a data folder with a snapshot and an empty log. The snapshot ends with a CONFIG entry in which this node is
+ *            the only member. The state, the cluster's time and the feature level are the old ones. The uuid and the
+ *            data id are new, so the old members are refused. Index and term are far ahead, because clients may
+ *            remember later ones than the old data has.
+ * Survivor:  applies its whole log, because the leader may have died before it announced the last commit.
+ * Order:     1. The old data is loaded into the state machine, which verifies all of it.
+ *            2. The new snapshot is written, synced, and named FOLDER_FOUNDING (storage/folder.h). A crash before this
+ *               leaves the old data as it was. From now on no node starts in the folder.
+ *            3. The log, the ballot and the identity are replaced.
+ *            4. The snapshot gets its usual name. Now the node can start.
+ *            After a crash between 2 and 4, the next call goes on with step 3.
+ * Errors:    those of storage/folder.h. DAMAGED_ERROR also for a backup that cannot be used, and LOCKED_ERROR for a
+ *            survivor without data. CONFIG_ERROR if the state machine has no snapshots.
+ * Threads:   the calling thread does all the work. */
+#ifndef RAFT_REFOUND_H
+#define RAFT_REFOUND_H
+
+#include "raft/configuration.h"
+#include "raft/settings.h"
+
+#define REFOUND_INDEX_GAP ((raft_index)1 << 40) /* four months of 100,000 entries per second */
+#define REFOUND_TERM_GAP  ((raft_term)1 << 20)
+
+enum refound_source {
+    REFOUND_NOTHING,    /* the backup was not read, because the folder has data */
+    REFOUND_OLD_DATA,   /* the backup, or the survivor's snapshot and log */
+    REFOUND_INTERRUPTED /* the new snapshot of an earlier call */
+};
+
+struct refound_report {
+    enum refound_source source;
+    struct configuration founded; /* with the index and term of the new snapshot; zeros: there is none */
+
+    /* Only valid for REFOUND_OLD_DATA. */
+    struct configuration former; /* the newest one in the old data */
+    raft_index last_index;       /* of the old data's last entry, like the next two */
+    raft_term last_term;
+    int64_t last_wall_us;
+};
+
+/* Both functions need an empty settings->machine, and leave the state in it. */
+
+/* Makes the data folder from a snapshot's file. Does nothing if the folder has data. */
+bool refound_from_backup(const struct node_settings *settings, const char *backup, struct refound_report *report,
+                         struct mailraft_error *err);
+
+/* Turns a survivor's data folder into that of a new cluster. only_plans: ends after step 1. */
+bool refound_from_folder(const struct node_settings *settings, bool only_plans, struct refound_report *report,
+                         struct mailraft_error *err);
+
+#endif
