@@ -21,11 +21,17 @@ struct refounding {
     struct folder folder;
     struct storage_opened *opened;      /* the folder's snapshot and log; zeros: there are none */
     struct snapshot head;               /* describes the state that the machine has */
-    char founding[DISK_PATH_MAX + 32];  /* the path of the new snapshot after step 2 */
-    char temporary[DISK_PATH_MAX + 32]; /* its path before */
+    char temporary[DISK_PATH_MAX + 32]; /* the path of the new snapshot before step 4 */
 };
 
 /* ---- The folder ---- */
+
+/* Returns whether an earlier call has ended between steps 4 and 5, or during step 5. */
+static bool was_interrupted(const struct refounding *work)
+{
+    const struct cluster_uuid *marked = &work->folder.next_identity.cluster_uuid;
+    return !cluster_uuid_is_none(marked) && memcmp(marked, &work->opened->snapshot.cluster_uuid, sizeof *marked) == 0;
+}
 
 static bool open_folder(struct refounding *work, struct mailraft_error *err)
 {
@@ -36,18 +42,16 @@ static bool open_folder(struct refounding *work, struct mailraft_error *err)
                                        .segment_bytes = node->segment_bytes,
                                        .refounds = true};
     snprintf(settings.owner.cluster_name, sizeof settings.owner.cluster_name, "%s", node->cluster_name);
-    if (!folder_open(&work->folder, &settings, err))
-        return false;
-    if (work->folder.founding)
-        return true; /* a part of the old log may be gone */
     struct snapshot *snapshot = &work->opened->snapshot;
-    if (!snapshot_find(node->data_dir, snapshot, err) || !folder_check_snapshot(&work->folder, snapshot, err))
+    if (!folder_open(&work->folder, &settings, err) || !snapshot_find(node->data_dir, snapshot, err))
         return false;
+    if (was_interrupted(work))
+        return true; /* a part of the old log may be gone */
     struct recovery_settings log = {.data_dir = node->data_dir,
                                     .data_id = work->folder.identity.data_id,
                                     .snapshot = snapshot->index > 0 ? snapshot : NULL,
                                     .changes_nothing = true};
-    return recovery_run(&log, work->opened, NULL, err);
+    return folder_check_snapshot(&work->folder, snapshot, err) && recovery_run(&log, work->opened, NULL, err);
 }
 
 static bool open_folder_if_made(struct refounding *work, struct mailraft_error *err)
@@ -60,7 +64,7 @@ static bool open_folder_if_made(struct refounding *work, struct mailraft_error *
 
 static bool has_data(const struct refounding *work)
 {
-    return work->folder.founding || work->opened->terms.last_index > 0;
+    return work->opened->snapshot.index > 0 || work->opened->terms.last_index > 0;
 }
 
 /* ---- Step 1: loading ---- */
@@ -206,27 +210,33 @@ static bool write_snapshot(struct refounding *work, struct mailraft_error *err)
     struct mailraft_error ignored;
     work->head.cluster_uuid = work->report->founded.uuid;
     work->head.written_us = clock_wall_us();
+    disk_unlink(work->temporary, &ignored); /* after a power cut in a rename, it may also name the old snapshot */
     bool good = snapshot_writer_open(&writer, work->temporary, &work->head, err) &&
                 write_portions(work->settings->machine, &writer, err) && disk_sync(writer.file, err);
     snapshot_writer_close(&writer);
     if (!good)
         disk_unlink(work->temporary, &ignored); /* it may have filled the disk */
-    return good && disk_rename(work->temporary, work->founding, err);
+    return good;
 }
 
-/* ---- Steps 3 and 4 ---- */
+/* ---- Steps 3 to 5 ---- */
 
-/* Syncs the name of the new snapshot first, because after the next step no other file has the data. */
-static bool complete(struct refounding *work, struct mailraft_error *err)
+static bool publish(struct refounding *work, struct mailraft_error *err)
 {
     const struct configuration *founded = &work->report->founded;
     struct identity identity = work->folder.identity;
-    char path[DISK_PATH_MAX];
     identity.data_id = founded->data_ids[0];
     identity.cluster_uuid = founded->uuid;
+    return folder_begin_founding(&work->folder, &identity, err) &&
+           snapshot_publish(work->folder.path, work->temporary, founded->index, founded->term, err);
+}
+
+/* Syncs the snapshot's name before the old log goes, because an earlier process may have died in step 4. */
+static bool complete(struct refounding *work, struct mailraft_error *err)
+{
+    char path[DISK_PATH_MAX];
     return disk_sync_folder(snapshot_folder(work->folder.path, path), err) &&
-           folder_begin_anew(&work->folder, &identity, founded->term, work->settings->segment_bytes, err) &&
-           snapshot_publish(work->folder.path, work->founding, founded->index, founded->term, err);
+           folder_end_founding(&work->folder, work->head.term, work->settings->segment_bytes, err);
 }
 
 /* ---- The whole ---- */
@@ -234,7 +244,7 @@ static bool complete(struct refounding *work, struct mailraft_error *err)
 static bool found(struct refounding *work, struct mailraft_error *err)
 {
     draw_configuration(work);
-    return apply_configuration(work, err) && write_snapshot(work, err) && complete(work, err);
+    return apply_configuration(work, err) && write_snapshot(work, err) && publish(work, err) && complete(work, err);
 }
 
 static bool restore(struct refounding *work, const char *backup, struct mailraft_error *err)
@@ -255,9 +265,9 @@ static bool run(struct refounding *work, const char *backup, bool only_plans, st
         return error_raise(err, &CONFIG_ERROR, "A new cluster needs a snapshot, and this state machine writes none");
     if (!open_folder_if_made(work, err))
         return false;
-    if (work->folder.founding) {
+    if (was_interrupted(work)) {
         work->report->source = REFOUND_INTERRUPTED;
-        return load_snapshot(work, work->founding, err) && read_members(work, &work->report->founded, err) &&
+        return load_folder(work, err) && read_members(work, &work->report->founded, err) &&
                (only_plans || complete(work, err));
     }
     if (backup != NULL)
@@ -276,8 +286,7 @@ static bool refound(const struct node_settings *settings, const char *backup, bo
     work->settings = settings;
     work->report = report;
     work->opened = memory_new(sizeof *work->opened);
-    snprintf(work->founding, sizeof work->founding, "%s/" FOLDER_FOUNDING, settings->data_dir);
-    snprintf(work->temporary, sizeof work->temporary, "%s/" FOLDER_FOUNDING ".tmp", settings->data_dir);
+    snprintf(work->temporary, sizeof work->temporary, "%s/snapshot/" SNAPSHOT_WRITING ".tmp", settings->data_dir);
     bool good = run(work, backup, only_plans, err);
     snapshot_fini(&work->head);
     storage_opened_free(work->opened);

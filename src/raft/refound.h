@@ -7,11 +7,12 @@
  *            remember later ones than the old data has.
  * Survivor:  applies its whole log, because the leader may have died before it announced the last commit.
  * Order:     1. The old data is loaded into the state machine, which verifies all of it.
- *            2. The new snapshot is written, synced, and named FOLDER_FOUNDING (storage/folder.h). A crash before this
- *               leaves the old data as it was. From now on no node starts in the folder.
- *            3. The log, the ballot and the identity are replaced.
- *            4. The snapshot gets its usual name. Now the node can start.
- *            After a crash between 2 and 4, the next call goes on with step 3.
+ *            2. The new snapshot is written under a temporary name.
+ *            3. The folder is marked with its new identity. No node starts in a marked folder.
+ *            4. The snapshot gets its name. Until then, the old data is as it was.
+ *            5. The log, the ballot and the identity are replaced, and the mark is removed.
+ *            After a crash, the next call goes on with step 5 if the newest snapshot matches the mark. Otherwise it
+ *            begins again.
  * Errors:    those of storage/folder.h. DAMAGED_ERROR also for a backup that cannot be used, and LOCKED_ERROR for a
  *            survivor without data. CONFIG_ERROR if the state machine has no snapshots.
  * Threads:   the calling thread does all the work. */

@@ -264,12 +264,17 @@ static bool open_ballot(struct folder *folder, struct mailraft_error *err)
 
 static bool check_founding(struct folder *folder, bool refounds, struct mailraft_error *err)
 {
-    if (!has(folder, FOLDER_FOUNDING, &folder->founding, err))
+    char path[PATH_MAX_BYTES];
+    if (!has(folder, "founding", &folder->founding, err))
         return false;
-    return !folder->founding || refounds ||
-           error_raise(err, &LOCKED_ERROR,
-                       "data_dir %s: --restore or --force-new-cluster was interrupted; repeat that command",
-                       folder->path);
+    if (!folder->founding)
+        return true;
+    if (!refounds)
+        return error_raise(err, &LOCKED_ERROR,
+                           "data_dir %s: --restore or --force-new-cluster was interrupted; repeat that command",
+                           folder->path);
+    return identity_read(path_of(folder, "founding", path), &folder->next_identity, err) ||
+           error_is(err, &DAMAGED_ERROR);
 }
 
 bool folder_is_to_blame(int os_errno)
@@ -326,6 +331,15 @@ bool folder_check_snapshot(const struct folder *folder, const struct snapshot *s
                        folder->path);
 }
 
+/* ---- Founding a new cluster ---- */
+
+bool folder_begin_founding(struct folder *folder, const struct identity *next, struct mailraft_error *err)
+{
+    char path[PATH_MAX_BYTES];
+    folder->next_identity = *next;
+    return identity_write(path_of(folder, "founding", path), next, err) && disk_sync_folder(folder->path, err);
+}
+
 static bool remove_log(const struct folder *folder, struct mailraft_error *err)
 {
     char path[DISK_PATH_MAX];
@@ -341,11 +355,12 @@ static bool remove_log(const struct folder *folder, struct mailraft_error *err)
     return good;
 }
 
-bool folder_begin_anew(struct folder *folder, const struct identity *identity, raft_term term, uint64_t segment_bytes,
-                       struct mailraft_error *err)
+bool folder_end_founding(struct folder *folder, raft_term term, uint64_t segment_bytes, struct mailraft_error *err)
 {
-    folder->identity = *identity;
-    return remove_log(folder, err) && make_log(folder, segment_bytes, identity, err) &&
+    char path[PATH_MAX_BYTES];
+    folder->identity = folder->next_identity;
+    return remove_log(folder, err) && make_log(folder, segment_bytes, &folder->identity, err) &&
            ballot_save(&folder->ballot, (struct ballot){term, NO_ONE}, err) && ballot_copy(&folder->ballot, err) &&
-           make_identity(folder, identity, err) && disk_sync_folder(folder->path, err);
+           make_identity(folder, &folder->identity, err) && disk_sync_folder(folder->path, err) &&
+           disk_unlink(path_of(folder, "founding", path), err) && disk_sync_folder(folder->path, err);
 }

@@ -5,6 +5,7 @@
  *     ballot      current term and vote (ballot.h)
  *     log/        the replicated log: one or more segments (segment.h)
  *     snapshot/   the newest snapshot (snapshot.h)
+ *     founding    marks a folder in which a new cluster is being founded; contains the next identity
  *     *.tmp       files that are being made
  * Making:    follows a fixed order: the subfolders; the first segment and the ballot; a sync of the folder; the
  *            identity; another sync of the folder. Each file is written under a temporary name, synced, and then
@@ -29,16 +30,14 @@
 #include "storage/ballot.h"
 #include "storage/identity.h"
 
-/* The first snapshot of a new cluster has this name until the rest of the folder matches it. */
-#define FOLDER_FOUNDING "snapshot/founding"
-
 struct folder {
     char path[DISK_PATH_MAX];
     struct disk_file *lock; /* NULL: the folder is not open */
     struct identity identity;
     struct ballot_file ballot;
-    bool made;     /* folder_open() has made it, so this node has no past */
-    bool founding; /* folder_open() has found FOLDER_FOUNDING */
+    bool made;                     /* folder_open() has made it, so this node has no past */
+    bool founding;                 /* folder_open() has found the mark `founding` */
+    struct identity next_identity; /* what the mark contains; zeros: there is none, or it is torn */
 };
 
 struct folder_settings {
@@ -64,9 +63,11 @@ bool folder_save_uuid(struct folder *folder, const struct cluster_uuid *uuid, st
 /* Raises DAMAGED_ERROR if a snapshot that was found in the folder belongs to another cluster. */
 bool folder_check_snapshot(const struct folder *folder, const struct snapshot *snapshot, struct mailraft_error *err);
 
-/* Empties the log, raises the term and replaces the identity, all durably. FOLDER_FOUNDING must be durable before,
- * because a crash leaves a mix of old and new files. The call can then be repeated. */
-bool folder_begin_anew(struct folder *folder, const struct identity *identity, raft_term term, uint64_t segment_bytes,
-                       struct mailraft_error *err);
+/* Makes the mark `founding` durable. */
+bool folder_begin_founding(struct folder *folder, const struct identity *next, struct mailraft_error *err);
+
+/* Empties the log, raises the term, replaces the identity by that of the mark, and removes the mark, all durably. A crash
+ * leaves the mark and a mix of old and new files. The call can then be repeated. */
+bool folder_end_founding(struct folder *folder, raft_term term, uint64_t segment_bytes, struct mailraft_error *err);
 
 #endif

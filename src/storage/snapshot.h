@@ -41,6 +41,9 @@
 #include "base/letter.h"
 #include "storage/segment.h"
 
+/* A snapshot that is being written has this name, followed by .tmp. A node removes such a file when it starts. */
+#define SNAPSHOT_WRITING "writing"
+
 /* Both write a path to `path`, which has room for DISK_PATH_MAX bytes, and return it. */
 const char *snapshot_folder(const char *data_dir, char *path);
 const char *snapshot_path(const char *data_dir, raft_index index, raft_term term, char *path);
