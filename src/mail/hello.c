@@ -118,7 +118,9 @@ static bool check_cluster(const struct hello *hello, struct speaker *self, struc
         return error_raise(err, &PROTOCOL_ERROR, "it belongs to cluster \"%s\", this node to \"%s\"",
                            hello->cluster_name, self->cluster_name);
     if (hello_is_of_namesake(hello, self))
-        return error_raise(err, &PROTOCOL_ERROR, "it belongs to another cluster with the name \"%s\": the uuids differ",
+        return error_raise(err, &PROTOCOL_ERROR,
+                           "it belongs to another cluster with the name \"%s\": the uuids differ; after --restore or "
+                           "--force-new-cluster, old members need an empty data_dir and RAFT ADD",
                            self->cluster_name);
     return true;
 }

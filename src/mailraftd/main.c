@@ -20,6 +20,7 @@
 #include "base/thread.h"
 #include "mailraftd/config.h"
 #include "mailraftd/memory_limit.h"
+#include "mailraftd/new_cluster.h"
 #include "mailraftd/service.h"
 #include "mailraftd/verify.h"
 
@@ -28,6 +29,10 @@ static const char USAGE[] =
     "                                                run a member of a cluster\n"
     "       mailraftd [--id N] --check CONFIG.json   only check the config\n"
     "       mailraftd --verify PATH                  check a snapshot, or the data_dir of a stopped node\n"
+    "       mailraftd [--id N] --restore FILE CONFIG.json\n"
+    "                                                make a new cluster from a backup, if data_dir has no data\n"
+    "       mailraftd [--id N] --force-new-cluster [--yes] CONFIG.json\n"
+    "                                                make this stopped node the only member of a new cluster\n"
     "       mailraftd --help | --version\n"
     "\n"
     "  --id N              be member N, even if the config names another. So all members can share one file\n"
@@ -35,12 +40,14 @@ static const char USAGE[] =
     "                      promises, so the leader first removes the lost folder from the cluster\n"
     "  --reach ID=ADDRESS  connect to member ID at this address, such as that of a tunnel or relay, and not at its\n"
     "                      peer address\n"
+    "  --yes               let --force-new-cluster do its work. Otherwise it only prints its plan\n"
     "\n"
     "The state log goes to standard output, one line per event. SIGTERM and SIGINT stop the node. A leader first\n"
     "hands over to a follower.\n"
     "\n"
-    "Exit status: 0 stopped by a signal; 1 could not start or continue; 2 wrong arguments or config; 3 data_dir\n"
-    "refused (in use, damaged, or of another node or cluster); 4 a write or sync failed, or the disk is full.\n";
+    "Exit status: 0 done, or stopped by a signal; 1 could not start or continue; 2 wrong arguments or config;\n"
+    "3 data_dir or backup refused (in use, damaged, or of another node or cluster); 4 a write or sync failed, or\n"
+    "the disk is full.\n";
 
 enum exit_status {
     STATUS_STOPPED = 0,
@@ -52,9 +59,10 @@ enum exit_status {
 
 struct program_options {
     raft_id id; /* 0: the config's counts */
-    bool check, rejoin_empty, help, version;
+    bool check, rejoin_empty, force_new_cluster, yes, help, version;
     const char *path;   /* of the config */
     const char *verify; /* what to verify; NULL: nothing */
+    const char *backup; /* what to restore; NULL: nothing */
     int redirection_count;
     struct redirection { /* --reach */
         raft_id id;
@@ -137,7 +145,18 @@ static bool parse_redirection(const char *text, struct program_options *options,
 }
 
 /* Larger than any character. So optopt shows whether a wrong option was short or long. No short ones exist. */
-enum { OPTION_ID = 256, OPTION_CHECK, OPTION_REJOIN_EMPTY, OPTION_REACH, OPTION_VERIFY, OPTION_HELP, OPTION_VERSION };
+enum {
+    OPTION_ID = 256,
+    OPTION_CHECK,
+    OPTION_REJOIN_EMPTY,
+    OPTION_REACH,
+    OPTION_VERIFY,
+    OPTION_RESTORE,
+    OPTION_FORCE_NEW_CLUSTER,
+    OPTION_YES,
+    OPTION_HELP,
+    OPTION_VERSION
+};
 
 /* Names a wrong option. A short one comes from optopt, because optind may not have moved past its argument yet. */
 static bool refuse_option(char **arguments, struct mailraft_error *err)
@@ -167,6 +186,15 @@ static bool parse_option(int option, char **arguments, struct program_options *o
     case OPTION_VERIFY:
         options->verify = optarg;
         return true;
+    case OPTION_RESTORE:
+        options->backup = optarg;
+        return true;
+    case OPTION_FORCE_NEW_CLUSTER:
+        options->force_new_cluster = true;
+        return true;
+    case OPTION_YES:
+        options->yes = true;
+        return true;
     case OPTION_HELP:
         options->help = true;
         return true;
@@ -187,6 +215,9 @@ static bool parse_arguments(int count, char **arguments, struct program_options 
                                          {"rejoin-empty", no_argument, NULL, OPTION_REJOIN_EMPTY},
                                          {"reach", required_argument, NULL, OPTION_REACH},
                                          {"verify", required_argument, NULL, OPTION_VERIFY},
+                                         {"restore", required_argument, NULL, OPTION_RESTORE},
+                                         {"force-new-cluster", no_argument, NULL, OPTION_FORCE_NEW_CLUSTER},
+                                         {"yes", no_argument, NULL, OPTION_YES},
                                          {"help", no_argument, NULL, OPTION_HELP},
                                          {"version", no_argument, NULL, OPTION_VERSION},
                                          {NULL, 0, NULL, 0}};
@@ -196,6 +227,10 @@ static bool parse_arguments(int count, char **arguments, struct program_options 
             return false;
     if (options->help || options->version)
         return true;
+    if (options->check + (options->verify != NULL) + (options->backup != NULL) + options->force_new_cluster > 1)
+        return error_raise(err, &CONFIG_ERROR, "use only one of --check, --verify, --restore and --force-new-cluster");
+    if (options->yes && !options->force_new_cluster)
+        return error_raise(err, &CONFIG_ERROR, "--yes needs --force-new-cluster; see mailraftd --help");
     if (options->verify != NULL)
         return optind == count ||
                error_raise(err, &CONFIG_ERROR, "unexpected argument \"%.80s\" after --verify; see mailraftd --help",
@@ -446,6 +481,10 @@ int main(int count, char **arguments)
     if (options.check)
         return check(&config, options.path);
     complete_config(&config, &options);
+    if (options.backup != NULL || options.force_new_cluster) {
+        bool only_plans = options.force_new_cluster && !options.yes;
+        return new_cluster(&config, options.backup, only_plans, &err) ? end_of_answer() : die_of(&err);
+    }
     prepare_signals();
     save_addresses();
     raise_file_limit();

@@ -129,7 +129,8 @@ Test(hello, another_cluster_with_the_same_name_is_refused_once_both_uuids_are_kn
     hello.cluster_uuid.bytes[0] = 1;
     cr_assert(hello_check(&hello, &self, &version, &err)); /* this node does not know its uuid yet */
     self.cluster_uuid.bytes[0] = 2;
-    assert_refused("it belongs to another cluster with the name \"home\": the uuids differ");
+    assert_refused("it belongs to another cluster with the name \"home\": the uuids differ; after --restore or "
+                   "--force-new-cluster, old members need an empty data_dir and RAFT ADD");
     hello.cluster_uuid.bytes[0] = 2;
     cr_assert(hello_check(&hello, &self, &version, &err));
     hello.cluster_uuid.bytes[0] = 0;

@@ -1,0 +1,73 @@
+#include "mailraftd/new_cluster.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <time.h>
+
+#include "base/memory.h"
+#include "raft/refound.h"
+
+static void print_old_data(const char *path, const struct refound_report *report)
+{
+    char uuid[ID_TEXT_MAX], logged[32];
+    time_t logged_s = (time_t)(report->last_wall_us / 1000000);
+    struct tm date;
+    strftime(logged, sizeof logged, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&logged_s, &date));
+    printf("%s holds data of cluster_uuid=%s\n"
+           "Its last entry has last_term=%" PRIu64 " last_index=%" PRIu64 " and was logged at %s.\n"
+           "The new cluster gets all entries up to this one. Later writes are lost, even if they were acknowledged.\n",
+           path, id_format(report->former.uuid.bytes, uuid), report->last_term, report->last_index, logged);
+}
+
+static void print_old_members(const struct members *members, raft_id own_id)
+{
+    char address[ADDRESS_TEXT_MAX];
+    for (int i = 0; i < members->count; i++)
+        if (members->list[i].id != own_id)
+            printf("Node %d at %s must be stopped, and its data_dir must not be used any more.\n", members->list[i].id,
+                   address_format(&members->list[i].peer, address, sizeof address));
+}
+
+static void print_report(const struct node_settings *node, const char *backup, bool only_plans,
+                         const struct refound_report *report)
+{
+    char uuid[ID_TEXT_MAX];
+    switch (report->source) {
+    case REFOUND_NOTHING:
+        printf("Nothing was restored, because data_dir %s has data. To replace it, move that folder away first.\n",
+               node->data_dir);
+        return;
+    case REFOUND_INTERRUPTED:
+        printf("An earlier --restore or --force-new-cluster was interrupted. The new cluster gets the data of that "
+               "one.\n");
+        break;
+    case REFOUND_OLD_DATA:
+        print_old_data(backup != NULL ? backup : node->data_dir, report);
+        if (backup == NULL) /* the cluster of a backup may live on, beside its copy */
+            print_old_members(&report->former.members, node->id);
+    }
+    if (only_plans)
+        printf(
+            "Of several survivors, use only one: that with the highest last_term, and then the highest last_index.\n"
+            "Nothing was changed. To make node %d the only member of a new cluster, repeat the command with --yes.\n",
+            node->id);
+    else
+        printf(
+            "Node %d is now the only member of a new cluster: cluster_uuid=%s index=%" PRIu64 " term=%" PRIu64 "\n"
+            "Start it as usual. Then start each other node with an empty data_dir, and add it: redis-cli RAFT ADD ID\n",
+            node->id, id_format(report->founded.uuid.bytes, uuid), report->founded.index, report->founded.term);
+}
+
+bool new_cluster(struct config *config, const char *backup, bool only_plans, struct mailraft_error *err)
+{
+    struct refound_report *report = memory_new(sizeof *report);
+    struct service *service = service_new(&config->service);
+    config->node.machine = service_machine(service);
+    bool good = backup != NULL ? refound_from_backup(&config->node, backup, report, err)
+                               : refound_from_folder(&config->node, only_plans, report, err);
+    if (good)
+        print_report(&config->node, backup, only_plans, report);
+    service_free(service);
+    memory_free(report);
+    return good;
+}

@@ -1,0 +1,11 @@
+/* new_cluster.h - mailraftd --restore and --force-new-cluster. raft/refound.h does the work, with the service's state
+ * machine, and lists the errors. This file prints the plan or the result on standard output. */
+#ifndef MAILRAFTD_NEW_CLUSTER_H
+#define MAILRAFTD_NEW_CLUSTER_H
+
+#include "mailraftd/config.h"
+
+/* Founds a new cluster on a backup. backup NULL: on this node's data folder. Only then may only_plans be set. */
+bool new_cluster(struct config *config, const char *backup, bool only_plans, struct mailraft_error *err);
+
+#endif
