@@ -358,6 +358,9 @@ static bool remove_log(const struct folder *folder, struct mailraft_error *err)
 bool folder_end_founding(struct folder *folder, raft_term term, uint64_t segment_bytes, struct mailraft_error *err)
 {
     char path[PATH_MAX_BYTES];
+    struct mailraft_error ignored;
+    /* After a power cut in a rename, the temporary name may be a second name of the identity itself. */
+    disk_unlink(path_of(folder, "identity.tmp", path), &ignored);
     folder->identity = folder->next_identity;
     return remove_log(folder, err) && make_log(folder, segment_bytes, &folder->identity, err) &&
            ballot_save(&folder->ballot, (struct ballot){term, NO_ONE}, err) && ballot_copy(&folder->ballot, err) &&
