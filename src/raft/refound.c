@@ -49,9 +49,10 @@ static bool open_folder(struct refounding *work, struct mailraft_error *err)
         return true; /* a part of the old log may be gone */
     struct recovery_settings log = {.data_dir = node->data_dir,
                                     .data_id = work->folder.identity.data_id,
+                                    .cluster_uuid = work->folder.identity.cluster_uuid,
                                     .snapshot = snapshot->index > 0 ? snapshot : NULL,
                                     .changes_nothing = true};
-    return folder_check_snapshot(&work->folder, snapshot, err) && recovery_run(&log, work->opened, NULL, err);
+    return recovery_run(&log, work->opened, NULL, err);
 }
 
 static bool open_folder_if_made(struct refounding *work, struct mailraft_error *err)

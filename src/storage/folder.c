@@ -322,15 +322,6 @@ bool folder_save_uuid(struct folder *folder, const struct cluster_uuid *uuid, st
     return true;
 }
 
-bool folder_check_snapshot(const struct folder *folder, const struct snapshot *snapshot, struct mailraft_error *err)
-{
-    return cluster_uuid_fits(&folder->identity.cluster_uuid, &snapshot->cluster_uuid) ||
-           error_raise(err, &DAMAGED_ERROR,
-                       "The newest file in %s/snapshot belongs to another cluster; move it away. To use a backup, see "
-                       "--restore",
-                       folder->path);
-}
-
 /* ---- Founding a new cluster ---- */
 
 bool folder_begin_founding(struct folder *folder, const struct identity *next, struct mailraft_error *err)

@@ -60,9 +60,6 @@ bool folder_is_to_blame(int os_errno);
 /* Makes the cluster's uuid durable, by replacing the identity file. */
 bool folder_save_uuid(struct folder *folder, const struct cluster_uuid *uuid, struct mailraft_error *err);
 
-/* Raises DAMAGED_ERROR if a snapshot that was found in the folder belongs to another cluster. */
-bool folder_check_snapshot(const struct folder *folder, const struct snapshot *snapshot, struct mailraft_error *err);
-
 /* Makes the mark `founding` durable. */
 bool folder_begin_founding(struct folder *folder, const struct identity *next, struct mailraft_error *err);
 

@@ -701,9 +701,10 @@ bool recovery_run(const struct recovery_settings *settings, struct storage_opene
                   struct mailraft_error *err)
 {
     if (settings->snapshot != NULL && !cluster_uuid_fits(&settings->snapshot->cluster_uuid, &settings->cluster_uuid))
-        return error_raise(err, &DAMAGED_ERROR,
-                           "The newest file in %s/snapshot belongs to another cluster; move it away",
-                           settings->data_dir);
+        return error_raise(
+            err, &DAMAGED_ERROR,
+            "The newest file in %s/snapshot belongs to another cluster; move it away. To use a backup, see --restore",
+            settings->data_dir);
     struct recovery *recovery = memory_new(sizeof *recovery);
     int64_t began_us = clock_now_us();
     recovery->settings = settings;

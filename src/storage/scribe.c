@@ -226,8 +226,7 @@ static bool open_log(struct scribe *scribe, struct storage_opened *opened, struc
                                          .cluster_uuid = opened->cluster_uuid,
                                          .cache_bytes = scribe->settings.cache_bytes};
     struct tail tail;
-    if (!snapshot_find(scribe->settings.data_dir, &opened->snapshot, err) ||
-        !folder_check_snapshot(&scribe->folder, &opened->snapshot, err))
+    if (!snapshot_find(scribe->settings.data_dir, &opened->snapshot, err))
         return refuse_log(err);
     if (opened->snapshot.index > 0)
         settings.snapshot = &opened->snapshot;

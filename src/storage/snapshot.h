@@ -62,9 +62,7 @@ bool snapshot_publish(const char *data_dir, const char *temporary, raft_index in
 
 /* ---- Writing ---- */
 
-#define SNAPSHOT_WRITING "writing" /* with .tmp, the name of this node's own snapshot until it is complete */
-
-/* Returns how large that file is by now; 0: there is none. */
+/* Returns the present size of the snapshot that this node is writing; 0: there is none. */
 uint64_t snapshot_written_bytes(const char *data_dir);
 
 struct snapshot_writer {
