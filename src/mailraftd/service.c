@@ -14,7 +14,7 @@
 
 /* File descriptors that clients may not use. The node needs some for its files, and some for each member. */
 #define NODE_FILES   32
-#define MEMBER_FILES 8
+#define MEMBER_FILES 10
 
 struct service {
     struct service_settings settings;
@@ -50,12 +50,13 @@ const struct mailraft_machine *service_machine(const struct service *service)
     return &service->machine;
 }
 
-/* Returns how many of the files that the process may open are not for clients. If there are enough files, some are for
+/* Returns how many of the files that the process may open are not for clients. The members of the config always get
+ * theirs. Up to half of all files are kept, so that there are also some for members that are added later, and for
  * strangers who connect to the port for peers. */
 static size_t reserved_files(const struct service *service, size_t limit)
 {
     size_t least = NODE_FILES + MEMBER_FILES * (size_t)service->settings.sessions.members.count;
-    size_t most = least + ARRIVALS_STRANGERS_MAX;
+    size_t most = NODE_FILES + MEMBER_FILES * MEMBERS_MAX + ARRIVALS_STRANGERS_MAX;
     return limit / 2 < least ? least : limit / 2 > most ? most : limit / 2;
 }
 

@@ -308,12 +308,12 @@ Test(crowd, clients_cannot_take_the_descriptors_that_a_node_needs_for_its_peers)
     int served = 0;
     start_limited(cluster, 'n', FILES_ALLOWED);
     int leader = cluster_settle(cluster), id = leader % 3 + 1, other = id % 3 + 1;
-    cluster_expect(cluster, id, EVENT_CLIENTS_LIMITED, 480);
+    cluster_expect(cluster, id, EVENT_CLIENTS_LIMITED, FILES_ALLOWED / 2);
     for (int i = 0; i < FILES_ALLOWED; i++) {
         contexts[i] = serving_connect(cluster, id);
         served += strcmp(serving_ask(contexts[i], "PING"), "PONG") == 0; /* otherwise the answer is an error */
     }
-    cr_assert_eq(served, 480);
+    cr_assert_eq(served, FILES_ALLOWED / 2);
     cluster_kill(cluster, other);
     cluster_start_node(cluster, other, NULL);
     cluster_kill(cluster, leader); /* the two others need each other now */

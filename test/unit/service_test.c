@@ -295,7 +295,7 @@ Test(service, clients_leave_file_descriptors_for_each_member)
     start();
     ask(client(), "SET a 1\r\n", "+OK\r\n");
     stop();
-    cr_assert(has_logged("No more than 32 clients can connect: "));
+    cr_assert(has_logged("No more than 18 clients can connect: "));
 }
 
 Test(service, few_file_descriptors_mean_fewer_clients)
