@@ -1,5 +1,6 @@
 #include "raft/heartbeat.h"
 
+#include "raft/membership.h"
 #include "raft/quorum.h"
 #include "raft/reads.h"
 
@@ -106,6 +107,7 @@ static void send_round(struct server *server)
     for (int i = 0; i < server->peer_count; i++)
         if (server_has_follower(server, i))
             send_heartbeat(server, i);
+    membership_tell_others(server);
 }
 
 void heartbeat_send(struct server *server)

@@ -184,7 +184,6 @@ static void meet_deadlines(struct server *server)
     if (server->now_us >= server->heartbeat_due_us) {
         room_decide(server);
         heartbeat_send(server);
-        membership_tell_others(server);
     }
 }
 
