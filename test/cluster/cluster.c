@@ -73,20 +73,25 @@ void cluster_write_config(struct cluster *cluster, int id, const int *ports, con
     FILE *file = fopen(path, "w");
     cr_assert_not_null(file);
     fprintf(file, "{\"id\":%d,\"data_dir\":\"data{id}\",\"cluster\":{\"name\":\"test\",\"members\":[", id);
-    for (int i = 0; i < cluster->count; i++)
+    for (int i = 0; i < cluster->listed; i++)
         write_member(file, &cluster->nodes[i], ports[i], i > 0 ? "," : "");
     fprintf(file, "],\"birth\":\"%s\"}%s%s}\n", cluster->birth, settings != NULL ? "," : "",
             settings != NULL ? settings : "");
     cr_assert_eq(fclose(file), 0);
 }
 
-void cluster_write_configs(struct cluster *cluster, const char *settings)
+void cluster_write_config_of(struct cluster *cluster, int id, const char *settings)
 {
     int ports[CLUSTER_NODES_MAX];
     for (int i = 0; i < cluster->count; i++)
         ports[i] = cluster->nodes[i].port;
+    cluster_write_config(cluster, id, ports, settings);
+}
+
+void cluster_write_configs(struct cluster *cluster, const char *settings)
+{
     for (int id = 1; id <= cluster->count; id++)
-        cluster_write_config(cluster, id, ports, settings);
+        cluster_write_config_of(cluster, id, settings);
 }
 
 void cluster_reach(struct cluster *cluster, int from, int to, const char *host, int port)
@@ -100,7 +105,7 @@ struct cluster *cluster_new(int count, const char *settings)
     struct cluster *cluster = calloc(1, sizeof(*cluster));
     cr_assert(cluster != NULL && count <= CLUSTER_NODES_MAX);
     signal(SIGPIPE, SIG_IGN);
-    cluster->count = count;
+    cluster->count = cluster->listed = count;
     cluster->program = "MAILRAFTD";
     cluster->birth = "all";
     cluster->wait_ms = PROCESS_WAIT_MS;

@@ -45,6 +45,7 @@ struct cluster {
     int count;
     const char *program; /* the environment variable with the path of the program; default: MAILRAFTD */
     const char *birth;   /* for configs that are written from now on; default: "all" */
+    int listed;          /* those configs list the nodes 1 to this one; default: all */
     int64_t wait_ms;     /* deadline for everything that the test waits for; default: PROCESS_WAIT_MS */
     char folder[64];
     struct cluster_node nodes[CLUSTER_NODES_MAX]; /* node N is at N - 1 */
@@ -63,6 +64,7 @@ void cluster_free(struct cluster *cluster); /* kills all nodes and removes the f
 
 /* Writes all configs again, after the test has changed the birth, or the host or client port of a node. */
 void cluster_write_configs(struct cluster *cluster, const char *settings);
+void cluster_write_config_of(struct cluster *cluster, int id, const char *settings); /* only that of one node */
 /* Writes a node's config again, with other ports for the nodes. So nodes can have different views of where the others
  * are. ports: by node; the node listens on its own. */
 void cluster_write_config(struct cluster *cluster, int id, const int *ports, const char *settings);

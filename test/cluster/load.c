@@ -34,6 +34,7 @@ struct client {
 struct load {
     struct cluster *cluster;
     int count;
+    int strict_id; /* the node at which the clients stay, and accept no error; 0: none */
     atomic_bool ending;
     struct client clients[CLIENTS_MAX];
 };
@@ -52,7 +53,8 @@ static bool client_connect(struct client *client)
 {
     const struct timeval patience = {.tv_sec = PROCESS_WAIT_MS / 1000};
     const struct timespec moment = {.tv_nsec = 5000000}; /* lets others run before all nodes have been tried again */
-    client->node = client->node % client->load->cluster->count + 1;
+    if (client->load->strict_id == 0)
+        client->node = client->node % client->load->cluster->count + 1;
     client->context = redisConnect("127.0.0.1", client->load->cluster->nodes[client->node - 1].client_port);
     /* The descriptor is closed on exec, so that nodes that are started later do not keep the connection open. */
     if (client->context != NULL && client->context->err == 0 &&
@@ -74,6 +76,8 @@ static void fail(struct client *client, const char *command, const char *answer)
 static enum answer_kind outcome_of(struct client *client, const redisReply *reply)
 {
     char error[200];
+    if (client->load->strict_id != 0 && (reply == NULL || reply->type == REDIS_REPLY_ERROR))
+        fail(client, "a command", reply != NULL ? reply->str : "by a broken connection");
     if (reply == NULL) {
         client_disconnect(client);
         return BROKEN;
@@ -161,20 +165,32 @@ static void *client_run(void *context)
 
 /* ---- All clients ---- */
 
-struct load *load_start(struct cluster *cluster, int clients)
+static struct load *start(struct cluster *cluster, int clients, int strict_id)
 {
+    static int started; /* clients of all loads, so that each has its own keys */
     struct load *load = calloc(1, sizeof(*load));
     cr_assert(load != NULL && clients <= CLIENTS_MAX);
     load->cluster = cluster;
     load->count = clients;
+    load->strict_id = strict_id;
     for (int i = 0; i < clients; i++) {
         struct client *client = &load->clients[i];
         client->load = load;
-        client->number = i + 1;
-        client->node = i % cluster->count + 1;
+        client->number = ++started;
+        client->node = strict_id != 0 ? strict_id : i % cluster->count + 1;
         cr_assert_eq(pthread_create(&client->thread, NULL, client_run, client), 0);
     }
     return load;
+}
+
+struct load *load_start(struct cluster *cluster, int clients)
+{
+    return start(cluster, clients, 0);
+}
+
+struct load *load_start_strict(struct cluster *cluster, int clients, int id)
+{
+    return start(cluster, clients, id);
 }
 
 struct load_goal {

@@ -16,6 +16,8 @@
 struct load;
 
 struct load *load_start(struct cluster *cluster, int clients); /* each begins at another node */
+/* Starts clients that stay at one node. For them, any error or broken connection is a failure. */
+struct load *load_start_strict(struct cluster *cluster, int clients, int id);
 /* Waits until each client has this many more acknowledged additions. */
 void load_await(struct load *load, long additions);
 /* Ends the clients, and checks all keys and counters at this node. */

@@ -11,6 +11,7 @@
  *     fail_once    the same, but then the file is removed, so that the next sync succeeds
  *     full         a write fails with ENOSPC
  *     hang_names   a name is resolved only when the file is gone
+ *     old_names    every name has the address 127.0.0.2
  *     short        reads and writes carry fewer bytes than they could, and calls that wait are interrupted */
 #include <dlfcn.h>
 #include <errno.h>
@@ -224,6 +225,8 @@ int getaddrinfo(const char *restrict host, const char *restrict port, const stru
     int (*real)(const char *, const char *, const struct addrinfo *, struct addrinfo **);
     while ((hints->ai_flags & AI_NUMERICHOST) == 0 && hit("hang_names"))
         rest(10);
+    if ((hints->ai_flags & AI_NUMERICHOST) == 0 && hit("old_names"))
+        host = "127.0.0.2";
     /* In the way of POSIX, because ISO C has no conversion from a data pointer to a function pointer. */
     *(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
     return real(host, port, hints, found);
