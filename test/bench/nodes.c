@@ -80,20 +80,25 @@ static void write_config(const struct nodes *nodes, const struct settings *setti
         bench_die("Couldn't write %s: %s", path, strerror(errno));
 }
 
+void nodes_add(struct nodes *nodes, const struct settings *settings)
+{
+    assert(nodes->count < NODES_MAX);
+    struct bench_node *node = &nodes->list[nodes->count++];
+    node->input = node->output = -1;
+    port_hold(&node->port);
+    port_hold(&node->client_port);
+    write_config(nodes, settings);
+}
+
 void nodes_open(struct nodes *nodes, const struct workplace *workplace, const struct settings *settings, int count)
 {
-    assert(count <= NODES_MAX);
-    *nodes = (struct nodes){.count = count, .program = workplace->program};
+    *nodes = (struct nodes){.program = workplace->program};
     snprintf(nodes->folder, sizeof nodes->folder, "%.900s/%s", workplace->folder, settings->name);
     snprintf(nodes->stuck_path, sizeof nodes->stuck_path, "%s/%s-stuck.log", workplace->slowest, settings->name);
     prepare_end(nodes);
     folder_make(nodes->folder);
-    for (int i = 0; i < count; i++) {
-        nodes->list[i].input = nodes->list[i].output = -1;
-        port_hold(&nodes->list[i].port);
-        port_hold(&nodes->list[i].client_port);
-    }
-    write_config(nodes, settings);
+    for (int i = 0; i < count; i++)
+        nodes_add(nodes, settings);
 }
 
 void nodes_close(struct nodes *nodes)

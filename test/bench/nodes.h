@@ -64,6 +64,8 @@ struct nodes {
 
 /* Makes the folder and the config, and reserves the ports. Starts nothing. */
 void nodes_open(struct nodes *nodes, const struct workplace *workplace, const struct settings *settings, int count);
+/* Adds one more node to the config. Does not start it. */
+void nodes_add(struct nodes *nodes, const struct settings *settings);
 /* Kills all nodes and removes the folder. */
 void nodes_close(struct nodes *nodes);
 

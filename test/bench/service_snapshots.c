@@ -1,9 +1,7 @@
 #include "service_snapshots.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <hiredis/hiredis.h>
-#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -12,108 +10,22 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "crowd.h"
 #include "load.h"
 #include "nodes.h"
 #include "process.h"
 #include "redis.h"
 #include "writer.h"
 
-#define CLIENTS  50
 #define LEAST_US 3000000 /* how long the clients write without a snapshot, at least */
 #define LOOK_US  20000   /* between two looks whether the snapshot is complete */
-#define ANSWER   "+OK\r\n"
 
 /* No node begins a snapshot by itself. */
 static const struct settings TRIO = {
     "service-snapshots", 150, 300, 50, true, true, ", \"snapshot_log_bytes\": 1099511627776"};
 static const struct settings ALONE = {"service-start", 12, 24, 6, true, true, NULL};
 
-/* ---- Clients that write ---- */
-
-struct crowd {
-    struct pollfd polled[CLIENTS];
-    int64_t sent_us[CLIENTS];
-    size_t got[CLIENTS]; /* bytes of the answer */
-    long keys;
-    uint64_t state; /* of the generator that draws the keys */
-};
-
-static void send_next(struct crowd *crowd, int i)
-{
-    char request[400];
-    crowd->state = crowd->state * 6364136223846793005u + 1442695040888963407u;
-    int size = snprintf(request, sizeof request, "*3\r\n$3\r\nSET\r\n$16\r\nkey:%012ld\r\n$%d\r\n%0*d\r\n",
-                        (long)((crowd->state >> 33) % (uint64_t)crowd->keys), LOAD_VALUE_BYTES, LOAD_VALUE_BYTES, i);
-    if (send(crowd->polled[i].fd, request, (size_t)size, MSG_NOSIGNAL) != size)
-        bench_die("Couldn't send a command: %s", strerror(errno));
-    crowd->sent_us[i] = clock_now_us();
-    crowd->got[i] = 0;
-}
-
-static void crowd_open(struct crowd *crowd, long keys, int port)
-{
-    struct sockaddr_in address = {
-        .sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    *crowd = (struct crowd){.keys = keys, .state = 1};
-    for (int i = 0; i < CLIENTS; i++) {
-        int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-        if (fd < 0 || connect(fd, (struct sockaddr *)&address, sizeof address) != 0)
-            bench_die("Couldn't connect to port %d: %s", port, strerror(errno));
-        setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
-        crowd->polled[i] = (struct pollfd){.fd = fd, .events = POLLIN};
-    }
-}
-
-static void crowd_close(struct crowd *crowd)
-{
-    for (int i = 0; i < CLIENTS; i++)
-        close(crowd->polled[i].fd);
-}
-
-/* Reads an answer, and notes how long it took. Returns whether it is complete. */
-static bool take_answer(struct crowd *crowd, int i, struct figures *ms)
-{
-    char answer[sizeof ANSWER] = "";
-    ssize_t size = recv(crowd->polled[i].fd, answer, sizeof ANSWER - 1 - crowd->got[i], 0);
-    if (size <= 0 || memcmp(answer, ANSWER + crowd->got[i], (size_t)size) != 0)
-        bench_die("Couldn't write: %.5s", answer);
-    crowd->got[i] += (size_t)size;
-    if (crowd->got[i] < sizeof ANSWER - 1)
-        return false;
-    figures_add(ms, (double)(clock_now_us() - crowd->sent_us[i]) / 1000);
-    return true;
-}
-
-/* Lets all clients write, until ends(context) returns true. Returns how many commands they completed in a second. */
-static double write_until(struct crowd *crowd, struct figures *ms, bool (*ends)(void *context), void *context)
-{
-    int64_t began_us = clock_now_us();
-    int busy = CLIENTS;
-    bool ending = false;
-    for (int i = 0; i < CLIENTS; i++)
-        send_next(crowd, i);
-    while (busy > 0) {
-        if (poll(crowd->polled, CLIENTS, 1000) < 0)
-            bench_die("Couldn't wait for answers: %s", strerror(errno));
-        ending = ending || ends(context);
-        for (int i = 0; i < CLIENTS; i++) {
-            if ((crowd->polled[i].revents & (POLLIN | POLLHUP | POLLERR)) == 0 || !take_answer(crowd, i, ms))
-                continue;
-            if (ending)
-                busy--;
-            else
-                send_next(crowd, i);
-        }
-    }
-    return (double)ms->count * 1e6 / (double)(clock_now_us() - began_us);
-}
-
 /* ---- Snapshots ---- */
-
-static bool is_over(void *until_us)
-{
-    return clock_now_us() >= *(int64_t *)until_us;
-}
 
 /* A connection that asks whether a snapshot is complete, without waiting for the answer. */
 struct watch {
@@ -186,17 +98,18 @@ static void take_turn(struct snapshots *side, struct crowd *crowd, pid_t pid, in
     struct figures ms = {0}, ms_saving = {0};
     struct watch watch = {.context = redisConnect("127.0.0.1", port)};
     int64_t last_us = side->seconds.count > 0 ? (int64_t)(side->seconds.samples[side->seconds.count - 1] * 1e6) : 0;
-    int64_t until_us = clock_now_us() + (last_us > LEAST_US ? last_us : LEAST_US);
-    figures_add(&side->per_second, write_until(crowd, &ms, is_over, &until_us));
+    figures_add(&side->per_second, crowd_write_for(crowd, &ms, last_us > LEAST_US ? last_us : LEAST_US));
     long before_kib = process_status(pid, "VmRSS:");
     forget_peak(pid);
     command(watch.context, "BGSAVE");
     int64_t began_us = clock_now_us();
-    figures_add(&side->per_second_saving, write_until(crowd, &ms_saving, is_saved, &watch));
+    figures_add(&side->per_second_saving, crowd_write_until(crowd, &ms_saving, is_saved, &watch));
     figures_add(&side->seconds, (double)(clock_now_us() - began_us) / 1e6);
     figures_add(&side->growth, growth(pid, before_kib, watch.info));
     figures_add(&side->worst_ms, figures_rank(&ms, 999));
     figures_add(&side->worst_ms_saving, figures_rank(&ms_saving, 999));
+    if (crowd->errors > 0)
+        bench_die("%d writes failed", crowd->errors);
     figures_fini(&ms);
     figures_fini(&ms_saving);
     redisFree(watch.context);
@@ -213,8 +126,8 @@ static void measure_saving(struct service_snapshots *snapshots, const struct wor
     redis_start(&redis, workplace);
     load_fill(snapshots->keys, leader->client_port.number);
     load_fill(snapshots->keys, redis.port.number);
-    crowd_open(&ours, snapshots->keys, leader->client_port.number);
-    crowd_open(&theirs, snapshots->keys, redis.port.number);
+    crowd_open(&ours, CROWD_MAX, snapshots->keys, &leader->client_port.number, 1);
+    crowd_open(&theirs, CROWD_MAX, snapshots->keys, &redis.port.number, 1);
     for (int i = 0; i < snapshots->turns; i++) {
         take_turn(&snapshots->ours, &ours, leader->pid, leader->client_port.number);
         take_turn(&snapshots->redis, &theirs, redis.pid, redis.port.number);
@@ -304,7 +217,7 @@ void service_snapshots_print(struct service_snapshots *snapshots)
               "With %ld keys, %d clients write all the time. Then the leader, or redis-server, writes a snapshot "
               "(`BGSAVE`). The first two rows compare the time with a snapshot to the time before it. All figures are "
               "medians of %d turns.\n",
-              snapshots->keys, CLIENTS, snapshots->turns);
+              snapshots->keys, CROWD_MAX, snapshots->turns);
     printf("| | mailraft | redis-server | mailraft / redis-server |\n|---|---|---|---|\n");
     print_ratios(
         "commands per second: with / without a snapshot",
