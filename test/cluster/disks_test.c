@@ -89,7 +89,7 @@ static bool mount_disks(const struct cluster *cluster)
         char path[CLUSTER_PATH_MAX];
         disk_path(cluster, id, path);
         cr_assert_eq(mkdir(path, 0700), 0);
-        if (mount("tmpfs", path, "tmpfs", 0, "size=4m") != 0)
+        if (mount("tmpfs", path, "tmpfs", 0, "size=850k") != 0) /* two files of the log, and never a third one */
             return false;
     }
     return true;
@@ -122,7 +122,18 @@ static bool can_write(struct cluster *cluster, void *context)
     return strcmp(answer, "OK") == 0;
 }
 
-/* Equal logs fill equal disks at the same time. */
+/* Writes are refused when two nodes are short of room. Deletions let the log of the third grow until it is, too. */
+static bool all_are_short(struct cluster *cluster, void *context)
+{
+    for (int id = 1; id <= 3; id++)
+        if (strstr(cluster_node(cluster, id)->process.printed[0].text, "Couldn't make the log's next file") == NULL) {
+            serving_ask(context, "DEL %01000d", 0);
+            return false;
+        }
+    return true;
+}
+
+/* Equal logs fill equal disks at almost the same time. */
 Test(disks, full_disks_of_all_nodes_stop_only_writes_until_there_is_room)
 {
     struct cluster *cluster = serving_new(3, STEADY ",\"segment_bytes\":262144,\"max_entry_bytes\":32768");
@@ -134,13 +145,15 @@ Test(disks, full_disks_of_all_nodes_stop_only_writes_until_there_is_room)
     for (int id = 1; id <= 3; id++)
         cluster_start_node(cluster, id, NULL);
     int leader = cluster_settle(cluster), count = 0;
-    uint64_t term = cluster->leader_term;
     redisContext *context = serving_connect(cluster, leader % 3 + 1);
     const char *answer;
     while (strcmp(answer = serving_ask(context, "SET %d %01000d", count, count), "OK") == 0)
         cr_assert_lt(++count, 10000);
     cr_assert_eq(strncmp(answer, "-MISCONF ", 9), 0, "%s", answer);
     assert_answer(context, "1", "DEL 0");
+    cluster_wait(cluster, "three full disks", all_are_short, context);
+    leader = cluster_settle(cluster);
+    uint64_t term = cluster->leader_term;
     cluster_kill(cluster, leader);
     leader = cluster_later_leader(cluster, term);
     for (int id = 1; id <= 3; id++)
