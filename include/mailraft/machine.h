@@ -126,8 +126,8 @@ struct mailraft_standing {
     int64_t deadline_us;
     size_t memory_bytes; /* how much memory the state takes; 0 if prepare does not ask for it */
 
-    /* How much memory is needed only because a snapshot is not written yet. If this is more than a tenth of the state,
-     * entries wait until more of the snapshot has been written. */
+    /* How much memory is needed only because a snapshot is not written yet. If this is more than a tenth of the state
+     * and more than 1 MiB, entries wait until more of the snapshot has been written. */
     size_t snapshot_bytes;
 
     /* A checksum of the whole state, which must be the same on all nodes after the same entry. The nodes compare it

@@ -100,7 +100,7 @@ struct message {
     bool wants_snapshot;       /* the sender's data is wrong. In a RESPONSE_INSTALL_SNAPSHOT: it needs another one */
 
     /* REQUEST_INSTALL_SNAPSHOT, RESPONSE_INSTALL_SNAPSHOT: prev_index and prev_term name the snapshot by its last
-     * entry. match_index of a response: this entry, if the sender has all that the snapshot holds; otherwise 0. */
+     * entry. In a response, match_index is prev_index once the follower has everything up to it; otherwise 0. */
     uint64_t part_offset; /* where the part lies in the file; in a response: where the next one should begin */
     uint64_t file_bytes;  /* size of the whole file */
 

@@ -1,6 +1,6 @@
 /* terms.h - the term of each entry of a log. Terms never decrease along a log, so one record per term is enough.
  *
- * Base:      a log may begin behind any entry, because a snapshot holds what the earlier ones did. The last entry that
+ * Base:      a log need not begin with entry 1, because a snapshot can replace its oldest entries. The last entry that
  *            is gone is the base. Its term stays known, because a message about the next entry must name it.
  *
  * Threads:   only the owner's thread uses them. */

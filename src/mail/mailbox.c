@@ -23,7 +23,7 @@ struct mailbox {
     struct listener listener;
     struct call *calls;
     size_t call_count;
-    uint64_t hang_ups; /* the upper half of new connections' numbers, so that they grow if a peer is called again */
+    uint64_t hang_ups; /* the upper half of each connection number, so numbers keep growing after a hang-up */
 };
 
 static struct mailbox *mailbox_new(const struct mailbox_settings *settings, struct pile *pile, struct log *log,

@@ -5,7 +5,8 @@
 
 #include "mailraftd/config.h"
 
-/* Founds a new cluster on a backup. backup NULL: on this node's data folder. Only then may only_plans be set. */
+/* Founds a new cluster from a backup or, if backup is NULL, from this node's data folder. only_plans must be false if
+ * there is a backup. */
 bool new_cluster(struct config *config, const char *backup, bool only_plans, struct mailraft_error *err);
 
 #endif

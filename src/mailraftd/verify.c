@@ -117,7 +117,7 @@ static bool verify_contents(const char *path, struct mailraft_error *err)
     return good;
 }
 
-/* Keeps a node from using the folder meanwhile. */
+/* Verifies a data folder. Holds its lock, so that no node can start in it meanwhile. */
 static bool verify_folder(const char *path, struct mailraft_error *err)
 {
     char name[DISK_PATH_MAX + 16];

@@ -16,8 +16,8 @@
 #define UNHANDLED_BYTES_MAX (16 * 1024 * 1024) /* large answers that have left, and that nobody has handled yet */
 #define LARGE_BYTES         1024               /* smaller answers are not counted: the questions are bounded */
 #define PORTION_BYTES       (64 * 1024)        /* of a snapshot */
-#define PORTIONS_AHEAD      64                 /* that the keeper has not written yet: some 4 MiB */
-#define PAUSE_FACTOR        30                 /* how many times longer than a portion the pause after it is */
+#define PORTIONS_AHEAD      64                 /* at most this many portions wait for the keeper: some 4 MiB */
+#define PAUSE_FACTOR        30                 /* a pause lasts this many times as long as the portion before it took */
 #define KEPT_BYTES_LEAST    (1024 * 1024)      /* entries never wait for a snapshot that keeps less than this */
 #define LOG_BYTES_FREE      (64 * 1024 * 1024) /* during a snapshot, the log may grow by this and half of the state */
 #define OWED_BYTES_MAX      (16 * 1024 * 1024) /* entries wait if they are this far ahead of that pace */
@@ -51,10 +51,10 @@ struct applier {
     bool saving;
     void *saved;               /* the state machine's part of it */
     struct snapshot *snapshot; /* goes with the first portion; NULL: it has gone */
-    unsigned portions_ahead;   /* how many the keeper has not written yet; also of one that was given up */
+    unsigned portions_ahead;   /* portions that wait for the keeper, including those of an abandoned snapshot */
     int64_t write_due_us;      /* when the pause after the last portion ends */
     bool applied_since;        /* entries were applied after the last portion */
-    int64_t owed_bytes;        /* how far the entries since its beginning are ahead of their pace; negative: behind */
+    int64_t owed_bytes;        /* bytes of entries applied beyond what pace_bytes() allows; may be negative */
     unsigned loads;            /* how many snapshots were loaded since the last LETTER_APPLIED */
 
     struct bundle { /* letters that leave for one pile together, so that its owner wakes up once */
@@ -269,7 +269,7 @@ static void end_saving(struct applier *applier)
     applier->standing.snapshot_bytes = 0;
 }
 
-/* Gives a snapshot up that is not complete. */
+/* Gives up an incomplete snapshot. */
 static void abandon_saving(struct applier *applier)
 {
     struct mailraft_buffer none = {.bytes = NULL};
@@ -300,8 +300,8 @@ static void begin_saving(struct applier *applier, struct letter *letter)
     applier->owed_bytes = 0;
 }
 
-/* Returns whether entries must wait for the snapshot. Otherwise the log would grow too much, or the memory that the
- * state machine keeps for the snapshot. */
+/* Returns whether entries must wait for the snapshot. They wait if the log grows too fast, or if the state machine
+ * keeps too much memory for the snapshot. */
 static bool must_wait(const struct applier *applier)
 {
     size_t kept = applier->standing.snapshot_bytes;
@@ -346,8 +346,8 @@ static void write_portion(struct applier *applier)
     applier->applied_since = false;
 }
 
-/* Returns when the next portion is due; 0: at once. Clients should notice little of a snapshot, so there are pauses between the
- * portions, unless the log grows too fast. */
+/* Returns when the next portion is due; 0: at once. Clients should notice little of a snapshot, so the applier pauses
+ * between portions, unless the log grows too fast. */
 static int64_t portion_due_us(const struct applier *applier)
 {
     if (!applier->saving || applier->portions_ahead >= PORTIONS_AHEAD)

@@ -39,7 +39,7 @@ void applier_query(struct applier *applier, struct letter_list *queries);
 bool applier_has_snapshots(const struct mailraft_machine *machine);
 
 /* Begins a snapshot of the state after all entries that came before this call. The applier adds the times to the
- * description, and takes it over. The keeper must have answered for the snapshot before it. */
+ * description, and takes it over. The keeper must have reported the previous snapshot as saved or given up. */
 void applier_save(struct applier *applier, struct snapshot *snapshot);
 
 /* Replaces the state by a snapshot. Copies its description, but takes over the open file. The next entry to apply is

@@ -35,7 +35,8 @@ __attribute__((format(printf, 3, 4))) static bool object(struct inquiry *inquiry
     return false;
 }
 
-/* Notes that a request has passed its checks. Returns whether the session knew that already, so that we may act. */
+/* Notes that a request has passed its checks. Returns true if it arrived as ADMIN_CHECKED. Only then may we act,
+ * because the session assumes that an ADMIN_NEW request changes nothing. */
 static bool pass(struct inquiry *inquiry)
 {
     bool known = inquiry->admin.stage == ADMIN_CHECKED;
@@ -146,7 +147,8 @@ static bool begin_change(const struct server *server, struct inquiry *inquiry, s
     return true;
 }
 
-/* A new request for the change that is under way waits for it, too. So an operator can repeat a command. */
+/* Begins a change of the voters, or reports its progress. If the same change is already under way, a new request just
+ * waits for it. So an operator can repeat a command. */
 static bool change(const struct server *server, struct inquiry *inquiry, struct configuration *next)
 {
     struct admin *admin = &inquiry->admin;

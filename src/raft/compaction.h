@@ -1,12 +1,12 @@
 /* compaction.h - when this node writes a snapshot of its state, and which part of the log can go afterwards (the paper,
  * section 7).
  *
- * When:      a snapshot is due when it would free snapshot_log_bytes of the disk, and a quarter of the state's size. It
+ * When:      a snapshot is due when it would free the larger of snapshot_log_bytes and a quarter of the state. It
  *            frees the log since the last snapshot, and the data that was deleted since. The members' limits differ a
  *            little, so that they do not all write at once. The leader's is the highest.
- * Bound:     while a snapshot is written, the log grows by at most half of the state's size and a constant (applier.c).
+ * Bound:     while a snapshot is written, the log grows by at most half the state's size plus a constant (applier.c).
  *            The folder holds at most two snapshots, and the log since the older one began. So it stays within three
- *            times the data and a constant.
+ *            times the size of the data, plus a constant.
  * What goes: whole files of the log, if a durable snapshot holds all their entries. The newest log_keep_bytes stay, so
  *            that a follower that was away for a short time needs no snapshot. While a follower is being sent a
  *            snapshot, the entries after that snapshot stay, too. Otherwise it would never catch up under load.
@@ -28,7 +28,8 @@ void compaction_logged(struct server *server); /* the present letter is a LETTER
 void compaction_go_on(struct server *server);
 
 /* The present letter is a LETTER_SAVE_WANTED. The snapshot begins when the present one has ended, and when the entries
- * that we have by now are committed. A follower hears of commits a little later than clients do. */
+ * that we have by now are committed, including the client's last write. The wait is needed because a follower hears of
+ * commits a little later than clients do. We wait for these commits for at most one election timeout. */
 void compaction_ask(struct server *server);
 
 /* Begins a snapshot now, unless one is being written. If this node cannot write one, logs why. */

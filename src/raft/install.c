@@ -76,7 +76,7 @@ void install_send(struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
     if (peer->install.part.index > 0 && peer->progress.match_index >= peer->install.part.index)
-        install_forget(server, position); /* it has had that one since, though its answer was lost */
+        install_forget(server, position); /* the follower has that snapshot, but its answer was lost */
     send(server, position, "the entries that it needs are gone");
 }
 
@@ -231,7 +231,8 @@ static void replace_log(struct server *server, const struct snapshot *snapshot)
     membership_take_uuid(server, &snapshot->cluster_uuid);
 }
 
-/* The snapshot is durable. Its entries are committed, so a leader has them all. */
+/* Replaces our log and our state by a durable snapshot, as far as needed. Does nothing if we have become the leader,
+ * because a leader has all committed entries. */
 static void take(struct server *server, struct snapshot *snapshot)
 {
     bool known = raft_log_term_at(&server->raft_log, snapshot->index) == snapshot->term ||

@@ -1,5 +1,5 @@
-/* install.h - brings a follower up to date whose next entries are gone from the leader's log: it gets the leader's
- * newest snapshot instead (the paper, section 7, InstallSnapshot).
+/* install.h - sends the leader's newest snapshot to a follower, if the entries that the follower needs are gone from
+ * the leader's log (the paper, section 7, InstallSnapshot).
  *
  * Leader:    sends the snapshot's file in parts, one at a time, over the clients channel. So it delays neither
  *            heartbeats nor entries. The keepers of both nodes (storage/snapshot_keeper.h) read and write the file.
@@ -19,9 +19,9 @@
 
 /* ---- Leader ---- */
 
-void install_forget(struct server *server, int position); /* nothing is known of what has arrived */
+void install_forget(struct server *server, int position); /* forgets which parts the follower has */
 void install_send(struct server *server, int position);   /* begins, or goes on with a part that was lost */
-void install_heal(struct server *server);     /* sends one if the present answer says that its sender's data is wrong */
+void install_heal(struct server *server);     /* sends a snapshot if the follower's answer reports wrong data */
 void install_read(struct server *server);     /* the present letter is a LETTER_PART_READ */
 void install_answered(struct server *server); /* the message is a RESPONSE_INSTALL_SNAPSHOT */
 

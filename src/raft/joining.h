@@ -19,7 +19,7 @@
  *                voters   learners  joining_id  leaving_id  proposed when
  *                1 2 3    4         4           2           an operator asks for it (changes.h)
  *                1 2 3 4                        2           4 has caught up
- *                1 3 4                                      a majority of 1, 3 and 4 has the entry before
+ *                1 3 4                                      a majority of 1, 3 and 4 has the previous CONFIG entry
  *
  *            A leader never proposes its own removal. It hands over, and its successor goes on (transfer.h). */
 #ifndef RAFT_JOINING_H

@@ -255,7 +255,8 @@ void membership_compare(const struct server *server)
                  write_ids(configuration, true, voters), write_ids(configuration, false, learners));
 }
 
-/* Decodes a CONFIG entry of the log. age: how many newer ones there are. Without such an entry, there are no members. */
+/* Decodes a CONFIG entry of the log: the newest if age is 0, the previous one if age is 1. If the log has no such
+ * entry, *configuration is left empty. */
 static bool decode(const struct raft_log *log, size_t age, struct configuration *configuration,
                    struct mailraft_error *err)
 {

@@ -23,8 +23,8 @@
 /* Returns whether this node knows that the cluster is born, from this life or an earlier one. */
 bool membership_is_born(const struct server *server);
 
-/* Returns whether a peer may belong to our cluster. While this node had no uuid, its mailbox accepted every cluster of the
- * right name. After a recovery, there are two of them. */
+/* Returns whether a peer may belong to our cluster. While this node had no uuid, its mailbox accepted any peer with
+ * the right cluster name. After a recovery, the old and the new cluster share that name. */
 bool membership_is_same_cluster(const struct server *server, int position);
 
 bool membership_is_outsider(const struct server *server);
@@ -47,10 +47,11 @@ void membership_adopt(struct server *server);
 void membership_save_uuid(struct server *server);
 void membership_take_uuid(struct server *server, const struct cluster_uuid *uuid); /* the one that a snapshot names */
 
-/* Lets a removal take effect: our own, or as the leader that of another node. To be called when the newest CONFIG entry has been committed. */
+/* Excludes this node if it was removed as a voter. A leader also sends a NOT_A_MEMBER to removed nodes. To be called
+ * when the newest CONFIG entry has been committed. */
 void membership_settled(struct server *server);
 
-/* Sends a NOT_A_MEMBER to each connected node that is none, at most once in an election timeout. Our commit index must
+/* Sends a NOT_A_MEMBER to each connected non-member, at most once per election timeout. Our commit index must
  * be up to date. */
 void membership_tell_others(struct server *server);
 void membership_told(struct server *server); /* the message is a NOT_A_MEMBER */

@@ -26,8 +26,9 @@ const struct data_id *quorum_present_data_id(const struct server *server, int po
  * leader of all needs every member if settings.birth_all is set. */
 bool quorum_has(const struct server *server, peer_set set);
 
-/* Returns whether a majority would answer this leader if node joining_id had a vote, and member leaving_id had none. Either
- * may be 0. The new voter is expected to answer. Other followers must keep up, and have the entry at `index`. */
+/* Returns whether a majority would answer this leader if node joining_id had a vote, and member leaving_id had none.
+ * Either id may be 0. We assume that the new voter answers. Another follower counts only if it keeps up and has the
+ * entry at `index`. */
 bool quorum_would_answer(const struct server *server, raft_id joining_id, raft_id leaving_id, raft_index index);
 
 #define QUORUM_NONE (INT64_MIN / 4)

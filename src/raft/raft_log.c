@@ -198,7 +198,7 @@ void raft_log_begin_anew(struct raft_log *log, const struct snapshot *snapshot)
     note_config(log, snapshot->config);
 }
 
-/* Drops the CONFIG entries that are older than the newest one up to the base. */
+/* Drops the CONFIG entries at or before the base, except for the newest of them. */
 static void drop_configs(struct raft_log *log)
 {
     size_t gone = 0;

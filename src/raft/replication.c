@@ -73,8 +73,9 @@ static void read_old(struct server *server, struct progress *progress)
     log_reader_read(server->log_reader, progress->read_number, &place, REPLICATION_GATHER_BYTES);
 }
 
-/* Learners get nothing until an entry of our term is committed. Otherwise a learner could be left with the newest log. It
- * would refuse its vote to a candidate that takes it for a voter, and would not stand itself. */
+/* Learners get nothing until an entry of our term is committed. Otherwise a learner could be left with the newest log,
+ * and block elections. A candidate with an older log might count it as a voter. The learner would refuse that
+ * candidate its vote, but would never stand itself. */
 static bool may_send(const struct server *server, int position)
 {
     return server_has_follower(server, position) && server->peers[position].reached[CHANNEL_BULK] != 0 &&

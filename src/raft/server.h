@@ -72,14 +72,14 @@ enum stop_phase {
 /* A snapshot on its way to a follower whose next entries are gone from the log (install.h). */
 struct install {
     bool sending;         /* the follower has not confirmed all of it */
-    struct part part;     /* index and term of the snapshot, and the offset of the part that is sent next; index 0: not
+    struct part part;     /* index and term of the snapshot, and the offset of the part being sent; index 0: not
                            * known yet */
     uint64_t read_number; /* request to the keeper for this part; 0: none */
     int64_t sent_us;      /* when a part was last sent or asked for */
     bool complete;        /* the follower has all parts, and reads the whole file */
     /* If the follower's data is wrong, or the file was damaged, the newest snapshot will not do. It needs one ... */
     raft_index needed_index; /* ... that holds this entry ... (0: any will do) */
-    uint64_t needed_after;   /* ... and that ended after this many others (struct snapshot_status) */
+    uint64_t needed_after;   /* ... and is written later: snapshot_status.ended must exceed this */
     bool holds_log;          /* the log behind the snapshot stays until the follower has caught up */
 };
 
@@ -169,10 +169,10 @@ struct compaction {
     uint64_t log_bytes;            /* written to the log since that snapshot */
     uint64_t state_bytes;          /* how large the state in that snapshot is ... */
     uint64_t saving_bytes;         /* ... and in the one that is being written */
-    raft_index due_index;          /* when this entry is applied, the next one is due; 0: the log is too short for it */
+    raft_index due_index;          /* a snapshot is due once this entry is applied; 0: it would free too little */
     raft_index asked_index;        /* a client wants a snapshot with this entry ... */
-    int64_t asked_us;              /* ... or at this time without it; 0: no such snapshot waits to begin */
-    int64_t retry_us;              /* not before this time, because the last one failed */
+    int64_t asked_us;              /* ... and we wait for the entry until this time; 0: no request waits */
+    int64_t retry_us;              /* after a failed snapshot, the earliest time to try again */
     uint64_t spare_bytes;          /* how much of the disk the scribe leaves to the next snapshot */
     int64_t cut_us;                /* when to look again for files of the log that can go */
     uint64_t first_file;           /* all files of the log before this one were removed */

@@ -11,7 +11,8 @@ static bool may_take_over(const struct server *server, int position)
            server->now_us - peer->answered_sent_us < server->settings.election_timeout_min_us;
 }
 
-/* A member with wrong data would not stand (digest.h), nor would one that loads a snapshot. One whose disk has less room could not lead for long. */
+/* A member with wrong data would not stand (digest.h), nor would one that loads a snapshot. A member whose disk has
+ * less room could not lead for long. */
 static bool is_better(const struct peer *peer, const struct peer *best)
 {
     if (peer->parted != best->parted)

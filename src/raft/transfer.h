@@ -3,8 +3,8 @@
  *
  * Forced:    the leader stops, its data is wrong, or its disk has less room than a follower's.
  * Planned:   an operator wants another leader, or the leader is to be removed. The leader takes no more requests, and
- *            first commits those that it has taken. So no client gets an error. A member that was refused asks no more
- *            in this term (route.h). So the leader steps down even if the successor fails. */
+ *            first commits those that it has taken. So no client gets an error. The leader steps down even if the
+ *            successor fails, because a member that it has refused sends no more requests in this term (route.h). */
 #ifndef RAFT_TRANSFER_H
 #define RAFT_TRANSFER_H
 

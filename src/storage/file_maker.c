@@ -17,8 +17,8 @@ struct file_maker {
     struct thread thread;
 };
 
-/* Checks that the disk has free space for two segments of this size, and for the rest of a snapshot. So no file is begun in
- * vain, and some space is left for the identity, the state log and other programs. */
+/* Checks that the disk has free space for two segments of this size, and for the unwritten part of a snapshot. So no
+ * file is begun in vain, and some space is left for the identity, the state log and other programs. */
 static bool check_space(const struct file_maker *maker, uint64_t size, uint64_t spare_bytes, struct mailraft_error *err)
 {
     char folder[DISK_PATH_MAX];

@@ -5,7 +5,7 @@
  *            segment could not be made (STORAGE_ERROR, FULL_ERROR). Then the scribe may ask again. After
  *            file_maker_close() the last letter is LETTER_FILE_MAKER_ENDED. All go to the control lane of `answers`.
  * Space:     a segment is only made if the disk has free space for two of its size, and for the next snapshot.
- *            Otherwise a full disk could never be left again, because only a snapshot makes the log shorter.
+ *            Otherwise the node could never recover from a full disk, because only a snapshot shortens the log.
  * Threads:   any thread may call these functions. Only the maker's own thread touches the disk. */
 #ifndef STORAGE_FILE_MAKER_H
 #define STORAGE_FILE_MAKER_H

@@ -183,7 +183,8 @@ static const struct batch *find_entries(struct log_reader *reader, const struct 
 
 /* ---- Removing ---- */
 
-/* Removes old files, the newest of them first. If the node dies meanwhile, a gap shows that the others do not count. */
+/* Removes old files, the newest of them first. If the node dies meanwhile, recovery finds a gap in the numbers, and
+ * ignores the files before the gap. */
 static void remove_files(const struct log_reader *reader, uint64_t first_kept)
 {
     char path[DISK_PATH_MAX];

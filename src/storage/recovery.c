@@ -450,8 +450,8 @@ static void add_config(struct storage_opened *opened, struct entry *config)
     opened->configs[0] = entry_hold(config);
 }
 
-/* Checks that no entries are missing between the snapshot and the log. The segments that were removed last leave one
- * with a frame, so without any frame, a later segment is missing. */
+/* Checks that no entries are missing between the snapshot and the log. Removing old segments always leaves a segment
+ * with a frame. So if segment 1 is gone and no frame is left, a segment has been lost. */
 static bool join_snapshot(struct recovery *recovery, struct mailraft_error *err)
 {
     struct storage_opened *opened = recovery->opened;
@@ -597,7 +597,7 @@ static bool remove_half_made(struct recovery *recovery, struct mailraft_error *e
     return true;
 }
 
-/* Removes the old segments before a gap. They do not count while the gap is there, whichever of them are left. */
+/* Removes the old segments before a gap. A crash meanwhile does no harm, because recovery ignores all of them. */
 static bool remove_earlier_segments(struct recovery *recovery, struct mailraft_error *err)
 {
     for (size_t i = 0; i < recovery->names.count; i++) {

@@ -56,7 +56,7 @@ bool snapshot_name_read(const char *name, raft_index *index, raft_term *term);
 bool snapshot_find(const char *data_dir, struct snapshot *snapshot, struct mailraft_error *err);
 
 /* Syncs a complete file, which has the name `temporary`, gives it its final name, and removes all older snapshots.
- * Refuses it if there is a newer one, because entries behind it may be acknowledged, and gone from the log. */
+ * Fails if a newer snapshot exists, because that one may hold acknowledged entries that are gone from the log. */
 bool snapshot_publish(const char *data_dir, const char *temporary, raft_index index, raft_term term,
                       struct mailraft_error *err);
 
@@ -84,7 +84,7 @@ void snapshot_writer_close(struct snapshot_writer *writer); /* harmless if it is
 
 /* ---- Reading ---- */
 
-/* What to do if the file is in a data folder that is needed. */
+/* Advice for the operator if the damaged file is in the node's own data folder. */
 #define SNAPSHOT_ADVICE "; " DATA_DIR_ADVICE
 
 struct snapshot_reader {
@@ -96,9 +96,9 @@ struct snapshot_reader {
     struct mailraft_buffer buffer;
 };
 
-/* Reads the head of a file into *snapshot, which the caller frees (snapshot_fini). Takes over the file. NULL: opens the
- * path, which otherwise is only for messages. After a failure, the reader is closed. advice: ends the messages about
- * damage: SNAPSHOT_ADVICE or "". */
+/* Reads the head of a file into *snapshot, which the caller frees (snapshot_fini). Takes over `file`, and uses `path`
+ * only in messages. If `file` is NULL, opens `path` instead. After a failure, the reader is closed. `advice` is
+ * appended to messages about damage, and is SNAPSHOT_ADVICE or "". */
 bool snapshot_reader_open(struct snapshot_reader *reader, struct disk_file *file, const char *path, const char *advice,
                           struct snapshot *snapshot, struct mailraft_error *err);
 

@@ -14,8 +14,8 @@
  *            sending a snapshot after a newer one has replaced it.
  * Stalled:   a transfer in either direction is given up after a minute without a part.
  * End:       LETTER_KEEPER_ENDED is the last letter, after keeper_close().
- * Threads:   any thread may call these functions. Only the keeper's own thread touches the files, apart from the
- *            applier's, which reads a snapshot to load it. */
+ * Threads:   any thread may call these functions. Only the keeper's thread changes the files. Other threads may
+ *            read them: for example, the applier loads a snapshot. */
 #ifndef STORAGE_SNAPSHOT_KEEPER_H
 #define STORAGE_SNAPSHOT_KEEPER_H
 
@@ -29,7 +29,7 @@ struct snapshot_keeper;
 struct snapshot_keeper *keeper_start(const char *data_dir, struct pile *answers, struct mailraft_error *err);
 
 /* Adds a portion of this node's snapshot. snapshot: its description, with the first portion; otherwise NULL. failure:
- * the snapshot is given up for this reason; otherwise NULL. Takes over all three. */
+ * the snapshot is given up for this reason; otherwise NULL. Takes over snapshot, bytes and failure. */
 void keeper_write(struct snapshot_keeper *keeper, struct pile *applier, struct snapshot *snapshot,
                   struct mailraft_buffer *bytes, bool last, struct mailraft_error *failure);
 

@@ -146,7 +146,7 @@ struct key *key_put(struct key *key, struct text value)
     return key;
 }
 
-/* Makes a value longer, which stays small. The new bytes are zero. */
+/* Lengthens a value to at most PIECE_BYTES. The new bytes are zero. */
 static struct key *lengthen(struct key *key, size_t size)
 {
     struct key *longer = make(key_name(key), size, key_expiry_ms(key));

@@ -33,7 +33,8 @@
 #define PLACE_SHIFT (64 - KEYSPACE_PLACE_BITS)
 #define US_PER_MS   1000
 
-/* While the walk has this much to write, cleared keyspaces wait. Otherwise all their keys would be kept for it. */
+/* Freeing cleared keyspaces pauses while this many bytes of keys are kept for the walk. Otherwise all their keys would
+ * pile up among the kept ones. */
 #define WALK_BYTES_AHEAD (1024 * 1024)
 
 #define WALK_STEPS_MAX 4096 /* keys that a walk looks at in one go, even if all of them are too new for it */

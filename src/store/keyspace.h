@@ -153,8 +153,8 @@ bool keyspace_add(struct keyspace *keyspace, struct key *key);
 /* ---- All keys as they were, for a snapshot ----
  *
  * The walk goes from key to key, in portions, while entries change the data. It shows each key as it was when the walk
- * began. So a key that is about to change or go, and that the walk has not reached yet, is kept for it. The walk visits
- * such keys first, and the caller limits them by letting changes wait. There is one walk at a time. */
+ * began. If a key is changed or removed before the walk reaches it, the keyspace keeps the old key. The walk visits
+ * kept keys first. The caller limits their memory by delaying changes. There is one walk at a time. */
 
 void databases_begin_walk(struct databases *databases);
 /* Calls `each` for more keys, until it returns false or the walk has done enough for one go. Returns false after the

@@ -78,7 +78,7 @@ void pieces_drop(struct pieces *pieces)
 
 /* ---- Writing ---- */
 
-/* Turns the caller's reference into one to a row that nobody else holds, and that has room for this many pieces. */
+/* Returns an unshared row with the same value, and with room for `count` pieces. Takes over the caller's reference. */
 static struct pieces *own_row(struct pieces *pieces, size_t count)
 {
     size_t room = pieces->room;
