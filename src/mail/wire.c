@@ -80,6 +80,7 @@ static struct frame *write_packet(const struct message *message, size_t body_siz
                                   bool droppable)
 {
     struct data_id data_id = message->data_id; /* a copy, because protobuf-c wants pointers that are not const */
+    struct cluster_uuid uuid = message->cluster_uuid;
     Mailraft__RaftMessage packet = MAILRAFT__RAFT_MESSAGE__INIT;
     packet.type_of_message = message->type_of_message;
     packet.curr_term = message->curr_term;
@@ -98,6 +99,8 @@ static struct frame *write_packet(const struct message *message, size_t body_siz
     packet.round_trip_max_us = message->round_trip_max_us;
     if (!data_id_is_none(&data_id))
         packet.data_id = (ProtobufCBinaryData){DATA_ID_SIZE, data_id.bytes};
+    if (!cluster_uuid_is_none(&uuid))
+        packet.cluster_uuid = (ProtobufCBinaryData){CLUSTER_UUID_SIZE, uuid.bytes};
     packet.entry_count = message->entry_count;
     packet.time_us = (uint64_t)message->time_us;
     packet.match_index = message->match_index;
@@ -259,6 +262,8 @@ static bool check_numbers(const Mailraft__RaftMessage *packet, struct mailraft_e
                            packet->request_channel);
     if (packet->data_id.len != 0 && packet->data_id.len != DATA_ID_SIZE)
         return error_raise(err, &PROTOCOL_ERROR, "a message's data id has %zu bytes", packet->data_id.len);
+    if (packet->cluster_uuid.len != 0 && packet->cluster_uuid.len != CLUSTER_UUID_SIZE)
+        return error_raise(err, &PROTOCOL_ERROR, "a message's uuid has %zu bytes", packet->cluster_uuid.len);
     return true;
 }
 
@@ -326,6 +331,8 @@ static void copy_message(struct message *message, const Mailraft__RaftMessage *p
     };
     if (packet->data_id.len == DATA_ID_SIZE)
         memcpy(message->data_id.bytes, packet->data_id.data, DATA_ID_SIZE);
+    if (packet->cluster_uuid.len == CLUSTER_UUID_SIZE)
+        memcpy(message->cluster_uuid.bytes, packet->cluster_uuid.data, CLUSTER_UUID_SIZE);
 }
 
 /* Checks that the entries are those that the message announces: their number and the first index. Their terms must lie

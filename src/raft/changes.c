@@ -5,6 +5,7 @@
 #include "base/admin.h"
 #include "base/memory.h"
 #include "raft/joining.h"
+#include "raft/membership.h"
 #include "raft/quorum.h"
 #include "raft/route.h"
 #include "raft/transfer.h"
@@ -66,7 +67,8 @@ static bool check_new_node(const struct server *server, struct inquiry *inquiry)
     if (memory_bytes != 0 && memory_bytes < server->machine_bytes)
         return object(inquiry, NEVER, "the data takes %zu bytes, but max_memory_bytes of node %d is %" PRIu64,
                       server->machine_bytes, id, memory_bytes);
-    return true;
+    return membership_is_same_cluster(server, position) ||
+           object(inquiry, NEVER, "node %d belongs to another cluster; start it with an empty data_dir", id);
 }
 
 static bool check_ids(const struct configuration *configuration, struct inquiry *inquiry)

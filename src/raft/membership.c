@@ -103,6 +103,14 @@ static bool is_after(raft_index index, raft_term term, raft_index other_index, r
     return term != other_term ? term > other_term : index > other_index;
 }
 
+/* Forgets where we were excluded if that was another cluster, because its entries cannot be compared with these. */
+static void turn_to(struct server *server, const struct cluster_uuid *uuid)
+{
+    if (!cluster_uuid_fits(&server->excluded_from, uuid))
+        server->excluded_index = server->excluded_term = 0;
+    server->excluded_from = *uuid;
+}
+
 /* Notes that we are not a member at a committed entry, unless we know of something later. */
 static void exclude(struct server *server, raft_index index, raft_term term)
 {
@@ -122,6 +130,7 @@ static void exclude(struct server *server, raft_index index, raft_term term)
 
 static void note_added(struct server *server)
 {
+    turn_to(server, &server->configuration.uuid);
     if (!server->excluded || server->peers[server->self].place < 0 ||
         !is_after(server->configuration.index, server->configuration.term, server->excluded_index,
                   server->excluded_term))
@@ -140,6 +149,9 @@ void membership_settled(struct server *server)
 
 void membership_told(struct server *server)
 {
+    if (!cluster_uuid_fits(&server->message->cluster_uuid, &server->configuration.uuid))
+        return;
+    turn_to(server, &server->message->cluster_uuid);
     exclude(server, server->message->prev_index, server->message->prev_term);
 }
 
@@ -155,6 +167,7 @@ static void tell_excluded(struct server *server, struct peer *peer)
                  peer->id);
     struct message message = {.type_of_message = NOT_A_MEMBER,
                               .curr_term = server->current_term,
+                              .cluster_uuid = server->configuration.uuid,
                               .prev_index = server->commit_index,
                               .prev_term = raft_log_term_at(&server->raft_log, server->commit_index)};
     server_send(server, peer->id, &message);
@@ -163,7 +176,8 @@ static void tell_excluded(struct server *server, struct peer *peer)
 void membership_tell_others(struct server *server)
 {
     for (int i = 0; i < server->peer_count && server_is_settled(server); i++)
-        if (server->peers[i].place < 0 && server->peers[i].connected[CHANNEL_URGENT])
+        if (server->peers[i].place < 0 && server->peers[i].connected[CHANNEL_URGENT] &&
+            membership_is_same_cluster(server, i))
             tell_excluded(server, &server->peers[i]);
 }
 

@@ -207,7 +207,8 @@ struct server {
     /* Whether this node belongs to the cluster (membership.h). */
     raft_index excluded_index; /* the newest committed entry at which we are known not to be a member; 0: none */
     raft_term excluded_term;   /* of that entry */
-    bool excluded;             /* no later entry of our log has added us */
+    struct cluster_uuid excluded_from; /* the cluster whose entry that is */
+    bool excluded;                     /* no later entry of our log has added us */
 
     /* A term and vote on their way to the disk. */
     bool waiting;

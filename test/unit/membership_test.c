@@ -205,3 +205,20 @@ Test(membership, finds_no_birth_in_a_log_whose_entry_1_is_no_config_entry)
     cr_assert(cluster_uuid_is_none(&stage_server(sim)->cluster_uuid));
     stage_close(sim);
 }
+
+/* ---- Nodes that are not members ---- */
+
+Test(membership, is_not_decided_by_another_cluster)
+{
+    struct sim *sim = stage_open(3);
+    struct message notice = stage_message(NOT_A_MEMBER, 3, 9);
+    notice.prev_index = notice.prev_term = 9;
+    notice.cluster_uuid.bytes[0] = 0xee;
+    sim_deliver(sim, 1, &notice);
+    cr_assert(stage_server(sim)->excluded);
+    leader_lists(sim, 1, 3);
+    cr_assert_not(stage_server(sim)->excluded, "an earlier entry of our own cluster adds us");
+    sim_deliver(sim, 1, &notice);
+    cr_assert_not(stage_server(sim)->excluded);
+    stage_close(sim);
+}
