@@ -157,8 +157,7 @@ static bool change_folder(struct server *server, struct configuration *next)
 static bool promote(const struct server *server, struct configuration *next)
 {
     int position = server_find(server, next->joining_id);
-    if (position < 0 || !server_keeps_up(server, position) ||
-        server->peers[position].progress.match_index < next->index ||
+    if (position < 0 || !quorum_may_rely_on(server, position, next->index) ||
         !quorum_would_answer(server, next->joining_id, 0, next->index))
         return false;
     log_info(server->log, "Giving node %d a vote: it has caught up", next->joining_id);

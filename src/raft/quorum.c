@@ -49,6 +49,13 @@ bool quorum_has(const struct server *server, peer_set set)
     return __builtin_popcountll(set) >= majority(quorum_voters(server));
 }
 
+bool quorum_may_rely_on(const struct server *server, int position, raft_index index)
+{
+    const struct peer *peer = &server->peers[position];
+    return server_keeps_up(server, position) && peer->progress.match_index >= index && !peer->parted &&
+           peer->room <= server->clients_room;
+}
+
 bool quorum_would_answer(const struct server *server, raft_id joining_id, raft_id leaving_id, raft_index index)
 {
     int voters = joining_id != 0, answering = voters;
@@ -57,8 +64,7 @@ bool quorum_would_answer(const struct server *server, raft_id joining_id, raft_i
         if (!quorum_is_voter(server, i) || peer->id == leaving_id)
             continue;
         voters++;
-        answering += quorum_counts(server, i) &&
-                     (i == server->self || (server_keeps_up(server, i) && peer->progress.match_index >= index));
+        answering += quorum_counts(server, i) && (i == server->self || quorum_may_rely_on(server, i, index));
     }
     return answering >= majority(voters);
 }

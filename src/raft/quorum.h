@@ -27,9 +27,12 @@ const struct data_id *quorum_present_data_id(const struct server *server, int po
 bool quorum_has(const struct server *server, peer_set set);
 
 /* Returns whether a majority would answer this leader if node joining_id had a vote, and member leaving_id had none.
- * Either id may be 0. We assume that the new voter answers. Another follower counts only if it keeps up and has the
- * entry at `index`. */
+ * Either id may be 0. We assume that the new voter answers. Another follower counts only if we may rely on it. */
 bool quorum_would_answer(const struct server *server, raft_id joining_id, raft_id leaving_id, raft_index index);
+
+/* Returns whether a follower can be relied on as a voter. It must keep up, and have the entry at `index`. Its data must
+ * be right, and its disk must have room for what clients may write now. */
+bool quorum_may_rely_on(const struct server *server, int position, raft_index index);
 
 #define QUORUM_NONE (INT64_MIN / 4)
 

@@ -51,7 +51,7 @@ bool transfer_is_fit(const struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
     return position != server->self && quorum_counts(server, position) && server_keeps_up(server, position) &&
-           !peer->parted && peer->room <= server->room && peer->id != server->configuration.leaving_id;
+           !peer->parted && peer->room <= server->clients_room && peer->id != server->configuration.leaving_id;
 }
 
 raft_id transfer_best(const struct server *server)

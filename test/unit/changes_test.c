@@ -72,6 +72,11 @@ Test(changes, that_cannot_work_are_refused_with_a_reason)
     sim_introduction(sim, 1, 4)->memory_bytes_max = 1;
     sim_connect_peer(sim, 1, 4, 99, 1);
     expect_refusal(ADMIN_CHANGE, 4, 0, "max_memory_bytes of node 4 is 1");
+    struct message full = stage_acknowledgement(sim, 3, CHANNEL_BULK, last_index());
+    full.room = MAILRAFT_ROOM_SHORT;
+    sim_deliver(sim, 1, &full);
+    expect_refusal(ADMIN_CHANGE, 0, 2, "too few voters answer");
+    stage_acknowledge(sim, 3, 1, last_index());
     sim_close_peer(sim, 1, 3);
     expect_refusal(ADMIN_CHANGE, 0, 2, "too few voters answer");
     expect_refusal(ADMIN_TRANSFER, 3, 0, "node 3 is not ready to lead");

@@ -109,7 +109,7 @@ static struct storage_opened *open_storage(struct folder *folder, struct appende
     struct storage_opened *opened = memory_new(sizeof *opened);
     struct tail tail;
     cr_assert(snapshot_find(SIM_DATA_DIR, &opened->snapshot, &err), "%s", err.message);
-    cr_assert(folder_check_snapshot(folder, &opened->snapshot, &err));
+    cr_assert(cluster_uuid_fits(&folder->identity.cluster_uuid, &opened->snapshot.cluster_uuid));
     struct recovery_settings log = {.data_dir = SIM_DATA_DIR,
                                     .data_id = folder->identity.data_id,
                                     .snapshot = opened->snapshot.index > 0 ? &opened->snapshot : NULL};
