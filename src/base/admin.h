@@ -6,7 +6,8 @@
  *     NEW ---> CHECKED ---> BEGUN ---> DONE          each stage may also lead to REFUSED, or to DONE at once
  *
  *   NEW      the leader only checks the request. Nothing has changed yet.
- *   CHECKED  the leader begins the change, unless it is under way or complete. So it is safe to send this twice.
+ *   CHECKED  the leader begins the change, unless it is under way or complete. So it is safe to send this twice. If
+ *            a CANCEL comes in between, the change begins again, as if it had been asked for after the CANCEL.
  *   BEGUN    the leader only reports. If the change is neither under way nor complete, it was taken back.
  *
  * Format:    four little-endian u32: verb, stage, id, leaving_id. In an answer, a text may follow. With REFUSED, it is

@@ -48,13 +48,21 @@ static void put_own_view(struct session *session, void *context, const uint8_t *
     buffer_fini(&lines);
 }
 
+/* Returns whether a request is complete, given that this node is no longer a member. */
+static bool has_removed_us(const struct sessions *sessions, const struct admin *admin)
+{
+    int place = members_find(&sessions->status.configured, admin->id);
+    bool joined = admin->id == 0 || (place >= 0 && !sessions->status.members[place].learner);
+    return admin->verb == ADMIN_CHANGE && admin->stage != ADMIN_NEW && admin->leaving_id == sessions->settings.id &&
+           joined;
+}
+
 static void answer_without_leader(struct session *session)
 {
     const struct admin admin = session->admin;
     struct mailraft_buffer *reply = conclude(session);
     bool excluded = session->sessions->status.excluded;
-    if (excluded && admin.stage != ADMIN_NEW && admin.verb == ADMIN_CHANGE &&
-        admin.leaving_id == session->sessions->settings.id)
+    if (excluded && has_removed_us(session->sessions, &admin))
         reply_put_simple(reply, "OK");
     else if (admin.stage != ADMIN_NEW)
         reply_put_error(reply, "UNCERTAIN no leader answers this node: RAFT MEMBERS shows how far the change is");

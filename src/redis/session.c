@@ -86,7 +86,7 @@ static void carry_out(struct session *session, const struct text *arguments, siz
         refuse(session, arguments[0]);
     } else if (transaction_takes(session, arguments[0])) {
         transaction_queue(session, command, arguments, count);
-    } else if (command->op != 0 && session->sessions->status.excluded) {
+    } else if (command->op != 0 && session->sessions->removed) {
         reply_put_error(session_reply(session), "CLUSTERDOWN this node is not a member; not executed");
     } else if (command->op != 0) {
         session_ask_store(session, command->op, arguments + 1, count - 1, NULL, NULL, NULL);

@@ -170,6 +170,7 @@ struct sessions {
     struct status status;    /* the newest from the server; view 0: none has come yet */
     int64_t status_asked_us; /* when the server was asked for the next one; 0: it was not */
     struct outage outage;
+    bool removed; /* the node was a member, and is none any more */
     bool stopped; /* the node has stopped */
     bool ended;   /* nobody is served: the node has stopped, or its data is wrong */
 

@@ -196,7 +196,8 @@ static void take_status(struct sessions *sessions, const struct status *status)
     if (status->view != sessions->status.view || status->open != sessions->status.open)
         sessions->resume_us = 0;
     outage_take_status(sessions, status);
-    bool removed = status->excluded && !sessions->status.excluded;
+    bool removed = status->excluded && !sessions->status.excluded && status->configured.count > 0;
+    sessions->removed = removed || (sessions->removed && status->excluded);
     sessions->status = *status;
     if (status->configured.count > 0)
         sessions->settings.members = status->configured;

@@ -132,7 +132,7 @@ Test(outage, accepts_new_clients_which_may_stay_as_long)
 Test(outage, begins_at_once_on_a_node_that_is_not_a_member)
 {
     struct client *old = client_open();
-    desk_tells(&(struct status){.view = 2, .answered_us = clock_now_us(), .excluded = true});
+    desk_tells(&(struct status){.view = 2, .answered_us = clock_now_us(), .excluded = true, .configured.count = 1});
     desk_pass(0);
     cr_assert(client_is_closing(old));
     struct client *later = client_open();
