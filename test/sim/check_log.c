@@ -2,8 +2,8 @@
  * that it sends, the checker compares them with the contents of the disks (durable.c).
  *
  * - Commitment: an entry is committed when the first server's commit index reaches it. At that moment, a majority of
- *   the disks has it. If a leader commits, the newest entry is of its own term (Figure 2, "Rules for Servers",
- *   Leaders).
+ *   the voters in that server's newest CONFIG entry has it on disk. If a leader commits, the newest entry is of its
+ *   own term (Figure 2, "Rules for Servers", Leaders).
  * - State machine safety: no other entry is ever committed at the same index.
  * - Leader completeness: a leader has all entries that were committed in earlier terms.
  * - Leader append-only: a leader only appends to its log.
@@ -38,15 +38,16 @@ bool check_is_chosen(const struct sim *sim, const struct known *known)
     return chosen != NULL && chosen->entry == known;
 }
 
-/* Counts the disks that have an entry. If the test has emptied a disk, its earlier entries count, too. */
-static int count_holders(const struct sim *sim, const struct known *known)
+/* Returns the nodes whose disks have an entry. If the test has emptied a disk, its earlier entries count, too. */
+static id_set find_holders(const struct sim *sim, const struct known *known)
 {
-    int holders = 0;
+    id_set holders = 0;
 
     for (int i = 0; i < sim->machine_count; i++) {
         const struct machine *machine = sim->machines[i];
 
-        holders += durable_holds(machine, known) || (machine->ghost.emptied && (known->held >> i & 1) != 0);
+        if (durable_holds(machine, known) || (machine->ghost.emptied && (known->held >> i & 1) != 0))
+            holders |= ids_of(machine->id);
     }
     return holders;
 }
@@ -67,13 +68,15 @@ static const struct known *entry_of(const struct sim *sim, const struct server *
     return known;
 }
 
+/* In one step, a leader may commit an entry and append a CONFIG entry, in either order. */
 static void check_majority_holds(const struct sim *sim, const struct server *server, const struct known *known)
 {
-    int holders = count_holders(sim, known);
+    const struct machine *machine = sim_machine(sim, server->settings.id);
+    id_set holders = find_holders(sim, known), voters = machine->ghost.lineup.voters;
 
-    if (2 * holders <= server->settings.members.count)
+    if (!ids_are_majority(holders, voters) && !ids_are_majority(holders, lineup_in_log(machine, 0).voters))
         sim_fail("node %d has committed entry %" PRIu64 " of term %" PRIu64 ", which is only on %d of %d disks",
-                 server->settings.id, known->index, known->term, holders, server->settings.members.count);
+                 server->settings.id, known->index, known->term, ids_count(holders & voters), ids_count(voters));
     if (server->role == LEADER && known->term != server->current_term)
         sim_fail("leader %d of term %" PRIu64 " has committed up to an entry of term %" PRIu64, server->settings.id,
                  server->current_term, known->term);
@@ -87,6 +90,8 @@ static void choose(struct sim *sim, const struct server *server, const struct kn
         assert(sim->chosen != NULL);
     }
     sim->chosen[sim->chosen_count++] = (struct chosen){.entry = known, .committed_in = server->current_term};
+    if (known->kind == ENTRY_CONFIG)
+        sim->lineup = lineup_at(known);
     check_command_chosen(sim, &sim->chosen[sim->chosen_count - 1]);
 }
 
@@ -187,17 +192,18 @@ static void check_append_only(const struct ghost *ghost, const struct server *le
  * its folder. But its disk must have had it. */
 static void check_matched(struct ghost *ghost, const struct server *leader)
 {
-    for (int i = 0; i < leader->settings.members.count; i++) {
+    for (int i = 0; i < leader->peer_count; i++) {
         raft_index index = leader->peers[i].progress.match_index;
         const struct machine *follower;
         const struct known *known;
 
-        if (i == leader->self || index == ghost->matched[i] || index < raft_log_base_index(&leader->raft_log))
+        if (i == leader->self || index == 0 || index == ghost->matched[i] ||
+            index < raft_log_base_index(&leader->raft_log))
             continue;
         ghost->matched[i] = index;
         known = known_find(the_sim, index, raft_log_term_at(&leader->raft_log, index));
         follower = sim_machine(the_sim, leader->peers[i].id);
-        if (index > 0 && (known == NULL || (known->held >> follower->position & 1) == 0))
+        if (known == NULL || (known->held >> follower->position & 1) == 0)
             sim_fail("leader %d of term %" PRIu64 " counts entry %" PRIu64 " as durable on node %d, which never had it",
                      leader->settings.id, leader->current_term, index, follower->id);
     }

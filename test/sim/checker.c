@@ -2,7 +2,8 @@
  * when it could be broken. The checker uses what it has seen itself, never the memory of the servers.
  *
  * - Election safety: a term has at most one leader, ever.
- * - A leader has the durable votes of a majority for its term, as long as it leads.
+ * - A leader has the durable votes of a majority for its term, as long as it leads. The voters are those of the
+ *   newest CONFIG entry that it had as a candidate.
  * - The durable term of a node never goes back, and a node votes for only one candidate per term. This holds across
  *   restarts.
  * - When a node sends its term or vote, these are durable. After a restart, it loads them. It never uses others, except
@@ -20,11 +21,6 @@
 #define CHECK_EVERY_US    10000
 #define ROLES_AT_ONCE_MAX 4
 #define HAND_OVER_US      500000 /* how much longer a leader may lead while it stops */
-
-static int majority_of(const struct members *members)
-{
-    return members->count / 2 + 1;
-}
 
 /* ---- Lists by term ---- */
 
@@ -178,19 +174,14 @@ static bool keeps_vote(struct machine *voter, raft_id leader, raft_term term)
 
 static void check_votes_of_leader(const struct machine *leader, raft_term term)
 {
-    const struct members *members = &leader->settings.members;
-    int votes = 0;
+    id_set votes = 0, electors = leader->ghost.electors;
 
-    if (the_sim->scripted)
-        return; /* the test plays the voters */
-    for (int i = 0; i < members->count; i++) {
-        struct machine *voter = sim_find_machine(the_sim, members->list[i].id);
-
-        votes += voter != NULL && keeps_vote(voter, leader->id, term);
-    }
-    if (votes < majority_of(members))
-        sim_fail("node %d leads term %" PRIu64 " with durable votes of only %d of %d members", leader->id, term, votes,
-                 members->count);
+    for (int i = 0; i < the_sim->machine_count; i++)
+        if (keeps_vote(the_sim->machines[i], leader->id, term))
+            votes |= ids_of(the_sim->machines[i]->id);
+    if (!ids_are_majority(votes, electors))
+        sim_fail("node %d leads term %" PRIu64 " with durable votes of only %d of %d voters", leader->id, term,
+                 ids_count(votes & electors), ids_count(electors));
 }
 
 static void check_new_leader(struct machine *machine, raft_term term)
@@ -203,6 +194,9 @@ static void check_new_leader(struct machine *machine, raft_term term)
     sim->leaders[term] = machine->id;
     sim->elections++;
     machine->ghost.leads_since_us = sim->now_us;
+    if (sim->scripted)
+        return; /* the test plays the voters */
+    machine->ghost.electors = lineup_in_log(machine, 0).voters;
     check_votes_of_leader(machine, term);
 }
 
@@ -253,6 +247,8 @@ void check_sending(struct machine *machine, raft_id to, const struct message *me
         check_vote_sent(machine, to);
     if (message->type_of_message == REQUEST_VOTE)
         check_vote_sent(machine, machine->id);
+    if (message->type_of_message == REQUEST_VOTE || message->type_of_message == REQUEST_PRE_VOTE)
+        check_standing(machine);
     if (message->vote_granted)
         check_vote_granted(machine, to, message);
     if (message->type_of_message == RESPONSE_APPEND_ENTRIES)
@@ -282,13 +278,14 @@ static void check_quorum_of(const struct sim *sim, const struct machine *machine
 {
     const struct ghost *ghost = &machine->ghost;
     int64_t since_us = sim->now_us - 2 * machine->settings.election_timeout_max_us - ending_us(machine);
-    int heard = 0;
+    id_set heard = ids_of(machine->id);
 
     if (ghost->leads_since_us > since_us || machine->life->resumed_us > since_us)
         return;
     for (int i = 0; i < sim->machine_count; i++)
-        heard += sim->machines[i] == machine || ghost->answered_us[i] > since_us;
-    if (heard < majority_of(&machine->settings.members))
+        if (ghost->answered_us[i] > since_us)
+            heard |= ids_of(sim->machines[i]->id);
+    if (!ids_are_majority(heard, ghost->lineup.voters))
         sim_fail("node %d still leads term %" PRIu64 ", though no majority has answered for a long time", machine->id,
                  ghost->term);
 }

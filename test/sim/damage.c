@@ -4,8 +4,6 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/memory.h"
-#include "raft/configuration.h"
 #include "sim/platter.h"
 #include "storage/ballot.h"
 #include "storage/snapshot.h"
@@ -17,26 +15,6 @@
 
 /* ---- Which machines are usable ---- */
 
-/* Returns the newest committed CONFIG, or NULL before the cluster is born. */
-static const struct known *committed_config(const struct sim *sim)
-{
-    for (raft_index i = sim->chosen_count; i > 0; i--)
-        if (check_chosen(sim, i)->entry->kind == ENTRY_CONFIG)
-            return check_chosen(sim, i)->entry;
-    return NULL;
-}
-
-static void decode_config(const struct known *known, struct configuration *configuration)
-{
-    struct mailraft_error err;
-    struct entry *entry =
-        entry_new(known->kind, known->term, known->index, known->time_us, known->payload, known->payload_size);
-
-    if (!configuration_decode(entry, configuration, &err))
-        sim_fail("the committed CONFIG %llu cannot be read: %s", (unsigned long long)known->index, err.message);
-    entry_drop(entry);
-}
-
 static const char *path_of(const struct machine *machine, const char *name, char path[PATH_BYTES])
 {
     snprintf(path, PATH_BYTES, "%s/%s", machine->settings.data_dir, name);
@@ -44,48 +22,51 @@ static const char *path_of(const struct machine *machine, const char *name, char
 }
 
 /* Returns whether the cluster lists the machine's folder, and the machine has the entry that says so. */
-static bool is_known(struct machine *machine, const struct known *settings, const struct configuration *configuration)
+static bool is_known(const struct sim *sim, struct machine *machine)
 {
     char path[PATH_BYTES];
     struct data_id data_id;
 
-    return durable_holds(machine, settings) &&
+    return durable_holds(machine, check_chosen(sim, sim->lineup.index)->entry) &&
            disk_peek(&machine->disk, path_of(machine, "identity", path), true, 16, &data_id, sizeof data_id) ==
                sizeof data_id &&
-           data_id_equal(&data_id, &configuration->data_ids[machine->position]);
-}
-
-/* Counts the machines whose folder the cluster does not know, and those for which unfit() is true. unfit may be
- * NULL. */
-static int count_unknown(struct sim *sim, bool (*unfit)(const struct machine *machine))
-{
-    const struct known *settings = committed_config(sim);
-    struct configuration *configuration;
-    int unknown = 0;
-
-    if (settings == NULL)
-        return sim->machine_count;
-    configuration = memory_new(sizeof *configuration);
-    decode_config(settings, configuration);
-    for (int i = 0; i < sim->machine_count; i++)
-        unknown += !is_known(sim->machines[i], settings, configuration) || (unfit != NULL && unfit(sim->machines[i]));
-    memory_free(configuration);
-    return unknown;
+           data_id_equal(&data_id, &sim->lineup.data_ids[machine->id]);
 }
 
 int damage_count_strangers(struct sim *sim)
 {
-    return count_unknown(sim, NULL);
+    int strangers = 0;
+
+    if (sim->lineup.index == 0)
+        return sim->machine_count;
+    for (int i = 0; i < sim->machine_count; i++)
+        strangers += ids_have(sim->lineup.members, sim->machines[i]->id) && !is_known(sim, sim->machines[i]);
+    return strangers;
 }
 
-static bool is_damaged(const struct machine *machine)
+/* Returns whether these nodes are a majority at each step of a change. A CONFIG entry that is outdated needs none. */
+static bool can_go_on(const struct sim *sim, id_set sound, struct lineup lineup)
 {
-    return machine->disk.decayed;
+    id_set joined = lineup.voters | ids_of(lineup.joining_id);
+
+    return lineup.index < sim->lineup.index ||
+           (ids_are_majority(sound, lineup.voters) && ids_are_majority(sound, joined) &&
+            ids_are_majority(sound, joined & ~ids_of(lineup.leaving_id)));
 }
 
 bool damage_can_be_borne(struct sim *sim, const struct machine *machine)
 {
-    return !machine->disk.decayed && count_unknown(sim, is_damaged) + 1 <= (sim->machine_count - 1) / 2;
+    id_set sound = 0;
+
+    if (machine->disk.decayed || sim->lineup.index == 0)
+        return false;
+    for (int i = 0; i < sim->machine_count; i++)
+        if (sim->machines[i] != machine && !sim->machines[i]->disk.decayed && is_known(sim, sim->machines[i]))
+            sound |= ids_of(sim->machines[i]->id);
+    for (int i = 0; i < sim->machine_count; i++)
+        if (!can_go_on(sim, sound, sim->machines[i]->ghost.lineup))
+            return false;
+    return can_go_on(sim, sound, sim->lineup);
 }
 
 /* ---- Flipped bits ---- */

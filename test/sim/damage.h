@@ -4,11 +4,11 @@
 
 #include "sim/world.h"
 
-/* Returns whether the cluster survives if this machine loses its data folder. Two conditions must hold. First, only a
- * minority of the machines is damaged, has lost its folder, or is not known to the cluster yet. Second, all others know
- * the cluster. Before the cluster is born, the answer is no. */
+/* Returns whether the cluster survives if this machine loses its data folder. A majority of the voters must be left that
+ * are not damaged, are known to the cluster, and know it. This must also hold for each change of the voters that has
+ * begun. Before the cluster is born, the answer is no. */
 bool damage_can_be_borne(struct sim *sim, const struct machine *machine);
-int damage_count_strangers(struct sim *sim); /* machines that are new to the cluster or not known to it */
+int damage_count_strangers(struct sim *sim); /* members that are new to the cluster or not known to it */
 
 /* Flips a bit in the log, the newest snapshot, the ballot or the identity. Returns false if nothing was changed,
  * because the damage would look like an unfinished write. */

@@ -128,11 +128,8 @@ const struct known *durable_at(const struct machine *machine, raft_index index)
 static void check_config(struct machine *machine, const char *path, raft_index index)
 {
     uint8_t bytes[SNAPSHOT_HEAD + ENTRY_HEAD];
-    const struct known *config;
+    const struct known *config = check_chosen(the_sim, index)->entry->config;
 
-    do
-        config = check_chosen(the_sim, index)->entry;
-    while (config->kind != ENTRY_CONFIG && --index > 0);
     if (disk_peek(&machine->disk, path, true, 0, bytes, sizeof bytes) < sizeof bytes ||
         bytes_get_u64(bytes + SNAPSHOT_HEAD + 16) != config->term ||
         bytes_get_u64(bytes + SNAPSHOT_HEAD + 24) != config->index)
@@ -227,6 +224,7 @@ static uint32_t take_entry(struct machine *machine, raft_index index, const uint
     if (known == NULL) {
         known = known_new(the_sim, bytes, length);
         known->hash = hash;
+        known->config = known->kind == ENTRY_CONFIG ? known : before != NULL ? before->config : NULL;
     }
     if (known->hash != hash)
         sim_fail("the logs of term %" PRIu64 " differ: node %d has another entry at or before %" PRIu64, known->term,

@@ -284,9 +284,11 @@ static void kill_or_cut(struct sim *sim, const struct machine *machine)
         sim_power_cut(sim, machine->id);
 }
 
+/* Removed founders with empty folders could found a second cluster, unless they know that there is one. */
 static bool empty_folder(struct sim *sim, struct machine *machine)
 {
-    bool rejoin_empty = sim_flip_coin();
+    bool rejoin_empty =
+        sim_flip_coin() || (sim->operators != NULL && machine->settings.members.count < sim->machine_count);
 
     if (machine->life == NULL || !damage_can_be_borne(sim, machine))
         return false;
@@ -296,10 +298,12 @@ static bool empty_folder(struct sim *sim, struct machine *machine)
     return true;
 }
 
-/* Damages a machine that keeps running, or one that stops and finds the damage at its next start. */
+/* Damages a machine that keeps running, or one that stops and finds the damage at its next start. Only the latter if
+ * the members change, because a machine with hidden damage could become the only voter. */
 static bool damage(struct sim *sim, enum fault fault, struct machine *machine)
 {
-    bool at_rest = fault == VANISH || sim_chance(sim, 0.7), ends = at_rest && machine->life != NULL;
+    bool at_rest = fault == VANISH || sim->operators != NULL || sim_chance(sim, 0.7),
+         ends = at_rest && machine->life != NULL;
 
     if (!damage_can_be_borne(sim, machine))
         return false;

@@ -52,6 +52,7 @@ void sim_free(struct sim *sim)
         free(sim->machines[i]);
     }
     coroutine_stable_empty(&sim->stable);
+    free(sim->operators);
     free(sim->heap);
     free(sim);
     the_sim = NULL;
@@ -193,6 +194,8 @@ static void node_main(void *context)
     struct machine *machine = life->machine;
 
     if (the_sim->counting)
+        counting_begin(life);
+    if (the_sim->counting || the_sim->operators != NULL)
         client_start(life);
     if (the_sim->serving)
         serving_begin(life);
@@ -374,6 +377,7 @@ static void check_server(const struct life *life)
     check_ballot_step(life->machine, server);
     check_digests(life->machine, server);
     check_log_step(life->machine, server);
+    check_members_step(life->machine, server);
     if (the_sim->life_bytes_max > 0 && life->bytes > the_sim->life_bytes_max)
         sim_fail("node %d uses %zu bytes of memory", life->machine->id, life->bytes);
 }
@@ -474,7 +478,7 @@ raft_id sim_leader(struct sim *sim)
 
         if (server == NULL)
             continue;
-        living++;
+        living += !server->excluded;
         if (server->role == LEADER && (leader == NULL || server->current_term > leader->current_term))
             leader = server;
     }

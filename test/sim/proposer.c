@@ -4,9 +4,10 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "sim/world.h"
+#include "sim/operators.h"
 
-#define NOT_ANSWERED_MAX 64 /* proposals without an answer in one life */
+#define NOT_ANSWERED_MAX 64           /* proposals without an answer in one life */
+#define FIRST_ORDER      (1ULL << 62) /* requests of operators have numbers from here on */
 
 /* ---- The machine ---- */
 
@@ -88,15 +89,16 @@ static void client_main(void *context)
     while ((letter = pile_take(life->client_pile, LANE_CLIENTS, CLOCK_NEVER, &now_us)) != NULL) {
         assert(letter->kind == LETTER_REPLY);
         life->not_answered--;
-        check_answer(life->machine, letter);
+        if (letter->number < FIRST_ORDER)
+            check_answer(life->machine, letter);
+        else if (the_sim->operators != NULL)
+            operators_answered(the_sim, letter);
         letter_free(letter);
     }
 }
 
-void client_start(struct life *life)
+void counting_begin(struct life *life)
 {
-    struct mailraft_error err;
-
     counter_init(&life->counter);
     life->counting = (struct mailraft_machine){.size = sizeof life->counting,
                                                .context = life,
@@ -108,6 +110,12 @@ void client_start(struct life *life)
                                                .snapshot_end = machine_snapshot_end,
                                                .restore = machine_restore};
     life->machine->settings.machine = &life->counting;
+}
+
+void client_start(struct life *life)
+{
+    struct mailraft_error err;
+
     life->client_pile = pile_new();
     thread_start(&life->client, "client", client_main, life, &err);
 }
@@ -158,6 +166,26 @@ bool sim_propose_anywhere(struct sim *sim, raft_id id, const char *request)
     const struct server *server = sim_server(sim, id);
 
     return propose(sim, id, request, server != NULL ? server->view : VIEW_HERE);
+}
+
+uint64_t sim_order(struct sim *sim, raft_id id, const struct admin *order)
+{
+    struct life *life = sim_machine(sim, id)->life;
+    struct letter_list letters = {0};
+    struct letter *letter;
+
+    life->not_answered++;
+    life_enter(sim, life);
+    letter = letter_new(LETTER_ADMIN);
+    letter->view = sim_server(sim, id)->view;
+    letter->proposer = (struct proposer){.pile = life->client_pile, .number = FIRST_ORDER + sim->orders};
+    admin_put(&letter->request, order);
+    sim_trace(sim, "order at %d: verb=%d stage=%d id=%d leaving=%d", id, order->verb, order->stage, order->id,
+              order->leaving_id);
+    letter_list_add(&letters, letter);
+    node_ask(life->node, &letters);
+    life_leave(sim);
+    return FIRST_ORDER + sim->orders++;
 }
 
 int sim_not_answered(const struct sim *sim, raft_id id)

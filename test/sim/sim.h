@@ -9,13 +9,14 @@
  *            have freed its memory.
  * Time:      passes only in functions that say so. Each life has its own clock, so times of two lives cannot be
  *            compared.
- * Checks:    the simulator checks Raft's invariants all the time (checker.c, check_log.c, check_machine.c). If one is
+ * Checks:    the simulator checks Raft's invariants all the time (checker.c and the files check_*.c). If one is
  *            violated, it prints the invariant, the time and the seed on stderr, and aborts.
  * Calls:     only one simulation can exist in a process. Simulated code may call sim_now_us() and sim_random(), but no
  *            other function of this file. */
 #ifndef SIM_SIM_H
 #define SIM_SIM_H
 
+#include "base/admin.h"
 #include "counter.h"
 #include "raft/node.h"
 #include "raft/server.h"
@@ -63,6 +64,8 @@ void sim_count(struct sim *sim);
 bool sim_propose(struct sim *sim, raft_id id, const char *request);
 /* Like sim_propose(), but a node that follows a leader forwards the request to it. */
 bool sim_propose_anywhere(struct sim *sim, raft_id id, const char *request);
+/* Gives an operator's request to a running server, once. Returns the number that the answer will have. */
+uint64_t sim_order(struct sim *sim, raft_id id, const struct admin *order);
 int sim_not_answered(const struct sim *sim, raft_id id); /* proposals without an answer, in the present life */
 uint64_t sim_outcomes(const struct sim *sim, enum outcome outcome);   /* answers with this outcome, over all nodes */
 const struct counter *sim_counter(const struct sim *sim, raft_id id); /* of the present life; NULL: none */
@@ -78,7 +81,7 @@ void sim_key_name(int key, char name[SIM_KEY_TEXT_MAX]);
 /* ---- Looking at nodes ---- */
 
 struct server *sim_server(struct sim *sim, raft_id id); /* NULL: the server is not running */
-/* Returns the leader of the highest term, if a majority of the running nodes follows it. Otherwise NO_ONE. */
+/* Returns the leader of the highest term, if a majority of the running members follows it. Otherwise NO_ONE. */
 raft_id sim_leader(struct sim *sim);
 
 /* ---- Time ---- */

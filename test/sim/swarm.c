@@ -7,6 +7,7 @@
 #include "base/feature.h"
 #include "sim/damage.h"
 #include "sim/faults.h"
+#include "sim/operators.h"
 
 /* The check for a leader begins this time plus three timeouts after the last fault. By then, connections are open
  * again, the slowest call of a disk has ended, and nodes have noticed that they do not lead or follow any more. */
@@ -21,6 +22,8 @@
 
 #define PROTECTED_US                                                                                                   \
     100000 /* how long a node may wait before it protects its data from damage; much more than needed */
+
+#define SEEKING_US 2000000 /* how long a node without a leader may take to call all nodes of its config file */
 
 #define END_US 5000000 /* how long a node may take to stop */
 
@@ -38,12 +41,13 @@ struct swarm {
     struct swarm_result *result;
     struct faults *faults;
     struct users *users; /* NULL: the state machine is a counter, and the test proposes directly */
-    int count;
-    int64_t timeout_us; /* longest election timeout; durations are multiples of it */
+    int count;           /* of machines */
+    int founders;        /* the first machines; the others wait to be added */
+    int64_t timeout_us;  /* longest election timeout; durations are multiples of it */
     int64_t delay_mended_us;
     int64_t propose_every_us;
     int64_t sync_max_us[MEMBERS_MAX];
-    bool left_out[MEMBERS_MAX]; /* a minority that stays away after the faults */
+    bool left_out[MEMBERS_MAX]; /* a minority that stays away after the faults, and all that are no members */
 };
 
 /* If delays are long, they stay so after the faults. */
@@ -187,8 +191,8 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
     swarm->sim->feature_level_max = sim_chance(swarm->sim, 0.3) ? FEATURE_BASIS : FEATURE_HIGHEST;
     assert(settings != NULL); /* with birth_all, all votes are needed, so they must not take too long */
     for (raft_id id = 1; id <= swarm->count; id++) {
-        sim_configure(settings, id, swarm->count);
-        settings->birth_all = birth_all;
+        sim_configure(settings, id, id <= swarm->founders ? swarm->founders : swarm->count);
+        settings->birth_all = birth_all || id > swarm->founders;
         settings->disk_stall_us = draw_times(swarm, 1, 4);
         settings->election_timeout_min_us = timeouts->min_us;
         settings->election_timeout_max_us = timeouts->max_us;
@@ -253,13 +257,26 @@ static void begin_faults(struct swarm *swarm)
     faults_begin(swarm->faults, &settings);
 }
 
+static void draw_members(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+
+    if (sim->seed % 5 < 3) {
+        swarm->count = swarm->founders = COUNTS[sim_draw(sim, 0, LENGTH(COUNTS))];
+        return;
+    }
+    swarm->founders = (int)sim_draw(sim, 1, 5);
+    swarm->count = swarm->founders + (int)sim_draw(sim, 1, 4);
+    operators_begin(sim, swarm->timeout_us);
+}
+
 static void swarm_draw(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
     const struct timeouts *timeouts = &TIMEOUTS[sim_draw(sim, 0, LENGTH(TIMEOUTS))];
 
-    swarm->count = COUNTS[sim_draw(sim, 0, LENGTH(COUNTS))];
     swarm->timeout_us = timeouts->max_us;
+    draw_members(swarm);
     swarm->delay_mended_us = timeouts->delay_mended_us;
     swarm->next_proposal.fire = proposal_fire;
     swarm->faults = faults_new(sim, swarm->plan);
@@ -278,16 +295,76 @@ static void swarm_draw(struct swarm *swarm)
 
 /* ---- After the faults ---- */
 
+static bool is_member(const struct sim *sim, int position)
+{
+    return ids_have(sim->lineup.members, sim->machines[position]->id);
+}
+
+/* Returns whether no change is under way, and no member's log has one that could still be committed. */
+static bool changes_have_ended(struct sim *sim, void *context)
+{
+    (void)context;
+    for (int i = 0; i < sim->machine_count; i++)
+        if (is_member(sim, i) && sim->machines[i]->ghost.lineup.index != sim->lineup.index)
+            return false;
+    return sim->lineup.index > 0 && sim->lineup.joining_id == 0 && sim->lineup.leaving_id == 0 &&
+           operators_are_idle(sim);
+}
+
+/* Gives a node a new config file and the newest program, if it could not speak to any member otherwise. */
+static void bring_in_touch(struct sim *sim, struct machine *machine)
+{
+    struct node_settings *settings = &machine->settings;
+
+    if ((ids_in_config(machine) & sim->lineup.members) != 0 && settings->feature_highest >= sim->lineup.feature_level)
+        return;
+    sim_kill(sim, machine->id);
+    settings->members = sim->machines[sim->machine_count - 1]->settings.members;
+    settings->birth_all = true;
+    settings->feature_highest = FEATURE_HIGHEST;
+    sim_restart(sim, machine->id);
+}
+
+static bool all_know_their_place(struct sim *sim, void *context)
+{
+    (void)context;
+    for (int i = 0; i < sim->machine_count; i++) {
+        if (!is_member(sim, i))
+            bring_in_touch(sim, sim->machines[i]);
+        const struct server *server = sim_server(sim, sim->machines[i]->id);
+
+        if (server == NULL || server->excluded == is_member(sim, i))
+            return false;
+    }
+    return changes_have_ended(sim, NULL);
+}
+
+static void check_changes_end(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+
+    operators_end(sim);
+    sim_run_us(sim, SETTLING_US + 3 * swarm->timeout_us); /* orders that were given up may still arrive */
+    if (!sim_run_until(sim, SCRIBE_RETRY_US + 60 * swarm->timeout_us, changes_have_ended, NULL))
+        sim_fail("60 timeouts after the last fault, a change of the members is neither complete nor taken back");
+    if (!sim_run_until(sim, SEEKING_US + 20 * swarm->timeout_us, all_know_their_place, NULL))
+        sim_fail("20 timeouts after the last change, a node does not know whether it is a member");
+    for (int i = 0; i < swarm->count; i++)
+        swarm->left_out[i] = !is_member(sim, i);
+}
+
 /* In half of the runs, a minority stays dead or cut off. */
 static void leave_some_out(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
-    int64_t count = sim_flip_coin() ? sim_draw(sim, 0, (swarm->count + 1) / 2) : 0;
+    int64_t count = sim_flip_coin() ? sim_draw(sim, 0, (ids_count(sim->lineup.voters) + 1) / 2) : 0;
     bool dead = sim_flip_coin();
 
     while (count-- > 0) {
         struct machine *machine = sim->machines[sim_draw(sim, 0, swarm->count)];
 
+        if (!is_member(sim, machine->position))
+            continue;
         swarm->left_out[machine->position] = true;
         if (dead && machine->life != NULL)
             sim_kill(sim, machine->id);
@@ -321,6 +398,8 @@ static void mend(struct swarm *swarm)
     draw_disks(swarm, swarm->timeout_us / 50);
     for (int i = 0; i < swarm->count; i++)
         faults_mend(swarm->faults, sim->machines[i]);
+    if (sim->operators != NULL)
+        check_changes_end(swarm);
     check_all_count(swarm);
     leave_some_out(swarm);
 }
@@ -389,7 +468,7 @@ static bool is_higher_term_out(const struct swarm *swarm)
     raft_term term = check_written_term(sim_machine(sim, sim_leader(sim)));
 
     for (int i = 0; i < swarm->count; i++)
-        if (swarm->left_out[i] && check_written_term(sim->machines[i]) > term)
+        if (swarm->left_out[i] && is_member(sim, i) && check_written_term(sim->machines[i]) > term)
             return true;
     return false;
 }
@@ -404,8 +483,8 @@ static bool settings_are_known(struct sim *sim, void *context)
     if (leader == NO_ONE)
         return false;
     const struct configuration *configuration = &sim_server(sim, leader)->configuration;
-    for (int i = 0; i < sim->machine_count; i++) {
-        const struct node_settings *settings = &sim->machines[i]->settings;
+    for (int i = 0; i < configuration->members.count; i++) {
+        const struct node_settings *settings = &sim_machine(sim, configuration->members.list[i].id)->settings;
 
         if (settings->feature_allowed < level)
             level = settings->feature_allowed;
@@ -425,9 +504,10 @@ static void check_return(struct swarm *swarm)
     sim_trace(sim, "the nodes left out come back");
     sim_heal(sim);
     for (int i = 0; i < swarm->count; i++)
-        if (swarm->left_out[i])
+        if (swarm->left_out[i] && is_member(sim, i)) {
             faults_mend(swarm->faults, sim->machines[i]);
-    memset(swarm->left_out, 0, sizeof swarm->left_out);
+            swarm->left_out[i] = false;
+        }
     check_leader_comes(swarm);
     if (sim->elections != elections && !disturbs)
         sim_fail("a node that came back deposed the leader");
@@ -597,7 +677,7 @@ static void check_hand_over(struct swarm *swarm)
     struct hand_over hand_over = {leader->ghost.term};
     int64_t within_us = leader->settings.election_timeout_min_us / 2;
 
-    if (swarm->count == 1 || HAND_OVER_DELAYS * swarm->delay_mended_us > within_us)
+    if (ids_count(sim->lineup.voters) == 1 || HAND_OVER_DELAYS * swarm->delay_mended_us > within_us)
         return;
     sim_stop(sim, leader->id);
     if (!sim_run_until(sim, within_us, has_successor, &hand_over))
@@ -682,7 +762,7 @@ static void check_all_end(struct swarm *swarm)
     if (!sim_run_until(sim, END_US + 20 * swarm->timeout_us, all_have_ended, NULL))
         sim_fail("without a fault, nodes that were told to stop still run");
     for (int i = 0; i < swarm->count; i++)
-        if (!check_is_protected(sim->machines[i]))
+        if (is_member(sim, i) && !check_is_protected(sim->machines[i]))
             sim_fail("node %d has stopped without protecting its data from damage", sim->machines[i]->id);
 }
 

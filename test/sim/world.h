@@ -85,7 +85,7 @@ struct life {
     int roles_since_mail; /* changes of role since one of its threads last waited */
     int64_t resumed_us;   /* end of the last pause, or begin of the life */
 
-    /* Only with a counter machine (proposer.c). */
+    /* Only with a counter machine or operators (proposer.c). */
     struct counter counter;
     struct mailraft_machine counting;
     struct pile *client_pile; /* replies to proposals; NULL: no client */
@@ -170,14 +170,27 @@ struct mailraft_buffer parcel_large(const struct parcel *parcel); /* the bytes b
 
 /* ---- What the checker knows (checker.c) ---- */
 
+typedef uint32_t id_set; /* bit n stands for node n */
+
+/* What a CONFIG entry says. */
+struct lineup {
+    raft_index index; /* 0: there is no such entry */
+    raft_term term;
+    uint32_t feature_level;
+    id_set members, voters;
+    raft_id joining_id, leaving_id;
+    struct data_id data_ids[MEMBERS_MAX + 1]; /* by id */
+};
+
 /* An entry that is or was on some disk. There is one struct for each pair of index and term. */
 struct known {
     struct known *next; /* another term's entry at the same index */
     raft_index index;
     raft_term term;
     uint64_t checksum;
-    uint64_t hash; /* of this entry and all entries before it */
-    uint32_t held; /* machines whose disks have ever held it; one bit each */
+    const struct known *config; /* the newest CONFIG entry up to this one */
+    uint64_t hash;              /* of this entry and all entries before it */
+    uint32_t held;              /* machines whose disks have ever held it; one bit each */
     enum entry_kind kind;
     int64_t time_us;
     size_t payload_size;
@@ -202,16 +215,16 @@ struct durable_log {
 
 /* The checker's own record of a machine. The checker never asks the machine's own memory. */
 struct ghost {
-    struct ballot durable;           /* newest synced ballot of all lives */
-    struct durable_log log;          /* synced log of all lives */
-    bool emptied;                    /* the data folder was removed, with all promises in it */
-    bool loaded;                     /* in this life, the server has read its log */
-    bool spoiled;                    /* the test has told the server that its data is wrong */
-    bool may_refuse;                 /* it loads a snapshot from a decayed disk, and may find the snapshot damaged */
-    raft_index commit_index;         /* newest one of this life; must not go back */
-    raft_index applied_index;        /* newest entry given to the state machine in this life */
-    raft_index matched[MEMBERS_MAX]; /* what it counts as durable on each machine, as leader */
-    raft_term leader_looked_at;      /* the term that it led when last checked; 0: it did not lead */
+    struct ballot durable;         /* newest synced ballot of all lives */
+    struct durable_log log;        /* synced log of all lives */
+    bool emptied;                  /* the data folder was removed, with all promises in it */
+    bool loaded;                   /* in this life, the server has read its log */
+    bool spoiled;                  /* the test has told the server that its data is wrong */
+    bool may_refuse;               /* it loads a snapshot from a decayed disk, and may find the snapshot damaged */
+    raft_index commit_index;       /* newest one of this life; must not go back */
+    raft_index applied_index;      /* newest entry given to the state machine in this life */
+    raft_index matched[PEERS_MAX]; /* what it counts as durable on each peer, as leader */
+    raft_term leader_looked_at;    /* the term that it led when last checked; 0: it did not lead */
     raft_index leader_last_index;
     raft_term leader_last_term;    /* of the entry at leader_last_index, ... */
     uint64_t leader_last_checksum; /* ... likewise; 0: the entry is not in memory */
@@ -220,6 +233,8 @@ struct ghost {
     bool stop_asked;               /* told to stop in this life, so it may be handing over */
     bool leads;                    /* whether it is a leader */
     raft_term leads_term;
+    id_set electors;      /* the voters at the time of its election */
+    struct lineup lineup; /* the newest in its log, after the last step of its server */
     int64_t leads_since_us;
     raft_term term;                   /* last reported in this life */
     int64_t answered_us[MEMBERS_MAX]; /* when it last got an answer to a heartbeat, by machine */
@@ -308,7 +323,10 @@ struct sim {
     size_t known_room;
     struct chosen *chosen; /* committed entries; entry i is at i - 1 */
     size_t chosen_count, chosen_room;
-    struct proposal *proposals; /* proposal n is at n - 1 */
+    struct lineup lineup;        /* the newest committed one */
+    struct operators *operators; /* owned; NULL: there are none (operators.h) */
+    uint64_t orders;             /* calls of sim_order() */
+    struct proposal *proposals;  /* proposal n is at n - 1 */
     size_t proposal_count, proposal_room;
     uint64_t outcomes[OUTCOME_TOO_LARGE + 1];
     uint64_t commands;         /* how many are committed */
@@ -392,6 +410,17 @@ void check_log_fini(struct sim *sim);
 const struct chosen *check_chosen(const struct sim *sim, raft_index index); /* NULL: not committed */
 bool check_is_chosen(const struct sim *sim, const struct known *known);
 
+id_set ids_of(raft_id id); /* 0: the empty set */
+bool ids_have(id_set ids, raft_id id);
+int ids_count(id_set ids);
+bool ids_are_majority(id_set ids, id_set voters);
+id_set ids_in_config(const struct machine *machine);
+struct lineup lineup_at(const struct known *entry); /* the one in force at this entry, which may be NULL */
+/* Decodes a CONFIG entry of a server's log. age: how many newer ones there are. Without one, its config file counts. */
+struct lineup lineup_in_log(const struct machine *machine, size_t age);
+void check_members_step(struct machine *machine, const struct server *server); /* after check_log_step() */
+void check_standing(const struct machine *machine);                            /* it asks for a vote or a pre-vote */
+
 uint64_t check_proposed(struct sim *sim); /* counts a new proposal, and returns its number, from 1 */
 void check_answer(struct machine *machine, const struct letter *letter);
 void check_command_chosen(struct sim *sim, struct chosen *chosen);
@@ -408,8 +437,9 @@ void serving_start(struct life *life); /* ... before it runs, ... */
 void serving_stop(struct life *life);  /* ... after it has run, ... */
 void serving_end(struct life *life);   /* ... and after it is freed. */
 
-void client_start(struct life *life); /* in the main thread, before the node runs; also makes the counter machine */
-void client_stop(struct life *life);  /* in the main thread, after the node is freed */
+void counting_begin(struct life *life); /* makes the counter machine */
+void client_start(struct life *life);   /* in the main thread, before the node runs */
+void client_stop(struct life *life);    /* in the main thread, after the node is freed */
 
 void check_role(struct machine *machine, raft_term term, bool leads);
 void check_sending(struct machine *machine, raft_id to, const struct message *message);
