@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/admin.h"
+#include "base/feature.h"
 #include "base/memory.h"
 #include "raft/joining.h"
 #include "raft/membership.h"
@@ -63,6 +64,11 @@ static bool check_new_node(const struct server *server, struct inquiry *inquiry)
         return object(inquiry, NOT_NOW,
                       "node %d is not connected to leader %d; start it with a config that lists all members and itself",
                       id, server->settings.id);
+    uint32_t level = server->configuration.feature_level; /* may have grown since the node's hello was accepted */
+    if (level > FEATURE_BASIS && server->peers[position].hello.feature_allowed < level)
+        return object(inquiry, NEVER,
+                      "the cluster uses feature level %" PRIu32 ": upgrade node %d, or raise its feature_level_max",
+                      level, id);
     uint64_t memory_bytes = server->peers[position].hello.memory_bytes_max;
     if (memory_bytes != 0 && memory_bytes < server->machine_bytes)
         return object(inquiry, NEVER, "the data takes %zu bytes, but max_memory_bytes of node %d is %" PRIu64,
