@@ -202,7 +202,7 @@ static void arrive(struct sim *sim, raft_id to, const struct parcel *parcel)
     const struct server *server = sim_server(sim, to);
     if (server == NULL)
         return;
-    const struct peer *peer = &server->peers[members_find(&server->settings.members, from)];
+    const struct peer *peer = &server->peers[server_find(server, from)];
     struct link link = {.peer = from,
                         .channel = parcel->channel,
                         .incarnation = peer->incarnation,

@@ -39,6 +39,15 @@ static struct count count_on(struct count count, const struct known *entry)
     return count;
 }
 
+struct count check_count_on_disk(const struct machine *machine)
+{
+    struct count count = {0, MAILRAFT_NO_DEADLINE};
+
+    for (raft_index index = 1; index <= durable_last_index(machine); index++)
+        count = count_on(count, durable_at(machine, index));
+    return count;
+}
+
 /* ---- Proposals ---- */
 
 uint64_t check_proposed(struct sim *sim)

@@ -22,6 +22,11 @@
 #define ROLES_AT_ONCE_MAX 4
 #define HAND_OVER_US      500000 /* how much longer a leader may lead while it stops */
 
+bool check_judges(const struct machine *machine)
+{
+    return machine->is_node && !the_sim->refounded;
+}
+
 /* ---- Lists by term ---- */
 
 static raft_id *list_reserve(raft_id *list, size_t *room, raft_term term)
@@ -98,7 +103,7 @@ void check_ballot_synced(struct machine *machine)
     struct ghost *ghost = &machine->ghost;
     struct ballot ballot;
 
-    if (!machine->is_node || !newest_ballot(machine, true, &ballot))
+    if (!check_judges(machine) || !newest_ballot(machine, true, &ballot))
         return;
     check_next_ballot(machine, ghost->durable, ballot);
     ghost->durable = ballot;
@@ -140,7 +145,7 @@ void check_disk_changed(struct machine *machine)
 {
     struct ballot ballot;
 
-    if (!machine->is_node)
+    if (!check_judges(machine))
         return;
     if (!newest_ballot(machine, true, &ballot))
         machine->ghost.durable = (struct ballot){.term = 0, .voted_for = NO_ONE};
@@ -204,7 +209,7 @@ void check_role(struct machine *machine, raft_term term, bool leads)
 {
     struct ghost *ghost = &machine->ghost;
 
-    if (!machine->is_node)
+    if (!check_judges(machine))
         return;
     if (term != ghost->durable.term)
         sim_fail("node %d is in term %" PRIu64 ", but its durable term is %" PRIu64, machine->id, term,
@@ -240,7 +245,7 @@ static void check_vote_sent(const struct machine *machine, raft_id chosen)
 
 void check_sending(struct machine *machine, raft_id to, const struct message *message)
 {
-    if (!machine->is_node)
+    if (!check_judges(machine))
         return;
     check_term_sent(machine, message);
     if (message->type_of_message == RESPONSE_VOTE && message->vote_granted)
@@ -320,7 +325,7 @@ void check_life_began(struct machine *machine)
 
     forget_role(machine);
     check_log_life_began(machine);
-    if (!machine->is_node)
+    if (!check_judges(machine))
         return;
     if (newest_ballot(machine, true, &ballot))
         check_next_ballot(machine, machine->ghost.durable, ballot);

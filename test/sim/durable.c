@@ -157,7 +157,7 @@ void durable_named(struct machine *machine)
     raft_index index;
     raft_term term;
 
-    if (!machine->is_node || the_sim->scripted)
+    if (!check_judges(machine) || the_sim->scripted)
         return;
     for (const struct name *name = machine->disk.names; name != NULL; name = name->next)
         if (name->synced != NULL && strncmp(name->path, machine->settings.data_dir, length) == 0 &&
@@ -365,7 +365,7 @@ void durable_synced(struct machine *machine, const char *path)
     char expected[FILE_PATH_MAX];
     uint64_t number, salt;
 
-    if (!machine->is_node || (machine->disk.decayed && !machine->ghost.loaded))
+    if (!check_judges(machine) || (machine->disk.decayed && !machine->ghost.loaded))
         return; /* a damaged disk counts for what it had before, until a server has started with it */
     if (!read_header(machine, path, &number, &salt) || strcmp(path, file_path(machine, number, expected)) != 0)
         return;

@@ -374,6 +374,8 @@ static void check_server(const struct life *life)
         return;
     if (server->stop_phase != STOPPED)
         server_check(server);
+    if (!check_judges(life->machine))
+        return;
     check_ballot_step(life->machine, server);
     check_digests(life->machine, server);
     check_log_step(life->machine, server);

@@ -109,6 +109,8 @@ void counting_begin(struct life *life)
                                                .snapshot_write = machine_snapshot_write,
                                                .snapshot_end = machine_snapshot_end,
                                                .restore = machine_restore};
+    if (the_sim->refounded)
+        life->counting = counter_machine(&life->counter);
     life->machine->settings.machine = &life->counting;
 }
 

@@ -308,6 +308,7 @@ struct sim {
     int64_t clock_drift_max; /* how far clocks are too fast or slow at most, in millionths */
     int64_t wake_max_us;     /* longest time between the waking of a thread and its running */
     bool scripted;
+    bool refounded; /* a survivor has founded a new cluster (survivor.h) */
     struct sim_network network;
     struct network *paths; /* paths between machines (sim_network.c) */
     /* Decides about each message that leaves a node. If it returns false, the message is lost. It borrows the parcel,
@@ -427,6 +428,7 @@ void check_command_chosen(struct sim *sim, struct chosen *chosen);
 void check_applying(struct machine *machine, const struct mailraft_entry *entry);
 void check_applied(struct machine *machine, const struct counter *counter);
 void check_restored(struct machine *machine, raft_index index); /* its machine has loaded a snapshot up to this entry */
+struct count check_count_on_disk(const struct machine *machine); /* after all entries that it has */
 void check_machine_fini(struct sim *sim);
 
 void check_state(struct machine *machine, raft_index index, uint64_t hash); /* state of its machine after this entry */
@@ -441,6 +443,7 @@ void counting_begin(struct life *life); /* makes the counter machine */
 void client_start(struct life *life);   /* in the main thread, before the node runs */
 void client_stop(struct life *life);    /* in the main thread, after the node is freed */
 
+bool check_judges(const struct machine *machine); /* whether the invariants apply to it */
 void check_role(struct machine *machine, raft_term term, bool leads);
 void check_sending(struct machine *machine, raft_id to, const struct message *message);
 void check_ballot_synced(struct machine *machine);
