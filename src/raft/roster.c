@@ -144,8 +144,9 @@ void roster_sweep(struct server *server)
     if (server->now_us < server->sweep_us)
         return;
     server->sweep_us = server->now_us + SWEEP_US;
-    bool seeks = server->excluded || !server_is_settled(server) || server->leader_id == NO_ONE;
-    if (server->excluded)
+    bool lost = server->excluded || server->leader_id == NO_ONE || server->leader_silent || server->role == CANDIDATE;
+    bool seeks = lost || !server_is_settled(server);
+    if (lost)
         admit_settings(server);
     for (int i = 0; i < server->peer_count; i++) {
         const struct peer *peer = &server->peers[i];
