@@ -44,7 +44,7 @@ Test(members, a_removed_node_stands_if_only_it_has_the_entry_that_removes_it)
     sim_disk_hang(sim, stays, false);
     sim_restart(sim, stays);
     await(sim, &sim->lineup, 1, 1);
-    cr_assert_eq(sim_server(sim, leaves)->role, LEADER);
+    cr_assert_eq(sim->leaders[hands_term(sim, leaves)], leaves);
     sim_run_us(sim, SECOND);
     cr_assert(sim_server(sim, leaves)->excluded);
     hands_write(sim, stays, "add 1");
