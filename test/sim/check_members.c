@@ -100,6 +100,7 @@ static void check_change(const struct machine *leader, const struct server *serv
     const struct lineup former = lineup_in_log(leader, 1), *next = &leader->ghost.lineup;
     id_set promoted = next->voters & ~former.voters;
 
+    the_sim->changes++;
     if (server->commit_index < former.index)
         sim_fail("leader %d appends CONFIG %" PRIu64 " before the last one is committed", leader->id, next->index);
     if (check_chosen(the_sim, server->commit_index)->entry->term != next->term)

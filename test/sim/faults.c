@@ -517,6 +517,14 @@ int64_t faults_next_us(const struct faults *faults)
     return faults->next.due_us;
 }
 
+void faults_hasten(struct faults *faults)
+{
+    struct sim *sim = faults->sim;
+
+    event_schedule(sim, &faults->next,
+                   sim->now_us + (sim_flip_coin() ? 1 : sim_draw(sim, 1, 4 * sim->network.delay_max_us)));
+}
+
 /* Ends some nodes during their first start. The next start must complete a half-made folder. */
 static void end_first_lives(struct faults *faults)
 {

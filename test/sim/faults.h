@@ -31,6 +31,7 @@ bool faults_include(const struct faults *faults, enum fault fault); /* whether t
 /* Starts the faults. All machines must exist. */
 void faults_begin(struct faults *faults, const struct faults_settings *settings);
 int64_t faults_next_us(const struct faults *faults); /* time of the next fault */
+void faults_hasten(struct faults *faults);           /* it comes within the time of a few messages */
 /* Ends all faults and opens all links. Machines stay as they are until faults_mend(). */
 void faults_end(struct faults *faults);
 /* Makes a machine run with a working disk. If its data is damaged or lost, it starts with an empty folder. */

@@ -45,6 +45,7 @@ struct swarm {
     int count;           /* of machines */
     int founders;        /* the first machines; the others wait to be added */
     int64_t timeout_us;  /* longest election timeout; durations are multiples of it */
+    uint64_t changes;    /* sim->changes after the last step */
     int64_t delay_mended_us;
     int64_t propose_every_us;
     int64_t sync_max_us[MEMBERS_MAX];
@@ -771,9 +772,8 @@ static void check_all_end(struct swarm *swarm)
 /* ---- The run ---- */
 
 /* Called after each step during the faults, so that there is a result even if the run fails. */
-static bool note_result(struct sim *sim, void *context)
+static void note_result(const struct sim *sim, const struct swarm *swarm)
 {
-    const struct swarm *swarm = context;
     struct faults_count count = faults_count(swarm->faults);
 
     swarm->result->elections = sim->elections;
@@ -782,6 +782,17 @@ static bool note_result(struct sim *sim, void *context)
     swarm->result->simulated_us = sim->now_us;
     swarm->result->faults = count.done;
     swarm->result->faults_number = count.number;
+}
+
+/* A CONFIG entry is committed so soon that few faults would hit it by chance. */
+static bool watch_step(struct sim *sim, void *context)
+{
+    struct swarm *swarm = context;
+
+    if (sim->operators != NULL && sim->changes > swarm->changes && sim_flip_coin())
+        faults_hasten(swarm->faults);
+    swarm->changes = sim->changes;
+    note_result(sim, swarm);
     return false;
 }
 
@@ -811,7 +822,7 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
     for (int i = 0; i < FAULT_COUNT; i++)
         result->kinds[i] = faults_include(swarm->faults, (enum fault)i);
     event_schedule(swarm->sim, &swarm->next_proposal, 0);
-    sim_run_until(swarm->sim, least(draw_times(swarm, 10, 60), plan->until_us), note_result, swarm);
+    sim_run_until(swarm->sim, least(draw_times(swarm, 10, 60), plan->until_us), watch_step, swarm);
     mend(swarm);
     check_after_faults(swarm);
     note_result(swarm->sim, swarm);

@@ -326,6 +326,7 @@ struct sim {
     size_t chosen_count, chosen_room;
     struct lineup lineup;        /* the newest committed one */
     struct operators *operators; /* owned; NULL: there are none (operators.h) */
+    uint64_t changes;            /* CONFIG entries that leaders have appended since the birth */
     uint64_t orders;             /* calls of sim_order() */
     struct proposal *proposals;  /* proposal n is at n - 1 */
     size_t proposal_count, proposal_room;
