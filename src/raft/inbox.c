@@ -209,7 +209,6 @@ static void note_uuid(struct server *server)
 {
     char text[ID_TEXT_MAX];
     server->cluster_uuid = server->letter->cluster_uuid;
-    mailbox_set_uuid(server->mailbox, &server->cluster_uuid);
     log_info(server->log, "The cluster is born cluster_uuid=%s", id_format(server->cluster_uuid.bytes, text));
 }
 

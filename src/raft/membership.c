@@ -319,6 +319,7 @@ void membership_take_uuid(struct server *server, const struct cluster_uuid *uuid
     if (server->uuid_asked || !cluster_uuid_is_none(&server->cluster_uuid))
         return;
     server->uuid_asked = true;
+    mailbox_set_uuid(server->mailbox, uuid); /* at once, because a full disk delays the write */
     scribe_save_uuid(server->scribe, uuid);
 }
 

@@ -131,6 +131,24 @@ static void take_end(struct node *node, struct mailraft_error *err)
     letter_free(letter);
 }
 
+/* Returns the cluster's uuid, or zeros if it is not certain. The identity may lack it, because the disk was full. But no
+ * term has a second entry before the cluster is born (joining.h). */
+static struct cluster_uuid certain_uuid(const struct storage_opened *opened)
+{
+    struct cluster_uuid uuid = opened->cluster_uuid;
+    struct mailraft_error ignored; /* the server reports it */
+    if (!cluster_uuid_is_none(&uuid))
+        return uuid;
+    if (opened->snapshot.index > 0)
+        return opened->snapshot.cluster_uuid;
+    struct configuration *first = memory_new(sizeof *first);
+    if (opened->terms.last_index > opened->terms.count && opened->config_count > 0 &&
+        configuration_decode(opened->configs[0], first, &ignored))
+        uuid = first->uuid;
+    memory_free(first);
+    return uuid;
+}
+
 /* Opens the mailbox. Returns false if this failed, or if a stop request came first. Then err has no class. */
 static bool open_mailbox(struct node *node, const struct storage_opened *opened, struct mailraft_error *err)
 {
@@ -142,7 +160,7 @@ static bool open_mailbox(struct node *node, const struct storage_opened *opened,
             settings->members.list[i].peer = node->settings.reach[i];
     settings->listen = node->settings.listen;
     settings->data_id = opened->data_id;
-    settings->cluster_uuid = opened->cluster_uuid;
+    settings->cluster_uuid = certain_uuid(opened);
     settings->rejoin_empty = node->settings.rejoin_empty;
     settings->feature_highest = node->settings.feature_highest;
     settings->feature_allowed = node->settings.feature_allowed;
