@@ -3,6 +3,7 @@
  * Random numbers: each fault has a number, and its own sequence of random numbers, which begins with the seed and that
  *                 number. It decides the kind of the fault, its victim, its duration, and the time of the next fault.
  *                 So if a fault is left out (plan.h), the others stay the same, except for what follows from it.
+ *                 Only their times shift if the members change, because a CONFIG entry may hasten the next fault.
  * Limits:         no fault does what a cluster cannot survive. At most a minority of the machines is damaged, has lost
  *                 its folder, or is not known to the cluster yet. There is no damage that looks like an unfinished
  *                 write (storage/segment.h).

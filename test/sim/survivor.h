@@ -2,7 +2,7 @@
  * cluster, even if that is interrupted several times.
  *
  * - The survivor's counter is what its whole log adds up to.
- * - The old members come back, and neither follow nor disturb it.
+ * - The old members that know of the birth come back, and neither follow nor disturb it.
  * - With empty folders, all can be added, and then have the survivor's state.
  *
  * The checker knows only one history of the log. So it does not judge the new cluster. */

@@ -83,10 +83,10 @@ static char *faults_of(uint64_t seed)
     return faults;
 }
 
-/* Before the phase of faults ends, whose length is the seed's. */
+/* Before the phase of faults ends, whose length is the seed's. The members are fixed in these seeds. */
 Test(swarm, leaving_out_a_fault_changes_no_other)
 {
-    for (uint64_t seed = 1; seed < 6; seed++) {
+    for (uint64_t seed = 1; seed < 26; seed += 5) {
         char *all, *rest;
         unsigned long left_out;
 
