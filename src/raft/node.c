@@ -131,7 +131,7 @@ static void take_end(struct node *node, struct mailraft_error *err)
     letter_free(letter);
 }
 
-/* Returns the cluster's uuid, or zeros if it is not certain. The identity may lack it, because the disk was full. But no
+/* Returns the cluster's uuid, or zeros if it is uncertain. The identity may lack it, because the disk was full. But no
  * term has a second entry before the cluster is born (joining.h). */
 static struct cluster_uuid certain_uuid(const struct storage_opened *opened)
 {

@@ -4,7 +4,7 @@
 
 #include "sim/world.h"
 
-/* Returns whether the cluster survives if this machine loses its data folder. A majority of the voters must be left that
+/* Returns whether the cluster survives if this machine loses its data folder. A majority of the voters must remain that
  * are not damaged, are known to the cluster, and know it. This must also hold for each change of the voters that has
  * begun. Before the cluster is born, the answer is no. */
 bool damage_can_be_borne(struct sim *sim, const struct machine *machine);

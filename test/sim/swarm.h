@@ -14,7 +14,7 @@
  * Odd seeds:  the state machine is a counter, and the test proposes requests directly (proposer.c).
  * Even seeds: the state machine is the key-value service, and clients use it over cables (users.h). At the end, every
  *             key is read at every node, and all results must be linearizable.
- * Members:    seeds that end in 3, 4, 8 or 9 have spare machines, and operators who change the members during the faults
+ * Members:    seeds that end in 3, 4, 8 or 9 have spare machines, and operators who change members during the faults
  *             (operators.h). Afterwards, each change must end, and each node must learn whether it is a member.
  * Recovery:   the seeds 19, 39, 59 and so on end with a recovery right after the faults (survivor.h). */
 #ifndef SIM_SWARM_H
