@@ -12,6 +12,7 @@ void admin_put(struct mailraft_buffer *buffer, const struct admin *admin)
     bytes_put_u32(bytes + 4, admin->stage);
     bytes_put_u32(bytes + 8, (uint32_t)admin->id);
     bytes_put_u32(bytes + 12, (uint32_t)admin->leaving_id);
+    bytes_put_u64(bytes + 16, admin->term);
     mailraft_buffer_put(buffer, bytes, sizeof bytes);
 }
 
@@ -24,7 +25,7 @@ bool admin_read(const uint8_t *bytes, size_t size, struct admin *admin)
     if (verb < ADMIN_MEMBERS || verb > ADMIN_TRANSFER || stage > ADMIN_REFUSED || id > INT32_MAX ||
         leaving_id > INT32_MAX)
         return false;
-    *admin = (struct admin){verb, stage, (raft_id)id, (raft_id)leaving_id};
+    *admin = (struct admin){verb, stage, (raft_id)id, (raft_id)leaving_id, bytes_get_u64(bytes + 16)};
     return true;
 }
 

@@ -6,20 +6,20 @@
  *     NEW ---> CHECKED ---> BEGUN ---> DONE          each stage may also lead to REFUSED, or to DONE at once
  *
  *   NEW      the leader only checks the request. Nothing has changed yet.
- *   CHECKED  the leader begins the change, unless it is under way or complete. So it is safe to send this twice. If
- *            a CANCEL comes in between, the change begins again, as if it had been asked for after the CANCEL.
+ *   CHECKED  the leader begins the change, unless it is under way or complete. So it is safe to send this twice.
+ *            If this leader has appended the entry already, it treats the request as BEGUN.
  *   BEGUN    the leader only reports. If the change is neither under way nor complete, it was taken back.
  *
- * Format:    four little-endian u32: verb, stage, id, leaving_id. In an answer, a text may follow. With REFUSED, it is
- *            the reason. With NEW or CHECKED, it names an obstacle that may soon be gone. With DONE, it is the list of
- *            members.
+ * Format:    verb, stage, id and leaving_id as u32, and the term as u64, all little-endian. In an answer, a text may
+ *            follow. With REFUSED, the text is the reason. With NEW or CHECKED, it names an obstacle that may soon be
+ *            gone. With DONE, it is the list of members.
  * Threads:   the functions work on the caller's data only. */
 #ifndef BASE_ADMIN_H
 #define BASE_ADMIN_H
 
 #include "base/letter.h"
 
-#define ADMIN_BYTES 16
+#define ADMIN_BYTES 24
 
 enum admin_verb {
     ADMIN_MEMBERS = 1,
@@ -35,6 +35,7 @@ struct admin {
     enum admin_verb verb;
     enum admin_stage stage;
     raft_id id, leaving_id;
+    raft_term term; /* in which a leader has appended an entry for this request; 0: none has said so */
 };
 
 void admin_put(struct mailraft_buffer *buffer, const struct admin *admin);

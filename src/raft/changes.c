@@ -120,6 +120,8 @@ static bool add_learner(const struct server *server, struct inquiry *inquiry, st
         admin->stage = ADMIN_DONE;
         return false;
     }
+    if (admin->stage == ADMIN_BEGUN)
+        return object(inquiry, NEVER, "the change was cancelled");
     if (!check_new_node(server, inquiry) || !pass(inquiry))
         return false;
     add(server, next, admin->id, LEARNER);
@@ -186,8 +188,12 @@ static bool cancel(const struct server *server, struct inquiry *inquiry, struct 
 {
     struct admin *admin = &inquiry->admin;
     if (admin->stage == ADMIN_NEW) {
-        *admin = (struct admin){ADMIN_CANCEL, ADMIN_CHECKED, next->joining_id, next->leaving_id};
+        *admin = (struct admin){ADMIN_CANCEL, ADMIN_CHECKED, next->joining_id, next->leaving_id, 0};
         return is_changing(next) ? false : object(inquiry, NEVER, "no change is under way");
+    }
+    if (admin->stage == ADMIN_BEGUN) {
+        admin->stage = ADMIN_DONE;
+        return false;
     }
     if (is_changing(next) && next->joining_id == admin->id && next->leaving_id == admin->leaving_id) {
         take_back(server, next);
@@ -208,8 +214,12 @@ static void reconfigure(struct server *server, struct inquiry *inquiry,
         return; /* the session asks again */
     struct configuration *next = memory_new(sizeof *next);
     *next = server->configuration;
-    if (edit(server, inquiry, next))
+    if (inquiry->admin.term == server->current_term) /* our entry for it is committed by now */
+        inquiry->admin.stage = ADMIN_BEGUN;
+    if (edit(server, inquiry, next)) {
         joining_append(server, next);
+        inquiry->admin.term = server->current_term;
+    }
     memory_free(next);
 }
 

@@ -116,7 +116,7 @@ static void ask(struct session *session)
 
 static void begin(struct session *session, enum admin_verb verb, raft_id id, raft_id leaving_id)
 {
-    session->admin = (struct admin){verb, ADMIN_NEW, id, leaving_id};
+    session->admin = (struct admin){verb, ADMIN_NEW, id, leaving_id, 0};
     session->wait_until_us = CLOCK_NEVER;
     session_await_turn(session, ask);
 }

@@ -241,14 +241,6 @@ Test(members, keep_their_roles_over_a_restart_with_old_configs_and_in_a_snapshot
 
 /* ---- Mistakes ---- */
 
-/* A RAFT ADD begins again if it is cancelled before it has heard that it had begun. So this cancels until it answers. */
-static bool has_given_up(struct cluster *cluster, void *context)
-{
-    const redisContext *addition = context;
-    serving_ask_node(cluster, 1, "RAFT CANCEL");
-    return poll(&(struct pollfd){.fd = addition->fd, .events = POLLIN}, 1, 0) > 0;
-}
-
 /* Node 2 reaches node 1, but does not listen at the address that its config names. */
 Test(members, with_a_mistyped_address_get_no_vote_and_can_be_taken_back)
 {
@@ -266,7 +258,6 @@ Test(members, with_a_mistyped_address_get_no_vote_and_can_be_taken_back)
     await_answer(cluster, 1, "RAFT MEMBERS", "change=joining");
     load_await(load, 10);
     assert_answer_of(cluster, 1, "OK", "RAFT CANCEL");
-    cluster_wait(cluster, "the end of RAFT ADD", has_given_up, addition);
     cr_assert_str_eq(finish(addition), "-ERR the change was cancelled");
     assert_members(cluster, 1, "1");
     cluster_stop(cluster, 2);

@@ -5,7 +5,7 @@
 
 static void order(struct sim *sim, raft_id joining_id, raft_id leaving_id)
 {
-    sim_order(sim, sim_leader(sim), &(struct admin){ADMIN_CHANGE, ADMIN_CHECKED, joining_id, leaving_id});
+    sim_order(sim, sim_leader(sim), &(struct admin){ADMIN_CHANGE, ADMIN_CHECKED, joining_id, leaving_id, 0});
 }
 
 /* Runs until the very step in which a lineup of the checker has these numbers of voters and members. */

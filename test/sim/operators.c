@@ -50,12 +50,12 @@ static struct admin draw_order(struct sim *sim)
 {
     raft_id id = draw_id(sim, ~sim->lineup.voters), member = draw_member(sim);
     const struct admin orders[] = {
-        {ADMIN_CHANGE, ADMIN_NEW, id, 0},      {ADMIN_CHANGE, ADMIN_NEW, id, 0},
-        {ADMIN_CHANGE, ADMIN_NEW, id, 0},      {ADMIN_CHANGE, ADMIN_NEW, 0, member},
-        {ADMIN_CHANGE, ADMIN_NEW, 0, member},  {ADMIN_CHANGE, ADMIN_NEW, id, member},
-        {ADMIN_CHANGE, ADMIN_NEW, id, member}, {ADMIN_ADD_LEARNER, ADMIN_NEW, id, 0},
-        {ADMIN_CANCEL, ADMIN_NEW, 0, 0},       {ADMIN_TRANSFER, ADMIN_NEW, sim_flip_coin() ? member : 0, 0},
-        {ADMIN_MEMBERS, ADMIN_NEW, 0, 0},
+        {ADMIN_CHANGE, ADMIN_NEW, id, 0, 0},      {ADMIN_CHANGE, ADMIN_NEW, id, 0, 0},
+        {ADMIN_CHANGE, ADMIN_NEW, id, 0, 0},      {ADMIN_CHANGE, ADMIN_NEW, 0, member, 0},
+        {ADMIN_CHANGE, ADMIN_NEW, 0, member, 0},  {ADMIN_CHANGE, ADMIN_NEW, id, member, 0},
+        {ADMIN_CHANGE, ADMIN_NEW, id, member, 0}, {ADMIN_ADD_LEARNER, ADMIN_NEW, id, 0, 0},
+        {ADMIN_CANCEL, ADMIN_NEW, 0, 0, 0},       {ADMIN_TRANSFER, ADMIN_NEW, sim_flip_coin() ? member : 0, 0, 0},
+        {ADMIN_MEMBERS, ADMIN_NEW, 0, 0, 0},
     };
 
     return orders[sim_draw(sim, 0, sizeof orders / sizeof *orders)];

@@ -80,7 +80,7 @@ static void add(struct sim *sim, struct machine *survivor, struct machine *machi
         if (sim->now_us > end_us)
             sim_fail("node %d gets no vote in the new cluster of node %d, or has another state", machine->id,
                      survivor->id);
-        sim_order(sim, survivor->id, &(struct admin){ADMIN_CHANGE, ADMIN_CHECKED, machine->id, 0});
+        sim_order(sim, survivor->id, &(struct admin){ADMIN_CHANGE, ADMIN_CHECKED, machine->id, 0, 0});
         sim_run_us(sim, timeout_us);
     }
 }

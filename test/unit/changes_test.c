@@ -34,7 +34,7 @@ static enum admin_stage pursue(struct admin *admin, raft_id last_id)
 
 static void expect_refusal(enum admin_verb verb, raft_id id, raft_id leaving_id, const char *reason)
 {
-    struct admin admin = {verb, ADMIN_NEW, id, leaving_id};
+    struct admin admin = {verb, ADMIN_NEW, id, leaving_id, 0};
     const char *text = stage_admin(sim, &admin);
     cr_assert(strstr(text, reason) != NULL, "%s", text);
     cr_assert(admin.stage == ADMIN_NEW || admin.stage == ADMIN_REFUSED);
@@ -49,7 +49,7 @@ static void begin(void)
 {
     sim = stage_open(4);
     stage_leader(sim);
-    cr_assert_eq(pursue(&(struct admin){ADMIN_CHANGE, ADMIN_NEW, 0, 4}, 3), ADMIN_DONE);
+    cr_assert_eq(pursue(&(struct admin){ADMIN_CHANGE, ADMIN_NEW, 0, 4, 0}, 3), ADMIN_DONE);
 }
 
 static void end(void)
@@ -81,13 +81,13 @@ Test(changes, that_cannot_work_are_refused_with_a_reason)
     expect_refusal(ADMIN_CHANGE, 0, 2, "too few voters answer");
     expect_refusal(ADMIN_TRANSFER, 3, 0, "node 3 is not ready to lead");
     for (raft_id id = 3; id >= 2; id--)
-        cr_assert_eq(pursue(&(struct admin){ADMIN_CHANGE, ADMIN_NEW, 0, id}, 2), ADMIN_DONE);
+        cr_assert_eq(pursue(&(struct admin){ADMIN_CHANGE, ADMIN_NEW, 0, id, 0}, 2), ADMIN_DONE);
     expect_refusal(ADMIN_CHANGE, 0, 1, "node 1 is the only voter");
 }
 
 Test(changes, wait_until_the_new_node_has_caught_up_and_may_be_asked_for_again)
 {
-    struct admin first = {ADMIN_CHANGE, ADMIN_NEW, 4, 2}, again = first;
+    struct admin first = {ADMIN_CHANGE, ADMIN_NEW, 4, 2, 0}, again = first;
     cr_assert_eq(pursue(&first, 3), ADMIN_BEGUN);
     cr_assert(is_shown("id=4 role=learner peer=node4:7100 client=- state=behind "));
     cr_assert(is_shown("change=leaving\nid=3"));
@@ -104,10 +104,12 @@ Test(changes, wait_until_the_new_node_has_caught_up_and_may_be_asked_for_again)
 Test(changes, that_are_cancelled_leave_the_members_as_they_were)
 {
     for (int was_learner = 0; was_learner < 2; was_learner++) {
-        struct admin replace = {ADMIN_CHANGE, ADMIN_NEW, 4, 2};
+        struct admin replace = {ADMIN_CHANGE, ADMIN_NEW, 4, 2, 0};
         if (was_learner)
-            cr_assert_eq(pursue(&(struct admin){ADMIN_ADD_LEARNER, ADMIN_NEW, 4, 0}, 4), ADMIN_DONE);
-        cr_assert_eq(pursue(&replace, 3), ADMIN_BEGUN);
+            cr_assert_eq(pursue(&(struct admin){ADMIN_ADD_LEARNER, ADMIN_NEW, 4, 0, 0}, 4), ADMIN_DONE);
+        stage_admin(sim, &replace);
+        stage_admin(sim, &replace); /* the session does not hear that its entry was committed */
+        acknowledge(3);
         cr_assert_eq(pursue(&(struct admin){.verb = ADMIN_CANCEL}, 3), ADMIN_DONE);
         cr_assert_str_eq(stage_admin(sim, &replace), "the change was cancelled");
         cr_assert(is_shown("id=2 role=voter") && !is_shown("change="));
@@ -118,7 +120,7 @@ Test(changes, that_are_cancelled_leave_the_members_as_they_were)
 /* Node 3 has just failed, and the leader has not noticed it yet. */
 Test(changes, remove_no_voter_until_a_majority_of_the_rest_has_answered_since)
 {
-    struct admin admin = {ADMIN_CHANGE, ADMIN_NEW, 0, 2};
+    struct admin admin = {ADMIN_CHANGE, ADMIN_NEW, 0, 2, 0};
     cr_assert_eq(pursue(&admin, 2), ADMIN_BEGUN);
     cr_assert(is_shown("id=2 role=voter"));
     cr_assert_eq(pursue(&admin, 3), ADMIN_DONE);
