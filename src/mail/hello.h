@@ -76,10 +76,10 @@ struct introduction hello_introduction(const struct hello *hello);
 /* Returns whether a hello comes from another cluster with the same name, such as the one before a recovery. */
 bool hello_is_of_namesake(const struct hello *hello, struct speaker *self);
 
-/* Checks a hello that this node received. It must be of a version that this node speaks, come from the same cluster, and
- * be meant for this node. Its sender need not be a member. If neither node knows of the cluster's birth, their configs
- * must list the same members. Both programs must understand the feature level in force. *version: the one that the
- * connection uses. Raises PROTOCOL_ERROR. */
+/* Checks a hello that this node received. It must be of a version that this node speaks, come from the same cluster,
+ * and be meant for this node. Its sender need not be a member. If neither node knows of the cluster's birth, their
+ * configs must list the same members. Both programs must understand the feature level in force. *version: the one that
+ * the connection uses. Raises PROTOCOL_ERROR. */
 bool hello_check(const struct hello *hello, struct speaker *self, uint32_t *version, struct mailraft_error *err);
 
 /* Checks, for the caller, that an answer comes from the member that it called and belongs to this connection. `answer`

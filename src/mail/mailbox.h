@@ -69,8 +69,8 @@ struct mailbox *mailbox_open(const struct mailbox_settings *settings, struct pil
 /* Starts the threads. From then on mail is sent and received. Raises SERVER_ERROR if a thread cannot be started. */
 bool mailbox_start(struct mailbox *mailbox, struct mailraft_error *err);
 
-/* Keeps connections to a peer open from now on. If the mailbox does so already, it takes the new addresses, and tries at
- * once to open the connections that are missing. Raises SERVER_ERROR if there are no threads or descriptors left. */
+/* Keeps connections to a peer open from now on. If the mailbox does so already, it takes the new addresses, and tries
+ * at once to open the connections that are missing. Raises SERVER_ERROR if there are no threads or descriptors left. */
 bool mailbox_call(struct mailbox *mailbox, raft_id id, const struct hints *hints, struct mailraft_error *err);
 
 /* Closes this node's connections to a peer, without waiting. Messages to the peer are thrown away until it is called

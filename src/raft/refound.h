@@ -1,8 +1,8 @@
 /* refound.h - founds a new cluster on old data: on a backup, or on the data folder of a node that has survived the loss
  * of its cluster's majority. The node must be stopped.
  *
- * Result:    a data folder with a snapshot and an empty log. The snapshot ends with a CONFIG entry in which this node is
- *            the only member. The state, the cluster's time and the feature level are the old ones. The uuid and the
+ * Result:    a data folder with a snapshot and an empty log. The snapshot ends with a CONFIG entry in which this node
+ *            is the only member. The state, the cluster's time and the feature level are the old ones. The uuid and the
  *            data id are new, so the old members are refused. Index and term are far ahead, because clients may
  *            remember later ones than the old data has.
  * Survivor:  applies its whole log, because the leader may have died before it announced the last commit.

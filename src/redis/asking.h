@@ -36,8 +36,8 @@ void session_ask_status(struct session *session, finish_function *finish, void (
  * number, or NULL if there is no answer by until_us. Nothing else of the client is read until then. */
 void session_ask_replicas(struct session *session, int64_t until_us, finish_function *finish);
 
-/* Sends session->admin to the leader. `finish` gets the answer, or NULL if there is none by until_us. Nothing else of the
- * client is read until then. */
+/* Sends session->admin to the leader. `finish` gets the answer, or NULL if there is none by until_us. Nothing else of
+ * the client is read until then. */
 void session_ask_admin(struct session *session, int64_t until_us, finish_function *finish);
 
 /* Waits for a route to the leader, or for an outage (outage.h). If one of them is there already, goes on at once. */

@@ -65,8 +65,8 @@ struct dump;
 /* Begins a snapshot of the present data, which may change from now on. There is one at a time. */
 struct dump *dump_begin(struct databases *databases, const struct dump_head *head);
 
-/* Appends the next portion, about `size` bytes, to `bytes`. It may be empty. Sets *more to whether others follow. Raises
- * DAMAGED_ERROR if the data differ from their digest, so that the memory must have been damaged. */
+/* Appends the next portion, about `size` bytes, to `bytes`. It may be empty. Sets *more to whether others follow.
+ * Raises DAMAGED_ERROR if the data differ from their digest, so that the memory must have been damaged. */
 bool dump_write(struct dump *dump, size_t size, struct mailraft_buffer *bytes, bool *more, struct mailraft_error *err);
 void dump_end(struct dump *dump); /* also ends a snapshot that is not complete */
 

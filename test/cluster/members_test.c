@@ -1,7 +1,6 @@
 /* Tests of members that change, with real processes. As with an operator, a new node gets a config with itself added,
  * and the others keep their files. */
 #include <arpa/inet.h>
-#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -82,7 +81,8 @@ __attribute__((format(printf, 4, 5))) static void await_answer(struct cluster *c
     cluster_wait(cluster, question.part, is_answered, &question);
 }
 
-/* Checks RAFT MEMBERS. expected: the ids, with an L behind each learner, such as "1234L". No change may be under way. */
+/* Checks RAFT MEMBERS. expected: the ids, with an L behind each learner, such as "1234L". No change may be under
+ * way. */
 static void assert_members(struct cluster *cluster, int id, const char *expected)
 {
     char ids[2 * CLUSTER_NODES_MAX + 1] = "", *next = ids;

@@ -114,7 +114,8 @@ static void check_facts(const struct real_redis *redis, struct client *client, c
     free(theirs);
 }
 
-/* Returns whether redis-server 7.0 has the command. RAFT is ours, SENTINEL belongs to another program, and two commands to 7.2. */
+/* Returns whether redis-server 7.0 has the command. RAFT is ours, SENTINEL belongs to another program, and two commands
+ * to 7.2. */
 static bool is_of_redis(const struct command *command)
 {
     return strncmp(command->name, "raft", 4) != 0 && strncmp(command->name, "sentinel", 8) != 0 &&
