@@ -523,11 +523,11 @@ static void apply_large_entries(struct scene *scene)
     *snapshot = (struct snapshot){.index = 1, .term = 3, .config = entry_new(ENTRY_CONFIG, 3, 1, 0, "c", 1)};
     applier_apply(scene->applier, BATCH(1, ""), NULL, 0);
     applier_save(scene->applier, snapshot);
-    for (raft_index index = 2; index < 22; index++) {
-        int64_t now_us;
-        applier_apply(scene->applier, BATCH(index, command), wait_for(scene, index, 1), 1);
-        letter_free(pile_take(scene->client, LANE_CLIENTS, CLOCK_NEVER, &now_us));
-    }
+    for (raft_index index = 2; index < 24; index++)
+        applier_apply(scene->applier, BATCH(index, command), NULL, 0);
+    applier_apply(scene->applier, BATCH(24, "last"), wait_for(scene, 24, 1), 1);
+    int64_t now_us;
+    letter_free(pile_take(scene->client, LANE_CLIENTS, CLOCK_NEVER, &now_us));
 }
 
 Test(applier, lets_entries_wait_if_the_log_would_outgrow_a_snapshot)
