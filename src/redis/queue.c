@@ -160,6 +160,7 @@ static void set_needs(struct exchange *exchange, enum exchange_needs needs)
 void queue_await(struct exchange *exchange, enum exchange_needs needs)
 {
     struct sessions *sessions = exchange->session->sessions;
+    const struct exchange *blocking = exchange->session->blocking; /* a later one must go on blocking */
     bool is_timed = needs == NEEDS_TIME || needs == NEEDS_REPLICAS || needs == NEEDS_ADMIN;
     struct exchange_list *list = is_timed ? &sessions->timers : needs == NEEDS_TURN ? NULL : &sessions->unanswered;
     assert(exchange->state != EXCHANGE_IN_FLIGHT && needs != NEEDS_NOTHING);
@@ -172,7 +173,7 @@ void queue_await(struct exchange *exchange, enum exchange_needs needs)
     update_counted(exchange);
     exchange->wake_us = CLOCK_NEVER;
     exchange->state = EXCHANGE_WAITING;
-    if (is_timed || needs == NEEDS_TURN)
+    if ((is_timed || needs == NEEDS_TURN) && (blocking == NULL || blocking->number < exchange->number))
         exchange->session->blocking = exchange;
     if (needs == NEEDS_COMMAND || needs == NEEDS_QUERY || needs == NEEDS_REPLICAS || needs == NEEDS_ADMIN)
         hold(exchange);

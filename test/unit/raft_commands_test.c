@@ -55,3 +55,14 @@ Test(raft_commands, are_uncertain_only_if_the_leader_may_have_begun)
     desk_pass(timeout_us + 1);
     cr_assert_str_eq(client_hears(client), "-CLUSTERDOWN no leader answers this node; not executed\r\n");
 }
+
+Test(raft_commands, wait_for_each_other_behind_a_command_that_waits_several_times)
+{
+    client_says(client, "SAVE\r\nRAFT REMOVE 4\r\nRAFT TRANSFER 3\r\n");
+    for (uint64_t ended = 0; ended < 4; ended++) {
+        desk_tells(&(struct status){.view = 1, .open = true, .snapshot.ended = ended / 3});
+        desk_pass(20000);
+    }
+    cr_assert_str_eq(client_hears(client), "+OK\r\n");
+    cr_assert_eq(client_session(client)->admin.leaving_id, 4);
+}
