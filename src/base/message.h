@@ -104,7 +104,8 @@ struct message {
     uint64_t part_offset; /* where the part lies in the file; in a response: where the next one should begin */
     uint64_t file_bytes;  /* size of the whole file */
 
-    /* NOT_A_MEMBER. After a recovery, a node may be connected to two clusters of the same name. */
+    /* NOT_A_MEMBER. If data_id is set, the receiver's id is that of a member, but the member has this other folder.
+     * After a recovery, a node may be connected to two clusters of the same name. */
     struct cluster_uuid cluster_uuid;
 
     /* All RESPONSE_ types but the votes, FORWARDED: which connection the request came over (struct link, letter.h). If

@@ -54,7 +54,8 @@ static bool update_members(const struct server *server, struct configuration *ne
     for (int i = 0; i < next->members.count; i++) {
         int position = server_find(server, next->members.list[i].id);
         changed |= update_memory(server, position, &next->memory_bytes_max[i]);
-        changed |= update_addresses(server, position, &next->members.list[i]);
+        if (data_id_equal(&next->data_ids[i], quorum_present_data_id(server, position)))
+            changed |= update_addresses(server, position, &next->members.list[i]);
     }
     return changed;
 }

@@ -147,10 +147,27 @@ void membership_settled(struct server *server)
         membership_tell_others(server);
 }
 
+static void end_if_replaced(struct server *server)
+{
+    struct mailraft_error err;
+    if (server->voter_index == 0 || server->voter_index >= server->message->prev_index || !membership_is_born(server) ||
+        data_id_equal(&server->message->data_id, &server->data_id))
+        return;
+    error_raise(
+        &err, &LOCKED_ERROR,
+        "data_dir %s was removed from the cluster, and member %d has another folder now; do not use this one again",
+        server->settings.data_dir, server->settings.id);
+    server_fail(server, &err);
+}
+
 void membership_told(struct server *server)
 {
     if (!cluster_uuid_fits(&server->message->cluster_uuid, &server->configuration.uuid))
         return;
+    if (!data_id_is_none(&server->message->data_id)) {
+        end_if_replaced(server);
+        return;
+    }
     turn_to(server, &server->message->cluster_uuid);
     exclude(server, server->message->prev_index, server->message->prev_term);
 }
@@ -162,22 +179,33 @@ static void tell_excluded(struct server *server, struct peer *peer)
         return;
     peer->told_incarnation = peer->incarnation;
     peer->tell_us = server->now_us + server->settings.election_timeout_max_us;
-    if (first)
+    if (first && peer->place < 0)
         log_info(server->log, "Node %d is connected, but is not a member; to add it: redis-cli RAFT ADD %d", peer->id,
                  peer->id);
     struct message message = {.type_of_message = NOT_A_MEMBER,
                               .curr_term = server->current_term,
                               .cluster_uuid = server->configuration.uuid,
+                              .data_id = quorum_data_id(server, (int)(peer - server->peers)),
                               .prev_index = server->commit_index,
                               .prev_term = raft_log_term_at(&server->raft_log, server->commit_index)};
     server_send(server, peer->id, &message);
 }
 
+/* Returns whether we talk to a node that is not a member, or that may be the predecessor of the member with its id. */
+static bool is_unlisted(const struct server *server, int position)
+{
+    const struct peer *peer = &server->peers[position];
+    struct data_id listed = quorum_data_id(server, position);
+    if (peer->place < 0)
+        return peer->connected[CHANNEL_URGENT];
+    return peer->reached[CHANNEL_URGENT] != 0 && peer->reached_born && !data_id_is_none(&listed) &&
+           !data_id_equal(&listed, &peer->reached_folder);
+}
+
 void membership_tell_others(struct server *server)
 {
     for (int i = 0; i < server->peer_count && server_is_settled(server); i++)
-        if (server->peers[i].place < 0 && server->peers[i].connected[CHANNEL_URGENT] &&
-            membership_is_same_cluster(server, i))
+        if (is_unlisted(server, i) && membership_is_same_cluster(server, i))
             tell_excluded(server, &server->peers[i]);
 }
 
@@ -279,15 +307,30 @@ static bool decode(const struct raft_log *log, size_t age, struct configuration 
            configuration_decode(log->configs[log->config_count - 1 - age], configuration, err);
 }
 
+static bool gives_us_a_vote(const struct server *server, const struct configuration *configuration)
+{
+    int place = members_find(&configuration->members, server->settings.id);
+    return place >= 0 && configuration->suffrages[place] == VOTER &&
+           data_id_equal(&configuration->data_ids[place], &server->data_id);
+}
+
+/* Looks for the newest of the last `count` CONFIG entries that gives us a vote. each: room to decode them. */
+static void note_vote(struct server *server, size_t count, struct configuration *each)
+{
+    struct mailraft_error ignored;
+    while (count-- > 0)
+        if (decode(&server->raft_log, count, each, &ignored) && gives_us_a_vote(server, each))
+            server->voter_index = each->index;
+}
+
 bool membership_read(struct server *server, struct mailraft_error *err)
 {
     struct configuration *former = memory_new(sizeof *former);
+    note_vote(server, server->configuration.index == 0 ? server->raft_log.config_count : 1, former);
     bool valid = decode(&server->raft_log, 0, &server->configuration, err) && decode(&server->raft_log, 1, former, err);
     if (server->configuration.index == 0)
         server->configuration.members = server->settings.members;
-    int place = members_find(&former->members, server->settings.id);
-    server->was_voter =
-        place >= 0 && former->suffrages[place] == VOTER && data_id_equal(&former->data_ids[place], &server->data_id);
+    server->was_voter = gives_us_a_vote(server, former);
     roster_adopt(server, &former->members);
     memory_free(former);
     return valid;

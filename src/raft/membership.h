@@ -12,6 +12,8 @@
  * Excluded:  a node that knows that it is not a member. It was removed, or has not been added yet. The members say so
  *            with a NOT_A_MEMBER, which names a committed entry. A CONFIG entry behind that one can add the node again,
  *            so a late NOT_A_MEMBER does no harm. An excluded node serves no clients, and keeps its folder as it is.
+ * Replaced:  the folder of a former voter, whose id belongs to a member with another folder now. Such a node ends when
+ *            it hears of that. Otherwise it could take the connections of the real member.
  * Standing:  only voters stand for election. A removed voter stands until it knows that its removal is committed,
  *            because it may be the only node with the newest log (dissertation, section 4.2.2). Every node answers
  *            requests for its vote, because it may have become a voter without knowing. */

@@ -59,6 +59,7 @@ static void note_reached(struct server *server, struct peer *peer, int position)
     if (letter->link.connection < peer->reached[letter->link.channel])
         return; /* we have hung up and called again since */
     peer->reached[letter->link.channel] = letter->link.connection;
+    peer->reached_folder = letter->hello.data_id;
     peer->reached_born = !cluster_uuid_is_none(&letter->hello.cluster_uuid);
     membership_warn(server);
     if (letter->link.channel == CHANNEL_BULK && server->role == LEADER)

@@ -97,6 +97,7 @@ struct peer {
     bool connected[CHANNEL_COUNT];      /* ... and whether it is still open */
     uint64_t reached[CHANNEL_COUNT];    /* number of our own connection to it; 0: it has none */
     struct introduction hello;          /* what it said of itself when it last connected; data_id zeros: never */
+    struct data_id reached_folder;      /* the folder of the process that we last reached */
     bool reached_born;                  /* it knew the cluster's uuid when we last reached it */
     uint64_t warned_incarnation;        /* the process about whose empty data folder we logged a warning */
     uint64_t told_incarnation;          /* the process that we have told that it is not a member ... */
@@ -202,7 +203,8 @@ struct server {
     /* The newest CONFIG entry of the log (configuration.h). It counts as soon as it is appended. Until there is one,
      * the members are those of the settings. */
     struct configuration configuration;
-    bool was_voter; /* the CONFIG entry before that one lists our folder as a voter's */
+    raft_index voter_index; /* the newest known CONFIG entry that lists our folder as a voter's; 0: none */
+    bool was_voter;         /* the CONFIG entry before the newest one lists our folder as a voter's */
 
     /* Whether this node belongs to the cluster (membership.h). */
     raft_index excluded_index; /* the newest committed entry at which we are known not to be a member; 0: none */

@@ -222,3 +222,22 @@ Test(membership, is_not_decided_by_another_cluster)
     cr_assert_not(stage_server(sim)->excluded);
     stage_close(sim);
 }
+
+Test(membership, tells_a_node_that_its_id_has_another_folder_and_ends_if_it_is_told_so)
+{
+    struct sim *sim = stage_open(3);
+    leader_lists(sim, 1, 3);
+    peer_knows_of_the_birth(sim, 3);
+    sim_introduction(sim, 1, 3)->data_id.bytes[1] = 7;
+    sim_reach_peer(sim, 1, 3, CHANNEL_URGENT);
+    leader_commits(sim, 1);
+    struct message notice = stage_expect(sim, 3, NOT_A_MEMBER);
+    notice.server_id = 2;
+    sim_deliver(sim, 1, &notice);
+    cr_assert(sim_lives(sim, 1), "the entry that it names is not later than the one that lists us");
+    sim_disk_put(sim, 1, SIM_DATA_DIR "/lock", 0, "1", 1); /* the simulator then allows the node to refuse its folder */
+    notice.prev_index++;
+    sim_deliver(sim, 1, &notice);
+    cr_assert(sim_log_has(sim, 1, "member 1 has another folder now"));
+    stage_close(sim);
+}
