@@ -58,7 +58,7 @@ Test(hello, a_hello_says_who_speaks_to_whom)
 Test(hello, a_hello_contains_the_uuid_of_the_cluster_once_it_is_known)
 {
     const struct cluster_uuid uuid = {"fedcba987654321"};
-    struct mailbox_settings settings = {.id = 1, .cluster_uuid = uuid};
+    struct mailbox_settings settings = {.id = 1, .members = {.count = 1, .list = {{.id = 1}}}, .cluster_uuid = uuid};
     struct hello said;
     hello_make(&said, &self, 2, CHANNEL_URGENT, 1);
     cr_assert_arr_eq(said.cluster_uuid.bytes, (uint8_t[CLUSTER_UUID_SIZE]){0}, CLUSTER_UUID_SIZE);
@@ -85,7 +85,7 @@ Test(hello, the_server_gets_what_it_must_know_of_the_sender)
 
 Test(hello, each_process_has_another_incarnation)
 {
-    struct mailbox_settings settings = {.id = 1};
+    struct mailbox_settings settings = {.id = 1, .members = {.count = 1, .list = {{.id = 1}}}};
     struct speaker again;
     speaker_init(&again, &settings);
     cr_assert_neq(again.incarnation, (uint64_t)0);

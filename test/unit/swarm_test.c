@@ -25,7 +25,7 @@ static void begin(void)
     plan_init(&plan);
 }
 
-TestSuite(swarm, .init = begin);
+TestSuite(swarm, .init = begin, .timeout = 300);
 
 Test(swarm, the_same_seed_gives_the_same_trace_byte_for_byte)
 {
@@ -124,7 +124,7 @@ Test(swarm, faults_end_when_the_plan_says)
 }
 
 /* Kinds that there are by name alone find nothing. */
-Test(swarm, every_kind_of_fault_happens, .timeout = 300)
+Test(swarm, every_kind_of_fault_happens)
 {
     bool happened[FAULT_EVENT_COUNT] = {false};
     int missing = FAULT_EVENT_COUNT;
