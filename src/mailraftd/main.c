@@ -380,10 +380,11 @@ static bool run(struct config *config, struct mailraft_error *err)
     bool stuck;
     bool good = run_service(config, log, &stuck, err);
     sigaction(SIGABRT, &(struct sigaction){.sa_handler = SIG_DFL}, NULL);
-    if (stuck)
+    if (stuck) { /* exit handlers must not run while a thread that was left behind may go on */
         log_drain(log);
-    else
-        log_close(log);
+        _exit(good ? STATUS_STOPPED : die_of(err));
+    }
+    log_close(log);
     return good;
 }
 
