@@ -95,8 +95,10 @@ void configuration_encode(const struct configuration *configuration, struct mail
         put_address(payload, &member->client);
         put_address(payload, &member->admin);
     }
-    for (int i = 0; i < configuration->members.count; i++)
-        mailraft_buffer_put(payload, &(uint8_t){(uint8_t)configuration->suffrages[i]}, 1);
+    for (int i = 0; i < configuration->members.count; i++) {
+        uint8_t suffrage = (uint8_t)configuration->suffrages[i];
+        mailraft_buffer_put(payload, &suffrage, 1);
+    }
     put_u32(payload, (uint32_t)configuration->joining_id);
     put_u32(payload, (uint32_t)configuration->leaving_id);
 }

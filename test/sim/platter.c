@@ -48,7 +48,8 @@ static void inode_reserve(struct inode *inode, size_t size)
 void inode_write(struct inode *inode, size_t offset, const void *bytes, size_t size)
 {
     inode_reserve(inode, offset + size);
-    memcpy(inode->written + offset, bytes, size);
+    if (size > 0)
+        memcpy(inode->written + offset, bytes, size);
     for (size_t sector = offset / DISK_SECTOR; sector * DISK_SECTOR < offset + size; sector++)
         inode->sectors[sector] = DIRTY;
     if (offset + size > inode->written_size)

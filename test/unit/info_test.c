@@ -20,19 +20,20 @@ static void prepare(void)
 
 TestSuite(info, .init = prepare, .fini = desk_close, .timeout = 60);
 
-static const struct status LED = {.view = 4,
-                                  .open = true,
-                                  .role = "FOLLOWER",
-                                  .term = 7,
-                                  .leader_id = 2,
-                                  .commit_index = 41,
-                                  .applied_index = 40,
-                                  .last_index = 42,
-                                  .memory_bytes = 1572864,
-                                  .feature_level = 2,
-                                  .digest = {39, 0xab},
-                                  .member_count = 2,
-                                  .members = {{.id = 2, .connected = true}, {3, false, 17, MAILRAFT_ROOM_LAST}}};
+static const struct status LED = {
+    .view = 4,
+    .open = true,
+    .role = "FOLLOWER",
+    .term = 7,
+    .leader_id = 2,
+    .commit_index = 41,
+    .applied_index = 40,
+    .last_index = 42,
+    .memory_bytes = 1572864,
+    .feature_level = 2,
+    .digest = {39, 0xab},
+    .member_count = 2,
+    .members = {{.id = 2, .connected = true}, {.id = 3, .match_index = 17, .room = MAILRAFT_ROOM_LAST}}};
 
 static const struct status UNLED = {.view = 5, .role = "CANDIDATE", .term = 8, .leader_id = NO_ONE};
 
