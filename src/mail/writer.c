@@ -12,7 +12,7 @@
 
 #define URGENT_BYTES (256 * 1024) /* how much may wait in an outbox of the urgent channel */
 
-/* Where the last logged reason for "Can't reach" was raised. file NULL: none was logged since a success. */
+/* The origin of the last logged reason for "Can't reach". file NULL: none was logged since a success. */
 struct reason {
     const char *file;
     int line, os_errno;

@@ -25,7 +25,7 @@ struct order {
     redisContext *context;
 };
 
-/* What an order took, and what the clients saw meanwhile. */
+/* The time that an order took, and what the clients saw meanwhile. */
 struct effect {
     double seconds, per_second, longest_ms;
 };

@@ -172,7 +172,7 @@ struct mailraft_buffer parcel_large(const struct parcel *parcel); /* the bytes b
 
 typedef uint32_t id_set; /* bit n stands for node n */
 
-/* What a CONFIG entry says. */
+/* The contents of a CONFIG entry. */
 struct lineup {
     raft_index index; /* 0: there is no such entry */
     raft_term term;
