@@ -101,6 +101,16 @@ static void await_save(struct cluster *cluster, int id, const char *expected)
 
 /* ---- Tests ---- */
 
+/* A node removes old files of its log in the background, so they may still be there when SAVE has returned. */
+static bool is_folder_small(struct cluster *cluster, void *context)
+{
+    char path[CLUSTER_PATH_MAX];
+    int id = *(int *)context;
+    uint64_t bytes = bytes_of_files(cluster, id, "log/*.seg") + bytes_of_files(cluster, id, "snapshot/*");
+    return bytes < 3 * 50 * VALUE_BYTES + 500000 && find_files(cluster, id, "log/00000001.seg", path) == 0 &&
+           find_files(cluster, id, "snapshot/*.snap", path) == 1;
+}
+
 Test(snapshots, keep_the_folder_small_and_nodes_start_from_them)
 {
     char path[CLUSTER_PATH_MAX], data[CLUSTER_PATH_MAX];
@@ -109,10 +119,7 @@ Test(snapshots, keep_the_folder_small_and_nodes_start_from_them)
         fill(cluster, round % 3 + 1, 50, round);
     for (int id = 1; id <= 3; id++) {
         await_save(cluster, id, "OK");
-        cr_assert_eq(find_files(cluster, id, "log/00000001.seg", path), 0);
-        cr_assert_eq(find_files(cluster, id, "snapshot/*.snap", path), 1);
-        uint64_t bytes = bytes_of_files(cluster, id, "log/*.seg") + bytes_of_files(cluster, id, "snapshot/*");
-        cr_assert_lt(bytes, 3 * 50 * VALUE_BYTES + 500000, "%llu", (unsigned long long)bytes);
+        cluster_wait(cluster, "a small folder", is_folder_small, &id);
     }
     for (int id = 1; id <= 3; id++)
         cluster_kill(cluster, id);
@@ -124,11 +131,11 @@ Test(snapshots, keep_the_folder_small_and_nodes_start_from_them)
     cr_assert_gt(strtol(serving_ask_node(cluster, 1, "LASTSAVE"), NULL, 10), 1700000000);
 
     cluster_path(cluster, "data1", data);
-    verify(path, 0, "good snapshot cluster_uuid=");
     verify(data, 3, " is in use: stop the node, or verify its snapshots");
     cluster_stop(cluster, 1);
     verify(data, 0, "good data_dir id=1 cluster=");
     cr_assert_eq(find_files(cluster, 1, "snapshot/*.snap", path), 1);
+    verify(path, 0, "good snapshot cluster_uuid=");
     int file = open(path, O_RDWR);
     cr_assert_eq(pwrite(file, "damage", 6, 300000), 6);
     close(file);
