@@ -18,6 +18,7 @@
 #define PORTION_BYTES       (64 * 1024)        /* of a snapshot */
 #define PORTIONS_AHEAD      64                 /* at most this many portions wait for the keeper: some 4 MiB */
 #define PAUSE_FACTOR        30                 /* a pause lasts this many times as long as the portion before it took */
+#define PAUSE_US_MAX        50000              /* the process may have stood still during that portion */
 #define KEPT_BYTES_LEAST    (1024 * 1024)      /* entries never wait for a snapshot that keeps less than this */
 #define LOG_BYTES_FREE      (64 * 1024 * 1024) /* during a snapshot, the log may grow by this and half of the state */
 #define OWED_BYTES_MAX      (16 * 1024 * 1024) /* entries wait if they are this far ahead of that pace */
@@ -342,7 +343,8 @@ static void write_portion(struct applier *applier)
     if (!good || !more)
         end_saving(applier);
     int64_t ended_us = clock_now_us();
-    applier->write_due_us = ended_us + (applier->applied_since ? PAUSE_FACTOR * (ended_us - began_us) : 0);
+    int64_t pause_us = applier->applied_since ? PAUSE_FACTOR * (ended_us - began_us) : 0;
+    applier->write_due_us = ended_us + (pause_us < PAUSE_US_MAX ? pause_us : PAUSE_US_MAX);
     applier->applied_since = false;
 }
 
