@@ -26,8 +26,8 @@ override CFLAGS += -std=c11 -D_GNU_SOURCE -fno-omit-frame-pointer -pthread $(WAR
 CPPFLAGS += -Isrc -Iinclude -I$(B)/generated -DMAILRAFT_VERSION='"$(VERSION)"'
 LDFLAGS  += -pthread $(if $(SANITIZE),-fsanitize=$(SANITIZE))
 
-LIBS     := -ljson-c -lprotobuf-c -lxxhash -lsodium -lJudy
-SIM_LIBS := -lxxhash -lsodium -lJudy
+SIM_LIBS := -lxxhash -lsodium -lJudy -llua5.1-cjson -llua5.1 -lmd -lm
+LIBS     := -ljson-c -lprotobuf-c $(SIM_LIBS)
 
 objects   = $(patsubst %.c,$(B)/%.o,$(1))
 
@@ -58,7 +58,8 @@ TESTS    := $(B)/unit $(B)/unit_sim $(B)/scenarios $(B)/cluster $(B)/counterd $(
 
 # Debian packages for building and running, and the larger sets for tests, fuzzing and benchmarks.
 RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev libjson-c-dev libprotobuf-c-dev \
-                 protobuf-c-compiler libxxhash-dev libsodium-dev libjudy-dev util-linux
+                 protobuf-c-compiler libxxhash-dev libsodium-dev libjudy-dev liblua5.1-0-dev lua-cjson-dev libmd-dev \
+                 util-linux
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm \
                   iproute2 iptables
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-14-dev
