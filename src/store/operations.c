@@ -56,4 +56,6 @@ const struct store_operation STORE_OPERATIONS[STORE_OP_LAST + 1] = {
     [STORE_VERSIONS] = {.run = store_versions, .feature_level = FEATURE_BASIS, .read = true},
     [STORE_STATE] = {.run = store_state, .feature_level = FEATURE_BASIS, .read = true},
     [STORE_MOVE] = {.run = store_move, .feature_level = FEATURE_DATABASES},
+    [STORE_DELEX] = {.run = store_delex, .feature_level = FEATURE_SCRIPTS},
+    [STORE_DELIFEQ] = {.run = store_delifeq, .feature_level = FEATURE_SCRIPTS},
 };

@@ -58,7 +58,9 @@ enum store_op {
 
     STORE_MOVE = 49, /* keys.c */
 
-    STORE_OP_LAST = STORE_MOVE
+    STORE_DELEX = 50,        STORE_DELIFEQ = 51, /* strings.c */
+
+    STORE_OP_LAST = STORE_DELIFEQ
 };
 /* clang-format on */
 

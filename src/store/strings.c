@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/feature.h"
 #include "store/expiry.h"
 #include "store/number.h"
 
@@ -11,6 +12,20 @@
 static struct key *find(const struct store_call *call)
 {
     return keyspace_find(call->keyspace, call->arguments[0]);
+}
+
+/* Returns whether a key has this value. key: NULL if it is absent, and then it has no value. */
+static bool has_value(const struct key *key, struct text value)
+{
+    if (key == NULL || key_value_size(key) != value.size)
+        return false;
+    for (size_t offset = 0; offset < value.size;) {
+        struct text piece = key_value_at(key, offset);
+        if (memcmp(piece.bytes, value.bytes + offset, piece.size) != 0)
+            return false;
+        offset += piece.size;
+    }
+    return true;
 }
 
 /* ---- Options of SET and GETEX ---- */
@@ -24,19 +39,25 @@ enum option {
     EX = 1 << 5,
     PX = 1 << 6,
     EXAT = 1 << 7,
-    PXAT = 1 << 8
+    PXAT = 1 << 8,
+    IFEQ = 1 << 9,
+    IFNE = 1 << 10
 };
 
 #define TIMES         (EX | PX | EXAT | PXAT) /* options that a time follows */
-#define SET_OPTIONS   (NX | XX | GET | KEEPTTL | TIMES)
+#define COMPARISONS   (IFEQ | IFNE)           /* options that a value follows */
+#define CONDITIONS    (NX | XX | COMPARISONS)
+#define SET_OPTIONS   (CONDITIONS | GET | KEEPTTL | TIMES)
 #define GETEX_OPTIONS (PERSIST | TIMES)
 
 static const struct known_option {
     const char *name;
     unsigned option, excludes; /* excludes: options that must not be given before this one */
 } KNOWN_OPTIONS[] = {
-    {"NX", NX, XX},
-    {"XX", XX, NX},
+    {"NX", NX, CONDITIONS & ~NX},
+    {"XX", XX, CONDITIONS & ~XX},
+    {"IFEQ", IFEQ, CONDITIONS & ~IFEQ},
+    {"IFNE", IFNE, CONDITIONS & ~IFNE},
     {"GET", GET, 0},
     {"KEEPTTL", KEEPTTL, PERSIST | TIMES},
     {"PERSIST", PERSIST, KEEPTTL | TIMES},
@@ -47,8 +68,9 @@ static const struct known_option {
 };
 
 struct given_options {
-    unsigned set;     /* enum option, one bit for each option that the client gave */
-    struct text time; /* valid with one of TIMES: the argument after it. If the option came twice, the last one */
+    unsigned set;      /* enum option, one bit for each option that the client gave */
+    struct text time;  /* valid with one of TIMES: the argument after it. If the option came twice, the last one */
+    struct text value; /* valid with one of COMPARISONS, in the same way */
 };
 
 static const struct known_option *find_option(struct text argument)
@@ -65,15 +87,17 @@ static bool read_options(struct store_call *call, size_t first, unsigned permitt
     *options = (struct given_options){.set = 0};
     for (size_t i = first; i < call->count; i++) {
         const struct known_option *known = find_option(call->arguments[i]);
-        bool takes_time = known != NULL && (known->option & TIMES) != 0;
+        bool takes_argument = known != NULL && (known->option & (TIMES | COMPARISONS)) != 0;
         if (known == NULL || (known->option & permitted) == 0 || (known->excludes & options->set) != 0 ||
-            (takes_time && i + 1 == call->count)) {
+            (takes_argument && i + 1 == call->count)) {
             store_put_syntax_error(call);
             return false;
         }
         options->set |= known->option;
-        if (takes_time)
+        if ((known->option & TIMES) != 0)
             options->time = call->arguments[++i];
+        else if (takes_argument)
+            options->value = call->arguments[++i];
     }
     return true;
 }
@@ -89,6 +113,24 @@ static bool read_time(struct store_call *call, const char *command, const struct
     return (options->set & TIMES) == 0 || store_read_expiry(call, command, options->time, format, expiry_ms);
 }
 
+/* Refuses comparisons below their feature level, because an older member would find a syntax error in the same entry,
+ * and change nothing. Returns false after putting an error. */
+static bool check_level(struct store_call *call, const struct given_options *options)
+{
+    if ((options->set & COMPARISONS) == 0 || call->feature_level >= FEATURE_SCRIPTS)
+        return true;
+    store_put_level_error(call->out, FEATURE_SCRIPTS, call->feature_level);
+    return false;
+}
+
+/* Returns whether the key meets the condition, or there is none. key: NULL if it is absent. */
+static bool meets_condition(const struct key *key, const struct given_options *options)
+{
+    if ((options->set & COMPARISONS) != 0)
+        return has_value(key, options->value) == ((options->set & IFEQ) != 0);
+    return (options->set & (key != NULL ? NX : XX)) == 0;
+}
+
 /* ---- Whole values ---- */
 
 void store_get(struct store_call *call)
@@ -102,11 +144,11 @@ void store_set(struct store_call *call)
     struct given_options options;
     int64_t expiry_ms;
     if (!store_check_count(call, "set", 2, SIZE_MAX) || !read_options(call, 2, SET_OPTIONS, &options) ||
-        !read_time(call, "set", &options, &expiry_ms))
+        !check_level(call, &options) || !read_time(call, "set", &options, &expiry_ms))
         return;
     struct text name = call->arguments[0], value = call->arguments[1];
-    const struct key *present = (options.set & (NX | XX | GET)) != 0 ? find(call) : NULL;
-    bool wanted = (options.set & (present != NULL ? NX : XX)) == 0;
+    const struct key *present = (options.set & (CONDITIONS | GET)) != 0 ? find(call) : NULL;
+    bool wanted = meets_condition(present, &options);
     bool keeps_expiry = (options.set & KEEPTTL) != 0;
     bool expires = (options.set & TIMES) != 0 || (keeps_expiry && key_expires(find(call)));
     if (wanted && !store_may_hold(call, name, value.size, expires))
@@ -173,6 +215,37 @@ void store_getdel(struct store_call *call)
         return;
     store_put_value(call, find(call));
     keyspace_remove(call->keyspace, call->arguments[0]);
+}
+
+/* Removes the key if that is wanted, and answers how many keys were removed. */
+static void remove_if(struct store_call *call, bool wanted)
+{
+    if (wanted)
+        keyspace_remove(call->keyspace, call->arguments[0]);
+    reply_put_integer(call->out, wanted);
+}
+
+void store_delex(struct store_call *call)
+{
+    if (call->count != 1 && call->count != 3) {
+        store_put_count_error(call, "delex");
+        return;
+    }
+    const struct key *key = find(call);
+    if (key == NULL || call->count == 1) /* for an absent key, Redis does not check the condition */
+        remove_if(call, key != NULL);
+    else if (store_is_option(call->arguments[1], "IFEQ"))
+        remove_if(call, has_value(key, call->arguments[2]));
+    else if (store_is_option(call->arguments[1], "IFNE"))
+        remove_if(call, !has_value(key, call->arguments[2]));
+    else
+        reply_put_error(call->out, "ERR Invalid condition. Use IFEQ or IFNE");
+}
+
+void store_delifeq(struct store_call *call)
+{
+    if (store_check_count(call, "delifeq", 2, 2))
+        remove_if(call, has_value(find(call), call->arguments[1]));
 }
 
 void store_getex(struct store_call *call)

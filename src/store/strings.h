@@ -12,6 +12,8 @@ void store_setex(struct store_call *call);
 void store_psetex(struct store_call *call);
 void store_getset(struct store_call *call);
 void store_getdel(struct store_call *call);
+void store_delex(struct store_call *call);
+void store_delifeq(struct store_call *call);
 void store_getex(struct store_call *call);
 void store_append(struct store_call *call);
 void store_strlen(struct store_call *call);

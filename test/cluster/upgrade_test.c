@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/feature.h"
 #include "cluster/load.h"
 #include "cluster/serving.h"
 
@@ -17,10 +18,11 @@ static int level_of(struct cluster *cluster, int id)
     return atoi(at + strlen("raft_feature_level:"));
 }
 
-static bool has_level_2(struct cluster *cluster, void *context)
+static bool has_highest_level(struct cluster *cluster, void *context)
 {
     (void)context;
-    return level_of(cluster, 1) == 2 && level_of(cluster, 2) == 2 && level_of(cluster, 3) == 2;
+    return level_of(cluster, 1) == FEATURE_HIGHEST && level_of(cluster, 2) == FEATURE_HIGHEST &&
+           level_of(cluster, 3) == FEATURE_HIGHEST;
 }
 
 /* Restarts a node with another program, while clients write. */
@@ -52,7 +54,7 @@ Test(upgrade, brings_new_commands_when_the_last_node_has_it)
         cr_assert_eq(level_of(cluster, id), 1);
         replace(cluster, load, id, "MAILRAFTD");
     }
-    cluster_wait(cluster, "feature level 2", has_level_2, NULL);
+    cluster_wait(cluster, "the highest feature level", has_highest_level, NULL);
     assert_answer_of(cluster, 2, "1", "MOVE begun 1");
 
     /* The way back is closed: an older program would skip commands, and its data would part from the others'. */

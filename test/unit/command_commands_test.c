@@ -114,12 +114,13 @@ static void check_facts(const struct real_redis *redis, struct client *client, c
     free(theirs);
 }
 
-/* Returns whether redis-server 7.0 has the command. RAFT is ours, SENTINEL belongs to another program, and two commands
- * to 7.2. */
+/* Returns whether redis-server 7.0 has the command. RAFT is ours, SENTINEL belongs to another program, and the others
+ * to later versions. */
 static bool is_of_redis(const struct command *command)
 {
     return strncmp(command->name, "raft", 4) != 0 && strncmp(command->name, "sentinel", 8) != 0 &&
-           strcmp(command->name, "client|setinfo") != 0 && strcmp(command->name, "client|no-touch") != 0;
+           strcmp(command->name, "client|setinfo") != 0 && strcmp(command->name, "client|no-touch") != 0 &&
+           command->op != STORE_DELEX && command->op != STORE_DELIFEQ;
 }
 
 Test(command_commands, every_fact_about_a_command_is_that_of_redis)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/feature.h"
 #include "base/memory.h"
 #include "check.h"
 #include "unit/bare_store.h"
@@ -114,6 +115,46 @@ Test(strings, a_client_that_speaks_resp3_gets_its_null)
     assert_answer("getset a 1", "_");
 }
 
+Test(strings, set_with_ifeq_renews_only_a_lock_that_is_still_ones_own)
+{
+    assert_answer("set leader a ifeq a px 10000", "$-1");
+    assert_answer("set leader a ifeq ''", "$-1");
+    assert_answer("set leader a nx px 5", "+OK");
+    assert_answer("set leader b ifeq b px 10000", "$-1");
+    assert_answer("set leader b ifeq ab get", "$1 a");
+    assert_answer("pttl leader", ":5");
+    assert_answer("set leader a ifeq a px 10000", "+OK");
+    assert_answer("pttl leader", ":10000");
+    bare.time_us += 10001000;
+    assert_answer("set leader a ifeq a px 10000", "$-1");
+}
+
+Test(strings, set_with_ifne_sets_a_key_that_is_absent_or_has_another_value)
+{
+    assert_answer("set a 1 ifne 1", "+OK");
+    assert_answer("set a 2 ifne 1", "$-1");
+    assert_answer("set a 3 ifne 2 get", "$1 1");
+    assert_answer("get a", "$1 3");
+}
+
+Test(strings, set_takes_only_one_kind_of_condition)
+{
+    assert_answer("set a 1 ifeq", "-ERR syntax error");
+    assert_answer("set a 1 ifeq 1 ifne 2", "-ERR syntax error");
+    assert_answer("set a 1 nx ifeq 1", "-ERR syntax error");
+    assert_answer("set a 1 ifne 1 xx", "-ERR syntax error");
+    assert_answer("getex a ifeq 1", "-ERR syntax error");
+}
+
+Test(strings, below_their_feature_level_the_comparisons_of_set_change_nothing)
+{
+    bare.feature_level = FEATURE_SCRIPTS - 1;
+    assert_answer("set a 1", "+OK");
+    cr_assert_not_null(strstr(bare_ask("set a 2 ifeq 1"), "needs feature level 3"));
+    cr_assert_not_null(strstr(bare_ask("set a 2 ifne 2"), "needs feature level 3"));
+    assert_answer("get a", "$1 1");
+}
+
 Test(strings, setnx_returns_whether_it_has_set_the_value)
 {
     assert_answer("setnx a 1", ":1");
@@ -148,6 +189,38 @@ Test(strings, getdel_returns_the_value_and_removes_the_key)
     assert_answer("set a 1", "+OK");
     assert_answer("getdel a", "$1 1");
     assert_answer("exists a", ":0");
+}
+
+Test(strings, delex_and_delifeq_remove_a_key_only_if_it_meets_the_condition)
+{
+    assert_answer("mset a 1 b 1 c 1 d ''", "+OK");
+    assert_answer("delex a ifeq", "-ERR wrong number of arguments for 'delex' command");
+    assert_answer("delex a ifdeq 1", "-ERR Invalid condition. Use IFEQ or IFNE");
+    assert_answer("delex a ifeq 2", ":0");
+    assert_answer("delex a ifeq 1", ":1");
+    assert_answer("delex b ifne 1", ":0");
+    assert_answer("delex b ifne 2", ":1");
+    assert_answer("delex b ifne 2", ":0");
+    assert_answer("delex c", ":1");
+    assert_answer("delifeq d 1", ":0");
+    assert_answer("delifeq d ''", ":1");
+    assert_answer("delifeq d ''", ":0");
+    assert_answer("dbsize", ":0");
+}
+
+Test(strings, a_comparison_looks_at_every_piece_of_a_value)
+{
+    static uint8_t value[2 * PIECE_BYTES + 1];
+    const struct text arguments[] = {bare_text("a"), {value, sizeof value}};
+    for (size_t i = 0; i < sizeof value; i++)
+        value[i] = (uint8_t)(i % 251);
+    cr_assert_str_eq(bare_ask_op(STORE_SET, arguments, 2), "+OK");
+    for (size_t i = 0; i < sizeof value; i += PIECE_BYTES / 2) {
+        value[i]++;
+        cr_assert_str_eq(bare_ask_op(STORE_DELIFEQ, arguments, 2), ":0", "%zu", i);
+        value[i]--;
+    }
+    cr_assert_str_eq(bare_ask_op(STORE_DELIFEQ, arguments, 2), ":1");
 }
 
 Test(strings, getex_changes_when_a_value_expires)
