@@ -1,0 +1,50 @@
+/* cage.h - holds a Lua state, and bounds its time, its memory and its use of the C stack.
+ *
+ * A script can catch every Lua error. So the cage raises none when a bound is reached. It aborts instead: it jumps out
+ * of Lua, and frees all of the state's memory. The next cage_run() makes a new state.
+ *
+ * Ownership: every call of Lua or of cage_work() may abort. So code in the cage must keep nothing in local variables
+ *            that would have to be freed.
+ * Limits:    the cage gets control between Lua's instructions, and when Lua calls or allocates. It cannot interrupt
+ *            the rehashing of one table, which is slow if the keys were crafted to collide. */
+#ifndef STORE_CAGE_H
+#define STORE_CAGE_H
+
+#include <lua5.1/lauxlib.h>
+
+#include "store/interpreter.h"
+
+enum cage_end { CAGE_DONE, CAGE_STOPPED, CAGE_NO_MEMORY, CAGE_NO_STACK };
+
+struct cage;
+
+/* furnish: is called for every new state. */
+struct cage *cage_new(size_t bytes_max, void (*furnish)(lua_State *lua, void *context), void *context);
+void cage_free(struct cage *cage);
+
+/* Calls a task, which must catch its Lua errors. Keeps the state for the next task, unless it has become large. */
+enum cage_end cage_run(struct cage *cage, const struct script_host *host, void (*task)(lua_State *lua, void *context));
+
+/* The remaining functions are for code that runs in the cage. */
+
+/* Counts the work of a C function, and checks the bounds. A step is about as much work as looking at one byte. */
+void cage_work(lua_State *lua, size_t steps);
+
+/* Aborts if this many bytes exceed the limit. Otherwise counts them as work. */
+void cage_admit(lua_State *lua, size_t bytes);
+
+/* Calls cage_admit() for all strings on the stack together. A script can pass one large string thousands of times. */
+void cage_admit_arguments(lua_State *lua);
+
+/* Must be called before a coroutine is made. */
+void cage_expect_coroutine(lua_State *lua);
+
+/* Works like lua_pcall() with one argument and one result, for a C function that uses malloc(). An abort waits until
+ * the function has ended. input: a Lua string that the function parses, or empty. An abort fills it with zeros, so that
+ * the function ends soon. */
+int cage_call_foreign(lua_State *lua, struct text input);
+
+/* Works like luaL_loadbuffer(), but can be stopped, and accepts no bytecode. */
+int cage_compile(lua_State *lua, struct text source, const char *name);
+
+#endif
