@@ -243,7 +243,7 @@ static bool add_when_complete(struct load *load)
 static bool read_key(struct load *load, struct rest *rest)
 {
     const uint8_t *head = take(rest, KEY_HEAD_BYTES - 1);
-    if (head == NULL || head[0] >= DATABASE_COUNT || head[1] > 1 || databases_secret(load->databases) == NULL)
+    if (head == NULL || head[0] >= KEYSPACE_COUNT || head[1] > 1 || databases_secret(load->databases) == NULL)
         return false;
     struct text name = {.size = bytes_get_u32(head + 2)};
     load->large_size = bytes_get_u32(head + 6);

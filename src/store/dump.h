@@ -26,7 +26,7 @@
  *
  *                    A key:
  *                 0  02                               u8   kind of record
- *                 1  00                               u8   database
+ *                 1  00                               u8   database, or a keyspace of scripts
  *                 2  00                               u8   1: its value is raw (key_is_raw)
  *                 3  01 00 00 00                      u32  size of its name
  *                 7  02 00 00 00                      u32  size of its value

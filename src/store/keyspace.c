@@ -85,12 +85,23 @@ struct walk {
     bool active;
     uint64_t index; /* the last log entry before the walk: later ones must not show */
     struct cursor cursor;
-    struct key *kept[DATABASE_COUNT]; /* keys that changed before the walk came to them */
+    struct key *kept[KEYSPACE_COUNT]; /* keys that changed before the walk came to them */
     size_t kept_bytes;
 };
 
+/* A key or a keyspace as it was before a change that will be undone. */
+struct former {
+    struct former *earlier;
+    struct keyspace *keyspace;
+    size_t bytes;
+    struct key *key;         /* NULL: the keyspace was cleared ... */
+    struct keyspace cleared; /* ... and held this */
+    uint64_t hash;
+    bool was_absent; /* `key` only holds the name */
+};
+
 struct databases {
-    struct keyspace keyspaces[DATABASE_COUNT];
+    struct keyspace keyspaces[KEYSPACE_COUNT];
     bool has_secret;
     uint8_t secret[KEYSPACE_SECRET_BYTES];
     struct moment moment;
@@ -98,6 +109,7 @@ struct databases {
     struct waste *waste;
     size_t waste_bytes; /* of the keys in it */
     struct walk walk;
+    struct journal *journal; /* NULL: changes are for good */
     struct versions versions;
     struct removal *removals; /* a ring of the last ones: number n is at n % REMOVALS_MAX */
     size_t removal_count;     /* how many there ever were */
@@ -131,7 +143,12 @@ static void **find_link(const struct keyspace *keyspace, uint64_t hash, struct t
     void **link = JudyLGet(keyspace->keys, hash, PJE0);
     while (link != NULL && *link != NULL && !text_equals(key_name(*link), name))
         link = &((struct key *)*link)->next;
-    return link != NULL && *link != NULL ? link : NULL;
+    bool found = link != NULL && *link != NULL;
+    const struct journal *journal = keyspace->databases->journal;
+    if (journal != NULL)
+        journal->looked_up(journal->context, number_of(keyspace), name, hash ^ number_of(keyspace),
+                           found && !key_is_gone(keyspace, *link));
+    return found ? link : NULL;
 }
 
 static void judy_delete(void **array, Word_t index)
@@ -201,7 +218,7 @@ static struct key *unlink_key(struct keyspace *keyspace, uint64_t hash, void **l
     keyspace->digest -= key_fingerprint(key, false);
     keyspace->bytes -= key_memory_bytes(key);
     keyspace->count--;
-    if (key->version > databases->versions.forgotten)
+    if (key->version > databases->versions.forgotten && databases->journal == NULL)
         databases_add_removal(databases,
                               (struct removal){hash ^ number_of(keyspace), key->version, databases->moment.index});
     *link = key->next;
@@ -210,7 +227,7 @@ static struct key *unlink_key(struct keyspace *keyspace, uint64_t hash, void **l
     return key;
 }
 
-/* ---- Keys that the walk has not reached ---- */
+/* ---- Keys that are about to change, and that the walk or the journal still needs ---- */
 
 /* Returns whether the walk must still visit a key. A later version shows that the key is new, or was kept already. */
 static bool is_ahead(const struct walk *walk, struct cursor walked, size_t database, uint64_t hash,
@@ -236,13 +253,38 @@ static void keep_key(struct walk *walk, size_t database, struct key *key)
     walk->kept_bytes += kept_bytes_of(key);
 }
 
-/* Frees a key that was taken out of the tables, or keeps it for the walk. */
-static void release_key(struct keyspace *keyspace, uint64_t hash, struct key *key)
+static void add_former(struct keyspace *keyspace, struct former former)
 {
+    struct journal *journal = keyspace->databases->journal;
+    former.earlier = journal->newest;
+    former.keyspace = keyspace;
+    former.bytes = sizeof former + key_memory_bytes(former.key) + former.cleared.bytes;
+    journal->newest = memory_new(sizeof former);
+    *journal->newest = former;
+    journal->bytes += former.bytes;
+    journal->changes++;
+}
+
+/* Offers a key that is about to change or go to the journal, or else to the walk. Returns whether it was taken over. */
+static bool keep_if_needed(struct keyspace *keyspace, uint64_t hash, struct key *key)
+{
+    struct journal *journal = keyspace->databases->journal;
     struct walk *walk = &keyspace->databases->walk;
-    if (is_ahead(walk, walk->cursor, number_of(keyspace), hash, key))
+    if (journal != NULL)
+        journal->changes++;
+    if (journal != NULL && key->version != journal->version)
+        add_former(keyspace, (struct former){.key = key, .hash = hash});
+    else if (is_ahead(walk, walk->cursor, number_of(keyspace), hash, key))
         keep_key(walk, number_of(keyspace), key);
     else
+        return false;
+    return true;
+}
+
+/* Frees a key that was taken out of the tables, unless it is still needed. */
+static void release_key(struct keyspace *keyspace, uint64_t hash, struct key *key)
+{
+    if (!keep_if_needed(keyspace, hash, key))
         key_free(key);
 }
 
@@ -262,7 +304,7 @@ static void **find_living(struct keyspace *keyspace, uint64_t hash, struct text 
 struct databases *databases_new(void)
 {
     struct databases *databases = memory_new(sizeof *databases);
-    for (size_t i = 0; i < DATABASE_COUNT; i++)
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
         databases->keyspaces[i].databases = databases;
     databases->soonest_ms = KEY_STAYS;
     return databases;
@@ -270,7 +312,7 @@ struct databases *databases_new(void)
 
 struct keyspace *databases_at(const struct databases *databases, size_t number)
 {
-    assert(number < DATABASE_COUNT);
+    assert(number < KEYSPACE_COUNT);
     return (struct keyspace *)&databases->keyspaces[number];
 }
 
@@ -290,7 +332,7 @@ const uint8_t *databases_secret(const struct databases *databases)
 size_t databases_bytes(const struct databases *databases)
 {
     size_t bytes = EMPTY_BYTES;
-    for (size_t i = 0; i < DATABASE_COUNT; i++)
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
         bytes += databases->keyspaces[i].bytes;
     return bytes;
 }
@@ -363,7 +405,7 @@ void databases_set_versions(struct databases *databases, const struct versions *
 uint64_t databases_digest(const struct databases *databases)
 {
     uint64_t sum = databases->digest + fingerprint_of_versions(&databases->versions);
-    for (size_t i = 0; i < DATABASE_COUNT; i++)
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
         sum += (2 * i + 1) * databases->keyspaces[i].digest;
     return sum;
 }
@@ -382,7 +424,7 @@ uint64_t databases_digest_anew(const struct databases *databases)
         sum += fingerprint_of_secret(databases->secret);
     for (size_t i = 0; i < databases_removals(databases); i++)
         sum += fingerprint_of_removal(removal_at(databases, i));
-    for (size_t i = 0; i < DATABASE_COUNT; i++) {
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++) {
         uint64_t keys = 0;
         keyspace_walk(&databases->keyspaces[i], 0, add_fingerprint, &keys);
         sum += (2 * i + 1) * keys;
@@ -422,7 +464,11 @@ struct key *keyspace_find(const struct keyspace *keyspace, struct text name)
 
 bool key_is_gone(const struct keyspace *keyspace, const struct key *key)
 {
-    return key->expires && key_expiry_ms(key) <= keyspace->databases->moment.time_us / US_PER_MS;
+    const struct databases *databases = keyspace->databases;
+    bool is_gone = key->expires && key_expiry_ms(key) <= databases->moment.time_us / US_PER_MS;
+    if (is_gone && databases->journal != NULL)
+        databases->journal->met_expired = true;
+    return is_gone;
 }
 
 size_t key_memory_bytes(const struct key *key)
@@ -452,9 +498,14 @@ uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*e
  *
  * A key may have been set and removed again since WATCH. Then its removal is remembered, unless it is long ago. */
 
+uint64_t keyspace_watched(uint64_t index, bool is_there)
+{
+    return index << 1 | is_there;
+}
+
 uint64_t keyspace_watch(const struct keyspace *keyspace, struct text name)
 {
-    return keyspace->databases->moment.index << 1 | (keyspace_find(keyspace, name) != NULL);
+    return keyspace_watched(keyspace->databases->moment.index, keyspace_find(keyspace, name) != NULL);
 }
 
 /* Returns whether an absent key was there at some time after the entry `since`, or may have been. */
@@ -462,6 +513,8 @@ static bool was_there(const struct keyspace *keyspace, uint64_t hash, uint64_t s
 {
     struct databases *databases = keyspace->databases;
     const struct versions *versions = &databases->versions;
+    if (number_of(keyspace) >= DATABASE_COUNT)
+        return false; /* nobody cares about a script that came and went */
     if (versions->forgotten > since || versions->cleared[number_of(keyspace)] > since)
         return true;
     for (size_t i = databases->removal_count, left = databases_removals(databases); left > 0; left--) {
@@ -495,20 +548,18 @@ static void set_version(struct keyspace *keyspace, struct key *key, uint64_t ind
         keyspace->databases->versions.newest = index;
 }
 
-/* Takes the key at the link out of the sums, because it is about to change. If the walk has not reached it, a copy
+/* Takes the key at the link out of the sums, because it is about to change. If it is still needed as it is, a copy
  * takes its place. */
 static void begin_change(struct keyspace *keyspace, uint64_t hash, void **link)
 {
-    struct key *key = *link;
-    struct walk *walk = &keyspace->databases->walk;
+    struct key *key = *link, *next = key->next;
     keyspace->digest -= key_fingerprint(key, false);
     keyspace->bytes -= key_memory_bytes(key);
-    if (!is_ahead(walk, walk->cursor, number_of(keyspace), hash, key))
+    if (!keep_if_needed(keyspace, hash, key))
         return;
     struct key *copy = key_copy(key, key_name(key));
-    copy->next = key->next;
+    copy->next = next;
     *link = copy;
-    keep_key(walk, number_of(keyspace), key);
 }
 
 static struct key *end_change(struct keyspace *keyspace, void **link, uint64_t index)
@@ -532,6 +583,10 @@ static void change_expiry(struct keyspace *keyspace, uint64_t hash, void **link,
 /* Adds a key that the log entry `index` makes. */
 static struct key *add_new(struct keyspace *keyspace, uint64_t hash, struct key *key, uint64_t index)
 {
+    if (keyspace->databases->journal != NULL) {
+        struct key *name = key_new(key_name(key), (struct text){NULL, 0});
+        add_former(keyspace, (struct former){.key = name, .hash = hash, .was_absent = true});
+    }
     set_version(keyspace, key, index);
     link_key(keyspace, hash, key);
     return key;
@@ -540,7 +595,7 @@ static struct key *add_new(struct keyspace *keyspace, uint64_t hash, struct key 
 struct key *keyspace_put(struct keyspace *keyspace, struct text name, struct text value, bool keep_expiry,
                          uint64_t index)
 {
-    assert(keyspace->databases->has_secret);
+    assert(keyspace->databases->has_secret || keyspace->databases->journal != NULL);
     uint64_t hash = hash_of(keyspace, name);
     void **link = find_living(keyspace, hash, name);
     if (link == NULL)
@@ -613,19 +668,79 @@ bool keyspace_add(struct keyspace *keyspace, struct key *key)
     return true;
 }
 
+/* Leaves the tables of a keyspace to be freed in portions. */
+static void add_waste(const struct keyspace *keyspace)
+{
+    struct databases *databases = keyspace->databases;
+    struct waste *waste = memory_new(sizeof *waste);
+    *waste =
+        (struct waste){databases->waste, keyspace->keys, keyspace->dues, number_of(keyspace),
+                       databases->walk.active ? databases->walk.cursor : (struct cursor){.database = KEYSPACE_COUNT}};
+    databases->waste = waste;
+    databases->waste_bytes += keyspace->bytes;
+}
+
 void keyspace_clear(struct keyspace *keyspace)
 {
     struct databases *databases = keyspace->databases;
     if (keyspace->count == 0)
         return; /* nobody who watches an absent key notices */
-    struct waste *waste = memory_new(sizeof *waste);
-    *waste =
-        (struct waste){databases->waste, keyspace->keys, keyspace->dues, number_of(keyspace),
-                       databases->walk.active ? databases->walk.cursor : (struct cursor){.database = DATABASE_COUNT}};
-    databases->waste = waste;
-    databases->waste_bytes += keyspace->bytes;
-    databases->versions.cleared[number_of(keyspace)] = databases->versions.newest;
+    if (databases->journal != NULL)
+        add_former(keyspace, (struct former){.cleared = *keyspace});
+    else
+        add_waste(keyspace);
+    if (number_of(keyspace) < DATABASE_COUNT)
+        databases->versions.cleared[number_of(keyspace)] = databases->versions.newest;
     *keyspace = (struct keyspace){.databases = databases};
+}
+
+/* ---- Undoing ---- */
+
+void databases_open_journal(struct databases *databases, struct journal *journal, int64_t time_us)
+{
+    assert(databases->journal == NULL);
+    journal->versions = databases->versions;
+    journal->moment = databases->moment;
+    databases->journal = journal;
+    databases_set_moment(databases, (struct moment){databases->moment.index, time_us});
+}
+
+/* Undoes one change. All later ones must be undone already. */
+static void put_back(const struct former *former)
+{
+    struct keyspace *keyspace = former->keyspace;
+    if (former->key == NULL) {
+        assert(keyspace->count == 0);
+        *keyspace = former->cleared;
+        return;
+    }
+    void **link = find_link(keyspace, former->hash, key_name(former->key));
+    if (link != NULL)
+        key_free(unlink_key(keyspace, former->hash, link));
+    if (former->was_absent)
+        key_free(former->key);
+    else
+        link_key(keyspace, former->hash, former->key);
+}
+
+void databases_undo(struct databases *databases, const struct former *newest)
+{
+    struct journal *journal = databases->journal;
+    while (journal->newest != newest) {
+        struct former *former = journal->newest;
+        put_back(former);
+        journal->newest = former->earlier;
+        journal->bytes -= former->bytes;
+        memory_free(former);
+    }
+}
+
+void databases_close_journal(struct databases *databases)
+{
+    databases_undo(databases, NULL);
+    databases->versions = databases->journal->versions;
+    databases->moment = databases->journal->moment;
+    databases->journal = NULL;
 }
 
 /* ---- Freeing what is gone ---- */
@@ -654,7 +769,7 @@ static size_t remove_expired(struct databases *databases, size_t most)
     if (now_ms < databases->soonest_ms)
         return 0;
     databases->soonest_ms = KEY_STAYS;
-    for (size_t i = 0; i < DATABASE_COUNT; i++) {
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++) {
         struct keyspace *keyspace = &databases->keyspaces[i];
         for (; first_due_ms(keyspace) <= now_ms && removed < most; removed++) {
             int64_t time_ms;
@@ -722,7 +837,7 @@ void databases_free(struct databases *databases)
     if (databases == NULL)
         return;
     databases_end_walk(databases);
-    for (size_t i = 0; i < DATABASE_COUNT; i++)
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
         keyspace_clear(&databases->keyspaces[i]);
     while (databases->waste != NULL)
         free_waste(databases, SIZE_MAX);
@@ -743,7 +858,7 @@ void databases_tidy(struct databases *databases, int64_t passed_us)
 int64_t databases_deadline_us(const struct databases *databases)
 {
     int64_t first_ms = KEY_STAYS;
-    for (size_t i = 0; i < DATABASE_COUNT; i++)
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
         if (first_due_ms(&databases->keyspaces[i]) < first_ms)
             first_ms = first_due_ms(&databases->keyspaces[i]);
     if (databases->waste != NULL || first_ms <= databases->moment.time_us / US_PER_MS)
@@ -758,14 +873,14 @@ void databases_begin_walk(struct databases *databases)
     assert(!databases->walk.active);
     databases->walk = (struct walk){.active = true, .index = databases->moment.index};
     for (struct waste *waste = databases->waste; waste != NULL; waste = waste->next)
-        waste->walked.database = DATABASE_COUNT; /* it was cleared before */
+        waste->walked.database = KEYSPACE_COUNT; /* it was cleared before */
 }
 
 /* Returns whether a keyspace was cleared before the walk came to its end. */
 static bool has_unseen_waste(const struct databases *databases)
 {
     const struct waste *waste = databases->waste;
-    while (waste != NULL && waste->walked.database == DATABASE_COUNT)
+    while (waste != NULL && waste->walked.database == KEYSPACE_COUNT)
         waste = waste->next;
     return waste != NULL;
 }
@@ -775,7 +890,7 @@ static bool visit_kept(struct walk *walk, bool (*each)(void *context, size_t dat
                        void *context)
 {
     bool more = true;
-    for (size_t i = 0; i < DATABASE_COUNT; i++)
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
         while (more && walk->kept[i] != NULL) {
             struct key *key = walk->kept[i];
             walk->kept[i] = key->next;
@@ -819,7 +934,7 @@ bool databases_walk(struct databases *databases, bool (*each)(void *context, siz
 {
     struct walk *walk = &databases->walk;
     while (visit_kept(walk, each, context)) {
-        if (walk->cursor.database < DATABASE_COUNT) {
+        if (walk->cursor.database < KEYSPACE_COUNT) {
             if (!visit_database(databases, each, context))
                 return true;
         } else if (has_unseen_waste(databases)) {
@@ -835,7 +950,7 @@ bool databases_walk(struct databases *databases, bool (*each)(void *context, siz
 
 void databases_end_walk(struct databases *databases)
 {
-    for (size_t i = 0; i < DATABASE_COUNT; i++)
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
         for (struct key *key = databases->walk.kept[i], *next; key != NULL; key = next) {
             next = key->next;
             key_free(key);

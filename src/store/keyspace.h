@@ -1,7 +1,7 @@
 /* keyspace.h - the data of the key-value store, in memory: keys with their values, versions and expiry times.
  *
  * There are DATABASE_COUNT databases, numbered from 0. A keyspace holds the keys of one of them. `struct databases`
- * holds all keyspaces, and what they share.
+ * holds all keyspaces, and what they share. Two more keyspaces hold scripts (scripts.h). Clients cannot select them.
  *
  * Threads:   there are no locks. Only one thread at a time may use the databases.
  * Ownership: the keyspaces belong to the databases, and live as long as these. Names and values are copied in. The
@@ -31,6 +31,7 @@
 #include "store/key.h"
 
 #define DATABASE_COUNT        16
+#define KEYSPACE_COUNT        (DATABASE_COUNT + 2)
 #define KEYSPACE_SECRET_BYTES 16
 #define KEYSPACE_PLACE_BITS   52
 #define KEYSPACE_VALUE_MAX    (512u * 1024 * 1024) /* bytes of a name or a value, as in Redis (proto-max-bulk-len) */
@@ -56,7 +57,7 @@ struct removal {
 
 struct databases *databases_new(void);
 void databases_free(struct databases *databases);                                /* NULL is fine */
-struct keyspace *databases_at(const struct databases *databases, size_t number); /* number: below DATABASE_COUNT */
+struct keyspace *databases_at(const struct databases *databases, size_t number); /* number: below KEYSPACE_COUNT */
 
 /* Sets the secret of the hash. Call it once, before the first key is added. */
 void databases_set_secret(struct databases *databases, const uint8_t secret[KEYSPACE_SECRET_BYTES]);
@@ -117,6 +118,7 @@ size_t key_memory_bytes(const struct key *key); /* its share of keyspace_bytes()
 
 /* Returns what WATCH remembers of a key: whether it is there at the present moment. */
 uint64_t keyspace_watch(const struct keyspace *keyspace, struct text name);
+uint64_t keyspace_watched(uint64_t index, bool is_there); /* its result after the entry `index` */
 /* Returns whether a key is as it was when keyspace_watch() returned `watched`. */
 bool keyspace_is_unchanged(const struct keyspace *keyspace, struct text name, uint64_t watched);
 
@@ -163,5 +165,33 @@ bool databases_walk(struct databases *databases, bool (*each)(void *context, siz
                     void *context);
 void databases_end_walk(struct databases *databases);           /* also ends a walk that is not complete */
 size_t databases_walk_bytes(const struct databases *databases); /* memory of the keys that are kept for the walk */
+
+/* ---- Changes that will be undone, for a trial (trial.h) ----
+ *
+ * While the journal is open, it keeps every key that is about to change. The caller must neither walk on nor tidy. */
+
+struct journal {
+    /* Called whenever a name is looked up, and so before its key changes. id: the same for the same name and
+     * database. */
+    void (*looked_up)(void *context, size_t database, struct text name, uint64_t id, bool is_there);
+    void *context;
+
+    /* The caller passes this as the `index` of all changes, and raises it whenever it notes `newest` for a later
+     * databases_undo(). A key is kept only once for each version. It must be above the versions of all keys. */
+    uint64_t version;
+
+    /* The keyspaces write the rest. */
+    struct former *newest;    /* a list of what was kept; NULL: nothing */
+    size_t bytes;             /* memory of this list */
+    uint64_t changes;         /* grows with every change */
+    bool met_expired;         /* a key counted as absent, although no entry has removed it yet */
+    struct versions versions; /* these two: as they were when the journal was opened */
+    struct moment moment;
+};
+
+/* Opens a journal, which is borrowed until it is closed. Meanwhile keys expire by time_us. */
+void databases_open_journal(struct databases *databases, struct journal *journal, int64_t time_us);
+void databases_undo(struct databases *databases, const struct former *newest); /* until this is the newest again */
+void databases_close_journal(struct databases *databases);                     /* undoes all changes */
 
 #endif
