@@ -30,8 +30,8 @@
  *            stands still while no node runs. Every entry carries it. If something in the state expires, it is gone as
  *            soon as an entry's time has reached the expiry. Clients may also name a date. It refers to the wall clock,
  *            which may jump, and which shows the cluster's time plus wall_offset_us.
- * Threads:   one thread calls all functions but prepare, one at a time. Another thread calls prepare, possibly at the
- *            same moment. So prepare must not touch the state.
+ * Threads:   one thread calls prepare and needs_trial. Another thread calls all other functions, one at a time, and
+ *            possibly at the same moment. So those two must not touch the state.
  * Ownership: a function may use its arguments until it returns, and must not keep them. The caller frees all buffers.
  * Source:    Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)", section 2;
  *            for snapshots section 7.
@@ -93,7 +93,7 @@ enum mailraft_room {
 struct mailraft_proposal {
     const void *request; /* the client's bytes */
     size_t size;
-    int64_t time_us;           /* the cluster's time; the entry will carry the same */
+    int64_t time_us;           /* the cluster's time; the entry will carry the same, unless there is a trial */
     int64_t wall_offset_us;    /* the entry will carry the same */
     size_t memory_bytes;       /* what apply reported last, plus the size of logged commands that are not committed */
     uint64_t memory_bytes_max; /* how much the state may take: the least that a member has; UINT64_MAX: no limit */
@@ -134,6 +134,21 @@ struct mailraft_standing {
      * about once a second, to find one whose state is wrong. It should be cheap: update it with each change. 0 at all
      * times: the machine has none. */
     uint64_t digest;
+};
+
+/* The circumstances of a trial (see trial_begin). */
+struct mailraft_trial {
+    int64_t time_us; /* the cluster's time; the entry will carry the same or a later one */
+    int64_t wall_offset_us;
+    enum mailraft_room room;
+    size_t effects_bytes_max;
+    const _Atomic bool *cancelled; /* becomes true if this node stops leading, so that a long trial is in vain */
+};
+
+enum mailraft_verdict {
+    MAILRAFT_TRIED,    /* the command has run. Its answer counts if the trial holds */
+    MAILRAFT_REFUSED,  /* the command has no effect, and is not tried again. The client gets its answer at once */
+    MAILRAFT_POSTPONED /* the command has no effect and no answer yet. It will be the first one of the next trial */
 };
 
 struct mailraft_machine {
@@ -177,6 +192,29 @@ struct mailraft_machine {
      * &MAILRAFT_DAMAGED_ERROR, describes the problem in err->message, and returns false. The machine can be used again
      * only after the next first portion. */
     bool (*restore)(void *context, const void *bytes, size_t size, bool first, bool last, struct mailraft_error *err);
+
+    /* The next functions are for commands that cannot obey the rules for apply, such as scripts. All of them may be
+     * NULL. The leader runs such commands in a *trial*: on its own state, but only to find out what they do. It logs
+     * these effects instead of the commands.
+     *
+     * Other entries may come between the trial and its effects. So apply must check that the trial still *holds*: that
+     * nothing has changed which it has read. If it holds, apply carries out the effects and gives no answer. Otherwise
+     * apply changes nothing and gives any answer, and the leader tries the commands again. A trial must hold if no
+     * entry has come between. */
+
+    /* Returns whether a command that prepare has made needs a trial. */
+    bool (*needs_trial)(void *context, const void *command, size_t size);
+
+    /* Begins a trial. Only trial_run is called until trial_end. *trial->cancelled may be read until then. */
+    void (*trial_begin)(void *context, const struct mailraft_trial *trial);
+
+    /* Runs a command on the state that the trial's earlier commands have left, and appends its answer to `answer`,
+     * which is empty. The first command may be postponed only if the trial is cancelled. */
+    enum mailraft_verdict (*trial_run)(void *context, const void *command, size_t size, struct mailraft_buffer *answer);
+
+    /* Puts the state back as it was, and appends the command for the log to `effects`, which is empty. If that stays
+     * empty, the trial counts as a query. */
+    void (*trial_end)(void *context, struct mailraft_buffer *effects);
 };
 
 #endif

@@ -17,6 +17,18 @@ void letter_list_add(struct letter_list *list, struct letter *letter)
     list->last = letter;
 }
 
+void letter_list_join(struct letter_list *list, struct letter_list *more)
+{
+    if (more->first == NULL)
+        return;
+    if (list->first == NULL)
+        list->first = more->first;
+    else
+        list->last->next = more->first;
+    list->last = more->last;
+    more->first = NULL;
+}
+
 struct letter *letter_list_take(struct letter_list *list)
 {
     struct letter *letter = list->first;
@@ -61,6 +73,14 @@ void snapshot_free(struct snapshot *snapshot)
     memory_free(snapshot);
 }
 
+static void free_trial(struct letter *letter)
+{
+    letter_list_join(&letter->trial.tried, &letter->trial.untried);
+    while (letter->trial.tried.first != NULL)
+        letter_free(letter_list_take(&letter->trial.tried));
+    buffer_fini(&letter->trial.effects);
+}
+
 /* Frees what letters of this kind own, beside their entries. */
 static void free_contents(struct letter *letter)
 {
@@ -101,6 +121,11 @@ static void free_contents(struct letter *letter)
     case LETTER_READ:
     case LETTER_QUERY:
         buffer_fini(&letter->request);
+        buffer_fini(&letter->answer);
+        break;
+    case LETTER_TRY:
+    case LETTER_TRIED:
+        free_trial(letter);
         break;
     case LETTER_APPLY:
         memory_free(letter->waits);

@@ -70,6 +70,7 @@ enum letter_kind {
     LETTER_PART_SAVED,     /* the answer to LETTER_SAVE_PART [part: its offset is where the next part begins] */
     LETTER_SNAPSHOT_SAVED, /* a snapshot is durable, or was given up [saved] */
     LETTER_APPLIED,        /* the applier has applied entries [applied] */
+    LETTER_TRIED,          /* the answer to LETTER_TRY [trial] */
     LETTER_ROOM,           /* the disk has more or less room for the log than before [room, error: why; or NULL] */
 
     /* To the server, in the clients' lane. */
@@ -79,6 +80,9 @@ enum letter_kind {
     LETTER_ADMIN,         /* an operator's request about the members (admin.h) [request, proposer, view] */
     LETTER_STATUS_WANTED, /* the watcher wants a LETTER_STATUS */
     LETTER_SAVE_WANTED,   /* a client wants a snapshot of this node's state [index: its last write] */
+
+    /* Among the queries that wait in the server. */
+    LETTER_CONFIRM, /* does this node still lead? [proposer] */
 
     /* To the scribe, in the inner lane. */
     LETTER_SAVE_BALLOT,  /* make a term and a vote durable [number, ballot] */
@@ -105,6 +109,7 @@ enum letter_kind {
     /* To the applier, in the inner lane. */
     LETTER_APPLY,         /* apply entries, and answer the proposers that wait for them [entries, waits, wait_count] */
     LETTER_QUERY,         /* answer a query [number, request, proposer, time_us] */
+    LETTER_TRY,           /* run commands in a trial (raft/trials.h) [trial: given, untried] */
     LETTER_SAVE_SNAPSHOT, /* begin a snapshot of the state after the entries before this letter [saved] */
     LETTER_LOAD_SNAPSHOT, /* replace the state by a snapshot [saved] */
 
@@ -205,8 +210,8 @@ struct wait {
 
 /* The outcome of a request. */
 enum outcome {
-    OUTCOME_APPLIED,      /* it is on disk on a majority, and has been applied; bytes: the state machine's answer */
-    OUTCOME_REFUSED,      /* the state machine's `prepare` has refused it; bytes: its answer */
+    OUTCOME_APPLIED,      /* its effects are on disk on a majority, and applied; bytes: the state machine's answer */
+    OUTCOME_REFUSED,      /* the state machine has refused it; bytes: its answer */
     OUTCOME_NOT_EXECUTED, /* it never was and never will be executed: it did not get into the log, or not for good */
     OUTCOME_UNCERTAIN,    /* it may have been logged, and this node cannot find out what became of it */
     OUTCOME_TOO_LARGE,    /* it does not fit into an entry, and was not executed */
@@ -263,6 +268,11 @@ struct status {
     struct members configured;      /* the members of the newest CONFIG entry; count 0: there is none */
     int member_count;
     struct member_status members[MEMBERS_MAX]; /* sorted by id */
+};
+
+/* Letters that go to the same pile, the oldest first. All zeros: an empty list. */
+struct letter_list {
+    struct letter *first, *last; /* last is valid only if first is not NULL */
 };
 
 struct letter {
@@ -341,7 +351,13 @@ struct letter {
             raft_index index; /* LETTER_REPLICAS: the entry. LETTER_READ: the server notes here which entry must be
                                * applied before the query */
             int64_t time_us;  /* the cluster's time for which the query is answered */
+            struct mailraft_buffer answer; /* LETTER_PROPOSE: of its last trial */
         };
+        struct {
+            struct mailraft_trial given;
+            struct letter_list tried, untried; /* a LETTER_PROPOSE for each command, in this order */
+            struct mailraft_buffer effects;
+        } trial;
         struct status *status;
         struct {
             size_t wait_count;
@@ -357,12 +373,8 @@ struct letter {
     };
 };
 
-/* Letters that go to the same pile, the oldest first. All zeros: an empty list. */
-struct letter_list {
-    struct letter *first, *last; /* last is valid only if first is not NULL */
-};
-
-void letter_list_add(struct letter_list *list, struct letter *letter); /* at the end */
+void letter_list_add(struct letter_list *list, struct letter *letter);     /* at the end */
+void letter_list_join(struct letter_list *list, struct letter_list *more); /* moves `more` to the end */
 struct letter *letter_list_take(struct letter_list *list); /* removes and returns the oldest; NULL: the list is empty */
 
 struct letter *letter_new(enum letter_kind kind); /* all other fields are zero */

@@ -15,6 +15,8 @@
 #define GATHER_BYTES        (64 * 1024)        /* answers that leave together; a larger one leaves at once */
 #define UNHANDLED_BYTES_MAX (16 * 1024 * 1024) /* large answers that have left, and that nobody has handled yet */
 #define LARGE_BYTES         1024               /* smaller answers are not counted: the questions are bounded */
+#define TRIAL_US            5000               /* a trial takes no more commands after this time ... */
+#define TRIAL_BYTES         (1024 * 1024)      /* ... or after this many bytes of answers */
 #define PORTION_BYTES       (64 * 1024)        /* of a snapshot */
 #define PORTIONS_AHEAD      64                 /* at most this many portions wait for the keeper: some 4 MiB */
 #define PAUSE_FACTOR        30                 /* a pause lasts this many times as long as the portion before it took */
@@ -33,6 +35,7 @@ struct applier {
     struct thread thread;
 
     _Atomic uint64_t calls; /* of the state machine: how many have begun and how many have ended, together */
+    _Atomic bool cancelled; /* the present trial; written by the server's thread */
 
     /* Only for the applier's thread. */
     raft_index applied_index;
@@ -88,6 +91,19 @@ void applier_reply(const struct proposer *proposer, enum outcome outcome, raft_i
 {
     if (proposer->pile != NULL)
         pile_put(proposer->pile, LANE_INNER, reply_new(proposer, outcome, index, leader_id, bytes));
+}
+
+void applier_reply_tried(struct letter_list *commands, raft_index index)
+{
+    struct letter_list replies = {0};
+    for (struct letter *command; (command = letter_list_take(commands)) != NULL; letter_free(command)) {
+        struct pile *pile = command->proposer.pile;
+        if (pile == NULL)
+            continue;
+        letter_list_add(&replies, reply_new(&command->proposer, OUTCOME_APPLIED, index, NO_ONE, &command->answer));
+        if (commands->first == NULL || commands->first->proposer.pile != pile)
+            pile_put_all(pile, LANE_INNER, &replies);
+    }
 }
 
 /* ---- Sending answers ---- */
@@ -251,6 +267,45 @@ static void answer(struct applier *applier, struct letter *query)
     applier->calls++;
     send_reply(applier, &query->proposer, OUTCOME_READ, 0);
     letter_free(query);
+}
+
+/* ---- Trials ---- */
+
+/* Tries the next command. Returns the size of its answer, or TRIAL_BYTES if the trial must end. */
+static size_t try_command(struct applier *applier, struct letter *letter)
+{
+    const struct mailraft_machine *machine = applier->machine;
+    struct letter *command = letter->trial.untried.first;
+    enum mailraft_verdict verdict =
+        machine->trial_run(machine->context, command->request.bytes, command->request.size, &command->answer);
+    if (verdict == MAILRAFT_POSTPONED)
+        return TRIAL_BYTES;
+    letter_list_take(&letter->trial.untried);
+    if (verdict == MAILRAFT_TRIED) {
+        letter_list_add(&letter->trial.tried, command);
+        return command->answer.size;
+    }
+    applier_reply(&command->proposer, OUTCOME_REFUSED, 0, NO_ONE, &command->answer);
+    letter_free(command);
+    return 0;
+}
+
+/* Takes the letter. */
+static void run_trial(struct applier *applier, struct letter *letter)
+{
+    const struct mailraft_machine *machine = applier->machine;
+    int64_t until_us = clock_now_us() + TRIAL_US;
+    size_t bytes = 0;
+    send_off(applier);
+    applier->calls++;
+    machine->trial_begin(machine->context, &letter->trial.given);
+    do
+        bytes += try_command(applier, letter);
+    while (letter->trial.untried.first != NULL && bytes < TRIAL_BYTES && clock_now_us() < until_us);
+    machine->trial_end(machine->context, &letter->trial.effects);
+    applier->calls++;
+    letter->kind = LETTER_TRIED;
+    pile_put(applier->answers, LANE_INNER, letter);
 }
 
 /* ---- Writing a snapshot ---- */
@@ -488,6 +543,9 @@ static size_t handle(struct applier *applier, struct letter *letter)
     case LETTER_QUERY:
         answer(applier, letter);
         return 0;
+    case LETTER_TRY:
+        run_trial(applier, letter);
+        return 0;
     case LETTER_SAVE_SNAPSHOT:
         begin_saving(applier, letter);
         break;
@@ -602,6 +660,18 @@ void applier_query(struct applier *applier, struct letter_list *queries)
     pile_put_all(applier->pile, LANE_INNER, queries);
 }
 
+void applier_try(struct applier *applier, struct letter *trial)
+{
+    applier->cancelled = false;
+    trial->trial.given.cancelled = &applier->cancelled;
+    pile_put(applier->pile, LANE_INNER, trial);
+}
+
+void applier_cancel_trial(struct applier *applier)
+{
+    applier->cancelled = true;
+}
+
 uint64_t applier_calls(const struct applier *applier)
 {
     return applier->calls;
@@ -609,6 +679,7 @@ uint64_t applier_calls(const struct applier *applier)
 
 void applier_close(struct applier *applier)
 {
+    applier_cancel_trial(applier);
     pile_put(applier->pile, LANE_CONTROL, letter_new(LETTER_NO_MORE));
     credit_close(applier->credit);
 }

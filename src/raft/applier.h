@@ -35,6 +35,11 @@ void applier_apply(struct applier *applier, struct batch *entries, struct wait *
 /* Answers queries after all entries that came before them. Empties the list. */
 void applier_query(struct applier *applier, struct letter_list *queries);
 
+/* Takes over a LETTER_TRY. The applier tries its first commands after all entries that came before, and sends it back
+ * as a LETTER_TRIED. It answers only the commands that the state machine refuses. There is one trial at a time. */
+void applier_try(struct applier *applier, struct letter *trial);
+void applier_cancel_trial(struct applier *applier); /* asks the state machine to end it early */
+
 /* Returns whether the state machine can save and load its state. */
 bool applier_has_snapshots(const struct mailraft_machine *machine);
 
@@ -60,5 +65,8 @@ void applier_abandon(struct applier *applier); /* the thread is stuck in the sta
  * none. */
 void applier_reply(const struct proposer *proposer, enum outcome outcome, raft_index index, raft_id leader_id,
                    struct mailraft_buffer *bytes);
+
+/* Gives each tried command its answer, and empties the list. */
+void applier_reply_tried(struct letter_list *commands, raft_index index);
 
 #endif

@@ -20,6 +20,7 @@
 #include "raft/roster.h"
 #include "raft/route.h"
 #include "raft/transfer.h"
+#include "raft/trials.h"
 #include "raft/vote.h"
 
 /* ---- Terms ---- */
@@ -276,8 +277,14 @@ static enum mail open_letter(struct server *server)
     case LETTER_ADMIN:
         take_request(server);
         break;
-    case LETTER_REPLY: /* the applier's, to a client of another member */
-        forward_reply(server);
+    case LETTER_TRIED:
+        trials_tried(server);
+        break;
+    case LETTER_REPLY:
+        if (letter->reply.link.peer != 0)
+            forward_reply(server);
+        else
+            trials_settle(server);
         break;
     case LETTER_STATUS_WANTED:
         route_tell(server);
@@ -324,6 +331,7 @@ void inbox_flush(struct server *server)
     if (server->waiting)
         return;
     if (server->role == LEADER) {
+        trials_begin(server);
         replication_send(server);
         heartbeat_confirm_reads(server);
     }
@@ -332,7 +340,8 @@ void inbox_flush(struct server *server)
 
 static bool has_gathered(const struct server *server)
 {
-    return raft_log_unsaved_bytes(&server->raft_log) > 0 || reads_want_round(server) || forward_has_gathered(server);
+    return raft_log_unsaved_bytes(&server->raft_log) > 0 || reads_want_round(server) || forward_has_gathered(server) ||
+           trials_are_due(server);
 }
 
 static bool is_full(const struct server *server)
@@ -374,8 +383,8 @@ static bool has_finished(const struct server *server)
 {
     if (server->stop_phase != FINISHING || server->role == CANDIDATE)
         return server->stop_phase == FINISHING;
-    bool answered =
-        server->forwarded_bytes == 0 && server->pending_count == 0 && server->applied_index >= server->awaited_index;
+    bool answered = server->forwarded_bytes == 0 && server->pending_count == 0 && server->trials.term == 0 &&
+                    server->applied_index >= server->awaited_index;
     return answered && server->now_us >= server->finish_us;
 }
 
@@ -419,6 +428,7 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
     server_check(server);
     if (!server->waiting) /* otherwise nothing is known of the new term, so the route stays as it is */
         look_at_route(server);
+    trials_check(server);
     compaction_go_on(server);
     roster_sweep(server);
     if (has_finished(server)) {

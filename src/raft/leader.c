@@ -147,7 +147,7 @@ static int64_t earlier(int64_t left_us, int64_t right_us)
 static int64_t machine_due_us(const struct server *server)
 {
     int64_t last_us = server->time.entry_time_us, due_us = server->machine_deadline_us;
-    if (due_us == MAILRAFT_NO_DEADLINE || server->stop_phase != RUNNING ||
+    if (due_us == MAILRAFT_NO_DEADLINE || server->stop_phase != RUNNING || server->trials.exclusive ||
         server->applied_index < raft_log_last_index(&server->raft_log))
         return CLOCK_NEVER;
     if (due_us < last_us + TIME_LEAST_US)
@@ -159,7 +159,7 @@ static int64_t machine_due_us(const struct server *server)
 /* Appends a TIME entry if the state machine waits for the time, or if the wall clock has moved. */
 static void append_time(struct server *server)
 {
-    if (server->stop_phase != RUNNING || !membership_is_born(server))
+    if (server->stop_phase != RUNNING || server->trials.exclusive || !membership_is_born(server))
         return;
     int64_t moved_us = clock_wall_us() - cluster_time_now(&server->time, server->now_us) - server->wall_offset_us;
     if (machine_due_us(server) <= server->now_us || moved_us >= WALL_MOVED_US || moved_us <= -WALL_MOVED_US)

@@ -7,6 +7,7 @@
 #include "base/random.h"
 #include "raft/entries.h"
 #include "raft/quorum.h"
+#include "raft/reads.h"
 
 /* ---- The ring of proposers who wait ---- */
 
@@ -74,17 +75,43 @@ static bool prepare(struct server *server, const void *request, size_t size, str
     return machine->prepare(machine->context, &proposal, command);
 }
 
+void proposals_log(struct server *server, const struct mailraft_buffer *command, const struct proposer *proposer)
+{
+    raft_index index = entries_append(server, ENTRY_COMMAND, command->bytes, command->size);
+    await_outcome(server, index, command->size, proposer);
+}
+
+static bool needs_trial(const struct server *server, const struct mailraft_buffer *command)
+{
+    const struct mailraft_machine *machine = server->settings.machine;
+    return machine->size > offsetof(struct mailraft_machine, trial_end) && machine->needs_trial != NULL &&
+           machine->needs_trial(machine->context, command->bytes, command->size);
+}
+
+/* Keeps a request or command for later. A trial must see all that is committed now, because it may end as a query. */
+static void keep(const struct server *server, struct letter_list *list, const void *bytes, size_t size,
+                 const struct proposer *proposer)
+{
+    struct letter *letter = letter_new(LETTER_PROPOSE);
+    mailraft_buffer_put(&letter->request, bytes, size);
+    letter->proposer = *proposer;
+    letter->index = reads_index(server);
+    letter_list_add(list, letter);
+}
+
 void proposals_take_forwarded(struct server *server, const void *request, size_t size, const struct proposer *proposer)
 {
     struct mailraft_buffer command = {.bytes = NULL};
-    if (!prepare(server, request, size, &command)) {
+    if (!prepare(server, request, size, &command))
         applier_reply(proposer, OUTCOME_REFUSED, 0, NO_ONE, &command);
-    } else if (command.size > server->settings.entry_bytes_max - ENTRY_HEAD_BYTES) {
+    else if (command.size > server->settings.entry_bytes_max - ENTRY_HEAD_BYTES)
         applier_reply(proposer, OUTCOME_TOO_LARGE, 0, NO_ONE, NULL);
-    } else {
-        raft_index index = entries_append(server, ENTRY_COMMAND, command.bytes, command.size);
-        await_outcome(server, index, command.size, proposer);
-    }
+    else if (needs_trial(server, &command))
+        keep(server, &server->trials.waiting, command.bytes, command.size, proposer);
+    else if (server->trials.exclusive) /* the request is prepared again when its turn has come */
+        keep(server, &server->trials.held, request, size, proposer);
+    else
+        proposals_log(server, &command, proposer);
     buffer_fini(&command);
 }
 

@@ -10,11 +10,14 @@
 
 #include "raft/server.h"
 
-/* Prepares and logs the command of a LETTER_PROPOSE, or answers why not. */
+/* Prepares and logs the command of a LETTER_PROPOSE, or answers why not. Some commands wait for a trial (trials.h). */
 void proposals_take(struct server *server);
 
 /* Does the same with a command that another member has forwarded. proposals_take() calls it, too. */
 void proposals_take_forwarded(struct server *server, const void *request, size_t size, const struct proposer *proposer);
+
+/* Logs a command that is prepared, and fits into an entry. */
+void proposals_log(struct server *server, const struct mailraft_buffer *command, const struct proposer *proposer);
 
 /* Answers on how many other members an entry is durable (Redis's WAIT). */
 void proposals_count(struct server *server, raft_index index, const struct proposer *proposer);

@@ -5,17 +5,15 @@
 
 /* ---- Gathering ---- */
 
-static raft_index least_index(const struct server *server, bool behind)
+raft_index reads_index(const struct server *server)
 {
-    if (behind)
-        return raft_log_last_index(&server->raft_log);
     return server->commit_index > server->term_begin_index ? server->commit_index : server->term_begin_index;
 }
 
 static void gather(struct server *server, struct letter *query, bool behind)
 {
-    query->index = least_index(server, behind);
-    letter_list_add(&server->reads_gathered, query);
+    query->index = behind ? raft_log_last_index(&server->raft_log) : reads_index(server);
+    letter_list_add(behind && server->trials.exclusive ? &server->trials.held : &server->reads_gathered, query);
 }
 
 void reads_take(struct server *server)
@@ -32,6 +30,13 @@ void reads_take_forwarded(struct server *server, const void *query, size_t size,
     mailraft_buffer_put(&letter->request, query, size);
     letter->proposer = *proposer;
     gather(server, letter, behind);
+}
+
+void reads_confirm(struct server *server, const struct proposer *proposer)
+{
+    struct letter *letter = letter_new(LETTER_CONFIRM);
+    letter->proposer = *proposer;
+    letter_list_add(&server->reads_gathered, letter);
 }
 
 /* ---- Rounds ---- */
@@ -51,6 +56,16 @@ void reads_begin_round(struct server *server)
     reads_count(server); /* a lone node is a majority by itself */
 }
 
+static void take_confirmed(struct server *server, struct letter *query)
+{
+    if (query->kind == LETTER_READ) {
+        letter_list_add(&server->reads_confirmed, query);
+        return;
+    }
+    applier_reply(&query->proposer, OUTCOME_READ, 0, NO_ONE, NULL);
+    letter_free(query);
+}
+
 void reads_count(struct server *server)
 {
     int64_t rounds[PEERS_MAX];
@@ -61,7 +76,7 @@ void reads_count(struct server *server)
     rounds[server->self] = (int64_t)server->heartbeat_round;
     int64_t answered = quorum_reached(server, rounds);
     while (server->reads_confirming.first != NULL && (int64_t)server->reads_confirming.first->number <= answered)
-        letter_list_add(&server->reads_confirmed, letter_list_take(&server->reads_confirming));
+        take_confirmed(server, letter_list_take(&server->reads_confirming));
     reads_hand_over(server);
 }
 
@@ -81,18 +96,9 @@ void reads_hand_over(struct server *server)
     applier_query(server->applier, &ready);
 }
 
-static void refuse_all(struct server *server, struct letter_list *queries)
-{
-    struct letter *query;
-    while ((query = letter_list_take(queries)) != NULL) {
-        route_refuse(server, &query->proposer);
-        letter_free(query);
-    }
-}
-
 void reads_abandon(struct server *server)
 {
-    refuse_all(server, &server->reads_gathered);
-    refuse_all(server, &server->reads_confirming);
-    refuse_all(server, &server->reads_confirmed);
+    route_refuse_all(server, &server->reads_gathered);
+    route_refuse_all(server, &server->reads_confirming);
+    route_refuse_all(server, &server->reads_confirmed);
 }

@@ -14,6 +14,12 @@
 
 #include "raft/server.h"
 
+/* Returns the entry that must be applied before a query that arrives now. */
+raft_index reads_index(const struct server *server);
+
+/* Answers the proposer with OUTCOME_READ as soon as a majority has confirmed that we still lead. */
+void reads_confirm(struct server *server, const struct proposer *proposer);
+
 /* Takes a LETTER_READ. Keeps the letter. */
 void reads_take(struct server *server);
 

@@ -182,3 +182,9 @@ void route_refuse(const struct server *server, const struct proposer *proposer)
     raft_id leader_id = server->leader_id == server->settings.id ? NO_ONE : server->leader_id;
     applier_reply(proposer, OUTCOME_NOT_EXECUTED, 0, leader_id, NULL);
 }
+
+void route_refuse_all(const struct server *server, struct letter_list *requests)
+{
+    for (struct letter *request; (request = letter_list_take(requests)) != NULL; letter_free(request))
+        route_refuse(server, &request->proposer);
+}

@@ -41,5 +41,6 @@ bool route_leads_on(const struct server *server);
 
 /* Tells a proposer that its request was not executed, and who else leads. */
 void route_refuse(const struct server *server, const struct proposer *proposer);
+void route_refuse_all(const struct server *server, struct letter_list *requests); /* and frees the letters */
 
 #endif

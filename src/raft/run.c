@@ -14,6 +14,7 @@
 #include "raft/roster.h"
 #include "raft/route.h"
 #include "raft/timer.h"
+#include "raft/trials.h"
 
 /* An older program could not apply all entries of the log, and its data would part from the others'. */
 static bool check_features(const struct server *server, struct mailraft_error *err)
@@ -114,6 +115,7 @@ void server_fini(struct server *server)
 {
     proposals_abandon(server);
     reads_abandon(server);
+    trials_fini(server);
     forward_fini(server);
     refuse_mail(server);
     memory_free(server->pending);

@@ -180,6 +180,16 @@ struct compaction {
     uint64_t last_file;            /* the file with the newest frame; 0: not known */
 };
 
+/* Commands that need a trial (trials.h). The lists hold a LETTER_PROPOSE for each, in the order of arrival. */
+struct trials {
+    struct letter_list waiting; /* for the next trial */
+    struct letter_list tried;   /* they have answers, and wait to learn whether their trial holds */
+    raft_term term;             /* in which the present trial began; 0: there is none */
+    int conflicts;              /* how many trials in a row did not hold */
+    bool exclusive;             /* no other command is logged until the next trial has run */
+    struct letter_list held;    /* these other commands, and the queries behind them */
+};
+
 struct server {
     /* Fixed while the server runs. */
     struct node_settings settings;
@@ -267,6 +277,7 @@ struct server {
     size_t pending_bytes; /* what they take of memory and log */
     uint8_t random[4096]; /* drawn ahead, for commands; the first random_left bytes are unused */
     size_t random_left;
+    struct trials trials;
 
     /* Follower. */
     raft_index proven_index;            /* last entry that leader_id has proven to match its log; 0 with each term */

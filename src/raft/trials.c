@@ -1,0 +1,141 @@
+#include "raft/trials.h"
+
+#include <assert.h>
+
+#include "raft/proposals.h"
+#include "raft/reads.h"
+#include "raft/route.h"
+
+#define CONFLICTS_MAX 2
+
+/* ---- Beginning ---- */
+
+static bool is_next_ready(const struct server *server)
+{
+    const struct letter *next = server->trials.waiting.first;
+    return next != NULL && next->index <= server->handed_index;
+}
+
+bool trials_are_due(const struct server *server)
+{
+    const struct trials *trials = &server->trials;
+    return trials->term == 0 && is_next_ready(server) && route_may_lead_others(server) &&
+           (!trials->exclusive || server->handed_index == raft_log_last_index(&server->raft_log));
+}
+
+void trials_begin(struct server *server)
+{
+    if (!trials_are_due(server))
+        return;
+    struct letter *letter = letter_new(LETTER_TRY);
+    letter->trial.given =
+        (struct mailraft_trial){.time_us = cluster_time_now(&server->time, server->now_us),
+                                .wall_offset_us = server->wall_offset_us,
+                                .room = server->clients_room,
+                                .effects_bytes_max = server->settings.entry_bytes_max - ENTRY_HEAD_BYTES};
+    while (is_next_ready(server))
+        letter_list_add(&letter->trial.untried, letter_list_take(&server->trials.waiting));
+    server->trials.term = server->current_term;
+    applier_try(server->applier, letter);
+}
+
+/* ---- After the trial ---- */
+
+static bool still_leads(const struct server *server)
+{
+    return route_may_lead_others(server) && server->trials.term == server->current_term;
+}
+
+/* Lets commands wait for the next trial, ahead of those that came later. */
+static void put_back(struct trials *trials, struct letter_list *commands)
+{
+    letter_list_join(commands, &trials->waiting);
+    letter_list_join(&trials->waiting, commands);
+}
+
+static void release_held(struct server *server)
+{
+    server->trials.exclusive = false;
+    for (struct letter *held; (held = letter_list_take(&server->trials.held)) != NULL; letter_free(held))
+        if (held->kind == LETTER_PROPOSE)
+            proposals_take_forwarded(server, held->request.bytes, held->request.size, &held->proposer);
+        else
+            reads_take_forwarded(server, held->request.bytes, held->request.size, &held->proposer, true);
+}
+
+void trials_tried(struct server *server)
+{
+    struct letter *letter = server->letter;
+    const struct proposer self = {.pile = server->pile};
+    assert(letter->trial.effects.size <= letter->trial.given.effects_bytes_max);
+    if (!still_leads(server)) {
+        route_refuse_all(server, &letter->trial.tried);
+        route_refuse_all(server, &letter->trial.untried);
+        server->trials.term = 0;
+        return;
+    }
+    letter_list_join(&server->trials.tried, &letter->trial.tried);
+    put_back(&server->trials, &letter->trial.untried);
+    if (letter->trial.effects.size > 0)
+        proposals_log(server, &letter->trial.effects, &self);
+    else
+        reads_confirm(server, &self);
+    release_held(server);
+}
+
+/* ---- Outcomes ---- */
+
+static void try_again(struct trials *trials)
+{
+    for (struct letter *command = trials->tried.first; command != NULL; command = command->next)
+        buffer_fini(&command->answer);
+    put_back(trials, &trials->tried);
+    trials->exclusive = trials->conflicts >= CONFLICTS_MAX && trials->waiting.first != NULL;
+}
+
+static void tell_uncertain(struct letter_list *commands, raft_index index)
+{
+    for (struct letter *command; (command = letter_list_take(commands)) != NULL; letter_free(command))
+        applier_reply(&command->proposer, OUTCOME_UNCERTAIN, index, NO_ONE, NULL);
+}
+
+void trials_settle(struct server *server)
+{
+    const struct letter *letter = server->letter;
+    struct trials *trials = &server->trials;
+    bool holds = letter->reply.outcome != OUTCOME_NOT_EXECUTED && letter->reply.bytes.size == 0;
+    trials->conflicts = holds ? 0 : trials->conflicts + 1;
+    if (letter->reply.outcome == OUTCOME_UNCERTAIN || server->parted)
+        tell_uncertain(&trials->tried, letter->reply.index);
+    else if (holds)
+        applier_reply_tried(&trials->tried, letter->reply.index);
+    else if (still_leads(server))
+        try_again(trials);
+    else
+        route_refuse_all(server, &trials->tried);
+    trials->term = 0;
+}
+
+/* ---- The end of leadership ---- */
+
+static void refuse_waiting(struct server *server)
+{
+    route_refuse_all(server, &server->trials.waiting);
+    route_refuse_all(server, &server->trials.held);
+    server->trials.exclusive = false;
+}
+
+void trials_check(struct server *server)
+{
+    if (route_may_lead_others(server))
+        return;
+    refuse_waiting(server);
+    if (server->trials.term != 0)
+        applier_cancel_trial(server->applier);
+}
+
+void trials_fini(struct server *server)
+{
+    tell_uncertain(&server->trials.tried, 0);
+    refuse_waiting(server);
+}

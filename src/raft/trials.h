@@ -1,0 +1,38 @@
+/* trials.h - how a leader runs commands that need a trial (mailraft/machine.h), such as scripts.
+ *
+ *                       it does not hold: a conflict
+ *       +-----------------------------------------------------------+
+ *       v                                                           |
+ *    waiting ---> the applier tries them ---> the effects are logged and applied ---> answered
+ *                           |                                                            ^
+ *                           +-- no effects --> a majority confirms that we lead ---------+
+ *
+ * There is one trial at a time, for all commands that have gathered. So they keep their order, never conflict with each
+ * other, and share one entry. Other commands are logged meanwhile, and may overtake them.
+ *
+ * Conflicts: after two in a row, the next trial is *exclusive*. The leader holds back other commands, waits until its
+ *            whole log is committed, and then begins the trial. So no entry comes between the trial and its effects.
+ * Outcomes:  the server itself is the proposer of the effects. Their outcome becomes that of all tried commands.
+ * Source:    Kung and Robinson, "On Optimistic Methods for Concurrency Control" (1981). */
+#ifndef RAFT_TRIALS_H
+#define RAFT_TRIALS_H
+
+#include "raft/server.h"
+
+/* Returns whether trials_begin() would begin a trial. */
+bool trials_are_due(const struct server *server);
+void trials_begin(struct server *server);
+
+/* Takes a LETTER_TRIED, and logs the effects. */
+void trials_tried(struct server *server);
+
+/* Takes the LETTER_REPLY that says whether the trial holds. */
+void trials_settle(struct server *server);
+
+/* Refuses the commands that wait, and cancels the trial that runs, if this node takes no commands any more. */
+void trials_check(struct server *server);
+
+/* Gives up all commands. */
+void trials_fini(struct server *server);
+
+#endif
