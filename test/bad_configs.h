@@ -68,7 +68,7 @@ static const struct bad_config {
     {WITH(",'colour':'red'"),
      "colour: 'red' is not known; the keys here are id, data_dir, cluster, listen, election_timeout_ms, heartbeat_ms, "
      "fast_failover, segment_bytes, log_cache_bytes, max_entry_bytes, snapshot_log_bytes, log_keep_bytes, "
-     "disk_stall_ms, machine_stall_ms, feature_level_max, client_timeout_ms, "
+     "disk_stall_ms, machine_stall_ms, script_timeout_ms, feature_level_max, client_timeout_ms, "
      "client_stall_ms, client_output_bytes, max_request_bytes, max_clients, max_memory_bytes, debug_commands, "
      "trusted_network, log"},
 
@@ -203,6 +203,8 @@ static const struct bad_config {
     {WITH(",'disk_stall_ms':60001"), "disk_stall_ms: 60001 is not right; write a whole number from 10 to 60000"},
 
     /* Clients. */
+    {WITH(",'script_timeout_ms':5001"),
+     "script_timeout_ms: 5001 is too long; with machine_stall_ms at 10000 it must be at most 5000"},
     {WITH(",'client_timeout_ms':0"), "client_timeout_ms: 0 is not right; write a whole number from 1 to 3600000"},
     {WITH(",'client_stall_ms':3600001"),
      "client_stall_ms: 3600001 is not right; write a whole number from 1 to 3600000"},

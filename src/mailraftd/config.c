@@ -22,8 +22,9 @@
 #define KEY_SHOWN_MAX       40  /* bytes of an unknown key that an error shows */
 #define VALUE_SHOWN_MAX     80  /* bytes of a value that an error shows */
 #define MIB                 ((int64_t)1024 * 1024)
-#define ENTRY_BYTES_MIN     (32 * 1024)          /* room for the CONFIG entry of 31 members with very long addresses */
-#define ENTRY_BYTES_USUAL   (16 * MIB)           /* room for a transaction of 100,000 small commands, and more */
+#define ENTRY_BYTES_MIN     (32 * 1024) /* room for the CONFIG entry of 31 members with very long addresses */
+#define ENTRY_BYTES_USUAL   (16 * MIB)  /* room for a transaction of 100,000 small commands, and more */
+#define SCRIPT_TIMEOUT_US   5000000
 #define REQUEST_HEADS_BYTES 1024                 /* the most that an entry holds beside the arguments of a request */
 #define DATA_DIR_MAX        (DISK_PATH_MAX - 64) /* leaves room for the names of the files in it */
 
@@ -123,6 +124,7 @@ static const struct config_key TOP[] = {
     {"log_keep_bytes", WHOLE, TO(node.log_keep_bytes), 0, CONFIG_CACHE_BYTES_MAX, 64 * MIB},
     {"disk_stall_ms", MILLISECONDS, TO(node.disk_stall_us), 10, CONFIG_TIMEOUT_MS_MAX, 1000},
     {"machine_stall_ms", MILLISECONDS, TO(node.machine_stall_us), 10, CONFIG_TIMEOUT_MS_MAX, 10000},
+    {"script_timeout_ms", MILLISECONDS, TO(service.sessions.script_timeout_us), 1, CONFIG_TIMEOUT_MS_MAX / 2},
     {"feature_level_max", WHOLE, TO(node.feature_allowed), FEATURE_BASIS, FEATURE_HIGHEST, FEATURE_HIGHEST},
     {"client_timeout_ms", MILLISECONDS, TO(service.sessions.client_timeout_us), 1, CONFIG_CLIENT_MS_MAX, 5000},
     {"client_stall_ms", MILLISECONDS, TO(service.clients.client_stall_us), 1, CONFIG_CLIENT_MS_MAX, 30000},
@@ -385,6 +387,8 @@ static bool check_numbers(const struct config *config, struct mailraft_error *er
         {"max_entry_bytes", entry_bytes, largest_entry(segment_bytes), "large", "segment_bytes", segment_bytes},
         {"max_request_bytes", (int64_t)config->service.sessions.request_bytes_max, entry_bytes - REQUEST_HEADS_BYTES,
          "large", "max_entry_bytes", entry_bytes},
+        {"script_timeout_ms", config->service.sessions.script_timeout_us / 1000, node->machine_stall_us / 2000, "long",
+         "machine_stall_ms", node->machine_stall_us / 1000},
     };
     if (min_ms >= max_ms)
         return error_raise(err, &CONFIG_ERROR,
@@ -450,6 +454,8 @@ static void complete(struct config *config)
         node->entry_bytes_max = (size_t)at_most(ENTRY_BYTES_USUAL, largest_entry((int64_t)node->segment_bytes));
     if (sessions->request_bytes_max == 0)
         sessions->request_bytes_max = node->entry_bytes_max / 2;
+    if (sessions->script_timeout_us == 0)
+        sessions->script_timeout_us = at_most(SCRIPT_TIMEOUT_US, node->machine_stall_us / 2);
     sessions->id = node->id;
     strcpy(sessions->cluster_name, node->cluster_name);
     sessions->members = node->members;

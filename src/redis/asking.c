@@ -31,6 +31,7 @@ void session_ask_store(struct session *session, enum store_op op, const struct t
     request.database = op == STORE_STATE ? 0 : session->database; /* STORE_STATE is about all databases */
     store_request_ops(&request);
     store_request_op(&request, op, arguments, count);
+    exchange->has_script = store_op_is_script(op);
     await(session, store_op_is_read(op) ? NEEDS_QUERY : NEEDS_COMMAND,
           (struct continuation){.finish = finish, .drop = drop, .context = context});
 }

@@ -5,6 +5,7 @@
 
 #include "base/buffer.h"
 #include "redis/local_commands.h"
+#include "store/number.h"
 
 #define NAMES_MAX 1024 /* in one COMMAND INFO, because the facts about a command are much longer than its name */
 
@@ -36,9 +37,9 @@ static void put_number(struct mailraft_buffer *reply, const char *name, int64_t 
     reply_put_integer(reply, number);
 }
 
-/* Puts a key specification, which says where the keys are among the words of a request. The first is at `first`. If
- * last is negative, it counts from the end, otherwise from `first`. */
-static void put_key_spec(struct mailraft_buffer *reply, const char *flags, int first, int last, int step, bool resp3)
+/* Puts a key specification, which says where the keys are among the words of a request. The search begins at `first`.
+ * The caller puts the three numbers that this type of search has. */
+static void begin_key_spec(struct mailraft_buffer *reply, const char *flags, int first, const char *type, bool resp3)
 {
     reply_put_map(reply, 3, resp3);
     reply_put_text(reply, "flags");
@@ -53,9 +54,15 @@ static void put_key_spec(struct mailraft_buffer *reply, const char *flags, int f
     reply_put_text(reply, "find_keys");
     reply_put_map(reply, 2, resp3);
     reply_put_text(reply, "type");
-    reply_put_text(reply, "range");
+    reply_put_text(reply, type);
     reply_put_text(reply, "spec");
     reply_put_map(reply, 3, resp3);
+}
+
+/* Puts the specification of a range of keys. If last is negative, it counts from the end, otherwise from `first`. */
+static void put_key_spec(struct mailraft_buffer *reply, const char *flags, int first, int last, int step, bool resp3)
+{
+    begin_key_spec(reply, flags, first, "range", resp3);
     put_number(reply, "lastkey", last);
     put_number(reply, "keystep", step);
     put_number(reply, "limit", 0);
@@ -63,6 +70,14 @@ static void put_key_spec(struct mailraft_buffer *reply, const char *flags, int f
 
 static void put_key_specs(struct mailraft_buffer *reply, const struct command *command, bool resp3)
 {
+    if (command->key_count_at > 0) {
+        reply_put_set(reply, 1, resp3);
+        begin_key_spec(reply, command->key_flags[0], command->key_count_at, "keynum", resp3);
+        put_number(reply, "keynumidx", 0);
+        put_number(reply, "firstkey", 1);
+        put_number(reply, "keystep", 1);
+        return;
+    }
     if (command->key_flags[1] != NULL) { /* a specification for each of the two keys */
         reply_put_set(reply, 2, resp3);
         for (int i = 0; i < 2; i++)
@@ -235,7 +250,7 @@ static const struct command *find_with_keys(struct session *session, const struc
     command = subcommand != NULL ? subcommand : command;
     if (command == NULL)
         reply_put_error(session_reply(session), "ERR Invalid command specified");
-    else if (command->first_key == 0)
+    else if (command->key_flags[0] == NULL)
         reply_put_error(session_reply(session), "ERR The command has no key arguments");
     else if (!command_takes(command, count))
         reply_put_error(session_reply(session), "ERR Invalid number of arguments specified for command");
@@ -252,7 +267,14 @@ static void put_keys(struct session *session, const struct text *arguments, size
     struct mailraft_buffer *reply = session_reply(session);
     size_t first = (size_t)command->first_key, step = (size_t)command->key_step;
     size_t last = command->last_key < 0 ? count - (size_t)-command->last_key : (size_t)command->last_key;
-    reply_put_array(reply, (last - first) / step + 1);
+    if (command->key_count_at > 0) {
+        int64_t keys;
+        first = (size_t)command->key_count_at + 1;
+        step = 1;
+        bool is_valid = number_read(arguments[first - 1], &keys) && (uint64_t)keys <= count - first;
+        last = first - 1 + (is_valid ? (size_t)keys : 0);
+    }
+    reply_put_array(reply, (last + step - first) / step);
     for (size_t i = first; i <= last; i += step) {
         if (with_flags)
             reply_put_array(reply, 2);

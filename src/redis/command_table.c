@@ -9,6 +9,8 @@
 #define KEYS_AND_VALUES 1, -1, 2
 #define SUBCOMMAND_KEY  2, 2, 1 /* behind the container's name and the subcommand's */
 
+#define EVAL_FLAGS "noscript stale skip_monitor no_mandatory_keys movablekeys"
+
 /* A row has its facts in the first line, and how the command is carried out in the second, if one line is too short. */
 /* clang-format off */
 static const struct command CLIENT_SUBCOMMANDS[] = {
@@ -78,6 +80,19 @@ static const struct command RAFT_SUBCOMMANDS[] = {
     {0},
 };
 
+static const struct command SCRIPT_SUBCOMMANDS[] = {
+    {"script|exists", -3, "noscript", NO_KEYS, "@slow @scripting",
+     .op = STORE_SCRIPT_EXISTS, .tips = "request_policy:all_shards response_policy:agg_logical_and"},
+    {"script|flush", -2, "noscript", NO_KEYS, "@slow @scripting",
+     .op = STORE_SCRIPT_FLUSH, .tips = "request_policy:all_nodes response_policy:all_succeeded"},
+    {"script|help", 2, "loading stale", NO_KEYS, "@slow @scripting", .run = run_help},
+    {"script|kill", 2, "noscript allow_busy", NO_KEYS, "@slow @scripting",
+     .op = STORE_SCRIPT_KILL, .tips = "request_policy:all_shards response_policy:one_succeeded"},
+    {"script|load", 3, "noscript stale", NO_KEYS, "@slow @scripting",
+     .op = STORE_SCRIPT_LOAD, .tips = "request_policy:all_nodes response_policy:all_succeeded"},
+    {0},
+};
+
 static const struct command SENTINEL_SUBCOMMANDS[] = {
     {"sentinel|ckquorum", 3, "admin", NO_KEYS, "@admin @slow @dangerous", .run = run_sentinel_ckquorum},
     {"sentinel|get-master-addr-by-name", 3, "admin", NO_KEYS, "@admin @slow @dangerous",
@@ -117,6 +132,14 @@ const struct command COMMANDS[] = {
     {"delifeq", 3, "write fast", ONE_KEY, "@write @string @fast", .op = STORE_DELIFEQ, .key_flags = {"RM delete"}},
     {"discard", 1, "noscript loading stale fast allow_busy", NO_KEYS, "@fast @transaction", .run = run_discard},
     {"echo", 2, "loading stale fast", NO_KEYS, "@fast @connection", .run = run_echo},
+    {"eval", -3, EVAL_FLAGS, NO_KEYS, "@slow @scripting",
+     .op = STORE_EVAL, .key_flags = {"RW access update"}, .key_count_at = 2},
+    {"eval_ro", -3, "readonly " EVAL_FLAGS, NO_KEYS, "@slow @scripting",
+     .op = STORE_EVAL_RO, .key_flags = {"RO access"}, .key_count_at = 2},
+    {"evalsha", -3, EVAL_FLAGS, NO_KEYS, "@slow @scripting",
+     .op = STORE_EVALSHA, .key_flags = {"RW access update"}, .key_count_at = 2},
+    {"evalsha_ro", -3, "readonly " EVAL_FLAGS, NO_KEYS, "@slow @scripting",
+     .op = STORE_EVALSHA_RO, .key_flags = {"RO access"}, .key_count_at = 2},
     {"exec", 1, "noscript loading stale skip_slowlog", NO_KEYS, "@slow @transaction", .run = run_exec},
     {"exists", -2, "readonly fast", ALL_KEYS, "@keyspace @read @fast",
      .op = STORE_EXISTS, .key_flags = {"RO"}, .tips = "request_policy:multi_shard response_policy:agg_sum"},
@@ -183,6 +206,7 @@ const struct command COMMANDS[] = {
     {"save", 1, "admin noscript no_async_loading no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_save},
     {"scan", -2, "readonly", NO_KEYS, "@keyspace @read @slow",
      .op = STORE_SCAN, .tips = "nondeterministic_output request_policy:special"},
+    {"script", -2, "", NO_KEYS, "@slow", .subcommands = SCRIPT_SUBCOMMANDS},
     {"select", 2, "loading stale fast", NO_KEYS, "@fast @connection", .run = run_select},
     {"sentinel", -2, "admin", NO_KEYS, "@admin @slow @dangerous", .subcommands = SENTINEL_SUBCOMMANDS},
     {"set", -3, "write denyoom", ONE_KEY, "@write @string @slow",

@@ -2,11 +2,13 @@
 
 #include <assert.h>
 #include <ctype.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/buffer.h"
 #include "store/glob.h"
+#include "store/number.h"
 #include "store/reply.h"
 
 #define NAME_BYTES_MAX 32 /* of a command, the final zero included; no name is longer */
@@ -137,4 +139,53 @@ const struct command *command_of(const struct text *arguments, size_t count, str
         return command;
     reply_put_error(error, "ERR wrong number of arguments for '%s' command", command->name);
     return NULL;
+}
+
+void command_select(struct text argument, unsigned *database, struct mailraft_buffer *out)
+{
+    int64_t number;
+    if (!number_read(argument, &number)) {
+        reply_put_error(out, "ERR value is not an integer or out of range");
+    } else if (number < INT_MIN || number > INT_MAX) {
+        reply_put_error(out, "ERR value is out of range, value must between %d and %d", INT_MIN, INT_MAX);
+    } else if (number < 0 || number >= DATABASE_COUNT) {
+        reply_put_error(out, "ERR DB index is out of range");
+    } else {
+        *database = (unsigned)number;
+        reply_put_simple(out, "OK");
+    }
+}
+
+/* ---- Scripts ---- */
+
+/* Answers a command that is not the store's. A script has no session, so only three of them work. */
+static void answer_script(const struct text *words, size_t count, unsigned *database, struct mailraft_buffer *out)
+{
+    if (text_is(words[0], "select"))
+        command_select(words[1], database, out);
+    else if (!text_is(words[0], "ping") && !text_is(words[0], "echo"))
+        reply_put_error(out, "ERR This Redis command is not allowed from script");
+    else if (count > 2)
+        reply_put_error(out, "ERR wrong number of arguments for 'ping' command");
+    else if (count == 2)
+        reply_put_bulk(out, words[1].bytes, words[1].size);
+    else
+        reply_put_simple(out, "PONG");
+}
+
+enum store_op command_for_script(const struct text *words, size_t count, unsigned *database,
+                                 struct mailraft_buffer *out)
+{
+    const struct command *command = command_find(words[0]);
+    if (command != NULL && command->subcommands != NULL && count > 1)
+        command = subcommand_find(command, words[1]);
+    if (command == NULL)
+        reply_put_error(out, "ERR Unknown Redis command called from script");
+    else if (!command_takes(command, count))
+        reply_put_error(out, "ERR Wrong number of args calling Redis command from script");
+    else if (command->op == 0 || store_op_is_script(command->op))
+        answer_script(words, count, database, out);
+    else
+        return command->op;
+    return 0;
 }

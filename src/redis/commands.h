@@ -25,6 +25,7 @@ struct command {
     const struct command *subcommands; /* of a container, ended by a row without a name; otherwise NULL */
     const char *key_flags[2];          /* "RW access update", for all keys; or for the first and for the second */
     const char *tips;                  /* NULL: none */
+    int key_count_at;                  /* the position of a word that says how many keys follow it; 0: none */
 };
 
 extern const struct command COMMANDS[]; /* sorted by name, ended by a row without a name */
@@ -33,6 +34,13 @@ extern const size_t COMMAND_COUNT;
 /* Finds the command or subcommand of a request, which has at least one argument. If there is none, or the number of
  * arguments is wrong, returns NULL and puts Redis's error. */
 const struct command *command_of(const struct text *arguments, size_t count, struct mailraft_buffer *error);
+
+/* Finds the operation of a command that a script calls: `resolve` of struct script_settings. */
+enum store_op command_for_script(const struct text *words, size_t count, unsigned *database,
+                                 struct mailraft_buffer *out);
+
+/* Carries out SELECT: changes *database if the argument is valid, and puts the reply. */
+void command_select(struct text argument, unsigned *database, struct mailraft_buffer *out);
 
 /* Both find a command by its name in any case, and return NULL if there is none. */
 const struct command *command_find(struct text name);

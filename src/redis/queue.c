@@ -190,7 +190,7 @@ void queue_wake_at(struct exchange *exchange, int64_t wake_us)
 /* ---- Sending ---- */
 
 /* Returns whether a request may be sent now. number: that of its exchange. */
-static bool may_send(const struct session *session, enum exchange_needs needs, uint64_t number)
+static bool may_send(const struct session *session, enum exchange_needs needs, bool has_script, uint64_t number)
 {
     const struct sessions *sessions = session->sessions;
     size_t in_flight = session->commands_in_flight + session->queries_in_flight;
@@ -198,7 +198,7 @@ static bool may_send(const struct session *session, enum exchange_needs needs, u
         return false;
     if (in_flight == 0)
         return true;
-    if (in_flight * session->answer_bytes >= ANSWERS_MAX)
+    if (in_flight * session->answer_bytes >= ANSWERS_MAX || has_script != session->has_sent_script)
         return false;
     if (session->flight_view != sessions->status.view || number < session->sent_number)
         return false;                                                 /* the two rules for the order in queue.h */
@@ -207,7 +207,7 @@ static bool may_send(const struct session *session, enum exchange_needs needs, u
 
 bool queue_may_ask(const struct session *session)
 {
-    return session->unsent == NULL && may_send(session, NEEDS_QUERY, UINT64_MAX);
+    return session->unsent == NULL && may_send(session, NEEDS_QUERY, false, UINT64_MAX);
 }
 
 /* Returns whether the next query has to wait for the commands in flight. It also has to if an earlier query does.
@@ -247,6 +247,9 @@ static void send_request(struct exchange *exchange)
     exchange->flight = slots_add(&sessions->flights, &(struct flight){.exchange = exchange});
     session->flight_view = sessions->status.view;
     session->sent_number = exchange->number;
+    session->has_sent_script = exchange->has_script;
+    if (exchange->has_script)
+        session->script_due_us = clock_now_us() + sessions->settings.script_timeout_us;
     if (exchange->needs == NEEDS_COMMAND)
         session->commands_in_flight++;
     else
@@ -259,7 +262,8 @@ static void send_request(struct exchange *exchange)
 void queue_send(struct session *session)
 {
     struct exchange *exchange;
-    while ((exchange = session->unsent) != NULL && may_send(session, exchange->needs, exchange->number)) {
+    while ((exchange = session->unsent) != NULL &&
+           may_send(session, exchange->needs, exchange->has_script, exchange->number)) {
         release(exchange);
         send_request(exchange);
     }
@@ -579,13 +583,17 @@ static bool is_in_doubt(const struct exchange *exchange)
 
 /* Returns whether a request may wait longer than client_timeout_us. It may while a large request or reply moves between
  * this node and the leader, because this may be its own, or may delay it. It also may if there is a leader, and the
- * request only waits until the client reads, or until earlier answers have come, as long as they do come. */
+ * request only waits until the client reads, or until earlier answers have come, as long as they do come. The time that a
+ * script of this session may take does not count. */
 static bool may_wait_on(const struct exchange *exchange, int64_t now_us)
 {
     const struct session *session = exchange->session;
     const struct sessions *sessions = session->sessions;
     int64_t since_us = now_us - sessions->settings.client_timeout_us;
     bool flows = sessions->flowing_us != 0 && sessions->flowing_us > since_us;
+    if (session->has_sent_script && session->commands_in_flight > 0 && sessions->status.open &&
+        session->script_due_us > since_us)
+        return true;
     if (exchange->state == EXCHANGE_IN_FLIGHT)
         return flows;
     return exchange->state == EXCHANGE_HELD && sessions->status.open &&

@@ -22,6 +22,8 @@
  *            term and the connection (raft/route.h). Requests that come back unexecuted are sent again in their
  *            original order. Two rules ensure this. While a session has requests in flight, it sends nothing over
  *            another route. And a request that came back is not sent again while a later one is in flight.
+ * Scripts:   keep their order at the leader, but other requests may overtake them (raft/trials.h). So a session never
+ *            has scripts and other requests in flight together.
  * Ownership: exchanges belong to the queue. A pointer is valid until the exchange is answered. */
 #ifndef REDIS_QUEUE_H
 #define REDIS_QUEUE_H

@@ -1,5 +1,4 @@
 /* session_commands.c - commands about the connection itself: PING, ECHO, SELECT, QUIT, RESET, AUTH, HELLO, DEBUG. */
-#include <limits.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -42,18 +41,7 @@ void run_echo(struct session *session, const struct text *arguments, size_t coun
 void run_select(struct session *session, const struct text *arguments, size_t count)
 {
     (void)count;
-    struct mailraft_buffer *reply = session_reply(session);
-    int64_t number;
-    if (!number_read(arguments[1], &number)) {
-        reply_put_error(reply, "ERR value is not an integer or out of range");
-    } else if (number < INT_MIN || number > INT_MAX) {
-        reply_put_error(reply, "ERR value is out of range, value must between %d and %d", INT_MIN, INT_MAX);
-    } else if (number < 0 || number >= DATABASE_COUNT) {
-        reply_put_error(reply, "ERR DB index is out of range");
-    } else {
-        session->database = (unsigned)number;
-        reply_put_simple(reply, "OK");
-    }
+    command_select(arguments[1], &session->database, session_reply(session));
 }
 
 void run_quit(struct session *session, const struct text *arguments, size_t count)

@@ -79,6 +79,7 @@ struct exchange {
 
     struct continuation then; /* zeros if the client gets the leader's answer as it is */
     bool is_try;              /* the query is not sent again; if it fails, `then` gets NULL */
+    bool has_script;          /* the command needs a trial at the leader */
 };
 
 STAILQ_HEAD(exchange_queue, exchange);
@@ -109,6 +110,8 @@ struct session {
     size_t exchange_count;
     size_t counted; /* bytes of all its exchanges */
     size_t commands_in_flight, queries_in_flight;
+    bool has_sent_script;  /* the exchange that was sent last has one ... */
+    int64_t script_due_us; /* ... and its time is over then */
     uint64_t flight_view;  /* over which these were sent; see queue.h */
     uint64_t sent_number;  /* number of the exchange that was sent last */
     bool is_query_behind;  /* the last query in flight was sent with letter->behind, so it sees all earlier commands */

@@ -14,6 +14,7 @@ struct sessions_settings {
     struct address client;  /* where this node serves clients */
     const char *bound;      /* the addresses that are bound for them; read at the first status; NULL: not known */
     int64_t client_timeout_us;
+    int64_t script_timeout_us;
     int64_t leader_timeout_us; /* an outage begins if no leader has answered this node for this long (outage.h) */
     size_t request_bytes_max;  /* of one request */
     size_t flight_bytes_max;   /* of the requests of all clients that have no answer yet; beyond it, nothing is read */

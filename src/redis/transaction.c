@@ -478,8 +478,10 @@ static void propose(struct transaction *transaction)
     store_request_begin(&request, &exchange->bytes, STORE_TRANSACTION | (session_is_resp3(session) ? STORE_RESP3 : 0u));
     put_watches(&request, transaction->watches);
     store_request_ops(&request);
-    for (size_t i = 0; i < transaction->count; i++)
+    for (size_t i = 0; i < transaction->count; i++) {
         put_command(&request, transaction, &transaction->list[i]);
+        exchange->has_script |= store_op_is_script(transaction->list[i].command->op);
+    }
     queue_await(exchange, NEEDS_COMMAND);
     if (session->database == transaction->database)
         return;

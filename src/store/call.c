@@ -6,6 +6,8 @@
 
 #include "store/number.h"
 
+#define SHORT_BYTES_MAX (64 * 1024) /* of a command while the disks are short of room */
+
 /* ---- Arguments ---- */
 
 bool store_check_count(struct store_call *call, const char *command, size_t least, size_t most)
@@ -78,7 +80,38 @@ void store_put_part(struct store_call *call, const struct key *key, size_t offse
     reply_end_bulk(call->out);
 }
 
-/* ---- Memory ---- */
+void store_bound_answer(struct store_call *call, size_t began)
+{
+    if (!call->too_large && call->out->size <= call->answer_bytes_max)
+        return;
+    call->too_large = false;
+    call->out->size = began;
+    reply_put_error(call->out, "ERR the answer is larger than %zu bytes", call->answer_bytes_max);
+}
+
+uint64_t store_next_random(uint64_t *state)
+{
+    uint64_t z = *state += UINT64_C(0x9e3779b97f4a7c15);
+    z = (z ^ z >> 30) * UINT64_C(0xbf58476d1ce4e5b9);
+    z = (z ^ z >> 27) * UINT64_C(0x94d049bb133111eb);
+    return z ^ z >> 31;
+}
+
+/* ---- Room ---- */
+
+bool store_check_disks(enum mailraft_room room, bool grows, size_t size, struct mailraft_buffer *out)
+{
+    if (room == MAILRAFT_ROOM_LAST)
+        reply_put_error(out, "MISCONF the disks are full, so data can only be read");
+    else if (room == MAILRAFT_ROOM_SHORT && grows)
+        reply_put_error(out, "MISCONF the disks are nearly full, so data can only be read and deleted");
+    else if (room == MAILRAFT_ROOM_SHORT && size > SHORT_BYTES_MAX)
+        reply_put_error(out, "MISCONF the disks are nearly full, so a command may have at most %d bytes",
+                        SHORT_BYTES_MAX);
+    else
+        return true;
+    return false;
+}
 
 /* Cleared keyspaces never take room from the data. But both together must fit, too: otherwise one transaction that
  * fills and clears the databases again and again could use up the memory of all nodes. */

@@ -55,7 +55,18 @@ void store_put_value(struct store_call *call, const struct key *key); /* NULL: t
 /* Puts a part of a key's value. Saves the work if the reply will be thrown away or replaced. */
 void store_put_part(struct store_call *call, const struct key *key, size_t offset, size_t size);
 
-/* ---- Memory ---- */
+/* Replaces the last operation's answer by an error if the whole answer has become too large. Otherwise one request for
+ * many large values could need more memory than the machine has. began: where the operation's answer begins. */
+void store_bound_answer(struct store_call *call, size_t began);
+
+/* Returns the next number of the generator SplitMix64 (Steele, Lea and Flood, 2014). */
+uint64_t store_next_random(uint64_t *state);
+
+/* ---- Room ---- */
+
+/* Checks that the disks have room for a command of this size. The error has the code that Redis uses when it cannot
+ * save data. grows: as in struct store_operation. */
+bool store_check_disks(enum mailraft_room room, bool grows, size_t size, struct mailraft_buffer *out);
 
 /* Checks that the data may grow by this many bytes. The error is Redis's -OOM. */
 bool store_may_grow(struct store_call *call, size_t bytes);

@@ -6,7 +6,7 @@
 #include "store/store.h"
 
 struct store_operation {
-    void (*run)(struct store_call *call); /* NULL: there is no operation of this number */
+    void (*run)(struct store_call *call); /* NULL: `script` is set, or no operation has this number */
 
     /* The feature level that must be in force before the operation can be used (base/feature.h). Never change it. */
     uint32_t feature_level;
@@ -17,6 +17,9 @@ struct store_operation {
     /* The operation usually needs more memory. If the store is full, the leader refuses it before it is logged. Other
      * operations are logged even then, because most of them free memory. They are refused only if they find no room. */
     bool grows;
+
+    bool all_keys; /* the operation depends on keys that it does not name */
+    bool script;   /* scripts.c runs the operation */
 };
 
 extern const struct store_operation STORE_OPERATIONS[STORE_OP_LAST + 1]; /* by enum store_op */

@@ -6,7 +6,8 @@
 #include "base/feature.h"
 #include "store/operations.h"
 
-#define FLAGS            (STORE_RESP3 | STORE_TRANSACTION | STORE_SETTLED)
+#define FLAGS            (STORE_RESP3 | STORE_TRANSACTION | STORE_SETTLED | STORE_TRIED)
+#define TRIED_FLAGS      (STORE_TRANSACTION | STORE_SETTLED | STORE_TRIED)
 #define WATCH_HEAD_BYTES 13 /* a watch without the key's name */
 #define OP_HEAD_BYTES    7  /* an operation without its arguments */
 
@@ -53,7 +54,7 @@ void store_request_begin(struct store_request *request, struct mailraft_buffer *
 
 static void put_database(const struct store_request *request)
 {
-    assert(request->database < DATABASE_COUNT);
+    assert(request->database < KEYSPACE_COUNT);
     uint8_t database = (uint8_t)request->database;
     mailraft_buffer_put(request->bytes, &database, 1);
 }
@@ -86,6 +87,12 @@ void store_request_op(struct store_request *request, enum store_op op, const str
         put_size(request->bytes, arguments[i].size);
         mailraft_buffer_put(request->bytes, arguments[i].bytes, arguments[i].size);
     }
+}
+
+void store_request_cut(struct store_request *request, size_t size, size_t ops)
+{
+    request->bytes->size = size;
+    bytes_put_u32(request->bytes->bytes + request->ops_at, (uint32_t)ops);
 }
 
 /* ---- Checking ---- */
@@ -137,7 +144,7 @@ static void need_level(struct store_contents *contents, uint32_t level)
 static void check_database(struct store_contents *contents, struct cursor *cursor, unsigned number)
 {
     need_level(contents, number > 0 ? FEATURE_DATABASES : FEATURE_BASIS);
-    if (number >= DATABASE_COUNT)
+    if (number >= ((contents->flags & STORE_TRIED) != 0 ? KEYSPACE_COUNT : DATABASE_COUNT))
         refuse_unknown(contents, cursor, "database", number);
 }
 
@@ -167,13 +174,15 @@ static void check_op(struct store_contents *contents, struct cursor *cursor)
     const struct store_operation *operation = &STORE_OPERATIONS[op];
     size_t count = bytes_get_u32(head + 3);
     check_database(contents, cursor, head[2]);
-    if (operation->run == NULL || count > STORE_ARGUMENTS_MAX)
+    if ((operation->run == NULL && !operation->script) || count > STORE_ARGUMENTS_MAX)
         cursor->invalid = true;
     for (size_t i = 0; i < count && !cursor->invalid; i++)
         take(cursor, take_u32(cursor));
     need_level(contents, operation->feature_level);
     contents->grows |= operation->grows;
-    contents->changes |= !operation->read;
+    contents->changes |= !operation->read && !operation->script;
+    if (operation->script)
+        contents->script = (enum store_op)op;
     if (count > contents->arguments_max)
         contents->arguments_max = count;
 }
@@ -193,6 +202,18 @@ static void check_settled(struct store_contents *contents, struct cursor *cursor
         contents->settled = (struct store_settled){bytes_get_u64(settled), bytes_get_u64(settled + 8), settled + 16};
 }
 
+static void check_tried(struct store_contents *contents, struct cursor *cursor)
+{
+    const uint8_t *tried = take(cursor, STORE_TRIED_BYTES);
+    if (tried == NULL)
+        return;
+    contents->tried.moment = (struct moment){bytes_get_u64(tried), (int64_t)bytes_get_u64(tried + 8)};
+    contents->tried.wall_offset_us = (int64_t)bytes_get_u64(tried + 16);
+    contents->tried.watches_all = tried[24] != 0;
+    cursor->invalid |= contents->flags != TRIED_FLAGS || contents->tried.moment.time_us < 0;
+    need_level(contents, FEATURE_SCRIPTS);
+}
+
 bool store_contents_read(struct store_contents *contents, const void *bytes, size_t size, bool settled)
 {
     struct cursor cursor = {bytes, size, false};
@@ -204,6 +225,8 @@ bool store_contents_read(struct store_contents *contents, const void *bytes, siz
         return false;
     if (settled)
         check_settled(contents, &cursor);
+    if ((contents->flags & STORE_TRIED) != 0)
+        check_tried(contents, &cursor);
     check_watches(contents, &cursor);
     check_ops(contents, &cursor);
     if (cursor.invalid || cursor.left > 0)
@@ -241,13 +264,29 @@ enum store_op store_contents_take_op(struct store_contents *contents, struct tex
 
 /* ---- Settling ---- */
 
+static void put_settled(struct mailraft_buffer *command, unsigned flags, const struct store_settled *settled)
+{
+    mailraft_buffer_put(command, &(uint8_t){(uint8_t)flags}, 1);
+    put_u64(command, settled->limit);
+    put_u64(command, settled->random);
+    mailraft_buffer_put(command, settled->secret, KEYSPACE_SECRET_BYTES);
+}
+
 void store_request_settle(const void *bytes, size_t size, const struct store_settled *settled,
                           struct mailraft_buffer *command)
 {
     const uint8_t *from = bytes;
-    mailraft_buffer_put(command, &(uint8_t){(uint8_t)(from[0] | STORE_SETTLED)}, 1);
-    put_u64(command, settled->limit);
-    put_u64(command, settled->random);
-    mailraft_buffer_put(command, settled->secret, KEYSPACE_SECRET_BYTES);
+    put_settled(command, from[0] | STORE_SETTLED, settled);
     mailraft_buffer_put(command, from + 1, size - 1);
+}
+
+void store_request_tried(const struct store_settled *settled, const struct store_tried *tried,
+                         struct mailraft_buffer *command)
+{
+    uint8_t watches_all = tried->watches_all;
+    put_settled(command, TRIED_FLAGS, settled);
+    put_u64(command, tried->moment.index);
+    put_u64(command, (uint64_t)tried->moment.time_us);
+    put_u64(command, (uint64_t)tried->wall_offset_us);
+    mailraft_buffer_put(command, &watches_all, 1);
 }

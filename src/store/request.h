@@ -23,6 +23,15 @@
  *                                               are in the log, the first counts
  *                00 00 00 00 ...                the rest of the request, as above
  *
+ * Tried:     the effects of a trial (trial.h) are a settled transaction with the flag STORE_TRIED. It may use the
+ *            keyspaces of scripts. Its limit says how much memory the data may take *before* it runs. STORE_TRIED_BYTES
+ *            follow the secret:
+ *
+ *                09 00 00 00 00 00 00 00   u64  the last entry that the trial has seen
+ *                (8 bytes)                 i64  the cluster's time of the trial, microseconds
+ *                (8 bytes)                 i64  the wall clock's lead over that time, microseconds
+ *                00                        u8   1: all keys count as watched
+ *
  * Errors:    requests come from sessions, from other nodes and from the log, and may hold any bytes.
  *            store_contents_read() checks every byte. After it has returned true, the other functions need no more
  *            checks: every operation and database exists, and no operation has more than STORE_ARGUMENTS_MAX arguments.
@@ -39,14 +48,22 @@ struct store_settled { /* what the leader adds to a request */
     const uint8_t *secret; /* KEYSPACE_SECRET_BYTES */
 };
 
+struct store_tried { /* the circumstances of a trial */
+    struct moment moment;
+    int64_t wall_offset_us;
+    bool watches_all;
+};
+
 struct store_contents {
     unsigned flags;
     uint32_t feature_level;          /* the level that the request needs */
     struct store_settled settled;    /* valid if the request is settled */
+    struct store_tried tried;        /* valid with STORE_TRIED */
     size_t watches, ops;             /* how many there are */
     size_t arguments_max;            /* how many arguments the longest operation has */
     bool grows;                      /* an operation may need more memory (struct store_operation) */
     bool changes;                    /* an operation may change the data, so this is no query */
+    enum store_op script;            /* the last operation that needs a trial; 0: there is none */
     unsigned database;               /* of the watch or operation that was taken last */
     const uint8_t *watch_at, *op_at; /* the next watch and operation to be taken */
     const char *unknown;             /* "flag", "operation" or "database": only a newer program knows ... */
@@ -54,6 +71,7 @@ struct store_contents {
 };
 
 #define STORE_SETTLED_BYTES (8 + 8 + KEYSPACE_SECRET_BYTES)
+#define STORE_TRIED_BYTES   (8 + 8 + 8 + 1)
 
 /* Reads a request. settled: whether it must be settled. Returns false if it is not, or if any byte is invalid or
  * unknown. Only contents->unknown is valid then. */
@@ -69,5 +87,12 @@ enum store_op store_contents_take_op(struct store_contents *contents, struct tex
 /* Appends the settled form of a valid request to `command`. */
 void store_request_settle(const void *bytes, size_t size, const struct store_settled *settled,
                           struct mailraft_buffer *command);
+
+/* Appends all that comes before the watches in the effects of a trial. */
+void store_request_tried(const struct store_settled *settled, const struct store_tried *tried,
+                         struct mailraft_buffer *command);
+
+/* Takes back operations of a request that is being built, until it has `size` bytes and `ops` operations. */
+void store_request_cut(struct store_request *request, size_t size, size_t ops);
 
 #endif

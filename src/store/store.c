@@ -14,8 +14,7 @@
 #include "store/dump.h"
 #include "store/operations.h"
 #include "store/request.h"
-
-#define SHORT_BYTES_MAX (64 * 1024) /* of a request while the disks are short of room */
+#include "store/scripts.h"
 
 /* The largest answer to one request has room for the largest value. But while it is sent, it is in memory twice. So its
  * limit is half of the limit for all data, but at least ANSWER_BYTES_MIN. */
@@ -23,6 +22,8 @@
 #define ANSWER_BYTES_MAX ((size_t)KEYSPACE_VALUE_MAX + 1024)
 
 struct store {
+    size_t memory_bytes_max;  /* as given to store_new() */
+    struct scripts *scripts;  /* NULL: not enabled */
     size_t answer_bytes_max;  /* for the answer to one request */
     uint32_t feature_highest; /* the highest feature level that this program knows */
     atomic_bool has_secret;   /* the databases have one. Written by the machine's thread; `prepare` reads it */
@@ -35,11 +36,17 @@ struct store {
     size_t arguments_room;
     struct mailraft_buffer scratch; /* for answers that nobody on this node waits for */
     struct load *load;              /* the snapshot that restore() reads; NULL: none */
+    struct trial trial;
 };
 
 bool store_op_is_read(enum store_op op)
 {
     return (unsigned)op <= STORE_OP_LAST && STORE_OPERATIONS[op].read;
+}
+
+bool store_op_is_script(enum store_op op)
+{
+    return (unsigned)op <= STORE_OP_LAST && STORE_OPERATIONS[op].script;
 }
 
 /* Answers a request that could not be read. */
@@ -63,18 +70,18 @@ static struct store_settled settle(const struct store *store, const struct mailr
                                   .secret = atomic_load(&store->has_secret) ? none : proposal->random + 8};
 }
 
-/* Refuses what the disks have no room for, with the code that Redis uses when it cannot save data. */
-static bool check_disks(const struct mailraft_proposal *proposal, bool grows, struct mailraft_buffer *answer)
+/* Checks the disks and the memory. The commands of scripts are checked one by one, in the trial. */
+static bool check_room(const struct mailraft_proposal *proposal, const struct store_contents *contents,
+                       struct mailraft_buffer *answer)
 {
-    if (proposal->room == MAILRAFT_ROOM_LAST)
-        reply_put_error(answer, "MISCONF the disks are full, so data can only be read");
-    else if (proposal->room == MAILRAFT_ROOM_SHORT && grows)
-        reply_put_error(answer, "MISCONF the disks are nearly full, so data can only be read and deleted");
-    else if (proposal->room == MAILRAFT_ROOM_SHORT && proposal->size > SHORT_BYTES_MAX)
-        reply_put_error(answer, "MISCONF the disks are nearly full, so a command may have at most %d bytes",
-                        SHORT_BYTES_MAX);
-    else
+    if (contents->script != 0 && !contents->changes)
         return true;
+    if (!store_check_disks(proposal->room, contents->grows, proposal->size, answer))
+        return false;
+    if (!contents->grows || (proposal->memory_bytes <= proposal->memory_bytes_max &&
+                             proposal->size <= proposal->memory_bytes_max - proposal->memory_bytes))
+        return true;
+    reply_put_error(answer, "OOM command not allowed when used memory > 'maxmemory'.");
     return false;
 }
 
@@ -82,7 +89,8 @@ static bool prepare(void *context, const struct mailraft_proposal *proposal, str
 {
     const struct store *store = context;
     struct store_contents contents;
-    if (!store_contents_read(&contents, proposal->request, proposal->size, false)) {
+    if (!store_contents_read(&contents, proposal->request, proposal->size, false) ||
+        (contents.script != 0 && store->scripts == NULL)) {
         put_read_error(command, &contents);
         return false;
     }
@@ -90,13 +98,12 @@ static bool prepare(void *context, const struct mailraft_proposal *proposal, str
         store_put_level_error(command, contents.feature_level, proposal->feature_level);
         return false;
     }
-    if (!check_disks(proposal, contents.grows, command))
-        return false;
-    if (contents.grows && (proposal->memory_bytes > proposal->memory_bytes_max ||
-                           proposal->size > proposal->memory_bytes_max - proposal->memory_bytes)) {
-        reply_put_error(command, "OOM command not allowed when used memory > 'maxmemory'.");
+    if (contents.script == STORE_SCRIPT_KILL && (contents.flags & STORE_TRANSACTION) == 0) {
+        scripts_kill(store->scripts, command); /* here, because the machine's thread is busy with the script */
         return false;
     }
+    if (!check_room(proposal, &contents, command))
+        return false;
     struct store_settled settled = settle(store, proposal);
     store_request_settle(proposal->request, proposal->size, &settled, command);
     return true;
@@ -112,17 +119,6 @@ static void reserve_arguments(struct store *store, size_t count)
     store->arguments_room = count;
 }
 
-/* Replaces the last operation's answer by an error if the whole answer has become too large. Otherwise one request for
- * many large values could need more memory than the machine has. began: where the operation's answer begins. */
-static void bound_answer(struct store_call *call, size_t began)
-{
-    if (!call->too_large && call->out->size <= call->answer_bytes_max)
-        return;
-    call->too_large = false;
-    call->out->size = began;
-    reply_put_error(call->out, "ERR the answer is larger than %zu bytes", call->answer_bytes_max);
-}
-
 /* Runs the request's next operation. If nobody on this node waits for the answer, a read has nothing to do. call:
  * complete but for the database and the arguments. */
 static void run_next(struct store *store, struct store_contents *contents, struct store_call *call)
@@ -133,8 +129,11 @@ static void run_next(struct store *store, struct store_contents *contents, struc
     size_t began = call->out->size;
     call->keyspace = databases_at(store->databases, contents->database);
     call->arguments = store->arguments;
-    STORE_OPERATIONS[op].run(call);
-    bound_answer(call, began);
+    if (contents->script != 0)
+        scripts_run(store->scripts, op, contents->database, call);
+    else
+        STORE_OPERATIONS[op].run(call);
+    store_bound_answer(call, began);
 }
 
 static bool watched_are_unchanged(const struct store *store, struct store_contents *contents)
@@ -148,15 +147,6 @@ static bool watched_are_unchanged(const struct store *store, struct store_conten
     return unchanged;
 }
 
-/* Returns the next number of the generator SplitMix64 (Steele, Lea and Flood, 2014). */
-static uint64_t split_mix(uint64_t *state)
-{
-    uint64_t z = *state += UINT64_C(0x9e3779b97f4a7c15);
-    z = (z ^ z >> 30) * UINT64_C(0xbf58476d1ce4e5b9);
-    z = (z ^ z >> 27) * UINT64_C(0x94d049bb133111eb);
-    return z ^ z >> 31;
-}
-
 static void run_transaction(struct store *store, struct store_contents *contents, struct store_call *call)
 {
     if (!watched_are_unchanged(store, contents)) {
@@ -166,7 +156,7 @@ static void run_transaction(struct store *store, struct store_contents *contents
     uint64_t random = call->random;
     reply_put_array(call->out, contents->ops);
     for (size_t i = 0; i < contents->ops; i++) {
-        call->random = split_mix(&random);
+        call->random = store_next_random(&random);
         run_next(store, contents, call);
         if (!call->awaited)
             buffer_clear(call->out);
@@ -180,6 +170,94 @@ static void run(struct store *store, struct store_contents *contents, struct sto
         run_transaction(store, contents, call);
     else
         run_next(store, contents, call);
+}
+
+/* Returns a call for a request's operations, with all that a query needs but random bits. */
+static struct store_call call_for(const struct store *store, const struct store_contents *contents, int64_t time_us,
+                                  struct mailraft_buffer *out)
+{
+    return (struct store_call){.databases = store->databases,
+                               .out = out,
+                               .awaited = out != &store->scratch,
+                               .answer_bytes_max = store->answer_bytes_max,
+                               .resp3 = (contents->flags & STORE_RESP3) != 0,
+                               .time_us = time_us,
+                               .wall_offset_us = store->last.wall_offset_us,
+                               .feature_level = store->last.feature_level,
+                               .limit = contents->settled.limit,
+                               .random = contents->settled.random};
+}
+
+/* ---- Trials: on the leader, for requests with scripts ---- */
+
+static bool needs_trial(void *context, const void *command, size_t size)
+{
+    (void)context;
+    struct store_contents contents;
+    return store_contents_read(&contents, command, size, true) && contents.script != 0;
+}
+
+static void begin_trial(void *context, const struct mailraft_trial *given)
+{
+    struct store *store = context;
+    trial_begin(&store->trial, store->databases, given);
+}
+
+static enum mailraft_verdict try_command(void *context, const void *command, size_t size,
+                                         struct mailraft_buffer *answer)
+{
+    struct store *store = context;
+    struct store_contents contents;
+    bool is_valid = store_contents_read(&contents, command, size, true);
+    assert(is_valid); /* prepare() has made it */
+    if (!trial_join(&store->trial, &contents))
+        return MAILRAFT_POSTPONED;
+    struct trial_mark mark = trial_mark(&store->trial);
+    struct store_call call = call_for(store, &contents, store->trial.given.time_us, answer);
+    call.wall_offset_us = store->trial.given.wall_offset_us;
+    scripts_begin(store->scripts);
+    run(store, &contents, &call);
+    enum mailraft_verdict verdict = scripts_end(store->scripts, answer);
+    if (verdict != MAILRAFT_TRIED)
+        trial_undo(&store->trial, mark);
+    return verdict;
+}
+
+static void end_trial(void *context, struct mailraft_buffer *effects)
+{
+    struct store *store = context;
+    trial_end(&store->trial, effects);
+}
+
+/* ---- Applying the effects of a trial ---- */
+
+/* Returns whether the trial would come out the same now. It always does if no entry has come between. */
+static bool still_holds(const struct store *store, struct store_contents *contents, uint64_t index)
+{
+    const struct store_tried *tried = &contents->tried;
+    int64_t time_us = databases_moment(store->databases).time_us;
+    if (tried->moment.index + 1 == index)
+        return true;
+    if (tried->watches_all || databases_bytes(store->databases) > contents->settled.limit)
+        return false;
+    if (time_us < tried->moment.time_us)
+        time_us = tried->moment.time_us;
+    databases_set_moment(store->databases, (struct moment){index, time_us});
+    return watched_are_unchanged(store, contents);
+}
+
+/* Repeats the operations at the trial's time. They get no limit, because still_holds() has checked it for all. */
+static void repeat_trial(struct store *store, struct store_contents *contents, uint64_t index)
+{
+    struct store_call call = call_for(store, contents, contents->tried.moment.time_us, &store->scratch);
+    size_t bytes = databases_bytes(store->databases);
+    databases_limit_waste(store->databases, bytes < call.limit ? call.limit - bytes : 0);
+    databases_set_moment(store->databases, (struct moment){index, call.time_us});
+    call.index = index;
+    call.wall_offset_us = contents->tried.wall_offset_us;
+    call.limit = UINT64_MAX;
+    contents->watches = 0;
+    run(store, contents, &call);
 }
 
 /* ---- Applying ---- */
@@ -220,40 +298,35 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
                            entry->index, contents.unknown, contents.unknown_number);
     if (is_valid && !check_level(store, entry->index, contents.feature_level, err))
         return false;
-    if (!is_valid || !take_secret(store, contents.settled.secret)) {
+    if (!is_valid || contents.script != 0 || !take_secret(store, contents.settled.secret)) {
         put_read_error(out, &contents);
-        return true;
+    } else if ((contents.flags & STORE_TRIED) == 0) {
+        struct store_call call = call_for(store, &contents, entry->time_us, out);
+        call.index = entry->index;
+        run(store, &contents, &call);
+    } else if (still_holds(store, &contents, entry->index)) {
+        repeat_trial(store, &contents, entry->index);
+    } else {
+        reply_put_null_array(out, false);
     }
-    struct store_call call = {.databases = store->databases,
-                              .out = out,
-                              .awaited = entry->reply != NULL,
-                              .answer_bytes_max = store->answer_bytes_max,
-                              .resp3 = (contents.flags & STORE_RESP3) != 0,
-                              .index = entry->index,
-                              .time_us = entry->time_us,
-                              .wall_offset_us = entry->wall_offset_us,
-                              .feature_level = entry->feature_level,
-                              .limit = contents.settled.limit,
-                              .random = contents.settled.random};
-    run(store, &contents, &call);
+    buffer_clear(&store->scratch);
     return true;
 }
 
-/* Frees a portion of what is gone, then runs the entry's request. If nobody on this node waits for the answer, it goes
- * to `scratch` and is thrown away. */
+/* Moves the time on, frees a portion of what is gone, and runs the entry's request. The effects of a trial run first.
+ * Otherwise a slow script would never succeed with keys that expire soon. */
 static bool apply_one(struct store *store, const struct mailraft_entry *entry, struct mailraft_error *err)
 {
     if (!check_level(store, entry->index, entry->feature_level, err))
         return false;
     store->last = (struct dump_head){entry->wall_offset_us, entry->feature_level};
     int64_t passed_us = entry->time_us - databases_moment(store->databases).time_us;
+    bool is_tried = entry->size > 0 && (*(const uint8_t *)entry->command & STORE_TRIED) != 0;
+    if (is_tried && !execute(store, entry, err))
+        return false;
     databases_set_moment(store->databases, (struct moment){entry->index, entry->time_us});
     databases_tidy(store->databases, passed_us);
-    if (entry->command == NULL)
-        return true;
-    bool known = execute(store, entry, err);
-    buffer_clear(&store->scratch);
-    return known;
+    return entry->command == NULL || is_tried || execute(store, entry, err);
 }
 
 static bool apply(void *context, const struct mailraft_entry *const *entries, size_t count,
@@ -277,14 +350,14 @@ static uint64_t next_random(struct store *store)
 {
     if (store->random == 0)
         random_bytes(&store->random, sizeof store->random);
-    return split_mix(&store->random);
+    return store_next_random(&store->random);
 }
 
 static void read_one(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)
 {
     struct store *store = context;
     struct store_contents contents;
-    if (!store_contents_read(&contents, query, size, false) || contents.changes ||
+    if (!store_contents_read(&contents, query, size, false) || contents.changes || contents.script != 0 ||
         (contents.flags & STORE_TRANSACTION) != 0) {
         put_read_error(reply, &contents);
         return;
@@ -293,15 +366,8 @@ static void read_one(void *context, const void *query, size_t size, int64_t time
         store_put_level_error(reply, contents.feature_level, store->last.feature_level);
         return;
     }
-    struct store_call call = {.databases = store->databases,
-                              .out = reply,
-                              .awaited = true,
-                              .answer_bytes_max = store->answer_bytes_max,
-                              .resp3 = (contents.flags & STORE_RESP3) != 0,
-                              .time_us = time_us,
-                              .wall_offset_us = store->last.wall_offset_us,
-                              .feature_level = store->last.feature_level,
-                              .random = next_random(store)};
+    struct store_call call = call_for(store, &contents, time_us, reply);
+    call.random = next_random(store);
     run(store, &contents, &call);
 }
 
@@ -363,6 +429,7 @@ static size_t answer_bytes_max(size_t memory_bytes_max)
 struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest)
 {
     struct store *store = memory_new(sizeof *store);
+    store->memory_bytes_max = memory_bytes_max;
     store->answer_bytes_max = answer_bytes_max(memory_bytes_max);
     store->feature_highest = feature_highest;
     atomic_init(&store->has_secret, false);
@@ -370,11 +437,17 @@ struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest)
     return store;
 }
 
+void store_enable_scripts(struct store *store, const struct script_settings *settings)
+{
+    store->scripts = scripts_new(settings, &store->trial, store->memory_bytes_max);
+}
+
 void store_free(struct store *store)
 {
     if (store == NULL)
         return;
     databases_free(store->databases);
+    scripts_free(store->scripts);
     memory_free(store->arguments);
     buffer_fini(&store->scratch);
     load_abandon(store->load);
@@ -391,5 +464,9 @@ struct mailraft_machine store_machine(struct store *store)
                                      .snapshot_begin = snapshot_begin,
                                      .snapshot_write = snapshot_write,
                                      .snapshot_end = snapshot_end,
-                                     .restore = restore};
+                                     .restore = restore,
+                                     .needs_trial = needs_trial,
+                                     .trial_begin = begin_trial,
+                                     .trial_run = try_command,
+                                     .trial_end = end_trial};
 }

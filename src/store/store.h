@@ -17,7 +17,8 @@
  * Levels:    each operation has a feature level (operations.h), and databases other than 0 need FEATURE_DATABASES.
  *            `prepare` refuses a request that needs a higher level than the one in force. If an entry holds something
  *            that this program does not know, `apply` fails, and the node stops.
- * Threads:   as machine.h says. `prepare` runs beside the other functions, and shares one atomic flag with them. */
+ * Scripts:   a request with a script is not logged. The leader runs it in a trial, and logs what it did (trial.h).
+ * Threads:   as machine.h says. `prepare` runs beside the other functions, and shares two atomic variables with them. */
 #ifndef STORE_STORE_H
 #define STORE_STORE_H
 
@@ -60,7 +61,11 @@ enum store_op {
 
     STORE_DELEX = 50,        STORE_DELIFEQ = 51, /* strings.c */
 
-    STORE_OP_LAST = STORE_DELIFEQ
+    /* Scripts (scripts.c). Only the leader runs these, in a trial. They are never logged */
+    STORE_EVAL = 52,         STORE_EVALSHA = 53,      STORE_EVAL_RO = 54,      STORE_EVALSHA_RO = 55,
+    STORE_SCRIPT_LOAD = 56,  STORE_SCRIPT_EXISTS = 57, STORE_SCRIPT_FLUSH = 58, STORE_SCRIPT_KILL = 59,
+
+    STORE_OP_LAST = STORE_SCRIPT_KILL
 };
 /* clang-format on */
 
@@ -68,7 +73,8 @@ enum store_op {
 enum store_flag {
     STORE_RESP3 = 1,       /* the client speaks RESP3, otherwise RESP2 */
     STORE_TRANSACTION = 2, /* there may be watches, and any number of operations */
-    STORE_SETTLED = 4      /* the leader has prepared the request for the log (request.h). Sessions never set this */
+    STORE_SETTLED = 4, /* the leader has prepared the request for the log (request.h). Sessions never set this ... */
+    STORE_TRIED = 8    /* ... nor this: the request holds the effects of a trial (request.h) */
 };
 
 /* A request that is being built. Call store_request_begin(), then store_request_watch() for each watched key, then
@@ -85,7 +91,8 @@ void store_request_watch(struct store_request *request, struct text key, uint64_
 void store_request_ops(struct store_request *request);
 void store_request_op(struct store_request *request, enum store_op op, const struct text *arguments, size_t count);
 
-bool store_op_is_read(enum store_op op); /* the operation changes nothing, so it may be a query */
+bool store_op_is_read(enum store_op op);   /* the operation changes nothing, so it may be a query */
+bool store_op_is_script(enum store_op op); /* a request with this operation needs a trial */
 
 struct store;
 
@@ -96,5 +103,19 @@ struct store;
 struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest);
 void store_free(struct store *store); /* NULL is fine */
 struct mailraft_machine store_machine(struct store *store);
+
+struct log;
+
+struct script_settings {
+    int64_t timeout_us; /* for all scripts of one request together */
+    struct log *log;    /* borrowed; NULL: nothing is logged */
+
+    /* Returns the operation of a command that a script calls. If there is none, puts the reply and returns 0. SELECT
+     * changes *database. */
+    enum store_op (*resolve)(const struct text *words, size_t count, unsigned *database, struct mailraft_buffer *out);
+};
+
+/* Lets the store run scripts. Call it before the node runs. A store that only applies entries does not need it. */
+void store_enable_scripts(struct store *store, const struct script_settings *settings);
 
 #endif

@@ -1,5 +1,5 @@
 /* bare_store.h - runs the store's operations one by one, without a log or a session, and returns their answers as text.
- * Tests call bare_open() before and bare_close() after each test. */
+ * Tests call bare_open() before and bare_close() after each test. Scripts need twin_stores.h instead. */
 #ifndef TEST_BARE_STORE_H
 #define TEST_BARE_STORE_H
 

@@ -1,0 +1,365 @@
+#include "store/scripts.h"
+
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdatomic.h>
+
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/memory.h"
+#include "store/interpreter.h"
+
+enum { LOADED = DATABASE_COUNT, EVALUATED }; /* the keyspaces of scripts */
+
+#define MIB ((size_t)1024 * 1024)
+
+/* Lua may take a quarter as much memory as the data, within these bounds. */
+#define LUA_BYTES_MIN (16 * MIB)
+#define LUA_BYTES_MAX (64 * MIB)
+
+#define EVALUATED_BYTES_MAX (8 * MIB)
+#define LIMIT_SHARE         16 /* of the data's limit: the most for EVALUATED, and the most that allow-oom adds */
+
+#define LINES_PER_SECOND 100 /* of redis.log(); more could push the node's own lines out of the log */
+#define LINE_BYTES_SHOWN 500
+
+#define NOT_BUSY "NOTBUSY No scripts in execution right now."
+
+enum script_state { IDLE, RUNS, KILLED, TIMED_OUT, CANCELLED };
+
+struct scripts {
+    struct script_settings settings;
+    struct trial *trial;
+    struct interpreter *interpreter;
+    size_t lua_bytes_max;
+    struct script_host host;
+    _Atomic enum script_state state; /* of the request; scripts_kill() changes it from RUNS to KILLED */
+    int64_t trial_began_us, deadline_us;
+    int64_t line_second; /* in which redis.log() has written ... */
+    int line_count;      /* ... this many lines */
+
+    /* The script that runs. */
+    struct script script;
+    struct store_call call; /* for its commands */
+    unsigned database;
+    bool may_write;
+};
+
+/* ---- The interpreter's host ---- */
+
+/* Changes the state if the request still runs, and returns whether it did. */
+static bool stop(struct scripts *scripts, enum script_state reason)
+{
+    enum script_state runs = RUNS;
+    return atomic_compare_exchange_strong(&scripts->state, &runs, reason);
+}
+
+static bool must_stop(void *context)
+{
+    struct scripts *scripts = context;
+    if (*scripts->trial->given.cancelled)
+        stop(scripts, CANCELLED);
+    else if (clock_now_us() >= scripts->deadline_us)
+        stop(scripts, TIMED_OUT);
+    return scripts->state != RUNS || scripts->trial->is_full;
+}
+
+static bool may_call(const struct scripts *scripts, const struct store_operation *operation,
+                     struct mailraft_buffer *out)
+{
+    if (operation->feature_level > scripts->call.feature_level)
+        store_put_level_error(out, operation->feature_level, scripts->call.feature_level);
+    else if (!operation->read && !scripts->may_write)
+        reply_put_error(out, "ERR Write commands are not allowed from read-only scripts.");
+    else
+        return true;
+    return false;
+}
+
+static void call_command(void *context, const struct text *words, size_t count, bool resp3, struct mailraft_buffer *out)
+{
+    struct scripts *scripts = context;
+    enum store_op op = scripts->settings.resolve(words, count, &scripts->database, out);
+    if (op == 0 || !may_call(scripts, &STORE_OPERATIONS[op], out))
+        return;
+    size_t began = out->size;
+    struct store_call call = scripts->call;
+    call.arguments = words + 1;
+    call.count = count - 1;
+    call.out = out;
+    call.resp3 = resp3;
+    call.random = store_next_random(&scripts->call.random);
+    if (op == STORE_TIME) /* a script may wait for it in a loop */
+        call.time_us += clock_now_us() - scripts->trial_began_us;
+    trial_run(scripts->trial, op, scripts->database, &call);
+    store_bound_answer(&call, began);
+}
+
+static void log_line(void *context, int level, struct text line)
+{
+    static const enum log_level LEVELS[] = {LOG_TRACE, LOG_DEBUG, LOG_INFO, LOG_WARN};
+    struct scripts *scripts = context;
+    struct log *log = scripts->settings.log;
+    int64_t second = clock_now_us() / 1000000;
+    if (log == NULL || !log_enabled(log, LEVELS[level]))
+        return;
+    scripts->line_count = second == scripts->line_second ? scripts->line_count + 1 : 1;
+    scripts->line_second = second;
+    char text[LINE_BYTES_SHOWN + 1] = "";
+    for (size_t i = 0; i < line.size && i < LINE_BYTES_SHOWN; i++)
+        text[i] = (char)(line.bytes[i] == '"' ? '\'' : iscntrl(line.bytes[i]) ? ' ' : line.bytes[i]);
+    if (scripts->line_count <= LINES_PER_SECOND)
+        log_put(log, LEVELS[level], "A script says sha=%s text=\"%s\"", scripts->script.sha, text);
+}
+
+/* ---- Known scripts ---- */
+
+static struct text name_of(const struct script *script)
+{
+    return (struct text){(const uint8_t *)script->sha, SCRIPT_SHA_BYTES - 1};
+}
+
+static const struct key *find_in(const struct scripts *scripts, unsigned keyspace)
+{
+    return keyspace_find(databases_at(scripts->trial->databases, keyspace), name_of(&scripts->script));
+}
+
+/* Finds a script by its SHA-1 in any case, and notes that in scripts->script. Returns NULL if it is not known. */
+static const struct key *find(struct scripts *scripts, struct text sha)
+{
+    if (sha.size != SCRIPT_SHA_BYTES - 1)
+        return NULL;
+    for (size_t i = 0; i < sha.size; i++)
+        scripts->script.sha[i] = (char)(isxdigit(sha.bytes[i]) ? tolower(sha.bytes[i]) : '?');
+    const struct key *loaded = find_in(scripts, LOADED);
+    return loaded != NULL ? loaded : find_in(scripts, EVALUATED);
+}
+
+/* Runs STORE_SET for scripts->script, or STORE_FLUSHDB. Returns false after putting an error, and puts nothing else. */
+static bool change(struct scripts *scripts, enum store_op op, unsigned keyspace, struct store_call call)
+{
+    const struct text arguments[] = {name_of(&scripts->script), scripts->script.body};
+    size_t began = call.out->size;
+    call.arguments = arguments;
+    call.count = op == STORE_SET ? 2 : 0;
+    trial_run(scripts->trial, op, keyspace, &call);
+    if (call.out->bytes[began] == '-')
+        return false;
+    call.out->size = began;
+    return true;
+}
+
+/* Makes the script of an EVAL known if there is room. The script may run without, for example to delete keys. */
+static void remember(struct scripts *scripts, const struct store_call *call)
+{
+    size_t began = call->out->size, bytes = keyspace_bytes(databases_at(call->databases, EVALUATED));
+    if (find(scripts, name_of(&scripts->script)) != NULL)
+        return;
+    if (bytes > EVALUATED_BYTES_MAX || bytes > call->limit / LIMIT_SHARE)
+        change(scripts, STORE_FLUSHDB, EVALUATED, *call);
+    change(scripts, STORE_SET, EVALUATED, *call);
+    call->out->size = began;
+}
+
+/* Compiles a script. Returns false after putting an error, or if the request was stopped. */
+static bool compile(struct scripts *scripts, struct text body, struct mailraft_buffer *out)
+{
+    scripts->script.body = body;
+    return interpreter_load(scripts->interpreter, &scripts->script, &scripts->host, out) == SCRIPT_RETURNED;
+}
+
+/* ---- EVAL ---- */
+
+static bool read_arguments(struct script *script, struct store_call *call)
+{
+    int64_t key_count;
+    if (!store_check_count(call, "eval", 2, SIZE_MAX) || !store_read_integer(call, call->arguments[1], &key_count))
+        return false;
+    if (key_count < 0 || (uint64_t)key_count > call->count - 2) {
+        reply_put_error(call->out, "ERR Number of keys can't be %s",
+                        key_count < 0 ? "negative" : "greater than number of args");
+        return false;
+    }
+    *script = (struct script){.arguments = call->arguments + 2,
+                              .key_count = (size_t)key_count,
+                              .count = call->count - 2,
+                              .resp3 = call->resp3,
+                              .random = call->random,
+                              .answer_bytes_max = call->answer_bytes_max};
+    return true;
+}
+
+/* Checks what a header promises before the script runs, as Redis does. */
+static bool check_flags(unsigned flags, bool read_only, struct store_call *call)
+{
+    if ((flags & SCRIPT_HAS_HEADER) == 0 || (flags & SCRIPT_NO_WRITES) != 0)
+        return true;
+    if (!read_only)
+        return (flags & SCRIPT_ALLOW_OOM) != 0 || store_may_grow(call, 0);
+    reply_put_error(call->out, "ERR Can not execute a script with write flag using *_ro command.");
+    return false;
+}
+
+/* Runs the script that was compiled last. */
+static void execute(struct scripts *scripts, bool read_only, struct store_call *call)
+{
+    unsigned flags = scripts->script.flags;
+    if (!check_flags(flags, read_only, call))
+        return;
+    scripts->may_write = !read_only && (flags & SCRIPT_NO_WRITES) == 0;
+    scripts->call = *call;
+    scripts->call.answer_bytes_max = scripts->lua_bytes_max;
+    if ((flags & SCRIPT_ALLOW_OOM) != 0 && call->limit <= UINT64_MAX / 2)
+        scripts->call.limit += call->limit / LIMIT_SHARE;
+    struct trial_mark mark = trial_mark(scripts->trial);
+    if (interpreter_run(scripts->interpreter, &scripts->script, &scripts->host, call->out) != SCRIPT_RETURNED)
+        trial_undo(scripts->trial, mark);
+}
+
+static void eval(struct scripts *scripts, bool read_only, struct store_call *call)
+{
+    if (!read_arguments(&scripts->script, call))
+        return;
+    interpreter_sha(call->arguments[0], scripts->script.sha);
+    if (!compile(scripts, call->arguments[0], call->out))
+        return;
+    remember(scripts, call);
+    execute(scripts, read_only, call);
+}
+
+static void evalsha(struct scripts *scripts, bool read_only, struct store_call *call)
+{
+    bool is_sha = call->count > 0 && call->arguments[0].size == SCRIPT_SHA_BYTES - 1;
+    if (is_sha && !read_arguments(&scripts->script, call))
+        return;
+    const struct key *key = is_sha ? find(scripts, call->arguments[0]) : NULL;
+    if (key == NULL) {
+        reply_put_error(call->out, "NOSCRIPT No matching script. Please use EVAL.");
+        return;
+    }
+    struct mailraft_buffer joined = {.bytes = NULL}; /* the body, if it is in pieces */
+    while (key_value_size(key) > PIECE_BYTES && joined.size < key_value_size(key)) {
+        struct text piece = key_value_at(key, joined.size);
+        mailraft_buffer_put(&joined, piece.bytes, piece.size);
+    }
+    struct text body = {joined.bytes, joined.size};
+    if (compile(scripts, joined.size > 0 ? body : key_value(key), call->out))
+        execute(scripts, read_only, call);
+    buffer_fini(&joined);
+}
+
+/* ---- SCRIPT: the first argument is the subcommand ---- */
+
+static void script_load(struct scripts *scripts, struct store_call *call)
+{
+    if (!store_check_count(call, "script|load", 2, 2))
+        return;
+    interpreter_sha(call->arguments[1], scripts->script.sha);
+    if (compile(scripts, call->arguments[1], call->out) &&
+        (find_in(scripts, LOADED) != NULL || change(scripts, STORE_SET, LOADED, *call)))
+        reply_put_text(call->out, scripts->script.sha);
+}
+
+static void script_exists(struct scripts *scripts, struct store_call *call)
+{
+    if (!store_check_count(call, "script|exists", 2, SIZE_MAX))
+        return;
+    reply_put_array(call->out, call->count - 1);
+    for (size_t i = 1; i < call->count; i++)
+        reply_put_integer(call->out, find(scripts, call->arguments[i]) != NULL);
+}
+
+static void script_flush(struct scripts *scripts, const struct store_call *call)
+{
+    bool has_option = call->count == 2 &&
+                      (store_is_option(call->arguments[1], "SYNC") || store_is_option(call->arguments[1], "ASYNC"));
+    if (call->count != 1 && !has_option)
+        reply_put_error(call->out, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+    else if (change(scripts, STORE_FLUSHDB, EVALUATED, *call) && change(scripts, STORE_FLUSHDB, LOADED, *call))
+        reply_put_simple(call->out, "OK");
+}
+
+void scripts_kill(struct scripts *scripts, struct mailraft_buffer *out)
+{
+    if (stop(scripts, KILLED))
+        reply_put_simple(out, "OK");
+    else
+        reply_put_error(out, NOT_BUSY);
+}
+
+/* ---- Requests ---- */
+
+void scripts_begin(struct scripts *scripts)
+{
+    int64_t now_us = clock_now_us();
+    if (scripts->trial->commands == 1)
+        scripts->trial_began_us = now_us;
+    scripts->deadline_us = now_us + scripts->settings.timeout_us;
+    scripts->script = (struct script){.sha = "none"};
+    scripts->state = RUNS;
+}
+
+void scripts_run(struct scripts *scripts, enum store_op op, unsigned database, struct store_call *call)
+{
+    if (must_stop(scripts))
+        return;
+    scripts->database = database;
+    if (op == STORE_EVAL || op == STORE_EVAL_RO)
+        eval(scripts, op == STORE_EVAL_RO, call);
+    else if (op == STORE_EVALSHA || op == STORE_EVALSHA_RO)
+        evalsha(scripts, op == STORE_EVALSHA_RO, call);
+    else if (op == STORE_SCRIPT_LOAD)
+        script_load(scripts, call);
+    else if (op == STORE_SCRIPT_EXISTS)
+        script_exists(scripts, call);
+    else if (op == STORE_SCRIPT_FLUSH)
+        script_flush(scripts, call);
+    else if (op == STORE_SCRIPT_KILL) /* in a transaction */
+        reply_put_error(call->out, NOT_BUSY);
+    else
+        trial_run(scripts->trial, op, database, call);
+}
+
+enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffer *answer)
+{
+    enum script_state state = atomic_exchange(&scripts->state, IDLE);
+    if (state == RUNS && !scripts->trial->is_full)
+        return MAILRAFT_TRIED;
+    buffer_clear(answer);
+    if (state == CANCELLED || (state == RUNS && scripts->trial->commands > 1))
+        return MAILRAFT_POSTPONED;
+    if (state == KILLED)
+        reply_put_error(answer, "ERR Script killed by user with SCRIPT KILL... script: %s", scripts->script.sha);
+    else if (state == TIMED_OUT)
+        reply_put_error(answer, "ERR the script took too long, and was undone; script_timeout_ms is %" PRId64,
+                        scripts->settings.timeout_us / 1000);
+    else
+        reply_put_error(answer, "ERR the script's commands are too large for an entry of the log, and were undone");
+    if (state != RUNS && scripts->settings.log != NULL)
+        log_warn(scripts->settings.log, "Stopped a script sha=%s cause=\"%s\"", scripts->script.sha,
+                 state == KILLED ? "SCRIPT KILL" : "script_timeout_ms");
+    return MAILRAFT_REFUSED;
+}
+
+struct scripts *scripts_new(const struct script_settings *settings, struct trial *trial, size_t memory_bytes_max)
+{
+    struct scripts *scripts = memory_new(sizeof *scripts);
+    size_t quarter = memory_bytes_max / 4;
+    scripts->settings = *settings;
+    scripts->trial = trial;
+    scripts->lua_bytes_max = quarter < LUA_BYTES_MIN   ? LUA_BYTES_MIN
+                             : quarter < LUA_BYTES_MAX ? quarter
+                                                       : LUA_BYTES_MAX;
+    scripts->interpreter = interpreter_new(scripts->lua_bytes_max);
+    scripts->host = (struct script_host){scripts, call_command, must_stop, log_line};
+    return scripts;
+}
+
+void scripts_free(struct scripts *scripts)
+{
+    if (scripts == NULL)
+        return;
+    interpreter_free(scripts->interpreter);
+    memory_free(scripts);
+}

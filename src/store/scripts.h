@@ -1,0 +1,32 @@
+/* scripts.h - EVAL, EVALSHA and SCRIPT. The leader runs them in a trial (trial.h), together with all other
+ * operations of the same request.
+ *
+ * Known:     scripts are data: each is a key whose name is its SHA-1. So they are logged, watched, counted and saved
+ *            like all keys. One keyspace holds those of SCRIPT LOAD. Another holds those of EVAL, and is cleared when
+ *            it is full, because some programs make a new script for each call.
+ * Errors:    a script that fails is undone. If a script is stopped, the caller undoes the whole request.
+ * Threads:   the machine's thread, except for scripts_kill(). */
+#ifndef STORE_SCRIPTS_H
+#define STORE_SCRIPTS_H
+
+#include "store/trial.h"
+
+struct scripts;
+
+/* trial: borrowed until scripts_free(). memory_bytes_max: as for store_new(). */
+struct scripts *scripts_new(const struct script_settings *settings, struct trial *trial, size_t memory_bytes_max);
+void scripts_free(struct scripts *scripts); /* NULL is fine */
+
+/* Begins a request. Its time runs from now on, and it can be killed. */
+void scripts_begin(struct scripts *scripts);
+
+/* Runs any operation of the request, and puts its reply. Does nothing once the request was stopped. */
+void scripts_run(struct scripts *scripts, enum store_op op, unsigned database, struct store_call *call);
+
+/* Ends the request. If it is refused, replaces its answer by an error. */
+enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffer *answer);
+
+/* Stops the request that runs, and puts the reply to SCRIPT KILL. Any thread may call this. */
+void scripts_kill(struct scripts *scripts, struct mailraft_buffer *out);
+
+#endif

@@ -1,0 +1,128 @@
+#include "store/trial.h"
+
+#include <Judy.h>
+#include <string.h>
+
+#include "base/buffer.h"
+
+#define WATCHES_SHARE 16  /* watches may take this part of an entry. If there are more, all keys count as watched */
+#define HEADS_BYTES   128 /* of the effects and of one more watch and operation, rounded up */
+#define JOURNAL_BYTES (16 * 1024 * 1024) /* the journal may hold this, all old data, and a quarter of the limit */
+
+static void watch(void *context, size_t database, struct text name, uint64_t id, bool is_there)
+{
+    struct trial *trial = context;
+    if (trial->watch_bytes.size + name.size > trial->given.effects_bytes_max / WATCHES_SHARE)
+        trial->tried.watches_all = true;
+    if (trial->tried.watches_all || Judy1Set(&trial->watched, id, PJE0) == 0)
+        return;
+    trial->watches.database = (unsigned)database;
+    store_request_watch(&trial->watches, name, keyspace_watched(trial->tried.moment.index, is_there));
+}
+
+void trial_begin(struct trial *trial, struct databases *databases, const struct mailraft_trial *given)
+{
+    uint64_t index = databases_moment(databases).index;
+    *trial = (struct trial){.given = *given,
+                            .databases = databases,
+                            .journal = {.looked_up = watch, .context = trial, .version = index + 1},
+                            .tried = {.moment = {index, given->time_us}, .wall_offset_us = given->wall_offset_us},
+                            .bytes_before = databases_bytes(databases)};
+    store_request_begin(&trial->watches, &trial->watch_bytes, STORE_TRANSACTION);
+    store_request_begin(&trial->ops, &trial->op_bytes, STORE_TRANSACTION);
+    store_request_ops(&trial->ops);
+    databases_open_journal(databases, &trial->journal, given->time_us);
+}
+
+/* A client's WATCH needs the unchanged data, because a trial does not remember the keys that it removes. */
+bool trial_join(struct trial *trial, const struct store_contents *command)
+{
+    if (command->watches > 0 && trial->journal.changes > 0)
+        return false;
+    trial->commands++;
+    trial->is_full = false;
+    trial->limit = command->settled.limit;
+    memcpy(trial->secret, command->settled.secret, sizeof trial->secret);
+    return true;
+}
+
+/* Checks that the entry, the journal and the disks have room for an operation. A read must not be larger than a write,
+ * because it cannot be stopped while it hashes its arguments. */
+static bool check_room(struct trial *trial, const struct store_operation *operation, const struct store_call *call)
+{
+    size_t most = trial->given.effects_bytes_max, size = operation->read ? 0 : trial->op_bytes.size;
+    for (size_t i = 0; i < call->count; i++)
+        size += sizeof(uint32_t) + call->arguments[i].size;
+    if (size + HEADS_BYTES + most / WATCHES_SHARE <= most &&
+        trial->journal.bytes <= JOURNAL_BYTES + trial->bytes_before + trial->limit / 4)
+        return operation->read || store_check_disks(trial->given.room, operation->grows, size, call->out);
+    trial->is_full = true;
+    reply_put_error(call->out, "ERR the script is too large");
+    return false;
+}
+
+static void add_effect(struct trial *trial, enum store_op op, unsigned database, const struct store_call *call)
+{
+    size_t bytes = databases_bytes(trial->databases);
+    if (bytes > trial->bytes_peak)
+        trial->bytes_peak = bytes;
+    trial->ops.database = database;
+    store_request_op(&trial->ops, op, call->arguments, call->count);
+    trial->op_count++;
+}
+
+void trial_run(struct trial *trial, enum store_op op, unsigned database, struct store_call *call)
+{
+    const struct store_operation *operation = &STORE_OPERATIONS[op];
+    uint64_t changes = trial->journal.changes;
+    if (!check_room(trial, operation, call))
+        return;
+    trial->tried.watches_all |= operation->all_keys;
+    call->keyspace = databases_at(trial->databases, database);
+    call->index = trial->journal.version;
+    operation->run(call);
+    if (trial->journal.changes != changes)
+        add_effect(trial, op, database, call);
+}
+
+struct trial_mark trial_mark(struct trial *trial)
+{
+    trial->journal.version++;
+    return (struct trial_mark){trial->journal.newest, trial->op_bytes.size, trial->op_count};
+}
+
+void trial_undo(struct trial *trial, struct trial_mark mark)
+{
+    databases_undo(trial->databases, mark.newest);
+    store_request_cut(&trial->ops, mark.op_bytes, mark.op_count);
+    trial->op_count = mark.op_count;
+}
+
+/* Returns how large the data may be if the effects are to fit. */
+static uint64_t limit_before(const struct trial *trial)
+{
+    if (trial->bytes_peak <= trial->bytes_before)
+        return UINT64_MAX;
+    size_t growth = trial->bytes_peak - trial->bytes_before;
+    return growth < trial->limit ? trial->limit - growth : 0;
+}
+
+static void put_from(struct mailraft_buffer *effects, const struct mailraft_buffer *bytes, size_t offset)
+{
+    mailraft_buffer_put(effects, bytes->bytes + offset, bytes->size - offset);
+}
+
+void trial_end(struct trial *trial, struct mailraft_buffer *effects)
+{
+    databases_close_journal(trial->databases);
+    if (trial->op_count > 0 || trial->journal.met_expired) {
+        struct store_settled settled = {.limit = limit_before(trial), .secret = trial->secret};
+        store_request_tried(&settled, &trial->tried, effects);
+        put_from(effects, &trial->watch_bytes, trial->watches.watches_at);
+        put_from(effects, &trial->op_bytes, trial->ops.ops_at);
+    }
+    Judy1FreeArray(&trial->watched, PJE0);
+    buffer_fini(&trial->watch_bytes);
+    buffer_fini(&trial->op_bytes);
+    trial->databases = NULL;
+}

@@ -1,0 +1,57 @@
+/* trial.h - the leader runs operations on its data, notes what they did, and undoes them. This is how scripts run.
+ *
+ * The *effects* of a trial are a transaction (request.h). It watches every key that was looked up, and holds every
+ * operation that changed something. The leader logs it. If no watched key has changed when the entry is applied, all
+ * nodes repeat the operations, and get the same results as the trial. Otherwise nothing happens.
+ *
+ * Time:      stands still during a trial, and the operations are repeated with the trial's time. So no key expires
+ *            between two of them. If the trial has seen that a key is gone, its effects are logged even if it has only
+ *            read. Otherwise a later query could still find the key.
+ * Memory:    the effects name how large the data may be before they run. So they run completely, or not at all.
+ * Threads:   the machine's thread. */
+#ifndef STORE_TRIAL_H
+#define STORE_TRIAL_H
+
+#include "store/operations.h"
+#include "store/request.h"
+
+struct trial {
+    struct mailraft_trial given;
+    struct databases *databases; /* NULL: no trial runs */
+    size_t commands;             /* how many have joined */
+    bool is_full;                /* an operation has failed, because the effects or the journal would be too large */
+
+    /* Only trial.c uses the rest. */
+    struct journal journal;
+    struct store_tried tried;
+    uint64_t limit; /* these two: as settled for the last command */
+    uint8_t secret[KEYSPACE_SECRET_BYTES];
+    size_t bytes_before, bytes_peak; /* of the data */
+    void *watched;                   /* Judy1 array: the ids of the watched keys */
+    size_t op_count;
+    struct store_request watches, ops;            /* each builds one part of the effects ... */
+    struct mailraft_buffer watch_bytes, op_bytes; /* ... in its buffer */
+};
+
+/* A point to which a trial can go back. */
+struct trial_mark {
+    const struct former *newest;
+    size_t op_bytes, op_count;
+};
+
+void trial_begin(struct trial *trial, struct databases *databases, const struct mailraft_trial *given);
+
+/* Lets a settled command join the trial. Returns false if it must be the first one of another trial. */
+bool trial_join(struct trial *trial, const struct store_contents *command);
+
+/* Runs an operation in a keyspace, and puts its reply. call: complete but for the keyspace and the index. */
+void trial_run(struct trial *trial, enum store_op op, unsigned database, struct store_call *call);
+
+struct trial_mark trial_mark(struct trial *trial);
+/* Undoes all changes since the mark. Keys stay watched, because the answer may still depend on them. */
+void trial_undo(struct trial *trial, struct trial_mark mark);
+
+/* Undoes all changes. Appends the effects, unless the trial has only read. */
+void trial_end(struct trial *trial, struct mailraft_buffer *effects);
+
+#endif
