@@ -28,8 +28,11 @@ Test(command_commands, each_operation_of_the_store_has_a_command)
     for (int op = 1; op <= STORE_OP_LAST; op++) {
         bool found =
             op == STORE_LITERAL || op == STORE_VERSIONS || op == STORE_STATE; /* these are used by sessions only */
-        for (const struct command *each = COMMANDS; each->name; each++)
+        for (const struct command *each = COMMANDS; each->name; each++) {
             found |= each->op == (enum store_op)op;
+            for (const struct command *sub = each->subcommands; sub && sub->name; sub++)
+                found |= sub->op == (enum store_op)op;
+        }
         cr_assert(found, "%d", op);
     }
 }

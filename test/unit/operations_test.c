@@ -14,7 +14,7 @@ Test(operations, every_operation_has_a_function)
 {
     cr_assert_null(STORE_OPERATIONS[0].run);
     for (size_t op = 1; op <= STORE_OP_LAST; op++)
-        cr_assert_not_null(STORE_OPERATIONS[op].run, "%zu", op);
+        cr_assert((STORE_OPERATIONS[op].run == NULL) == STORE_OPERATIONS[op].script, "%zu", op);
 }
 
 Test(operations, every_operation_has_a_feature_level_that_this_program_knows)
@@ -36,7 +36,7 @@ Test(operations, reads_and_growing_operations_have_the_same_flags_in_the_table_o
 {
     for (size_t i = 0; i < COMMAND_COUNT; i++) {
         const struct command *command = &COMMANDS[i];
-        if (command->op == 0)
+        if (command->op == 0 || store_op_is_script(command->op))
             continue;
         cr_assert_eq(STORE_OPERATIONS[command->op].read, strstr(command->flags, "write") == NULL, "%s", command->name);
         cr_assert_eq(STORE_OPERATIONS[command->op].grows, strstr(command->flags, "denyoom") != NULL, "%s",
@@ -64,7 +64,7 @@ Test(operations, any_number_of_any_arguments_is_answered)
     };
     struct text arguments[6];
     for (size_t op = 1; op <= STORE_OP_LAST; op++)
-        for (size_t i = 0; i < 8 * 8 * 8 * 7; i++) {
+        for (size_t i = 0; i < 8 * 8 * 8 * 7 && !STORE_OPERATIONS[op].script; i++) {
             for (size_t j = 0; j < 6; j++)
                 arguments[j] = words[(i >> (3 * (j % 3)) & 7) ^ (j / 3)];
             bare_run((enum store_op)op, arguments, i / (8 * 8 * 8));
