@@ -1,0 +1,313 @@
+/* Tests the interpreter with its cage, sandbox, patterns and conversions. The host has no data. */
+#include "store/interpreter.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/thread.h"
+#include "check.h"
+#include "unit/bare_store.h"
+#include "unit/beside_redis.h"
+
+#define MEMORY_BYTES (8 * 1024 * 1024)
+#define EARLIER      "+earlier\r\n" /* is in `out` before each script, and must stay */
+#define COUNT(Array) (sizeof(Array) / sizeof *(Array))
+#define SHARED_TABLE "local t = {} for i = 1, 60 do t = {t, t} end "
+
+static struct interpreter *interpreter;
+static struct script script;
+static struct mailraft_buffer out;
+static enum script_end end;
+static long looks_left; /* until must_stop() says yes; negative: it never does */
+static char logged[64];
+
+/* The command `stop` makes the script stop soon. Any other command's last word is its reply. */
+static void call(void *context, const struct text *words, size_t count, bool resp3, struct mailraft_buffer *reply)
+{
+    (void)context, (void)resp3;
+    struct text text = words[count - 1];
+    if (text_equals(text, bare_text("stop"))) {
+        looks_left = 10;
+        text = bare_text("+OK");
+    }
+    mailraft_buffer_put(reply, text.bytes, text.size);
+    mailraft_buffer_put(reply, "\r\n", 2);
+}
+
+static bool must_stop(void *context)
+{
+    (void)context;
+    return looks_left == 0 || --looks_left == 0;
+}
+
+static void log_line(void *context, int level, struct text line)
+{
+    (void)context;
+    snprintf(logged, sizeof logged, "%d:%.*s", level, (int)line.size, line.bytes);
+}
+
+static void set_up(void)
+{
+    interpreter = interpreter_new(MEMORY_BYTES);
+    script = (struct script){.answer_bytes_max = 256 * 1024};
+}
+
+static void tear_down(void)
+{
+    interpreter_free(interpreter);
+    buffer_fini(&out);
+}
+
+TestSuite(interpreter, .init = set_up, .fini = tear_down);
+
+static void load_and_run(void *context)
+{
+    const struct script_host host = {context, call, must_stop, log_line};
+    end = interpreter_load(interpreter, &script, &host, &out);
+    if (end == SCRIPT_RETURNED)
+        end = interpreter_run(interpreter, &script, &host, &out);
+}
+
+/* Returns a script's reply. The script runs on a thread, whose stack is as small as in the server. */
+static const char *run(const char *body)
+{
+    script.body = bare_text(body);
+    interpreter_sha(script.body, script.sha);
+    looks_left = -1;
+    buffer_clear(&out);
+    mailraft_buffer_put(&out, EARLIER, strlen(EARLIER));
+    struct thread thread;
+    struct mailraft_error err = {0};
+    cr_assert(thread_start(&thread, "script", load_and_run, NULL, &err));
+    thread_join(&thread);
+    mailraft_buffer_put(&out, "", 1);
+    cr_assert(strncmp((const char *)out.bytes, EARLIER, strlen(EARLIER)) == 0);
+    return (const char *)out.bytes + strlen(EARLIER);
+}
+
+static void assert_reply(const char *body, const char *expected)
+{
+    const char *reply = run(body);
+    cr_assert_str_eq(reply, expected, "%s: %s", body, reply);
+}
+
+static void assert_failure(const char *body, const char *reason)
+{
+    const char *reply = run(body);
+    cr_assert(end == SCRIPT_FAILED && reply[0] == '-' && strstr(reply, reason) != NULL, "%s: %s", body, reply);
+    assert_reply("return 1", ":1\r\n");
+}
+
+static void compare(const struct real_redis *redis, const char *body)
+{
+    char lines[2048];
+    snprintf(lines, sizeof lines, "HELLO %d\r\nPING\r\n*3\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n0\r\n", 2 + script.resp3,
+             strlen(body), body);
+    char *answers = redis_answers(redis, lines);
+    const char *theirs = strstr(answers, "+PONG\r\n") + strlen("+PONG\r\n"), *ours = run(body);
+    size_t line = 0;
+    for (size_t i = 0; ours[i] != '\0' && ours[i] == theirs[i]; i++)
+        line = ours[i] == '\n' ? i + 1 : line;
+    cr_assert_str_eq(ours, theirs, "%s\nours:   %.200s\ntheirs: %.200s", body, ours + line, theirs + line);
+    free(answers);
+}
+
+static const char *const AS_IN_REDIS[] = {
+    "", "return {1, -2.9, 1e15, 'a', true, false, {{}}, type, cjson.null, nil, 3}, 4",
+    "redis.setresp(3) return {true, false}",
+    "return {{ok = 'a\\r\\nb'}, {err = 'a\\nb\\n'}, {err = '\\na'}, {err = ''}, {ok = 'a\\0b'}, {ok = 1}}",
+    "return {{double = 0.1}, {double = 1/0}, {double = -1/0}, {double = '1'}, {big_number = '1\\n2'}}",
+    "return {{map = {a = {1}}}, {set = {a = 1}}, {map = {}}, {verbatim_string = {format = 'md'}}}",
+    "return {{verbatim_string = {format = 'md', string = 'a'}}, {verbatim_string = {format = 'long', string = ''}}}",
+    "return setmetatable({}, {__index = function() error('no') end})",
+    "local e = redis.error_reply return {e('a'), e('-A b\\r\\n'), e('A b'), e(''), e(1), e()}",
+    "return {redis.status_reply('a'), redis.status_reply(), redis.sha1hex('a'), redis.sha1hex({})}",
+    "return {redis.replicate_commands(), redis.LOG_WARNING, redis.REPL_ALL, redis.set_repl(redis.REPL_NONE)}",
+    "return {redis.pcall(), redis.pcall('get', {}), {pcall(redis.call)}, {pcall(error, {err = 'a'})}}",
+    "return {xpcall(redis.call, type)}",
+    "return {rawget(math, 'pi'), rawget(_G, 'x') == nil, _G._G == _G, getmetatable('').__index == string, _VERSION}",
+    "local n = 0 for k in pairs(math) do n = n + 1 end return n",
+    "local t = {3, 1} table.insert(t, 2) table.insert(t, 1, 9) table.sort(t) return {table.remove(t, 2), unpack(t)}",
+    "return {('ab'):rep(5), ('a'):rep(-1), ('%5s%d'):format('a', 2), math.max(1, '2'), math.random(4, 4)}",
+    "return {tostring(nil), tostring(0.1), tostring(setmetatable({}, {__tostring = type}))}",
+    "return {loadstring('return 1')(), select(2, loadstring('(')), select(2, loadstring('\\27Lua', 'x'))}",
+    "local f = coroutine.wrap(function(a) return coroutine.yield(a + 1) end) return {f(1), f(5)}",
+    "return cjson.encode(cjson.decode('[1.5, null, {\"a\": \"/\\\\u00e4\"}, [], true, 1e20]'))",
+    /* clang-format off */
+    "x = 1", "return x", "return _G[{}]", "redis = 1", "KEYS = 1", "math.x = 1", "redis.call = 1", "cjson.encode = 1",
+    "rawset(_G, 1, 1)", "table.insert(string, 1)", "setmetatable(_G, {})", "getmetatable('').__index = 1",
+    "getmetatable('').__index.len = 1", "select(2, pairs(table)).x = 1", "rawget(_G, 'math').x = 1",
+    "loadstring('x = 1')()", "coroutine.wrap(function() x = 1 end)()",
+    "error()", "error(true)", "\nerror('a\\nb')", "error('a', 0)", "error({err = '-X b'})", "return 1 + {}", "return (",
+    "\033Lua", "local function f() f() end f()", "return redis.call()", "redis.call(true)", "redis.sha1hex()",
+    "redis.log(1)", "redis.log('a', 1)", "redis.log(4, 1)", "redis.setresp()", "redis.setresp(4)", "redis.set_repl()",
+    "redis.set_repl(4)", "math.random(0)", "math.random(2, 1)", "math.random(1, 2, 3)", "unpack({}, 1, 1e8)",
+    "table.insert(1, 1)", "table.insert({})", "string.rep()", "tostring()", "string.gsub('a', 'a')", "string.find('a')",
+    "string.gsub('a', 'a', {a = {}})", "string.find('', ('()'):rep(33))", "cjson.decode('{a')", "cjson.decode({})",
+    "cjson.encode()", "cjson.encode(type)", "cjson.encode({[1000] = 1})", "table.sort({1, 'a'})",
+    "#!lua", "#!js\n", "#! lua\n", "#!lua a=b\n", "#!lua flags=x\n", "#!lua flags=no-writes,\n",
+    "#!lua flags=\nerror(1)", "#!lua  flags=allow-stale,no-cluster flags=allow-cross-slot-keys\r\nreturn 1",
+    /* clang-format on */
+};
+
+Test(interpreter, replies_and_errors_are_those_of_redis)
+{
+    struct real_redis redis;
+    real_redis_start(&redis);
+    for (size_t i = 0; i < 2 * COUNT(AS_IN_REDIS); i++) {
+        script.resp3 = i % 2;
+        compare(&redis, AS_IN_REDIS[i / 2]);
+    }
+    real_redis_stop(&redis);
+}
+
+static const char DRAW_PATTERNS[] =
+    "local function draw(n) seed = seed * 16807 % 2147483647 return seed % n + 1 end "
+    "local function join(parts, n) local s = '' for i = 2, draw(n) do s = s .. parts[draw(#parts)] end return s end "
+    "local function all(s, p) local t = {} for a, b in s:gmatch(p) do t[#t + 1] = {a, b} end return t end "
+    "local lines = {} "
+    "for i = 1, 500 do "
+    "  local s = join({'a', 'a', 'a', 'b', 'b', 'B', '1', ' ', '(', ')', ']', '-', '^', '\\0', '\\200'}, 12) "
+    "  local p = join({'a', 'b', '.', '.', '*', '+', '-', '?', '(', ')', '()', '(.)', '(a*)', '(.-)', '^', '$', '%', "
+    "    '[', ']', '[^', '[a-b]', '[^%s1]', '[]-]', '%a', '%W', '%z', '%p', '%u', '%1', '%2', '%0', '%b()', '%baa', "
+    "    '%f[%w]', '%f', '\\0'}, 7) "
+    "  local with = ({join({'x', '%0', '%1', '%2', '%'}, 4), {a = 1, b = false}, string.upper})[draw(3)] "
+    "  lines[i] = cjson.encode({s, p, {pcall(s.find, s, p, draw(20) - 10, draw(9) == 1)}, {pcall(s.match, s, p)}, "
+    "    {pcall(all, s, p)}, {pcall(s.gsub, s, p, with, draw(9) - 1)}}) "
+    "end "
+    "return lines";
+
+Test(interpreter, drawn_patterns_match_as_in_redis)
+{
+    struct real_redis redis;
+    real_redis_start(&redis);
+    for (int seed = 1; seed <= CHECK_MANY(30); seed++) {
+        char body[sizeof DRAW_PATTERNS + 32];
+        snprintf(body, sizeof body, "local seed = %d %s", seed, DRAW_PATTERNS);
+        compare(&redis, body);
+        cr_assert_eq(end, SCRIPT_RETURNED);
+    }
+    real_redis_stop(&redis);
+}
+
+Test(interpreter, every_type_of_reply_passes_through_a_script)
+{
+    const char *all = "*11\r\n+a\r\n-A b\r\n:-1\r\n$2\r\n\r\n\r\n,1.5\r\n(12\r\n#t\r\n#f\r\n=5\r\ntxt:a\r\n"
+                      "%1\r\n:1\r\n*0\r\n~1\r\n:2\r\n";
+    struct text argument = {(const uint8_t *)all, strlen(all) - 2};
+    script.arguments = &argument;
+    script.count = 1;
+    script.resp3 = true;
+    assert_reply("redis.setresp(3) return redis.call(ARGV[1])", all);
+    assert_reply("return redis.call('_') == nil and redis.call('$-1') == false and redis.call('*-1') == false",
+                 ":1\r\n");
+    assert_reply("return {1e30, 0/0}", "*2\r\n:-9223372036854775808\r\n:-9223372036854775808\r\n");
+}
+
+Test(interpreter, the_host_gets_flags_and_log_lines)
+{
+    run("#!lua flags=no-writes,allow-oom\n");
+    cr_assert_eq(script.flags, (unsigned)(SCRIPT_HAS_HEADER | SCRIPT_NO_WRITES | SCRIPT_ALLOW_OOM));
+    run("redis.log(redis.LOG_NOTICE, 'a', 1)");
+    cr_assert_eq(script.flags, 0u);
+    cr_assert_str_eq(logged, "2:a 1");
+}
+
+Test(interpreter, a_script_leaves_nothing_behind)
+{
+    const char *look = "return {math.random(1e9), #KEYS, #ARGV, false}";
+    char *first = strdup(run(look));
+    run("math.randomseed(7) KEYS[1] = 1 ARGV[1] = 1 redis.setresp(3)");
+    assert_reply(look, first);
+    script.random++;
+    cr_assert(strcmp(run(look), first) != 0);
+    free(first);
+    assert_reply("local seen = {[KEYS] = 1, [ARGV] = 1} "
+                 "local function walk(t) "
+                 "  if type(t) ~= 'table' or seen[t] then return end "
+                 "  seen[t] = 1 "
+                 "  assert(not pcall(rawset, t, 1, 1) and not pcall(function() t.x = 1 end)) "
+                 "  for k, v in pairs(t) do walk(v) walk(getmetatable(v)) end "
+                 "end "
+                 "walk(_G) return seen[getmetatable('')]",
+                 ":1\r\n");
+}
+
+Test(interpreter, a_script_sees_neither_the_machine_nor_addresses)
+{
+    assert_reply("for name in ('os io debug package require dofile loadfile load print getfenv setfenv newproxy "
+                 "collectgarbage gcinfo'):gmatch('%a+') do assert(not rawget(_G, name), name) end "
+                 "return not (('').dump or cjson.new or cjson.encode_max_depth)",
+                 ":1\r\n");
+    assert_reply("return {ok = tostring({}) .. tostring(type)}", "+tablefunction\r\n");
+    assert_failure("error(type)", "ERR function script");
+}
+
+Test(interpreter, every_script_can_be_stopped)
+{
+    static const char *const SLOW[][2] = {
+        /* a preparation, and the slow part */
+        {"", "spin()"},
+        {"", "while true do pcall(spin) end"},
+        {"", "while true do xpcall(error, spin) end"},
+        {"", "while true do coroutine.resume(coroutine.create(spin)) end"},
+        {"local s = ('a'):rep(1e4)", "s:find('.-.-.-.-b$')"},
+        {"local s = ('('):rep(1e6)", "s:gsub('%b()', '')"},
+        {"local s = ('1'):rep(1e6)", "for i = 1, 100 do local n = s + 1 end"},
+        {"local t = {} for i = 1, 1000 do t[i] = -i end", "table.sort(t)"},
+        {"local s = 'return a' .. (' or a'):rep(2e5)", "loadstring(s)"},
+        {"local s = '[' .. ('[],'):rep(1e6)", "cjson.decode(s)"},
+        {SHARED_TABLE, "cjson.encode(t)"},
+        {SHARED_TABLE, "return t"},
+    };
+    for (size_t i = 0; i < COUNT(SLOW); i++) {
+        char body[256];
+        snprintf(body, sizeof body, "local function spin() while true do end end %s redis.call('stop') %s", SLOW[i][0],
+                 SLOW[i][1]);
+        assert_reply(body, "");
+        cr_assert_eq(end, SCRIPT_STOPPED, "%s", body);
+        assert_reply("return (''):rep(2^31 - 1)", "$0\r\n\r\n");
+    }
+}
+
+Test(interpreter, a_script_that_exceeds_a_bound_fails)
+{
+    static const char *const CASES[][2] = {
+        /* reason "": the size of C's frames decides which bound comes first */
+        {"local s = 'a' while true do pcall(function() s = s .. s end) end", "memory"},
+        {"local t while true do t = {t} end", "memory"},
+        {"string.rep('abc', 2^31 - 1)", "memory"},
+        {"table.insert({}, -2^31, 1)", "memory"},
+        {"local s, t = ('1'):rep(1e5), {} for i = 1, 7000 do t[i] = s end redis.call(unpack(t))", "memory"},
+        {"cjson.decode('[' .. ('[],'):rep(1e6))", "memory"},
+        {SHARED_TABLE "cjson.encode(t)", "memory"},
+        {SHARED_TABLE "return t", "too large"},
+        {"local t = {} t[1] = t return t", "stack limit"},
+        {"local t = {} t.map = t return t", "stack limit"},
+        {"local t = {} t[1] = t cjson.encode(t)", "nest"},
+        {"cjson.decode(('['):rep(1e4))", "nest"},
+        {"unpack({}, -2^31, 2^31 - 1)", "too many results"},
+        {"unpack({}, 0, 2^31 - 1)", "too many results"},
+        {"error({})", "unknown error"},
+        {"local function f() string.gsub('a', 'a', f) end f()", ""},
+        {"local function f() table.sort({1, 2}, f) end f()", ""},
+        {"local function f() coroutine.wrap(f)() end f()", ""},
+        {"assert(loadstring(('function f() '):rep(300)))", ""},
+        {"local t = {} for i = 1, 999 do t = {t} end local function f() cjson.encode(t):gsub('.', f) end f()", ""},
+    };
+    for (size_t i = 0; i < COUNT(CASES); i++)
+        assert_failure(CASES[i][0], CASES[i][1]);
+    assert_reply("return #('a'):rep(5e4):match(('a?'):rep(5e4))", ":50000\r\n");
+}
+
+Test(interpreter, garbage_and_earlier_scripts_take_no_room)
+{
+    assert_reply("local s = ('a'):rep(1e6) for i = 1, 50 do local copy = s .. i end return 1", ":1\r\n");
+    static char body[MEMORY_BYTES / 80];
+    for (int i = 0; i < 100; i++) {
+        snprintf(body, sizeof body, "return #'%100000d'", i);
+        assert_reply(body, ":100000\r\n");
+    }
+}
