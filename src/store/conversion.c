@@ -1,5 +1,6 @@
 #include "store/conversion.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -248,7 +249,7 @@ static void put_value(lua_State *lua, const struct conversion *to, int depth)
         reply_put_bulk(to->out, text.bytes, text.size);
     } else if (type == LUA_TNUMBER) { /* a number that does not fit becomes what it does in Redis on x86-64 */
         double number = lua_tonumber(lua, value);
-        reply_put_integer(to->out, number > -0x1p63 && number < 0x1p63 ? (int64_t)number : INT64_MIN);
+        reply_put_integer(to->out, fabs(number) < -(double)INT64_MIN ? (int64_t)number : INT64_MIN);
     } else if (type == LUA_TBOOLEAN && (to->script_resp3 || lua_toboolean(lua, value))) {
         reply_put_bool(to->out, lua_toboolean(lua, value), to->script_resp3 && to->client_resp3);
     } else {

@@ -363,7 +363,7 @@ static int describe_error(lua_State *lua)
     }
     lua_Debug place;
     for (int level = 1; lua_getstack(lua, level, &place) && lua_getinfo(lua, "Sl", &place); level++)
-        if (level == 2 || strcmp(place.what, "C") != 0) {
+        if (strcmp(place.what, "C") != 0) {
             lua_pushfstring(lua, "%s script: %s, on %s:%d.", lua_tostring(lua, -1), interpreter_of(lua)->script->sha,
                             place.source, place.currentline);
             break;

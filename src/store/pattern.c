@@ -353,7 +353,6 @@ static void put_template(lua_State *lua, const struct matcher *matcher, luaL_Buf
     for (size_t i = 0; i < size; i++) {
         if (text[i] == '%' && isdigit((uint8_t)text[++i])) {
             push_capture(lua, matcher, text[i] - '1');
-            cage_work(lua, 1);
             luaL_addvalue(result);
         } else {
             luaL_addchar(result, text[i]);
