@@ -258,7 +258,7 @@ Test(interpreter, every_script_can_be_stopped)
         {"local s = ('1'):rep(1e6)", "for i = 1, 100 do local n = s + 1 end"},
         {"local t = {} for i = 1, 1000 do t[i] = -i end", "table.sort(t)"},
         {"local s = 'return a' .. (' or a'):rep(2e5)", "loadstring(s)"},
-        {"local s = '[' .. ('[],'):rep(1e6)", "cjson.decode(s)"},
+        {"local s = '[' .. ('[],'):rep(2e5)", "cjson.decode(s)"},
         {SHARED_TABLE, "cjson.encode(t)"},
         {SHARED_TABLE, "return t"},
     };
@@ -281,7 +281,7 @@ Test(interpreter, a_script_that_exceeds_a_bound_fails)
         {"string.rep('abc', 2^31 - 1)", "memory"},
         {"table.insert({}, -2^31, 1)", "memory"},
         {"local s, t = ('1'):rep(1e5), {} for i = 1, 7000 do t[i] = s end redis.call(unpack(t))", "memory"},
-        {"cjson.decode('[' .. ('[],'):rep(1e6))", "memory"},
+        {"cjson.decode('[' .. ('[],'):rep(2e5))", "memory"},
         {SHARED_TABLE "cjson.encode(t)", "memory"},
         {SHARED_TABLE "return t", "too large"},
         {"local t = {} t[1] = t return t", "stack limit"},

@@ -56,6 +56,7 @@ static void make_configs(void)
                      .client = self->client,
                      .client_timeout_us = (int64_t)WAIT_MS * 1000,
                      .leader_timeout_us = (int64_t)WAIT_MS * 1000,
+                     .script_timeout_us = (int64_t)WAIT_MS * 1000,
                      .request_bytes_max = 32 * 1024,
                      .connections_max = 100,
                      .flight_bytes_max = 1024 * 1024},
@@ -203,6 +204,86 @@ Test(service, databases_are_those_of_redis)
         converse(client(), conversations[i], ours);
         converse(real_redis_connect(&redis), conversations[i], theirs);
         cr_assert_str_eq(ours, theirs, "%s", conversations[i]);
+    }
+    real_redis_stop(&redis);
+}
+
+static void compare_conversation(const struct real_redis *redis, const char *lines)
+{
+    static char ours[4096], theirs[4096];
+    converse(client(), lines, ours);
+    converse(real_redis_connect(redis), lines, theirs);
+    const char *last_of_hello = strncmp(lines, "HELLO", 5) == 0 ? "modules" : ""; /* its answer has an id */
+    cr_assert_str_eq(strstr(ours, last_of_hello), strstr(theirs, last_of_hello), "%s\n%s\n%s", lines, ours, theirs);
+}
+
+#define SHA_OF_RETURN_1 "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
+
+Test(service, the_commands_for_scripts_answer_as_in_redis)
+{
+    static const char *const conversations[] = {
+        "EVAL\r\nEVAL a\r\nEVAL_RO a\r\nEVALSHA a\r\nEVALSHA_RO a\r\nEVAL a x\r\nEVAL a -1\r\nEVAL a 2 b\r\n",
+        "EVAL a 0\r\nEVAL '' 0\r\nEVALSHA a x\r\nEVALSHA " SHA_OF_RETURN_1 " x\r\nEVALSHA " SHA_OF_RETURN_1 " 0\r\n",
+        "SCRIPT\r\nSCRIPT x\r\nSCRIPT LOAD\r\nSCRIPT LOAD a b\r\nSCRIPT LOAD a\r\nSCRIPT LOAD #!x\r\nSCRIPT EXISTS\r\n",
+        "SCRIPT KILL\r\nSCRIPT KILL a\r\nSCRIPT FLUSH a\r\nSCRIPT FLUSH SYNC a\r\n",
+        "SCRIPT LOAD 'return 1'\r\nFLUSHALL\r\nEVALSHA_RO E0E1F9FABFC9D4800C877A703B823AC0578FF8DB 0\r\nDBSIZE\r\n",
+        "SCRIPT EXISTS a " SHA_OF_RETURN_1 "\r\nSCRIPT FLUSH async\r\nSCRIPT EXISTS " SHA_OF_RETURN_1 "\r\n",
+        "MULTI\r\nEVAL_RO 'return 1' 0\r\nEVAL 'error(1)' 0\r\nEVALSHA " SHA_OF_RETURN_1 " 0\r\nEXEC\r\n",
+        "EVAL_RO \"#!lua\\nreturn 1\" 0\r\nEVAL \"#!lua flags=no-writes\\nredis.call('del', 'a')\" 0\r\n",
+    };
+    struct real_redis redis;
+    real_redis_start(&redis);
+    start();
+    for (size_t i = 0; i < sizeof conversations / sizeof *conversations; i++)
+        compare_conversation(&redis, conversations[i]);
+    real_redis_stop(&redis);
+}
+
+/* A grammar for conversations. @0 to @6 stand for one of the choices in that row, which have '|' between them. Only a
+ * script's first command may raise an error, because Redis would not undo the writes before it. */
+static const char *const GRAMMAR[] = {
+    "@1@1@1MGET a b c\r\n|HELLO 3\r\n@1@1@1|MULTI\r\n@1@1EXEC\r\n@1|SELECT 1\r\n@1@1MGET a b c\r\n",
+    "EVAL @2\r\n|EVAL @2\r\n|EVAL @2\r\n|EVAL_RO @2\r\n|INCR a\r\n|DEL b c\r\n|PEXPIRETIME a\r\n",
+    "\"local x, y = redis.call(@4) @3 @3 @3 return {type(x), type(y), x, y}\" 2 a b 7 text|"
+    "\"local x, y @3 @3 @3 return x\" 2 b c '' -1",
+    "x = redis.pcall(@4)|y = redis.pcall(@4)|y, x = pcall(redis.call, @4)|redis.setresp(3)|"
+    "if x then @3 else @3 end|for i = 1, 2 do @3 end",
+    "'get', @5|'SET', @5, @6|'set', @5, @6, 'nx'|'set', @5, @6, 'xx', 'get'|'incr', @5|'decrby', @5, @6|'del', @5, @5|"
+    "'append', @5, 1|'mget', @5, @5|'mset', @5, @6, @5, @6|'exists', @5|'rename', @5, @5|'copy', @5, @5|'type', @5|"
+    "'getdel', @5|'pexpireat', @5, 9e12|'pexpiretime', @5|'persist', @5|'expire', @5, -1|'move', @5, 1|'select', 1|"
+    "'select', 99|'dbsize'|'flushdb'|'echo', @6|'ping'|'get'|'unknown'|'multi'|'eval', '', 0|'script', 'flush'",
+    "KEYS[1]|KEYS[2]|'c'",
+    "ARGV[1]|ARGV[2]|1|-3|0.1|2^53|1e20|-0|'a\\\\r\\\\n'|{}",
+};
+
+static void draw_row(int row, unsigned *seed, FILE *out)
+{
+    const char *choice = GRAMMAR[row];
+    int count = 1;
+    for (const char *bar = choice; (bar = strchr(bar + 1, '|')) != NULL;)
+        if (rand_r(seed) % ++count == 0)
+            choice = bar + 1;
+    for (; *choice != '\0' && *choice != '|'; choice++)
+        if (*choice == '@')
+            draw_row(*++choice - '0', seed, out);
+        else
+            fputc(*choice, out);
+}
+
+Test(service, drawn_scripts_and_commands_answer_as_in_redis)
+{
+    struct real_redis redis;
+    real_redis_start(&redis);
+    start();
+    unsigned seed = 1;
+    for (int i = 0; i < CHECK_MANY(500); i++) {
+        char *lines;
+        size_t size;
+        FILE *out = open_memstream(&lines, &size);
+        draw_row(0, &seed, out);
+        fclose(out);
+        compare_conversation(&redis, lines);
+        free(lines);
     }
     real_redis_stop(&redis);
 }
