@@ -11,11 +11,12 @@
 #include "machine.h"
 #include "service_figures.h"
 #include "service_members.h"
+#include "service_scripts.h"
 #include "service_snapshots.h"
 #include "start.h"
 
 static const char USAGE[] =
-    "usage: bench [--quick] [--log] [--service] [--snapshots] [--members] MAILRAFTD PROPOSERD FOLDER\n"
+    "usage: bench [--quick] [--log] [--service] [--snapshots] [--members] [--scripts] MAILRAFTD PROPOSERD FOLDER\n"
     "\n"
     "Measures mailraftd and prints Markdown tables. MAILRAFTD and PROPOSERD are the paths of "
     "the programs. FOLDER gets\n"
@@ -27,7 +28,8 @@ static const char USAGE[] =
     "  --log        measure only the replicated log\n"
     "  --service    measure only the key-value service, compared with redis-server and etcd\n"
     "  --snapshots  measure only snapshots, compared with redis-server\n"
-    "  --members    measure only a planned hand-over and the addition of a member\n";
+    "  --members    measure only a planned hand-over and the addition of a member\n"
+    "  --scripts    measure only scripts, compared with redis-server\n";
 
 /* One row of the failover table. */
 struct row {
@@ -49,7 +51,7 @@ static const struct row ROWS[] = {
 #define ROW_COUNT (int)(sizeof ROWS / sizeof ROWS[0])
 
 struct bench {
-    bool quick, log_only, service_only, snapshots_only, members_only;
+    bool quick, log_only, service_only, snapshots_only, members_only, scripts_only;
     struct workplace workplace;
     struct figures sync_ms, start_ms;
     struct failover failovers[ROW_COUNT];
@@ -214,6 +216,8 @@ static bool read_option(struct bench *bench, const char *argument)
         return bench->snapshots_only = true;
     if (strcmp(argument, "--members") == 0)
         return bench->members_only = true;
+    if (strcmp(argument, "--scripts") == 0)
+        return bench->scripts_only = true;
     return false;
 }
 
@@ -260,7 +264,8 @@ int main(int count, char **arguments)
     }
     workplace_make(&bench.workplace, arguments[at + 2], arguments[at], arguments[at + 1]);
     machine_sample_syncs(&bench.sync_ms, 100, &bench.workplace);
-    bool all = !bench.log_only && !bench.service_only && !bench.snapshots_only && !bench.members_only;
+    bool all =
+        !bench.log_only && !bench.service_only && !bench.snapshots_only && !bench.members_only && !bench.scripts_only;
     if (all)
         elections(&bench);
     if (all || bench.service_only)
@@ -269,6 +274,8 @@ int main(int count, char **arguments)
         snapshots(&bench);
     if (all || bench.members_only)
         service_members_report(bench.quick, &bench.workplace);
+    if (all || bench.scripts_only)
+        service_scripts_report(bench.quick, &bench.workplace);
     if (all || bench.log_only)
         replicated_log(&bench);
     print_machine(&bench);
