@@ -1,0 +1,85 @@
+// worker.js LIBRARY PORT WITNESS - takes a lock or counts with a library for Node.js, as ../libraries_test.c describes.
+'use strict';
+
+const assert = require('assert');
+const fs = require('fs');
+const path = require('path');
+const { setTimeout: pause } = require('timers/promises');
+
+const LEASE_MS = 3000;
+const TRUSTED_MS = 2000;
+const LIMIT = 30;
+
+const [library, port, witness] = process.argv.slice(2);
+const load = (name) => require('module').createRequire(path.resolve(process.env.CLIENTS, 'package.json'))(name);
+const Redis = load('ioredis-5');
+
+// The client must not send a command again, because it might count twice.
+const client = new Redis({ host: '127.0.0.1', port: Number(port), maxRetriesPerRequest: 0 });
+client.on('error', () => {}); // commands report the same errors
+
+// Ends the program unless a failover or the other holder explains the error.
+function report(error) {
+    if (error.message.startsWith('UNCERTAIN') || error.name === 'MaxRetriesPerRequestError') {
+        console.log('uncertain');
+    } else if (!error.message.startsWith('CLUSTERDOWN') && !/^(Lock|ResourceLocked|Execution)Error$/.test(error.name)) {
+        console.error(error);
+        process.exit(1);
+    }
+}
+
+function locking(Redlock) {
+    const redlock = new Redlock([client], { retryCount: 0 }).on('clientError', report).on('error', report);
+    return async () => {
+        const began = performance.now();
+        let lock = await redlock.acquire(['lock'], LEASE_MS);
+        try {
+            const token = await client.incr('token');
+            fs.appendFileSync(witness, `${token}\n`);
+            lock = await lock.extend(LEASE_MS);
+            fs.appendFileSync(witness, `${token}\n`);
+            if (performance.now() - began < TRUSTED_MS)
+                console.log(`got ${token}`);
+        } finally {
+            await redlock.release(lock);
+        }
+    };
+}
+
+// Each function prepares a library, and returns a function for one attempt.
+const LIBRARIES = {
+    'redlock': locking,
+    '@sesamecare-oss/redlock': ({ Redlock }) => locking(Redlock),
+    'rate-limiter-flexible': ({ RateLimiterRedis }) => {
+        const limiter = new RateLimiterRedis({ storeClient: client, points: LIMIT, duration: 3600 });
+        const note = (allowed) => (result) => {
+            if (result instanceof Error)
+                throw result;
+            assert.strictEqual(allowed, result.consumedPoints <= LIMIT);
+            console.log(`got ${result.consumedPoints}`);
+        };
+        return () => limiter.consume('user').then(note(true), note(false));
+    },
+    'rate-limit-redis': async ({ RedisStore }) => {
+        const store = new RedisStore({ sendCommand: (...words) => client.call(...words) });
+        await store.init({ windowMs: 3600000 });
+        return async () => console.log(`got ${(await store.increment('user')).totalHits}`);
+    },
+};
+
+async function main() {
+    let attempt;
+    process.stdin.resume();
+    while (!process.stdin.readableEnded) {
+        try {
+            attempt ??= await LIBRARIES[library](load(library));
+            await attempt();
+        } catch (error) {
+            report(error);
+        }
+        await pause(Math.random() * 4);
+    }
+    client.disconnect();
+}
+
+main();

@@ -1,0 +1,80 @@
+"""worker.py LIBRARY PORT WITNESS - takes a lock or counts with a library for Python, as ../libraries_test.c describes.
+
+The libraries are Debian's, so Debian's own Python must run this file."""
+
+import random
+import select
+import sys
+import time
+
+import redis
+
+LEASE_SECONDS = 3
+TRUSTED_SECONDS = 2
+
+library, port, witness = sys.argv[1:]
+url = f"redis://127.0.0.1:{port}/0"  # for all connections
+client = redis.Redis.from_url(url)
+
+
+def append(token):
+    with open(witness, "a") as file:
+        file.write(f"{token}\n")
+
+
+def hold(began, work):
+    token = client.incr("token")
+    append(token)
+    work()
+    append(token)
+    if time.monotonic() - began < TRUSTED_SECONDS:
+        print("got", token, flush=True)
+
+
+# Each of the next functions prepares a library, and returns a function for one attempt.
+
+
+def redis_py():
+    def attempt(began):
+        with client.lock("lock", timeout=LEASE_SECONDS, blocking_timeout=0) as lock:
+            hold(began, lambda: lock.extend(0.1) and lock.reacquire())
+
+    return attempt
+
+
+def dogpile():
+    """The cached value is always out of date, so each attempt that gets the lock makes a new one."""
+    from dogpile.cache import make_region
+
+    arguments = {"url": url, "distributed_lock": True, "lock_timeout": LEASE_SECONDS}
+    region = make_region().configure("dogpile.cache.redis", expiration_time=0, arguments=arguments)
+    return lambda began: region.get_or_create("page", lambda: hold(began, client.dbsize))
+
+
+def django_redis():
+    from django.conf import settings
+    from django.core.cache import cache
+
+    # The README recommends this. Otherwise incr() falls back on GET and SET after these errors, and loses increments.
+    for code in "UNCERTAIN", "CLUSTERDOWN":
+        redis.connection.DefaultParser.EXCEPTION_CLASSES[code] = redis.ConnectionError
+    settings.configure(CACHES={"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": url}})
+
+    def attempt(_):
+        cache.add("hits", 0, timeout=None)
+        print("got", cache.incr("hits"), flush=True)
+
+    return attempt
+
+
+attempt = {"redis": redis_py, "dogpile": dogpile, "django_redis": django_redis}[library]()
+while not select.select([sys.stdin], [], [], random.uniform(0, 0.004))[0]:
+    try:
+        attempt(time.monotonic())
+    except (redis.exceptions.LockError, redis.exceptions.ClusterDownError):
+        pass
+    except redis.RedisError as error:
+        if isinstance(error, redis.ConnectionError) or str(error).startswith("UNCERTAIN"):
+            print("uncertain", flush=True)
+        elif not str(error).startswith("CLUSTERDOWN"):
+            raise
