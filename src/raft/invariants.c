@@ -3,6 +3,7 @@
 #include <assert.h>
 
 #include "raft/quorum.h"
+#include "raft/route.h"
 
 static void check_role(const struct server *server)
 {
@@ -34,10 +35,21 @@ static void check_log(const struct server *server)
         assert(server->pending[server->pending_first].index > server->handed_index);
 }
 
+static void check_trials(const struct server *server)
+{
+    const struct trials *trials = &server->trials;
+    assert(trials->term <= server->current_term);
+    assert(trials->tried.first == NULL || trials->term != 0);
+    assert(trials->held.first == NULL || trials->exclusive);
+    if (trials->exclusive && route_may_lead_others(server)) /* otherwise nothing would release the held commands */
+        assert(trials->term != 0 || trials->waiting.first != NULL);
+}
+
 void server_check(const struct server *server)
 {
     assert(server->letter == NULL);
     assert(!server->waiting || server->wanted.term >= server->current_term);
     check_role(server);
     check_log(server);
+    check_trials(server);
 }

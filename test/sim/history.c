@@ -99,7 +99,7 @@ static bool is_known(const struct history_record *record)
 static bool only_reads(const struct model_call *call)
 {
     for (size_t i = 0; i < call->deed_count; i++)
-        if (call->deeds[i].verb >= MODEL_CHANGING)
+        if (call->deeds[i].verb >= MODEL_CHANGING && !call->deeds[i].fails)
             return false;
     return call->kind != MODEL_WATCH;
 }
@@ -160,7 +160,7 @@ static uint64_t alike(const struct model_call *call)
 {
     const struct model_deed *deed = &call->deeds[0];
 
-    if (call->kind != MODEL_PLAIN)
+    if (call->kind != MODEL_PLAIN || deed->condition != MODEL_ALWAYS || deed->fails)
         return 0;
     if (deed->verb == MODEL_INCR)
         return 1 + (uint64_t)deed->key;

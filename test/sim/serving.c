@@ -8,8 +8,9 @@
 #include "store/store.h"
 #include "sim/world.h"
 
-#define LOOK_EVERY       8   /* entries between two looks at the state */
-#define PORTIONS_SMALLER 300 /* how many times smaller portions of a snapshot are */
+#define LOOK_EVERY       8    /* entries between two looks at the state */
+#define PORTIONS_SMALLER 300  /* how many times smaller portions of a snapshot are */
+#define SCRIPT_US_MAX    2000 /* how long a command takes in a trial */
 
 /* ---- The machine ---- */
 
@@ -131,6 +132,37 @@ static bool machine_restore(void *context, const void *bytes, size_t size, bool 
     return true;
 }
 
+static bool machine_needs_trial(void *context, const void *command, size_t size)
+{
+    const struct mailraft_machine *store = model_of(context);
+
+    return store->needs_trial(store->context, command, size);
+}
+
+static void machine_trial_begin(void *context, const struct mailraft_trial *trial)
+{
+    const struct mailraft_machine *store = model_of(context);
+
+    store->trial_begin(store->context, trial);
+}
+
+/* The clock stands still in a script. So time passes before it, to let entries and elections come during a trial. */
+static enum mailraft_verdict machine_trial_run(void *context, const void *command, size_t size,
+                                               struct mailraft_buffer *answer)
+{
+    const struct mailraft_machine *store = model_of(context);
+
+    thread_work(sim_draw(the_sim, 0, SCRIPT_US_MAX));
+    return store->trial_run(store->context, command, size, answer);
+}
+
+static void machine_trial_end(void *context, struct mailraft_buffer *effects)
+{
+    const struct mailraft_machine *store = model_of(context);
+
+    store->trial_end(store->context, effects);
+}
+
 /* ---- The service ---- */
 
 /* The limits are so small that clients reach them now and then. */
@@ -141,6 +173,7 @@ static void configure(struct service_settings *settings, const struct node_setti
                      .members = node->members,
                      .client_timeout_us = the_sim->client_timeout_us,
                      .leader_timeout_us = 2 * node->election_timeout_max_us,
+                     .script_timeout_us = SCRIPT_US_MAX,
                      .request_bytes_max = 2048,
                      .connections_max = 100,
                      .flight_bytes_max = 16 * 1024,
@@ -178,7 +211,11 @@ void serving_begin(struct life *life)
                                               .snapshot_begin = machine_snapshot_begin,
                                               .snapshot_write = machine_snapshot_write,
                                               .snapshot_end = machine_snapshot_end,
-                                              .restore = machine_restore};
+                                              .restore = machine_restore,
+                                              .needs_trial = machine_needs_trial,
+                                              .trial_begin = machine_trial_begin,
+                                              .trial_run = machine_trial_run,
+                                              .trial_end = machine_trial_end};
     node->machine = &life->serving;
     node->watcher = service_pile(life->service);
 }

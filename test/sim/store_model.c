@@ -170,11 +170,24 @@ static struct model_answer get_and_delete(struct model_key *key)
     return answer;
 }
 
+static bool meets_condition(const struct model_state *store, const struct model_deed *deed)
+{
+    const struct model_text *own = &store->keys[deed->key].text, *other = &store->keys[1 - deed->key].text;
+
+    if (deed->condition == MODEL_IF_EQUAL)
+        return own->size > 0 && strncmp(own->bytes, deed->expected, MODEL_WORD_MAX) == 0;
+    return deed->condition == MODEL_ALWAYS || (other->size > 0 && other->bytes[other->size - 1] % 2 == 1);
+}
+
 static struct model_answer carry_out(struct model_state *store, const struct model_call *call,
                                      const struct model_deed *deed)
 {
     struct model_key *key = &store->keys[deed->key];
 
+    if (deed->fails)
+        return answer_of(MODEL_UNDONE, 0);
+    if (!meets_condition(store, deed))
+        return answer_of(MODEL_NIL, 0);
     switch (deed->verb) {
     case MODEL_SET:
         return set(key, call, deed);
@@ -219,6 +232,9 @@ static bool carry_out_all(struct model_state *store, const struct model_call *ca
         struct model_answer answer;
 
         if (known && call->answers[i].kind == MODEL_FULL && call->deeds[i].verb >= MODEL_GROWING)
+            continue;
+        if (known && call->answers[i].kind == MODEL_NO_DISK && call->has_script &&
+            call->deeds[i].verb >= MODEL_CHANGING)
             continue;
         answer = carry_out(store, call, &call->deeds[i]);
         if (known && !is_same_answer(&answer, &call->answers[i]))
@@ -278,7 +294,7 @@ static bool is_about(const struct model_call *call, int key)
     if ((call->watched >> key & 1) != 0)
         return true;
     for (size_t i = 0; i < call->deed_count; i++)
-        if (call->deeds[i].key == key)
+        if (call->deeds[i].key == key || call->deeds[i].condition == MODEL_IF_OTHER_ODD)
             return true;
     return false;
 }
@@ -363,6 +379,10 @@ static void tell_deed(struct description *out, const struct model_deed *deed)
         tell(out, " for %" PRId64 " us", deed->span_us);
     if (deed->dated)
         tell(out, " until a date");
+    if (deed->condition != MODEL_ALWAYS)
+        tell(out, " if %s", deed->condition == MODEL_IF_EQUAL ? deed->expected : "the other is odd");
+    if (deed->fails)
+        tell(out, " and fail");
 }
 
 static void tell_answer(struct description *out, const struct model_answer *answer)
@@ -383,6 +403,12 @@ static void tell_answer(struct description *out, const struct model_answer *answ
     case MODEL_WRONG:
         tell(out, " error");
         break;
+    case MODEL_UNDONE:
+        tell(out, " undone");
+        break;
+    case MODEL_NO_DISK:
+        tell(out, " no disk");
+        break;
     case MODEL_FULL:
         tell(out, " no memory");
         break;
@@ -399,7 +425,7 @@ const char *model_call_describe(const struct model_call *call, char *text, size_
         tell(&out, "?");
     else
         tell(&out, "%" PRId64, call->returned_us);
-    tell(&out, " %s of %u", KINDS[call->kind], call->client);
+    tell(&out, " %s%s of %u", KINDS[call->kind], call->has_script ? " with a script" : "", call->client);
     if (call->kind != MODEL_PLAIN)
         tell(&out, " watched=%u%s in slot %u", call->watched, call->watch_failed ? " in vain" : "", call->slot);
     for (size_t i = 0; i < call->deed_count; i++)

@@ -6,6 +6,8 @@
  * Dates:    clients name dates that are so far away that no such key expires during the test. The time that is left
  *           until then is fixed when the call is logged, so it makes no difference if somebody sets the clocks later.
  * Memory:   a deed that needs memory may be refused at any time. Then it has no effect.
+ * Scripts:  a script does one deed, perhaps under a condition. In a call with a script, each change may be refused by
+ *           itself, because the disks are full.
  * WATCH:    each WATCH has a slot, which it shares with its transaction. A transaction with an unknown result may take
  *           effect after the client's next WATCH, so that one needs another slot. A missing key may seem changed
  *           although it is not (keyspace.h). */
@@ -51,12 +53,22 @@ struct model_text {
     char bytes[MODEL_TEXT_MAX];
 };
 
+/* If the condition of a deed is false, its answer is nil. */
+enum model_condition {
+    MODEL_ALWAYS,
+    MODEL_IF_EQUAL,    /* its key has the expected value */
+    MODEL_IF_OTHER_ODD /* the last byte of the other key is odd */
+};
+
 struct model_deed {
     enum model_verb verb;
     int key;
     char word[MODEL_WORD_MAX]; /* for SET, GETSET, SETNX and APPEND; ends with a zero */
     int64_t span_us;           /* for SET: time until the key expires; 0: never */
     bool dated;                /* for SET and EXPIREAT: the key expires at a date */
+    enum model_condition condition;
+    char expected[MODEL_WORD_MAX];
+    bool fails; /* a script does the deed, and then raises an error */
 };
 
 enum model_answer_kind {
@@ -65,7 +77,9 @@ enum model_answer_kind {
     MODEL_NUMBER,
     MODEL_TEXT,
     MODEL_WRONG,
-    MODEL_FULL /* there was no memory, so the deed had no effect */
+    MODEL_FULL,    /* there was no memory, so the deed had no effect */
+    MODEL_NO_DISK, /* the disks had no room, so the deed had no effect */
+    MODEL_UNDONE   /* its script has failed on purpose, so the deed had no effect */
 };
 
 struct model_answer {
@@ -85,6 +99,7 @@ struct model_call {
     int64_t called_us, returned_us; /* LINEARIZABLE_UNKNOWN: the result is unknown */
     unsigned client;                /* for messages */
     enum model_call_kind kind;
+    bool has_script;
     size_t deed_count;
     struct model_deed deeds[MODEL_DEEDS_MAX];
     unsigned watched;  /* for a transaction: keys that must not have changed since WATCH */

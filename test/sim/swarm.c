@@ -223,6 +223,8 @@ static void draw_clients(struct swarm *swarm)
     sim_serve(sim, timeout_us);
     swarm->users = users_new(sim, (int)sim_draw(sim, 1, 9), swarm->count,
                              timeout_us * (sim_chance(sim, 0.8) ? 1 : 0) + 20 * swarm->delay_mended_us + longer_us);
+    if (sim->seed % 3 == 1)
+        users_use_scripts(swarm->users);
 }
 
 /* In a quarter of the runs, each life of a node has another memory limit, and clients reach them. */
@@ -524,7 +526,8 @@ static bool owes_nothing(struct sim *sim, const struct machine *machine)
 
     return server != NULL && server->pending_count == 0 && server->forwarded_bytes == 0 &&
            server->reads_gathered.first == NULL && server->reads_confirming.first == NULL &&
-           server->reads_confirmed.first == NULL && machine->life->not_answered == 0;
+           server->reads_confirmed.first == NULL && server->trials.term == 0 && server->trials.waiting.first == NULL &&
+           machine->life->not_answered == 0;
 }
 
 static bool has_all(struct sim *sim, const struct machine *machine)

@@ -9,6 +9,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "sim/cable.h"
+#include "store/interpreter.h"
 
 #define AWAITED_MAX  150 /* replies that one client can wait for, when it reads every key, ... */
 #define AWAITED_BUSY 30  /* ... and when it makes random calls */
@@ -18,12 +19,28 @@
 #define LONG_TEXT    60     /* values of this length are not appended to any more */
 #define SPAN_US_MIN  5000
 #define SPAN_US_MAX  300000
+#define LEVEL_ERROR  "ERR this command or database needs feature level "
 #define DATE_US      (USERS_CLOCKS_US / 2) /* how far the dates are away at which keys expire */
+
+/* KEYS are the key of a deed and the other key of its group. ARGV is the deed's command. */
+enum script_kind { PASS_ON, FAIL, IF_OTHER_ODD, DELETE_IF_EQUAL, READ_AND_COUNT, READ_AND_APPEND, SCRIPT_COUNT };
+static const char *const SCRIPTS[SCRIPT_COUNT] = {
+    [PASS_ON] = "return redis.pcall(unpack(ARGV))",
+    [FAIL] = "redis.pcall(unpack(ARGV)) redis.pcall('DEL', KEYS[2]) error({err = 'UNDONE on purpose'})",
+    [IF_OTHER_ODD] = "return (redis.call('GET', KEYS[2]) or '0'):byte(-1) % 2 == 1 and redis.pcall(unpack(ARGV))",
+    [DELETE_IF_EQUAL] = "return redis.call('GET', KEYS[1]) == ARGV[3] and redis.pcall('DEL', KEYS[1])",
+    [READ_AND_COUNT] = "local v = redis.call('GET', KEYS[1]) or '0' "
+                       "if tostring(tonumber(v)) ~= v then return redis.pcall(unpack(ARGV)) end "
+                       "redis.call('SET', KEYS[1], v + 1, 'KEEPTTL') return v + 1",
+    [READ_AND_APPEND] = "local v = (redis.call('GET', KEYS[1]) or '') .. ARGV[3] "
+                        "redis.call('SET', KEYS[1], v, 'KEEPTTL') return #v",
+};
 
 /* The request that the next reply belongs to. */
 enum awaited_kind {
     AWAITED_ANSWER, /* a call */
     AWAITED_BEGUN,  /* MULTI or SELECT; always answered with OK */
+    AWAITED_LOADED, /* SCRIPT LOAD */
     AWAITED_QUEUED, /* a command in MULTI */
     AWAITED_END     /* EXEC, with the answers of a call */
 };
@@ -55,7 +72,13 @@ struct users {
     int count, nodes;
     int64_t patience_us;
     bool little_memory;
-    uint64_t words; /* number of written words; makes each word unique */
+    double script_share; /* of all calls */
+    struct known_script {
+        char sha[SCRIPT_SHA_BYTES];
+        bool loaded; /* a client has got the answer to SCRIPT LOAD, so no client may ever get NOSCRIPT */
+    } scripts[SCRIPT_COUNT];
+    char last_words[SIM_KEYS_MAX][MODEL_WORD_MAX]; /* the last word that was chosen for each key */
+    uint64_t words;                                /* number of written words; makes each word unique */
     bool too_long[SIM_KEYS_MAX];
     int groups[GROUPS_OPEN]; /* groups of keys that clients use now */
     int group_count;         /* groups that were ever used */
@@ -94,59 +117,27 @@ static void key_name(int group, int key, char name[SIM_KEY_TEXT_MAX])
     sim_key_name(group / SIM_DATABASES * MODEL_KEYS + key, name);
 }
 
-static void put_deed(struct mailraft_buffer *out, const struct model_deed *deed, int group)
+/* Puts the command of a deed. script: NULL, or the text or SHA-1 of a script that gets the command as arguments. */
+static void put_deed(struct mailraft_buffer *out, const struct model_deed *deed, int group, const char *eval,
+                     const char *script)
 {
-    char key[SIM_KEY_TEXT_MAX], span[24], date[24];
+    static const char *const NAMES[MODEL_VERBS] = {"GET",    "STRLEN", "EXISTS", "DEL",  "GETDEL", "PERSIST",  "SET",
+                                                   "GETSET", "SETNX",  "incr",   "DECR", "Append", "PEXPIREAT"};
+    char key[SIM_KEY_TEXT_MAX], other[SIM_KEY_TEXT_MAX], time[24];
+    const char *name = NAMES[deed->verb], *option = deed->dated ? "PXAT" : "PX";
+    const char *word = deed->verb == MODEL_EXPIREAT        ? time
+                       : deed->condition == MODEL_IF_EQUAL ? deed->expected
+                                                           : deed->word;
+    int count = deed->verb == MODEL_SET && (deed->dated || deed->span_us > 0) ? 5 : 3;
 
     key_name(group, deed->key, key);
-    snprintf(span, sizeof span, "%" PRId64, deed->span_us / 1000);
-    snprintf(date, sizeof date, "%" PRId64, (clock_wall_us() + DATE_US) / 1000);
-    switch (deed->verb) {
-    case MODEL_SET:
-        if (deed->dated)
-            put_words(out, 5, "SET", key, deed->word, "PXAT", date);
-        else if (deed->span_us > 0)
-            put_words(out, 5, "SET", key, deed->word, "PX", span);
-        else
-            put_words(out, 3, "SET", key, deed->word);
-        break;
-    case MODEL_SETNX:
-        put_words(out, 3, "SETNX", key, deed->word);
-        break;
-    case MODEL_GETSET:
-        put_words(out, 3, "GETSET", key, deed->word);
-        break;
-    case MODEL_INCR:
-        put_words(out, 2, "incr", key);
-        break;
-    case MODEL_DECR:
-        put_words(out, 2, "DECR", key);
-        break;
-    case MODEL_EXPIREAT:
-        put_words(out, 3, "PEXPIREAT", key, date);
-        break;
-    case MODEL_PERSIST:
-        put_words(out, 2, "PERSIST", key);
-        break;
-    case MODEL_STRLEN:
-        put_words(out, 2, "STRLEN", key);
-        break;
-    case MODEL_EXISTS:
-        put_words(out, 2, "EXISTS", key);
-        break;
-    case MODEL_APPEND:
-        put_words(out, 3, "Append", key, deed->word);
-        break;
-    case MODEL_DEL:
-        put_words(out, 2, "DEL", key);
-        break;
-    case MODEL_GETDEL:
-        put_words(out, 2, "GETDEL", key);
-        break;
-    default:
-        put_words(out, 2, "GET", key);
-        break;
-    }
+    key_name(group, 1 - deed->key, other);
+    snprintf(time, sizeof time, "%" PRId64, (deed->dated ? clock_wall_us() + DATE_US : deed->span_us) / 1000);
+    count -= word[0] == '\0';
+    if (script == NULL)
+        put_words(out, count, name, key, word, option, time);
+    else
+        put_words(out, 5 + count, eval, script, "2", key, other, name, key, word, option, time);
 }
 
 static void put_watch(struct mailraft_buffer *out, const struct model_call *call, int group)
@@ -214,7 +205,33 @@ static struct model_deed draw_deed(struct users *users, int group)
     if (deed.verb == MODEL_SET && sim_chance(sim, 0.3))
         deed.span_us = sim_draw(sim, SPAN_US_MIN, SPAN_US_MAX) / 1000 * 1000;
     deed.dated = deed.verb == MODEL_EXPIREAT || (deed.verb == MODEL_SET && deed.span_us == 0 && sim_chance(sim, 0.2));
+    if (deed.word[0] != '\0')
+        strcpy(users->last_words[group * MODEL_KEYS + deed.key], deed.word);
     return deed;
+}
+
+static bool draw_has_script(const struct users *users)
+{
+    return users->script_share > 0 && sim_chance(users->sim, users->script_share);
+}
+
+/* Chooses a script for a deed, and notes in the deed what the script adds to it. */
+static enum script_kind draw_script(const struct users *users, int group, struct model_deed *deed)
+{
+    if (sim_chance(users->sim, 0.1)) {
+        deed->fails = true;
+        return FAIL;
+    }
+    if (deed->verb == MODEL_DEL) {
+        deed->condition = MODEL_IF_EQUAL;
+        strcpy(deed->expected, users->last_words[group * MODEL_KEYS + deed->key]);
+        return DELETE_IF_EQUAL;
+    }
+    if (sim_chance(users->sim, 0.25)) {
+        deed->condition = MODEL_IF_OTHER_ODD;
+        return IF_OTHER_ODD;
+    }
+    return deed->verb == MODEL_INCR ? READ_AND_COUNT : deed->verb == MODEL_APPEND ? READ_AND_APPEND : PASS_ON;
 }
 
 /* ---- Making calls ---- */
@@ -252,14 +269,48 @@ static void select_for(struct user *user, int group)
     await(user, AWAITED_BEGUN, NULL, NULL);
 }
 
-static void call_plainly(struct user *user, int group, struct model_deed deed)
+static void add_deed(struct user *user, struct history_record *record, struct model_deed deed, bool by_script)
+{
+    const char *eval = NULL, *script = NULL;
+
+    if (by_script) {
+        enum script_kind kind = draw_script(user->users, record->group, &deed);
+        const struct known_script *known = &user->users->scripts[kind];
+        bool by_sha = known->loaded && sim_chance(user->users->sim, 0.8);
+
+        eval = by_sha ? "EVALSHA" : deed.verb < MODEL_CHANGING ? "EVAL_RO" : "EVAL";
+        script = by_sha ? known->sha : SCRIPTS[kind];
+        record->call.has_script = true;
+    }
+    record->call.deeds[record->call.deed_count++] = deed;
+    put_deed(&user->output, &deed, record->group, eval, script);
+}
+
+static void call_once(struct user *user, int group, struct model_deed deed, bool by_script)
 {
     select_for(user, group);
     struct history_record *record = begin_call(user, group, MODEL_PLAIN);
 
-    record->call.deeds[record->call.deed_count++] = deed;
-    put_deed(&user->output, &deed, group);
+    add_deed(user, record, deed, by_script);
     await(user, AWAITED_ANSWER, record, NULL);
+}
+
+static void read_key(struct user *user, int group, int key, bool by_script)
+{
+    call_once(user, group, (struct model_deed){.verb = MODEL_GET, .key = key}, by_script);
+}
+
+static void call_randomly(struct user *user, int group)
+{
+    struct model_deed deed = draw_deed(user->users, group);
+
+    call_once(user, group, deed, draw_has_script(user->users));
+}
+
+static void load_script(struct user *user)
+{
+    put_words(&user->output, 3, "SCRIPT", "LOAD", SCRIPTS[sim_draw(user->users->sim, 0, SCRIPT_COUNT)]);
+    await(user, AWAITED_LOADED, NULL, NULL);
 }
 
 /* Returns a free slot. When a slot is used again, its last transaction has its answer, or its result will never be
@@ -292,10 +343,11 @@ static void transact(struct user *user, int group)
     bool watches = sim_flip_coin() && !history_is_busy(user->users->history, group);
     struct history_record *watched = watches ? watch(user, group) : NULL, *record;
     int64_t count = sim_draw(sim, 1, MODEL_DEEDS_MAX + 1);
-    bool changes = false;
+    bool changes = false, has_script = draw_has_script(user->users);
+    bool may_lack_room = user->users->little_memory || has_script; /* see users_expect_little_memory() */
 
     if (watched != NULL && sim_flip_coin()) /* clients usually read a key that they watch */
-        call_plainly(user, group, (struct model_deed){.verb = MODEL_GET});
+        read_key(user, group, 0, false);
     record = begin_call(user, group, MODEL_TRANSACTION);
     if (watched != NULL) {
         record->call.watched = watched->call.watched;
@@ -307,11 +359,10 @@ static void transact(struct user *user, int group)
     while (count-- > 0) {
         struct model_deed deed = draw_deed(user->users, group);
 
-        if (user->users->little_memory && changes && deed.verb >= MODEL_CHANGING)
+        if (may_lack_room && changes && deed.verb >= MODEL_CHANGING)
             deed = (struct model_deed){.verb = MODEL_GET, .key = deed.key};
         changes = changes || deed.verb >= MODEL_CHANGING;
-        record->call.deeds[record->call.deed_count++] = deed;
-        put_deed(&user->output, &deed, group);
+        add_deed(user, record, deed, has_script && sim_flip_coin());
         await(user, AWAITED_QUEUED, record, NULL);
     }
     put_words(&user->output, 1, "EXEC");
@@ -341,9 +392,11 @@ static bool is_deposed(const struct users *users, raft_id node)
 /* Reads all keys that clients use now. */
 static void read_open_groups(struct user *user)
 {
+    bool by_script = draw_has_script(user->users);
+
     for (int i = 0; i < GROUPS_OPEN; i++)
         for (int key = 0; key < MODEL_KEYS; key++)
-            call_plainly(user, user->users->groups[i], (struct model_deed){.verb = MODEL_GET, .key = key});
+            read_key(user, user->users->groups[i], key, by_script);
 }
 
 /* Makes some calls. Clients only read from a deposed leader. It would not answer writes, and reads behind them would
@@ -363,8 +416,10 @@ static void call_for_some(struct user *user)
 
         if (sim_chance(sim, 0.25))
             transact(user, group);
+        else if (draw_has_script(user->users) && sim_chance(sim, 0.05))
+            load_script(user);
         else
-            call_plainly(user, group, draw_deed(user->users, group));
+            call_randomly(user, group);
     }
     send_all(user);
 }
@@ -450,6 +505,10 @@ static struct model_answer answer_of(const struct heard *reply)
         answer.kind = MODEL_WRONG;
     } else if (says(reply, '-', "OOM ")) {
         answer.kind = MODEL_FULL;
+    } else if (says(reply, '-', "MISCONF ")) {
+        answer.kind = MODEL_NO_DISK;
+    } else if (says(reply, '-', "UNDONE ")) {
+        answer.kind = MODEL_UNDONE;
     } else {
         sim_fail("a client got an impossible answer: %c%.*s", reply->kind, (int)reply->text.size, reply->text.bytes);
     }
@@ -480,8 +539,7 @@ static void lose_call(struct users *users, const struct history_record *record)
  * feature level does not allow yet. Returns false for all other replies. */
 static bool take_no_answer(struct users *users, struct history_record *record, const struct heard *reply)
 {
-    bool served = (users->little_memory && says(reply, '-', "OOM ")) ||
-                  says(reply, '-', "ERR this command or database needs feature level ");
+    bool served = (users->little_memory && says(reply, '-', "OOM ")) || says(reply, '-', LEVEL_ERROR);
     bool is_read = record->call.kind == MODEL_PLAIN && record->call.deeds[0].verb < MODEL_CHANGING;
 
     if (served || says(reply, '-', "CLUSTERDOWN ") || (says(reply, '-', "MISCONF ") && !is_read)) {
@@ -495,7 +553,7 @@ static bool take_no_answer(struct users *users, struct history_record *record, c
         return false;
     users->unanswered.uncertain++;
     lose_call(users, record);
-    if (is_read)
+    if (is_read && !record->call.has_script) /* the node cannot know that a script only reads */
         sim_fail("a read is answered as uncertain");
     return true;
 }
@@ -518,6 +576,21 @@ static void take_answer(struct users *users, struct history_record *record, cons
     if (record->call.kind == MODEL_PLAIN)
         record->call.answers[0] = answer_of(reply);
     return_now(users, record);
+}
+
+static void take_loaded(struct users *users, const struct heard *reply)
+{
+    static const char *const ERRORS[] = {"CLUSTERDOWN ", "UNCERTAIN ", "MISCONF ", "OOM ", LEVEL_ERROR};
+
+    for (int i = 0; i < SCRIPT_COUNT; i++)
+        if (says(reply, '$', users->scripts[i].sha)) {
+            users->scripts[i].loaded = true;
+            return;
+        }
+    for (size_t i = 0; i < sizeof ERRORS / sizeof *ERRORS; i++)
+        if (says(reply, '-', ERRORS[i]))
+            return;
+    sim_fail("SCRIPT LOAD is answered with %c%.*s", reply->kind, (int)reply->text.size, reply->text.bytes);
 }
 
 /* Takes the reply to EXEC. Returns false if it is not complete yet. */
@@ -557,6 +630,9 @@ static bool take_next(struct user *user, size_t *at)
     switch (awaited->kind) {
     case AWAITED_ANSWER:
         take_answer(user->users, awaited->record, &reply);
+        break;
+    case AWAITED_LOADED:
+        take_loaded(user->users, &reply);
         break;
     case AWAITED_BEGUN:
     case AWAITED_QUEUED:
@@ -708,6 +784,13 @@ void users_expect_little_memory(struct users *users)
     users->little_memory = true;
 }
 
+void users_use_scripts(struct users *users)
+{
+    users->script_share = (double)sim_draw(users->sim, 2, 8) / 10;
+    for (int i = 0; i < SCRIPT_COUNT; i++)
+        interpreter_sha((struct text){(const uint8_t *)SCRIPTS[i], strlen(SCRIPTS[i])}, users->scripts[i].sha);
+}
+
 void users_call(struct users *users)
 {
     struct user *user = &users->list[sim_draw(users->sim, 0, users->count)];
@@ -774,7 +857,7 @@ int users_call_all(struct users *users, const bool *left_out)
             continue;
         reader = reader_of(users, i);
         group = draw_group(users);
-        call_plainly(reader, group, draw_deed(users, group));
+        call_randomly(reader, group);
         send_all(reader);
         called++;
     }
@@ -790,7 +873,7 @@ void users_read_all(struct users *users, const bool *left_out)
             continue;
         reader = reader_of(users, i);
         for (int key = 0; key < MODEL_KEYS * users->group_count; key++)
-            call_plainly(reader, key / MODEL_KEYS, (struct model_deed){.verb = MODEL_GET, .key = key % MODEL_KEYS});
+            read_key(reader, key / MODEL_KEYS, key % MODEL_KEYS, false);
         send_all(reader);
     }
 }

@@ -22,6 +22,8 @@ void users_free(struct users *users);
 /* Nodes may refuse calls for lack of memory. Then no transaction changes more than one key, because the checker does
  * not know which part of a transaction with an unknown result had no effect. */
 void users_expect_little_memory(struct users *users);
+/* Clients let scripts do a part of their deeds. */
+void users_use_scripts(struct users *users);
 
 void users_call(struct users *users); /* one client makes a call, unless it waits for too many answers */
 /* Returns whether clients were told of two leaders. This happens while a deposed leader does not know it yet. */
