@@ -1,0 +1,206 @@
+#include "raft/trials.h"
+
+#include <stdio.h>
+
+#include "stage.h"
+
+/* ---- A machine that holds one number. "+" adds 1. "*" doubles it in a trial, and "?" reads it in a trial ---- */
+
+static uint8_t value = 1, before_trial;
+
+static void put_value(struct mailraft_buffer *out)
+{
+    char text[4];
+    mailraft_buffer_put(out, text, (size_t)snprintf(text, sizeof text, "%u", value));
+}
+
+static bool apply(void *context, const struct mailraft_entry *const *entries, size_t count,
+                  struct mailraft_standing *standing, struct mailraft_error *err)
+{
+    for (size_t i = 0; i < count; i++) {
+        const uint8_t *effects = entries[i]->command; /* two bytes: the value before and after the trial */
+        bool holds = entries[i]->size == 2 && effects[0] == value;
+        value = holds ? effects[1] : (uint8_t)(value + (entries[i]->size == 1));
+        if (!holds && entries[i]->reply != NULL)
+            put_value(entries[i]->reply);
+    }
+    (void)context, (void)err;
+    *standing = (struct mailraft_standing){.deadline_us = MAILRAFT_NO_DEADLINE};
+    return true;
+}
+
+static void read_value(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)
+{
+    (void)context, (void)query, (void)size, (void)time_us;
+    put_value(reply);
+}
+
+static bool needs_trial(void *context, const void *command, size_t size)
+{
+    (void)context, (void)size;
+    return *(const char *)command != '+';
+}
+
+static void begin(void *context, const struct mailraft_trial *trial)
+{
+    (void)context, (void)trial;
+    before_trial = value;
+}
+
+static enum mailraft_verdict run(void *context, const void *command, size_t size, struct mailraft_buffer *answer)
+{
+    (void)context, (void)size;
+    if (*(const char *)command == '*')
+        value *= 2;
+    put_value(answer);
+    return MAILRAFT_TRIED;
+}
+
+static void end(void *context, struct mailraft_buffer *effects)
+{
+    (void)context;
+    if (value != before_trial)
+        mailraft_buffer_put(effects, (uint8_t[]){before_trial, value}, 2);
+    value = before_trial;
+}
+
+static struct sim *open_leader(void)
+{
+    static struct node_settings settings;
+    static struct mailraft_machine machine = {.size = sizeof machine,
+                                              .apply = apply,
+                                              .read = read_value,
+                                              .needs_trial = needs_trial,
+                                              .trial_begin = begin,
+                                              .trial_run = run,
+                                              .trial_end = end};
+    machine.prepare = stage_plain_machine.prepare;
+    sim_configure(&settings, 1, 3);
+    settings.machine = &machine;
+    struct sim *sim = stage_open_with(&settings);
+    stage_leader(sim);
+    return sim;
+}
+
+static void answer_round(struct sim *sim)
+{
+    struct message answer = stage_acknowledgement(sim, 2, CHANNEL_URGENT, stage_server(sim)->commit_index);
+    answer.round = stage_server(sim)->heartbeat_round;
+    sim_deliver(sim, 1, &answer);
+}
+
+/* Member 2 leads term 2, and commits an entry of its own behind this one. */
+static void depose(struct sim *sim, raft_index kept_index)
+{
+    struct message message = stage_message(REQUEST_APPEND_ENTRIES, 2, 2);
+    message.prev_index = kept_index;
+    message.prev_term = 1;
+    message.commit_index = kept_index + 1;
+    stage_append(sim, message, stage_terms(kept_index + 1, "2"));
+}
+
+/* ---- Trials that hold ---- */
+
+Test(trials, put_the_commands_that_have_gathered_into_one_entry)
+{
+    struct sim *sim = open_leader();
+    for (uint64_t number = 1; number <= 3; number++)
+        stage_ask_command(sim, number, "*");
+    stage_acknowledge(sim, 2, 1, 2);
+    cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 2");
+    cr_assert_str_eq(stage_reply(sim), "");
+    stage_acknowledge(sim, 2, 1, 3);
+    cr_assert_str_eq(stage_reply(sim), "2 APPLIED 3 4");
+    cr_assert_str_eq(stage_reply(sim), "3 APPLIED 3 8");
+    stage_close(sim);
+}
+
+Test(trials, without_effects_wait_for_a_majority_and_log_nothing)
+{
+    struct sim *sim = open_leader();
+    stage_ask_command(sim, 1, "?");
+    cr_assert_str_eq(stage_reply(sim), "");
+    answer_round(sim);
+    cr_assert_str_eq(stage_reply(sim), "1 APPLIED 0 1");
+    cr_assert_str_eq(stage_log(sim), "1");
+    stage_close(sim);
+}
+
+/* ---- Conflicts ---- */
+
+/* Request 2 has had two conflicts, and waits for entry 6, which is request 4. Requests 5 and 6 are held. */
+static struct sim *open_exclusive(void)
+{
+    struct sim *sim = open_leader();
+    stage_ask_command(sim, 1, "+");
+    stage_ask_command(sim, 2, "*");
+    stage_ask_command(sim, 3, "+");
+    stage_acknowledge(sim, 2, 1, 3);
+    stage_ask_command(sim, 4, "+");
+    stage_acknowledge(sim, 2, 1, 5);
+    stage_ask_command(sim, 5, "+");
+    stage_ask_query(sim, 6, "?", true);
+    cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 2");
+    cr_assert_str_eq(stage_reply(sim), "3 APPLIED 4 3");
+    cr_assert_str_eq(stage_reply(sim), "");
+    cr_assert_str_eq(stage_log(sim), "111111");
+    return sim;
+}
+
+Test(trials, are_exclusive_after_two_conflicts_and_keep_held_requests_in_order)
+{
+    struct sim *sim = open_exclusive();
+    stage_ask_query(sim, 7, "?", false);
+    answer_round(sim);
+    cr_assert_str_eq(stage_reply(sim), "7 READ 0 3", "a query that is behind no command is not held");
+    stage_acknowledge(sim, 2, 1, 6);
+    answer_round(sim);
+    stage_acknowledge(sim, 2, 1, 7);
+    cr_assert_str_eq(stage_reply(sim), "4 APPLIED 6 4");
+    cr_assert_str_eq(stage_reply(sim), "2 APPLIED 7 8");
+    stage_acknowledge(sim, 2, 1, 8);
+    cr_assert_str_eq(stage_reply(sim), "5 APPLIED 8 9");
+    cr_assert_str_eq(stage_reply(sim), "6 READ 0 9");
+    stage_close(sim);
+}
+
+/* ---- The end of leadership ---- */
+
+Test(trials, refuse_waiting_and_held_requests_when_the_leader_steps_down)
+{
+    struct sim *sim = open_exclusive();
+    stage_deliver(sim, RESPONSE_VOTE, 2, 2);
+    cr_assert_str_eq(stage_reply(sim), "2 NOT_EXECUTED 0 leader=-1");
+    cr_assert_str_eq(stage_reply(sim), "5 NOT_EXECUTED 0 leader=-1");
+    cr_assert_str_eq(stage_reply(sim), "6 NOT_EXECUTED 0 leader=-1");
+    stage_close(sim);
+}
+
+Test(trials, are_answered_if_the_next_leader_commits_their_effects)
+{
+    struct sim *sim = open_leader();
+    stage_ask_command(sim, 1, "*");
+    depose(sim, 2);
+    cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 2");
+    stage_close(sim);
+}
+
+Test(trials, are_refused_if_the_next_leader_replaces_their_effects)
+{
+    struct sim *sim = open_leader();
+    stage_ask_command(sim, 1, "*");
+    depose(sim, 1);
+    cr_assert_str_eq(stage_reply(sim), "1 NOT_EXECUTED 0 leader=2");
+    stage_close(sim);
+}
+
+Test(trials, are_refused_if_the_next_leader_commits_a_conflict)
+{
+    struct sim *sim = open_leader();
+    stage_ask_command(sim, 1, "+");
+    stage_ask_command(sim, 2, "*");
+    depose(sim, 3);
+    cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 2");
+    cr_assert_str_eq(stage_reply(sim), "2 NOT_EXECUTED 0 leader=2");
+    stage_close(sim);
+}
