@@ -25,12 +25,12 @@ FUZZ_MARK(expiring, "a key that expires");
 FUZZ_MARK(refused, "records that cannot be");
 FUZZ_MARK(damaged, "another digest");
 
-/* Adds up a number over all databases. */
+/* Adds up a number over all keyspaces. */
 static size_t sum(const struct databases *databases, size_t (*number)(const struct keyspace *keyspace))
 {
     size_t result = 0;
 
-    for (size_t i = 0; i < DATABASE_COUNT; i++)
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
         result += number(databases_at(databases, i));
     return result;
 }

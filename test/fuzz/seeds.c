@@ -702,6 +702,17 @@ static void make_stores(void)
     database = 0;
     put_ask(1, STORE_STATE, WORDS(NULL));
     save("store", "two_databases");
+    put_ask(0, STORE_SET, WORDS("a", "1", "PX", "1000"));
+    put_u8(0);
+    put_u8(STORE_TRANSACTION);
+    put_u8(0x30);
+    put_op(STORE_SCRIPT_LOAD, WORDS("LOAD", "return 1"));
+    put_op(STORE_INCR, WORDS("a"));
+    put_op(STORE_MOVE, WORDS("a", "1"));
+    put_op(STORE_APPEND, WORDS("b", "xyz"));
+    put_ask(0, STORE_SET, WORDS("c", "2"));
+    put_ask(0, STORE_SCRIPT_FLUSH, WORDS("FLUSH"));
+    save("store", "trials");
     put_ask(0, STORE_SETRANGE, WORDS("a", "1048000", "x"));
     put_ask(0, STORE_SETRANGE, WORDS("b", "1048000", "x"));
     put_ask(0, STORE_LITERAL, WORDS("+OK"));

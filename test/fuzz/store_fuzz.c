@@ -3,6 +3,9 @@
  * the first. At the end, both must have the same data, so reads change nothing. The digest must be that of the data.
  * Every answer must be one reply.
  *
+ * The first store runs a request with SCRIPT in a trial, which must leave no trace. Its effects are applied after the
+ * next event, so that they may conflict. No script runs, because the clock stands still and could not end it.
+ *
  * Input: events, each u8 kind and its arguments. A request is u8 flags, u8 how many watches and, in the upper half, how
  * many further operations. A watch is u64 version, u8 size, key. An operation is u8 op, u8 how many arguments and, in
  * the upper half, the number of the database; for each argument u8 size, bytes. */
@@ -20,14 +23,16 @@
 #include "store/operations.h"
 #include "store/request.h"
 
-#define MEMORY_MAX (1024 * 1024)
-#define WORDS_MAX  15
-#define OPS_MAX    8
+#define MEMORY_MAX  (1024 * 1024)
+#define WORDS_MAX   15
+#define EFFECTS_MAX 1024
+#define OPS_MAX     8
 
 enum deed { ASK, READ, ASK_RAW, LOGGED_RAW, READ_RAW, PASS_TIME, TAKE_SNAPSHOT, DEEDS };
 
 FUZZ_MARK(logged, "a command that is logged");
 FUZZ_MARK(transacted, "a transaction");
+FUZZ_MARK(tried, "the effects of a trial");
 FUZZ_MARK(replied, "an answer that is a value");
 FUZZ_MARK(failed, "an answer that is an error");
 FUZZ_MARK(malformed, "a command of the log that is malformed");
@@ -41,8 +46,9 @@ static struct mailraft_machine machines[2];
 static uint64_t index_now;
 static int64_t time_us, wall_offset_us, deadline_us;
 static size_t memory_bytes;
-static uint64_t digest; /* reported with the last entry */
-static bool has_copied; /* only one snapshot per input, because it takes time */
+static uint64_t digest;                /* reported with the last entry */
+static bool has_copied;                /* only one snapshot per input, because it takes time */
+static struct mailraft_buffer effects; /* of the trial in the last event */
 
 /* ---- The stores ---- */
 
@@ -106,6 +112,22 @@ static bool is_plain(enum store_op op)
     return op != STORE_LITERAL && op != STORE_VERSIONS && op != STORE_STATE;
 }
 
+static bool runs_no_script(enum store_op op)
+{
+    return op != STORE_EVAL && op != STORE_EVAL_RO && op != STORE_EVALSHA && op != STORE_EVALSHA_RO;
+}
+
+static bool all_ops(struct store_contents contents, bool (*passes)(enum store_op op))
+{
+    struct text *words = memory_new((contents.arguments_max + 1) * sizeof *words);
+    bool all = true;
+
+    for (size_t i = 0, count; i < contents.ops; i++)
+        all &= passes(store_contents_take_op(&contents, words, &count));
+    memory_free(words);
+    return all;
+}
+
 static void check_answer(const struct mailraft_buffer *answer, bool plain)
 {
     assert(answer->size > 0 || !plain);
@@ -162,6 +184,32 @@ static void apply(const void *command, size_t size, bool plain)
     buffer_fini(&reply);
 }
 
+static void try_command(const struct mailraft_buffer *command, bool plain)
+{
+    static const _Atomic bool cancelled = false;
+    const struct mailraft_trial trial = {time_us, wall_offset_us, MAILRAFT_ROOM_ENOUGH, EFFECTS_MAX, &cancelled};
+    struct mailraft_buffer answer = {.bytes = NULL};
+
+    machines[0].trial_begin(machines[0].context, &trial);
+    assert(machines[0].trial_run(machines[0].context, command->bytes, command->size, &answer) != MAILRAFT_POSTPONED);
+    machines[0].trial_end(machines[0].context, &effects);
+    assert(effects.size <= EFFECTS_MAX);
+    check_answer(&answer, plain);
+    buffer_fini(&answer);
+}
+
+static void apply_effects(struct mailraft_buffer *command)
+{
+    struct store_contents contents;
+
+    if (command->size == 0)
+        return;
+    fuzz_reach(tried);
+    assert(store_contents_read(&contents, command->bytes, command->size, true));
+    apply(command->bytes, command->size, false);
+    buffer_fini(command);
+}
+
 /* Handles a request. If it is valid, it is logged. */
 static void ask(const struct mailraft_buffer *request, bool plain)
 {
@@ -181,7 +229,10 @@ static void ask(const struct mailraft_buffer *request, bool plain)
         fuzz_reach(logged);
         if (contents.flags & STORE_TRANSACTION)
             fuzz_reach(transacted);
-        apply(command.bytes, command.size, plain);
+        if (contents.script == 0)
+            apply(command.bytes, command.size, plain);
+        else if (all_ops(contents, runs_no_script))
+            try_command(&command, plain);
     } else {
         check_answer(&command, true);
     }
@@ -253,20 +304,14 @@ static struct mailraft_buffer take_raw(struct fuzz_input *input)
 static bool raw_is_plain(const struct mailraft_buffer *request, bool settled)
 {
     struct store_contents contents;
-    bool plain = true;
 
     if (!store_contents_read(&contents, request->bytes, request->size, settled))
         return true;
-    struct text *words = memory_new((contents.arguments_max + 1) * sizeof *words);
-    for (size_t i = 0; i < contents.ops; i++) {
-        size_t count;
-        plain &= is_plain(store_contents_take_op(&contents, words, &count));
-    }
-    memory_free(words);
-    return plain;
+    return all_ops(contents, is_plain);
 }
 
-/* An entry also limits the size of the data. Here, the limit is reduced to the memory of this machine. */
+/* An entry also limits the size of the data. Here, the limit is reduced to the memory of this machine. The effects
+ * of a trial run without a limit and at their own time, so they are applied only if a trial has made them. */
 static void apply_raw(struct mailraft_buffer *command)
 {
     struct store_contents contents;
@@ -275,6 +320,8 @@ static void apply_raw(struct mailraft_buffer *command)
         bytes_put_u64(command->bytes + 1, MEMORY_MAX);
     if (!store_contents_read(&contents, command->bytes, command->size, true))
         fuzz_reach(malformed);
+    else if ((contents.flags & STORE_TRIED) != 0)
+        return;
     apply(command->bytes, command->size, raw_is_plain(command, true));
 }
 
@@ -290,9 +337,10 @@ static void pass_time(struct fuzz_input *input)
 static void do_next(struct fuzz_input *input)
 {
     enum deed deed = (enum deed)(fuzz_take(input, 1) % DEEDS);
-    struct mailraft_buffer bytes = {.bytes = NULL};
+    struct mailraft_buffer bytes = {.bytes = NULL}, earlier_effects = effects;
     bool plain;
 
+    effects = (struct mailraft_buffer){.bytes = NULL};
     switch (deed) {
     case ASK:
         bytes = take_request(input, &plain);
@@ -324,6 +372,7 @@ static void do_next(struct fuzz_input *input)
         break;
     }
     buffer_fini(&bytes);
+    apply_effects(&earlier_effects);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
@@ -335,6 +384,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
         stores[i] = store_new(MEMORY_MAX, FEATURE_HIGHEST);
         machines[i] = store_machine(stores[i]);
     }
+    store_enable_scripts(stores[0], &(struct script_settings){.timeout_us = 1000000});
     index_now = 0;
     time_us = INT64_C(1800000000000000);
     wall_offset_us = 0;
@@ -344,6 +394,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
     deadline_us = MAILRAFT_NO_DEADLINE;
     while (input.left > 0)
         do_next(&input);
+    apply_effects(&effects);
     while (deadline_us <= time_us) /* each entry frees a portion */
         apply(NULL, 0, true);
     check_same_state();
