@@ -153,6 +153,8 @@ static enum mailraft_verdict machine_trial_run(void *context, const void *comman
     const struct mailraft_machine *store = model_of(context);
 
     thread_work(sim_draw(the_sim, 0, SCRIPT_US_MAX));
+    if (the_sim->slow_scripts && sim_chance(the_sim, 0.1))
+        thread_load(((struct life *)context)->machine);
     return store->trial_run(store->context, command, size, answer);
 }
 

@@ -130,15 +130,28 @@ static int64_t next_proposal_us(struct swarm *swarm)
     return sim_flip_coin() && before_us > sim->now_us && before_us < due_us ? before_us : due_us;
 }
 
+static bool is_trial_repeated(const struct swarm *swarm)
+{
+    for (raft_id id = 1; id <= swarm->count; id++) {
+        const struct server *server = sim_server(swarm->sim, id);
+
+        if (server != NULL && server->trials.conflicts > 0 && (server->trials.term != 0 || server->trials.exclusive))
+            return true;
+    }
+    return false;
+}
+
 /* While there are two leaders, the old one must be careful with its answers. This time is short, so clients hurry, and
- * do not wait until the next proposal is due. */
+ * do not wait until the next proposal is due. They also hurry after a conflict, so that trials become exclusive. */
 static void proposal_fire(struct event *event)
 {
     struct swarm *swarm = (struct swarm *)event;
     struct sim *sim = swarm->sim;
     int64_t soon_us = sim->now_us + sim_draw(sim, 0, swarm->propose_every_us / HASTE);
+    bool hurry = swarm->users != NULL &&
+                 (users_see_two_leaders(swarm->users) || (sim->slow_scripts && is_trial_repeated(swarm)));
 
-    if (sim->now_us >= swarm->proposal_due_us || (swarm->users != NULL && users_see_two_leaders(swarm->users))) {
+    if (sim->now_us >= swarm->proposal_due_us || hurry) {
         if (swarm->users != NULL)
             users_call(swarm->users);
         else
@@ -223,7 +236,8 @@ static void draw_clients(struct swarm *swarm)
     sim_serve(sim, timeout_us);
     swarm->users = users_new(sim, (int)sim_draw(sim, 1, 9), swarm->count,
                              timeout_us * (sim_chance(sim, 0.8) ? 1 : 0) + 20 * swarm->delay_mended_us + longer_us);
-    if (sim->seed % 3 == 1)
+    sim->slow_scripts = sim->seed % 3 == 1;
+    if (sim->slow_scripts)
         users_use_scripts(swarm->users);
 }
 
@@ -398,6 +412,7 @@ static void mend(struct swarm *swarm)
     sim_trace(sim, "the faults end");
     faults_end(swarm->faults);
     sim->network = (struct sim_network){.delay_min_us = 50, .delay_max_us = swarm->delay_mended_us};
+    sim->slow_scripts = false;
     draw_disks(swarm, swarm->timeout_us / 50);
     for (int i = 0; i < swarm->count; i++)
         faults_mend(swarm->faults, sim->machines[i]);

@@ -23,9 +23,19 @@
 #define DATE_US      (USERS_CLOCKS_US / 2) /* how far the dates are away at which keys expire */
 
 /* KEYS are the key of a deed and the other key of its group. ARGV is the deed's command. */
-enum script_kind { PASS_ON, FAIL, IF_OTHER_ODD, DELETE_IF_EQUAL, READ_AND_COUNT, READ_AND_APPEND, SCRIPT_COUNT };
+enum script_kind {
+    PASS_ON,
+    SEE_ALL,
+    FAIL,
+    IF_OTHER_ODD,
+    DELETE_IF_EQUAL,
+    READ_AND_COUNT,
+    READ_AND_APPEND,
+    SCRIPT_COUNT
+};
 static const char *const SCRIPTS[SCRIPT_COUNT] = {
     [PASS_ON] = "return redis.pcall(unpack(ARGV))",
+    [SEE_ALL] = "redis.call('DBSIZE') return redis.pcall(unpack(ARGV))", /* conflicts with every other entry */
     [FAIL] = "redis.pcall(unpack(ARGV)) redis.pcall('DEL', KEYS[2]) error({err = 'UNDONE on purpose'})",
     [IF_OTHER_ODD] = "return (redis.call('GET', KEYS[2]) or '0'):byte(-1) % 2 == 1 and redis.pcall(unpack(ARGV))",
     [DELETE_IF_EQUAL] = "return redis.call('GET', KEYS[1]) == ARGV[3] and redis.pcall('DEL', KEYS[1])",
@@ -231,6 +241,8 @@ static enum script_kind draw_script(const struct users *users, int group, struct
         deed->condition = MODEL_IF_OTHER_ODD;
         return IF_OTHER_ODD;
     }
+    if (sim_chance(users->sim, 0.3))
+        return SEE_ALL;
     return deed->verb == MODEL_INCR ? READ_AND_COUNT : deed->verb == MODEL_APPEND ? READ_AND_APPEND : PASS_ON;
 }
 

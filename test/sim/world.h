@@ -335,6 +335,7 @@ struct sim {
     bool counting;             /* new lives have a counter machine and a client */
     bool serving;              /* new lives have the key-value service */
     int64_t client_timeout_us; /* for that service */
+    bool slow_scripts;         /* a trial may take longer than an election */
     /* Each life of a node draws its memory limit from this range. 0: no node has a limit. */
     size_t memory_bytes_min, memory_bytes_max;
     uint32_t feature_level_max; /* as in conf/README.md; 0: all nodes always run the newest program */
