@@ -141,6 +141,7 @@ static void note_added(struct server *server)
 
 void membership_settled(struct server *server)
 {
+    note_added(server); /* another cluster may have excluded us before we knew that ours is born */
     if (server->was_voter && server->peers[server->self].place < 0)
         exclude(server, server->configuration.index, server->configuration.term);
     if (server->role == LEADER)
@@ -160,9 +161,12 @@ static void end_if_replaced(struct server *server)
     server_fail(server, &err);
 }
 
+/* Our entry 1 may be left from a birth that failed. Then the cluster has another uuid, and no leader will replace the
+ * entry if we were removed meanwhile. */
 void membership_told(struct server *server)
 {
-    if (!cluster_uuid_fits(&server->message->cluster_uuid, &server->configuration.uuid))
+    bool birth_may_have_failed = !membership_is_born(server) && server->role == CANDIDATE;
+    if (!birth_may_have_failed && !cluster_uuid_fits(&server->message->cluster_uuid, &server->configuration.uuid))
         return;
     if (!data_id_is_none(&server->message->data_id)) {
         end_if_replaced(server);

@@ -223,6 +223,21 @@ Test(membership, is_not_decided_by_another_cluster)
     stage_close(sim);
 }
 
+Test(membership, is_decided_by_another_uuid_while_our_birth_may_have_failed)
+{
+    struct sim *sim = stage_open(3);
+    struct message notice = stage_message(NOT_A_MEMBER, 3, 9);
+    notice.prev_index = notice.prev_term = 9;
+    notice.cluster_uuid.bytes[0] = 0xee;
+    leader_lists(sim, 1, 3);
+    sim_run_us(sim, 2 * stage_server(sim)->settings.election_timeout_max_us);
+    sim_deliver(sim, 1, &notice);
+    cr_assert(stage_server(sim)->excluded);
+    leader_commits(sim, 1);
+    cr_assert_not(stage_server(sim)->excluded, "the birth has succeeded after all");
+    stage_close(sim);
+}
+
 Test(membership, tells_a_node_that_its_id_has_another_folder_and_ends_if_it_is_told_so)
 {
     struct sim *sim = stage_open(3);
