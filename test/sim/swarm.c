@@ -195,6 +195,11 @@ static void draw_disks(struct swarm *swarm, int64_t max_us)
     }
 }
 
+static bool has_scripts(const struct sim *sim)
+{
+    return sim->seed % 6 == 4;
+}
+
 static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool fast_failover)
 {
     struct node_settings *settings = calloc(1, sizeof *settings);
@@ -202,8 +207,9 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
 
     uint64_t snapshot_log_bytes = (uint64_t)sim_draw(swarm->sim, 2000, 60000);
     uint64_t log_keep_bytes = (uint64_t)sim_draw(swarm->sim, 0, 20000);
+    bool is_up_to_date = has_scripts(swarm->sim) && sim_chance(swarm->sim, 0.9); /* or scripts are mostly refused */
 
-    swarm->sim->feature_level_max = sim_chance(swarm->sim, 0.3) ? FEATURE_BASIS : FEATURE_HIGHEST;
+    swarm->sim->feature_level_max = !is_up_to_date && sim_chance(swarm->sim, 0.3) ? FEATURE_BASIS : FEATURE_HIGHEST;
     assert(settings != NULL); /* with birth_all, all votes are needed, so they must not take too long */
     for (raft_id id = 1; id <= swarm->count; id++) {
         sim_configure(settings, id, id <= swarm->founders ? swarm->founders : swarm->count);
@@ -215,7 +221,7 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
         settings->fast_failover = fast_failover;
         settings->snapshot_log_bytes = snapshot_log_bytes;
         settings->log_keep_bytes = log_keep_bytes;
-        settings->feature_highest = FEATURE_BASIS;
+        settings->feature_highest = is_up_to_date ? FEATURE_HIGHEST : FEATURE_BASIS;
         sim_add_node(swarm->sim, settings);
     }
     free(settings);
@@ -236,7 +242,7 @@ static void draw_clients(struct swarm *swarm)
     sim_serve(sim, timeout_us);
     swarm->users = users_new(sim, (int)sim_draw(sim, 1, 9), swarm->count,
                              timeout_us * (sim_chance(sim, 0.8) ? 1 : 0) + 20 * swarm->delay_mended_us + longer_us);
-    sim->slow_scripts = sim->seed % 3 == 1;
+    sim->slow_scripts = has_scripts(sim);
     if (sim->slow_scripts)
         users_use_scripts(swarm->users);
 }

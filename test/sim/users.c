@@ -39,11 +39,11 @@ static const char *const SCRIPTS[SCRIPT_COUNT] = {
     [FAIL] = "redis.pcall(unpack(ARGV)) redis.pcall('DEL', KEYS[2]) error({err = 'UNDONE on purpose'})",
     [IF_OTHER_ODD] = "return (redis.call('GET', KEYS[2]) or '0'):byte(-1) % 2 == 1 and redis.pcall(unpack(ARGV))",
     [DELETE_IF_EQUAL] = "return redis.call('GET', KEYS[1]) == ARGV[3] and redis.pcall('DEL', KEYS[1])",
-    [READ_AND_COUNT] = "local v = redis.call('GET', KEYS[1]) or '0' "
-                       "if tostring(tonumber(v)) ~= v then return redis.pcall(unpack(ARGV)) end "
-                       "redis.call('SET', KEYS[1], v + 1, 'KEEPTTL') return v + 1",
-    [READ_AND_APPEND] = "local v = (redis.call('GET', KEYS[1]) or '') .. ARGV[3] "
-                        "redis.call('SET', KEYS[1], v, 'KEEPTTL') return #v",
+    [READ_AND_COUNT] = ("local v = redis.call('GET', KEYS[1]) or '0' "
+                        "if tostring(tonumber(v)) ~= v then return redis.pcall(unpack(ARGV)) end "
+                        "redis.call('SET', KEYS[1], v + 1, 'KEEPTTL') return v + 1"),
+    [READ_AND_APPEND] = ("local v = (redis.call('GET', KEYS[1]) or '') .. ARGV[3] "
+                         "redis.call('SET', KEYS[1], v, 'KEEPTTL') return #v"),
 };
 
 /* The request that the next reply belongs to. */
@@ -166,12 +166,13 @@ static void put_watch(struct mailraft_buffer *out, const struct model_call *call
 
 /* ---- Choosing calls ---- */
 
-/* Makes a word that can be found again even if other words are appended to it. */
-static void draw_word(struct users *users, char word[MODEL_WORD_MAX])
+/* Makes a word that can be found again even if other words are appended to it. With scripts, no digits are appended
+ * to a number, because Lua would round such a long one. */
+static void draw_word(struct users *users, enum model_verb verb, char word[MODEL_WORD_MAX])
 {
     uint64_t number = ++users->words;
 
-    if (sim_chance(users->sim, 0.15))
+    if (sim_chance(users->sim, 0.15) && (verb != MODEL_APPEND || users->script_share == 0))
         snprintf(word, MODEL_WORD_MAX, "%" PRIu64, number * 1000);
     else
         snprintf(word, MODEL_WORD_MAX, "<%" PRIu64 ">", number);
@@ -211,7 +212,7 @@ static struct model_deed draw_deed(struct users *users, int group)
     if (deed.verb == MODEL_APPEND && users->too_long[group * MODEL_KEYS + deed.key])
         deed.verb = MODEL_SET;
     if (deed.verb == MODEL_SET || deed.verb == MODEL_GETSET || deed.verb == MODEL_SETNX || deed.verb == MODEL_APPEND)
-        draw_word(users, deed.word);
+        draw_word(users, deed.verb, deed.word);
     if (deed.verb == MODEL_SET && sim_chance(sim, 0.3))
         deed.span_us = sim_draw(sim, SPAN_US_MIN, SPAN_US_MAX) / 1000 * 1000;
     deed.dated = deed.verb == MODEL_EXPIREAT || (deed.verb == MODEL_SET && deed.span_us == 0 && sim_chance(sim, 0.2));
