@@ -271,6 +271,15 @@ static void answer(struct applier *applier, struct letter *query)
 
 /* ---- Trials ---- */
 
+/* Gives up the commands that have waited too long (trials.h). With OUTCOME_NOT_EXECUTED they would be sent again. */
+static void drop_backlog(struct letter_list *commands, int64_t time_us)
+{
+    while (commands->first != NULL && commands->first->time_us < time_us) {
+        applier_reply(&commands->first->proposer, OUTCOME_UNCERTAIN, 0, NO_ONE, NULL);
+        letter_free(letter_list_take(commands));
+    }
+}
+
 /* Tries the next command. Returns the size of its answer, or TRIAL_BYTES if the trial must end. */
 static size_t try_command(struct applier *applier, struct letter *letter)
 {
@@ -287,6 +296,7 @@ static size_t try_command(struct applier *applier, struct letter *letter)
     }
     applier_reply(&command->proposer, OUTCOME_REFUSED, 0, NO_ONE, &command->answer);
     letter_free(command);
+    drop_backlog(&letter->trial.untried, letter->trial.given.time_us);
     return 0;
 }
 

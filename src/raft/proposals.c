@@ -96,6 +96,7 @@ static void keep(const struct server *server, struct letter_list *list, const vo
     mailraft_buffer_put(&letter->request, bytes, size);
     letter->proposer = *proposer;
     letter->index = reads_index(server);
+    letter->time_us = cluster_time_now(&server->time, server->now_us) + server->settings.machine_stall_us;
     letter_list_add(list, letter);
 }
 

@@ -12,6 +12,8 @@
  *
  * Conflicts: after two in a row, the next trial is *exclusive*. The leader holds back other commands, waits until its
  *            whole log is committed, and then begins the trial. So no entry comes between the trial and its effects.
+ * Backlog:   when the state machine refuses a command, those that had waited for machine_stall_us before the trial are
+ *            given up. Otherwise a burst of endless scripts would block all others for hours, one timeout at a time.
  * Outcomes:  the server itself is the proposer of the effects. Their outcome becomes that of all tried commands.
  * Source:    Kung and Robinson, "On Optimistic Methods for Concurrency Control" (1981). */
 #ifndef RAFT_TRIALS_H

@@ -6,6 +6,8 @@
 
 /* ---- A machine that holds one number. "+" adds 1. "*" doubles it in a trial, and "?" reads it in a trial ---- */
 
+#define STALL_US 10000
+
 static uint8_t value = 1, before_trial;
 
 static void put_value(struct mailraft_buffer *out)
@@ -53,7 +55,7 @@ static enum mailraft_verdict run(void *context, const void *command, size_t size
     if (*(const char *)command == '*')
         value *= 2;
     put_value(answer);
-    return MAILRAFT_TRIED;
+    return *(const char *)command == '!' ? MAILRAFT_REFUSED : MAILRAFT_TRIED;
 }
 
 static void end(void *context, struct mailraft_buffer *effects)
@@ -77,6 +79,7 @@ static struct sim *open_leader(void)
     machine.prepare = stage_plain_machine.prepare;
     sim_configure(&settings, 1, 3);
     settings.machine = &machine;
+    settings.machine_stall_us = STALL_US;
     struct sim *sim = stage_open_with(&settings);
     stage_leader(sim);
     return sim;
@@ -123,6 +126,25 @@ Test(trials, without_effects_wait_for_a_majority_and_log_nothing)
     answer_round(sim);
     cr_assert_str_eq(stage_reply(sim), "1 APPLIED 0 1");
     cr_assert_str_eq(stage_log(sim), "1");
+    stage_close(sim);
+}
+
+Test(trials, give_up_old_commands_only_behind_a_refused_one)
+{
+    struct sim *sim = open_leader();
+    stage_ask_command(sim, 1, "*");
+    stage_ask_command(sim, 2, "*");
+    stage_ask_command(sim, 3, "!"); /* the machine refuses this */
+    stage_ask_command(sim, 4, "*");
+    sim_run_us(sim, 2 * STALL_US);
+    stage_ask_command(sim, 5, "*");
+    stage_acknowledge(sim, 2, 1, 2);
+    stage_acknowledge(sim, 2, 1, 3);
+    cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 2");
+    cr_assert_str_eq(stage_reply(sim), "3 REFUSED 0 4");
+    cr_assert_str_eq(stage_reply(sim), "4 UNCERTAIN 0");
+    cr_assert_str_eq(stage_reply(sim), "2 APPLIED 3 4");
+    cr_assert_str_eq(stage_reply(sim), "5 APPLIED 3 8");
     stage_close(sim);
 }
 
