@@ -6,7 +6,8 @@
  * Ownership: every call of Lua or of cage_work() may abort. So code in the cage must keep nothing in local variables
  *            that would have to be freed.
  * Limits:    the cage gets control between Lua's instructions, and when Lua calls or allocates. It cannot interrupt
- *            the rehashing of one table, which is slow if the keys were crafted to collide. */
+ *            the rehashing of one table, or cjson.decode while that finds only strings that exist already. Both take
+ *            quadratic time if the keys or strings were crafted to collide. */
 #ifndef STORE_CAGE_H
 #define STORE_CAGE_H
 
