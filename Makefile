@@ -27,7 +27,7 @@ CPPFLAGS += -Isrc -Iinclude -I$(B)/generated -DMAILRAFT_VERSION='"$(VERSION)"'
 LDFLAGS  += -pthread $(if $(SANITIZE),-fsanitize=$(SANITIZE))
 
 SIM_LIBS := -lxxhash -lsodium -lJudy -llua5.1-cjson -llua5.1 -lmd -lm
-LIBS     := -ljson-c -lprotobuf-c $(SIM_LIBS)
+LIBS     := -ljson-c -lprotobuf-c -lssl -lcrypto $(SIM_LIBS)
 
 objects   = $(patsubst %.c,$(B)/%.o,$(1))
 
@@ -59,7 +59,7 @@ TESTS    := $(B)/unit $(B)/unit_sim $(B)/scenarios $(B)/cluster $(B)/counterd $(
 # Debian packages for building and running, and the larger sets for tests, fuzzing and benchmarks.
 RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev libjson-c-dev libprotobuf-c-dev \
                  protobuf-c-compiler libxxhash-dev libsodium-dev libjudy-dev liblua5.1-0-dev lua-cjson-dev libmd-dev \
-                 util-linux
+                 libssl-dev util-linux
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm \
                   python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-14-dev
@@ -156,7 +156,7 @@ $(B)/mailraftd: $(B)/src/mailraftd/main.o $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(B)/mailraft-relay: $(B)/src/relay/main.o $(LIBRARY)
-	$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS)
+	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(B)/unit: $(call objects,$(UNIT_TESTS) $(addprefix test/unit/,post.c desk.c real_redis.c beside_redis.c bare_store.c) \
                           test/unit/twin_stores.c test/counter.c test/transcript.c) $(LIBRARY) $(CHECK_O)

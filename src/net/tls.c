@@ -1,0 +1,320 @@
+#include "net/tls.h"
+
+#include <errno.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "base/memory.h"
+#include "base/random.h"
+#include "base/thread.h"
+
+#define RECORD_BYTES (16 * 1024)
+#define TURN_BYTES   (256 * 1024)                  /* of one tls_write() */
+#define CIPHERS      "ECDHE+AESGCM:ECDHE+CHACHA20" /* of TLS 1.2. Those of 1.3 are all good */
+
+/* One call of OpenSSL may read the socket this often. Otherwise a flood of records without data would never let it
+ * return. */
+#define READS_MAX 4
+
+struct tls {
+    BIO_METHOD *method; /* send_some() and receive_some() */
+    _Atomic int64_t expiry_s;
+    struct mutex mutex; /* guards the pointer below */
+    SSL_CTX *context;   /* NULL: nothing is loaded */
+};
+
+struct tls_socket {
+    SSL *ssl;
+    int fd;
+    int reads;    /* during the present call of OpenSSL */
+    int os_errno; /* of the system call that has failed; 0: none */
+    bool ended;   /* recv(2) has found the end */
+    bool starved; /* the last call waited for bytes */
+};
+
+/* Returns the first cause of OpenSSL's last error on this thread. */
+static const char *reason(void)
+{
+    unsigned long code = ERR_peek_error();
+    const char *text = ERR_SYSTEM_ERROR(code) ? strerror(ERR_GET_REASON(code)) : ERR_reason_error_string(code);
+    return text != NULL ? text : "unknown error";
+}
+
+/* ---- OpenSSL's access to sockets: it never waits, and raises no SIGPIPE ---- */
+
+static int outcome(BIO *bio, ssize_t size, int direction)
+{
+    struct tls_socket *socket = BIO_get_data(bio);
+    BIO_clear_retry_flags(bio);
+    if (size < 0 && errno == EAGAIN)
+        BIO_set_flags(bio, direction | BIO_FLAGS_SHOULD_RETRY);
+    else if (size < 0)
+        socket->os_errno = errno;
+    return (int)size;
+}
+
+static int send_some(BIO *bio, const char *bytes, int size)
+{
+    const struct tls_socket *socket = BIO_get_data(bio);
+    return outcome(bio, send(socket->fd, bytes, (size_t)size, MSG_NOSIGNAL | MSG_DONTWAIT), BIO_FLAGS_WRITE);
+}
+
+static int receive_some(BIO *bio, char *bytes, int size)
+{
+    struct tls_socket *socket = BIO_get_data(bio);
+    errno = EAGAIN;
+    ssize_t got = socket->reads++ < READS_MAX ? recv(socket->fd, bytes, (size_t)size, MSG_DONTWAIT) : -1;
+    socket->ended = got == 0;
+    return outcome(bio, got, BIO_FLAGS_READ);
+}
+
+static long control(BIO *bio, int command, long number, void *pointer)
+{
+    (void)number, (void)pointer;
+    const struct tls_socket *socket = BIO_get_data(bio);
+    return command == BIO_CTRL_FLUSH || (command == BIO_CTRL_EOF && socket->ended);
+}
+
+/* ---- Certificates ---- */
+
+struct tls *tls_new(void)
+{
+    struct tls *tls = memory_new(sizeof *tls);
+    mutex_init(&tls->mutex);
+    tls->method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "socket");
+    BIO_meth_set_write(tls->method, send_some);
+    BIO_meth_set_read(tls->method, receive_some);
+    BIO_meth_set_ctrl(tls->method, control);
+    return tls;
+}
+
+void tls_free(struct tls *tls)
+{
+    if (tls == NULL)
+        return;
+    SSL_CTX_free(tls->context);
+    BIO_meth_free(tls->method);
+    mutex_fini(&tls->mutex);
+    memory_free(tls);
+}
+
+/* A missing close_notify is no error, because both of our protocols notice a message that was cut off. */
+static bool configure(SSL_CTX *context, struct mailraft_error *err)
+{
+    if (context == NULL || !SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) ||
+        !SSL_CTX_set_cipher_list(context, CIPHERS))
+        return error_raise(err, &CONFIG_ERROR, "tls: couldn't set up OpenSSL: %s", reason());
+    SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET | SSL_OP_IGNORE_UNEXPECTED_EOF);
+    SSL_CTX_set_mode(context, SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_NO_AUTO_CHAIN);
+    SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+    SSL_CTX_set_num_tickets(context, 0);
+    SSL_CTX_set_read_ahead(context, 1);
+    SSL_CTX_set_default_passwd_cb_userdata(context, ""); /* otherwise OpenSSL asks the terminal for a passphrase */
+    return true;
+}
+
+static bool read_files(SSL_CTX *context, const struct tls_files *files, struct mailraft_error *err)
+{
+    if (!SSL_CTX_use_certificate_chain_file(context, files->certificate))
+        return error_raise(err, &CONFIG_ERROR, "tls.cert_file: %s must hold a certificate in PEM: %s",
+                           files->certificate, reason());
+    if (!SSL_CTX_use_PrivateKey_file(context, files->key, SSL_FILETYPE_PEM) || !SSL_CTX_check_private_key(context))
+        return error_raise(err, &CONFIG_ERROR,
+                           "tls.key_file: %s must hold the certificate's key in PEM, without a passphrase: %s",
+                           files->key, reason());
+    return SSL_CTX_load_verify_file(context, files->authorities) ||
+           error_raise(err, &CONFIG_ERROR, "tls.ca_file: %s must hold certificates in PEM: %s", files->authorities,
+                       reason());
+}
+
+static bool check_dates(const SSL_CTX *context, const char *path, struct mailraft_error *err)
+{
+    const X509 *certificate = SSL_CTX_get0_certificate(context);
+    int place = X509_cmp_timeframe(NULL, X509_get0_notBefore(certificate), X509_get0_notAfter(certificate));
+    return place == 0 || error_raise(err, &CONFIG_ERROR, "tls.cert_file: %s %s", path,
+                                     place > 0 ? "has expired" : "is not valid yet");
+}
+
+bool tls_load(struct tls *tls, const struct tls_files *files, struct mailraft_error *err)
+{
+    ERR_clear_error();
+    SSL_CTX *context = SSL_CTX_new(TLS_method());
+    if (!configure(context, err) || !read_files(context, files, err) ||
+        (tls->expiry_s != 0 && !check_dates(context, files->certificate, err))) {
+        SSL_CTX_free(context);
+        return false;
+    }
+    struct tm expiry = {0};
+    ASN1_TIME_to_tm(X509_get0_notAfter(SSL_CTX_get0_certificate(context)), &expiry);
+    tls->expiry_s = timegm(&expiry);
+    mutex_lock(&tls->mutex);
+    SSL_CTX *old = tls->context;
+    tls->context = context;
+    mutex_unlock(&tls->mutex);
+    SSL_CTX_free(old); /* each of its connections holds a reference */
+    return true;
+}
+
+const _Atomic int64_t *tls_expiry_s(const struct tls *tls)
+{
+    return &tls->expiry_s;
+}
+
+/* ---- Connections ---- */
+
+static void set_role(SSL *ssl, enum tls_role role, bool checks_clients)
+{
+    if (role == TLS_CALLS_PEER)
+        SSL_set_connect_state(ssl);
+    else
+        SSL_set_accept_state(ssl);
+    if (role != TLS_ACCEPTS_CLIENT || checks_clients)
+        SSL_set_verify(ssl, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+    if (role == TLS_ACCEPTS_PEER) /* a certificate that was made only for a client must not open this port */
+        SSL_set_purpose(ssl, X509_PURPOSE_SSL_SERVER);
+    if (role == TLS_ACCEPTS_CLIENT) /* saves 33 KiB for each idle client */
+        SSL_set_mode(ssl, SSL_MODE_RELEASE_BUFFERS);
+}
+
+struct tls_socket *tls_socket_new(const struct tls_port *port, enum tls_role role, int fd, struct mailraft_error *err)
+{
+    mutex_lock(&port->tls->mutex);
+    SSL *ssl = SSL_new(port->tls->context);
+    mutex_unlock(&port->tls->mutex);
+    BIO *bio = ssl != NULL ? BIO_new(port->tls->method) : NULL;
+    if (bio == NULL) {
+        SSL_free(ssl);
+        error_raise(err, &NETWORK_ERROR, "there is no memory for TLS");
+        return NULL;
+    }
+    struct tls_socket *socket = memory_new(sizeof *socket);
+    *socket = (struct tls_socket){.ssl = ssl, .fd = fd};
+    BIO_set_data(bio, socket);
+    SSL_set_bio(ssl, bio, bio);
+    set_role(ssl, role, port->checks_others);
+    return socket;
+}
+
+void tls_socket_free(struct tls_socket *socket)
+{
+    if (socket != NULL)
+        SSL_free(socket->ssl);
+    memory_free(socket);
+}
+
+static SSL *begin_call(struct tls_socket *socket)
+{
+    if (ERR_peek_error() != 0) /* SSL_get_error() would report it */
+        ERR_clear_error();
+    socket->reads = 0;
+    return socket->ssl;
+}
+
+static bool raise_failure(const struct tls_socket *socket, struct mailraft_error *err)
+{
+    long verdict = SSL_get_verify_result(socket->ssl);
+    if (verdict != X509_V_OK)
+        return error_raise(err, &PROTOCOL_ERROR, "its certificate is not valid: %s",
+                           X509_verify_cert_error_string(verdict));
+    if (ERR_GET_LIB(ERR_peek_error()) == ERR_LIB_SSL && ERR_GET_REASON(ERR_peek_error()) / SSL_AD_REASON_OFFSET == 1)
+        return error_raise(err, &PROTOCOL_ERROR, "it refuses our certificate or TLS: %s", reason());
+    if (ERR_peek_error() != 0)
+        return error_raise(err, &PROTOCOL_ERROR, "TLS failed: %s", reason());
+    errno = socket->os_errno != 0 ? socket->os_errno : EPROTO;
+    return error_raise_os(err, &NETWORK_ERROR, "the connection failed");
+}
+
+/* Judges a call that reads. OpenSSL may also want to write then, but only a handshake or an alert. The socket has room
+ * for these unless the other end misbehaves, so a full socket counts as a failure. */
+static enum tls_result judge(struct tls_socket *socket, int returned, struct mailraft_error *err)
+{
+    int error = SSL_get_error(socket->ssl, returned);
+    socket->starved = error == SSL_ERROR_WANT_READ;
+    if (error == SSL_ERROR_NONE)
+        return TLS_DONE;
+    if (socket->starved)
+        return TLS_WAITS;
+    if (error == SSL_ERROR_ZERO_RETURN) {
+        error_raise(err, &NETWORK_ERROR, "the other end closed it");
+        return TLS_ENDED;
+    }
+    raise_failure(socket, err);
+    return TLS_FAILED;
+}
+
+enum tls_result tls_shake_hands(struct tls_socket *socket, struct mailraft_error *err)
+{
+    return judge(socket, SSL_do_handshake(begin_call(socket)), err);
+}
+
+bool tls_is_established(const struct tls_socket *socket)
+{
+    return SSL_is_init_finished(socket->ssl);
+}
+
+enum tls_result tls_read(struct tls_socket *socket, void *bytes, size_t size, size_t *got, struct mailraft_error *err)
+{
+    *got = 0;
+    return judge(socket, SSL_read_ex(begin_call(socket), bytes, size, got), err);
+}
+
+bool tls_has_pending(const struct tls_socket *socket)
+{
+    return !socket->starved &&
+           (SSL_has_pending(socket->ssl) || (SSL_get_shutdown(socket->ssl) & SSL_RECEIVED_SHUTDOWN) != 0);
+}
+
+/* Copies the bytes of the parts from an offset on, as far as they fit into a record. Returns how many these are. */
+static size_t gather(const struct iovec *parts, size_t count, size_t offset, uint8_t record[RECORD_BYTES])
+{
+    size_t size = 0;
+    for (const struct iovec *part = parts; part < parts + count && size < RECORD_BYTES; part++) {
+        if (offset >= part->iov_len) {
+            offset -= part->iov_len;
+            continue;
+        }
+        size_t rest = part->iov_len - offset, taken = rest < RECORD_BYTES - size ? rest : RECORD_BYTES - size;
+        memcpy(record + size, (const uint8_t *)part->iov_base + offset, taken);
+        size += taken;
+        offset = 0;
+    }
+    return size;
+}
+
+bool tls_write(struct tls_socket *socket, const struct iovec *parts, size_t count, size_t *written,
+               struct mailraft_error *err)
+{
+    uint8_t record[RECORD_BYTES];
+    size_t size, sent;
+    for (*written = 0; *written < TURN_BYTES && (size = gather(parts, count, *written, record)) > 0; *written += sent)
+        if (!SSL_write_ex(begin_call(socket), record, size, &sent))
+            return SSL_get_error(socket->ssl, 0) == SSL_ERROR_WANT_WRITE || raise_failure(socket, err);
+    return true;
+}
+
+void tls_say_goodbye(struct tls_socket *socket)
+{
+    if (tls_is_established(socket))
+        SSL_shutdown(begin_call(socket));
+}
+
+bool tls_names(const struct tls_socket *socket, const char *host)
+{
+    X509 *certificate = SSL_get0_peer_certificate(socket->ssl);
+    if (certificate == NULL || host[0] == '\0' || host[0] == '.') /* OpenSSL would take the last as any subdomain */
+        return false;
+    int found = X509_check_ip_asc(certificate, host, 0);
+    if (found == -2) /* the host is no IP address */
+        found = X509_check_host(certificate, host, 0, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT, NULL);
+    return found == 1;
+}
+
+void tls_binding(const struct tls_socket *socket, uint8_t binding[TLS_BINDING_BYTES])
+{
+    static const char LABEL[] = "EXPORTER-Channel-Binding";
+    if (SSL_export_keying_material(socket->ssl, binding, TLS_BINDING_BYTES, LABEL, sizeof LABEL - 1, NULL, 0, 1) != 1)
+        random_bytes(binding, TLS_BINDING_BYTES); /* so no proof fits */
+}
