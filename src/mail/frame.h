@@ -18,6 +18,7 @@
 struct frame {
     TAILQ_ENTRY(frame) in_outbox;
     size_t sent;                  /* how many of its bytes the socket has taken; written by the outbox */
+    bool encrypted;               /* TLS may hold some of its bytes, even if `sent` is 0 */
     bool droppable;               /* a full outbox may throw it away */
     size_t size;                  /* of the whole frame */
     struct batch *entries;        /* NULL: none */

@@ -1,16 +1,29 @@
 #include "mail/handshake.h"
 
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "mail/wire.h"
+
+enum verdict { VERDICT_GOOD, VERDICT_WRONG_HOST, VERDICT_WRONG_PROOF };
+#define VERDICT_BYTES (1 + SECRET_PROOF_BYTES)
+
+/* ---- Hellos ---- */
+
+static bool write_part(struct stream *stream, const uint8_t *bytes, size_t size, struct mailraft_error *err)
+{
+    size_t written;
+    return stream_write_some(stream, bytes, size, &written, err) &&
+           (written == size || error_raise(err, &NETWORK_ERROR, "the socket took only a part of our hello"));
+}
 
 bool handshake_say(struct stream *stream, const struct hello *hello, struct mailraft_error *err)
 {
     struct frame *frame = wire_write_hello(hello);
-    size_t size = frame->size, written;
-    bool good = stream_write_some(stream, frame->bytes, size, &written, err);
+    bool good = write_part(stream, frame->bytes, frame->size, err);
     frame_free(frame);
-    if (good && written < size)
-        return error_raise(err, &NETWORK_ERROR, "the socket took only a part of our hello");
     return good;
 }
 
@@ -33,4 +46,98 @@ bool handshake_hear(struct stream *stream, struct hello *hello, int64_t deadline
            wire_read_head(bytes, &WIRE_HELLO_RULES, &sizes, err) &&
            read_part(stream, bytes, sizes.message, deadline_us, stop, err) &&
            wire_read_hello(bytes, sizes.message, hello, err);
+}
+
+/* ---- Proofs ---- */
+
+struct claim { /* the message that a proof is for. Of each pair, the prover's comes first */
+    uint8_t by_caller, ids[2][4], challenges[2][CHALLENGE_BYTES], binding[TLS_BINDING_BYTES];
+};
+
+static struct claim claim_of(const struct handshake *handshake, bool is_ours)
+{
+    struct claim claim = {.by_caller = handshake->calls == is_ours};
+    for (int i = 0; i < 2; i++) {
+        const struct hello *hello = (i == 0) == is_ours ? handshake->ours : handshake->theirs;
+        bytes_put_u32(claim.ids[i], (uint32_t)hello->sender);
+        memcpy(claim.challenges[i], hello->challenge, CHALLENGE_BYTES);
+    }
+    if (stream_tls(handshake->stream) != NULL)
+        tls_binding(stream_tls(handshake->stream), claim.binding);
+    return claim;
+}
+
+bool handshake_approve(const struct handshake *handshake, struct mailraft_error *err)
+{
+    uint8_t verdict[VERDICT_BYTES] = {VERDICT_GOOD};
+    struct claim claim = claim_of(handshake, true);
+    if (handshake->ours->has_secret)
+        secret_prove(handshake->self->secret, &claim, sizeof claim, verdict + 1);
+    return write_part(handshake->stream, verdict, sizeof verdict, err);
+}
+
+static void refuse(const struct handshake *handshake, enum verdict reason)
+{
+    struct mailraft_error ignored;
+    uint8_t verdict[VERDICT_BYTES] = {(uint8_t)reason};
+    write_part(handshake->stream, verdict, sizeof verdict, &ignored);
+}
+
+/* Checks that the settings of both ends fit. The other end finds the same in our hello, so it needs no verdict. */
+static bool check_settings(const struct handshake *handshake, struct mailraft_error *err)
+{
+    const struct hello *ours = handshake->ours, *theirs = handshake->theirs;
+    if (stream_tls(handshake->stream) == NULL && ours->needs_tls)
+        return error_raise(err, &PROTOCOL_ERROR, "it does not use TLS, and this node needs it");
+    if (stream_tls(handshake->stream) == NULL && theirs->needs_tls)
+        return error_raise(err, &PROTOCOL_ERROR, "it needs TLS, and this node does not use it");
+    return ours->has_secret == theirs->has_secret ||
+           error_raise(err, &PROTOCOL_ERROR, "it has %s cluster.secret, and this node has %s",
+                       theirs->has_secret ? "a" : "no", ours->has_secret ? "one" : "none");
+}
+
+static bool check_host(const struct handshake *handshake, struct mailraft_error *err)
+{
+    const struct tls_socket *tls = stream_tls(handshake->stream);
+    struct hints known;
+    speaker_find_known(handshake->self, handshake->theirs, &known);
+    for (int i = 0; i < known.count; i++)
+        if (tls == NULL || tls_names(tls, known.list[i].host))
+            return true;
+    refuse(handshake, VERDICT_WRONG_HOST);
+    return error_raise(err, &PROTOCOL_ERROR, "its certificate does not name %s, the host of member %" PRId32,
+                       known.list[0].host, handshake->theirs->sender);
+}
+
+static bool hear_verdict(const struct handshake *handshake, struct mailraft_error *err)
+{
+    uint8_t verdict[VERDICT_BYTES];
+    if (!read_part(handshake->stream, verdict, sizeof verdict, clock_now_us() + HANDSHAKE_US, handshake->stop, err))
+        return false;
+    if (verdict[0] == VERDICT_WRONG_HOST)
+        return error_raise(err, &PROTOCOL_ERROR,
+                           "it refuses our certificate, which does not name the host by which it knows this node");
+    struct claim claim = claim_of(handshake, false);
+    if (verdict[0] == VERDICT_GOOD &&
+        (!handshake->ours->has_secret || secret_verify(handshake->self->secret, &claim, sizeof claim, verdict + 1)))
+        return true;
+    if (!handshake->calls)
+        refuse(handshake, VERDICT_WRONG_PROOF);
+    return error_raise(err, &PROTOCOL_ERROR, "it has another cluster.secret than this node");
+}
+
+bool handshake_needs_proofs(const struct handshake *handshake)
+{
+    const struct hello *ours = handshake->ours, *theirs = handshake->theirs;
+    return stream_tls(handshake->stream) != NULL || ours->has_secret || theirs->has_secret || ours->needs_tls ||
+           theirs->needs_tls;
+}
+
+bool handshake_authenticate(const struct handshake *handshake, struct mailraft_error *err)
+{
+    if (!check_settings(handshake, err))
+        return false;
+    if (handshake->calls)
+        return check_host(handshake, err) && handshake_approve(handshake, err) && hear_verdict(handshake, err);
+    return hear_verdict(handshake, err) && check_host(handshake, err);
 }

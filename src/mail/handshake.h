@@ -1,11 +1,21 @@
-/* handshake.h - sends and receives the hellos (hello.h) at the start of a connection. */
+/* handshake.h - sends and receives the hellos (hello.h) at the start of a connection, and lets both ends
+ * prove who they are.
+ *
+ * Proofs:    if the connection has TLS, or either end has a secret or needs TLS, two verdicts follow the hellos. The
+ *            caller sends its own first, so that a stranger who connects gets nothing to guess the secret with.
+ *
+ *                 0  u8        1: the other end's certificate names another host; 2: its proof is wrong; 0: all is well
+ *                 1  32 bytes  with 0 and a secret: the sender's proof. Otherwise zeros
+ *
+ *            A proof covers both challenges, both ids, the direction and the TLS connection. So it is of no use on
+ *            another connection. Without TLS, nothing protects the messages that follow. */
 #ifndef MAIL_HANDSHAKE_H
 #define MAIL_HANDSHAKE_H
 
 #include "mail/hello.h"
 #include "net/stream.h"
 
-#define HANDSHAKE_US 1000000 /* how long each end waits for the other's hello */
+#define HANDSHAKE_US 1000000 /* how long each end waits for each step of the other */
 
 /* Sends a hello. Never waits, because the buffer of a new connection has room for it. */
 bool handshake_say(struct stream *stream, const struct hello *hello, struct mailraft_error *err);
@@ -14,5 +24,20 @@ bool handshake_say(struct stream *stream, const struct hello *hello, struct mail
  * complete at the deadline. Ringing the bell `stop` (NULL: none) ends the wait. */
 bool handshake_hear(struct stream *stream, struct hello *hello, int64_t deadline_us, const struct bell *stop,
                     struct mailraft_error *err);
+
+struct handshake { /* one end of a connection, after both hellos */
+    struct stream *stream;
+    struct speaker *self;
+    const struct bell *stop; /* ends the waits; NULL: none */
+    bool calls;              /* this end is the caller */
+    const struct hello *ours, *theirs;
+};
+
+bool handshake_needs_proofs(const struct handshake *handshake);
+
+/* Checks that the other end is who its hello says. Otherwise raises PROTOCOL_ERROR, and so does the other end. An
+ * acceptor that keeps the connection must then call handshake_approve(). */
+bool handshake_authenticate(const struct handshake *handshake, struct mailraft_error *err);
+bool handshake_approve(const struct handshake *handshake, struct mailraft_error *err);
 
 #endif

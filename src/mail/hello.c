@@ -17,6 +17,9 @@ void speaker_init(struct speaker *self, const struct mailbox_settings *settings)
     self->feature_allowed = settings->feature_allowed;
     self->memory_bytes_max = settings->memory_bytes_max;
     self->addresses = settings->members.list[members_find(&settings->members, settings->id)];
+    self->port = settings->port;
+    self->secret = settings->secret;
+    self->listed = settings->members;
     self->members_checksum = members_checksum(&settings->members);
     while (self->incarnation == 0)
         random_bytes(&self->incarnation, sizeof self->incarnation);
@@ -41,6 +44,31 @@ void speaker_set_feature_level(struct speaker *self, uint32_t level)
     mutex_lock(&self->mutex);
     self->feature_level = level;
     mutex_unlock(&self->mutex);
+}
+
+void speaker_set_members(struct speaker *self, const struct members *members)
+{
+    mutex_lock(&self->mutex);
+    self->members = *members;
+    mutex_unlock(&self->mutex);
+}
+
+static void add_known(const struct members *members, raft_id id, struct hints *known)
+{
+    int position = members_find(members, id);
+    if (position >= 0)
+        known->list[known->count++] = members->list[position].peer;
+}
+
+void speaker_find_known(struct speaker *self, const struct hello *hello, struct hints *known)
+{
+    known->count = 0;
+    add_known(&self->listed, hello->sender, known);
+    mutex_lock(&self->mutex);
+    add_known(&self->members, hello->sender, known);
+    mutex_unlock(&self->mutex);
+    if (known->count == 0)
+        known->list[known->count++] = hello->peer;
 }
 
 static uint32_t get_feature_level(struct speaker *self)
@@ -80,7 +108,11 @@ void hello_make(struct hello *hello, struct speaker *self, raft_id receiver, enu
         .peer = self->addresses.peer,
         .client = self->addresses.client,
         .admin = self->addresses.admin,
+        .needs_tls = self->port.required,
+        .has_secret = secret_is_set(self->secret),
     };
+    if (hello->has_secret)
+        random_bytes(hello->challenge, sizeof hello->challenge);
     memcpy(hello->cluster_name, self->cluster_name, sizeof hello->cluster_name);
 }
 

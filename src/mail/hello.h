@@ -11,6 +11,7 @@
  *               reason, and tries again later.
  *            5. From then on only the caller sends (wire.h). What the acceptor has to say, answers included, goes over
  *               the connections that it has opened itself.
+ *            With TLS or a secret, both ends also prove who they are (handshake.h).
  * Versions:  A hello names the lowest and the highest version that its sender speaks. The connection uses the highest
  *            version that both speak, so that a cluster can be upgraded node by node. If there is none, the hello is
  *            refused, whatever else it says, because other fields may have another meaning in that version. Every
@@ -24,6 +25,8 @@
 
 #define VERSION_LOWEST  1 /* the protocol versions that this program speaks */
 #define VERSION_HIGHEST 1
+
+#define CHALLENGE_BYTES 32
 
 struct hello { /* as its sender wrote it: do not trust a field before hello_check() has accepted the whole */
     uint32_t version_lowest, version_highest;
@@ -41,6 +44,9 @@ struct hello { /* as its sender wrote it: do not trust a field before hello_chec
     uint32_t feature_level;    /* the level in force, as the sender's log says; 0: it does not know */
     uint64_t memory_bytes_max; /* how much memory the sender has for the state machine's state; 0: no limit */
     struct address peer, client, admin; /* the sender's, as its own config has them */
+    bool needs_tls;                     /* the sender refuses plain connections */
+    bool has_secret;                    /* the sender has a cluster.secret ... */
+    uint8_t challenge[CHALLENGE_BYTES]; /* ... and wants a proof for these random bytes (handshake.h) */
 };
 
 /* This node says these things about itself in each hello. */
@@ -55,17 +61,26 @@ struct speaker {
 
     uint32_t feature_highest, feature_allowed;
     uint64_t memory_bytes_max;
+    struct tls_port port;
+    struct secret *secret; /* borrowed; NULL: none */
+    struct members listed; /* by the config */
 
     /* Only these change while the mailbox runs. */
-    struct mutex mutex; /* guards the other two */
+    struct mutex mutex; /* guards the others */
     struct cluster_uuid cluster_uuid;
     uint32_t feature_level; /* in force */
+    struct members members; /* of the newest CONFIG entry */
 };
 
 void speaker_init(struct speaker *self, const struct mailbox_settings *settings); /* draws a random incarnation */
 void speaker_fini(struct speaker *self);
-void speaker_set_uuid(struct speaker *self, const struct cluster_uuid *uuid); /* from any thread */
-void speaker_set_feature_level(struct speaker *self, uint32_t level);         /* from any thread */
+void speaker_set_uuid(struct speaker *self, const struct cluster_uuid *uuid);  /* from any thread */
+void speaker_set_feature_level(struct speaker *self, uint32_t level);          /* from any thread */
+void speaker_set_members(struct speaker *self, const struct members *members); /* from any thread */
+
+/* Finds the peer addresses by which this node knows the sender of a hello: from its config, and from its log. Only if
+ * neither lists the sender, its own word counts. */
+void speaker_find_known(struct speaker *self, const struct hello *hello, struct hints *known);
 
 /* Fills in a hello of this node. The caller chooses channel and connection number, and the acceptor repeats them. */
 void hello_make(struct hello *hello, struct speaker *self, raft_id receiver, enum channel channel, uint64_t connection);

@@ -42,6 +42,9 @@ static struct mailbox *mailbox_new(const struct mailbox_settings *settings, stru
     shared->entry_bytes_max = settings->entry_bytes_max;
     complaints_init(&shared->complaints, log);
     mailbox->members = settings->members;
+    for (int i = 0; settings->reach != NULL && i < settings->members.count; i++)
+        if (settings->reach[i].port != 0)
+            mailbox->members.list[i].peer = settings->reach[i];
     for (int i = 0; i < PEERS_MAX; i++)
         for (int channel = 0; channel < CHANNEL_COUNT; channel++)
             shared->credits[i][channel] = credit_new(CREDIT_BYTES[channel]);
@@ -178,6 +181,11 @@ void mailbox_set_uuid(struct mailbox *mailbox, const struct cluster_uuid *uuid)
 void mailbox_set_feature_level(struct mailbox *mailbox, uint32_t level)
 {
     speaker_set_feature_level(&mailbox->shared.self, level);
+}
+
+void mailbox_set_members(struct mailbox *mailbox, const struct members *members)
+{
+    speaker_set_members(&mailbox->shared.self, members);
 }
 
 static void close_credits(struct mailbox_shared *shared)

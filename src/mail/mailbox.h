@@ -28,6 +28,8 @@
 #include "base/log.h"
 #include "base/member.h"
 #include "base/pile.h"
+#include "base/secret.h"
+#include "net/tls.h"
 
 #define MAILBOX_BULK_BYTES      (2 * 1024 * 1024)
 #define MAILBOX_ENTRY_BYTES_MAX (64 * 1024 * 1024) /* the largest max_entry_bytes that a config may have */
@@ -53,6 +55,9 @@ struct mailbox_settings {
     uint32_t feature_highest, feature_allowed; /* as in struct hello */
     uint64_t memory_bytes_max;                 /* as in struct hello */
     size_t entry_bytes_max;                    /* a received entry may not be larger */
+    const struct address *reach;               /* these three: as in struct node_settings (raft/settings.h) */
+    struct tls_port port;
+    struct secret *secret;
 
     /* While mailbox_open() waits for a name server, it calls this function several times a second. It gives up if the
      * answer is true. NULL: it does not ask. */
@@ -101,6 +106,9 @@ void mailbox_set_uuid(struct mailbox *mailbox, const struct cluster_uuid *uuid);
 
 /* Tells the feature level in force, which later hellos name. Members that do not know it are refused from then on. */
 void mailbox_set_feature_level(struct mailbox *mailbox, uint32_t level);
+
+/* Tells the members of the newest CONFIG entry, whose hosts their certificates may name. */
+void mailbox_set_members(struct mailbox *mailbox, const struct members *members);
 
 /* Closes every connection and joins every thread. What the sockets have taken still arrives. Letters on the pile refer
  * to credits of the mailbox, so the order at the end is: stop the mailbox, free the pile, free the mailbox. */

@@ -12,7 +12,7 @@ struct outbox {
     struct bell bell;
     size_t bytes_max;
 
-    struct mutex mutex; /* guards what follows. Of the stream it guards all but the writer's polling and reading */
+    struct mutex mutex;       /* guards what follows. Of the stream it guards all but the writer's polling */
     struct frame_list frames; /* the oldest first: only this one can be partly sent */
     size_t bytes;             /* of all frames, their sent bytes included */
     size_t droppable_count;
@@ -63,7 +63,7 @@ static bool drop_oldest(struct outbox *outbox)
 {
     struct frame *frame;
     TAILQ_FOREACH (frame, &outbox->frames, in_outbox) {
-        if (frame->droppable && frame->sent == 0) {
+        if (frame->droppable && frame->sent == 0 && !frame->encrypted) {
             remove_frame(outbox, frame);
             return true;
         }
@@ -94,6 +94,7 @@ static bool send_oldest(struct outbox *outbox, struct frame *frame)
     if (is_large)
         mutex_lock(&outbox->mutex);
     frame->sent += written;
+    frame->encrypted = stream_tls(outbox->stream) != NULL;
     if (!good)
         outbox->failure = failure;
     return written == rest;
@@ -187,6 +188,14 @@ bool outbox_flush(struct outbox *outbox, bool *waiting, struct mailraft_error *e
     bool good = outbox->failure.class == NULL;
     if (!good)
         *err = outbox->failure;
+    mutex_unlock(&outbox->mutex);
+    return good;
+}
+
+bool outbox_check_silent(struct outbox *outbox, struct mailraft_error *err)
+{
+    mutex_lock(&outbox->mutex);
+    bool good = stream_check_silent(outbox->stream, err);
     mutex_unlock(&outbox->mutex);
     return good;
 }

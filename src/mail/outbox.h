@@ -43,6 +43,7 @@ void outbox_open(struct outbox *outbox, struct stream *stream);
 /* Sends what the socket takes without waiting. *waiting: whether frames are left. Returns false if the connection has
  * failed, during this call or during an earlier outbox_send(). */
 bool outbox_flush(struct outbox *outbox, bool *waiting, struct mailraft_error *err);
+bool outbox_check_silent(struct outbox *outbox, struct mailraft_error *err); /* stream_check_silent() */
 void outbox_close(struct outbox *outbox);
 
 #endif

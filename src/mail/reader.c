@@ -20,20 +20,32 @@ struct reader {
     int64_t flowing_us;           /* when fill_buffer() began, or put its last LETTER_FLOWING */
 };
 
+/* Admits a peer whose hello is valid. Our last word comes afterwards, because the peer then relies on the
+ * connection. */
+static bool admit(struct arrival *arrival, const struct hello *ours, const struct hello *theirs,
+                  struct mailraft_error *err)
+{
+    const struct handshake handshake = {arrival->stream, &arrival->shared->self, NULL, false, ours, theirs};
+    if (!handshake_needs_proofs(&handshake))
+        return arrivals_admit(arrival, theirs, err) && handshake_say(arrival->stream, ours, err);
+    return handshake_say(arrival->stream, ours, err) && handshake_authenticate(&handshake, err) &&
+           arrivals_admit(arrival, theirs, err) && handshake_approve(&handshake, err);
+}
+
 /* Receives the peer's hello into *theirs, and answers it if the connection is accepted. */
 static bool shake_hands(struct arrival *arrival, struct hello *theirs, struct mailraft_error *err)
 {
     struct speaker *self = &arrival->shared->self;
     int64_t deadline_us = clock_now_us() + HANDSHAKE_US;
     uint32_t version;
-    if (!handshake_hear(arrival->stream, theirs, deadline_us, NULL, err))
+    if (!stream_begin_tls(arrival->stream, &self->port, TLS_ACCEPTS_PEER, deadline_us, NULL, err) ||
+        !handshake_hear(arrival->stream, theirs, deadline_us, NULL, err))
         return false;
     struct hello ours;
     hello_make(&ours, self, theirs->sender, theirs->channel, theirs->connection);
     if (hello_is_of_namesake(theirs, self))
         handshake_say(arrival->stream, &ours, err); /* so both ends refuse each other, with a reason */
-    if (!hello_check(theirs, self, &version, err) || !arrivals_admit(arrival, theirs, err) ||
-        !handshake_say(arrival->stream, &ours, err))
+    if (!hello_check(theirs, self, &version, err) || !admit(arrival, &ours, theirs, err))
         return false;
     log_debug(arrival->shared->log, "Connection %" PRIu64 " of %" PRId32 " from %s version=%" PRIu32,
               theirs->connection, theirs->sender, stream_peer(arrival->stream), version);

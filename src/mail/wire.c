@@ -180,6 +180,8 @@ struct frame *wire_write_hello(const struct hello *hello)
     hello_packet.feature_allowed = said.feature_allowed;
     hello_packet.feature_level = said.feature_level;
     hello_packet.memory_bytes_max = said.memory_bytes_max;
+    hello_packet.challenge = (ProtobufCBinaryData){said.has_secret ? sizeof said.challenge : 0, said.challenge};
+    hello_packet.needs_tls = said.needs_tls;
     char peer[ADDRESS_TEXT_MAX], client[ADDRESS_TEXT_MAX], admin[ADDRESS_TEXT_MAX];
     hello_packet.peer = write_address(&said.peer, peer);
     hello_packet.client = write_address(&said.client, client);
@@ -422,6 +424,8 @@ static bool check_hello(const Mailraft__RaftMessage *packet, struct mailraft_err
     if (hello->cluster_uuid.len != CLUSTER_UUID_SIZE || hello->data_id.len != DATA_ID_SIZE)
         return error_raise(err, &PROTOCOL_ERROR, "a hello's ids have %zu and %zu bytes", hello->cluster_uuid.len,
                            hello->data_id.len);
+    if (hello->challenge.len != 0 && hello->challenge.len != CHALLENGE_BYTES)
+        return error_raise(err, &PROTOCOL_ERROR, "a hello's challenge has %zu bytes", hello->challenge.len);
     return true;
 }
 
@@ -452,7 +456,11 @@ bool wire_read_hello(const uint8_t *rest, size_t size, struct hello *hello, stru
         .feature_allowed = said->feature_allowed,
         .feature_level = said->feature_level,
         .memory_bytes_max = said->memory_bytes_max,
+        .needs_tls = said->needs_tls,
+        .has_secret = said->challenge.len > 0,
     };
+    if (hello->has_secret)
+        memcpy(hello->challenge, said->challenge.data, CHALLENGE_BYTES);
     strcpy(hello->cluster_name, said->cluster_name);
     memcpy(hello->cluster_uuid.bytes, said->cluster_uuid.data, CLUSTER_UUID_SIZE);
     memcpy(hello->data_id.bytes, said->data_id.data, DATA_ID_SIZE);

@@ -124,16 +124,20 @@ static struct stream *connect_to_peer(struct writer *writer, const struct addres
 /* Sends our hello, receives the peer's answer into *theirs, and checks it. */
 static bool shake_hands(struct writer *writer, struct stream *stream, struct hello *theirs, struct mailraft_error *err)
 {
-    struct mailbox_shared *shared = writer->shared;
-    int64_t deadline_us = clock_now_us() + HANDSHAKE_US;
-    struct hello ours;
-    hello_make(&ours, &shared->self, writer->peer->id, writer->channel, ++writer->connection);
-    if (!handshake_say(stream, &ours, err))
+    struct speaker *self = &writer->shared->self;
+    const struct bell *stop = &writer->peer->stop;
+    if (self->port.used &&
+        !stream_begin_tls(stream, &self->port, TLS_CALLS_PEER, clock_now_us() + HANDSHAKE_US, stop, err))
         return false;
-    if (!handshake_hear(stream, theirs, deadline_us, &writer->peer->stop, err))
+    struct hello ours;
+    hello_make(&ours, self, writer->peer->id, writer->channel, ++writer->connection);
+    bool said = handshake_say(stream, &ours, err); /* if not, an alert of TLS may have come that says why */
+    if (!handshake_hear(stream, theirs, clock_now_us() + HANDSHAKE_US, stop, err))
         return error_prefix(err, "no answer to our hello");
+    const struct handshake handshake = {stream, self, stop, true, &ours, theirs};
     uint32_t version;
-    return hello_check(theirs, &shared->self, &version, err) && hello_check_answer(theirs, &ours, err);
+    return said && hello_check(theirs, self, &version, err) && hello_check_answer(theirs, &ours, err) &&
+           (!handshake_needs_proofs(&handshake) || handshake_authenticate(&handshake, err));
 }
 
 /* Returns a connection to one of the peer's addresses, or NULL. Logs why the others failed. */
@@ -190,7 +194,7 @@ static bool wait_and_send(struct writer *writer, struct stream *stream, bool *wa
         bell_silence(bell); /* before the flush, so that a frame that comes after it rings again */
     if (!outbox_flush(writer->outbox, waiting, err))
         return false;
-    if ((fds[0].revents & ~POLLOUT) != 0 && !stream_check_silent(stream, err))
+    if ((fds[0].revents & ~POLLOUT) != 0 && !outbox_check_silent(writer->outbox, err))
         return false;
     return fds[2].revents == 0;
 }

@@ -15,6 +15,10 @@
  *            earlier if less than that is left of output_total_max, so slow clients share that fairly. It is closed if
  *            the client neither reads nor sends for client_stall_us, or if there is more to send while more than
  *            output_bytes_max wait. If more than output_total_max wait for all clients, the one with most is closed.
+ * TLS:       a client's first byte shows whether it uses TLS. Sessions see no difference.
+ * Strangers: a new client is a stranger until it has made the TLS handshake and logged in, if these are required.
+ *            Strangers must not take room from others. So they are closed if connections or memory for input run out,
+ *            or if they do not read.
  * Trouble:   every client that is closed for its behaviour is logged. If descriptors run out, new clients wait until
  *            one is free. */
 #ifndef NET_CLIENTS_H
@@ -23,6 +27,7 @@
 #include "base/log.h"
 #include "base/member.h"
 #include "base/pile.h"
+#include "net/tls.h"
 
 struct clients;
 struct connection;
@@ -47,11 +52,13 @@ struct clients_calls {
     void (*gathered)(void *context);       /* the end of the round: everything that was gathered must leave */
     int64_t (*deadline_us)(void *context); /* returns when to call `due`; CLOCK_NEVER: not at all */
     void (*due)(void *context, int64_t now_us);
-    void (*stopping)(void *context); /* clients_stop() was called: the last chance to send something */
+    void (*stopping)(void *context);    /* clients_stop() was called: the last chance to send something */
+    bool (*must_log_in)(void *session); /* NULL: no session must */
 };
 
 struct clients_settings {
     struct address listen;
+    struct tls_port port;
     size_t connections_max;  /* any further client gets "-ERR max number of clients reached" and is closed */
     size_t output_bytes_max; /* this and the rest: see Input and Output above */
     size_t output_total_max;

@@ -19,9 +19,17 @@
 #define FULL_BYTES_MIN   (256 * 1024) /* no connection is full with less output than this */
 #define LEAVING_US       1000000      /* how long a client may take to close its end, after its last bytes */
 
+/* Half a handshake takes much memory. So if there are more strangers than this, each gets only this much time. */
+#define STRANGERS_MANY 1024
+#define STRANGER_US    2000000
+
 struct connection {
     struct connections *set;
     int socket;
+    struct tls_socket *tls; /* NULL: the connection is plain ... */
+    bool undecided;         /* ... or its first byte has not come */
+    bool is_stranger;
+    int64_t opened_us;
     struct endpoint peer;
     void *session;    /* NULL: ended */
     uint32_t watched; /* the events that epoll reports */
@@ -43,11 +51,13 @@ struct connection {
     int64_t waiting_us; /* when it came to the blocked or leaving list, or made progress there */
     int unread_bytes;   /* what the other machine had not acknowledged then */
 
-    TAILQ_ENTRY(connection) in_all, in_partial, in_waiting; /* in_waiting: the blocked or the leaving list */
+    TAILQ_ENTRY(connection)
+    in_all, in_strangers, in_partial, in_waiting; /* in_waiting: the blocked or the leaving list */
     STAILQ_ENTRY(connection) in_changed, in_resumed;
 };
 
 static const char TOO_MANY[] = "-ERR max number of clients reached\r\n";
+static const char NEEDS_TLS[] = "-ERR this port needs TLS\r\n";
 
 void connections_init(struct connections *connections, const struct clients_settings *settings,
                       const struct clients_calls *calls, int epoll, struct log *log)
@@ -56,6 +66,7 @@ void connections_init(struct connections *connections, const struct clients_sett
     complaints_init(&connections->complaints, log);
     connections->scratch = memory_new(SCRATCH_BYTES);
     TAILQ_INIT(&connections->all);
+    TAILQ_INIT(&connections->strangers);
     TAILQ_INIT(&connections->partial);
     TAILQ_INIT(&connections->blocked);
     TAILQ_INIT(&connections->leaving);
@@ -187,12 +198,26 @@ static void stop_waiting(struct connection *connection)
     connection->blocked = false;
 }
 
+static void set_stranger(struct connection *connection, bool is_stranger)
+{
+    struct connections *set = connection->set;
+    if (is_stranger && !connection->is_stranger) {
+        TAILQ_INSERT_TAIL(&set->strangers, connection, in_strangers);
+        set->stranger_count++;
+    } else if (!is_stranger && connection->is_stranger) {
+        TAILQ_REMOVE(&set->strangers, connection, in_strangers);
+        set->stranger_count--;
+    }
+    connection->is_stranger = is_stranger;
+}
+
 /* Marks the connection as broken. Its input stays until the end of the round, because the session may be using it. */
 static void break_off(struct connection *connection)
 {
     if (connection->broken)
         return;
     stop_waiting(connection);
+    set_stranger(connection, false);
     connection->broken = true;
     connection->set->output_bytes -= connection->output.bytes;
     output_clear(&connection->output);
@@ -225,6 +250,13 @@ static void throw_out(struct connection *connection, const struct mailraft_error
     break_off(connection);
 }
 
+static void throw_out_stranger(struct connection *connection)
+{
+    struct mailraft_error err;
+    error_raise(&err, &NETWORK_ERROR, "it has not logged in, and takes room that others need");
+    throw_out(connection, &err);
+}
+
 static void end_session(struct connection *connection)
 {
     if (connection->session == NULL)
@@ -253,6 +285,7 @@ static void connection_free(struct connection *connection)
         STAILQ_REMOVE(&set->resumed, connection, connection, in_resumed);
     TAILQ_REMOVE(&set->all, connection, in_all);
     resize_input(connection, 0);
+    tls_socket_free(connection->tls);
     close(connection->socket);
     memory_free(connection);
 }
@@ -265,10 +298,20 @@ static void leave(struct connection *connection)
     end_session(connection);
     connection->input_size = 0;
     resize_input(connection, 0);
+    if (connection->tls != NULL)
+        tls_say_goodbye(connection->tls);
     shutdown(connection->socket, SHUT_WR);
     connection->leaving = true;
     connection->waiting_us = set->now_us;
     TAILQ_INSERT_TAIL(&set->leaving, connection, in_waiting);
+}
+
+/* Returns whether a client still lacks a handshake or a login that is required. */
+static bool has_to_prove(const struct connection *connection)
+{
+    const struct connections *set = connection->set;
+    return (set->settings.port.required && (connection->tls == NULL || !tls_is_established(connection->tls))) ||
+           (set->calls.must_log_in != NULL && set->calls.must_log_in(connection->session));
 }
 
 /* ---- Sending ---- */
@@ -319,10 +362,12 @@ static void send_output(struct connection *connection)
 {
     size_t before = connection->output.bytes;
     struct mailraft_error err;
-    bool good = output_send(&connection->output, connection->socket, &err);
+    bool good = output_send(&connection->output, connection->socket, connection->tls, &err);
     connection->set->output_bytes -= before - connection->output.bytes;
     if (!good)
         lose(connection, err.message);
+    else if (connection->output.bytes > 0 && connection->is_stranger && has_to_prove(connection))
+        throw_out_stranger(connection);
     else if (connection->output.bytes > 0)
         wait_for_reader(connection);
     update_full(connection);
@@ -398,23 +443,74 @@ static void hand_out(struct connection *connection, const uint8_t *bytes, size_t
     keep_input(connection, bytes + used, size - used);
 }
 
+/* Decides by the first byte whether the client uses TLS. Returns whether the connection can be read from now. */
+static bool decide(struct connection *connection)
+{
+    const struct tls_port *port = &connection->set->settings.port;
+    struct mailraft_error err;
+    uint8_t first;
+    ssize_t got = recv(connection->socket, &first, 1, MSG_PEEK | MSG_DONTWAIT);
+    if (got == 0 || (got < 0 && errno != EAGAIN))
+        lose(connection, "it closed the connection");
+    if (got <= 0)
+        return false;
+    connection->undecided = false;
+    if (first == TLS_FIRST_BYTE) {
+        connection->tls = tls_socket_new(port, TLS_ACCEPTS_CLIENT, connection->socket, &err);
+        if (connection->tls == NULL)
+            throw_out(connection, &err);
+    } else if (port->required) {
+        (void)send(connection->socket, NEEDS_TLS, sizeof NEEDS_TLS - 1, MSG_NOSIGNAL | MSG_DONTWAIT);
+        discard_input(connection);
+        error_raise(&err, &PROTOCOL_ERROR, "it does not use TLS");
+        throw_out(connection, &err);
+    }
+    return !connection->broken;
+}
+
+/* Returns how many bytes have come; 0: the client sends nothing more; -1: nothing yet, or the connection is broken. */
+static ssize_t receive(struct connection *connection, uint8_t *bytes, size_t room)
+{
+    if (connection->tls == NULL) {
+        ssize_t got = recv(connection->socket, bytes, room, MSG_DONTWAIT);
+        if (got < 0 && errno != EAGAIN && errno != EINTR)
+            lose(connection, strerror(errno));
+        return got;
+    }
+    struct mailraft_error err;
+    size_t got;
+    enum tls_result result = tls_read(connection->tls, bytes, room, &got, &err);
+    if (result == TLS_FAILED && error_is(&err, &PROTOCOL_ERROR))
+        throw_out(connection, &err);
+    else if (result == TLS_FAILED)
+        lose(connection, err.message);
+    return result == TLS_DONE || result == TLS_ENDED ? (ssize_t)got : -1;
+}
+
 static void read_input(struct connection *connection)
 {
+    if (connection->undecided && !decide(connection))
+        return;
     size_t held = connection->input_size, room;
     uint8_t *bytes = choose_buffer(connection, &room);
-    ssize_t got = recv(connection->socket, bytes + held, room - held, MSG_DONTWAIT);
+    ssize_t got = receive(connection, bytes + held, room - held);
     connection->heard_us = connection->set->now_us;
     mark_changed(connection);
     if (got > 0)
         hand_out(connection, bytes, held + (size_t)got);
     else if (got == 0 && connection->in_resumed_queue)
-        return; /* first, the session gets what a pause has held back; epoll reports the end again in the next round */
+        return; /* first, the session gets what a pause has held back; the end is found again afterwards */
     else if (got == 0) {
         connection->ended = true;
         keep_input(connection, connection->input, 0);
         connection->set->calls.ended(connection->session);
-    } else if (errno != EAGAIN && errno != EINTR)
-        lose(connection, strerror(errno));
+    }
+}
+
+/* Returns whether TLS holds input, which epoll does not report. */
+static bool has_hidden_input(const struct connection *connection)
+{
+    return connection->tls != NULL && may_read(connection) && tls_has_pending(connection->tls);
 }
 
 void connection_pause(struct connection *connection, bool paused)
@@ -447,6 +543,8 @@ void connections_resume(struct connections *connections)
         tell_drained(connection);
         if (connection->input_size > 0 && !connection->paused && !connection->closing && !connection->broken)
             hand_out(connection, connection->input, connection->input_size);
+        if (has_hidden_input(connection))
+            read_input(connection);
     }
 }
 
@@ -493,6 +591,8 @@ static void watch_for_more(struct connection *connection)
     if (connection->blocked)
         events |= EPOLLOUT;
     watch(connection, events);
+    if (has_hidden_input(connection))
+        mark_resumed(connection);
 }
 
 void connections_begin(struct connections *connections, int64_t now_us)
@@ -502,6 +602,8 @@ void connections_begin(struct connections *connections, int64_t now_us)
 
 void connections_handle(struct connection *connection, uint32_t events)
 {
+    if (connection->broken)
+        return;
     if ((events & EPOLLOUT) != 0 && connection->blocked) {
         stop_waiting(connection);
         mark_changed(connection);
@@ -571,10 +673,21 @@ static void check_partial(struct connections *set)
     }
 }
 
+static void check_strangers(struct connections *set)
+{
+    for (struct connection *each = TAILQ_FIRST(&set->strangers), *next; each != NULL && is_input_full(set);
+         each = next) {
+        next = TAILQ_NEXT(each, in_strangers);
+        if (each->input_size > 0 && !each->paused && has_to_prove(each))
+            throw_out_stranger(each);
+    }
+}
+
 void connections_check(struct connections *connections)
 {
     check_blocked(connections);
     check_leaving(connections);
+    check_strangers(connections);
     check_partial(connections);
 }
 
@@ -584,6 +697,8 @@ void connections_flush(struct connections *connections)
     while ((connection = STAILQ_FIRST(&connections->changed)) != NULL) {
         STAILQ_REMOVE_HEAD(&connections->changed, in_changed);
         connection->in_changed_queue = false;
+        if (connection->is_stranger && connection->session != NULL)
+            set_stranger(connection, has_to_prove(connection));
         if (!connection->broken && !connection->blocked && connection->output.bytes > 0)
             send_output(connection);
         if (!connection->broken && connection->closing && !connection->leaving && connection->output.bytes == 0)
@@ -641,14 +756,40 @@ static void refuse(struct connections *set, int socket, const struct endpoint *p
     close(socket);
 }
 
+static bool must_give_way(const struct connection *stranger)
+{
+    const struct connections *set = stranger->set;
+    return set->count >= set->settings.connections_max ||
+           (set->stranger_count >= STRANGERS_MANY && stranger->opened_us + STRANGER_US < set->now_us);
+}
+
+/* Closes the oldest strangers if there is no room for another client. */
+static void make_room(struct connections *set)
+{
+    struct connection *oldest;
+    while ((oldest = TAILQ_FIRST(&set->strangers)) != NULL && must_give_way(oldest)) {
+        set_stranger(oldest, false);
+        if (oldest->session != NULL && !has_to_prove(oldest))
+            continue; /* it has logged in during this round */
+        throw_out_stranger(oldest);
+        end_session(oldest);
+    }
+}
+
 void connections_add(struct connections *connections, int socket, const struct endpoint *peer)
 {
+    make_room(connections);
     if (connections->count >= connections->settings.connections_max) {
         refuse(connections, socket, peer);
         return;
     }
     struct connection *connection = memory_new(sizeof *connection);
-    *connection = (struct connection){.set = connections, .socket = socket, .peer = *peer, .watched = EPOLLIN};
+    *connection = (struct connection){.set = connections,
+                                      .socket = socket,
+                                      .peer = *peer,
+                                      .watched = EPOLLIN,
+                                      .undecided = connections->settings.port.tls != NULL,
+                                      .opened_us = connections->now_us};
     char name[ENDPOINT_TEXT_MAX], local[ENDPOINT_TEXT_MAX];
     name_of(connection, name);
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = connection};
@@ -665,6 +806,7 @@ void connections_add(struct connections *connections, int socket, const struct e
     log_debug(connections->log, "Client %s has connected", name);
     connection->session =
         connections->calls.opened(connections->calls.context, connection, name, local_name(socket, local));
+    set_stranger(connection, has_to_prove(connection));
 }
 
 void connections_end_leaving(struct connections *connections)

@@ -32,17 +32,19 @@ struct connections {
     struct complaints complaints;
     uint8_t *scratch; /* the buffer that all connections are read into */
 
-    int64_t now_us;      /* when the round began */
-    bool reading_ended;  /* by connections_stop_reading() */
-    size_t count;        /* connections with a session: all but those that are leaving */
+    int64_t now_us;     /* when the round began */
+    bool reading_ended; /* by connections_stop_reading() */
+    size_t count;       /* connections with a session: all but those that are leaving */
+    size_t stranger_count;
     size_t input_bytes;  /* size of all connections' own input buffers */
     size_t output_bytes; /* that wait to be sent, on all connections */
 
     struct connection_list all;
-    struct connection_list partial;  /* hold a part of a request; longest wait first */
-    struct connection_list blocked;  /* their sockets take no more output; longest without progress first */
-    struct connection_list leaving;  /* longest wait first */
-    struct connection_queue changed; /* connections_flush() looks at them before the round ends */
+    struct connection_list strangers; /* the oldest first */
+    struct connection_list partial;   /* hold a part of a request; longest wait first */
+    struct connection_list blocked;   /* their sockets take no more output; longest without progress first */
+    struct connection_list leaving;   /* longest wait first */
+    struct connection_queue changed;  /* connections_flush() looks at them before the round ends */
     struct connection_queue resumed; /* connections_resume() hands out their input, or reports that they have drained */
 };
 

@@ -102,8 +102,19 @@ static void remove_bytes(struct output *output, size_t size)
     }
 }
 
-bool output_send(struct output *output, int socket, struct mailraft_error *err)
+static bool send_encrypted(struct output *output, struct tls_socket *tls, struct mailraft_error *err)
 {
+    struct iovec parts[PARTS_MAX];
+    size_t sent;
+    bool good = tls_write(tls, parts, list_parts(output, parts), &sent, err);
+    remove_bytes(output, sent);
+    return good;
+}
+
+bool output_send(struct output *output, int socket, struct tls_socket *tls, struct mailraft_error *err)
+{
+    if (tls != NULL)
+        return send_encrypted(output, tls, err);
     size_t left = output->bytes > OUTPUT_TURN_BYTES ? output->bytes - OUTPUT_TURN_BYTES : 0;
     while (output->bytes > left) {
         struct iovec parts[PARTS_MAX];

@@ -12,6 +12,7 @@
 
 #include "base/error.h"
 #include "mailraft/buffer.h"
+#include "net/tls.h"
 
 #define OUTPUT_TURN_BYTES (1024 * 1024)
 
@@ -26,8 +27,9 @@ void output_put(struct output *output, const void *bytes, size_t size);
 void output_move(struct output *output, struct mailraft_buffer *bytes);
 
 /* Sends what the socket takes without waiting, but stops when OUTPUT_TURN_BYTES have left. Otherwise a client that
- * reads as fast as we send would keep the others waiting. Raises NETWORK_ERROR if the connection is broken. */
-bool output_send(struct output *output, int socket, struct mailraft_error *err);
+ * reads as fast as we send would keep the others waiting. Raises NETWORK_ERROR if the connection is broken.
+ * tls: NULL if it is plain. */
+bool output_send(struct output *output, int socket, struct tls_socket *tls, struct mailraft_error *err);
 
 void output_clear(struct output *output); /* throws away what waits */
 

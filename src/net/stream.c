@@ -20,6 +20,7 @@
 
 struct stream {
     int fd;
+    struct tls_socket *tls;       /* NULL: plain */
     char peer[ENDPOINT_TEXT_MAX]; /* see stream_peer() */
 };
 
@@ -56,6 +57,7 @@ void stream_close(struct stream *stream)
 {
     if (stream == NULL)
         return;
+    tls_socket_free(stream->tls);
     close(stream->fd);
     memory_free(stream);
 }
@@ -178,8 +180,10 @@ struct stream *stream_connect(const struct endpoint *to, int64_t deadline_us, co
 
 static bool await_bytes(struct stream *stream, int64_t deadline_us, const struct bell *stop, struct mailraft_error *err)
 {
-    if (deadline_us == CLOCK_NEVER && stop == NULL)
+    if (stream->tls == NULL && deadline_us == CLOCK_NEVER && stop == NULL)
         return true; /* recv(2) waits as long */
+    if (stream->tls != NULL && tls_has_pending(stream->tls))
+        return true;
     struct pollfd fds[] = {{.fd = stream->fd, .events = POLLIN},
                            {.fd = stop != NULL ? stop->fd : -1, .events = POLLIN}};
     if (poll_until(fds, 2, deadline_us) == 0)
@@ -187,29 +191,70 @@ static bool await_bytes(struct stream *stream, int64_t deadline_us, const struct
     return fds[0].revents != 0 || error_raise(err, &NETWORK_ERROR, "we are stopping");
 }
 
+/* Looks at the first bytes without taking them. A hello begins with its length, whose third byte is 0. */
+static bool peek_for_tls(struct stream *stream, int64_t deadline_us, const struct bell *stop)
+{
+    struct mailraft_error ignored; /* the next read meets it again */
+    uint8_t first[3] = {0};
+    set_option(stream->fd, SOL_SOCKET, SO_RCVLOWAT, sizeof first);
+    if (await_bytes(stream, deadline_us, stop, &ignored))
+        (void)recv(stream->fd, first, sizeof first, MSG_PEEK | MSG_DONTWAIT);
+    set_option(stream->fd, SOL_SOCKET, SO_RCVLOWAT, 1);
+    return first[0] == TLS_FIRST_BYTE && first[2] != 0;
+}
+
+bool stream_begin_tls(struct stream *stream, const struct tls_port *port, enum tls_role role, int64_t deadline_us,
+                      const struct bell *stop, struct mailraft_error *err)
+{
+    if (role == TLS_ACCEPTS_PEER && !peek_for_tls(stream, deadline_us, stop))
+        return true;
+    if (port->tls == NULL)
+        return error_raise(err, &PROTOCOL_ERROR, "it speaks TLS, and this node has no certificate");
+    stream->tls = tls_socket_new(port, role, stream->fd, err);
+    if (stream->tls == NULL)
+        return false;
+    enum tls_result result;
+    do
+        result = tls_shake_hands(stream->tls, err);
+    while (result == TLS_WAITS && await_bytes(stream, deadline_us, stop, err));
+    return result == TLS_DONE || error_prefix(err, "TLS handshake");
+}
+
+const struct tls_socket *stream_tls(const struct stream *stream)
+{
+    return stream->tls;
+}
+
+/* Reads what has come, perhaps nothing. flags: for recv(2). TLS never waits. */
+static bool read_some(struct stream *stream, void *bytes, size_t size, int flags, size_t *got,
+                      struct mailraft_error *err)
+{
+    if (stream->tls != NULL) {
+        enum tls_result result = tls_read(stream->tls, bytes, size, got, err);
+        return result == TLS_DONE || result == TLS_WAITS;
+    }
+    ssize_t received = recv(stream->fd, bytes, size, flags);
+    *got = received > 0 ? (size_t)received : 0;
+    if (received == 0)
+        return error_raise(err, &NETWORK_ERROR, "the other end closed it");
+    return received > 0 || errno == EINTR || errno == EAGAIN || error_raise_os(err, &NETWORK_ERROR, "reading failed");
+}
+
 bool stream_read_full(struct stream *stream, void *bytes, size_t size, int64_t deadline_us, const struct bell *stop,
                       struct mailraft_error *err)
 {
-    uint8_t *at = bytes;
-    while (size > 0) {
-        if (!await_bytes(stream, deadline_us, stop, err))
+    for (size_t at = 0, got; at < size; at += got)
+        if (!await_bytes(stream, deadline_us, stop, err) ||
+            !read_some(stream, (uint8_t *)bytes + at, size - at, 0, &got, err))
             return false;
-        ssize_t got = recv(stream->fd, at, size, 0);
-        if (got == 0)
-            return error_raise(err, &NETWORK_ERROR, "the other end closed it");
-        if (got < 0 && errno != EINTR)
-            return error_raise_os(err, &NETWORK_ERROR, "reading failed");
-        if (got > 0) {
-            at += got;
-            size -= (size_t)got;
-        }
-    }
     return true;
 }
 
 bool stream_write_parts(struct stream *stream, struct iovec *parts, size_t count, size_t *written,
                         struct mailraft_error *err)
 {
+    if (stream->tls != NULL)
+        return tls_write(stream->tls, parts, count, written, err);
     const struct msghdr message = {.msg_iov = parts, .msg_iovlen = count};
     ssize_t sent;
     do
@@ -229,13 +274,7 @@ bool stream_write_some(struct stream *stream, const void *bytes, size_t size, si
 bool stream_check_silent(struct stream *stream, struct mailraft_error *err)
 {
     uint8_t byte;
-    ssize_t got;
-    do
-        got = recv(stream->fd, &byte, sizeof byte, MSG_DONTWAIT);
-    while (got < 0 && errno == EINTR);
-    if (got > 0)
-        return error_raise(err, &PROTOCOL_ERROR, "it sent data on a connection that only we send on");
-    if (got == 0)
-        return error_raise(err, &NETWORK_ERROR, "the other end closed it");
-    return errno == EAGAIN || error_raise_os(err, &NETWORK_ERROR, "reading failed");
+    size_t got;
+    return read_some(stream, &byte, sizeof byte, MSG_DONTWAIT, &got, err) &&
+           (got == 0 || error_raise(err, &PROTOCOL_ERROR, "it sent data on a connection that only we send on"));
 }

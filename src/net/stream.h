@@ -1,7 +1,7 @@
 /* stream.h - a TCP socket (IPv4 or IPv6): bytes in both directions, in order.
  *
- * Threads:   one thread may read while another one writes. Any thread may call stream_shutdown(). The thread that
- *            closes a stream must know that no other thread uses it any more.
+ * Threads:   one thread at a time may read or write. Any thread may call stream_shutdown(). The thread that closes a
+ *            stream must know that no other thread uses it any more.
  * Errors:    NETWORK_ERROR or a class below it. A call that was interrupted by a signal goes on. No write raises
  *            SIGPIPE.
  * Options:   bytes leave at once (TCP_NODELAY). If the other machine is gone, the stream breaks after about four
@@ -17,6 +17,7 @@
 
 #include "base/member.h"
 #include "net/bell.h"
+#include "net/tls.h"
 
 struct stream;
 
@@ -49,6 +50,12 @@ struct stream *stream_accept(struct stream *listener, struct mailraft_error *err
  * a connection whose two ends are the same socket. TCP can make one if nobody listens on a local port. */
 struct stream *stream_connect(const struct endpoint *to, int64_t deadline_us, const struct bell *stop,
                               struct mailraft_error *err);
+
+/* Makes the TLS handshake of two peers. All later bytes are encrypted, and tls_write()'s rule holds for all writes.
+ * With TLS_ACCEPTS_PEER, the stream stays plain if the other end does not begin with TLS. stop: may be NULL. */
+bool stream_begin_tls(struct stream *stream, const struct tls_port *port, enum tls_role role, int64_t deadline_us,
+                      const struct bell *stop, struct mailraft_error *err);
+const struct tls_socket *stream_tls(const struct stream *stream); /* NULL: the stream is plain */
 
 /* Reads exactly size bytes. Fails if the deadline passes, the bell rings or the stream ends before. stop: may be
  * NULL. */

@@ -155,9 +155,9 @@ static bool open_mailbox(struct node *node, const struct storage_opened *opened,
     struct mailbox_settings *settings = memory_new(sizeof *settings);
     settings->id = node->settings.id;
     settings->members = node->settings.members;
-    for (int i = 0; node->settings.reach != NULL && i < settings->members.count; i++)
-        if (node->settings.reach[i].port != 0)
-            settings->members.list[i].peer = node->settings.reach[i];
+    settings->reach = node->settings.reach;
+    settings->port = node->settings.port;
+    settings->secret = node->settings.secret;
     settings->listen = node->settings.listen;
     settings->data_id = opened->data_id;
     settings->cluster_uuid = certain_uuid(opened);

@@ -118,6 +118,7 @@ static void begin_follower(const struct server *server, struct peer *peer)
 void roster_adopt(struct server *server, const struct members *former)
 {
     const struct members *members = &server->configuration.members;
+    mailbox_set_members(server->mailbox, members);
     for (int i = 0; i < members->count; i++)
         admit_member(server, members->list[i].id);
     for (int i = 0; i < server->peer_count; i++) {

@@ -6,6 +6,7 @@
 #include "base/disk.h"
 #include "base/member.h"
 #include "mailraft/machine.h"
+#include "net/tls.h"
 
 struct pile;
 
@@ -17,6 +18,8 @@ struct node_settings {
     /* Other addresses at which this node reaches members, by position in `members`. Port 0: the member's peer address
      * counts. NULL: all peer addresses count. Borrowed until node_free(). */
     const struct address *reach;
+    struct tls_port port;         /* for peers */
+    struct secret *secret;        /* that peers must know; borrowed; NULL: none */
     char data_dir[DISK_PATH_MAX]; /* absolute */
 
     int64_t election_timeout_min_us;

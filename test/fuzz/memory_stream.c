@@ -24,6 +24,19 @@ const struct mailraft_buffer *memory_stream_written(const struct stream *stream)
     return &stream->written;
 }
 
+bool stream_begin_tls(struct stream *stream, const struct tls_port *port, enum tls_role role, int64_t deadline_us,
+                      const struct bell *stop, struct mailraft_error *err)
+{
+    (void)stream, (void)port, (void)role, (void)deadline_us, (void)stop, (void)err;
+    return true;
+}
+
+const struct tls_socket *stream_tls(const struct stream *stream)
+{
+    (void)stream;
+    return NULL;
+}
+
 bool stream_read_full(struct stream *stream, void *bytes, size_t size, int64_t deadline_us, const struct bell *stop,
                       struct mailraft_error *err)
 {

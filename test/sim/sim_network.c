@@ -744,6 +744,11 @@ void mailbox_set_uuid(struct mailbox *mailbox, const struct cluster_uuid *uuid)
     mailbox->settings.cluster_uuid = *uuid;
 }
 
+void mailbox_set_members(struct mailbox *mailbox, const struct members *members)
+{
+    (void)mailbox, (void)members; /* there are no certificates here */
+}
+
 void mailbox_set_feature_level(struct mailbox *mailbox, uint32_t level)
 {
     mailbox->feature_level = level;

@@ -60,7 +60,7 @@ Test(output, bytes_leave_in_the_order_in_which_they_were_put)
     cr_assert_eq(output.bytes, put_so_far);
     while (got < put_so_far) {
         size_t before = output.bytes;
-        cr_assert(output_send(&output, ends[0], &err));
+        cr_assert(output_send(&output, ends[0], NULL, &err));
         get(&got, before - output.bytes);
     }
     cr_assert_eq(output.bytes, 0u);
@@ -71,13 +71,13 @@ Test(output, bytes_that_the_socket_does_not_take_wait_and_others_can_follow)
 {
     size_t put_so_far = 0, got = 0;
     put(&put_so_far, 3 * 1024 * 1024);
-    cr_assert(output_send(&output, ends[0], &err));
+    cr_assert(output_send(&output, ends[0], NULL, &err));
     cr_assert_gt(output.bytes, 0u);
     put(&put_so_far, 1);
     put(&put_so_far, 100000);
     while (got < put_so_far) {
         get(&got, put_so_far - output.bytes - got);
-        cr_assert(output_send(&output, ends[0], &err));
+        cr_assert(output_send(&output, ends[0], NULL, &err));
     }
     cr_assert_null(output.first);
 }
@@ -99,7 +99,7 @@ Test(output, many_bytes_are_moved_between_others_and_leave_in_turns)
     cr_assert_eq(output.bytes, put_so_far);
     while (got < put_so_far) {
         size_t before = output.bytes;
-        cr_assert(output_send(&output, ends[0], &err));
+        cr_assert(output_send(&output, ends[0], NULL, &err));
         cr_assert_leq(before - output.bytes, 2u * OUTPUT_TURN_BYTES); /* one call of the kernel may take more */
         get(&got, before - output.bytes);
     }
@@ -113,12 +113,12 @@ Test(output, a_broken_socket_is_a_network_error)
     close(ends[1]);
     ends[1] = -1;
     put(&put_so_far, 10);
-    cr_assert_not(output_send(&output, ends[0], &err));
+    cr_assert_not(output_send(&output, ends[0], NULL, &err));
     cr_assert(error_is(&err, &NETWORK_ERROR));
     cr_assert_eq(output.bytes, 10u);
 }
 
 Test(output, an_empty_output_sends_nothing)
 {
-    cr_assert(output_send(&output, -1, &err));
+    cr_assert(output_send(&output, -1, NULL, &err));
 }
