@@ -26,7 +26,7 @@
 #define ENTRY_BYTES_USUAL   (16 * MIB)  /* room for a transaction of 100,000 small commands, and more */
 #define SCRIPT_TIMEOUT_US   5000000
 #define REQUEST_HEADS_BYTES 1024                 /* the most that an entry holds beside the arguments of a request */
-#define DATA_DIR_MAX        (DISK_PATH_MAX - 64) /* leaves room for the names of the files in it */
+#define WHOLE_PATH_MAX      (DISK_PATH_MAX - 64) /* leaves room for the names of files in data_dir */
 
 /* While a value is copied or sent to a client, up to three more copies of it are in memory. */
 #define LARGE_VALUES_BYTES (3 * (uint64_t)KEYSPACE_VALUE_MAX)
@@ -44,7 +44,9 @@ enum kind {
     NAME,         /* the cluster's name */
     OBJECT,       /* an object with a table of its own */
     MEMBERS,      /* a list of objects with the keys of MEMBER */
-    DATA_DIR      /* a folder; set_data_dir() stores it later, because it depends on the id */
+    SECRET,       /* a text, or an object with the keys of SECRET_FILE */
+    PATH,         /* a file; set_paths() completes the path later */
+    DATA_DIR      /* a folder; set_paths() stores it later, because it depends on the id */
 };
 
 /* Errors continue like this after a wrong value. The conversions get the setting's min and max. */
@@ -57,6 +59,7 @@ static const char *const WRONG[] = {
     [BIRTH] = "is not right; write \"majority\" or \"all\"",
     [LEVEL] = "is no level; write \"error\", \"warn\", \"info\", \"debug\" or \"trace\"",
     [NAME] = "is no name; write 1 to 64 printable ASCII characters without spaces and quotes",
+    [PATH] = "is no file; write a path, such as \"node{id}.crt\"",
     [DATA_DIR] = "is no folder; write a path, such as \"data/{id}\"",
 };
 
@@ -83,10 +86,27 @@ static const struct config_key MEMBER[] = {
     {.name = NULL},
 };
 
+static const struct config_key SECRET_FILE[] = {
+    {"file", PATH, IN(struct config_secret, file), .needed = "the path of a file that holds the value"},
+    {.name = NULL},
+};
+
+static const struct config_key TLS[] = {
+    {"cert_file", PATH, TO(tls_files.certificate), .needed = "the path of this node's certificate"},
+    {"key_file", PATH, TO(tls_files.key), .needed = "the path of the certificate's key"},
+    {"ca_file", PATH, TO(tls_files.authorities), .needed = "the path of the authority's certificate"},
+    {"peers", FLAG, TO(node.port.used), .initial = true},
+    {"clients", FLAG, TO(service.clients.port.used), .initial = true},
+    {"client_certificates", FLAG, TO(service.clients.port.checks_others)},
+    {"optional", FLAG, TO(tls_optional)},
+    {.name = NULL},
+};
+
 static const struct config_key CLUSTER[] = {
     {"name", NAME, TO(node.cluster_name), .needed = "the cluster's name"},
     {"members", MEMBERS, TO(node.members), .needed = "a list of {\"id\": 1, \"peer\": \"host:port\"}"},
     {"birth", BIRTH, TO(node.birth_all), .initial = true},
+    {"secret", SECRET, TO(cluster_secret), CONFIG_CLUSTER_SECRET_MIN, CONFIG_SECRET_MAX},
     {.name = NULL},
 };
 
@@ -134,6 +154,8 @@ static const struct config_key TOP[] = {
     {"max_memory_bytes", WHOLE, TO(node.memory_bytes_max), MIB, CONFIG_CACHE_BYTES_MAX},
     {"debug_commands", FLAG, TO(service.sessions.debug_commands)},
     {"trusted_network", FLAG, TO(trusted_network)},
+    {"requirepass", SECRET, TO(password), 1, CONFIG_SECRET_MAX},
+    {"tls", OBJECT, .inner = TLS},
     {"log", OBJECT, .inner = LOG},
     {.name = NULL},
 };
@@ -152,7 +174,12 @@ static void value_format(struct json_object *value, char text[VALUE_SHOWN_MAX + 
     snprintf(text, VALUE_SHOWN_MAX + 4, "%.*s%s", (int)length, json, json[length] != '\0' ? "..." : "");
 }
 
-/* Raises "PATH: VALUE REASON". */
+static bool may_be_secret(const char *text)
+{
+    return strcasestr(text, "pas") != NULL || strcasestr(text, "secr") != NULL;
+}
+
+/* Raises "PATH: VALUE REASON". Hides the value of a password or secret, even if its key is misspelled. */
 __attribute__((format(printf, 4, 5))) static bool refuse(const char *path, struct json_object *value,
                                                          struct mailraft_error *err, const char *format, ...)
 {
@@ -162,13 +189,15 @@ __attribute__((format(printf, 4, 5))) static bool refuse(const char *path, struc
     vsnprintf(reason, sizeof reason, format, arguments);
     va_end(arguments);
     value_format(value, text);
+    if (may_be_secret(path) || may_be_secret(text))
+        strcpy(text, "the value");
     return error_raise(err, &CONFIG_ERROR, "%s: %s %s", path, text, reason);
 }
 
 static bool refuse_unknown(const char *parent, const char *name, struct json_object *value,
                            const struct config_key *table, struct mailraft_error *err)
 {
-    char path[PATH_TEXT_MAX], known[500] = "";
+    char path[PATH_TEXT_MAX], known[600] = "";
     size_t length = (size_t)snprintf(path, sizeof path, "%s%s", parent, parent[0] != '\0' ? "." : "");
     for (size_t i = 0; i < KEY_SHOWN_MAX && name[i] != '\0' && length < sizeof path; i++) {
         unsigned char byte = (unsigned char)name[i];
@@ -219,6 +248,8 @@ static bool put_value(const struct config_key *key, struct json_object *value, v
         return log_level_from_name(text, field);
     case NAME:
         return put_name(text, field);
+    case PATH:
+        return text[0] != '\0' && snprintf(field, key->size, "%s", text) < WHOLE_PATH_MAX;
     case DATA_DIR:
         return text[0] != '\0';
     default:
@@ -234,19 +265,33 @@ static bool read_object(const char *path, struct json_object *object, const stru
 
 static bool read_members(struct json_object *value, struct members *members, struct mailraft_error *err)
 {
-    static const char PATH[] = "cluster.members";
+    static const char LIST[] = "cluster.members";
     if (!json_object_is_type(value, json_type_array))
-        return refuse(PATH, value, err, "must be a list: [{\"id\": 1, \"peer\": \"host:port\"}, ...]");
+        return refuse(LIST, value, err, "must be a list: [{\"id\": 1, \"peer\": \"host:port\"}, ...]");
     size_t count = json_object_array_length(value);
     if (count < 1 || count > MEMBERS_MAX)
-        return error_raise(err, &CONFIG_ERROR, "%s: has %zu members; there must be 1 to %d", PATH, count, MEMBERS_MAX);
+        return error_raise(err, &CONFIG_ERROR, "%s: has %zu members; there must be 1 to %d", LIST, count, MEMBERS_MAX);
     for (size_t i = 0; i < count; i++) {
         char member[PATH_TEXT_MAX];
-        snprintf(member, sizeof member, "%s[%zu]", PATH, i);
+        snprintf(member, sizeof member, "%s[%zu]", LIST, i);
         if (!read_object(member, json_object_array_get_idx(value, i), MEMBER, &members->list[i], err))
             return false;
     }
     members->count = (int)count;
+    return true;
+}
+
+static bool read_secret(const char *path, struct json_object *value, const struct config_key *key,
+                        struct config_secret *secret, struct mailraft_error *err)
+{
+    if (json_object_is_type(value, json_type_object))
+        return read_object(path, value, SECRET_FILE, secret, err);
+    int length = json_object_get_string_len(value);
+    if (length < key->min || length > key->max)
+        return refuse(path, value, err,
+                      "is not right; write a text of %" PRId64 " to %" PRId64 " bytes, or {\"file\": ...}", key->min,
+                      key->max);
+    strcpy(secret->text, json_object_get_string(value));
     return true;
 }
 
@@ -259,6 +304,8 @@ static bool read_value(const char *path, struct json_object *value, const struct
         return read_object(path, value, key->inner, fields, err);
     if (key->kind == MEMBERS)
         return read_members(value, field, err);
+    if (key->kind == SECRET)
+        return read_secret(path, value, key, field, err);
     if (!put_value(key, value, field))
         return refuse(path, value, err, WRONG[key->kind], key->min, key->max);
     if (key->kind == REACHABLE && !address_is_one_machine(field))
@@ -326,15 +373,36 @@ static bool check_apart(const char *path, const struct member *member, const cha
 }
 
 /* Refuses an address that other machines can reach, because clients need no password. */
+static bool is_given(const struct config_secret *secret)
+{
+    return secret->text[0] != '\0' || secret->file[0] != '\0';
+}
+
+/* Refuses an address that other machines can reach, unless both ports keep strangers out. A stranger at the port for
+ * peers could do all that a client can. */
 static bool check_client(const char *path, const struct address *client, const struct config *config,
                          struct mailraft_error *err)
 {
     char text[ADDRESS_TEXT_MAX];
-    return config->trusted_network || client->port == 0 || address_is_loopback(client) ||
+    const struct tls_port *port = &config->service.clients.port;
+    if (config->trusted_network || client->port == 0 || address_is_loopback(client))
+        return true;
+    if (!is_given(&config->password) && !(port->required && port->checks_others))
+        return error_raise(
+            err, &CONFIG_ERROR,
+            "%s.client: \"%s\" can be reached by other machines, and clients need no password; set "
+            "requirepass, use 127.0.0.1, or set \"trusted_network\": true if only trusted machines can reach it",
+            path, address_format(client, text, sizeof text));
+    return !config_peers_exposed(config) ||
            error_raise(err, &CONFIG_ERROR,
-                       "%s.client: \"%s\" can be reached by other machines, and clients need no password; use "
-                       "127.0.0.1, or set \"trusted_network\": true where only trusted machines can reach it",
-                       path, address_format(client, text, sizeof text));
+                       "cluster.secret: is missing, so anybody could pose as a member; set it, "
+                       "require TLS for peers, or set \"trusted_network\": true");
+}
+
+static void complete_port(const struct config *config, struct tls_port *port)
+{
+    port->used = port->used && config->tls_files.certificate[0] != '\0';
+    port->required = port->used && !config->tls_optional;
 }
 
 /* Compares each member with those before it. Needs them in the file's order, which the errors refer to. */
@@ -491,7 +559,7 @@ bool config_fit_memory(struct config *config, uint64_t available)
     return *max <= at_least(usual, rest / 2) || *max + LARGE_VALUES_BYTES <= rest;
 }
 
-/* ---- data_dir ---- */
+/* ---- Paths ---- */
 
 /* Finds the folder that a file is in: absolute, and without symbolic links. */
 static bool folder_of(const char *path, char folder[PATH_MAX], struct mailraft_error *err)
@@ -504,38 +572,49 @@ static bool folder_of(const char *path, char folder[PATH_MAX], struct mailraft_e
     return good;
 }
 
-/* Joins the folder and data_dir as the file has it, with the id in the place of each {id}. Returns false if the result
+/* Joins the folder and a path as the config has it, with the id in the place of each {id}. Returns false if the result
  * is too long. Each "../" at the beginning takes a part off the folder, which is right because there are no symbolic
  * links in it. */
-static bool data_dir_expand(char *folder, const char *text, raft_id id, char data_dir[DATA_DIR_MAX])
+static bool expand(char *folder, const char *text, raft_id id, char whole[WHOLE_PATH_MAX])
 {
     if (text[0] == '/' || strcmp(folder, "/") == 0)
         folder[0] = '\0';
     for (; strncmp(text, "./", 2) == 0 || strncmp(text, "../", 3) == 0; text = strchr(text, '/') + 1)
         if (text[1] == '.' && folder[0] != '\0')
             *strrchr(folder, '/') = '\0';
-    int length = snprintf(data_dir, DATA_DIR_MAX, "%s%s", folder, text[0] == '/' ? "" : "/");
-    for (const char *mark; length < DATA_DIR_MAX && (mark = strstr(text, "{id}")) != NULL; text = mark + 4)
-        length += snprintf(data_dir + length, (size_t)(DATA_DIR_MAX - length), "%.*s%d", (int)(mark - text), text, id);
-    if (length < DATA_DIR_MAX)
-        length += snprintf(data_dir + length, (size_t)(DATA_DIR_MAX - length), "%s", text);
-    return length < DATA_DIR_MAX;
+    int length = snprintf(whole, WHOLE_PATH_MAX, "%s%s", folder, text[0] == '/' ? "" : "/");
+    for (const char *mark; length < WHOLE_PATH_MAX && (mark = strstr(text, "{id}")) != NULL; text = mark + 4)
+        length += snprintf(whole + length, (size_t)(WHOLE_PATH_MAX - length), "%.*s%d", (int)(mark - text), text, id);
+    if (length < WHOLE_PATH_MAX)
+        length += snprintf(whole + length, (size_t)(WHOLE_PATH_MAX - length), "%s", text);
+    return length < WHOLE_PATH_MAX;
 }
 
-/* path: the config's, because a relative data_dir starts from its folder. */
-static bool set_data_dir(struct json_object *object, const char *path, struct config *config,
-                         struct mailraft_error *err)
+/* Makes all paths absolute. path: the config's, because a relative one starts from its folder. */
+static bool set_paths(struct json_object *object, const char *path, struct config *config, struct mailraft_error *err)
 {
-    const char *text = json_object_get_string(json_object_object_get(object, "data_dir"));
-    char folder[PATH_MAX];
-    if (text == NULL)
+    const char *data_dir = json_object_get_string(json_object_object_get(object, "data_dir"));
+    if (data_dir == NULL)
         return error_raise(err, &CONFIG_ERROR,
                            "data_dir: is missing; write the folder for this node's data, such as \"data/{id}\"");
-    if (!folder_of(path, folder, err))
-        return false;
-    return data_dir_expand(folder, text, config->node.id, config->node.data_dir) ||
-           error_raise(err, &CONFIG_ERROR, "data_dir: is too long; the whole path must be shorter than %d bytes",
-                       DATA_DIR_MAX);
+    const struct {
+        const char *key;
+        char *field;
+    } PATHS[] = {
+        {"data_dir", config->node.data_dir},         {"tls.cert_file", config->tls_files.certificate},
+        {"tls.key_file", config->tls_files.key},     {"tls.ca_file", config->tls_files.authorities},
+        {"requirepass.file", config->password.file}, {"cluster.secret.file", config->cluster_secret.file},
+    };
+    for (size_t i = 0; i < sizeof PATHS / sizeof *PATHS; i++) {
+        char folder[PATH_MAX], copy[DISK_PATH_MAX];
+        const char *text = i == 0 ? data_dir : strcpy(copy, PATHS[i].field);
+        if (!folder_of(path, folder, err))
+            return false;
+        if (text[0] != '\0' && !expand(folder, text, config->node.id, PATHS[i].field))
+            return error_raise(err, &CONFIG_ERROR, "%s: is too long; the whole path must be shorter than %d bytes",
+                               PATHS[i].key, WHOLE_PATH_MAX);
+    }
+    return true;
 }
 
 /* ---- The file ---- */
@@ -545,11 +624,16 @@ static bool read_settings(struct json_object *object, const char *path, raft_id 
 {
     struct members *members = &config->node.members;
     memset(config, 0, sizeof *config);
+    config->path = path;
     set_defaults(TOP, config);
-    if (!read_object("", object, TOP, config, err) || !check_members(config, err))
+    if (!read_object("", object, TOP, config, err))
+        return false;
+    complete_port(config, &config->node.port);
+    complete_port(config, &config->service.clients.port);
+    if (!check_members(config, err))
         return false;
     qsort(members->list, (size_t)members->count, sizeof members->list[0], compare_ids);
-    if (!choose_id(config, id, err) || !set_data_dir(object, path, config, err))
+    if (!choose_id(config, id, err) || !set_paths(object, path, config, err))
         return false;
     complete(config);
     return check_listen(config, err) && check_numbers(config, err);
@@ -589,8 +673,8 @@ bool config_read(const char *path, raft_id id, struct config *config, struct mai
 
 bool config_peers_exposed(const struct config *config)
 {
-    bool exposed = !address_is_loopback(&config->node.listen);
+    bool exposed = config->node.listen.port != 0 && !address_is_loopback(&config->node.listen);
     for (int i = 0; i < config->node.members.count; i++)
         exposed = exposed || !address_is_loopback(&config->node.members.list[i].peer);
-    return exposed;
+    return exposed && !config->node.port.required && !is_given(&config->cluster_secret);
 }

@@ -20,16 +20,30 @@
 #define CONFIG_CLIENT_MS_MAX 3600000
 #define CONFIG_CLIENTS_MAX   1000000
 
+#define CONFIG_SECRET_MAX         512 /* bytes of a password or secret */
+#define CONFIG_CLUSTER_SECRET_MIN 16  /* because an eavesdropper can try guesses at leisure */
+
+struct config_secret { /* both empty: there is none */
+    char text[CONFIG_SECRET_MAX + 1];
+    char file[DISK_PATH_MAX];
+};
+
 struct config {
+    const char *path;          /* of its file; borrowed */
     struct node_settings node; /* without about, machine, pid, reach, rejoin_empty, warnings and watcher: main.c's */
     struct service_settings service; /* without clients.interrupted and sessions.pid, which are main.c's, too */
     struct address listen_admin;     /* port 0: none */
     bool trusted_network;            /* clients may be served at addresses that other machines can reach */
     enum log_level log_level;
+
+    /* credentials.h loads these, and points the settings above to the results. */
+    struct tls_files tls_files; /* empty: there is no TLS */
+    bool tls_optional;
+    struct config_secret password, cluster_secret;
 };
 
 /* Reads and checks a config. Opens no other file and no socket, and creates nothing.
- * id: from the command line, overrides the file's; 0: the file's counts. In data_dir, {id} is replaced by the id, and a
+ * id: from the command line, overrides the file's; 0: the file's counts. In paths, {id} is replaced by the id, and a
  * relative path starts from the config's folder. */
 bool config_read(const char *path, raft_id id, struct config *config, struct mailraft_error *err);
 
@@ -37,7 +51,7 @@ bool config_read(const char *path, raft_id id, struct config *config, struct mai
  * process can have. Returns false if the config has one that does not fit. */
 bool config_fit_memory(struct config *config, uint64_t available);
 
-/* Returns whether a peer address is not on the loopback interface. Then other machines could listen in or join in. */
+/* Returns whether other machines can reach a peer address, and need neither a certificate nor a secret there. */
 bool config_peers_exposed(const struct config *config);
 
 #endif

@@ -1,7 +1,8 @@
 /* mailraftd - runs one member of a cluster.
  *
  * Arguments, signals and exit statuses are handled here and nowhere below. The main thread becomes the server's thread.
- * The thread "signals" waits for signals, which all other threads block. SIGTERM and SIGINT ask the node to stop. */
+ * The thread "signals" waits for signals, which all other threads block. SIGTERM and SIGINT ask the node to stop.
+ * SIGHUP reloads the credentials. */
 #include <errno.h>
 #include <fcntl.h>
 #include <getopt.h>
@@ -18,7 +19,7 @@
 #include <unistd.h>
 
 #include "base/thread.h"
-#include "mailraftd/config.h"
+#include "mailraftd/credentials.h"
 #include "mailraftd/memory_limit.h"
 #include "mailraftd/new_cluster.h"
 #include "mailraftd/service.h"
@@ -43,7 +44,7 @@ static const char USAGE[] =
     "  --yes               let --force-new-cluster do its work. Otherwise it only prints its plan\n"
     "\n"
     "The state log goes to standard output, one line per event. SIGTERM and SIGINT stop the node. A leader first\n"
-    "hands over to a follower.\n"
+    "hands over to a follower. SIGHUP reloads the certificate, the password and the secret.\n"
     "\n"
     "Exit status: 0 done, or stopped by a signal; 1 could not start or continue; 2 wrong arguments or config;\n"
     "3 data_dir or backup refused (in use, damaged, or of another node or cluster); 4 a write or sync failed, or\n"
@@ -267,10 +268,11 @@ static void on_abort(int signal)
         log_drain(aborting_log);
 }
 
-struct stopper {
+struct signal_waiter {
+    const struct config *config;
     struct node *node;
     struct log *log;
-    atomic_bool ended; /* the node has stopped, and the next signal ends the stopper's thread */
+    atomic_bool ended; /* the node has stopped, and the next signal ends the waiter's thread */
 };
 
 static sigset_t awaited_signals(void)
@@ -285,19 +287,24 @@ static sigset_t awaited_signals(void)
     return signals;
 }
 
-static void stopper_main(void *context)
+static void signal_waiter_main(void *context)
 {
-    struct stopper *stopper = context;
+    struct signal_waiter *waiter = context;
     sigset_t signals = awaited_signals();
-    int signal;
-    while (sigwait(&signals, &signal) == 0 && !stopper->ended)
+    struct timespec wait = {.tv_sec = 1}; /* the node's first line comes before any warning */
+    int64_t warned_s = 0;
+    for (;;) {
+        int signal = sigtimedwait(&signals, NULL, &wait);
+        if (waiter->ended)
+            return;
         if (signal == SIGTERM || signal == SIGINT)
-            node_stop(stopper->node);
-        else /* a terminal was closed, or a program wants us to open our log again */
-            log_info(stopper->log, "Ignored %s",
-                     signal == SIGHUP    ? "SIGHUP"
-                     : signal == SIGUSR1 ? "SIGUSR1"
-                                         : "SIGUSR2");
+            node_stop(waiter->node);
+        else if (signal == SIGHUP)
+            credentials_reload(waiter->config, waiter->log);
+        else if (signal > 0) /* a program wants us to open our log again */
+            log_info(waiter->log, "Ignored %s", signal == SIGUSR1 ? "SIGUSR1" : "SIGUSR2");
+        wait.tv_sec = credentials_warn(waiter->config, &warned_s, waiter->log);
+    }
 }
 
 /* Blocks the signals that the thread "signals" waits for. Must come before the first thread is started, because threads
@@ -333,15 +340,15 @@ static void save_addresses(void)
 }
 
 /* Runs the node until it stops, and a thread that waits for signals. */
-static bool run_node(struct node *node, struct log *log, struct mailraft_error *err)
+static bool run_node(const struct config *config, struct node *node, struct log *log, struct mailraft_error *err)
 {
-    struct stopper stopper = {.node = node, .log = log};
+    struct signal_waiter waiter = {.config = config, .node = node, .log = log};
     struct thread thread;
-    if (!thread_start(&thread, "signals", stopper_main, &stopper, err))
+    if (!thread_start(&thread, "signals", signal_waiter_main, &waiter, err))
         return false;
     bool good = node_run(node, err);
-    stopper.ended = true;
-    kill(getpid(), SIGTERM); /* wakes the stopper; all other threads block it */
+    waiter.ended = true;
+    kill(getpid(), SIGTERM); /* wakes the waiter; all other threads block it */
     thread_join(&thread);
     return good;
 }
@@ -362,7 +369,7 @@ static bool run_service(struct config *config, struct log *log, bool *stuck, str
     config->node.machine = service_machine(service);
     config->node.watcher = service_pile(service);
     struct node *node = node_new(&config->node, log);
-    bool good = service_start(service, node, log, err) ? run_node(node, log, err) : told_to_stop(NULL);
+    bool good = service_start(service, node, log, err) ? run_node(config, node, log, err) : told_to_stop(NULL);
     service_stop(service);
     *stuck = node_is_stuck(node);
     node_free(node);
@@ -477,7 +484,8 @@ int main(int count, char **arguments)
     }
     if (options.verify != NULL)
         return verify(options.verify, &err) ? end_of_answer() : die(STATUS_DATA_DIR_REFUSED, "%s", err.message);
-    if (!config_read(options.path, options.id, &config, &err) || !redirect(&config, &options, reach, &err))
+    if (!config_read(options.path, options.id, &config, &err) || !redirect(&config, &options, reach, &err) ||
+        !credentials_open(&config, &err))
         return die_of(&err);
     if (options.check)
         return check(&config, options.path);

@@ -40,6 +40,11 @@ static void get_debug(const struct sessions *sessions, char text[VALUE_BYTES_MAX
     snprintf(text, VALUE_BYTES_MAX, "%s", sessions->settings.debug_commands ? "yes" : "no");
 }
 
+static void get_password(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%s", secret_is_set(sessions->settings.password) ? "(hidden)" : "");
+}
+
 static void get_client_timeout(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
 {
     snprintf(text, VALUE_BYTES_MAX, "%" PRId64, sessions->settings.client_timeout_us / 1000);
@@ -102,7 +107,7 @@ static const struct setting SETTINGS[] = {
     {"notify-keyspace-events", .fixed = ""},
     {"port", .get = get_port},
     {"proto-max-bulk-len", .size_at = offsetof(struct sessions_settings, request_bytes_max)},
-    {"requirepass", .fixed = ""},
+    {"requirepass", .get = get_password},
     {"save", .fixed = ""},
     {"timeout", .fixed = "0"},
 };
@@ -216,6 +221,7 @@ void run_config_resetstat(struct session *session, const struct text *arguments,
 {
     (void)arguments, (void)count;
     session->sessions->commands = 0;
+    session->sessions->failed_logins = 0;
     reply_put_simple(session_reply(session), "OK");
 }
 

@@ -71,6 +71,11 @@ static void put_server(struct report *report)
     int64_t up_s = (clock_now_us() - report->sessions->started_us) / 1000000;
     put(report, "uptime_in_seconds:%" PRId64, up_s);
     put(report, "uptime_in_days:%" PRId64, up_s / (24 * 60 * 60));
+    if (settings->certificate_expiry_s == NULL)
+        return;
+    int64_t expiry_s = *settings->certificate_expiry_s;
+    put(report, "tls_cert_expire_time:%" PRId64, expiry_s);
+    put(report, "tls_cert_expires_in_seconds:%" PRId64, expiry_s - clock_wall_us() / 1000000);
 }
 
 static void put_clients(struct report *report)
@@ -132,6 +137,7 @@ static void put_stats(struct report *report)
     put(report, "total_connections_received:%" PRIu64, report->sessions->last_id);
     put(report, "total_commands_processed:%" PRIu64, report->sessions->commands);
     put(report, "evicted_keys:0");
+    put(report, "acl_access_denied_auth:%" PRIu64, report->sessions->failed_logins);
 }
 
 /* In an outage, this node is like a replica of Redis that has lost its master. */

@@ -583,8 +583,8 @@ static bool is_in_doubt(const struct exchange *exchange)
 
 /* Returns whether a request may wait longer than client_timeout_us. It may while a large request or reply moves between
  * this node and the leader, because this may be its own, or may delay it. It also may if there is a leader, and the
- * request only waits until the client reads, or until earlier answers have come, as long as they do come. The time that a
- * script of this session may take does not count. */
+ * request only waits until the client reads, or until earlier answers have come, as long as they do come. The time that
+ * a script of this session may take does not count. */
 static bool may_wait_on(const struct exchange *exchange, int64_t now_us)
 {
     const struct session *session = exchange->session;

@@ -9,6 +9,8 @@
 #include "store/number.h"
 
 #define ARGUMENT_BYTES_MIN 6 /* "$0\r\n\r\n" */
+#define RESTRICTED_COUNT   10
+#define RESTRICTED_BULK    16384
 #define ERROR_BYTES_MAX    96
 #define ROOM_LEAST         8    /* arguments */
 #define ROOM_KEPT          1024 /* a longer list of arguments is freed before the next request */
@@ -25,6 +27,7 @@ _Static_assert(sizeof(union argument) == sizeof(struct text), "resp_arguments() 
 
 struct resp_reader {
     size_t request_bytes_max;
+    bool restricted;
     size_t seen;       /* bytes that were given to the last call of resp_read() */
     bool is_delivered; /* the last request is complete: the next call begins another one */
 
@@ -56,6 +59,11 @@ void resp_reader_free(struct resp_reader *reader)
     memory_free(reader->arguments);
     memory_free(reader->words);
     memory_free(reader);
+}
+
+void resp_restrict(struct resp_reader *reader, bool restricted)
+{
+    reader->restricted = restricted;
 }
 
 /* ---- Parts of a request: each function below returns RESP_WHOLE if its part is complete ---- */
@@ -138,6 +146,8 @@ static enum resp_state read_count(struct resp_reader *reader, const uint8_t *byt
         return state;
     if (!read_header(reader, bytes, end, &count) || count > RESP_ARGUMENTS_MAX)
         return fail(reader, "Protocol error: invalid multibulk length");
+    if (reader->restricted && count > RESTRICTED_COUNT)
+        return fail(reader, "Protocol error: unauthenticated multibulk length");
     reader->has_count = true;
     reader->expected = count > 0 ? (size_t)count : 0;
     reader->at = end + 2;
@@ -158,6 +168,8 @@ static enum resp_state read_bulk_size(struct resp_reader *reader, const uint8_t 
                     type == '\r' || type == '\n' || type == '\0' ? ' ' : type);
     if (!read_header(reader, bytes, end, &bulk_size) || bulk_size < 0 || bulk_size > RESP_BULK_MAX)
         return fail(reader, "Protocol error: invalid bulk length");
+    if (reader->restricted && bulk_size > RESTRICTED_BULK)
+        return fail(reader, "Protocol error: unauthenticated bulk length");
     reader->has_size = true;
     reader->bulk_size = (size_t)bulk_size;
     reader->at = end + 2;

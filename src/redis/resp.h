@@ -29,6 +29,9 @@ struct resp_reader;
 struct resp_reader *resp_reader_new(size_t request_bytes_max); /* limit for one request, headers included */
 void resp_reader_free(struct resp_reader *reader);             /* NULL is fine */
 
+/* Allows only small requests, as Redis does for a client that has not logged in, or lifts this limit. */
+void resp_restrict(struct resp_reader *reader, bool restricted);
+
 /* Reads on. bytes: all bytes since the end of the last request. After RESP_MORE, these are the same bytes and some
  * more, maybe at another address. *used: how many bytes the caller need not keep. After RESP_MORE, there are none,
  * unless the request is too large. */

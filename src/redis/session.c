@@ -1,6 +1,7 @@
 #include "redis/session.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/buffer.h"
 #include "base/clock.h"
@@ -18,6 +19,7 @@ struct session *session_new(struct sessions *sessions, struct connection *connec
     session->connection = connection;
     session->reader = resp_reader_new(sessions->settings.request_bytes_max);
     session->id = ++sessions->last_id;
+    session->must_log_in = secret_is_set(sessions->settings.password);
     session->protocol = 2;
     snprintf(session->peer, sizeof session->peer, "%s", peer);
     snprintf(session->local, sizeof session->local, "%s", local);
@@ -76,13 +78,24 @@ static void refuse(struct session *session, struct text name)
         transaction_spoil(session);
 }
 
+/* Returns whether the client may give a command. Otherwise puts an error. Every command of a client passes here, before
+ * it is carried out or queued. */
+static bool is_permitted(struct session *session, const struct command *command)
+{
+    if (!session->must_log_in || strstr(command->flags, "no_auth") != NULL)
+        return true;
+    reply_put_error(session_reply(session), "NOAUTH Authentication required.");
+    return false;
+}
+
 /* Puts the answer into session_reply(), or asks for what it takes. */
 static void carry_out(struct session *session, const struct text *arguments, size_t count)
 {
     const struct command *command = command_of(arguments, count, session_reply(session));
     session->command = command;
     session->sessions->commands++;
-    if (command == NULL || !subscriptions_allow(session, command) || !transaction_allows(session, command)) {
+    if (command == NULL || !is_permitted(session, command) || !subscriptions_allow(session, command) ||
+        !transaction_allows(session, command)) {
         refuse(session, arguments[0]);
     } else if (transaction_takes(session, arguments[0])) {
         transaction_queue(session, command, arguments, count);
@@ -217,6 +230,7 @@ size_t session_bytes(void *context, const uint8_t *bytes, size_t size, size_t *w
     *wanted = 0;
     session->active_us = clock_now_us();
     while (state != RESP_MORE && done < size && may_read(session)) {
+        resp_restrict(session->reader, session->must_log_in);
         state = resp_read(session->reader, bytes + done, size - done, &used);
         if (state == RESP_MORE) {
             *wanted = resp_wanted(session->reader);

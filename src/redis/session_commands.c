@@ -57,6 +57,7 @@ void run_reset(struct session *session, const struct text *arguments, size_t cou
     (void)arguments, (void)count;
     transaction_forget(session);
     subscriptions_forget(session);
+    session->must_log_in = secret_is_set(session->sessions->settings.password);
     session->protocol = 2;
     session->database = 0;
     session->reply_mode = REPLY_ON;
@@ -67,11 +68,21 @@ void run_reset(struct session *session, const struct text *arguments, size_t cou
 
 /* ---- AUTH ---- */
 
-/* Returns whether the user exists. There is only one, who may give any password. */
-static bool check_user(struct session *session, struct text name)
+/* Logs the client in. There is only one user, who may give any password if none is set. Returns false after putting an
+ * error. A client that was logged in stays so. */
+static bool log_in(struct session *session, struct text user, struct text password)
 {
-    if (text_equals_string(name, "default"))
+    struct sessions *sessions = session->sessions;
+    struct secret *secret = sessions->settings.password;
+    if (text_equals_string(user, "default") &&
+        (!secret_is_set(secret) || secret_matches(secret, password.bytes, password.size))) {
+        session->must_log_in = false;
         return true;
+    }
+    struct mailraft_error err;
+    error_raise(&err, &PROTOCOL_ERROR, "wrong user or password");
+    complaints_warn(&sessions->complaints, &err, "Refused the login of client %s", session->peer);
+    sessions->failed_logins++;
     reply_put_error(session_reply(session), "WRONGPASS invalid username-password pair or user is disabled.");
     return false;
 }
@@ -79,12 +90,13 @@ static bool check_user(struct session *session, struct text name)
 void run_auth(struct session *session, const struct text *arguments, size_t count)
 {
     struct mailraft_buffer *reply = session_reply(session);
+    const struct text default_user = {(const uint8_t *)"default", 7};
     if (count > 3)
         reply_put_error(reply, "ERR syntax error");
-    else if (count == 2)
+    else if (count == 2 && !secret_is_set(session->sessions->settings.password))
         reply_put_error(reply, "ERR AUTH <password> called without any password configured for the default user. Are "
                                "you sure your configuration is correct?");
-    else if (check_user(session, arguments[1]))
+    else if (log_in(session, count == 3 ? arguments[1] : default_user, arguments[count - 1]))
         reply_put_simple(reply, "OK");
 }
 
@@ -111,7 +123,7 @@ static bool take_options(struct session *session, const struct text *options, si
     for (size_t i = 0; i < count; i++) {
         size_t behind = count - 1 - i;
         if (text_is(options[i], "auth") && behind >= 2) {
-            if (!check_user(session, options[i + 1]))
+            if (!log_in(session, options[i + 1], options[i + 2]))
                 return false;
             i += 2;
         } else if (text_is(options[i], "setname") && behind >= 1) {
@@ -140,12 +152,17 @@ static void put_number(struct mailraft_buffer *reply, const char *name, int64_t 
 
 void run_hello(struct session *session, const struct text *arguments, size_t count)
 {
-    if (count > 1) {
-        if (!check_version(session, arguments[1]) || !take_options(session, arguments + 2, count - 2))
-            return;
-        session->protocol = arguments[1].bytes[0] - '0';
-    }
     struct mailraft_buffer *reply = session_reply(session);
+    if (count > 1 && (!check_version(session, arguments[1]) || !take_options(session, arguments + 2, count - 2)))
+        return;
+    if (session->must_log_in) {
+        reply_put_error(reply, "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO "
+                               "AUTH <user> <pass> option can be used to authenticate the client and select the RESP "
+                               "protocol version at the same time");
+        return;
+    }
+    if (count > 1)
+        session->protocol = arguments[1].bytes[0] - '0';
     reply_put_map(reply, 7, session_is_resp3(session));
     put_fact(reply, "server", "redis");
     put_fact(reply, "version", REDIS_VERSION);

@@ -91,6 +91,7 @@ struct session {
     struct sessions *sessions;
     struct connection *connection;
     struct resp_reader *reader;
+    bool must_log_in;
 
     /* The command CLIENT reports and sets these. */
     uint64_t id;       /* counts up from 1 in the order of connecting */
@@ -165,8 +166,9 @@ struct sessions {
 
     struct session_list all; /* by id */
     size_t count;
-    uint64_t last_id;  /* of the newest session */
-    uint64_t commands; /* that clients have given, since the start or CONFIG RESETSTAT */
+    uint64_t last_id;       /* of the newest session */
+    uint64_t commands;      /* that clients have given, since the start or CONFIG RESETSTAT */
+    uint64_t failed_logins; /* in the same time */
     int64_t started_us;
     raft_id told_leader_id; /* the leader that subscribers know of; NO_ONE at first */
 

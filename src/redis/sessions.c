@@ -330,6 +330,12 @@ static void stopping(void *context)
     sessions_end(context);
 }
 
+static bool must_log_in(void *context)
+{
+    const struct session *session = context;
+    return session->must_log_in;
+}
+
 struct clients_calls sessions_calls(struct sessions *sessions)
 {
     return (struct clients_calls){.context = sessions,
@@ -342,5 +348,6 @@ struct clients_calls sessions_calls(struct sessions *sessions)
                                   .gathered = gathered,
                                   .deadline_us = deadline_us,
                                   .due = due,
-                                  .stopping = stopping};
+                                  .stopping = stopping,
+                                  .must_log_in = must_log_in};
 }

@@ -3,6 +3,7 @@
 #define REDIS_SETTINGS_H
 
 #include "base/member.h"
+#include "base/secret.h"
 #include "mailraft/buffer.h"
 
 struct connection; /* net/clients.h */
@@ -24,6 +25,8 @@ struct sessions_settings {
     uint64_t files_max;        /* that this process may open */
     bool debug_commands;       /* whether DEBUG is allowed */
     int32_t pid;
+    struct secret *password;                     /* borrowed; NULL or not set: clients need none */
+    const _Atomic int64_t *certificate_expiry_s; /* only reported; NULL: there is no certificate */
 };
 
 /* The calls by which a session uses its connection. In mailraftd, these are connection_send(), connection_pause() and

@@ -352,7 +352,7 @@ void transaction_give_way(struct session *session)
 void transaction_abort(struct session *session)
 {
     struct mailraft_buffer *reply = session_reply(session), error = *reply;
-    size_t code = strlen("-ERR "), end = strlen("\r\n");
+    size_t code = strlen(error.bytes[1] == 'E' ? "-ERR " : "-"), end = strlen("\r\n");
     assert(error.size >= code + end);
     *reply = (struct mailraft_buffer){.bytes = NULL};
     reply_put_error(reply, "EXECABORT Transaction discarded because of: %.*s", (int)(error.size - code - end),

@@ -18,7 +18,8 @@
  *            `prepare` refuses a request that needs a higher level than the one in force. If an entry holds something
  *            that this program does not know, `apply` fails, and the node stops.
  * Scripts:   a request with a script is not logged. The leader runs it in a trial, and logs what it did (trial.h).
- * Threads:   as machine.h says. `prepare` runs beside the other functions, and shares two atomic variables with them. */
+ * Threads:   as machine.h says. `prepare` runs beside the other functions, and shares two atomic variables with
+ *            them. */
 #ifndef STORE_STORE_H
 #define STORE_STORE_H
 
