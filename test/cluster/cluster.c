@@ -75,7 +75,10 @@ void cluster_write_config(struct cluster *cluster, int id, const int *ports, con
     fprintf(file, "{\"id\":%d,\"data_dir\":\"data{id}\",\"cluster\":{\"name\":\"test\",\"members\":[", id);
     for (int i = 0; i < cluster->listed; i++)
         write_member(file, &cluster->nodes[i], ports[i], i > 0 ? "," : "");
-    fprintf(file, "],\"birth\":\"%s\"}%s%s}\n", cluster->birth, settings != NULL ? "," : "",
+    fputc(']', file);
+    if (cluster->secret != NULL)
+        fprintf(file, ",\"secret\":\"%s\"", cluster->secret);
+    fprintf(file, ",\"birth\":\"%s\"}%s%s}\n", cluster->birth, settings != NULL ? "," : "",
             settings != NULL ? settings : "");
     cr_assert_eq(fclose(file), 0);
 }
@@ -92,6 +95,18 @@ void cluster_write_configs(struct cluster *cluster, const char *settings)
 {
     for (int id = 1; id <= cluster->count; id++)
         cluster_write_config_of(cluster, id, settings);
+}
+
+void cluster_make_certificates(const struct cluster *cluster, const char *edit)
+{
+    char count[16];
+    snprintf(count, sizeof count, "%d", cluster->count);
+    const char *arguments[] = {"test/cluster/certificates", cluster->folder, count, edit, NULL};
+    struct process script = {0};
+    process_start(&script, "certificates", arguments, NULL);
+    int status = process_await_end(&script);
+    cr_assert_eq(status, 0, "%s", script.printed[1].text);
+    process_fini(&script);
 }
 
 void cluster_reach(struct cluster *cluster, int from, int to, const char *host, int port)

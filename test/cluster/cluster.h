@@ -21,6 +21,10 @@
 #define STEADY "\"election_timeout_ms\":{\"min\":1000,\"max\":2000},\"heartbeat_ms\":100"
 #endif
 
+/* The settings for the files of cluster_make_certificates(). More: "", or further members of "tls" after a comma. */
+#define WITH_TLS(More)                                                                                                 \
+    "\"tls\":{\"cert_file\":\"node{id}.crt\",\"key_file\":\"node{id}.key\",\"ca_file\":\"ca.crt\"" More "}"
+
 struct cluster_node {
     struct process process;
     char name[16];
@@ -45,6 +49,7 @@ struct cluster {
     int count;
     const char *program; /* the environment variable with the path of the program; default: MAILRAFTD */
     const char *birth;   /* for configs that are written from now on; default: "all" */
+    const char *secret;  /* cluster.secret in those configs; default: NULL, none */
     int listed;          /* those configs list the nodes 1 to this one; default: all */
     int64_t wait_ms;     /* deadline for everything that the test waits for; default: PROCESS_WAIT_MS */
     char folder[64];
@@ -68,6 +73,8 @@ void cluster_write_config_of(struct cluster *cluster, int id, const char *settin
 /* Writes a node's config again, with other ports for the nodes. So nodes can have different views of where the others
  * are. ports: by node; the node listens on its own. */
 void cluster_write_config(struct cluster *cluster, int id, const int *ports, const char *settings);
+/* Runs test/cluster/certificates for the cluster's folder and nodes. edit: the script's EDIT, or NULL. */
+void cluster_make_certificates(const struct cluster *cluster, const char *edit);
 /* From its next start on, a node reaches another one only at this address, such as that of a relay. */
 void cluster_reach(struct cluster *cluster, int from, int to, const char *host, int port);
 /* Path of a file in the cluster's folder. */
