@@ -303,6 +303,8 @@ static void signal_waiter_main(void *context)
             credentials_reload(waiter->config, waiter->log);
         else if (signal > 0) /* a program wants us to open our log again */
             log_info(waiter->log, "Ignored %s", signal == SIGUSR1 ? "SIGUSR1" : "SIGUSR2");
+        if (signal == SIGHUP) /* the operator must learn if the certificate still expires soon */
+            warned_s = 0;
         wait.tv_sec = credentials_warn(waiter->config, &warned_s, waiter->log);
     }
 }
