@@ -372,7 +372,6 @@ static bool check_apart(const char *path, const struct member *member, const cha
     return true;
 }
 
-/* Refuses an address that other machines can reach, because clients need no password. */
 static bool is_given(const struct config_secret *secret)
 {
     return secret->text[0] != '\0' || secret->file[0] != '\0';
