@@ -17,6 +17,13 @@
 #define NO_MACHINE(key)                                                                                                \
     "leads others to no machine; write the member`s own address, and what it is to bind in listen." key                \
     " of its own config"
+#define NO_PASSWORD                                                                                                    \
+    "can be reached by other machines, and clients need no password; set requirepass, use 127.0.0.1, or set "          \
+    "'trusted_network': true if only trusted machines can reach it"
+#define SECRET_RIGHT(least) "the value is not right; write a text of " least " to 512 bytes, or {'file': ...}"
+#define TLS_WITH(more)      ",'tls':{'cert_file':'c','key_file':'k','ca_file':'a'" more "}"
+#define EXPOSED             ",'listen':{'peer':'0.0.0.0:1','client':'0.0.0.0:2'}"
+
 #define NAME_RIGHT "is no name; write 1 to 64 printable ASCII characters without spaces and quotes"
 #define SIXTEEN    "aaaaaaaaaaaaaaaa"
 
@@ -70,7 +77,7 @@ static const struct bad_config {
      "fast_failover, segment_bytes, log_cache_bytes, max_entry_bytes, snapshot_log_bytes, log_keep_bytes, "
      "disk_stall_ms, machine_stall_ms, script_timeout_ms, feature_level_max, client_timeout_ms, "
      "client_stall_ms, client_output_bytes, max_request_bytes, max_clients, max_memory_bytes, debug_commands, "
-     "trusted_network, log"},
+     "trusted_network, requirepass, tls, log"},
 
     /* id */
     {"{'data_dir':'d'," CLUSTER_OF(THREE_MEMBERS) "}",
@@ -100,9 +107,10 @@ static const struct bad_config {
     {"{'cluster':{'name':5,'members':[]}}", "cluster.name: 5 " NAME_RIGHT},
     {"{'cluster':{'name':'" SIXTEEN SIXTEEN SIXTEEN SIXTEEN "a','members':[]}}",
      "cluster.name: '" SIXTEEN SIXTEEN SIXTEEN SIXTEEN "a' " NAME_RIGHT},
-    {"{'cluster':{'name':'c','size':3}}", "cluster.size: 3 is not known; the keys here are name, members, birth"},
+    {"{'cluster':{'name':'c','size':3}}",
+     "cluster.size: 3 is not known; the keys here are name, members, birth, secret"},
     {"{'cluster':{'name':'c','a\\nb\\u007f':3}}",
-     "cluster.a\\u000ab\\u007f: 3 is not known; the keys here are name, members, birth"},
+     "cluster.a\\u000ab\\u007f: 3 is not known; the keys here are name, members, birth, secret"},
     {"{'cluster':{'name':'c'}}", "cluster.members: is missing; write a list of {'id': 1, 'peer': 'host:port'}"},
     {"{'cluster':{'name':'c','members':{}}}",
      "cluster.members: {} must be a list: [{'id': 1, 'peer': 'host:port'}, ...]"},
@@ -219,18 +227,28 @@ static const struct bad_config {
      "max_request_bytes: 16776193 is too large; with max_entry_bytes at 16777216 it must be at most 16776192"},
     {WITH(",'debug_commands':1"), "debug_commands: 1 must be true or false"},
 
+    /* TLS and passwords. No error shows a password. */
+    {WITH(",'requirepass':''"), "requirepass: " SECRET_RIGHT("1")},
+    {WITH(",'requirepass':1234"), "requirepass: " SECRET_RIGHT("1")},
+    {WITH(",'requirepass':{'text':'sesame'}"), "requirepass.text: the value is not known; the keys here are file"},
+    {WITH(",'log':{'password':'sesame'}"), "log.password: the value is not known; the keys here are level"},
+    {"{'cluster':[{'secret':'sesame'}]}", "cluster: the value must be an object: {...}"},
+    {"{'cluster':{'name':'c','members':[" THREE_MEMBERS "],'secret':'sesame'}}", "cluster.secret: " SECRET_RIGHT("16")},
+    {WITH(",'tls':{'cert_file':'c'}"), "tls.key_file: is missing; write the path of the certificate`s key"},
+    {WITH(EXPOSED TLS_WITH("")), "listen.client: '0.0.0.0:2' " NO_PASSWORD},
+    {WITH(EXPOSED TLS_WITH(",'client_certificates':true,'clients':false")), "listen.client: '0.0.0.0:2' " NO_PASSWORD},
+    {WITH(EXPOSED TLS_WITH(",'optional':true") ",'requirepass':'sesame'"),
+     "cluster.secret: is missing, so anybody could pose as a member; set it, require TLS for peers, or set "
+     "'trusted_network': true"},
+
     /* The rest. */
     {WITH(",'fast_failover':1"), "fast_failover: 1 must be true or false"},
     {WITH(",'trusted_network':'yes'"), "trusted_network: 'yes' must be true or false"},
     {WITH_MEMBERS("{'id':1,'peer':'127.0.0.1:1','client':'192.0.2.1:2'}"),
-     "cluster.members[0].client: '192.0.2.1:2' can be reached by other machines, and clients need no password; use "
-     "127.0.0.1, or set 'trusted_network': true where only trusted machines can reach it"},
+     "cluster.members[0].client: '192.0.2.1:2' " NO_PASSWORD},
     {WITH_MEMBERS("{'id':2,'peer':'127.0.0.1:1','client':'192.0.2.1:2'},{'id':1,'peer':'127.0.0.1:3'}"),
-     "cluster.members[0].client: '192.0.2.1:2' can be reached by other machines, and clients need no password; use "
-     "127.0.0.1, or set 'trusted_network': true where only trusted machines can reach it"},
-    {WITH(",'listen':{'client':'0.0.0.0:2'}"),
-     "listen.client: '0.0.0.0:2' can be reached by other machines, and clients need no password; use 127.0.0.1, or set "
-     "'trusted_network': true where only trusted machines can reach it"},
+     "cluster.members[0].client: '192.0.2.1:2' " NO_PASSWORD},
+    {WITH(",'listen':{'client':'0.0.0.0:2'}"), "listen.client: '0.0.0.0:2' " NO_PASSWORD},
     {WITH(",'log':'debug'"), "log: 'debug' must be an object: {...}"},
     {WITH(",'log':{'file':'x'}"), "log.file: 'x' is not known; the keys here are level"},
     {WITH(",'log':{'level':'loud'}"),

@@ -33,12 +33,12 @@ Test(elections, three_nodes_elect_a_leader_whom_all_follow)
 Test(elections, a_leader_leads_on_when_its_terminal_is_closed_or_logs_are_rotated)
 {
     static const int SIGNALS[] = {SIGHUP, SIGUSR1, SIGUSR2};
-    static const char *const NAMES[] = {"SIGHUP", "SIGUSR1", "SIGUSR2"};
+    static const char *const EVENTS[] = {"Reloaded the credentials", "Ignored SIGUSR1", "Ignored SIGUSR2"};
     struct cluster *cluster = cluster_start(3, STEADY);
     int leader = cluster_settle(cluster);
     for (int i = 0; i < 3; i++) {
         process_signal(&cluster_node(cluster, leader)->process, SIGNALS[i]);
-        cluster_expect(cluster, leader, "Ignored %s", NAMES[i]);
+        cluster_expect(cluster, leader, "%s", EVENTS[i]);
     }
     cr_assert_eq(cluster_settle(cluster), leader);
     cluster_free(cluster);

@@ -304,6 +304,15 @@ Test(config, a_client_address_off_the_loopback_interface_needs_a_trusted_network
     read_good(WITH(",'listen':{'client':'[::ffff:127.0.0.1]:6401'}"), 0);
 }
 
+Test(config, ports_that_keep_strangers_out_need_no_trusted_network)
+{
+    read_good(WITH(EXPOSED TLS_WITH(",'client_certificates':true")), 0);
+    read_good(WITH(EXPOSED TLS_WITH("") ",'requirepass':'sesame'"), 0);
+    read_good("{'data_dir':'d','cluster':{'name':'c','members':[" THREE_MEMBERS "],'secret':{'file':'s'}}" EXPOSED
+              ",'requirepass':{'file':'p'}}",
+              1);
+}
+
 Test(config, peers_off_the_loopback_interface_are_recognized)
 {
     cr_assert(config_peers_exposed(read_good(WITH(",'listen':{'peer':'0.0.0.0:7101'}"), 0)));

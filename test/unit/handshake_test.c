@@ -106,3 +106,32 @@ Test(handshake, a_frame_that_is_too_large_for_a_hello_is_refused)
     cr_assert(error_is(&err, &PROTOCOL_ERROR));
     cr_assert_str_eq(err.message, "a frame of 4100 bytes is over the limit of 4096");
 }
+
+/* Member 2 has called member 1. Returns whether member 1 accepts the proof that `prover` makes. */
+static bool is_accepted(const struct hello *one, const struct hello *two, struct handshake prover)
+{
+    prover.stream = caller;
+    prover.self = post_two();
+    cr_assert(handshake_approve(&prover, &err), "%s", err.message);
+    return handshake_authenticate(&(struct handshake){called, post_two(), NULL, false, one, two}, &err);
+}
+
+Test(handshake, a_proof_cannot_be_replayed_reflected_or_passed_on)
+{
+    struct secret *secret = post_two()->secret = secret_new();
+    secret_set(secret, "sesame");
+    struct hello one = post_hello(1), earlier_one = post_hello(1), two = post_hello(1), three = one;
+    one.sender = earlier_one.sender = 1;
+    three.sender = 3;
+    const struct handshake wrong[] = {
+        {.calls = true, .ours = &two, .theirs = &earlier_one}, {.calls = true, .ours = &one, .theirs = &two},
+        {.calls = false, .ours = &one, .theirs = &two},        {.calls = false, .ours = &two, .theirs = &one},
+        {.calls = true, .ours = &two, .theirs = &three},
+    };
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
+        cr_assert_not(is_accepted(&one, &two, wrong[i]), "proof %zu", i);
+        cr_assert_str_eq(err.message, "it has another cluster.secret than this node");
+    }
+    cr_assert(is_accepted(&one, &two, (struct handshake){.calls = true, .ours = &two, .theirs = &one}));
+    secret_free(secret);
+}

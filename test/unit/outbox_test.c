@@ -1,9 +1,13 @@
 #include "mail/outbox.h"
 
+#include <stdio.h>
+#include <stdlib.h>
+
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/thread.h"
 #include "sockets.h"
 
 #define BYTES_MAX   (256 * 1024)       /* the limit of the outbox under test */
@@ -540,4 +544,71 @@ Test(outbox, drops_its_references_when_a_connection_ends)
     outbox = outbox_new(BYTES_MAX, &err);
     batch_free(entries);
     batch_free(few);
+}
+
+/* ---- With TLS ---- */
+
+static struct tls_port tls_port;
+
+static void load_certificate(void)
+{
+    char folder[] = "/tmp/mailraft-test-XXXXXX", command[100];
+    struct tls_files files;
+    cr_assert_not_null(mkdtemp(folder));
+    snprintf(command, sizeof command, "test/cluster/certificates %s 1", folder);
+    cr_assert_eq(system(command), 0);
+    snprintf(files.certificate, sizeof files.certificate, "%s/node1.crt", folder);
+    snprintf(files.key, sizeof files.key, "%s/node1.key", folder);
+    snprintf(files.authorities, sizeof files.authorities, "%s/ca.crt", folder);
+    tls_port.tls = tls_new();
+    cr_assert(tls_load(tls_port.tls, &files, &err), "%s", err.message);
+    snprintf(command, sizeof command, "rm -r %s", folder);
+    cr_assert_eq(system(command), 0);
+}
+
+static void call_with_tls(void *stream)
+{
+    struct mailraft_error ignored; /* the other end fails, too */
+    stream_begin_tls(stream, &tls_port, TLS_CALLS_PEER, CLOCK_NEVER, NULL, &ignored);
+}
+
+static struct tls_socket *begin_tls(struct stream *stream, int fd)
+{
+    struct thread thread;
+    struct tls_socket *peer = tls_socket_new(&tls_port, TLS_ACCEPTS_PEER, fd, &err);
+    cr_assert(thread_start(&thread, "caller", call_with_tls, stream, &err));
+    while (tls_shake_hands(peer, &err) == TLS_WAITS)
+        await_readable(fd);
+    cr_assert(tls_is_established(peer), "%s", err.message);
+    thread_join(&thread);
+    return peer;
+}
+
+/* Each frame fits into one record, so none of its bytes counts as sent before the socket has taken all. */
+Test(outbox, a_frame_that_tls_has_encrypted_is_not_dropped)
+{
+    int fd;
+    load_certificate();
+    struct stream *stream = connect_stream(&fd);
+    struct tls_socket *peer = begin_tls(stream, fd);
+    outbox_open(outbox, stream);
+    flush_outbox();
+    struct batch *early = some_entries(1, 15000), *late = some_entries(1, 10000);
+    size_t sent = 0;
+    while (outbox_waiting_bytes(outbox) == 0)
+        sent += send_entries(early, 1, true);
+    sent -= outbox_waiting_bytes(outbox);
+    for (size_t more = 0; more < 2 * BYTES_MAX;)
+        more += send_entries(late, 1, true);
+    for (size_t left = sent + outbox_waiting_bytes(outbox), got = 0; left > 0; left -= got) {
+        uint8_t record[16384];
+        flush_outbox();
+        cr_assert_leq(tls_read(peer, record, sizeof record, &got, &err), TLS_WAITS, "%s", err.message);
+    }
+    batch_free(early);
+    batch_free(late);
+    close_outbox(stream);
+    tls_socket_free(peer);
+    tls_free(tls_port.tls);
+    close(fd);
 }

@@ -457,3 +457,26 @@ Test(reader, closes_a_clients_connection_that_announces_a_request_no_entry_can_h
     post_await_lines(1, ": a FORWARD announces 262145 more bytes, which is too much level=warn", 1);
     buffer_fini(&body);
 }
+
+Test(reader, a_stranger_with_the_id_of_a_member_does_not_keep_it_out)
+{
+    struct secret *secret = post_node(1)->settings.secret = post_node(2)->settings.secret = secret_new();
+    secret_set(secret, "sesame");
+    post_start(1);
+    int strangers[2];
+    for (int i = 0; i < 2; i++) {
+        struct hello hello = post_hello(1000000);
+        hello.has_secret = i == 1;
+        strangers[i] = post_call_with(&hello);
+        post_hear_hello(strangers[i], &hello);
+    }
+    post_start(2);
+    struct letter *first = post_take(1, LETTER_CONNECTED);
+    cr_assert_lt(first->link.connection, UINT64_C(1000000));
+    letter_free(first);
+    for (int i = 0; i < 2; i++) {
+        close(strangers[i]);
+        post_stop(i + 1);
+    }
+    secret_free(secret);
+}

@@ -1,6 +1,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "unit/beside_redis.h"
 
 TestSuite(session_commands, .init = desk_open, .fini = desk_close, .timeout = 60);
@@ -139,4 +140,68 @@ Test(session_commands, an_invalid_time_to_sleep_counts_as_zero)
                      "-ERR unknown subcommand or wrong number of arguments for 'FOO'. Try DEBUG HELP.\r\n");
     client_says(client, "DEBUG HELP\r\n");
     cr_assert_eq(strncmp(client_hears(client), "*5\r\n+DEBUG <subcommand>", 23), 0);
+}
+
+/* ---- With a password ---- */
+
+static struct secret *require_password(void)
+{
+    struct secret *password = desk_sessions()->settings.password = secret_new();
+    secret_set(password, "sesame");
+    return password;
+}
+
+Test(session_commands, a_client_that_must_log_in_gets_the_answers_of_redis)
+{
+    static const char *const LINES[] = {
+        "PING\r\nGET a\r\nSET a 1\r\nINFO\r\nCOMMAND\r\nSUBSCRIBE a\r\nEVAL 'return 1' 0\r\nCLIENT REPLY OFF\r\n",
+        "NOSUCH a\r\nGET\r\nCONFIG NOSUCH\r\nCONFIG GET requirepass\r\n",
+        "WATCH a\r\nMULTI\r\nSET a 1\r\nEXEC\r\nDISCARD\r\nEXEC a\r\nAUTH sesame\r\nEXEC\r\n",
+        "AUTH\r\nAUTH ''\r\nAUTH sesam\r\nAUTH Sesame\r\nAUTH \"sesame\\x00\"\r\nAUTH a b c\r\nPING\r\n",
+        "AUTH other sesame\r\nAUTH DEFAULT sesame\r\nPING\r\nAUTH default sesame\r\nPING\r\n",
+        "RESET\r\nAUTH sesame\r\nAUTH wrong\r\nPING\r\nRESET\r\nPING\r\n",
+        "AUTH sesame\r\nMULTI\r\nRESET\r\nEXEC\r\n",
+        "HELLO\r\nHELLO 3\r\nHELLO 4 AUTH default sesame\r\nHELLO 3 AUTH default wrong\r\nPING\r\n",
+        "HELLO 3\r\nHELLO 3 AUTH sesame\r\nAUTH sesame\r\nCLIENT GETNAME\r\n",
+        "HELLO 3 AUTH default sesame SETNAME a\r\nCLIENT GETNAME\r\n",
+        "HELLO 3 SETNAME a\r\nAUTH sesame\r\nCLIENT GETNAME\r\n",
+        "DEL 1 2 3 4 5 6 7 8 9 10 11\r\n",
+    };
+    struct real_redis redis;
+    real_redis_start(&redis);
+    free(redis_answers(&redis, "CONFIG SET requirepass sesame\r\n"));
+    struct secret *password = require_password();
+    for (size_t i = 0; i < sizeof LINES / sizeof *LINES; i++)
+        assert_same_as_redis(&redis, LINES[i]);
+    cr_assert_str_empty(desk_asked());
+    real_redis_stop(&redis);
+    secret_free(password);
+}
+
+Test(session_commands, only_small_requests_are_read_before_the_login)
+{
+    struct secret *password = require_password();
+    check("*10\r\n$16384\r\n", "");
+    check("*11\r\n", "-ERR Protocol error: unauthenticated multibulk length\r\n");
+    check("*1\r\n$16385\r\n", "-ERR Protocol error: unauthenticated bulk length\r\n");
+    check("AUTH sesame\r\n*11\r\n$16385\r\n", "+OK\r\n");
+    secret_free(password);
+}
+
+Test(session_commands, failed_logins_are_counted_and_logged_once_a_second_without_the_password)
+{
+    struct secret *password = require_password();
+    int64_t began_us = clock_now_us();
+    for (int i = 0; i < 50; i++)
+        desk_answers("AUTH sesame?\r\nHELLO 3 AUTH sesame sesame\r\n");
+    int64_t seconds = (clock_now_us() - began_us) / 1000000;
+    struct client *client = client_open();
+    client_says(client, "AUTH sesame\r\nINFO stats\r\n");
+    desk_status(1, true);
+    cr_assert_not_null(strstr(client_hears(client), "acl_access_denied_auth:100\r\n"));
+    check("AUTH sesame\r\nCONFIG GET requirepass\r\n", "+OK\r\n*2\r\n$11\r\nrequirepass\r\n$8\r\n(hidden)\r\n");
+    int lines = desk_count_lines("Refused the login of client");
+    cr_assert(lines >= 1 && lines <= 1 + seconds);
+    cr_assert_eq(desk_count_lines("sesame"), 0);
+    secret_free(password);
 }

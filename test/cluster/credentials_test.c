@@ -1,0 +1,433 @@
+/* Tests of TLS, passwords and the cluster's secret, with real processes. */
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cluster/load.h"
+#include "cluster/serving.h"
+#include "sockets.h"
+
+#define PATIENT       STEADY ",\"client_timeout_ms\":20000,"
+#define ONLY_PEERS    WITH_TLS(",\"clients\":false")
+#define PASSWORD_FILE ",\"requirepass\":{\"file\":\"password\"}"
+#define SECRET        "sesame, and long enough"
+#define OTHER_SECRET  "sesame, but another one"
+#define WRONGPASS     "-WRONGPASS invalid username-password pair or user is disabled.\r\n"
+#define LARGE_BYTES   1000000
+
+/* Edits for cluster_make_certificates(). */
+#define EXPIRED                                                                                                        \
+    REMAKE("$new", "serverAuth", "IP:127.0.0.1")                                                                       \
+    " -addext authorityKeyIdentifier=none; "                                                                           \
+    "openssl x509 -in node1.crt -CA ca.crt -CAkey ca.key -days 0 -out new; mv new node1.crt"
+#define REMAKE(Command, Purpose, Host)                                                                                 \
+    "$a " Command " -subj /CN=127.0.0.1 -keyout node1.key -out node1.crt -addext extendedKeyUsage=" Purpose            \
+    " -addext subjectAltName=" Host
+
+static struct cluster *cluster;
+
+/* ---- Nodes ---- */
+
+static void write_file(const char *name, const char *text)
+{
+    char path[CLUSTER_PATH_MAX];
+    cluster_path(cluster, name, path);
+    FILE *file = fopen(path, "w");
+    cr_assert(file != NULL && fputs(text, file) >= 0 && fclose(file) == 0);
+}
+
+static void prepare(int count, const char *settings)
+{
+    cluster = serving_new(count, settings);
+    cluster_make_certificates(cluster, NULL);
+    write_file("password", "sesame\n");
+}
+
+static void start(int count, const char *settings)
+{
+    prepare(count, settings);
+    for (int id = 1; id <= count; id++)
+        cluster_start_node(cluster, id, NULL);
+    cluster_settle(cluster);
+}
+
+static void finish(void)
+{
+    for (int id = 1; id <= cluster->count; id++)
+        cluster_assert_never(cluster, id, "sesame");
+    cluster_free(cluster);
+}
+
+static const char *hang_up(int id, const char *event)
+{
+    process_signal(&cluster_node(cluster, id)->process, SIGHUP);
+    return cluster_expect(cluster, id, "%s", event);
+}
+
+/* ---- Clients with TLS ---- */
+
+static SSL_CTX *client_context(int version, const char *name)
+{
+    char path[CLUSTER_PATH_MAX];
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    SSL_CTX_set_security_level(context, 0); /* allows old versions */
+    cr_assert(SSL_CTX_set_min_proto_version(context, version) && SSL_CTX_set_max_proto_version(context, version));
+    cluster_path(cluster, "ca.crt", path);
+    cr_assert(SSL_CTX_load_verify_file(context, path));
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
+    if (name == NULL)
+        return context;
+    snprintf(path, sizeof path, "%s/%s.crt", cluster->folder, name);
+    cr_assert(SSL_CTX_use_certificate_chain_file(context, path));
+    snprintf(path, sizeof path, "%s/%s.key", cluster->folder, name);
+    cr_assert(SSL_CTX_use_PrivateKey_file(context, path, SSL_FILETYPE_PEM));
+    return context;
+}
+
+static int call_plain(int id)
+{
+    return plain_connect((uint16_t)cluster_node(cluster, id)->client_port);
+}
+
+/* Connects to a node. The first read or write makes the handshake. name: of the client's certificate, or NULL. */
+static SSL *call_with(int id, int version, const char *name)
+{
+    const struct timeval patience = {.tv_sec = WAIT_MS / 1000};
+    int fd = call_plain(id);
+    cr_assert_eq(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience), 0);
+    cr_assert_eq(setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience), 0);
+    SSL_CTX *context = client_context(version, name);
+    SSL *client = SSL_new(context);
+    SSL_CTX_free(context);
+    BIO *bio = BIO_new_socket(fd, BIO_CLOSE);
+    SSL_set_bio(client, bio, bio);
+    SSL_set_connect_state(client);
+    return client;
+}
+
+static SSL *call(int id)
+{
+    return call_with(id, TLS1_3_VERSION, NULL);
+}
+
+static void say(SSL *client, const char *text)
+{
+    cr_assert_eq(SSL_write(client, text, (int)strlen(text)), (int)strlen(text));
+}
+
+static void hear(SSL *client, const char *expected)
+{
+    char part[4096];
+    for (size_t left = strlen(expected), got = 0; left > 0; left -= got, expected += got) {
+        cr_assert(SSL_read_ex(client, part, left < sizeof part ? left : sizeof part, &got), "no %.80s", expected);
+        cr_assert(memcmp(part, expected, got) == 0, "%.*s is not %.80s", (int)got, part, expected);
+    }
+}
+
+static SSL *ask(SSL *client, const char *request, const char *answer)
+{
+    say(client, request);
+    hear(client, answer);
+    return client;
+}
+
+/* Checks that node 1 refuses a client with this alert, and frees the client. */
+static void assert_alert(SSL *client, int alert)
+{
+    char byte;
+    cr_assert_leq(SSL_read(client, &byte, 1), 0);
+    cr_assert_eq(ERR_GET_REASON(ERR_peek_error()), SSL_AD_REASON_OFFSET + alert);
+    ERR_clear_error();
+    SSL_free(client);
+}
+
+/* ---- The port for clients ---- */
+
+Test(credentials, clients_need_tls_1_2_or_newer)
+{
+    start(1, PATIENT WITH_TLS(""));
+    SSL_free(ask(call_with(1, TLS1_2_VERSION, NULL), "INCR n\r\n", ":1\r\n"));
+    assert_alert(call_with(1, TLS1_1_VERSION, NULL), SSL_AD_PROTOCOL_VERSION);
+    cluster_expect(cluster, 1, "TLS failed: unsupported protocol");
+    assert_answer_of(cluster, 1, "-ERR this port needs TLS", "INCR n");
+    SSL_free(ask(call(1), "INCR n\r\n", ":2\r\n"));
+    finish();
+}
+
+Test(credentials, clients_must_show_a_certificate_of_the_authority_if_the_config_says_so)
+{
+    start(1, PATIENT WITH_TLS(",\"client_certificates\":true"));
+    for (int version = TLS1_2_VERSION; version <= TLS1_3_VERSION; version++)
+        SSL_free(ask(call_with(1, version, "client"), "PING\r\n", "+PONG\r\n"));
+    assert_alert(call(1), SSL_AD_CERTIFICATE_REQUIRED);
+    cluster_make_certificates(cluster, "s/ ca\\./ other./g; s/mailraft-ca/other/");
+    assert_alert(call_with(1, TLS1_3_VERSION, "client"), SSL_AD_UNKNOWN_CA);
+    cluster_expect(cluster, 1, "its certificate is not valid");
+    finish();
+}
+
+/* Returns a large bulk string, in which a lost or repeated record would show. */
+static const char *large_value(void)
+{
+    static char value[LARGE_BYTES + 32];
+    char *at = value + sprintf(value, "$%d\r\n", LARGE_BYTES);
+    for (int i = 0; i < LARGE_BYTES / 10; i++)
+        at += sprintf(at, "%10d", i);
+    strcpy(at, "\r\n");
+    return value;
+}
+
+/* Sends each request in a record of its own, but all in few packets. OpenSSL then reads many records at once, and
+ * epoll does not report those that it holds. */
+static void say_often(SSL *client, const char *request, int count)
+{
+    cr_assert_eq(setsockopt(SSL_get_fd(client), IPPROTO_TCP, TCP_CORK, &(int){1}, sizeof(int)), 0);
+    for (int i = 0; i < count; i++)
+        say(client, request);
+    cr_assert_eq(setsockopt(SSL_get_fd(client), IPPROTO_TCP, TCP_CORK, &(int){0}, sizeof(int)), 0);
+}
+
+Test(credentials, a_client_that_reads_late_gets_all_answers_even_if_it_has_closed_its_end)
+{
+    enum { STAYS, NOTIFIES, SHUTS_DOWN, READS = 8, ADDITIONS = 1500 };
+    start(2, PATIENT WITH_TLS(""));
+    int follower = 3 - cluster->leader, sum = 0;
+    const char *value = large_value();
+    SSL *other = call(follower);
+    say(other, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n");
+    ask(other, value, "+OK\r\n");
+    for (int end = STAYS; end <= SHUTS_DOWN; end++) {
+        SSL *client = ask(call(follower), "PING\r\n", "+PONG\r\n");
+        say_often(client, "GET k\r\n", READS);
+        say_often(client, "INCR n\r\n", ADDITIONS);
+        if (end != STAYS)
+            cr_assert_eq(end == NOTIFIES ? SSL_shutdown(client) : shutdown(SSL_get_fd(client), SHUT_WR), 0);
+        for (int i = 0; i < READS; i++) /* meanwhile the first client's socket fills */
+            ask(other, "GET k\r\n", value);
+        for (int i = 0; i < READS; i++)
+            hear(client, value);
+        char answer[16];
+        for (int i = 0; i < ADDITIONS; i++) {
+            snprintf(answer, sizeof answer, ":%d\r\n", ++sum);
+            hear(client, answer);
+        }
+        if (end != STAYS)
+            cr_assert_eq(SSL_get_error(client, SSL_read(client, answer, 1)), SSL_ERROR_ZERO_RETURN);
+        SSL_free(client);
+    }
+    SSL_free(other);
+    finish();
+}
+
+Test(credentials, strangers_give_way_when_the_connections_run_out)
+{
+    start(1, PATIENT WITH_TLS("") PASSWORD_FILE ",\"max_clients\":3");
+    SSL *clients[3] = {ask(call(1), "AUTH sesame\r\n", "+OK\r\n")};
+    int silent = call_plain(1);
+    SSL *guessing = ask(call(1), "AUTH sesame?\r\n", WRONGPASS);
+    for (int i = 1; i < 3; i++) {
+        clients[i] = ask(call(1), "AUTH sesame\r\n", "+OK\r\n");
+        await_close(i == 1 ? silent : SSL_get_fd(guessing));
+    }
+    close(call_plain(1));
+    cluster_expect(cluster, 1, "3 clients are connected, the maximum");
+    for (int i = 0; i < 3; i++)
+        SSL_free(ask(clients[i], "PING\r\n", "+PONG\r\n"));
+    SSL_free(guessing);
+    close(silent);
+    finish();
+}
+
+/* ---- The port for peers ---- */
+
+#define NOT_VALID "its certificate is not valid: "
+#define REFUSES   "it refuses our certificate"
+
+static const struct misfit { /* node 1. Node 2 has a valid certificate and SECRET */
+    const char *edit, *settings, *secret;
+    const char *reasons[2]; /* that nodes 1 and 2 log */
+} MISFITS[] = {
+    {REMAKE("$signed", "serverAuth", "IP:127.0.0.2"),
+     ONLY_PEERS,
+     SECRET,
+     {REFUSES ", which does not name the host", "its certificate does not name 127.0.0.1, the host of member 1"}},
+    {EXPIRED, ONLY_PEERS, SECRET, {REFUSES, NOT_VALID "certificate has expired"}},
+    {REMAKE("$new", "serverAuth", "IP:127.0.0.1"), ONLY_PEERS, SECRET, {REFUSES, NOT_VALID "self-signed"}},
+    {REMAKE("$signed", "clientAuth", "IP:127.0.0.1"), ONLY_PEERS, SECRET, {REFUSES, "certificate purpose"}},
+    {NULL, ONLY_PEERS, OTHER_SECRET, {"it has another cluster.secret", "it has another cluster.secret"}},
+    {NULL, ONLY_PEERS, NULL, {"it has a cluster.secret, and this node has none", "it has no cluster.secret"}},
+    {NULL, NULL, SECRET, {"it needs TLS, and this node does not", "it does not use TLS, and this node needs it"}},
+};
+
+/* Waits for a line with this event and reason, wherever it is in the node's log. */
+static void await_reason(int id, const char *event, const char *reason)
+{
+    int64_t deadline_ms = process_now_ms() + PROCESS_WAIT_MS;
+    cluster_node(cluster, id)->process.printed[0].seen = 0;
+    while (strstr(cluster_expect(cluster, id, "%s", reason), event) == NULL)
+        cr_assert_lt(process_now_ms(), deadline_ms, "node %d never said: %s: %s", id, event, reason);
+}
+
+Test(credentials, a_peer_with_wrong_credentials_is_refused_and_both_ends_say_why)
+{
+    for (const struct misfit *each = MISFITS; each < MISFITS + sizeof MISFITS / sizeof *MISFITS; each++) {
+        cluster = cluster_new(2, NULL);
+        cluster_make_certificates(cluster, each->edit);
+        for (int id = 1; id <= 2; id++) {
+            cluster->secret = id == 1 ? each->secret : SECRET;
+            cluster_write_config_of(cluster, id, id == 1 ? each->settings : ONLY_PEERS);
+            cluster_start_node(cluster, id, NULL);
+        }
+        bool plain = each->settings == NULL;
+        await_reason(1, "Can't reach 2", each->reasons[0]);
+        await_reason(2, "Refused a connection", each->reasons[1]);
+        await_reason(2, "Can't reach 1", plain ? "TLS handshake" : each->reasons[1]);
+        await_reason(1, "Refused a connection", plain ? "this node has no certificate" : each->reasons[0]);
+        for (int id = 1; id <= 2; id++)
+            cluster_assert_never(cluster, id, "Connected to");
+        finish();
+    }
+}
+
+/* The clients of the load know no TLS, so the last step leaves their port open. */
+Test(credentials, three_rolling_steps_lead_from_plain_connections_to_tls_while_clients_write)
+{
+    static const char *const STEPS[] = {PATIENT WITH_TLS(",\"peers\":false,\"optional\":true"),
+                                        PATIENT WITH_TLS(",\"optional\":true"), PATIENT ONLY_PEERS};
+    start(3, STEADY);
+    struct load *load = load_start(cluster, 3);
+    for (int step = 0; step < 3; step++)
+        for (int id = 1; id <= 3; id++) {
+            cluster_stop(cluster, id);
+            load_await(load, 3); /* the other two need each other now */
+            cluster_write_config_of(cluster, id, STEPS[step]);
+            cluster_start_node(cluster, id, NULL);
+            cluster_settle(cluster);
+            SSL_free(ask(call(id), "EXISTS nothing\r\n", ":0\r\n"));
+        }
+    load_end(load, 1);
+    finish();
+}
+
+Test(credentials, a_new_member_gets_a_snapshot_over_tls)
+{
+    prepare(2, NULL);
+    cluster->secret = SECRET;
+    for (int id = 1; id <= 2; id++) {
+        cluster->listed = id;
+        cluster_write_config_of(cluster, id, PATIENT ONLY_PEERS ",\"segment_bytes\":65536,\"log_keep_bytes\":0");
+    }
+    cluster_start_node(cluster, 1, NULL);
+    cluster_settle(cluster);
+    for (int i = 0; i < 40; i++)
+        assert_answer_of(cluster, 1, "OK", "SET k%d %020000d", i, i);
+    assert_answer_of(cluster, 1, "OK", "SAVE");
+    cluster_start_node(cluster, 2, NULL);
+    cluster_expect(cluster, 1, "Node 2 is connected, but is not a member");
+    assert_answer_of(cluster, 1, "OK", "RAFT ADD 2");
+    cluster_expect(cluster, 2, "Got a snapshot of the leader");
+    assert_answer_of(cluster, 1, "OK", "RAFT TRANSFER 2");
+    assert_answer_of(cluster, 2, "40", "DBSIZE");
+    finish();
+}
+
+/* ---- Renewing ---- */
+
+Test(credentials, sighup_replaces_all_credentials_and_closes_no_connection)
+{
+    static const char SETTINGS[] = PATIENT WITH_TLS("") PASSWORD_FILE;
+    start(2, SETTINGS);
+    int leader = cluster->leader, follower = 3 - leader;
+    SSL *client = ask(call(follower), "AUTH sesame\r\nINCR n\r\n", "+OK\r\n:1\r\n");
+    cluster_make_certificates(cluster, NULL);
+    write_file("password", "new-sesame\r\n");
+    for (int round = 0; round < 2; round++) {
+        cluster->secret = round == 0 ? SECRET : OTHER_SECRET;
+        cluster_write_configs(cluster, SETTINGS);
+        for (int id = 1; id <= 2; id++)
+            hang_up(id, "Reloaded the credentials certificate=1 password=1 secret=1");
+    }
+    SSL_free(ask(client, "INCR n\r\n", ":2\r\n"));
+    SSL_free(ask(call(leader), "AUTH sesame\r\nAUTH new-sesame\r\n", WRONGPASS "+OK\r\n"));
+    for (int id = 1; id <= 2; id++)
+        cluster_assert_never(cluster, id, "Lost connection");
+    cluster_stop(cluster, follower);
+    cluster_start_node(cluster, follower, NULL);
+    cluster_settle(cluster);
+    SSL_free(ask(call(follower), "AUTH new-sesame\r\nGET n\r\n", "+OK\r\n$1\r\n2\r\n"));
+    finish();
+}
+
+static void assert_kept(const char *reason)
+{
+    const char *line = hang_up(1, "Kept the old credentials: ");
+    cr_assert_not_null(strstr(line, reason), "%s", line);
+}
+
+static void assert_no_start(const char *reason)
+{
+    char path[CLUSTER_PATH_MAX];
+    struct process check = {0};
+    cluster_path(cluster, "node1.json", path);
+    process_start(&check, "check", (const char *[]){getenv("MAILRAFTD"), "--check", path, NULL}, NULL);
+    cr_assert_null(strstr(process_expect_error(&check, reason), "sesame"));
+    cr_assert_eq(process_await_end(&check), 2);
+    process_fini(&check);
+}
+
+Test(credentials, a_wrong_file_prevents_a_start_and_changes_nothing_in_a_running_node)
+{
+    /* Each file is read before those above it, so its error hides theirs. */
+    static const char *const WRONG[][3] = {
+        {"ca.crt", "", "ca.crt must hold certificates in PEM"},
+        {"node1.key", "sesame", "node1.key must hold the certificate's key"},
+        {"node1.crt", "", "node1.crt must hold a certificate in PEM"},
+        {"password", "\n", "password must hold one line of 1 to 512 bytes"},
+        {"password", "sesame\nsesame\n", "password must hold one line of 1 to 512 bytes"},
+        {"node1.json", "{\"requirepass\":\"sesame\"", "the file ends"},
+    };
+    start(1, WITH_TLS("") PASSWORD_FILE);
+    SSL *client = call(1); /* it trusts only the first authority, and makes its handshake at the end */
+    write_file("password", "new-sesame");
+    cluster_make_certificates(cluster, EXPIRED);
+    assert_kept("node1.crt has expired");
+    cluster_make_certificates(cluster, "$a cp client.key node1.key");
+    assert_kept("key values mismatch");
+    cluster_make_certificates(cluster, NULL);
+    cluster_write_configs(cluster, WITH_TLS(""));
+    assert_kept("removing requirepass or cluster.secret needs a restart");
+    cluster_write_configs(cluster, ONLY_PEERS PASSWORD_FILE);
+    assert_kept("only the files of tls can change");
+    cluster_write_configs(cluster, "\"requirepass\":{\"file\":\"missing\"}");
+    assert_no_start("No such file");
+    cluster_write_configs(cluster, WITH_TLS("") PASSWORD_FILE);
+    for (size_t i = 0; i < sizeof WRONG / sizeof *WRONG; i++) {
+        write_file(WRONG[i][0], WRONG[i][1]);
+        assert_kept(WRONG[i][2]);
+        assert_no_start(WRONG[i][2]);
+    }
+    SSL_free(ask(client, "AUTH sesame\r\n", "+OK\r\n"));
+    finish();
+}
+
+Test(credentials, info_and_the_log_tell_when_the_certificate_expires)
+{
+    static const int DAYS[] = {30, 7, 1};
+    prepare(1, ONLY_PEERS);
+    cluster_make_certificates(cluster, EXPIRED);
+    cluster_start_node(cluster, 1, NULL);
+    cluster_expect(cluster, 1, "The certificate has expired expires=");
+    cluster_settle(cluster);
+    for (int i = 0; i < 3; i++) {
+        char edit[32];
+        snprintf(edit, sizeof edit, "s/ 365 / %d /", DAYS[i]);
+        cluster_make_certificates(cluster, edit);
+        cr_assert_eq(line_number(hang_up(1, "The certificate expires soon"), "within_days"), (uint64_t)DAYS[i]);
+        const char *field = strstr(serving_ask_node(cluster, 1, "INFO server"), "tls_cert_expires_in_seconds:");
+        cr_assert_not_null(field);
+        cr_assert_eq((atol(strchr(field, ':') + 1) + 1800) / 3600, DAYS[i] * 24);
+    }
+    finish();
+}
