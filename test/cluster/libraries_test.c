@@ -1,5 +1,6 @@
 /* Tests with libraries that use scripts for locks and limits. Two workers (cluster/clients/worker.*) compete for one
  * lock or counter while the leader is killed. Each is connected to another follower, and works until its input ends.
+ * All use TLS and a password, as serving_start_guarded() describes.
  *
  * Counters:  a worker prints "got N" with the count that the library has returned, or "uncertain" if the outcome of the
  *            call is unknown. No command is sent twice.
@@ -115,7 +116,7 @@ static void run(const struct language *language, const char *library, void (*jud
 {
     static struct contest contest;
     skip_without(language, library);
-    struct cluster *cluster = serving_start(WORKERS + 1, STEADY);
+    struct cluster *cluster = serving_start_guarded(WORKERS + 1);
     int leader = cluster_settle(cluster);
     cluster_path(cluster, "witness", contest.witness);
     for (int i = 0; i < WORKERS; i++) {

@@ -129,6 +129,20 @@ Test(real_clients, redis_benchmark_runs_through_every_node)
     cluster_free(cluster);
 }
 
+/* ---- hiredis, which has no TLS in version 0.14 ---- */
+
+Test(real_clients, hiredis_logs_in)
+{
+    struct cluster *cluster = serving_new(1, "\"requirepass\":\"sesame\"");
+    cluster_start_node(cluster, 1, NULL);
+    redisContext *context = serving_connect(cluster, cluster_settle(cluster));
+    assert_answer(context, "-NOAUTH Authentication required.", "ECHO a");
+    assert_answer(context, "OK", "AUTH sesame");
+    assert_answer(context, "\"a\"", "ECHO a");
+    redisFree(context);
+    cluster_free(cluster);
+}
+
 /* ---- Libraries ---- */
 
 /* How to start a library's program. The words plain or sentinel, the cluster's name and the ports follow. */
@@ -195,16 +209,6 @@ static void await_rounds(struct process *process, long more)
     process_expect(process, text);
 }
 
-/* Returns the number that a key holds in a database. */
-static long number_in(struct cluster *cluster, int database, const char *key)
-{
-    redisContext *context = serving_connect(cluster, cluster_settle(cluster));
-    assert_answer(context, "OK", "SELECT %d", database);
-    long number = strtol(serving_ask(context, "GET %s", key) + 1, NULL, 10); /* "12", with the quotes */
-    redisFree(context);
-    return number;
-}
-
 /* Ends the program, and compares its results with the data in the cluster. */
 static void library_end(struct process *process, const struct library *library, const char *mode,
                         struct cluster *cluster)
@@ -216,7 +220,7 @@ static void library_end(struct process *process, const struct library *library, 
     cr_assert_eq(sscanf(line, "done rounds=%ld acked=%ld uncertain=%ld", &done, &acked, &uncertain), 3, "%s", line);
     cr_assert_eq(process_await_end(process), 0, "%s", printed(process, 1));
     snprintf(key, sizeof(key), "%s:%s:count", library->name, mode);
-    long count = number_in(cluster, strcmp(mode, "plain") == 0 ? 1 : 0, key);
+    long count = serving_cli(cluster, strcmp(mode, "plain") == 0 ? "1" : "0", "GET", key);
     cr_assert_geq(count, acked, "%s was told of %ld additions, and %ld are there", library->name, acked, count);
     cr_assert(library->repeats || count <= acked + uncertain, "%s counted %ld; acknowledged %ld, uncertain %ld",
               library->name, count, acked, uncertain);
@@ -224,9 +228,8 @@ static void library_end(struct process *process, const struct library *library, 
 }
 
 /* The program is connected to a follower while the leader is killed. */
-static void run_plain(const struct library *library)
+static void run_at_follower(const struct library *library, struct cluster *cluster)
 {
-    struct cluster *cluster = serving_start(3, STEADY);
     struct process process = {0};
     int leader = cluster_settle(cluster);
     library_start(&process, library, "plain", cluster, (const int[]){leader % 3 + 1, 0});
@@ -237,10 +240,21 @@ static void run_plain(const struct library *library)
     cluster_free(cluster);
 }
 
-/* The program asks the nodes for the leader, connects to it, and the leader is killed. */
+static void run_plain(const struct library *library)
+{
+    run_at_follower(library, serving_start(3, STEADY));
+}
+
+/* Libraries without a mode for Sentinels try TLS and a password here. */
+static void run_guarded(const struct library *library)
+{
+    run_at_follower(library, serving_start_guarded(3));
+}
+
+/* The program asks the nodes for the leader, connects to it, and the leader is killed. It needs TLS and a password. */
 static void run_sentinel(const struct library *library)
 {
-    struct cluster *cluster = serving_start(3, STEADY);
+    struct cluster *cluster = serving_start_guarded(3);
     struct process process = {0};
     for (int round = 0; round < 2; round++) {
         int leader = cluster_settle(cluster);
@@ -314,8 +328,8 @@ Test(real_clients, redis_py_leaves_a_leader_that_is_cut_off)
 NODE_TEST(ioredis_4_goes_on_when_the_leader_is_killed, "ioredis-4", run_plain);
 NODE_TEST(ioredis_5_goes_on_when_the_leader_is_killed, "ioredis-5", run_plain);
 NODE_TEST(ioredis_6_goes_on_when_the_leader_is_killed, "ioredis-6", run_plain);
-NODE_TEST(node_redis_3_goes_on_when_the_leader_is_killed, "redis-3", run_plain);
-NODE_TEST(node_redis_4_goes_on_when_the_leader_is_killed, "redis-4", run_plain);
+NODE_TEST(node_redis_3_goes_on_when_the_leader_is_killed, "redis-3", run_guarded);
+NODE_TEST(node_redis_4_goes_on_when_the_leader_is_killed, "redis-4", run_guarded);
 NODE_TEST(node_redis_5_goes_on_when_the_leader_is_killed, "redis-5", run_plain);
 NODE_TEST(node_redis_6_goes_on_when_the_leader_is_killed, "redis-6", run_plain);
 

@@ -9,6 +9,7 @@
 #include "check.h"
 
 #define ANSWER_SHOWN_MAX 4000
+#define PASSWORD         "sesame"
 
 /* ---- Nodes ---- */
 
@@ -30,7 +31,35 @@ struct cluster *serving_start(int count, const char *settings)
     return cluster;
 }
 
+struct cluster *serving_start_guarded(int count)
+{
+    char authority[CLUSTER_PATH_MAX];
+    struct cluster *cluster = serving_new(count, STEADY ",\"requirepass\":\"" PASSWORD "\"," WITH_TLS(""));
+    cluster_make_certificates(cluster, NULL);
+    cluster_path(cluster, "ca.crt", authority);
+    setenv("SSL_CERT_FILE", authority, 1); /* each test is a process of its own */
+    setenv("REDISCLI_AUTH", PASSWORD, 1);
+    for (int id = 1; id <= count; id++)
+        cluster_start_node(cluster, id, NULL);
+    cr_assert_eq(serving_cli(cluster, "0", "INCR", "began"), 1);
+    return cluster;
+}
+
 /* ---- Connections ---- */
+
+long serving_cli(struct cluster *cluster, const char *database, const char *command, const char *key)
+{
+    char url[64];
+    snprintf(url, sizeof(url), "%s://127.0.0.1:%d/%s", getenv("REDISCLI_AUTH") != NULL ? "rediss" : "redis",
+             cluster_node(cluster, cluster_settle(cluster))->client_port, database);
+    struct process cli = {0};
+    process_start(&cli, "redis-cli", (const char *[]){"redis-cli", "-e", "-u", url, command, key, NULL}, NULL);
+    int status = process_await_end(&cli);
+    cr_assert_eq(status, 0, "%s", cli.printed[1].text);
+    long number = strtol(cli.printed[0].text, NULL, 10);
+    process_fini(&cli);
+    return number;
+}
 
 redisContext *serving_connect(struct cluster *cluster, int id)
 {

@@ -14,6 +14,14 @@ struct cluster *serving_new(int count, const char *settings);
 /* Also starts the nodes, and waits until they have executed a first command. */
 struct cluster *serving_start(int count, const char *settings);
 
+/* Does the same with nodes that need TLS and a password. Programs that the test starts afterwards find the authority in
+ * $SSL_CERT_FILE, and the password in $REDISCLI_AUTH. Only serving_cli() reaches these nodes, because hiredis 0.14 has
+ * no TLS. */
+struct cluster *serving_start_guarded(int count);
+
+/* Sends a command to the leader with redis-cli, and returns the number in the answer. */
+long serving_cli(struct cluster *cluster, const char *database, const char *command, const char *key);
+
 redisContext *serving_connect(struct cluster *cluster, int id);
 
 /* Returns a reply as text: OK, 5, "bulk", nil, -ERR words, or [1, "a", nil]. The text is valid until the next call. */

@@ -9,14 +9,19 @@
 // FOLDER has node_modules. LIBRARY is the name of a package there, such as ioredis-5. With "plain", the client connects
 // to the first port, and uses database 1. With "sentinel", it asks the nodes at all ports for the leader. The first
 // line of output is "state: ready", or the reason why the library cannot run here.
+//
+// If $REDISCLI_AUTH has a password, the client logs in, and uses TLS with the authority in $SSL_CERT_FILE.
 'use strict';
 
 const assert = require('assert');
+const fs = require('fs');
 const path = require('path');
 const { promisify } = require('util');
 
 const [folder, library, mode, name, ...ports] = process.argv.slice(2);
 const nodes = ports.map((port) => ({ host: '127.0.0.1', port: Number(port) }));
+const password = process.env.REDISCLI_AUTH;
+const tls = password && { ca: fs.readFileSync(process.env.SSL_CERT_FILE) };
 
 function load() {
     const place = path.resolve(folder, 'node_modules', library);
@@ -34,7 +39,9 @@ function load() {
 function silent() {} // commands report the same errors
 
 async function connectIoredis(Redis) {
-    const client = mode === 'sentinel' ? new Redis({ sentinels: nodes, name }) : new Redis({ ...nodes[0], db: 1 });
+    const guard = password && { password, tls, sentinelPassword: password, sentinelTLS: tls };
+    const place = mode === 'sentinel' ? { sentinels: nodes, name } : { ...nodes[0], db: 1 };
+    const client = new Redis({ ...place, ...guard, enableTLSForSentinelMode: Boolean(tls) });
     client.on('error', silent);
     return {
         set: (key, value) => client.set(key, value),
@@ -49,7 +56,7 @@ async function connectIoredis(Redis) {
 }
 
 function connectRedis3(redis) {
-    const client = redis.createClient({ ...nodes[0], db: 1, retry_strategy: () => 50 });
+    const client = redis.createClient({ ...nodes[0], db: 1, password, tls, retry_strategy: () => 50 });
     client.on('error', silent);
     const call = (verb, ...rest) => promisify(client[verb]).call(client, ...rest);
     return {
@@ -65,10 +72,12 @@ function connectRedis3(redis) {
 }
 
 async function connectRedis(redis) {
+    const options = (node) => ({ password, socket: { ...node, ...tls, tls: Boolean(tls) } });
+    const guard = { nodeClientOptions: options(), sentinelClientOptions: options() };
     const client =
         mode === 'sentinel'
-            ? redis.createSentinel({ name, sentinelRootNodes: nodes })
-            : redis.createClient({ socket: nodes[0], database: 1 });
+            ? redis.createSentinel({ name, sentinelRootNodes: nodes, ...guard })
+            : redis.createClient({ ...options(nodes[0]), database: 1 });
     client.on('error', silent);
     await client.connect();
     return {

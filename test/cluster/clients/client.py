@@ -4,6 +4,7 @@ commands in one pipeline.
 
 The library is Debian's python3-redis, so Debian's own Python must run this file."""
 
+import os
 import select
 import sys
 import time
@@ -20,10 +21,12 @@ told = {"rounds": 0, "acked": 0, "uncertain": 0}
 
 
 def connect():
+    password = os.environ.get("REDISCLI_AUTH")
+    guard = {"password": password, "ssl": True} if password else {}
     if mode == "sentinel":
-        sentinel = redis.sentinel.Sentinel([("127.0.0.1", int(port)) for port in ports])
-        return sentinel.master_for(name, decode_responses=True)
-    return redis.Redis(port=int(ports[0]), db=1, decode_responses=True)
+        sentinel = redis.sentinel.Sentinel([("127.0.0.1", int(port)) for port in ports], sentinel_kwargs=guard)
+        return sentinel.master_for(name, decode_responses=True, **guard)
+    return redis.Redis(port=int(ports[0]), db=1, decode_responses=True, **guard)
 
 
 def not_executed(error):

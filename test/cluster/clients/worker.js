@@ -13,9 +13,10 @@ const LIMIT = 30;
 const [library, port, witness] = process.argv.slice(2);
 const load = (name) => require('module').createRequire(path.resolve(process.env.CLIENTS, 'package.json'))(name);
 const Redis = load('ioredis-5');
+const guard = { password: process.env.REDISCLI_AUTH, tls: { ca: fs.readFileSync(process.env.SSL_CERT_FILE) } };
 
 // The client must not send a command again, because it might count twice.
-const client = new Redis({ host: '127.0.0.1', port: Number(port), maxRetriesPerRequest: 0 });
+const client = new Redis({ host: '127.0.0.1', port: Number(port), maxRetriesPerRequest: 0, ...guard });
 client.on('error', () => {}); // commands report the same errors
 
 // Ends the program unless a failover or the other holder explains the error.

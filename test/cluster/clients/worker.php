@@ -9,9 +9,11 @@ const TRUSTED_SECONDS = 2;
 // Tells the sessions where the server is, and returns another connection to it.
 function connect(int $port): Redis
 {
-    ini_set('session.save_path', "tcp://127.0.0.1:$port");
+    $password = getenv('REDISCLI_AUTH');
+    ini_set('session.save_path', "tls://127.0.0.1:$port?auth=$password");
     $client = new Redis();
-    $client->connect('127.0.0.1', $port);
+    $client->connect('tls://127.0.0.1', $port);
+    $client->auth($password);
     return $client;
 }
 

@@ -2,6 +2,7 @@
 
 The libraries are Debian's, so Debian's own Python must run this file."""
 
+import os
 import random
 import select
 import sys
@@ -13,7 +14,7 @@ LEASE_SECONDS = 3
 TRUSTED_SECONDS = 2
 
 library, port, witness = sys.argv[1:]
-url = f"redis://127.0.0.1:{port}/0"  # for all connections
+url = f"rediss://:{os.environ['REDISCLI_AUTH']}@127.0.0.1:{port}/0"  # for all connections
 client = redis.Redis.from_url(url)
 
 
