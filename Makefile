@@ -61,7 +61,7 @@ RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev lib
                  protobuf-c-compiler libxxhash-dev libsodium-dev libjudy-dev liblua5.1-0-dev lua-cjson-dev libmd-dev \
                  libssl-dev util-linux
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm \
-                  python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl
+                  python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-14-dev openssl
 BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2-client openssl
 
@@ -128,9 +128,11 @@ test-cluster: programs $(B)/cluster $(B)/counterd $(B)/old/mailraftd $(B)/wrong/
 	    $(if $(FILTER),--filter '$(FILTER)')
 
 # TEST_CHAOS_SECONDS limits the time with faults. Start and final checks take some more seconds.
+# TEST_CHAOS_TLS=1 draws only seeds with TLS, and 0 only those without.
 test-chaos: $(B)/chaos $(PROGRAMS) $(B)/preload.so
 	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay PRELOAD=$(B)/preload.so \
-	    test/run "chaos" $(B)/chaos.log $(B)/chaos --seconds $(TEST_CHAOS_SECONDS) --keep $(B)/chaos-kept
+	    test/run "chaos" $(B)/chaos.log $(B)/chaos --seconds $(TEST_CHAOS_SECONDS) --keep $(B)/chaos-kept \
+	    $(addprefix --tls ,$(TEST_CHAOS_TLS))
 
 chaos:
 	@bin/install-packages $(TEST_PACKAGES)
@@ -180,7 +182,7 @@ $(B)/cluster: $(call objects,$(CLUSTER_TESTS)) $(LIBRARY) $(CHECK_O)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) $(CHECK_L) -lhiredis
 
 $(B)/chaos: $(CHAOS_O)
-	$(CC) $(LDFLAGS) -o $@ $^ -lxxhash -lhiredis
+	$(CC) $(LDFLAGS) -o $@ $^ -lxxhash -lhiredis -lssl -lcrypto
 
 $(B)/chaos_parts/%.o: %.c $(B)/flags
 	@mkdir -p $(@D)

@@ -4,6 +4,8 @@
 #include <errno.h>
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdarg.h>
@@ -74,6 +76,7 @@ struct client {
     unsigned number;
     int node;
     redisContext *context; /* NULL: not connected */
+    SSL *ssl;              /* NULL: plain. Otherwise we move the bytes for hiredis, which has no TLS */
     bool connecting, unsent;
     int64_t act_at_us; /* next time to connect or to make calls; while connecting: the deadline */
     int64_t patience_us, patient_until_us;
@@ -94,6 +97,7 @@ struct crowd {
     const struct cluster *cluster;
     struct dice dice;
     int slowness;
+    SSL_CTX *tls; /* NULL: plain */
     int64_t began_us;
     pthread_t thread;
     bool started;
@@ -599,6 +603,8 @@ static void hang_up(struct client *client, unsigned long *sum)
     }
     client->awaited_count = 0;
     memset(client->last, 0, sizeof(client->last));
+    SSL_free(client->ssl);
+    client->ssl = NULL;
     redisFree(client->context);
     client->context = NULL;
     client->act_at_us = now_us(client->crowd) + dice_between(&client->crowd->dice, 0, RETRY_US_MAX);
@@ -622,14 +628,56 @@ static void dial(struct client *client)
         hang_up(client, &crowd->sums.broken);
 }
 
+/* Returns whether a call of OpenSSL has succeeded, or only has to wait. */
+static bool goes_on(const struct client *client, int returned)
+{
+    int error = SSL_get_error(client->ssl, returned);
+    ERR_clear_error();
+    return error == SSL_ERROR_NONE || error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE;
+}
+
+static bool shake_hands(struct client *client)
+{
+    if (client->ssl == NULL) {
+        client->ssl = SSL_new(client->crowd->tls);
+        SSL_set_fd(client->ssl, client->context->fd);
+        SSL_set_mode(client->ssl, SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+    }
+    return goes_on(client, SSL_connect(client->ssl));
+}
+
+static bool write_buffer(struct client *client, int *done)
+{
+    if (client->ssl == NULL)
+        return redisBufferWrite(client->context, done) == REDIS_OK;
+    int size = (int)sdslen(client->context->obuf), written = SSL_write(client->ssl, client->context->obuf, size);
+    *done = written == size;
+    if (*done)
+        sdsclear(client->context->obuf);
+    return *done || goes_on(client, written);
+}
+
+static bool read_buffer(struct client *client)
+{
+    if (client->ssl == NULL)
+        return redisBufferRead(client->context) == REDIS_OK;
+    char record[SSL3_RT_MAX_PLAIN_LENGTH];
+    int size = SSL_read(client->ssl, record, sizeof(record));
+    return size > 0 ? redisReaderFeed(client->context->reader, record, (size_t)size) == REDIS_OK
+                    : goes_on(client, size);
+}
+
 static void end_connecting(struct client *client)
 {
     int error = 0;
     socklen_t size = sizeof(error);
-    if (getsockopt(client->context->fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0 || error != 0) {
+    if (getsockopt(client->context->fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0 || error != 0 ||
+        (client->crowd->tls != NULL && !shake_hands(client))) {
         hang_up(client, &client->crowd->sums.broken);
         return;
     }
+    if (client->ssl != NULL && !SSL_is_init_finished(client->ssl))
+        return;
     client->connecting = false;
     client->act_at_us = 0;
     client->crowd->sums.connections++;
@@ -638,7 +686,7 @@ static void end_connecting(struct client *client)
 static void send_some(struct client *client)
 {
     int done = 0;
-    if (redisBufferWrite(client->context, &done) != REDIS_OK) {
+    if (!write_buffer(client, &done)) {
         hang_up(client, &client->crowd->sums.broken);
         return;
     }
@@ -648,7 +696,7 @@ static void send_some(struct client *client)
 static void hear(struct client *client)
 {
     void *reply = NULL;
-    bool good = redisBufferRead(client->context) == REDIS_OK;
+    bool good = read_buffer(client);
     while (good && (good = redisGetReplyFromReader(client->context, &reply) == REDIS_OK) && reply != NULL) {
         take_reply(client, reply);
         freeReplyObject(reply);
@@ -692,7 +740,7 @@ static void listen_to_all(struct crowd *crowd)
     struct pollfd fds[CLIENTS];
     for (int i = 0; i < CLIENTS; i++) {
         const struct client *client = &crowd->clients[i];
-        bool is_writing = client->connecting || client->unsent;
+        bool is_writing = (client->connecting && client->ssl == NULL) || client->unsent;
         fds[i] = (struct pollfd){.fd = client->context != NULL ? client->context->fd : -1,
                                  .events = (short)(POLLIN | (is_writing ? POLLOUT : 0))};
     }
@@ -727,13 +775,15 @@ static void *crowd_main(void *context)
     return NULL;
 }
 
-struct crowd *crowd_new(const struct cluster *cluster, uint64_t seed, int slowness)
+struct crowd *crowd_new(const struct cluster *cluster, uint64_t seed, int slowness, bool tls)
 {
     struct crowd *crowd = calloc(1, sizeof(*crowd));
     cr_assert_not_null(crowd);
     crowd->cluster = cluster;
     crowd->dice = dice_for(seed, DICE_CLIENTS, 0);
     crowd->slowness = slowness;
+    crowd->tls = tls ? SSL_CTX_new(TLS_client_method()) : NULL;
+    cr_assert(!tls || crowd->tls != NULL);
     crowd->began_us = now_us(crowd);
     crowd->history = history_new(GROUPS_MAX);
     for (int i = 0; i < GROUPS_OPEN; i++)
@@ -770,6 +820,7 @@ void crowd_free(struct crowd *crowd)
     for (int i = 0; i < CLIENTS; i++)
         free(crowd->clients[i].account.outcomes);
     history_free(crowd->history);
+    SSL_CTX_free(crowd->tls);
     free(crowd);
 }
 

@@ -18,8 +18,8 @@
 
 struct crowd;
 
-/* slowness: how many times longer the clients wait for answers. */
-struct crowd *crowd_new(const struct cluster *cluster, uint64_t seed, int slowness);
+/* slowness: how many times longer the clients wait for answers. tls: they use it, except in crowd_read(). */
+struct crowd *crowd_new(const struct cluster *cluster, uint64_t seed, int slowness, bool tls);
 void crowd_free(struct crowd *crowd);
 
 void crowd_start(struct crowd *crowd);

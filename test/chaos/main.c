@@ -1,11 +1,11 @@
 /* main.c - the program chaos. It breaks the machines and the network of real nodes, and checks every result that
  * clients get.
  *
- *     chaos [--seconds N] [--seed S] [--keep FOLDER]
+ *     chaos [--seconds N] [--seed S | --tls 0|1] [--keep FOLDER]
  *
  * Environment variables have the paths of the programs: MAILRAFTD, MAILRAFT_RELAY, and PRELOAD for preload.so. The seed
  * decides which faults happen. Their effects also depend on the machine. The exit status is 1 if a check failed
- * (failure.h). */
+ * (failure.h). Odd seeds use TLS and a secret. --tls 1 draws such a seed, and --tls 0 an even one. */
 #include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
@@ -79,6 +79,12 @@ void chaos_wait(struct chaos *chaos, const char *what, bool (*holds)(struct chao
 
 /* ---- Setting up ---- */
 
+static bool has_tls(const struct chaos *chaos)
+{
+    return chaos->seed % 2 == 1;
+}
+
+/* With TLS, nodes still accept plain clients, because the final checks use only hiredis. */
 static void draw_settings(struct chaos *chaos, char *settings, size_t size)
 {
     struct dice *dice = &chaos->dice;
@@ -87,11 +93,12 @@ static void draw_settings(struct chaos *chaos, char *settings, size_t size)
              "\"trusted_network\":true,\"election_timeout_ms\":{\"min\":%" PRId64 ",\"max\":%" PRId64
              "},\"heartbeat_ms\":%" PRId64 ",\"fast_failover\":%s,\"segment_bytes\":%d,\"log_cache_bytes\":%d,"
              "\"snapshot_log_bytes\":%d,\"log_keep_bytes\":%d,\"max_entry_bytes\":32768,\"disk_stall_ms\":%" PRId64
-             ",\"client_timeout_ms\":%" PRId64,
+             ",\"client_timeout_ms\":%" PRId64 "%s",
              min_ms, 2 * min_ms, min_ms / 4, dice_chance(dice, 0.8) ? "true" : "false",
              dice_chance(dice, 0.5) ? 65536 : 262144, dice_chance(dice, 0.5) ? 65536 : 8388608,
              dice_chance(dice, 0.8) ? 65536 : 1048576, dice_chance(dice, 0.8) ? 0 : 1048576,
-             dice_between(dice, 200, 2000) * CHAOS_SLOWNESS, dice_between(dice, 200, 3000) * CHAOS_SLOWNESS);
+             dice_between(dice, 200, 2000) * CHAOS_SLOWNESS, dice_between(dice, 200, 3000) * CHAOS_SLOWNESS,
+             has_tls(chaos) ? "," WITH_TLS(",\"clients\":false") : "");
     chaos_tell(chaos, "settings: %s", settings);
 }
 
@@ -122,6 +129,10 @@ static void set_up_cluster(struct chaos *chaos)
         cluster->nodes[i].client_port = CLIENT_PORT;
         cluster->nodes[i].client_port_holder = -1;
     }
+    if (has_tls(chaos)) {
+        cluster->secret = "the secret of the chaos test";
+        cluster_make_certificates(cluster, "s/DNS:raft/IP:10.77.0./"); /* as in wires_host() */
+    }
     chaos->is_relayed = dice_chance(&chaos->dice, 0.5);
     draw_settings(chaos, settings, sizeof(settings));
     for (int id = 1; id <= chaos->count; id++)
@@ -144,7 +155,7 @@ static void set_up(struct chaos *chaos, const char *keep)
     cr_assert_not_null(chaos->story);
     failure_keep(chaos, keep);
     set_up_cluster(chaos);
-    chaos->crowd = crowd_new(chaos->cluster, chaos->seed, CHAOS_SLOWNESS);
+    chaos->crowd = crowd_new(chaos->cluster, chaos->seed, CHAOS_SLOWNESS, has_tls(chaos));
     chaos->faults = faults_new(chaos);
 }
 
@@ -206,7 +217,7 @@ static void run(struct chaos *chaos, long seconds)
 
 static _Noreturn void usage(int status)
 {
-    fputs("usage: chaos [--seconds N] [--seed S] [--keep FOLDER]\n", status == 0 ? stdout : stderr);
+    fputs("usage: chaos [--seconds N] [--seed S | --tls 0|1] [--keep FOLDER]\n", status == 0 ? stdout : stderr);
     exit(status);
 }
 
@@ -223,33 +234,38 @@ static uint64_t number_of(const char *word, uint64_t max)
 
 int main(int argc, char **argv)
 {
-    static const struct option OPTIONS[] = {{"seconds", required_argument, NULL, 'n'},
-                                            {"seed", required_argument, NULL, 's'},
-                                            {"keep", required_argument, NULL, 'k'},
-                                            {"help", no_argument, NULL, 'h'},
-                                            {0}};
+    static const struct option OPTIONS[] = {
+        {"seconds", required_argument, NULL, 'n'}, {"seed", required_argument, NULL, 's'},
+        {"tls", required_argument, NULL, 't'},     {"keep", required_argument, NULL, 'k'},
+        {"help", no_argument, NULL, 'h'},          {0}};
     static struct chaos chaos;
     const char *keep = "chaos-kept";
     long seconds = 180;
+    int tls = -1; /* either */
     bool seeded = false;
     for (int option; (option = getopt_long(argc, argv, "", OPTIONS, NULL)) != -1;) {
         if (option == 'n')
             seconds = (long)number_of(optarg, SECONDS_MAX);
         else if (option == 's')
             chaos.seed = number_of(optarg, UINT64_MAX);
+        else if (option == 't')
+            tls = (int)number_of(optarg, 1);
         else if (option == 'k')
             keep = optarg;
         else
             usage(option == 'h' ? 0 : 2);
         seeded |= option == 's';
     }
-    if (seconds < 1 || optind < argc)
+    if (seconds < 1 || optind < argc || (seeded && tls >= 0))
         usage(2);
     if (!seeded)
         cr_assert_eq(getrandom(&chaos.seed, 4, 0), 4);
+    if (tls >= 0)
+        chaos.seed = chaos.seed / 2 * 2 + (uint64_t)tls;
     printf("chaos: seed %" PRIu64 "\n", chaos.seed);
     set_up(&chaos, keep);
-    printf("chaos: %d nodes%s, %ld s\n", chaos.count, chaos.is_relayed ? " with relays" : "", seconds);
+    printf("chaos: %d nodes%s, %s, %ld s\n", chaos.count, chaos.is_relayed ? " with relays" : "",
+           has_tls(&chaos) ? "TLS" : "plain", seconds);
     fflush(stdout);
     run(&chaos, seconds);
     clean_up(&chaos);
