@@ -16,11 +16,11 @@
 #include "mailraftd/json_strict.h"
 #include "storage/segment.h"
 
-#define PATH  "fuzz.json"
-#define AGAIN "again.json"
+#define PATH "fuzz.json"
 
 FUZZ_MARK(accepted, "a config that is taken");
 FUZZ_MARK(of_several, "one of several members");
+FUZZ_MARK(with_tls, "one with TLS");
 FUZZ_MARK(refused, "plain JSON that is refused");
 FUZZ_MARK(not_plain, "what is no plain JSON");
 
@@ -80,11 +80,26 @@ static void check_service(const struct service_settings *service, const struct n
     assert(sessions->connections_max >= 1 && sessions->connections_max <= CONFIG_CLIENTS_MAX);
 }
 
+static bool is_given(const struct config_secret *secret)
+{
+    assert(secret->file[0] == '\0' || (secret->file[0] == '/' && secret->text[0] == '\0'));
+    return secret->text[0] != '\0' || secret->file[0] != '\0';
+}
+
+static bool keeps_strangers_out(const struct config *config)
+{
+    const struct tls_port *clients = &config->service.clients.port;
+
+    return (is_given(&config->password) || (clients->required && clients->checks_others)) &&
+           (is_given(&config->cluster_secret) || config->node.port.required ||
+            address_is_loopback(&config->node.listen));
+}
+
 static void check_trust(const struct config *config)
 {
     const struct address *listen = &config->service.clients.listen;
 
-    if (config->trusted_network)
+    if (config->trusted_network || keeps_strangers_out(config))
         return;
     assert(listen->port == 0 || address_is_loopback(listen));
     for (int i = 0; i < config->node.members.count; i++) {
@@ -101,8 +116,8 @@ static void check_written(const char *text, const struct config *config)
     struct config *again = memory_new(sizeof *again);
     struct mailraft_error err;
 
-    memory_disk_put(AGAIN, written, strlen(written));
-    bool taken = config_read(AGAIN, 0, again, &err);
+    memory_disk_put(PATH, written, strlen(written));
+    bool taken = config_read(PATH, 0, again, &err);
     assert(taken && memcmp(again, config, sizeof *config) == 0);
     memory_free(again);
     json_object_put(object);
@@ -148,6 +163,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
         fuzz_reach(accepted);
         if (config->node.members.count > 1)
             fuzz_reach(of_several);
+        if (config->node.port.used)
+            fuzz_reach(with_tls);
         check_node(&config->node);
         check_service(&config->service, &config->node);
         check_trust(config);

@@ -18,6 +18,7 @@
 #include <stdint.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size);
+int LLVMFuzzerInitialize(int *count, char ***arguments); /* optional; runs once, before the time is counted */
 
 /* ---- Reading the input ---- */
 

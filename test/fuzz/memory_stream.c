@@ -19,6 +19,11 @@ struct stream *memory_stream_new(const void *bytes, size_t size)
     return stream;
 }
 
+size_t memory_stream_left(const struct stream *stream)
+{
+    return stream->left;
+}
+
 const struct mailraft_buffer *memory_stream_written(const struct stream *stream)
 {
     return &stream->written;

@@ -9,6 +9,8 @@
 /* The bytes are borrowed until stream_close(). */
 struct stream *memory_stream_new(const void *bytes, size_t size);
 
+size_t memory_stream_left(const struct stream *stream); /* bytes that were not read yet */
+
 /* Returns all written bytes. Valid until the next write. */
 const struct mailraft_buffer *memory_stream_written(const struct stream *stream);
 

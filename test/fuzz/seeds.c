@@ -188,7 +188,8 @@ static void make_requests(void)
 
 /* ---- Messages of peers ---- */
 
-static void put_hello_of(raft_id sender, enum channel channel, uint64_t connection, const char *cluster_name)
+static void put_hello_of(raft_id sender, enum channel channel, uint64_t connection, const char *cluster_name,
+                         bool has_secret)
 {
     struct mailbox_settings settings;
     struct hello hello = {.version_lowest = 1,
@@ -197,7 +198,8 @@ static void put_hello_of(raft_id sender, enum channel channel, uint64_t connecti
                           .receiver = 1,
                           .channel = channel,
                           .incarnation = PEER_INCARNATION,
-                          .connection = connection};
+                          .connection = connection,
+                          .has_secret = has_secret};
 
     peer_configure(&settings);
     strcpy(hello.cluster_name, cluster_name);
@@ -210,7 +212,7 @@ static void put_hello_of(raft_id sender, enum channel channel, uint64_t connecti
 
 static void put_hello(enum channel channel, uint64_t connection, const char *cluster_name)
 {
-    put_hello_of(2, channel, connection, cluster_name);
+    put_hello_of(2, channel, connection, cluster_name, false);
 }
 
 static void make_hellos(void)
@@ -221,13 +223,59 @@ static void make_hellos(void)
     save("hello", "an_answer");
     put_hello(CHANNEL_URGENT, 1, "another");
     save("hello", "another_cluster");
-    put_hello_of(1, CHANNEL_URGENT, 1, "test");
+    put_hello_of(1, CHANNEL_URGENT, 1, "test", false);
     save("hello", "from_ourselves");
-    put_hello_of(4, CHANNEL_URGENT, 1, "test");
+    put_hello_of(4, CHANNEL_URGENT, 1, "test", false);
     save("hello", "from_a_stranger");
     put_hello(CHANNEL_URGENT, 1, "test");
     out.size--;
     save("hello", "a_cut_hello");
+}
+
+static void make_proof(const char *name, unsigned flags)
+{
+    put_hello_of(2, CHANNEL_BULK, 7, "test", true);
+    put_u8(flags);
+    put((uint8_t[1 + SECRET_PROOF_BYTES]){0}, 1 + SECRET_PROOF_BYTES);
+    save("hello", name);
+}
+
+static void make_proofs(void)
+{
+    make_proof("the_proof_of_a_caller", 0);
+    make_proof("the_proof_of_an_acceptor", WE_CALL);
+    make_proof("another_secret", PROOF_OF_OTHER_SECRET);
+    make_proof("a_replayed_proof", PROOF_FOR_OTHER_CHALLENGE);
+    make_proof("a_proof_for_another_member", PROOF_FOR_OTHER_MEMBER);
+    make_proof("a_proof_for_the_other_direction", PROOF_FOR_OTHER_DIRECTION);
+    make_proof("a_reflected_proof", WE_CALL | PROOF_IS_OUR_OWN | PROOF_FOR_OTHER_DIRECTION);
+}
+
+/* Both ends of TLS write and get the other's bytes, by turns. */
+static void put_turns(unsigned flags, unsigned turns)
+{
+    put_u8(flags);
+    for (unsigned i = 0; i < turns; i++) {
+        put_u8(2 + i % 2); /* WRITE */
+        put_u16(100);
+        put_u8(i % 2); /* PASS */
+        put_u16(UINT16_MAX);
+    }
+}
+
+static void make_tls(void)
+{
+    static const char *const NAMES[] = {"a_peer", "a_foreign_peer", "a_client", "a_foreign_client"};
+
+    for (unsigned flags = 0; flags < 4; flags++) {
+        put_turns(flags, 6);
+        save("tls", NAMES[flags]);
+    }
+    put_turns(0, 2);
+    put_u8(4); /* FORGE */
+    put_u16(6);
+    put_text("PING\r\n");
+    save("tls", "plain_text_in_a_handshake");
 }
 
 static void put_message(const struct message *message)
@@ -783,6 +831,18 @@ static void make_sessions(void)
     save("resp", "a_request_under_way");
 }
 
+static void make_logins(void)
+{
+    put_u8(64); /* WITH_PASSWORD */
+    put_text("GET a\r\nAUTH sesame\r\nSET a 1\r\nRESET\r\nGET a\r\nHELLO 3 AUTH default sesame\r\nGET a\r\n");
+    put_u8(3);
+    save("session", "logins");
+    put_u8(64);
+    put_text("AUTH guess\r\nHELLO 3\r\nMULTI\r\nSET a 1\r\nEXEC\r\nRESET\r\nEVAL return 0\r\nINFO\r\nQUIT\r\n");
+    put_u8(3);
+    save("session", "no_login");
+}
+
 static void put_say(unsigned client, const char *text)
 {
     put_u8(client * 64);
@@ -798,7 +858,7 @@ static void put_event(unsigned client, unsigned event)
 /* The numbers are those of the events in session_fuzz.c. */
 static void make_events(void)
 {
-    put_u8(255);
+    put_u8(128);
     put_say(0, "SET a 1\r\nGET a\r\n");
     put_say(1, "INCR a\r\nWATCH a\r\nMULTI\r\nGET a\r\nEXEC\r\n");
     put_event(0, 1);
@@ -813,7 +873,7 @@ static void make_events(void)
     put_u8(0x49); /* open again */
     put_event(0, 2);
     save("session", "a_change_of_leader");
-    put_u8(255);
+    put_u8(128);
     put_say(2, "SET a 1\r\nWAIT 2 0\r\n");
     put_event(2, 4); /* the client stops reading */
     put_event(2, 2);
@@ -855,6 +915,10 @@ static void make_configs(void)
              "\"segment_bytes\":65536,\"log_cache_bytes\":65536,\"max_entry_bytes\":57272,\"max_request_bytes\":56256,"
              "\"client_timeout_ms\":1,\"client_stall_ms\":3600000,\"max_clients\":1,\"max_memory_bytes\":1048576}");
     save("config", "settings_at_their_limits.json");
+    put_text("{\"id\":1,\"data_dir\":\"d\",\"cluster\":{\"name\":\"c\",\"secret\":{\"file\":\"s\"},\"members\":[{"
+             "\"id\":1,\"peer\":\"h:1\",\"client\":\"h:2\"}]},\"requirepass\":\"p\",\"tls\":{\"cert_file\":\"{id}\","
+             "\"key_file\":\"../k\",\"ca_file\":\"/a\",\"client_certificates\":true,\"optional\":false}}");
+    save("config", "tls_and_passwords.json");
     put_text("{\"id\":1,\"id\":2}");
     save("config", "a_key_twice.json");
     put_text("{\"a\":[1.5e9,-0,\"\\ud83d\\ude00\",null,true]}");
@@ -871,6 +935,8 @@ int main(int argc, char **argv)
     make_entries();
     make_requests();
     make_hellos();
+    make_proofs();
+    make_tls();
     make_peers();
     make_ballots();
     make_identities();
@@ -878,6 +944,7 @@ int main(int argc, char **argv)
     make_snapshots();
     make_stores();
     make_sessions();
+    make_logins();
     make_events();
     make_configs();
     memory_disk_clear();

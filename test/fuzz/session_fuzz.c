@@ -1,10 +1,10 @@
 /* session_fuzz.c - passes the bytes of clients to real sessions, with a real store. The target plays the server. A
  * client must get the same answers whether its bytes come at once or in pieces. Clients must get only complete replies,
  * and the server only valid requests, even if clients disconnect, requests fail or the leader changes. When the last
- * client is gone, nothing may be left of it.
+ * client is gone, nothing may be left of it. If there is a password, nothing may reach the server before a login.
  *
  * Input: u8 kind. 0 to 127: the bytes of one client, and u8 a seed for the pieces. Otherwise events: u8 kind, and the
- * arguments of do_next(). */
+ * arguments of do_next(). If the bit WITH_PASSWORD of the first kind is set, clients must log in. */
 #include "fuzz.h"
 
 #include <string.h>
@@ -20,9 +20,11 @@
 #include "redis/session_state.h"
 #include "redis/sessions.h"
 
-#define CLIENTS_MAX 4
-#define MEMORY_MAX  (1024 * 1024)
-#define TIME_US     INT64_C(1800000000000000)
+#define WITH_PASSWORD 64
+#define PASSWORD      "sesame"
+#define CLIENTS_MAX   4
+#define MEMORY_MAX    (1024 * 1024)
+#define TIME_US       INT64_C(1800000000000000)
 
 enum event { SAY, ANSWER, ANSWER_ALL, TELL_STATUS, FILL, DRAIN, HANG_UP, SAY_END, PASS_TIME, STOP, EVENTS };
 
@@ -36,11 +38,14 @@ FUZZ_MARK(refused, "one whose connection is closed");
 FUZZ_MARK(unsure, "an answer that is not certain");
 FUZZ_MARK(not_executed, "a command that was not executed, and may be sent again");
 FUZZ_MARK(choked, "a client that does not read");
+FUZZ_MARK(let_in, "a request after a login");
+FUZZ_MARK(kept_out, "a client that is told to log in");
 
 struct client { /* plays the connection of a client */
     void *session;
     struct mailraft_buffer in, out;
     bool open, paused, closing, full;
+    bool may_know; /* it has sent something that could be the password */
 };
 
 static struct desk {
@@ -55,7 +60,15 @@ static struct desk {
     struct mailraft_machine machine;
     uint64_t index;
     bool stopped;
+    bool may_know; /* as for a client, but for any of them */
 } desk;
+
+static struct secret *password; /* set only if the input asks for it */
+
+static bool contains(const struct mailraft_buffer *buffer, const char *text)
+{
+    return buffer->size > 0 && memmem(buffer->bytes, buffer->size, text, strlen(text)) != NULL;
+}
 
 /* ---- Functions that sessions call ---- */
 
@@ -108,6 +121,10 @@ static void on_ask(void *context, struct letter_list *letters)
     (void)context;
     assert(!desk.stopped);
     while ((letter = letter_list_take(letters)) != NULL) {
+        if (secret_is_set(password)) {
+            assert(desk.may_know);
+            fuzz_reach(let_in);
+        }
         if (letter->kind == LETTER_PROPOSE || letter->kind == LETTER_READ)
             check_sound(letter);
         else if (letter->kind == LETTER_REPLICAS)
@@ -222,12 +239,20 @@ static void answer(unsigned how)
 
 /* ---- Rounds, like those of the clients' thread ---- */
 
+/* Quotes in an inline command can spell the password in other ways. */
+static void note_knowledge(struct client *client)
+{
+    client->may_know |= contains(&client->in, PASSWORD) || contains(&client->in, "\"") || contains(&client->in, "'");
+    desk.may_know |= client->may_know;
+}
+
 static bool give_bytes(struct client *client)
 {
     size_t used, wanted;
 
     if (!client->open || client->closing || client->paused || client->in.size == 0)
         return false;
+    note_knowledge(client);
     uint8_t *exact = fuzz_copy(client->in.bytes, client->in.size);
     used = desk.calls.bytes(client->session, exact, client->in.size, &wanted);
     memory_free(exact);
@@ -292,6 +317,19 @@ static void close_client(struct client *client)
     client->open = false;
 }
 
+/* Only RESET and QUIT succeed without a login. */
+static void check_kept_out(const struct mailraft_buffer *out)
+{
+    for (size_t at = 0; at < out->size; at++) {
+        const char *line = (const char *)out->bytes + at;
+        if (at == 0 || line[-1] == '\n')
+            assert(line[0] == '-' || strncmp(line, "+RESET", 6) == 0 ||
+                   (out->size - at == 5 && strncmp(line, "+OK", 3) == 0));
+    }
+    if (contains(out, "-NOAUTH"))
+        fuzz_reach(kept_out);
+}
+
 static void check_heard(const struct client *client)
 {
     long replies = replies_count(client->out.bytes, client->out.size);
@@ -299,6 +337,8 @@ static void check_heard(const struct client *client)
     assert(replies >= 0);
     if (replies > 1)
         fuzz_reach(answered);
+    if (secret_is_set(password) && !client->may_know)
+        check_kept_out(&client->out);
 }
 
 static void forget_client(struct client *client)
@@ -322,6 +362,7 @@ static void desk_open(void)
                                          .memory_bytes_max = MEMORY_MAX,
                                          .connections_max = CLIENTS_MAX,
                                          .flight_bytes_max = 16 * 1024,
+                                         .password = password,
                                          .debug_commands = true};
 
     fuzz_seam_reset();
@@ -397,7 +438,7 @@ static bool tells_of_present(const struct mailraft_buffer *heard)
     static const char *const MARKS[] = {"tot-mem=", "total_commands_processed:", "# Keyspace"};
 
     for (size_t i = 0; i < sizeof MARKS / sizeof *MARKS; i++)
-        if (heard->size > 0 && memmem(heard->bytes, heard->size, MARKS[i], strlen(MARKS[i])) != NULL)
+        if (contains(heard, MARKS[i]))
             return true;
     return false;
 }
@@ -504,10 +545,15 @@ static void follow_events(struct fuzz_input *input)
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
 {
     struct fuzz_input input = {bytes, size};
+    uint64_t kind = fuzz_take(&input, 1);
 
-    if (fuzz_take(&input, 1) < 128)
+    password = secret_new();
+    if (kind & WITH_PASSWORD)
+        secret_set(password, PASSWORD);
+    if (kind < 128)
         compare_pieces(input.at, input.left);
     else
         follow_events(&input);
+    secret_free(password);
     return 0;
 }
