@@ -22,7 +22,7 @@ static void send_next(struct crowd *crowd, int i)
 {
     char request[CROWD_REQUEST_MAX];
     int size = crowd->write_request(crowd->context, request);
-    if (send(crowd->polled[i].fd, request, (size_t)size, MSG_NOSIGNAL) != size)
+    if (client_send(crowd->polled[i].fd, crowd->ssl[i], request, (size_t)size) != size)
         bench_die("Couldn't send a command: %s", strerror(errno));
     crowd->sent_us[i] = clock_now_us();
     crowd->got[i] = 0;
@@ -44,17 +44,26 @@ void crowd_open(struct crowd *crowd, int count, long keys, const int *ports, int
     }
 }
 
-void crowd_close(struct crowd *crowd)
+void crowd_begin_tls(struct crowd *crowd)
 {
     for (int i = 0; i < crowd->count; i++)
+        if ((crowd->ssl[i] = client_tls_begin(crowd->polled[i].fd)) == NULL)
+            bench_die("Couldn't connect with TLS");
+}
+
+void crowd_close(struct crowd *crowd)
+{
+    for (int i = 0; i < crowd->count; i++) {
+        SSL_free(crowd->ssl[i]);
         close(crowd->polled[i].fd);
+    }
 }
 
 /* Reads an answer, and notes how long it took. Returns whether it is complete. */
 static bool take_answer(struct crowd *crowd, int i, struct figures *ms)
 {
     char answer[400];
-    ssize_t size = recv(crowd->polled[i].fd, answer, sizeof answer - 1, 0);
+    ssize_t size = client_receive(crowd->polled[i].fd, crowd->ssl[i], answer, sizeof answer - 1);
     if (size <= 0)
         bench_die("Couldn't write: the connection broke");
     answer[size] = '\0';

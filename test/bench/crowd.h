@@ -10,6 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "client_tls.h"
 #include "figures.h"
 
 #define CROWD_MAX         50
@@ -18,6 +19,7 @@
 struct crowd {
     int count;
     struct pollfd polled[CROWD_MAX];
+    SSL *ssl[CROWD_MAX]; /* NULL: plain */
     int64_t sent_us[CROWD_MAX];
     size_t got[CROWD_MAX]; /* bytes of the answer */
     long keys;
@@ -32,6 +34,7 @@ struct crowd {
 
 /* Connects the clients to the ports by turns. They will set the keys of load_fill(). */
 void crowd_open(struct crowd *crowd, int count, long keys, const int *ports, int port_count);
+void crowd_begin_tls(struct crowd *crowd); /* before the first write */
 void crowd_close(struct crowd *crowd);
 
 /* Lets all clients write, until ends(context) returns true. Adds the time of each command to *ms, which must be empty.

@@ -44,3 +44,10 @@ double figures_rank(struct figures *figures, int of_thousand)
     int64_t rank = ((int64_t)figures->count * of_thousand + 999) / 1000;
     return figures->samples[rank - 1];
 }
+
+double figures_take_median(struct figures *figures)
+{
+    double median = figures_rank(figures, 500);
+    figures_fini(figures);
+    return median;
+}

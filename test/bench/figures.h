@@ -14,5 +14,6 @@ double figures_mean(const struct figures *figures);
 /* Returns the smallest sample that at least this many thousandths of the samples do not exceed (nearest rank). 500: the
  * median. 1000: the largest sample. */
 double figures_rank(struct figures *figures, int of_thousand);
+double figures_take_median(struct figures *figures); /* also frees the samples */
 
 #endif

@@ -13,23 +13,25 @@
 #include "service_members.h"
 #include "service_scripts.h"
 #include "service_snapshots.h"
+#include "service_tls.h"
 #include "start.h"
 
-static const char USAGE[] =
-    "usage: bench [--quick] [--log] [--service] [--snapshots] [--members] [--scripts] MAILRAFTD PROPOSERD FOLDER\n"
-    "\n"
-    "Measures mailraftd and prints Markdown tables. MAILRAFTD and PROPOSERD are the paths of "
-    "the programs. FOLDER gets\n"
-    "the nodes' data and the state logs of the slowest failovers. It must be on a real disk, "
-    "because every election and\n"
-    "every commit waits for a sync.\n"
-    "\n"
-    "  --quick      take fewer samples; the results are not exact\n"
-    "  --log        measure only the replicated log\n"
-    "  --service    measure only the key-value service, compared with redis-server and etcd\n"
-    "  --snapshots  measure only snapshots, compared with redis-server\n"
-    "  --members    measure only a planned hand-over and the addition of a member\n"
-    "  --scripts    measure only scripts, compared with redis-server\n";
+static const char USAGE[] = "usage: bench [--quick] [--log] [--service] [--snapshots] [--members] [--scripts] [--tls] "
+                            "MAILRAFTD PROPOSERD FOLDER\n"
+                            "\n"
+                            "Measures mailraftd and prints Markdown tables. MAILRAFTD and PROPOSERD are the paths of "
+                            "the programs. FOLDER gets\n"
+                            "the nodes' data and the state logs of the slowest failovers. It must be on a real disk, "
+                            "because every election and\n"
+                            "every commit waits for a sync.\n"
+                            "\n"
+                            "  --quick      take fewer samples; the results are not exact\n"
+                            "  --log        measure only the replicated log\n"
+                            "  --service    measure only the key-value service, compared with redis-server and etcd\n"
+                            "  --snapshots  measure only snapshots, compared with redis-server\n"
+                            "  --members    measure only a planned hand-over and the addition of a member\n"
+                            "  --scripts    measure only scripts, compared with redis-server\n"
+                            "  --tls        measure only what TLS costs, compared with redis-server\n";
 
 /* One row of the failover table. */
 struct row {
@@ -51,7 +53,7 @@ static const struct row ROWS[] = {
 #define ROW_COUNT (int)(sizeof ROWS / sizeof ROWS[0])
 
 struct bench {
-    bool quick, log_only, service_only, snapshots_only, members_only, scripts_only;
+    bool quick, log_only, service_only, snapshots_only, members_only, scripts_only, tls_only;
     struct workplace workplace;
     struct figures sync_ms, start_ms;
     struct failover failovers[ROW_COUNT];
@@ -218,6 +220,8 @@ static bool read_option(struct bench *bench, const char *argument)
         return bench->members_only = true;
     if (strcmp(argument, "--scripts") == 0)
         return bench->scripts_only = true;
+    if (strcmp(argument, "--tls") == 0)
+        return bench->tls_only = true;
     return false;
 }
 
@@ -264,8 +268,8 @@ int main(int count, char **arguments)
     }
     workplace_make(&bench.workplace, arguments[at + 2], arguments[at], arguments[at + 1]);
     machine_sample_syncs(&bench.sync_ms, 100, &bench.workplace);
-    bool all =
-        !bench.log_only && !bench.service_only && !bench.snapshots_only && !bench.members_only && !bench.scripts_only;
+    bool all = !bench.log_only && !bench.service_only && !bench.snapshots_only && !bench.members_only &&
+               !bench.scripts_only && !bench.tls_only;
     if (all)
         elections(&bench);
     if (all || bench.service_only)
@@ -276,6 +280,8 @@ int main(int count, char **arguments)
         service_members_report(bench.quick, &bench.workplace);
     if (all || bench.scripts_only)
         service_scripts_report(bench.quick, &bench.workplace);
+    if (all || bench.tls_only)
+        service_tls_report(bench.quick, &bench.workplace);
     if (all || bench.log_only)
         replicated_log(&bench);
     print_machine(&bench);

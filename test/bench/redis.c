@@ -1,5 +1,6 @@
 #include "redis.h"
 
+#include <hiredis/hiredis.h>
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -45,6 +46,18 @@ double redis_start_from_rdb(struct redis *redis)
     int64_t began_us = clock_now_us();
     start(redis, "no");
     return (double)(clock_now_us() - began_us) / 1e6;
+}
+
+void redis_switch_to_tls(const struct redis *redis, const char *certificate, const char *key)
+{
+    redisContext *context = redisConnect("127.0.0.1", redis->port.number);
+    redisReply *reply =
+        redisCommand(context, "CONFIG SET port 0 tls-cert-file %s tls-key-file %s tls-auth-clients no tls-port %d",
+                     certificate, key, redis->port.number);
+    if (reply == NULL || reply->type == REDIS_REPLY_ERROR)
+        bench_die("Couldn't switch redis-server to TLS: %s", reply != NULL ? reply->str : context->errstr);
+    freeReplyObject(reply);
+    redisFree(context);
 }
 
 void redis_stop(struct redis *redis)

@@ -60,13 +60,14 @@ static void list_ports(const struct nodes *nodes, int first, int ports[NODES])
         ports[i] = nodes->list[(first - 1 + i) % NODES].client_port.number;
 }
 
-static double fail_over(struct nodes *nodes, bool at_leader)
+static double fail_over(struct nodes *nodes, bool at_leader, bool tls)
 {
     const struct cluster cluster = {nodes, kill_node};
     struct write_client writer;
     int ports[NODES], leader = nodes_settle(nodes);
     list_ports(nodes, at_leader ? leader : leader % NODES + 1, ports);
     writer_init(&writer, &RESP_DIALECT, ports, NODES);
+    writer.uses_tls = tls;
     double ms = write_over_kill(&writer, &cluster, leader);
     nodes_reap(nodes, leader);
     nodes_start(nodes, leader);
@@ -81,10 +82,24 @@ static void measure_ours(struct service_failover *failover, const struct workpla
     nodes_open(&nodes, workplace, &SETTINGS, NODES);
     nodes_start_all(&nodes);
     for (int i = 0; i < failover->times; i++) {
-        figures_add(&failover->elsewhere_ms, fail_over(&nodes, false));
-        figures_add(&failover->at_leader_ms, fail_over(&nodes, true));
+        figures_add(&failover->elsewhere_ms, fail_over(&nodes, false, false));
+        figures_add(&failover->at_leader_ms, fail_over(&nodes, true, false));
     }
     nodes_close(&nodes);
+}
+
+double service_failover_median_ms(int times, const char *tls, const struct workplace *workplace)
+{
+    struct settings settings = SETTINGS;
+    struct figures ms = {0};
+    struct nodes nodes;
+    settings.more = tls;
+    nodes_open(&nodes, workplace, &settings, NODES);
+    nodes_start_all(&nodes);
+    for (int i = 0; i < times; i++)
+        figures_add(&ms, fail_over(&nodes, false, tls != NULL));
+    nodes_close(&nodes);
+    return figures_take_median(&ms);
 }
 
 /* ---- etcd ---- */

@@ -19,6 +19,10 @@ struct service_failover {
 void service_failover_measure(struct service_failover *failover, const struct workplace *workplace);
 void service_failover_print(struct service_failover *failover);
 
+/* Measures only our nodes, with a client at a node that survives. tls: that part of their config, as `more` in nodes.h.
+ * If it is NULL, nodes and client use plain connections. */
+double service_failover_median_ms(int times, const char *tls, const struct workplace *workplace);
+
 /* Measures the time from the start of three nodes with empty folders to the first acknowledged write. The client knows
  * all three addresses, and tries again and again. */
 struct service_start {

@@ -85,14 +85,6 @@ static void run_rows(struct row_figures *rows, long requests, int our_port, int 
     }
 }
 
-/* Returns the median, and frees the samples. */
-static double take_median(struct figures *figures)
-{
-    double median = figures_rank(figures, 500);
-    figures_fini(figures);
-    return median;
-}
-
 static void print_rows(struct row_figures *rows, int runs, long requests)
 {
     bench_say("\n### Scripts\n\n"
@@ -104,8 +96,9 @@ static void print_rows(struct row_figures *rows, int runs, long requests)
     printf("| requests per second | mailraft | redis-server | mailraft / redis-server | mailraft / its own `SET` |\n"
            "|---|---|---|---|---|\n");
     for (int row = 0; row < ROW_COUNT; row++)
-        printf("| %s | %.0f | %.0f | %.2f | %.2f |\n", ROWS[row].name, take_median(&rows[row].ours),
-               take_median(&rows[row].redis), take_median(&rows[row].of_redis), take_median(&rows[row].of_set));
+        printf("| %s | %.0f | %.0f | %.2f | %.2f |\n", ROWS[row].name, figures_take_median(&rows[row].ours),
+               figures_take_median(&rows[row].redis), figures_take_median(&rows[row].of_redis),
+               figures_take_median(&rows[row].of_set));
 }
 
 void service_scripts_report(bool quick, const struct workplace *workplace)

@@ -37,6 +37,8 @@ void writer_init(struct write_client *writer, const struct dialect *dialect, con
 
 void writer_fini(struct write_client *writer)
 {
+    SSL_free(writer->ssl);
+    writer->ssl = NULL;
     if (writer->fd >= 0)
         close(writer->fd);
     writer->fd = -1;
@@ -60,7 +62,7 @@ static bool connect_to(struct write_client *writer)
     if (connect(writer->fd, (struct sockaddr *)&address, sizeof address) != 0)
         return give_up(writer);
     setsockopt(writer->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
-    return true;
+    return !writer->uses_tls || (writer->ssl = client_tls_begin(writer->fd)) != NULL || give_up(writer);
 }
 
 bool writer_begin(struct write_client *writer)
@@ -68,7 +70,7 @@ bool writer_begin(struct write_client *writer)
     size_t size = strlen(writer->dialect->request);
     if (writer->fd < 0 && !connect_to(writer))
         return false;
-    return send(writer->fd, writer->dialect->request, size, MSG_NOSIGNAL) == (ssize_t)size || give_up(writer);
+    return client_send(writer->fd, writer->ssl, writer->dialect->request, size) == (ssize_t)size || give_up(writer);
 }
 
 /* Reads at least one whole line. Returns false if it does not come. */
@@ -81,7 +83,7 @@ static bool read_line(struct write_client *writer, char *text, size_t room)
         int64_t wait_us = until_us - clock_now_us();
         if (wait_us <= 0 || got == room - 1 || poll(&polled, 1, (int)(wait_us + 999) / 1000) <= 0)
             return false;
-        ssize_t more = recv(writer->fd, text + got, room - 1 - got, 0);
+        ssize_t more = client_receive(writer->fd, writer->ssl, text + got, room - 1 - got);
         if (more <= 0)
             return false;
         got += (size_t)more;

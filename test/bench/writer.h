@@ -6,6 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "client_tls.h"
+
 #define WRITER_SERVERS_MAX 3
 
 /* The text of a write, and the beginning of the answer that acknowledges it. Both are borrowed. */
@@ -20,8 +22,10 @@ struct write_client {
     const struct dialect *dialect;
     int ports[WRITER_SERVERS_MAX]; /* of all servers that it knows */
     int port_count;
-    int at; /* index of the present server */
-    int fd; /* -1: not connected */
+    int at;        /* index of the present server */
+    int fd;        /* -1: not connected */
+    bool uses_tls; /* the caller may set it after writer_init() */
+    SSL *ssl;
 };
 
 /* Begins with the first port. */
