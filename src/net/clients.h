@@ -19,6 +19,7 @@
  * Strangers: a new client is a stranger until it has made the TLS handshake and logged in, if these are required.
  *            Strangers must not take room from others. So they are closed if connections or memory for input run out,
  *            or if they do not read.
+ * Sockets:   at most connections_max stay open, because the node needs the other descriptors for its files.
  * Trouble:   every client that is closed for its behaviour is logged. If descriptors run out, new clients wait until
  *            one is free. */
 #ifndef NET_CLIENTS_H

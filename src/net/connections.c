@@ -25,7 +25,7 @@
 
 struct connection {
     struct connections *set;
-    int socket;
+    int socket;             /* -1: closed */
     struct tls_socket *tls; /* NULL: the connection is plain ... */
     bool undecided;         /* ... or its first byte has not come */
     bool is_stranger;
@@ -191,9 +191,10 @@ static const char *name_of(const struct connection *connection, char text[ENDPOI
 /* Takes the connection off the blocked or the leaving list. */
 static void stop_waiting(struct connection *connection)
 {
-    if (connection->leaving)
+    if (connection->leaving) {
         TAILQ_REMOVE(&connection->set->leaving, connection, in_waiting);
-    else if (connection->blocked)
+        connection->set->leaving_count--;
+    } else if (connection->blocked)
         TAILQ_REMOVE(&connection->set->blocked, connection, in_waiting);
     connection->blocked = false;
 }
@@ -211,7 +212,8 @@ static void set_stranger(struct connection *connection, bool is_stranger)
     connection->is_stranger = is_stranger;
 }
 
-/* Marks the connection as broken. Its input stays until the end of the round, because the session may be using it. */
+/* Marks the connection as broken. Its input stays until the end of the round, because the session may be using it.
+ * Without a session, it no longer counts for connections_max, so it must give back its descriptor at once. */
 static void break_off(struct connection *connection)
 {
     if (connection->broken)
@@ -221,6 +223,10 @@ static void break_off(struct connection *connection)
     connection->broken = true;
     connection->set->output_bytes -= connection->output.bytes;
     output_clear(&connection->output);
+    if (connection->session == NULL) {
+        close(connection->socket);
+        connection->socket = -1;
+    }
     update_partial(connection);
     mark_changed(connection);
 }
@@ -286,7 +292,8 @@ static void connection_free(struct connection *connection)
     TAILQ_REMOVE(&set->all, connection, in_all);
     resize_input(connection, 0);
     tls_socket_free(connection->tls);
-    close(connection->socket);
+    if (connection->socket >= 0)
+        close(connection->socket);
     memory_free(connection);
 }
 
@@ -302,6 +309,7 @@ static void leave(struct connection *connection)
         tls_say_goodbye(connection->tls);
     shutdown(connection->socket, SHUT_WR);
     connection->leaving = true;
+    set->leaving_count++;
     connection->waiting_us = set->now_us;
     TAILQ_INSERT_TAIL(&set->leaving, connection, in_waiting);
 }
@@ -763,16 +771,19 @@ static bool must_give_way(const struct connection *stranger)
            (set->stranger_count >= STRANGERS_MANY && stranger->opened_us + STRANGER_US < set->now_us);
 }
 
-/* Closes the oldest strangers if there is no room for another client. */
+/* Closes connections if there is no room for another client: first those that are leaving, then the oldest
+ * strangers. */
 static void make_room(struct connections *set)
 {
+    while (set->leaving_count > 0 && set->count + set->leaving_count >= set->settings.connections_max)
+        break_off(TAILQ_FIRST(&set->leaving));
     struct connection *oldest;
     while ((oldest = TAILQ_FIRST(&set->strangers)) != NULL && must_give_way(oldest)) {
         set_stranger(oldest, false);
         if (oldest->session != NULL && !has_to_prove(oldest))
             continue; /* it has logged in during this round */
-        throw_out_stranger(oldest);
         end_session(oldest);
+        throw_out_stranger(oldest);
     }
 }
 

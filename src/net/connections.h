@@ -35,7 +35,7 @@ struct connections {
     int64_t now_us;     /* when the round began */
     bool reading_ended; /* by connections_stop_reading() */
     size_t count;       /* connections with a session: all but those that are leaving */
-    size_t stranger_count;
+    size_t stranger_count, leaving_count;
     size_t input_bytes;  /* size of all connections' own input buffers */
     size_t output_bytes; /* that wait to be sent, on all connections */
 

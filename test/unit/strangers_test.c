@@ -1,0 +1,100 @@
+/* Tests that strangers cannot use up the node's descriptors, memory or time. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/mman.h>
+
+#include "net/connections.h"
+#include "sockets.h"
+
+#define CLIENTS_MAX 300
+
+static struct mailraft_error err;
+static struct connections set;
+static int log_file, ends[CLIENTS_MAX], count;
+
+static void *on_opened(void *context, struct connection *connection, const char *peer, const char *local)
+{
+    (void)context, (void)peer, (void)local;
+    return connection;
+}
+
+static size_t quit(void *session, const uint8_t *bytes, size_t size, size_t *wanted)
+{
+    (void)bytes, (void)wanted;
+    connection_close(session);
+    return size;
+}
+
+static void on_closed(void *session)
+{
+    (void)session;
+}
+
+static bool always(void *session)
+{
+    (void)session;
+    return true;
+}
+
+static void prepare(void)
+{
+    const struct clients_settings settings = {.connections_max = CLIENTS_MAX};
+    const struct clients_calls calls = {.opened = on_opened, .bytes = quit, .closed = on_closed, .must_log_in = always};
+    log_file = memfd_create("log", MFD_CLOEXEC);
+    connections_init(&set, &settings, &calls, epoll_create1(EPOLL_CLOEXEC), log_open(log_file, 1, LOG_INFO, &err));
+}
+
+static void clear(void)
+{
+    connections_close(&set);
+    connections_fini(&set);
+    tls_free(set.settings.port.tls);
+    log_close(set.log);
+    close(log_file);
+    close(set.epoll);
+    while (count > 0)
+        close(ends[--count]);
+}
+
+TestSuite(strangers, .init = prepare, .fini = clear, .timeout = 120);
+
+static void come_and_say(const char *bytes, size_t size)
+{
+    struct endpoint peer = {.v4 = loopback(50000), .size = sizeof peer.v4};
+    int pair[2];
+    cr_assert_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair), 0);
+    ends[count++] = pair[1];
+    plain_write(pair[1], bytes, size);
+    connections_add(&set, pair[0], &peer);
+}
+
+static void run_round(void)
+{
+    struct epoll_event events[CLIENTS_MAX];
+    int ready = epoll_wait(set.epoll, events, CLIENTS_MAX, 0);
+    connections_begin(&set, 0);
+    for (int i = 0; i < ready; i++)
+        connections_handle(events[i].data.ptr, events[i].events);
+    connections_flush(&set);
+}
+
+/* Returns how many sockets the node has not closed. */
+static int count_open(void)
+{
+    int open = 0;
+    for (int i = 0; i < count; i++)
+        open += poll(&(struct pollfd){.fd = ends[i]}, 1, 0) == 0;
+    return open;
+}
+
+Test(strangers, never_hold_more_descriptors_than_max_clients)
+{
+    set.settings.connections_max = 3;
+    for (int i = 1; i <= 20; i++) {
+        come_and_say("quit", 4);
+        cr_assert_eq(count_open(), i < 3 ? i : 3);
+        if (i % 5 == 0)
+            run_round();
+    }
+}
