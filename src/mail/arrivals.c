@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -63,12 +64,30 @@ void arrivals_free(struct arrivals *arrivals)
 
 /* ---- Strangers ---- */
 
-/* Shuts down the oldest stranger, and copies its address to `from`. The mutex is held, and there is a stranger. */
+/* Counts a stranger and the later strangers from its IP address. The mutex is held. */
+static int count_same_host(const struct arrival *first)
+{
+    const char *from = stream_peer(first->stream);
+    size_t length = (size_t)(strrchr(from, ':') + 1 - from);
+    int count = 0;
+    for (const struct arrival *each = first; each != NULL; each = TAILQ_NEXT(each, in_list))
+        count += !each->admitted && strncmp(stream_peer(each->stream), from, length) == 0;
+    return count;
+}
+
+/* Shuts down the oldest stranger of the host that has most, and copies its address to `from`. The mutex is held, and
+ * there is a stranger. */
 static void shut_oldest_stranger(struct arrivals *arrivals, char from[ENDPOINT_TEXT_MAX])
 {
-    struct arrival *oldest = TAILQ_FIRST(&arrivals->open);
-    while (oldest->admitted)
-        oldest = TAILQ_NEXT(oldest, in_list);
+    struct arrival *arrival, *oldest = TAILQ_FIRST(&arrivals->open);
+    int most = 0;
+    TAILQ_FOREACH (arrival, &arrivals->open, in_list) {
+        int count = arrival->admitted ? 0 : count_same_host(arrival);
+        if (count > most) {
+            most = count;
+            oldest = arrival;
+        }
+    }
     stream_shutdown(oldest->stream);
     snprintf(from, ENDPOINT_TEXT_MAX, "%s", stream_peer(oldest->stream));
 }

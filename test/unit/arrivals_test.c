@@ -86,6 +86,24 @@ Test(arrivals, too_many_strangers_make_the_oldest_one_leave)
     cr_assert_geq(post_count_lines(1, ": it sent no complete hello before 63 others connected level=warn"), 1);
 }
 
+Test(arrivals, a_flood_does_not_push_out_another_host)
+{
+    open_arrivals();
+    struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr.s_addr = inet_addr("127.0.0.10")};
+    struct sockaddr_in to = loopback(post_port(1));
+    int member = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), fds[2 * ARRIVALS_STRANGERS_MAX];
+    cr_assert_eq(bind(member, (struct sockaddr *)&from, sizeof from), 0);
+    cr_assert_eq(connect(member, (struct sockaddr *)&to, sizeof to), 0);
+    cr_assert(arrivals_start(arrivals, stream_accept(listener, &err), wait_for_a_byte, &err), "%s", err.message);
+    for (int i = 0; i < 2 * ARRIVALS_STRANGERS_MAX; i++)
+        fds[i] = connect_stranger();
+    assert_open(member);
+    close_arrivals();
+    close(member);
+    for (int i = 0; i < 2 * ARRIVALS_STRANGERS_MAX; i++)
+        close(fds[i]);
+}
+
 Test(arrivals, there_are_never_more_strangers_than_allowed)
 {
     open_arrivals();
