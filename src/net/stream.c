@@ -186,7 +186,9 @@ static bool await_bytes(struct stream *stream, int64_t deadline_us, const struct
         return true;
     struct pollfd fds[] = {{.fd = stream->fd, .events = POLLIN},
                            {.fd = stop != NULL ? stop->fd : -1, .events = POLLIN}};
-    if (poll_until(fds, 2, deadline_us) == 0)
+    /* TLS records without data can keep the socket readable for ever. */
+    bool is_late = stream->tls != NULL && deadline_us != CLOCK_NEVER && clock_now_us() >= deadline_us;
+    if (is_late || poll_until(fds, 2, deadline_us) == 0)
         return error_raise(err, &NETWORK_ERROR, "nothing came in time");
     return fds[0].revents != 0 || error_raise(err, &NETWORK_ERROR, "we are stopping");
 }

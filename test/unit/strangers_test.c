@@ -4,6 +4,7 @@
 #include <sys/epoll.h>
 #include <sys/mman.h>
 
+#include "base/clock.h"
 #include "net/connections.h"
 #include "sockets.h"
 
@@ -97,4 +98,41 @@ Test(strangers, never_hold_more_descriptors_than_max_clients)
         if (i % 5 == 0)
             run_round();
     }
+}
+
+/* ---- TLS ---- */
+
+static void use_tls(void)
+{
+    char folder[] = "/tmp/mailraft-strangers-XXXXXX", command[100];
+    cr_assert_not_null(mkdtemp(folder));
+    snprintf(command, sizeof command, "test/cluster/certificates %s 1", folder);
+    cr_assert_eq(system(command), 0);
+    struct tls_files files;
+    snprintf(files.certificate, sizeof files.certificate, "%s/node1.crt", folder);
+    snprintf(files.key, sizeof files.key, "%s/node1.key", folder);
+    snprintf(files.authorities, sizeof files.authorities, "%s/ca.crt", folder);
+    set.settings.port = (struct tls_port){.tls = tls_new(), .required = true};
+    cr_assert(tls_load(set.settings.port.tls, &files, &err), "%s", err.message);
+    snprintf(command, sizeof command, "rm -r %s", folder);
+    cr_assert_eq(system(command), 0);
+}
+
+Test(strangers, cannot_hold_a_caller_beyond_its_deadline)
+{
+    static const char HELLO_REQUEST[9] = "\x16\3\3\0\4"; /* a caller skips any number of these */
+    static char flood[10000 * sizeof HELLO_REQUEST];
+    for (size_t i = 0; i < sizeof flood; i++)
+        flood[i] = HELLO_REQUEST[i % sizeof HELLO_REQUEST];
+    use_tls();
+    struct endpoint any = {.v4 = loopback(0), .size = sizeof any.v4};
+    struct stream *stream = stream_listen(&any, "any port", &err);
+    cr_assert_not_null(stream, "%s", err.message);
+    count = 2; /* the stream gets one of a pair of sockets, which holds the whole flood at once */
+    cr_assert_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);
+    cr_assert_geq(dup2(ends[0], stream_fd(stream)), 0);
+    plain_write(ends[1], flood, sizeof flood);
+    cr_assert_not(stream_begin_tls(stream, &set.settings.port, TLS_CALLS_PEER, clock_now_us(), NULL, &err));
+    cr_assert_eq(recv(ends[0], flood, 1, MSG_DONTWAIT), 1, "the caller has read on");
+    stream_close(stream);
 }
