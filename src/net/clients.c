@@ -179,9 +179,11 @@ static bool concerns_one_client(int error)
     }
 }
 
+/* Accepts new clients. While handshakes wait, most new clients stay in the kernel's queue, which keeps their order. */
 static void accept_some(struct clients *clients)
 {
-    for (int i = 0; i < ACCEPTS_MAX && clients->accept_us == 0; i++) {
+    int most = clients->connections.handshakes_wait ? 1 : ACCEPTS_MAX;
+    for (int i = 0; i < most && clients->accept_us == 0; i++) {
         struct stream *knocked = door_knocked(&clients->door);
         if (knocked == NULL)
             return;

@@ -606,6 +606,16 @@ static void watch_for_more(struct connection *connection)
 void connections_begin(struct connections *connections, int64_t now_us)
 {
     connections->now_us = now_us;
+    connections->handshakes_wait = connections->handshakes > CONNECTIONS_HANDSHAKES_MAX;
+    connections->handshakes = 0;
+}
+
+/* Reads input, unless this is one handshake too many for the round. Then epoll reports the connection again. */
+static void read_in_turn(struct connection *connection)
+{
+    bool shakes_hands = connection->undecided || (connection->tls != NULL && !tls_is_established(connection->tls));
+    if (!shakes_hands || ++connection->set->handshakes <= CONNECTIONS_HANDSHAKES_MAX)
+        read_input(connection);
 }
 
 void connections_handle(struct connection *connection, uint32_t events)
@@ -621,7 +631,7 @@ void connections_handle(struct connection *connection, uint32_t events)
     if (is_discarding(connection))
         discard(connection);
     else if (may_read(connection))
-        read_input(connection);
+        read_in_turn(connection);
     else if ((events & (EPOLLHUP | EPOLLERR)) != 0)
         lose(connection, "the connection failed");
     else

@@ -21,6 +21,9 @@
 #include "net/stream.h"
 #include "net/clients.h"
 
+/* A step of a TLS handshake takes as long as hundreds of requests, so a round takes only this many steps. */
+#define CONNECTIONS_HANDSHAKES_MAX 16
+
 TAILQ_HEAD(connection_list, connection);
 STAILQ_HEAD(connection_queue, connection);
 
@@ -32,9 +35,11 @@ struct connections {
     struct complaints complaints;
     uint8_t *scratch; /* the buffer that all connections are read into */
 
-    int64_t now_us;     /* when the round began */
-    bool reading_ended; /* by connections_stop_reading() */
-    size_t count;       /* connections with a session: all but those that are leaving */
+    int64_t now_us;       /* when the round began */
+    bool reading_ended;   /* by connections_stop_reading() */
+    int handshakes;       /* how many were ready for a step in this round */
+    bool handshakes_wait; /* the last round had too many */
+    size_t count;         /* connections with a session: all but those that are leaving */
     size_t stranger_count, leaving_count;
     size_t input_bytes;  /* size of all connections' own input buffers */
     size_t output_bytes; /* that wait to be sent, on all connections */

@@ -136,3 +136,14 @@ Test(strangers, cannot_hold_a_caller_beyond_its_deadline)
     cr_assert_eq(recv(ends[0], flood, 1, MSG_DONTWAIT), 1, "the caller has read on");
     stream_close(stream);
 }
+
+Test(strangers, get_only_a_few_handshakes_in_each_round)
+{
+    use_tls();
+    for (int i = 0; i < 3 * CONNECTIONS_HANDSHAKES_MAX; i++)
+        come_and_say("\x16 is no hello", 13);
+    for (int left = 2; left >= 0; left--) {
+        run_round();
+        cr_assert_eq(count_open(), left * CONNECTIONS_HANDSHAKES_MAX);
+    }
+}
