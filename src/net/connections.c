@@ -28,7 +28,7 @@ struct connection {
     int socket;             /* -1: closed */
     struct tls_socket *tls; /* NULL: the connection is plain ... */
     bool undecided;         /* ... or its first byte has not come */
-    bool is_stranger;
+    bool is_stranger, is_midway;
     int64_t opened_us;
     struct endpoint peer;
     void *session;    /* NULL: ended */
@@ -52,7 +52,7 @@ struct connection {
     int unread_bytes;   /* what the other machine had not acknowledged then */
 
     TAILQ_ENTRY(connection)
-    in_all, in_strangers, in_partial, in_waiting; /* in_waiting: the blocked or the leaving list */
+    in_all, in_strangers, in_midway, in_partial, in_waiting; /* in_waiting: the blocked or the leaving list */
     STAILQ_ENTRY(connection) in_changed, in_resumed;
 };
 
@@ -67,6 +67,7 @@ void connections_init(struct connections *connections, const struct clients_sett
     connections->scratch = memory_new(SCRATCH_BYTES);
     TAILQ_INIT(&connections->all);
     TAILQ_INIT(&connections->strangers);
+    TAILQ_INIT(&connections->midway);
     TAILQ_INIT(&connections->partial);
     TAILQ_INIT(&connections->blocked);
     TAILQ_INIT(&connections->leaving);
@@ -212,6 +213,19 @@ static void set_stranger(struct connection *connection, bool is_stranger)
     connection->is_stranger = is_stranger;
 }
 
+static void set_midway(struct connection *connection, bool is_midway)
+{
+    struct connections *set = connection->set;
+    if (is_midway && !connection->is_midway) {
+        TAILQ_INSERT_TAIL(&set->midway, connection, in_midway);
+        set->midway_count++;
+    } else if (!is_midway && connection->is_midway) {
+        TAILQ_REMOVE(&set->midway, connection, in_midway);
+        set->midway_count--;
+    }
+    connection->is_midway = is_midway;
+}
+
 /* Marks the connection as broken. Its input stays until the end of the round, because the session may be using it.
  * Without a session, it no longer counts for connections_max, so it must give back its descriptor at once. */
 static void break_off(struct connection *connection)
@@ -220,6 +234,7 @@ static void break_off(struct connection *connection)
         return;
     stop_waiting(connection);
     set_stranger(connection, false);
+    set_midway(connection, false);
     connection->broken = true;
     connection->set->output_bytes -= connection->output.bytes;
     output_clear(&connection->output);
@@ -488,6 +503,9 @@ static ssize_t receive(struct connection *connection, uint8_t *bytes, size_t roo
     struct mailraft_error err;
     size_t got;
     enum tls_result result = tls_read(connection->tls, bytes, room, &got, &err);
+    set_midway(connection, result == TLS_WAITS && tls_is_midway(connection->tls));
+    if (connection->set->midway_count > CONNECTIONS_MIDWAY_MAX)
+        throw_out_stranger(TAILQ_FIRST(&connection->set->midway));
     if (result == TLS_FAILED && error_is(&err, &PROTOCOL_ERROR))
         throw_out(connection, &err);
     else if (result == TLS_FAILED)

@@ -24,6 +24,8 @@
 /* A step of a TLS handshake takes as long as hundreds of requests, so a round takes only this many steps. */
 #define CONNECTIONS_HANDSHAKES_MAX 16
 
+#define CONNECTIONS_MIDWAY_MAX 256 /* beyond this, the oldest connection of the midway list is closed */
+
 TAILQ_HEAD(connection_list, connection);
 STAILQ_HEAD(connection_queue, connection);
 
@@ -40,12 +42,13 @@ struct connections {
     int handshakes;       /* how many were ready for a step in this round */
     bool handshakes_wait; /* the last round had too many */
     size_t count;         /* connections with a session: all but those that are leaving */
-    size_t stranger_count, leaving_count;
+    size_t stranger_count, midway_count, leaving_count;
     size_t input_bytes;  /* size of all connections' own input buffers */
     size_t output_bytes; /* that wait to be sent, on all connections */
 
     struct connection_list all;
     struct connection_list strangers; /* the oldest first */
+    struct connection_list midway;    /* see tls_is_midway(); the oldest first */
     struct connection_list partial;   /* hold a part of a request; longest wait first */
     struct connection_list blocked;   /* their sockets take no more output; longest without progress first */
     struct connection_list leaving;   /* longest wait first */

@@ -255,6 +255,12 @@ bool tls_is_established(const struct tls_socket *socket)
     return SSL_is_init_finished(socket->ssl);
 }
 
+bool tls_is_midway(const struct tls_socket *socket)
+{
+    OSSL_HANDSHAKE_STATE state = SSL_get_state(socket->ssl);
+    return state == TLS_ST_BEFORE || state == TLS_ST_SR_CLNT_HELLO || state == TLS_ST_SR_CERT;
+}
+
 enum tls_result tls_read(struct tls_socket *socket, void *bytes, size_t size, size_t *got, struct mailraft_error *err)
 {
     *got = 0;

@@ -56,6 +56,10 @@ enum tls_result {
 enum tls_result tls_shake_hands(struct tls_socket *socket, struct mailraft_error *err);
 bool tls_is_established(const struct tls_socket *socket);
 
+/* Returns whether a client is in the middle of its hello or its certificate. OpenSSL reserves memory for the size that
+ * the client announces, so a few bytes can take 150 KiB. */
+bool tls_is_midway(const struct tls_socket *socket);
+
 /* Reads at least one byte, and at most `size`. Goes on with the handshake first. */
 enum tls_result tls_read(struct tls_socket *socket, void *bytes, size_t size, size_t *got, struct mailraft_error *err);
 

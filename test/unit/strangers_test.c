@@ -147,3 +147,14 @@ Test(strangers, get_only_a_few_handshakes_in_each_round)
         cr_assert_eq(count_open(), left * CONNECTIONS_HANDSHAKES_MAX);
     }
 }
+
+Test(strangers, can_leave_only_a_few_hellos_unfinished)
+{
+    use_tls();
+    for (int i = 0; i < CLIENTS_MAX; i++) {
+        come_and_say("\x16\3\3\0\6\1\2\0\0\3\3", i % 2 == 0 ? 11 : 1); /* the 11 bytes announce 128 KiB */
+        run_round();
+    }
+    cr_assert_eq(count_open(), CONNECTIONS_MIDWAY_MAX);
+    await_close(ends[0]);
+}
