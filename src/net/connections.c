@@ -19,17 +19,12 @@
 #define FULL_BYTES_MIN   (256 * 1024) /* no connection is full with less output than this */
 #define LEAVING_US       1000000      /* how long a client may take to close its end, after its last bytes */
 
-/* Half a handshake takes much memory. So if there are more strangers than this, each gets only this much time. */
-#define STRANGERS_MANY 1024
-#define STRANGER_US    2000000
-
 struct connection {
     struct connections *set;
     int socket;             /* -1: closed */
     struct tls_socket *tls; /* NULL: the connection is plain ... */
     bool undecided;         /* ... or its first byte has not come */
     bool is_stranger, is_midway;
-    int64_t opened_us;
     struct endpoint peer;
     void *session;    /* NULL: ended */
     uint32_t watched; /* the events that epoll reports */
@@ -203,13 +198,10 @@ static void stop_waiting(struct connection *connection)
 static void set_stranger(struct connection *connection, bool is_stranger)
 {
     struct connections *set = connection->set;
-    if (is_stranger && !connection->is_stranger) {
+    if (is_stranger && !connection->is_stranger)
         TAILQ_INSERT_TAIL(&set->strangers, connection, in_strangers);
-        set->stranger_count++;
-    } else if (!is_stranger && connection->is_stranger) {
+    else if (!is_stranger && connection->is_stranger)
         TAILQ_REMOVE(&set->strangers, connection, in_strangers);
-        set->stranger_count--;
-    }
     connection->is_stranger = is_stranger;
 }
 
@@ -792,13 +784,6 @@ static void refuse(struct connections *set, int socket, const struct endpoint *p
     close(socket);
 }
 
-static bool must_give_way(const struct connection *stranger)
-{
-    const struct connections *set = stranger->set;
-    return set->count >= set->settings.connections_max ||
-           (set->stranger_count >= STRANGERS_MANY && stranger->opened_us + STRANGER_US < set->now_us);
-}
-
 /* Closes connections if there is no room for another client: first those that are leaving, then the oldest
  * strangers. */
 static void make_room(struct connections *set)
@@ -806,7 +791,7 @@ static void make_room(struct connections *set)
     while (set->leaving_count > 0 && set->count + set->leaving_count >= set->settings.connections_max)
         break_off(TAILQ_FIRST(&set->leaving));
     struct connection *oldest;
-    while ((oldest = TAILQ_FIRST(&set->strangers)) != NULL && must_give_way(oldest)) {
+    while ((oldest = TAILQ_FIRST(&set->strangers)) != NULL && set->count >= set->settings.connections_max) {
         set_stranger(oldest, false);
         if (oldest->session != NULL && !has_to_prove(oldest))
             continue; /* it has logged in during this round */
@@ -827,8 +812,7 @@ void connections_add(struct connections *connections, int socket, const struct e
                                       .socket = socket,
                                       .peer = *peer,
                                       .watched = EPOLLIN,
-                                      .undecided = connections->settings.port.tls != NULL,
-                                      .opened_us = connections->now_us};
+                                      .undecided = connections->settings.port.tls != NULL};
     char name[ENDPOINT_TEXT_MAX], local[ENDPOINT_TEXT_MAX];
     name_of(connection, name);
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = connection};

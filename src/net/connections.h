@@ -42,7 +42,7 @@ struct connections {
     int handshakes;       /* how many were ready for a step in this round */
     bool handshakes_wait; /* the last round had too many */
     size_t count;         /* connections with a session: all but those that are leaving */
-    size_t stranger_count, midway_count, leaving_count;
+    size_t midway_count, leaving_count;
     size_t input_bytes;  /* size of all connections' own input buffers */
     size_t output_bytes; /* that wait to be sent, on all connections */
 
