@@ -14,7 +14,7 @@
 #include "net/output.h"
 
 #define SCRATCH_BYTES    (64 * 1024)
-#define READ_FULL_BYTES  (4 * 1024) /* one read of a connection that holds nothing, while input_bytes_max is exceeded */
+#define READ_SMALL_BYTES (4 * 1024) /* one read of a stranger, or of a new request while input_bytes_max is exceeded */
 #define SEND_EARLY_BYTES (256 * 1024) /* as much output as this does not wait for the end of the round */
 #define FULL_BYTES_MIN   (256 * 1024) /* no connection is full with less output than this */
 #define LEAVING_US       1000000      /* how long a client may take to close its end, after its last bytes */
@@ -167,7 +167,7 @@ static uint8_t *choose_buffer(struct connection *connection, size_t *room)
     if (held <= SCRATCH_BYTES / 2) {
         if (held > 0)
             memcpy(set->scratch, connection->input, held);
-        *room = is_input_full(set) && held == 0 ? READ_FULL_BYTES : SCRATCH_BYTES;
+        *room = connection->is_stranger || (is_input_full(set) && held == 0) ? held + READ_SMALL_BYTES : SCRATCH_BYTES;
         return set->scratch;
     }
     if (connection->input_room == held)

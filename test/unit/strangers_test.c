@@ -13,6 +13,7 @@
 static struct mailraft_error err;
 static struct connections set;
 static int log_file, ends[CLIENTS_MAX], count;
+static size_t handed_bytes;
 
 static void *on_opened(void *context, struct connection *connection, const char *peer, const char *local)
 {
@@ -23,6 +24,7 @@ static void *on_opened(void *context, struct connection *connection, const char 
 static size_t quit(void *session, const uint8_t *bytes, size_t size, size_t *wanted)
 {
     (void)bytes, (void)wanted;
+    handed_bytes += size;
     connection_close(session);
     return size;
 }
@@ -98,6 +100,14 @@ Test(strangers, never_hold_more_descriptors_than_max_clients)
         if (i % 5 == 0)
             run_round();
     }
+}
+
+Test(strangers, are_read_in_small_portions)
+{
+    static const char MUCH[60000] = "";
+    come_and_say(MUCH, sizeof MUCH);
+    run_round();
+    cr_assert_eq(handed_bytes, 4096u);
 }
 
 /* ---- TLS ---- */
