@@ -250,6 +250,7 @@ static const struct bad_config {
      "cluster.members[0].client: '192.0.2.1:2' " NO_PASSWORD},
     {WITH(",'listen':{'client':'0.0.0.0:2'}"), "listen.client: '0.0.0.0:2' " NO_PASSWORD},
     {WITH(",'log':'debug'"), "log: 'debug' must be an object: {...}"},
+    {WITH(",'log':{'masterauth':'x'}"), "log.masterauth: the value is not known; the keys here are level"},
     {WITH(",'log':{'file':'x'}"), "log.file: 'x' is not known; the keys here are level"},
     {WITH(",'log':{'level':'loud'}"),
      "log.level: 'loud' is no level; write 'error', 'warn', 'info', 'debug' or 'trace'"},

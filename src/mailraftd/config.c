@@ -176,7 +176,8 @@ static void value_format(struct json_object *value, char text[VALUE_SHOWN_MAX + 
 
 static bool may_be_secret(const char *text)
 {
-    return strcasestr(text, "pas") != NULL || strcasestr(text, "secr") != NULL;
+    return strcasestr(text, "pas") != NULL || strcasestr(text, "secr") != NULL || strcasestr(text, "auth") != NULL ||
+           strcasestr(text, "token") != NULL;
 }
 
 /* Raises "PATH: VALUE REASON". Hides the value of a password or secret, even if its key is misspelled. */
