@@ -15,6 +15,8 @@
 #define TURN_BYTES   (256 * 1024)                  /* of one tls_write() */
 #define CIPHERS      "ECDHE+AESGCM:ECDHE+CHACHA20" /* of TLS 1.2. Those of 1.3 are all good */
 
+#define CURVES "X25519:P-256:P-384:P-521"
+
 /* One call of OpenSSL may read the socket this often. Otherwise a flood of records without data would never let it
  * return. */
 #define READS_MAX 4
@@ -101,11 +103,20 @@ void tls_free(struct tls *tls)
     memory_free(tls);
 }
 
+/* Allows only fast key exchanges. By default, a stranger could ask for ffdhe8192, which takes 0.2 s for each hello. */
+static bool set_groups(SSL_CTX *context)
+{
+    if (SSL_CTX_set1_groups_list(context, "X25519MLKEM768:" CURVES)) /* needs OpenSSL 3.5 */
+        return true;
+    ERR_clear_error();
+    return SSL_CTX_set1_groups_list(context, CURVES);
+}
+
 /* A missing close_notify is no error, because both of our protocols notice a message that was cut off. */
 static bool configure(SSL_CTX *context, struct mailraft_error *err)
 {
     if (context == NULL || !SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) ||
-        !SSL_CTX_set_cipher_list(context, CIPHERS))
+        !SSL_CTX_set_cipher_list(context, CIPHERS) || !set_groups(context))
         return error_raise(err, &CONFIG_ERROR, "tls: couldn't set up OpenSSL: %s", reason());
     SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET | SSL_OP_IGNORE_UNEXPECTED_EOF);
     SSL_CTX_set_mode(context, SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_NO_AUTO_CHAIN);

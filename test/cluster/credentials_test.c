@@ -156,6 +156,18 @@ Test(credentials, clients_need_tls_1_2_or_newer)
     finish();
 }
 
+Test(credentials, a_client_cannot_choose_a_slow_key_exchange)
+{
+    setenv("OPENSSL_CONF", "/dev/null", 1); /* the system's settings could hide the fault */
+    start(1, PATIENT WITH_TLS(""));
+    SSL *client = call(1);
+    cr_assert(SSL_set1_groups_list(client, "ffdhe8192:P-256"));
+    ask(client, "PING\r\n", "+PONG\r\n");
+    cr_assert_eq(SSL_get_negotiated_group(client), NID_X9_62_prime256v1);
+    SSL_free(client);
+    finish();
+}
+
 Test(credentials, clients_must_show_a_certificate_of_the_authority_if_the_config_says_so)
 {
     start(1, PATIENT WITH_TLS(",\"client_certificates\":true"));
