@@ -97,7 +97,11 @@ bool writer_end(struct write_client *writer)
     char text[1024];
     if (writer->fd < 0)
         return false;
-    if (!read_line(writer, text, sizeof text) || strncmp(text, dialect->good, strlen(dialect->good)) != 0)
+    if (!read_line(writer, text, sizeof text))
+        return give_up(writer);
+    if (strncmp(text, "-UNCERTAIN ", 11) == 0)
+        return false; /* client libraries keep their connection after an error reply */
+    if (strncmp(text, dialect->good, strlen(dialect->good)) != 0)
         return give_up(writer);
     if (dialect->once)
         writer_fini(writer);
