@@ -57,7 +57,8 @@ static bool load(const struct config *config, struct config *wanted, struct mail
     struct tls *tls = config->node.port.tls;
     if (!read_secret("requirepass", &wanted->password, 1, err) ||
         !read_secret("cluster.secret", &wanted->cluster_secret, CONFIG_CLUSTER_SECRET_MIN, err) ||
-        !check_change(config, wanted, err) || (tls != NULL && !tls_load(tls, &wanted->tls_files, err)))
+        (wanted != config && (!check_change(config, wanted, err) || !credentials_check(wanted, err))) ||
+        (tls != NULL && !tls_load(tls, &wanted->tls_files, err)))
         return false;
     take_secret(config->service.sessions.password, &wanted->password);
     take_secret(config->node.secret, &wanted->cluster_secret);
@@ -73,6 +74,14 @@ bool credentials_open(struct config *config, struct mailraft_error *err)
         config->service.sessions.certificate_expiry_s = tls_expiry_s(config->node.port.tls);
     }
     return load(config, config, err);
+}
+
+bool credentials_check(const struct config *config, struct mailraft_error *err)
+{
+    const struct members *members = &config->node.members;
+    const char *host = members->list[members_find(members, config->node.id)].peer.host;
+    return config->tls_files.certificate[0] == '\0' ||
+           tls_check(&config->tls_files, config->node.port.used ? host : NULL, err);
 }
 
 void credentials_reload(const struct config *config, struct log *log)

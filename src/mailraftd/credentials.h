@@ -10,6 +10,10 @@
 /* Raises CONFIG_ERROR. */
 bool credentials_open(struct config *config, struct mailraft_error *err);
 
+/* Checks that others would accept the certificate, if there is one. A node starts without this check, because the
+ * clock may be wrong while a machine boots. Raises CONFIG_ERROR. */
+bool credentials_check(const struct config *config, struct mailraft_error *err);
+
 /* Reads the config's file again, and replaces all credentials, or none if one is wrong. Logs the outcome. */
 void credentials_reload(const struct config *config, struct log *log);
 

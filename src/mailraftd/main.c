@@ -490,7 +490,7 @@ int main(int count, char **arguments)
         !credentials_open(&config, &err))
         return die_of(&err);
     if (options.check)
-        return check(&config, options.path);
+        return credentials_check(&config, &err) ? check(&config, options.path) : die_of(&err);
     complete_config(&config, &options);
     if (options.backup != NULL || options.force_new_cluster) {
         bool only_plans = options.force_new_cluster && !options.yes;

@@ -149,12 +149,49 @@ static bool check_dates(const SSL_CTX *context, const char *path, struct mailraf
                                      place > 0 ? "has expired" : "is not valid yet");
 }
 
+static bool names(X509 *certificate, const char *host)
+{
+    if (certificate == NULL || host[0] == '\0' || host[0] == '.') /* OpenSSL would take the last as any subdomain */
+        return false;
+    int found = X509_check_ip_asc(certificate, host, 0);
+    if (found == -2) /* the host is no IP address */
+        found = X509_check_host(certificate, host, 0, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT, NULL);
+    return found == 1;
+}
+
+static bool check_as_peer(SSL_CTX *context, const char *path, const char *host, struct mailraft_error *err)
+{
+    X509 *certificate = SSL_CTX_get0_certificate(context);
+    X509_STORE_CTX *check = X509_STORE_CTX_new();
+    STACK_OF(X509) *chain = NULL;
+    SSL_CTX_get0_chain_certs(context, &chain);
+    bool is_valid = check != NULL && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), certificate, chain) &&
+                    X509_STORE_CTX_set_purpose(check, X509_PURPOSE_SSL_SERVER) && X509_verify_cert(check) == 1;
+    int verdict = check != NULL ? X509_STORE_CTX_get_error(check) : X509_V_ERR_OUT_OF_MEM;
+    X509_STORE_CTX_free(check);
+    if (!is_valid)
+        return error_raise(err, &CONFIG_ERROR, "tls.cert_file: peers would refuse %s: %s", path,
+                           X509_verify_cert_error_string(verdict));
+    return names(certificate, host) ||
+           error_raise(err, &CONFIG_ERROR, "tls.cert_file: peers would refuse %s: it does not name %s", path, host);
+}
+
+bool tls_check(const struct tls_files *files, const char *peer_host, struct mailraft_error *err)
+{
+    ERR_clear_error();
+    SSL_CTX *context = SSL_CTX_new(TLS_method());
+    bool good = configure(context, err) && read_files(context, files, err) &&
+                check_dates(context, files->certificate, err) &&
+                (peer_host == NULL || check_as_peer(context, files->certificate, peer_host, err));
+    SSL_CTX_free(context);
+    return good;
+}
+
 bool tls_load(struct tls *tls, const struct tls_files *files, struct mailraft_error *err)
 {
     ERR_clear_error();
     SSL_CTX *context = SSL_CTX_new(TLS_method());
-    if (!configure(context, err) || !read_files(context, files, err) ||
-        (tls->expiry_s != 0 && !check_dates(context, files->certificate, err))) {
+    if (!configure(context, err) || !read_files(context, files, err)) {
         SSL_CTX_free(context);
         return false;
     }
@@ -320,13 +357,7 @@ void tls_say_goodbye(struct tls_socket *socket)
 
 bool tls_names(const struct tls_socket *socket, const char *host)
 {
-    X509 *certificate = SSL_get0_peer_certificate(socket->ssl);
-    if (certificate == NULL || host[0] == '\0' || host[0] == '.') /* OpenSSL would take the last as any subdomain */
-        return false;
-    int found = X509_check_ip_asc(certificate, host, 0);
-    if (found == -2) /* the host is no IP address */
-        found = X509_check_host(certificate, host, 0, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT, NULL);
-    return found == 1;
+    return names(SSL_get0_peer_certificate(socket->ssl), host);
 }
 
 void tls_binding(const struct tls_socket *socket, uint8_t binding[TLS_BINDING_BYTES])

@@ -31,9 +31,12 @@ struct tls_port {
 struct tls *tls_new(void);
 void tls_free(struct tls *tls); /* NULL is fine */
 
-/* Reads the files. Connections that exist keep the old certificate. Raises CONFIG_ERROR, and then changes nothing. A
- * certificate that is not valid now never replaces an earlier one. */
+/* Reads the files. Connections that exist keep the old certificate. Raises CONFIG_ERROR, and then changes nothing. */
 bool tls_load(struct tls *tls, const struct tls_files *files, struct mailraft_error *err);
+
+/* Checks, without using the files, that their certificate is valid now. peer_host: peers with the same authorities must
+ * also accept it for this host; NULL: they need not. Raises CONFIG_ERROR. */
+bool tls_check(const struct tls_files *files, const char *peer_host, struct mailraft_error *err);
 
 /* Returns when the certificate expires, in seconds since 1970. tls_load() changes the value. */
 const _Atomic int64_t *tls_expiry_s(const struct tls *tls);

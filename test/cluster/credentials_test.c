@@ -297,6 +297,7 @@ Test(credentials, a_peer_with_wrong_credentials_is_refused_and_both_ends_say_why
         await_reason(2, "Refused a connection", each->reasons[1]);
         await_reason(2, "Can't reach 1", plain ? "TLS handshake" : each->reasons[1]);
         await_reason(1, "Refused a connection", plain ? "this node has no certificate" : each->reasons[0]);
+        hang_up(1, each->edit != NULL ? "Kept the old credentials: tls.cert_file: " : "Reloaded the credentials");
         for (int id = 1; id <= 2; id++)
             cluster_assert_never(cluster, id, "Connected to");
         finish();
