@@ -30,8 +30,8 @@
  *            stands still while no node runs. Every entry carries it. If something in the state expires, it is gone as
  *            soon as an entry's time has reached the expiry. Clients may also name a date. It refers to the wall clock,
  *            which may jump, and which shows the cluster's time plus wall_offset_us.
- * Threads:   one thread calls prepare and needs_trial. Another thread calls all other functions, one at a time, and
- *            possibly at the same moment. So those two must not touch the state.
+ * Threads:   one thread calls prepare and needs_trial. Another thread calls all other functions, one at a time. Both
+ *            threads may run at the same moment, so prepare and needs_trial must not touch the state.
  * Ownership: a function may use its arguments until it returns, and must not keep them. The caller frees all buffers.
  * Source:    Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)", section 2;
  *            for snapshots section 7.
@@ -142,7 +142,7 @@ struct mailraft_trial {
     int64_t wall_offset_us;
     enum mailraft_room room;
     size_t effects_bytes_max;
-    const _Atomic bool *cancelled; /* becomes true if this node stops leading, so that a long trial is in vain */
+    const _Atomic bool *cancelled; /* becomes true if this node stops leading, and the trial should then end */
 };
 
 enum mailraft_verdict {
@@ -197,12 +197,12 @@ struct mailraft_machine {
      * NULL. The leader runs such commands in a *trial*: on its own state, but only to find out what they do. It logs
      * these effects instead of the commands.
      *
-     * Other entries may come between the trial and its effects. So apply must check that the trial still *holds*: that
-     * nothing has changed which it has read. If it holds, apply carries out the effects and gives no answer. Otherwise
-     * apply changes nothing and gives any answer, and the leader tries the commands again. A trial must hold if no
-     * entry has come between. */
+     * Other entries may come between the trial and its effects. So apply must check that the trial still *holds*: the
+     * data that it has read must be unchanged. If the trial holds, apply carries out the effects and gives no answer.
+     * Otherwise apply changes nothing and gives an answer that is not empty, and the leader tries the commands again. A
+     * trial must hold if no entry has come between. */
 
-    /* Returns whether a command that prepare has made needs a trial. */
+    /* Returns whether a prepared command needs a trial. */
     bool (*needs_trial)(void *context, const void *command, size_t size);
 
     /* Begins a trial. Only trial_run is called until trial_end. *trial->cancelled may be read until then. */
@@ -212,8 +212,8 @@ struct mailraft_machine {
      * which is empty. The first command may be postponed only if the trial is cancelled. */
     enum mailraft_verdict (*trial_run)(void *context, const void *command, size_t size, struct mailraft_buffer *answer);
 
-    /* Puts the state back as it was, and appends the command for the log to `effects`, which is empty. If that stays
-     * empty, the trial counts as a query. */
+    /* Puts the state back as it was, and appends the command for the log to `effects`, which is empty. If `effects`
+     * stays empty, the trial counts as a query. */
     void (*trial_end)(void *context, struct mailraft_buffer *effects);
 };
 

@@ -350,9 +350,9 @@ struct letter {
             bool behind;      /* must see all earlier commands of the same proposer, even those without a reply */
             raft_index index; /* LETTER_REPLICAS: the entry. LETTER_READ: the server notes here which entry must be
                                * applied before the query */
-            int64_t time_us;  /* the cluster's time for which the query is answered. LETTER_PROPOSE: after which
-                               * it has waited too long for a trial */
-            struct mailraft_buffer answer; /* LETTER_PROPOSE: of its last trial */
+            int64_t time_us;  /* the cluster's time for which the query is answered. LETTER_PROPOSE: after this
+                               * time, the command has waited too long for a trial */
+            struct mailraft_buffer answer; /* LETTER_PROPOSE: the answer from its last trial */
         };
         struct {
             struct mailraft_trial given;

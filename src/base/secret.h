@@ -1,6 +1,6 @@
 /* secret.h - a password or a shared secret, which can be replaced while the node runs.
  *
- * Comparisons use its SHA-256, and their time says nothing about the secret or its length.
+ * Comparisons use the secret's SHA-256, so their duration says nothing about the secret or its length.
  * Threads:   any thread may call any function between new and free. */
 #ifndef BASE_SECRET_H
 #define BASE_SECRET_H
@@ -21,7 +21,7 @@ bool secret_is_set(struct secret *secret);                /* false for NULL */
 
 bool secret_matches(struct secret *secret, const void *guess, size_t size);
 
-/* Writes a proof for a message, which nobody can make without the secret: HMAC-SHA-512-256 (RFC 2104). */
+/* Writes a proof for a message: its HMAC-SHA-512-256 (RFC 2104). Nobody can make it without the secret. */
 void secret_prove(struct secret *secret, const void *message, size_t size, uint8_t proof[SECRET_PROOF_BYTES]);
 bool secret_verify(struct secret *secret, const void *message, size_t size, const uint8_t proof[SECRET_PROOF_BYTES]);
 

@@ -75,8 +75,8 @@ static int count_same_host(const struct arrival *first)
     return count;
 }
 
-/* Shuts down the oldest stranger of the host that has most, and copies its address to `from`. The mutex is held, and
- * there is a stranger. */
+/* Shuts down the oldest stranger from the host with the most strangers, and copies its address to `from`. The mutex is
+ * held, and there is a stranger. */
 static void shut_oldest_stranger(struct arrivals *arrivals, char from[ENDPOINT_TEXT_MAX])
 {
     struct arrival *arrival, *oldest = TAILQ_FIRST(&arrivals->open);

@@ -39,8 +39,8 @@ struct arrivals *arrivals_new(struct mailbox_shared *shared);
 void arrivals_free(struct arrivals *arrivals);
 
 /* Waits until there are fewer than ARRIVALS_STRANGERS_MAX strangers. If there are too many, shuts down the oldest one
- * of the host that has most. A member needs several round trips to prove who it is, and a flood from another host must
- * not push it out meanwhile. Returns false after arrivals_shut(). */
+ * from the host with the most strangers. A member needs several round trips to prove who it is, and a flood from
+ * another host must not push it out meanwhile. Returns false after arrivals_shut(). */
 bool arrivals_await_room(struct arrivals *arrivals);
 
 /* Starts a thread for a new connection, which calls main with its arrival. Takes the stream, and closes it if the

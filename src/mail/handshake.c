@@ -83,7 +83,7 @@ static void refuse(const struct handshake *handshake, enum verdict reason)
     write_part(handshake->stream, verdict, sizeof verdict, &ignored);
 }
 
-/* Checks that the settings of both ends fit. The other end finds the same in our hello, so it needs no verdict. */
+/* Checks that the settings of both ends fit. The other end sees a mismatch in our hello, so we send no verdict. */
 static bool check_settings(const struct handshake *handshake, struct mailraft_error *err)
 {
     const struct hello *ours = handshake->ours, *theirs = handshake->theirs;

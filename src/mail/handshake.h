@@ -1,7 +1,7 @@
 /* handshake.h - sends and receives the hellos (hello.h) at the start of a connection, and lets both ends
  * prove who they are.
  *
- * Proofs:    if the connection has TLS, or either end has a secret or needs TLS, two verdicts follow the hellos. The
+ * Proofs:    if the connection has TLS, or both ends have a secret, two verdicts follow the hellos. The
  *            caller sends its own first, so that a stranger who connects gets nothing to guess the secret with.
  *
  *                 0  u8        1: the other end's certificate names another host; 2: its proof is wrong; 0: all is well
@@ -15,7 +15,7 @@
 #include "mail/hello.h"
 #include "net/stream.h"
 
-#define HANDSHAKE_US 1000000 /* how long each end waits for each step of the other */
+#define HANDSHAKE_US 1000000 /* how long each end waits for the other end's next step */
 
 /* Sends a hello. Never waits, because the buffer of a new connection has room for it. */
 bool handshake_say(struct stream *stream, const struct hello *hello, struct mailraft_error *err);

@@ -63,7 +63,7 @@ struct speaker {
     uint64_t memory_bytes_max;
     struct tls_port port;
     struct secret *secret; /* borrowed; NULL: none */
-    struct members listed; /* by the config */
+    struct members listed; /* the members in the config */
 
     /* Only these change while the mailbox runs. */
     struct mutex mutex; /* guards the others */
@@ -78,8 +78,8 @@ void speaker_set_uuid(struct speaker *self, const struct cluster_uuid *uuid);  /
 void speaker_set_feature_level(struct speaker *self, uint32_t level);          /* from any thread */
 void speaker_set_members(struct speaker *self, const struct members *members); /* from any thread */
 
-/* Finds the peer addresses by which this node knows the sender of a hello: from its config, and from its log. Only if
- * neither lists the sender, its own word counts. */
+/* Finds the peer addresses by which this node knows the sender of a hello: from its config, and from its log. The
+ * address in the hello counts only if neither lists the sender. */
 void speaker_find_known(struct speaker *self, const struct hello *hello, struct hints *known);
 
 /* Fills in a hello of this node. The caller chooses channel and connection number, and the acceptor repeats them. */

@@ -107,7 +107,7 @@ void mailbox_set_uuid(struct mailbox *mailbox, const struct cluster_uuid *uuid);
 /* Tells the feature level in force, which later hellos name. Members that do not know it are refused from then on. */
 void mailbox_set_feature_level(struct mailbox *mailbox, uint32_t level);
 
-/* Tells the members of the newest CONFIG entry, whose hosts their certificates may name. */
+/* Sets the members of the newest CONFIG entry. A member's certificate may name the host that is listed there. */
 void mailbox_set_members(struct mailbox *mailbox, const struct members *members);
 
 /* Closes every connection and joins every thread. What the sockets have taken still arrives. Letters on the pile refer

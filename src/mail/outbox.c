@@ -12,7 +12,7 @@ struct outbox {
     struct bell bell;
     size_t bytes_max;
 
-    struct mutex mutex;       /* guards what follows. Of the stream it guards all but the writer's polling */
+    struct mutex mutex;       /* guards what follows, but the writer polls the stream without it */
     struct frame_list frames; /* the oldest first: only this one can be partly sent */
     size_t bytes;             /* of all frames, their sent bytes included */
     size_t droppable_count;

@@ -20,8 +20,8 @@ struct reader {
     int64_t flowing_us;           /* when fill_buffer() began, or put its last LETTER_FLOWING */
 };
 
-/* Admits a peer whose hello is valid. Our last word comes afterwards, because the peer then relies on the
- * connection. */
+/* Admits a peer whose hello is valid. We send the last message of the handshake only afterwards, because the peer
+ * relies on the connection as soon as it has that message. */
 static bool admit(struct arrival *arrival, const struct hello *ours, const struct hello *theirs,
                   struct mailraft_error *err)
 {

@@ -33,7 +33,7 @@ struct config {
     struct node_settings node; /* without about, machine, pid, reach, rejoin_empty, warnings and watcher: main.c's */
     struct service_settings service; /* without clients.interrupted and sessions.pid, which are main.c's, too */
     struct address listen_admin;     /* port 0: none */
-    bool trusted_network;            /* clients may be served at addresses that other machines can reach */
+    bool trusted_network;            /* clients on other machines may be served even if a port is unprotected */
     enum log_level log_level;
 
     /* credentials.h loads these, and points the settings above to the results. */

@@ -31,7 +31,7 @@ static bool read_secret(const char *key, struct config_secret *secret, int least
     return true;
 }
 
-/* Refuses a change that would open a port, or that the operator could wrongly take as being in force. */
+/* Refuses a change that would leave a port unprotected, or would take effect only after a restart. */
 static bool check_change(const struct config *config, const struct config *wanted, struct mailraft_error *err)
 {
     const struct tls_port *clients = &config->service.clients.port, *wanted_clients = &wanted->service.clients.port;

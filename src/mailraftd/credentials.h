@@ -7,7 +7,7 @@
 
 #include "mailraftd/config.h"
 
-/* Raises CONFIG_ERROR. */
+/* Loads the credentials for the first time. Raises CONFIG_ERROR. */
 bool credentials_open(struct config *config, struct mailraft_error *err);
 
 /* Checks that others would accept the certificate, if there is one. A node starts without this check, because the

@@ -620,7 +620,7 @@ void connections_begin(struct connections *connections, int64_t now_us)
     connections->handshakes = 0;
 }
 
-/* Reads input, unless this is one handshake too many for the round. Then epoll reports the connection again. */
+/* Reads input, but skips a handshake if this round has had too many. epoll then reports the connection again. */
 static void read_in_turn(struct connection *connection)
 {
     bool shakes_hands = connection->undecided || (connection->tls != NULL && !tls_is_established(connection->tls));

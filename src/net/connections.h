@@ -39,7 +39,7 @@ struct connections {
 
     int64_t now_us;       /* when the round began */
     bool reading_ended;   /* by connections_stop_reading() */
-    int handshakes;       /* how many were ready for a step in this round */
+    int handshakes;       /* how many TLS handshakes were ready for a step in this round */
     bool handshakes_wait; /* the last round had too many */
     size_t count;         /* connections with a session: all but those that are leaving */
     size_t midway_count, leaving_count;

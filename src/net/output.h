@@ -28,7 +28,7 @@ void output_move(struct output *output, struct mailraft_buffer *bytes);
 
 /* Sends what the socket takes without waiting, but stops when OUTPUT_TURN_BYTES have left. Otherwise a client that
  * reads as fast as we send would keep the others waiting. Raises NETWORK_ERROR if the connection is broken.
- * tls: NULL if it is plain. */
+ * tls: NULL if the connection is plain. */
 bool output_send(struct output *output, int socket, struct tls_socket *tls, struct mailraft_error *err);
 
 void output_clear(struct output *output); /* throws away what waits */

@@ -51,8 +51,9 @@ struct stream *stream_accept(struct stream *listener, struct mailraft_error *err
 struct stream *stream_connect(const struct endpoint *to, int64_t deadline_us, const struct bell *stop,
                               struct mailraft_error *err);
 
-/* Makes the TLS handshake of two peers. All later bytes are encrypted, and tls_write()'s rule holds for all writes.
- * With TLS_ACCEPTS_PEER, the stream stays plain if the other end does not begin with TLS. stop: may be NULL. */
+/* Makes the TLS handshake of two peers. All later bytes are encrypted. After a partial write, the next write must begin
+ * with the remaining bytes. With TLS_ACCEPTS_PEER, the stream stays plain if the other end does not begin with TLS.
+ * stop: may be NULL. */
 bool stream_begin_tls(struct stream *stream, const struct tls_port *port, enum tls_role role, int64_t deadline_us,
                       const struct bell *stop, struct mailraft_error *err);
 const struct tls_socket *stream_tls(const struct stream *stream); /* NULL: the stream is plain */

@@ -151,7 +151,7 @@ static bool check_dates(const SSL_CTX *context, const char *path, struct mailraf
 
 static bool names(X509 *certificate, const char *host)
 {
-    if (certificate == NULL || host[0] == '\0' || host[0] == '.') /* OpenSSL would take the last as any subdomain */
+    if (certificate == NULL || host[0] == '\0' || host[0] == '.') /* in OpenSSL, ".x" matches any subdomain */
         return false;
     int found = X509_check_ip_asc(certificate, host, 0);
     if (found == -2) /* the host is no IP address */

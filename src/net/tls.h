@@ -20,7 +20,7 @@ struct tls_files { /* in PEM */
     char certificate[DISK_PATH_MAX], key[DISK_PATH_MAX], authorities[DISK_PATH_MAX];
 };
 
-/* How a port uses TLS. If it has a certificate, it always takes TLS. */
+/* How a port uses TLS. If it has a certificate, it always accepts TLS. */
 struct tls_port {
     struct tls *tls;    /* borrowed; NULL: there is no certificate */
     bool used;          /* the operator wants TLS here, so this node calls its peers with it */
@@ -34,8 +34,8 @@ void tls_free(struct tls *tls); /* NULL is fine */
 /* Reads the files. Connections that exist keep the old certificate. Raises CONFIG_ERROR, and then changes nothing. */
 bool tls_load(struct tls *tls, const struct tls_files *files, struct mailraft_error *err);
 
-/* Checks, without using the files, that their certificate is valid now. peer_host: peers with the same authorities must
- * also accept it for this host; NULL: they need not. Raises CONFIG_ERROR. */
+/* Checks that the certificate in the files is valid now, but does not put it to use. Unless peer_host is NULL, also
+ * checks that peers with the same authorities would accept it for this host. Raises CONFIG_ERROR. */
 bool tls_check(const struct tls_files *files, const char *peer_host, struct mailraft_error *err);
 
 /* Returns when the certificate expires, in seconds since 1970. tls_load() changes the value. */

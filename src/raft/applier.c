@@ -35,7 +35,7 @@ struct applier {
     struct thread thread;
 
     _Atomic uint64_t calls; /* of the state machine: how many have begun and how many have ended, together */
-    _Atomic bool cancelled; /* the present trial; written by the server's thread */
+    _Atomic bool cancelled; /* the present trial should end; written by the server's thread */
 
     /* Only for the applier's thread. */
     raft_index applied_index;
@@ -300,7 +300,7 @@ static size_t try_command(struct applier *applier, struct letter *letter)
     return 0;
 }
 
-/* Takes the letter. */
+/* Runs the trial of a LETTER_TRY, and takes over the letter. */
 static void run_trial(struct applier *applier, struct letter *letter)
 {
     const struct mailraft_machine *machine = applier->machine;

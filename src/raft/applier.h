@@ -35,8 +35,9 @@ void applier_apply(struct applier *applier, struct batch *entries, struct wait *
 /* Answers queries after all entries that came before them. Empties the list. */
 void applier_query(struct applier *applier, struct letter_list *queries);
 
-/* Takes over a LETTER_TRY. The applier tries its first commands after all entries that came before, and sends it back
- * as a LETTER_TRIED. It answers only the commands that are refused or given up. There is one trial at a time. */
+/* Takes over a LETTER_TRY. The applier applies all earlier entries, tries as many commands as fit into one trial, and
+ * sends the letter back as a LETTER_TRIED. The applier answers only the commands that are refused or given up. There is
+ * one trial at a time. */
 void applier_try(struct applier *applier, struct letter *trial);
 void applier_cancel_trial(struct applier *applier); /* asks the state machine to end it early */
 

@@ -31,7 +31,7 @@ void trials_tried(struct server *server);
 /* Takes the LETTER_REPLY that says whether the trial holds. */
 void trials_settle(struct server *server);
 
-/* Refuses the commands that wait, and cancels the trial that runs, if this node takes no commands any more. */
+/* Checks whether this node still takes commands. If not, refuses the waiting ones, and cancels the running trial. */
 void trials_check(struct server *server);
 
 /* Gives up all commands. */

@@ -111,8 +111,8 @@ struct session {
     size_t exchange_count;
     size_t counted; /* bytes of all its exchanges */
     size_t commands_in_flight, queries_in_flight;
-    bool has_sent_script;  /* the exchange that was sent last has one ... */
-    int64_t script_due_us; /* ... and its time is over then */
+    bool has_sent_script;  /* the exchange that was sent last has a script ... */
+    int64_t script_due_us; /* ... which may run until this time */
     uint64_t flight_view;  /* over which these were sent; see queue.h */
     uint64_t sent_number;  /* number of the exchange that was sent last */
     bool is_query_behind;  /* the last query in flight was sent with letter->behind, so it sees all earlier commands */
@@ -168,7 +168,7 @@ struct sessions {
     size_t count;
     uint64_t last_id;       /* of the newest session */
     uint64_t commands;      /* that clients have given, since the start or CONFIG RESETSTAT */
-    uint64_t failed_logins; /* in the same time */
+    uint64_t failed_logins; /* since the start or CONFIG RESETSTAT */
     int64_t started_us;
     raft_id told_leader_id; /* the leader that subscribers know of; NO_ONE at first */
 

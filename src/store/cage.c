@@ -202,7 +202,7 @@ void cage_admit_arguments(lua_State *lua)
     cage_admit(lua, bytes);
 }
 
-/* A coroutine inherits this stride and keeps it, because the allocator can only shorten that of the main thread. */
+/* A coroutine inherits this stride and keeps it, because the allocator can only shorten the main thread's stride. */
 void cage_expect_coroutine(lua_State *lua)
 {
     set_stride(lua, 1);

@@ -247,7 +247,7 @@ static void put_value(lua_State *lua, const struct conversion *to, int depth)
         struct text text = conversion_text(lua, value);
         need_room(lua, to, text.size);
         reply_put_bulk(to->out, text.bytes, text.size);
-    } else if (type == LUA_TNUMBER) { /* a number that does not fit becomes what it does in Redis on x86-64 */
+    } else if (type == LUA_TNUMBER) { /* a number out of range is converted as in Redis on x86-64 */
         double number = lua_tonumber(lua, value);
         reply_put_integer(to->out, fabs(number) < -(double)INT64_MIN ? (int64_t)number : INT64_MIN);
     } else if (type == LUA_TBOOLEAN && (to->script_resp3 || lua_toboolean(lua, value))) {

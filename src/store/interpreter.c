@@ -249,7 +249,7 @@ static bool take_prefix(struct text *text, const char *prefix)
     return true;
 }
 
-/* Removes and returns what precedes the first of the separators. A zero byte is always one. */
+/* Removes and returns what precedes the first of the separators. A zero byte always counts as a separator. */
 static struct text take_until(struct text *text, const char *separators)
 {
     struct text part = {text->bytes, 0};

@@ -118,7 +118,7 @@ size_t key_memory_bytes(const struct key *key); /* its share of keyspace_bytes()
 
 /* Returns what WATCH remembers of a key: whether it is there at the present moment. */
 uint64_t keyspace_watch(const struct keyspace *keyspace, struct text name);
-uint64_t keyspace_watched(uint64_t index, bool is_there); /* its result after the entry `index` */
+uint64_t keyspace_watched(uint64_t index, bool is_there); /* keyspace_watch()'s result after the entry `index` */
 /* Returns whether a key is as it was when keyspace_watch() returned `watched`. */
 bool keyspace_is_unchanged(const struct keyspace *keyspace, struct text name, uint64_t watched);
 
@@ -177,7 +177,7 @@ struct journal {
     void *context;
 
     /* The caller passes this as the `index` of all changes, and raises it whenever it notes `newest` for a later
-     * databases_undo(). A key is kept only once for each version. It must be above the versions of all keys. */
+     * databases_undo(). A key is kept only once for each version. This version must be above those of all keys. */
     uint64_t version;
 
     /* The keyspaces write the rest. */

@@ -15,7 +15,7 @@
 #define JSON_DEPTH_MAX 1000           /* cjson's own limit */
 #define JSON_BYTES_MAX (INT_MAX / 16) /* cjson keeps sizes in an int, and multiplies them by 12 (CVE-2022-24834) */
 
-/* Continues with the function that the running one replaces. It runs in our frame, so its errors read as usual. */
+/* Calls the original of a replaced function. The original runs in our frame, so its error messages stay the same. */
 static int call_original(lua_State *lua)
 {
     return lua_tocfunction(lua, lua_upvalueindex(1))(lua);

@@ -125,7 +125,8 @@ static const struct key *find_in(const struct scripts *scripts, unsigned keyspac
     return keyspace_find(databases_at(scripts->trial->databases, keyspace), name_of(&scripts->script));
 }
 
-/* Finds a script by its SHA-1 in any case, and notes that in scripts->script. Returns NULL if it is not known. */
+/* Finds a script by its SHA-1, in upper or lower case, and notes the SHA-1 in scripts->script. Returns NULL if it is
+ * not known. */
 static const struct key *find(struct scripts *scripts, struct text sha)
 {
     if (sha.size != SCRIPT_SHA_BYTES - 1)
@@ -150,7 +151,7 @@ static bool change(struct scripts *scripts, enum store_op op, unsigned keyspace,
     return true;
 }
 
-/* Makes the script of an EVAL known if there is room. The script may run without, for example to delete keys. */
+/* Makes the script of an EVAL known if there is room. Otherwise it still runs, for example to delete keys. */
 static void remember(struct scripts *scripts, const struct store_call *call)
 {
     size_t began = call->out->size, bytes = keyspace_bytes(databases_at(call->databases, EVALUATED));

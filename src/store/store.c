@@ -172,7 +172,7 @@ static void run(struct store *store, struct store_contents *contents, struct sto
         run_next(store, contents, call);
 }
 
-/* Returns a call for a request's operations, with all that a query needs but random bits. */
+/* Returns a call for a request's operations, with all that a query needs except random bits. */
 static struct store_call call_for(const struct store *store, const struct store_contents *contents, int64_t time_us,
                                   struct mailraft_buffer *out)
 {

@@ -34,7 +34,8 @@ void trial_begin(struct trial *trial, struct databases *databases, const struct 
     databases_open_journal(databases, &trial->journal, given->time_us);
 }
 
-/* A client's WATCH needs the unchanged data, because a trial does not remember the keys that it removes. */
+/* A command with WATCH joins only while the data are unchanged, because a trial does not remember the keys that it
+ * removes. */
 bool trial_join(struct trial *trial, const struct store_contents *command)
 {
     if (command->watches > 0 && trial->journal.changes > 0)
@@ -46,7 +47,7 @@ bool trial_join(struct trial *trial, const struct store_contents *command)
     return true;
 }
 
-/* Checks that the entry, the journal and the disks have room for an operation. A read must not be larger than a write,
+/* Checks that the entry, the journal and the disks have room for an operation. The size of a read is limited, too,
  * because it cannot be stopped while it hashes its arguments. */
 static bool check_room(struct trial *trial, const struct store_operation *operation, const struct store_call *call)
 {

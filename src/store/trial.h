@@ -7,7 +7,8 @@
  * Time:      stands still during a trial, and the operations are repeated with the trial's time. So no key expires
  *            between two of them. If the trial has seen that a key is gone, its effects are logged even if it has only
  *            read. Otherwise a later query could still find the key.
- * Memory:    the effects name how large the data may be before they run. So they run completely, or not at all.
+ * Memory:    the effects carry a limit for the size of the data, which is checked before the first operation. So they
+ *            run completely, or not at all.
  * Threads:   the machine's thread. */
 #ifndef STORE_TRIAL_H
 #define STORE_TRIAL_H
@@ -44,7 +45,7 @@ void trial_begin(struct trial *trial, struct databases *databases, const struct 
 /* Lets a settled command join the trial. Returns false if it must be the first one of another trial. */
 bool trial_join(struct trial *trial, const struct store_contents *command);
 
-/* Runs an operation in a keyspace, and puts its reply. call: complete but for the keyspace and the index. */
+/* Runs an operation in a keyspace, and puts its reply. Sets the call's keyspace and index itself. */
 void trial_run(struct trial *trial, enum store_op op, unsigned database, struct store_call *call);
 
 struct trial_mark trial_mark(struct trial *trial);

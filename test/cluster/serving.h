@@ -14,9 +14,9 @@ struct cluster *serving_new(int count, const char *settings);
 /* Also starts the nodes, and waits until they have executed a first command. */
 struct cluster *serving_start(int count, const char *settings);
 
-/* Does the same with nodes that need TLS and a password. Programs that the test starts afterwards find the authority in
- * $SSL_CERT_FILE, and the password in $REDISCLI_AUTH. Only serving_cli() reaches these nodes, because hiredis 0.14 has
- * no TLS. */
+/* Works like serving_start(), but the nodes require TLS and a password. Programs that the test starts afterwards find
+ * the authority in $SSL_CERT_FILE, and the password in $REDISCLI_AUTH. Only serving_cli() reaches these nodes, because
+ * hiredis 0.14 has no TLS. */
 struct cluster *serving_start_guarded(int count);
 
 /* Sends a command to the leader with redis-cli, and returns the number in the answer. */

@@ -3,7 +3,7 @@
  * answer. If we have a secret, only the right proof admits it.
  *
  * Input: a hello, u8 flags (peer.h), and a verdict. The fuzzer cannot guess a proof, so the target makes a verdict as
- * the flags say, and adds that of the input to it with XOR. */
+ * the flags say, and combines it with the input's verdict by XOR. */
 #include "fuzz.h"
 
 #include <string.h>

@@ -6,8 +6,8 @@
  * Dates:    clients name dates that are so far away that no such key expires during the test. The time that is left
  *           until then is fixed when the call is logged, so it makes no difference if somebody sets the clocks later.
  * Memory:   a deed that needs memory may be refused at any time. Then it has no effect.
- * Scripts:  a script does one deed, perhaps under a condition. In a call with a script, each change may be refused by
- *           itself, because the disks are full.
+ * Scripts:  a script does one deed, perhaps under a condition. In a call with a script, each change may be refused
+ *           separately if the disks are full.
  * WATCH:    each WATCH has a slot, which it shares with its transaction. A transaction with an unknown result may take
  *           effect after the client's next WATCH, so that one needs another slot. A missing key may seem changed
  *           although it is not (keyspace.h). */

@@ -25,7 +25,7 @@ void twins_close(void);
 /* Carries out a request (store.h) from beginning to end. */
 void twins_run(const struct mailraft_buffer *request);
 
-/* Carries out a command that is given as words with '|' between them. Tabs part the commands of a transaction.
+/* Carries out a command that is given as words with '|' between them. Tabs separate the commands of a transaction.
  * Returns the answer with spaces for line ends, valid until the next call. */
 const char *twins_ask(const char *line);
 
