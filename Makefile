@@ -25,6 +25,7 @@ override CFLAGS += -std=c11 -D_GNU_SOURCE -fno-omit-frame-pointer -pthread $(WAR
             $(if $(SANITIZE),-fsanitize=$(SANITIZE) -fno-sanitize-recover=all)
 CPPFLAGS += -Isrc -Iinclude -I$(B)/generated -DMAILRAFT_VERSION='"$(VERSION)"'
 LDFLAGS  += -pthread $(if $(SANITIZE),-fsanitize=$(SANITIZE))
+export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
 SIM_LIBS := -lxxhash -lsodium -lJudy -llua5.1-cjson -llua5.1 -lmd -lm
 LIBS     := -ljson-c -lprotobuf-c -lssl -lcrypto $(SIM_LIBS)
