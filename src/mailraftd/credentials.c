@@ -41,7 +41,7 @@ static bool check_change(const struct config *config, const struct config *wante
     if ((clients->tls != NULL) != (wanted->tls_files.certificate[0] != '\0') || clients->used != wanted_clients->used ||
         clients->checks_others != wanted_clients->checks_others || config->node.port.used != wanted->node.port.used ||
         config->tls_optional != wanted->tls_optional)
-        return error_raise(err, &CONFIG_ERROR, "only the files of tls can change without a restart");
+        return error_raise(err, &CONFIG_ERROR, "changing tls needs a restart, except for its files");
     return true;
 }
 

@@ -412,7 +412,7 @@ Test(credentials, a_wrong_file_prevents_a_start_and_changes_nothing_in_a_running
     cluster_write_configs(cluster, WITH_TLS(""));
     assert_kept("removing requirepass or cluster.secret needs a restart");
     cluster_write_configs(cluster, ONLY_PEERS PASSWORD_FILE);
-    assert_kept("only the files of tls can change");
+    assert_kept("changing tls needs a restart");
     cluster_write_configs(cluster, "\"requirepass\":{\"file\":\"missing\"}");
     assert_no_start("No such file");
     cluster_write_configs(cluster, WITH_TLS("") PASSWORD_FILE);
