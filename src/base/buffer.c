@@ -1,6 +1,8 @@
 #include "base/buffer.h"
 
 #include <assert.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/memory.h"
@@ -32,4 +34,14 @@ void buffer_fini(struct mailraft_buffer *buffer)
 void buffer_clear(struct mailraft_buffer *buffer)
 {
     buffer->size = 0;
+}
+
+void buffer_print(struct mailraft_buffer *buffer, const char *format, ...)
+{
+    char text[1024];
+    va_list values;
+    va_start(values, format);
+    vsnprintf(text, sizeof text, format, values);
+    va_end(values);
+    mailraft_buffer_put(buffer, text, strlen(text));
 }

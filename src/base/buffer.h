@@ -7,4 +7,7 @@
 void buffer_fini(struct mailraft_buffer *buffer);  /* frees the bytes; the buffer is empty and can be used again */
 void buffer_clear(struct mailraft_buffer *buffer); /* empties the buffer, but keeps its memory for what comes next */
 
+/* Appends a formatted text, without its final zero. It is cut after 1023 bytes. */
+void buffer_print(struct mailraft_buffer *buffer, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
 #endif

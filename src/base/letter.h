@@ -248,6 +248,17 @@ struct member_status {
     int64_t silent_us;       /* ... and this long ago */
 };
 
+/* Facts about a server for health checks and metrics. */
+struct vitals {
+    int64_t trusted_until_us; /* without news, the leader counts as lost then, or our own majority does */
+    int64_t disk_owes_us;     /* for how long a disk that has room has owed an answer; 0: it owes none */
+    bool machine_hangs;
+    enum mailraft_room room;
+    uint64_t log_bytes;         /* of the entries in the log's files */
+    uint64_t digest_mismatches; /* since the start */
+    int64_t letter_wait_us; /* the longest time that a letter has waited for the server, in the last minute or two */
+};
+
 /* How a server is, and whether its clients can reach the leader. */
 struct status {
     uint64_t view;    /* see VIEW_HERE; counts from 1 */
@@ -263,6 +274,7 @@ struct status {
     uint32_t feature_level;    /* in force; 0: the cluster is not born */
     struct digest digest;      /* this node's newest */
     struct snapshot_status snapshot;
+    struct vitals vitals;           /* only in a status on the board (board.h) */
     bool excluded;                  /* this node is not a member: it was removed, or has not been added yet */
     raft_id joining_id, leaving_id; /* the change that is under way (raft/configuration.h) */
     struct members configured;      /* the members of the newest CONFIG entry; count 0: there is none */

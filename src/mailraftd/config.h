@@ -1,4 +1,4 @@
-/* config.h - reads the JSON file that a node is started with. Only config.c uses json-c.
+/* config.h - reads the JSON file that a node is started with.
  *
  * Settings:  the tables in config.c define them, and conf/README.md explains them. Any other key is refused, and so is
  *            anything that is not plain JSON (json_strict.h).

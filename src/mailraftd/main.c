@@ -18,11 +18,13 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "admin/http.h"
 #include "base/thread.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/memory_limit.h"
 #include "mailraftd/new_cluster.h"
 #include "mailraftd/service.h"
+#include "mailraftd/supervisor.h"
 #include "mailraftd/verify.h"
 
 static const char USAGE[] =
@@ -287,24 +289,35 @@ static sigset_t awaited_signals(void)
     return signals;
 }
 
+static void take_signal(const struct signal_waiter *waiter, int signal)
+{
+    if (signal == SIGTERM || signal == SIGINT) {
+        node_stop(waiter->node);
+        supervisor_notify_stopping();
+    } else if (signal == SIGHUP) {
+        credentials_reload(waiter->config, waiter->log);
+    } else { /* a program wants us to open our log again */
+        log_info(waiter->log, "Ignored %s", signal == SIGUSR1 ? "SIGUSR1" : "SIGUSR2");
+    }
+}
+
 static void signal_waiter_main(void *context)
 {
-    struct signal_waiter *waiter = context;
+    const struct signal_waiter *waiter = context;
+    const struct timespec period = {.tv_nsec = SUPERVISOR_PERIOD_US * 1000};
     sigset_t signals = awaited_signals();
-    struct timespec wait = {.tv_sec = 1}; /* the node's first line comes before any warning */
+    struct timespec wait = {.tv_sec = 1}; /* the node's first line should come before any warning */
+    struct supervisor supervisor = {0};
     int64_t warned_s = 0;
     for (;;) {
-        int signal = sigtimedwait(&signals, NULL, &wait);
+        int signal = sigtimedwait(&signals, NULL, supervisor_exists() ? &period : &wait);
         if (waiter->ended)
             return;
-        if (signal == SIGTERM || signal == SIGINT)
-            node_stop(waiter->node);
-        else if (signal == SIGHUP)
-            credentials_reload(waiter->config, waiter->log);
-        else if (signal > 0) /* a program wants us to open our log again */
-            log_info(waiter->log, "Ignored %s", signal == SIGUSR1 ? "SIGUSR1" : "SIGUSR2");
-        if (signal == SIGHUP) /* the operator must learn if the certificate still expires soon */
+        if (signal > 0)
+            take_signal(waiter, signal);
+        if (signal == SIGHUP) /* the certificate may be another one */
             warned_s = 0;
+        supervisor_notify(&supervisor, waiter->config->node.board);
         wait.tv_sec = credentials_warn(waiter->config, &warned_s, waiter->log);
     }
 }
@@ -363,15 +376,47 @@ static bool told_to_stop(void *nothing)
     return sigpending(&pending) == 0 && (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1);
 }
 
+/* Gives the node a board. The server publishes its status only if somebody reads it. A probe needs one that is newer
+ * than the last heartbeat. */
+static void set_board(struct config *config)
+{
+    static struct board board; /* static, because a thread that was left behind may still use it */
+    bool has_admin = config->listen_admin.port != 0;
+    if (has_admin || supervisor_exists())
+        board.period_us = SUPERVISOR_PERIOD_US;
+    if (has_admin && config->node.heartbeat_us / 2 < board.period_us)
+        board.period_us = config->node.heartbeat_us / 2;
+    config->node.board = config->service.sessions.board = &board;
+}
+
+/* Starts to serve HTTP, if the config has an address for it. */
+static bool start_admin(const struct config *config, struct log *log, struct http **http, struct mailraft_error *err)
+{
+    const struct clients_settings *clients = &config->service.clients;
+    const struct clients_settings settings = {
+        .listen = config->listen_admin, .port = {.tls = clients->port.tls}, .interrupted = told_to_stop};
+    const struct facts facts = {.id = config->node.id,
+                                .cluster_name = config->node.cluster_name,
+                                .data_dir = config->node.data_dir,
+                                .clients_max = clients->listen.port != 0 ? clients->connections_max : 0,
+                                .certificate_expiry_s = config->service.sessions.certificate_expiry_s,
+                                .board = config->node.board};
+    return settings.listen.port == 0 || (*http = http_start(settings, &facts, log, err)) != NULL;
+}
+
 /* Runs the node with its service. *stuck: a thread could not be joined, and may still use the service and the log. */
 static bool run_service(struct config *config, struct log *log, bool *stuck, struct mailraft_error *err)
 {
     config->service.clients.interrupted = told_to_stop;
+    set_board(config);
     struct service *service = service_new(&config->service);
     config->node.machine = service_machine(service);
     config->node.watcher = service_pile(service);
     struct node *node = node_new(&config->node, log);
-    bool good = service_start(service, node, log, err) ? run_node(config, node, log, err) : told_to_stop(NULL);
+    struct http *http = NULL;
+    bool started = start_admin(config, log, &http, err) && service_start(service, node, log, err);
+    bool good = started ? run_node(config, node, log, err) : told_to_stop(NULL);
+    http_stop(http);
     service_stop(service);
     *stuck = node_is_stuck(node);
     node_free(node);

@@ -30,8 +30,7 @@ static uint64_t waste_bytes_max(const struct server *server)
     return bytes + bytes / 4 * (uint64_t)(place(server) < 0 ? 0 : place(server)) / members;
 }
 
-/* Returns how many bytes of the log's files hold entries after `index`. */
-static uint64_t log_bytes_after(const struct server *server, raft_index index)
+uint64_t compaction_bytes_after(const struct server *server, raft_index index)
 {
     const struct catalog *catalog = &server->raft_log.catalog;
     uint64_t bytes = 0;
@@ -56,7 +55,7 @@ void compaction_begin(struct server *server, const struct snapshot *newest)
         .state_bytes = newest->file_bytes};
     if (catalog->count > 0)
         server->compaction.last_file = catalog->list[catalog->count - 1].file;
-    server->compaction.log_bytes = log_bytes_after(server, newest->index);
+    server->compaction.log_bytes = compaction_bytes_after(server, newest->index);
 }
 
 void compaction_logged(struct server *server)
@@ -93,6 +92,7 @@ static void end(struct server *server, const struct mailraft_error *failure)
     if (!error_is(failure, &DAMAGED_ERROR) || server->parted)
         return;
     server->parted = true;
+    server->digest_mismatches++;
     log_error(server->log, "Our data is wrong: this node serves no clients until it has the leader's");
 }
 
@@ -224,7 +224,7 @@ void compaction_take(struct server *server, const struct snapshot *snapshot, uin
     compaction->status.saved_us = snapshot->written_us;
     compaction->status.file_bytes = snapshot->file_bytes;
     compaction->state_bytes = state_bytes;
-    compaction->log_bytes = log_bytes_after(server, snapshot->index);
+    compaction->log_bytes = compaction_bytes_after(server, snapshot->index);
     compaction->due_index = 0;
     cut_log(server);
 }

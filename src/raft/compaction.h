@@ -42,4 +42,7 @@ void compaction_saved(struct server *server);
  * state_bytes: about how much memory its state takes. */
 void compaction_take(struct server *server, const struct snapshot *snapshot, uint64_t state_bytes);
 
+/* Returns how many bytes of the log's files hold entries after `index`. */
+uint64_t compaction_bytes_after(const struct server *server, raft_index index);
+
 #endif

@@ -24,6 +24,7 @@ static void compare_with(struct server *server, struct digest right)
     if (server->parted || ours.index == 0 || ours.value == right.value)
         return;
     server->parted = true;
+    server->digest_mismatches++;
     log_error(
         server->log,
         "Our data is wrong: it differs from that of the majority, so this node serves no clients until it has the "
@@ -70,6 +71,7 @@ static void look_for_agreement(struct server *server, struct digest digest)
     } else if (__builtin_popcountll(all) == quorum_voters(server) &&
                server->disagreed_index <= server->agreed_digest.index) {
         server->disagreed_index = digest.index;
+        server->digest_mismatches++;
         log_error(
             server->log,
             "The nodes hold different data, and no majority agrees: nobody can tell which is right index=%" PRIu64,

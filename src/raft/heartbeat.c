@@ -138,6 +138,8 @@ void heartbeat_answered(struct server *server)
     peer->answered_round = answer->round;
     peer->answered_sent_us = sent_us;
     peer->round_trip_us = server->now_us - sent_us;
+    if (server->settings.board != NULL)
+        histogram_add(&server->settings.board->round_trips, peer->round_trip_us);
     reads_count(server);
     log_debug(server->log, "Round trip peer=%d round=%" PRIu64 " round_trip_us=%" PRId64, peer->id, answer->round,
               peer->round_trip_us);

@@ -14,6 +14,7 @@
 #include "raft/membership.h"
 #include "raft/peers.h"
 #include "raft/proposals.h"
+#include "raft/publish.h"
 #include "raft/reads.h"
 #include "raft/replication.h"
 #include "raft/room.h"
@@ -436,7 +437,11 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
         server->stop_phase = STOPPED;
         return MAIL_CHANGED;
     }
-    server->letter = take_letter(server, wait_until(server, deadline_us));
+    int64_t until_us = wait_until(server, deadline_us), publish_us = publish_status(server);
+    server->letter = take_letter(server, publish_us < until_us ? publish_us : until_us);
     server_watch_machine(server);
-    return server->letter != NULL ? open_letter(server) : meet_deadline(server);
+    if (server->letter == NULL)
+        return publish_us < until_us ? MAIL_CHANGED : meet_deadline(server);
+    publish_letter(server);
+    return open_letter(server);
 }

@@ -134,6 +134,7 @@ struct status *route_status(const struct server *server)
 void route_tell(struct server *server)
 {
     server->members_changed = false;
+    server->publish_us = 0;
     if (server->settings.watcher == NULL)
         return;
     struct letter *letter = letter_new(LETTER_STATUS);

@@ -35,6 +35,7 @@ void server_transition(struct server *server, enum role role, const char *cause,
     va_end(arguments);
     enum role from = server->role;
     server->role = role;
+    server->publish_us = 0;
     log_set_state(server->log, server->current_term, ROLE_NAMES[role]);
     log_transition(server, from, text);
 }
@@ -64,6 +65,7 @@ void server_save_ballot(struct server *server, raft_term term, raft_id voted_for
     va_end(arguments);
     server->wanted = (struct ballot){.term = term, .voted_for = voted_for};
     server->waiting = true;
+    server->ballot_asked_us = server->now_us;
     server->ballot_due_us = server->now_us + server->settings.disk_stall_us;
     server_save_entries(server); /* they are durable before the new term is, unless the disk has no room for them */
     scribe_save_ballot(server->scribe, ++server->ballot_number, server->wanted);

@@ -224,11 +224,12 @@ struct server {
 
     /* A term and vote on their way to the disk. */
     bool waiting;
-    struct ballot wanted;   /* the term and vote that will take effect */
-    char wanted_cause[200]; /* for the log line */
-    uint64_t ballot_number; /* of the last request to the scribe */
-    int64_t ballot_due_us;  /* waiting: when the disk counts as hanging, so that clients must not rely on the route */
-    int64_t ballot_sync_us; /* how long the last ballot took to become durable */
+    struct ballot wanted;    /* the term and vote that will take effect */
+    char wanted_cause[200];  /* for the log line */
+    uint64_t ballot_number;  /* of the last request to the scribe */
+    int64_t ballot_asked_us; /* when that was sent */
+    int64_t ballot_due_us;   /* waiting: when the disk counts as hanging, so that clients must not rely on the route */
+    int64_t ballot_sync_us;  /* how long the last ballot took to become durable */
 
     /* Volatile state of every role. */
     enum role role;
@@ -343,6 +344,12 @@ struct server {
     struct mailraft_buffer forwarding; /* requests that leave with the next forward_flush() ... */
     struct route forwarding_route;     /* ... over this route */
     struct mailraft_buffer answering;  /* empty: memory for the body of a FORWARDED */
+
+    /* For the board (publish.h). */
+    int64_t publish_us;         /* when the next status is due */
+    uint64_t digest_mismatches; /* how often our data was wrong, or no majority agreed */
+    int64_t letter_minute;      /* of our clock ... */
+    int64_t letter_wait_us[2];  /* ... and the longest wait of a letter in it, and in the one before */
 
     /* Stopping. */
     enum stop_phase stop_phase;

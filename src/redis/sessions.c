@@ -130,11 +130,22 @@ static void drained(void *context)
     queue_send(session);
 }
 
+static void publish(const struct sessions *sessions)
+{
+    struct board *board = sessions->settings.board;
+    if (board == NULL)
+        return;
+    board->clients = sessions->count;
+    board->connections = sessions->last_id;
+    board->failed_logins = sessions->failed_logins;
+}
+
 static void closed(void *context)
 {
     struct session *session = context;
     struct sessions *sessions = session->sessions;
     session_free(session);
+    publish(sessions);
     let_go_on(sessions);
     let_gather(sessions);
 }
@@ -230,6 +241,7 @@ static void take_letter(void *context, struct letter *letter)
 static void gathered(void *context)
 {
     struct sessions *sessions = context;
+    publish(sessions);
     let_gather(sessions);
     if (sessions->letters.first != NULL && !sessions->ended)
         sessions->ask(sessions->ask_context, &sessions->letters);

@@ -1,0 +1,183 @@
+/* health.c - the pages for load balancers and probes, and the status as JSON. */
+#include <json-c/json.h>
+#include <string.h>
+
+#include "admin/pages.h"
+#include "base/clock.h"
+
+/* A failed /livez ends the process. So it waits until a slow machine is no explanation any more. */
+#define LOOP_STALL_US 10000000
+#define DISK_STALL_US 30000000
+
+/* ---- Checks ---- */
+
+/* The status may be old, because the process was paused. So the time counts at which the question is answered. */
+bool health_has_leader(const struct facts *facts)
+{
+    return facts->status->open && clock_now_us() < facts->status->vitals.trusted_until_us;
+}
+
+bool health_leads(const struct facts *facts)
+{
+    return strcmp(facts->status->role, "LEADER") == 0 && health_has_leader(facts);
+}
+
+static bool follows(const struct facts *facts)
+{
+    return strcmp(facts->status->role, "FOLLOWER") == 0 && health_has_leader(facts);
+}
+
+enum { LOCAL_CHECK_COUNT = 3, CHECK_COUNT = 8 }; /* /livez makes only the first ones */
+
+struct checks {
+    struct check {
+        const char *name;
+        bool passes;
+        const char *failure;
+    } list[CHECK_COUNT];
+};
+
+static struct checks check(const struct facts *facts)
+{
+    const struct status *status = facts->status;
+    int64_t published_us = facts->board->published_us;
+    struct checks checks = {{
+        {"loop", published_us == 0 || clock_now_us() - published_us < LOOP_STALL_US, "the server's loop stands still"},
+        {"machine", !status->vitals.machine_hangs, "a command has taken longer than machine_stall_ms"},
+        {"disk", status->vitals.disk_owes_us < DISK_STALL_US, "the disk does not answer"},
+        {"started", published_us != 0, "the node still reads its log"},
+        {"port", facts->clients_max > 0, "the node has no address for clients"},
+        {"member", !status->excluded, "the node is not a member of the cluster"},
+        {"data", !status->parted, "the node's data is wrong, and is being replaced"},
+        {"leader", health_has_leader(facts), "no leader answers this node"},
+    }};
+    return checks;
+}
+
+static bool all_pass(const struct checks *checks, int count)
+{
+    for (int i = 0; i < count; i++)
+        if (!checks->list[i].passes)
+            return false;
+    return true;
+}
+
+/* ---- Probes ---- */
+
+static int put_verdict(bool is_good, const char *failure, struct mailraft_buffer *body)
+{
+    buffer_print(body, "%s\n", is_good ? "ok" : failure);
+    return is_good ? 200 : 503;
+}
+
+int page_leader(const struct facts *facts, struct mailraft_buffer *body)
+{
+    return put_verdict(health_leads(facts), "this node is not a leader with a majority", body);
+}
+
+int page_replica(const struct facts *facts, struct mailraft_buffer *body)
+{
+    return put_verdict(follows(facts), "this node is not a follower that hears its leader", body);
+}
+
+/* Lists the checks in the format of Kubernetes and etcd. */
+static int put_checks(const struct facts *facts, int count, struct mailraft_buffer *body)
+{
+    const struct checks checks = check(facts);
+    for (const struct check *each = checks.list; each < checks.list + count; each++)
+        if (!each->passes)
+            buffer_print(body, "[-]%s failed: %s\n", each->name, each->failure);
+        else if (facts->verbose)
+            buffer_print(body, "[+]%s ok\n", each->name);
+    return put_verdict(all_pass(&checks, count), "failed", body);
+}
+
+int page_livez(const struct facts *facts, struct mailraft_buffer *body)
+{
+    return put_checks(facts, LOCAL_CHECK_COUNT, body);
+}
+
+int page_readyz(const struct facts *facts, struct mailraft_buffer *body)
+{
+    return put_checks(facts, CHECK_COUNT, body);
+}
+
+/* ---- JSON ---- */
+
+static void add_number(struct json_object *object, const char *key, uint64_t number)
+{
+    json_object_object_add(object, key, json_object_new_uint64(number));
+}
+
+static void add_flag(struct json_object *object, const char *key, bool flag)
+{
+    json_object_object_add(object, key, json_object_new_boolean(flag));
+}
+
+static void add_text(struct json_object *object, const char *key, const char *text)
+{
+    json_object_object_add(object, key, json_object_new_string(text));
+}
+
+static void add_address(struct json_object *object, const char *key, const struct address *address)
+{
+    char text[ADDRESS_TEXT_MAX];
+    if (address->port != 0)
+        add_text(object, key, address_format(address, text, sizeof text));
+}
+
+static void add_health(struct json_object *object, const struct facts *facts)
+{
+    const struct checks checks = check(facts);
+    struct json_object *results = json_object_new_object();
+    add_flag(object, "leader", health_leads(facts));
+    add_flag(object, "replica", follows(facts));
+    add_flag(object, "live", all_pass(&checks, LOCAL_CHECK_COUNT));
+    add_flag(object, "ready", all_pass(&checks, CHECK_COUNT));
+    for (int i = 0; i < CHECK_COUNT; i++)
+        add_flag(results, checks.list[i].name, checks.list[i].passes);
+    json_object_object_add(object, "checks", results);
+}
+
+static void add_members(struct json_object *object, const struct status *status)
+{
+    struct json_object *list = json_object_new_array();
+    for (int i = 0; i < status->member_count; i++) {
+        struct json_object *member = json_object_new_object();
+        add_number(member, "id", (uint64_t)status->members[i].id);
+        add_flag(member, "voter", !status->members[i].learner);
+        add_text(member, "state", status->members[i].state);
+        add_address(member, "peer", &status->configured.list[i].peer);
+        add_address(member, "client", &status->configured.list[i].client);
+        add_address(member, "admin", &status->configured.list[i].admin);
+        json_object_array_add(list, member);
+    }
+    json_object_object_add(object, "members", list);
+}
+
+int page_status(const struct facts *facts, struct mailraft_buffer *body)
+{
+    const struct status *status = facts->status;
+    struct json_object *object = json_object_new_object();
+    add_text(object, "version", MAILRAFT_VERSION);
+    add_text(object, "cluster", facts->cluster_name);
+    add_number(object, "id", (uint64_t)facts->id);
+    add_text(object, "role", status->role);
+    add_number(object, "term", status->term);
+    json_object_object_add(object, "leader_id",
+                           health_has_leader(facts) ? json_object_new_int(status->leader_id) : NULL);
+    add_health(object, facts);
+    add_number(object, "last_index", status->last_index);
+    add_number(object, "commit_index", status->commit_index);
+    add_number(object, "applied_index", status->applied_index);
+    add_number(object, "snapshot_index", status->snapshot.index);
+    add_number(object, "feature_level", status->feature_level);
+    add_number(object, "memory_bytes", status->memory_bytes);
+    add_number(object, "clients", facts->board->clients);
+    add_members(object, status);
+    const char *text = json_object_to_json_string_ext(object, JSON_C_TO_STRING_PRETTY | JSON_C_TO_STRING_SPACED);
+    mailraft_buffer_put(body, text, strlen(text));
+    mailraft_buffer_put(body, "\n", 1);
+    json_object_put(object);
+    return 200;
+}

@@ -1,0 +1,216 @@
+#include "admin/http.h"
+
+#include <http_parser.h>
+#include <stdatomic.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+
+#define CONNECTIONS_MAX 64
+#define URL_BYTES_MAX   1024
+#define OUTPUT_BYTES    (1024 * 1024) /* more than any page has */
+#define STALL_US        5000000
+
+#define TEXT "text/plain; charset=utf-8"
+
+static const struct page {
+    const char *path, *type;
+    page_function *put;
+} PAGES[] = {
+    {"/leader", TEXT, page_leader},
+    {"/primary", TEXT, page_leader},
+    {"/replica", TEXT, page_replica},
+    {"/livez", TEXT, page_livez},
+    {"/readyz", TEXT, page_readyz},
+    {"/status", "application/json", page_status},
+    {"/metrics", "text/plain; version=0.0.4; charset=utf-8", page_metrics},
+    {NULL, NULL, NULL},
+};
+
+struct http {
+    struct facts facts;
+    struct status *status; /* the newest that was taken from the board */
+    struct pile *pile;     /* stays empty */
+    struct clients *clients;
+};
+
+struct visit { /* a connection and its request */
+    struct http *http;
+    struct connection *connection;
+    http_parser parser;
+    char url[URL_BYTES_MAX];
+    size_t url_size;
+    bool is_answered;
+};
+
+/* ---- Answers ---- */
+
+/* Sends the answer, frees its body, and closes the connection. */
+static void send_answer(struct visit *visit, int code, const char *type, struct mailraft_buffer *body)
+{
+    struct mailraft_buffer head = {.bytes = NULL};
+    if (visit->parser.method == HTTP_OPTIONS) /* load balancers want only the code */
+        buffer_clear(body);
+    buffer_print(&head,
+                 "HTTP/1.1 %d %s\r\nContent-Type: %s\r\nContent-Length: %zu\r\nAllow: GET, HEAD, OPTIONS\r\n"
+                 "Cache-Control: no-store\r\nConnection: close\r\n\r\n",
+                 code, http_status_str((enum http_status)code), type, body->size);
+    visit->is_answered = true;
+    connection_send(visit->connection, &head);
+    if (visit->parser.method != HTTP_HEAD)
+        connection_send(visit->connection, body);
+    connection_close(visit->connection);
+    buffer_fini(&head);
+    buffer_fini(body);
+}
+
+static void refuse(struct visit *visit, int code, const char *reason)
+{
+    struct mailraft_buffer body = {.bytes = NULL};
+    buffer_print(&body, "%s\n", reason);
+    for (const struct page *page = PAGES; code == HTTP_STATUS_NOT_FOUND && page->path != NULL; page++)
+        buffer_print(&body, "%s\n", page->path);
+    send_answer(visit, code, TEXT, &body);
+}
+
+static void serve(struct visit *visit, const struct page *page)
+{
+    struct http *http = visit->http;
+    struct mailraft_buffer body = {.bytes = NULL};
+    struct status *newer = atomic_exchange(&http->facts.board->status, NULL);
+    if (newer != NULL) {
+        memory_free(http->status);
+        http->status = newer;
+    }
+    http->facts.status = http->status;
+    http->facts.verbose = strstr(visit->url, "?verbose") != NULL || strstr(visit->url, "&verbose") != NULL;
+    send_answer(visit, page->put(&http->facts, &body), page->type, &body);
+}
+
+/* ---- Requests ---- */
+
+static const struct page *find_page(const struct visit *visit)
+{
+    struct http_parser_url url = {.field_set = 0};
+    if (http_parser_parse_url(visit->url, visit->url_size, 0, &url) != 0)
+        return NULL;
+    size_t size = url.field_data[UF_PATH].len;
+    for (const struct page *page = PAGES; page->path != NULL; page++)
+        if (strlen(page->path) == size && memcmp(page->path, visit->url + url.field_data[UF_PATH].off, size) == 0)
+            return page;
+    return NULL;
+}
+
+static int take_url(http_parser *parser, const char *part, size_t size)
+{
+    struct visit *visit = parser->data;
+    if (size >= sizeof visit->url - visit->url_size) {
+        refuse(visit, HTTP_STATUS_URI_TOO_LONG, "the URL is too long");
+        return -1;
+    }
+    memcpy(visit->url + visit->url_size, part, size);
+    visit->url_size += size;
+    return 0;
+}
+
+/* Answers a request whose headers are complete, and stops the parser. */
+static int take_request(http_parser *parser)
+{
+    struct visit *visit = parser->data;
+    const struct page *page = find_page(visit);
+    if (parser->method != HTTP_GET && parser->method != HTTP_HEAD && parser->method != HTTP_OPTIONS)
+        refuse(visit, HTTP_STATUS_METHOD_NOT_ALLOWED, "use GET, HEAD or OPTIONS");
+    else if (page == NULL)
+        refuse(visit, HTTP_STATUS_NOT_FOUND, "unknown page; the pages are:");
+    else
+        serve(visit, page);
+    return -1;
+}
+
+static size_t take_bytes(void *context, const uint8_t *bytes, size_t size, size_t *wanted)
+{
+    static const http_parser_settings CALLS = {.on_url = take_url, .on_headers_complete = take_request};
+    struct visit *visit = context;
+    (void)wanted;
+    http_parser_execute(&visit->parser, &CALLS, (const char *)bytes, size);
+    if (!visit->is_answered && visit->parser.http_errno != HPE_OK)
+        refuse(visit, HTTP_STATUS_BAD_REQUEST, http_errno_description(HTTP_PARSER_ERRNO(&visit->parser)));
+    return size;
+}
+
+/* ---- Connections ---- */
+
+static void *opened(void *context, struct connection *connection, const char *peer, const char *local)
+{
+    (void)peer, (void)local;
+    struct visit *visit = memory_new(sizeof *visit);
+    visit->http = context;
+    visit->connection = connection;
+    http_parser_init(&visit->parser, HTTP_REQUEST);
+    visit->parser.data = visit;
+    return visit;
+}
+
+static void ended(void *context)
+{
+    const struct visit *visit = context;
+    connection_close(visit->connection);
+}
+
+static bool is_unanswered(void *context)
+{
+    const struct visit *visit = context;
+    return !visit->is_answered;
+}
+
+static void do_nothing(void *context)
+{
+    (void)context;
+}
+
+static int64_t never(void *context)
+{
+    (void)context;
+    return CLOCK_NEVER;
+}
+
+struct http *http_start(struct clients_settings settings, const struct facts *facts, struct log *log,
+                        struct mailraft_error *err)
+{
+    struct http *http = memory_new(sizeof *http);
+    *http = (struct http){.facts = *facts, .status = memory_new(sizeof *http->status), .pile = pile_new()};
+    http->facts.started_us = clock_wall_us();
+    http->status->role = "STARTING";
+    settings.connections_max = CONNECTIONS_MAX;
+    settings.output_bytes_max = OUTPUT_BYTES;
+    settings.output_total_max = CONNECTIONS_MAX * OUTPUT_BYTES;
+    settings.client_stall_us = STALL_US;
+    const struct clients_calls calls = {.context = http,
+                                        .opened = opened,
+                                        .bytes = take_bytes,
+                                        .ended = ended,
+                                        .drained = do_nothing,
+                                        .closed = memory_free,
+                                        .gathered = do_nothing,
+                                        .deadline_us = never,
+                                        .stopping = do_nothing,
+                                        .must_log_in = is_unanswered};
+    http->clients = clients_open(&settings, &calls, http->pile, log, err);
+    if (http->clients != NULL && clients_start(http->clients, err))
+        return http;
+    http_stop(http);
+    return NULL;
+}
+
+void http_stop(struct http *http)
+{
+    if (http == NULL)
+        return;
+    if (http->clients != NULL)
+        clients_stop(http->clients, 0);
+    clients_free(http->clients);
+    pile_free(http->pile);
+    memory_free(http->status);
+    memory_free(http);
+}

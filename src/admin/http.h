@@ -1,0 +1,20 @@
+/* http.h - serves the pages of pages.h over HTTP/1.1, with GET, HEAD and OPTIONS.
+ *
+ * The sockets are those of net/clients.h, with its TLS and its bounds. A connection carries one request. Until that is
+ * complete, it counts as a stranger, so idle connections never keep a probe out.
+ * Threads:   one of its own, which only reads the board. So it answers while other threads hang, and delays none. */
+#ifndef ADMIN_HTTP_H
+#define ADMIN_HTTP_H
+
+#include "admin/pages.h"
+#include "net/clients.h"
+
+struct http;
+
+/* Binds, and starts the thread. Returns NULL with the errors of clients_open(). settings: only `listen`, `port` and
+ * `interrupted` count. The facts are copied. Their pointers and the log are borrowed until http_stop(). */
+struct http *http_start(struct clients_settings settings, const struct facts *facts, struct log *log,
+                        struct mailraft_error *err);
+void http_stop(struct http *http); /* also frees it; NULL is fine */
+
+#endif

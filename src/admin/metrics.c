@@ -1,0 +1,173 @@
+/* metrics.c - the page /metrics, in Prometheus's text format.
+ * https://prometheus.io/docs/instrumenting/exposition_formats */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "admin/pages.h"
+#include "base/clock.h"
+#include "base/disk.h"
+
+#define FIRST_BUCKET 6 /* shorter times than 64 microseconds are not told apart */
+
+/* ---- The format ---- */
+
+static double seconds(int64_t us)
+{
+    return (double)us / 1e6;
+}
+
+/* Begins a family of metrics. The end of its name says which type it has. */
+static void put_head(struct mailraft_buffer *out, const char *name, const char *help)
+{
+    const char *type = strstr(name, "_total") ? "counter" : strstr(name, "_duration_seconds") ? "histogram" : "gauge";
+    buffer_print(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
+}
+
+static void put(struct mailraft_buffer *out, const char *name, uint64_t value, const char *help)
+{
+    put_head(out, name, help);
+    buffer_print(out, "%s %" PRIu64 "\n", name, value);
+}
+
+static void put_seconds(struct mailraft_buffer *out, const char *name, int64_t us, const char *help)
+{
+    put_head(out, name, help);
+    buffer_print(out, "%s %.6f\n", name, seconds(us));
+}
+
+/* label: such as command="get", or empty. */
+static void put_buckets(struct mailraft_buffer *out, const char *name, const char *label, const struct histogram *times)
+{
+    uint64_t count = 0;
+    for (int i = 0; i < HISTOGRAM_BUCKETS; i++) {
+        char limit[16] = "+Inf";
+        count += times->counts[i];
+        if (i < HISTOGRAM_BUCKETS - 1)
+            snprintf(limit, sizeof limit, "%.6f", seconds(INT64_C(1) << i));
+        if (i >= FIRST_BUCKET)
+            buffer_print(out, "%s_bucket{%s%sle=\"%s\"} %" PRIu64 "\n", name, label, *label ? "," : "", limit, count);
+    }
+    const char *open = *label ? "{" : "", *end = *label ? "}" : "";
+    buffer_print(out, "%s_sum%s%s%s %.6f\n", name, open, label, end, seconds((int64_t)times->sum_us));
+    buffer_print(out, "%s_count%s%s%s %" PRIu64 "\n", name, open, label, end, count);
+}
+
+static void put_histogram(struct mailraft_buffer *out, const char *name, const struct histogram *times,
+                          const char *help)
+{
+    put_head(out, name, help);
+    put_buckets(out, name, "", times);
+}
+
+/* ---- The metrics ---- */
+
+static void put_process(struct mailraft_buffer *out, const struct facts *facts)
+{
+    int64_t user_us, system_us;
+    uint64_t pages;
+    clock_cpu_us(&user_us, &system_us);
+    put_head(out, "mailraft_build_info", "The version of the program.");
+    buffer_print(out, "mailraft_build_info{version=\"" MAILRAFT_VERSION "\"} 1\n");
+    put(out, "mailraft_node_id", (uint64_t)facts->id, "The id of this node.");
+    put_seconds(out, "process_start_time_seconds", facts->started_us, "When the process was started.");
+    put_seconds(out, "process_cpu_seconds_total", user_us + system_us, "Processor time of the process.");
+    if (facts->certificate_expiry_s != NULL)
+        put_seconds(out, "mailraft_certificate_expiry_timestamp_seconds", *facts->certificate_expiry_s * 1000000,
+                    "When this node's certificate expires.");
+    FILE *file = fopen("/proc/self/statm", "re");
+    if (file == NULL)
+        return;
+    if (fscanf(file, "%*u %" SCNu64, &pages) == 1)
+        put(out, "process_resident_memory_bytes", pages * (uint64_t)getpagesize(), "Resident memory of the process.");
+    fclose(file);
+}
+
+static void put_raft(struct mailraft_buffer *out, const struct facts *facts)
+{
+    const struct status *status = facts->status;
+    put(out, "mailraft_term", status->term, "The current term.");
+    put(out, "mailraft_last_index", status->last_index, "The last entry of this node's log.");
+    put(out, "mailraft_commit_index", status->commit_index, "The last entry that is known to be committed.");
+    put(out, "mailraft_applied_index", status->applied_index, "The last entry that this node has applied.");
+    put(out, "mailraft_digest_mismatches_total", status->vitals.digest_mismatches,
+        "How often this node's data was wrong, or no majority held the same data.");
+    put_seconds(
+        out, "mailraft_letter_wait_max_seconds", status->vitals.letter_wait_us,
+        "The longest time that a message or request has waited for the server's loop, in the last minute or two.");
+    put_histogram(out, "mailraft_round_trip_duration_seconds", &facts->board->round_trips,
+                  "Time from a heartbeat of this node to a follower's answer.");
+}
+
+static void put_members(struct mailraft_buffer *out, const struct facts *facts)
+{
+    const struct status *status = facts->status;
+    const struct member_status *end = status->members + status->member_count;
+    put_head(out, "mailraft_member_up", "1 if the member answers heartbeats. Only the leader reports this.");
+    for (const struct member_status *each = status->members; each < end; each++)
+        buffer_print(out, "mailraft_member_up{member=\"%" PRId32 "\"} %d\n", each->id, each->connected);
+    put_head(out, "mailraft_member_state", "The member's state, as in RAFT MEMBERS. Only the leader reports this.");
+    for (const struct member_status *each = status->members; each < end; each++)
+        buffer_print(out, "mailraft_member_state{member=\"%" PRId32 "\",state=\"%s\"} 1\n", each->id, each->state);
+    put_head(out, "mailraft_member_lag_entries", "How many entries the member lacks. Only the leader reports this.");
+    for (const struct member_status *each = status->members; each < end; each++)
+        buffer_print(out, "mailraft_member_lag_entries{member=\"%" PRId32 "\"} %" PRIu64 "\n", each->id,
+                     each->id == facts->id ? 0 : status->last_index - each->match_index);
+}
+
+static void put_disk(struct mailraft_buffer *out, const struct facts *facts)
+{
+    const struct status *status = facts->status;
+    uint64_t free_bytes = disk_space(facts->data_dir);
+    put_histogram(out, "mailraft_sync_duration_seconds", &facts->board->syncs,
+                  "Time to write and sync entries or a vote.");
+    put_seconds(out, "mailraft_disk_wait_seconds", status->vitals.disk_owes_us,
+                "For how long the disk has owed an answer.");
+    put(out, "mailraft_disk_full", status->vitals.room != MAILRAFT_ROOM_ENOUGH, "1 if the log has no room to grow.");
+    if (free_bytes != UINT64_MAX)
+        put(out, "mailraft_disk_available_bytes", free_bytes, "Free space on the disk of data_dir.");
+    put(out, "mailraft_log_size_bytes", status->vitals.log_bytes, "Size of the entries in the log's files.");
+    put(out, "mailraft_snapshot_size_bytes", status->snapshot.file_bytes, "Size of the newest snapshot.");
+    put_seconds(out, "mailraft_snapshot_timestamp_seconds", status->snapshot.saved_us,
+                "When the newest snapshot was begun. 0 if there is none.");
+    put(out, "mailraft_snapshot_failed", status->snapshot.failed, "1 if the last snapshot was given up.");
+}
+
+static void put_service(struct mailraft_buffer *out, const struct facts *facts)
+{
+    static const char COMMANDS[] = "mailraft_command_duration_seconds";
+    const struct board *board = facts->board;
+    put(out, "mailraft_memory_used_bytes", facts->status->memory_bytes, "Memory of the data.");
+    put(out, "mailraft_memory_max_bytes", facts->status->memory_bytes_max, "How much memory the data may take.");
+    put(out, "mailraft_connected_clients", board->clients, "Clients that are connected to this node.");
+    put(out, "mailraft_max_clients", facts->clients_max, "How many clients the config allows.");
+    put(out, "mailraft_connections_received_total", board->connections, "Connections that clients have opened.");
+    put(out, "mailraft_failed_logins_total", board->failed_logins, "Logins with a wrong user or password.");
+    put_head(out, COMMANDS, "Time from the arrival of a command at this node to its answer.");
+    for (const struct command_times *each = board->commands; each < board->commands + BOARD_COMMANDS_MAX; each++) {
+        char label[80];
+        const char *name = each->name;
+        if (name == NULL)
+            continue;
+        snprintf(label, sizeof label, "command=\"%s\"", name);
+        put_buckets(out, COMMANDS, label, &each->times);
+    }
+}
+
+int page_metrics(const struct facts *facts, struct mailraft_buffer *body)
+{
+    bool has_leader = health_has_leader(facts), leads = health_leads(facts);
+    put_process(body, facts);
+    put(body, "mailraft_has_leader", has_leader, "1 if this node reaches a leader, or is one.");
+    put(body, "mailraft_is_leader", leads, "1 if this node leads, and holds its majority.");
+    put(body, "mailraft_leader_id", has_leader ? (uint64_t)facts->status->leader_id : 0, "The leader's id, or 0.");
+    if (facts->status->view == 0)
+        return 200; /* the node is still starting, and zeros would raise false alerts */
+    put_raft(body, facts);
+    if (leads)
+        put_members(body, facts);
+    put_disk(body, facts);
+    put_service(body, facts);
+    return 200;
+}

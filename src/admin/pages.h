@@ -1,0 +1,32 @@
+/* pages.h - the pages that the admin port serves: health checks, the status as JSON, and metrics.
+ *
+ * Each function appends the body of its page, and returns the HTTP status: 200 or 503. conf/README.md explains them.
+ * Threads:   the admin's thread. */
+#ifndef ADMIN_PAGES_H
+#define ADMIN_PAGES_H
+
+#include "base/board.h"
+
+/* All that a page is made from. The pointers are borrowed. */
+struct facts {
+    raft_id id;
+    const char *cluster_name, *data_dir;
+    size_t clients_max;                          /* 0: this node serves no clients */
+    const _Atomic int64_t *certificate_expiry_s; /* NULL: there is no certificate */
+    struct board *board;
+
+    /* http.c sets the rest. */
+    int64_t started_us;          /* by the wall clock */
+    const struct status *status; /* the newest; its role is "STARTING" until the server has published one */
+    bool verbose;                /* the request asks for details */
+};
+
+typedef int page_function(const struct facts *facts, struct mailraft_buffer *body);
+
+page_function page_leader, page_replica, page_livez, page_readyz, page_status; /* health.c */
+page_function page_metrics;                                                    /* metrics.c */
+
+bool health_leads(const struct facts *facts);      /* this node leads, and a majority has answered lately */
+bool health_has_leader(const struct facts *facts); /* this node leads so, or hears a leader */
+
+#endif

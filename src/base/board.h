@@ -1,0 +1,37 @@
+/* board.h - the figures that a node's threads publish for operators.
+ *
+ * Letters would not do here: a probe needs an answer most of all when a thread hangs.
+ * Threads:   each field has one writer, named below. Any thread may read it. Nobody ever waits. */
+#ifndef BASE_BOARD_H
+#define BASE_BOARD_H
+
+#include "base/letter.h"
+
+/* Bucket i counts durations of up to 2^i microseconds that no earlier bucket counts. The last one has no limit. */
+#define HISTOGRAM_BUCKETS  26
+#define BOARD_COMMANDS_MAX 256
+
+struct histogram {
+    _Atomic uint64_t counts[HISTOGRAM_BUCKETS];
+    _Atomic uint64_t sum_us;
+};
+
+struct board {         /* all zeros at first */
+    int64_t period_us; /* the server publishes its status this often; 0: never. Set before the node runs */
+
+    /* The server's thread writes these. */
+    struct status *_Atomic status; /* the newest; NULL: the one reader has taken it over with an exchange */
+    _Atomic int64_t published_us;  /* when that was published; 0: the node is still starting */
+    struct histogram syncs, round_trips;
+
+    /* The clients' thread writes these. */
+    _Atomic uint64_t clients, connections, failed_logins;
+    struct command_times {
+        const char *_Atomic name; /* a constant; NULL: the command was never given */
+        struct histogram times;
+    } commands[BOARD_COMMANDS_MAX];
+};
+
+void histogram_add(struct histogram *histogram, int64_t duration_us);
+
+#endif

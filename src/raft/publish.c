@@ -1,0 +1,62 @@
+#include "raft/publish.h"
+
+#include <stdatomic.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "raft/compaction.h"
+#include "raft/heartbeat.h"
+#include "raft/route.h"
+
+#define MINUTE_US 60000000
+
+static void forget_old_waits(struct server *server)
+{
+    if (server->now_us / MINUTE_US == server->letter_minute)
+        return;
+    server->letter_minute = server->now_us / MINUTE_US;
+    server->letter_wait_us[1] = server->letter_wait_us[0];
+    server->letter_wait_us[0] = 0;
+}
+
+static struct vitals vitals_of(const struct server *server)
+{
+    const int64_t *waits_us = server->letter_wait_us;
+    int64_t heard_us = server->role == LEADER ? heartbeat_quorum_us(server) : server->heard_us;
+    int64_t asked_us = server->unsaved_since_us;
+    if (server->waiting && server->ballot_asked_us < asked_us)
+        asked_us = server->ballot_asked_us;
+    bool disk_owes = asked_us != CLOCK_NEVER && server->room == MAILRAFT_ROOM_ENOUGH;
+    return (struct vitals){.trusted_until_us = heard_us + server->settings.election_timeout_max_us,
+                           .disk_owes_us = disk_owes ? server->now_us - asked_us : 0,
+                           .machine_hangs = server_machine_hangs(server),
+                           .room = server->room,
+                           .log_bytes = compaction_bytes_after(server, 0),
+                           .digest_mismatches = server->digest_mismatches,
+                           .letter_wait_us = waits_us[0] > waits_us[1] ? waits_us[0] : waits_us[1]};
+}
+
+int64_t publish_status(struct server *server)
+{
+    struct board *board = server->settings.board;
+    if (board == NULL || board->period_us == 0)
+        return CLOCK_NEVER;
+    if (server->now_us < server->publish_us)
+        return server->publish_us;
+    forget_old_waits(server);
+    struct status *status = route_status(server);
+    status->vitals = vitals_of(server);
+    memory_free(atomic_exchange(&board->status, status));
+    board->published_us = server->now_us;
+    server->publish_us = server->now_us + board->period_us;
+    return server->publish_us;
+}
+
+void publish_letter(struct server *server)
+{
+    const struct letter *letter = server->letter;
+    if (server->now_us - letter->put_us > server->letter_wait_us[0])
+        server->letter_wait_us[0] = server->now_us - letter->put_us;
+    if (server->settings.board != NULL && (letter->kind == LETTER_ENTRIES_SAVED || letter->kind == LETTER_BALLOT_SAVED))
+        histogram_add(&server->settings.board->syncs, letter->took_us);
+}

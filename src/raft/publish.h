@@ -1,0 +1,13 @@
+/* publish.h - the server puts its status and its measurements on the board (base/board.h), if it has one. */
+#ifndef RAFT_PUBLISH_H
+#define RAFT_PUBLISH_H
+
+#include "raft/server.h"
+
+/* Publishes a copy of the status if that is due. Returns when the next one is due, or CLOCK_NEVER. */
+int64_t publish_status(struct server *server);
+
+/* Notes how long the present letter has waited, and how long its sync took. */
+void publish_letter(struct server *server);
+
+#endif
