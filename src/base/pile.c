@@ -244,6 +244,12 @@ static struct letter *take_collected(struct pile *pile, enum lane upto, int64_t 
 
 struct letter *pile_take(struct pile *pile, enum lane upto, int64_t deadline_us, int64_t *now_us)
 {
+    return pile_take_or_wake(pile, upto, deadline_us, CLOCK_NEVER, now_us);
+}
+
+struct letter *pile_take_or_wake(struct pile *pile, enum lane upto, int64_t deadline_us, int64_t wake_us,
+                                 int64_t *now_us)
+{
     for (;;) {
         /* The clock is read before the letters are collected. So if the deadline has passed by then, all letters that
          * were put before it are among the collected ones. */
@@ -256,9 +262,10 @@ struct letter *pile_take(struct pile *pile, enum lane upto, int64_t deadline_us,
         if (closed)
             effective_us = CLOCK_NEVER; /* the owner gets what is left, whatever the time is */
         letter = take_collected(pile, upto, effective_us, *now_us);
-        if (letter != NULL || closed || *now_us >= effective_us)
+        int64_t until_us = wake_us < deadline_us && *now_us < deadline_us ? wake_us : effective_us;
+        if (letter != NULL || closed || *now_us >= until_us)
             return letter;
-        wait_for_news(pile, upto, effective_us, *now_us);
+        wait_for_news(pile, upto, until_us, *now_us);
     }
 }
 

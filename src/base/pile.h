@@ -54,7 +54,12 @@ void pile_close(struct pile *pile);
  * closed and no letter is left. *now_us: the time (clock_now_us), so that the owner need not ask for it again. */
 struct letter *pile_take(struct pile *pile, enum lane upto, int64_t deadline_us, int64_t *now_us);
 
-/* Does the same without waiting: returns NULL if there is no letter. */
+/* Does the same, but also returns NULL if it has no letter at a time from wake_us until just before the deadline. The
+ * deadline fires exactly as it would without wake_us, also after a stall. */
+struct letter *pile_take_or_wake(struct pile *pile, enum lane upto, int64_t deadline_us, int64_t wake_us,
+                                 int64_t *now_us);
+
+/* Takes a letter without waiting: returns NULL if there is no letter. */
 struct letter *pile_try(struct pile *pile, enum lane upto, int64_t *now_us);
 
 /* Puts a letter back that was just taken. It is the next one of its lane, and counts as put when it was put first. */

@@ -352,7 +352,7 @@ static bool is_full(const struct server *server)
 
 /* Takes the next letter. What has gathered leaves only before we wait, or when there is enough of it. So what many
  * clients ask at once becomes one write and one message. */
-static struct letter *take_letter(struct server *server, int64_t deadline_us)
+static struct letter *take_letter(struct server *server, int64_t deadline_us, int64_t wake_us)
 {
     enum lane upto = lanes_open(server);
     bool gathered = has_gathered(server);
@@ -363,7 +363,7 @@ static struct letter *take_letter(struct server *server, int64_t deadline_us)
     }
     if (gathered)
         inbox_flush(server);
-    return pile_take(server->pile, upto, deadline_us, &server->now_us);
+    return pile_take_or_wake(server->pile, upto, deadline_us, wake_us, &server->now_us);
 }
 
 /* Returns the deadline for the next take. A leader that stops keeps its own deadlines until a successor has its whole
@@ -438,10 +438,10 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
         return MAIL_CHANGED;
     }
     int64_t until_us = wait_until(server, deadline_us), publish_us = publish_status(server);
-    server->letter = take_letter(server, publish_us < until_us ? publish_us : until_us);
+    server->letter = take_letter(server, until_us, publish_us);
     server_watch_machine(server);
     if (server->letter == NULL)
-        return publish_us < until_us ? MAIL_CHANGED : meet_deadline(server);
+        return publish_us <= server->now_us && server->now_us < until_us ? MAIL_CHANGED : meet_deadline(server);
     publish_letter(server);
     return open_letter(server);
 }
