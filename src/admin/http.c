@@ -7,10 +7,9 @@
 #include "base/clock.h"
 #include "base/memory.h"
 
-#define CONNECTIONS_MAX 64
-#define URL_BYTES_MAX   1024
-#define OUTPUT_BYTES    (1024 * 1024) /* more than any page has */
-#define STALL_US        5000000
+#define URL_BYTES_MAX 1024
+#define OUTPUT_BYTES  (1024 * 1024) /* more than any page has */
+#define STALL_US      5000000
 
 #define TEXT "text/plain; charset=utf-8"
 
@@ -182,9 +181,9 @@ struct http *http_start(struct clients_settings settings, const struct facts *fa
     *http = (struct http){.facts = *facts, .status = memory_new(sizeof *http->status), .pile = pile_new()};
     http->facts.started_us = clock_wall_us();
     http->status->role = "STARTING";
-    settings.connections_max = CONNECTIONS_MAX;
+    settings.connections_max = HTTP_CONNECTIONS_MAX;
     settings.output_bytes_max = OUTPUT_BYTES;
-    settings.output_total_max = CONNECTIONS_MAX * OUTPUT_BYTES;
+    settings.output_total_max = HTTP_CONNECTIONS_MAX * OUTPUT_BYTES;
     settings.client_stall_us = STALL_US;
     const struct clients_calls calls = {.context = http,
                                         .opened = opened,

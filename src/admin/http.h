@@ -9,6 +9,9 @@
 #include "admin/pages.h"
 #include "net/clients.h"
 
+#define HTTP_CONNECTIONS_MAX 64
+#define HTTP_FILES_MAX       (HTTP_CONNECTIONS_MAX + 16) /* descriptors, with those for listening and waiting */
+
 struct http;
 
 /* Binds, and starts the thread. Returns NULL with the errors of clients_open(). settings: only `listen`, `port` and

@@ -408,6 +408,7 @@ static bool start_admin(const struct config *config, struct log *log, struct htt
 static bool run_service(struct config *config, struct log *log, bool *stuck, struct mailraft_error *err)
 {
     config->service.clients.interrupted = told_to_stop;
+    config->service.admin_files = config->listen_admin.port != 0 ? HTTP_FILES_MAX : 0;
     set_board(config);
     struct service *service = service_new(&config->service);
     config->node.machine = service_machine(service);

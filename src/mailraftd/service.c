@@ -69,7 +69,7 @@ static void limit_clients(struct service *service)
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY)
         return;
-    size_t reserved = reserved_files(service, limit.rlim_cur);
+    size_t reserved = reserved_files(service, limit.rlim_cur) + service->settings.admin_files;
     size_t room = limit.rlim_cur > reserved ? limit.rlim_cur - reserved : 1;
     if (*max <= room)
         return;
