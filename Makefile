@@ -62,7 +62,7 @@ RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev lib
                  protobuf-c-compiler libxxhash-dev libsodium-dev libjudy-dev liblua5.1-0-dev lua-cjson-dev libmd-dev \
                  libssl-dev libhttp-parser-dev libsystemd-dev util-linux
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm \
-                  python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl
+                  python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-14-dev openssl
 BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2-client openssl
 
@@ -99,6 +99,7 @@ tests: programs $(TESTS) $(B)/sim $(B)/preload.so $(B)/bench $(B)/proposerd
 # Installs all packages that .ci/run needs.
 packages:
 	@bin/install-packages $(sort $(TEST_PACKAGES) $(FUZZ_PACKAGES) cppcheck patch)
+	@test/cluster/unpack-tools .build/tools
 
 run:
 	@bin/install-packages $(RUN_PACKAGES)
@@ -123,6 +124,7 @@ test-sim: $(B)/scenarios $(B)/sim
 
 test-cluster: programs $(B)/cluster $(B)/counterd $(B)/old/mailraftd $(B)/wrong/mailraftd $(B)/preload.so
 	@test/cluster/clients/install .build/clients
+	@test/cluster/unpack-tools .build/tools
 	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay COUNTERD=$(B)/counterd \
 	    MAILRAFTD_OLD=$(B)/old/mailraftd MAILRAFTD_WRONG=$(B)/wrong/mailraftd PRELOAD=$(B)/preload.so \
 	    CLIENTS=.build/clients test/run "tests with processes" $(B)/cluster.log $(B)/cluster -j$(CLUSTER_JOBS) \

@@ -63,6 +63,8 @@ static void write_member(FILE *file, const struct cluster_node *node, int port, 
     fprintf(file, "%s{\"id\":%d,\"peer\":\"%s:%d\"", before, node->id, node->host, port);
     if (node->client_port != 0)
         fprintf(file, ",\"client\":\"%s:%d\"", node->host, node->client_port);
+    if (node->admin_port != 0)
+        fprintf(file, ",\"admin\":\"%s:%d\"", node->host, node->admin_port);
     fputc('}', file);
 }
 
@@ -429,6 +431,8 @@ void cluster_free(struct cluster *cluster)
         close(cluster->nodes[i].port_holder);
         if (cluster->nodes[i].client_port != 0)
             close(cluster->nodes[i].client_port_holder);
+        if (cluster->nodes[i].admin_port != 0)
+            close(cluster->nodes[i].admin_port_holder);
     }
     nftw(cluster->folder, remove_entry, 8, FTW_DEPTH | FTW_PHYS);
     free(cluster);

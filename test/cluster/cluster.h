@@ -32,6 +32,7 @@ struct cluster_node {
     const char *host; /* for peers and clients; default: 127.0.0.1 */
     int port, port_holder;
     int client_port, client_port_holder; /* 0: it serves no clients (serving.h) */
+    int admin_port, admin_port_holder;   /* 0: it serves no HTTP */
     bool paused;
     const char *option;                /* one more argument for its next start; NULL: none */
     char reach[CLUSTER_NODES_MAX][64]; /* the value of --reach for each other node; "": none */

@@ -1,0 +1,151 @@
+# Tests of the alert rules, for `promtool test rules`. The instance "good" must raise no alert.
+rule_files: [../../conf/alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="mailraft",instance="a"}', values: 0x9}
+      - {series: 'up{job="mailraft",instance="good"}', values: 1 1 1 1 0 0}
+      - {series: 'up{job="other"}', values: 0x9}
+    alert_rule_test:
+      - alertname: MailraftUnreachable
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: warning}
+            exp_annotations: {summary: "a does not answer Prometheus."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_has_leader{job="mailraft",instance="a"}', values: 1 0 0}
+      - {series: 'mailraft_has_leader{job="mailraft",instance="good"}', values: 0 1 0}
+    alert_rule_test:
+      - alertname: MailraftNoLeader
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: critical}
+            exp_annotations: {summary: "a has no leader, and serves no clients."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_leader_changes_total{job="mailraft",instance="a",cause="handover"}', values: 0+1x25}
+      - {series: 'mailraft_leader_changes_total{job="mailraft",instance="a",cause="silence"}', values: 0x15 2x9}
+      - {series: 'mailraft_leader_changes_total{job="mailraft",instance="a",cause="stepped_down"}', values: 0x20 2x4}
+      - {series: 'mailraft_leader_changes_total{job="mailraft",instance="b",cause="silence"}', values: 0x15 2x9}
+    alert_rule_test:
+      - {alertname: MailraftLeaderChangesOften, eval_time: 19m, exp_alerts: []}
+      - alertname: MailraftLeaderChangesOften
+        eval_time: 23m
+        exp_alerts:
+          - exp_labels: {job: mailraft, severity: warning}
+            exp_annotations: {summary: "The leader of mailraft changes often. Ask RAFT WHY."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_member_up{job="mailraft",instance="a",member="3"}', values: 0 0 stale}
+      - {series: 'mailraft_member_up{job="mailraft",instance="b",member="3"}', values: _ _ 0}
+      - {series: 'mailraft_member_up{job="mailraft",instance="a",member="2"}', values: 1 1 1}
+    alert_rule_test:
+      - {alertname: MailraftMemberDown, eval_time: 1m, exp_alerts: []}
+      - alertname: MailraftMemberDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: mailraft, member: "3", severity: warning}
+            exp_annotations: {summary: "Member 3 of mailraft does not answer the leader."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_member_state{job="mailraft",instance="a",member="1",state="ok"}', values: 1x10}
+      - {series: 'mailraft_member_state{job="mailraft",instance="a",member="2",state="down"}', values: 1x10}
+      - {series: 'mailraft_member_state{job="mailraft",instance="a",member="3",state="snapshot"}', values: 1x4 stale}
+      - {series: 'mailraft_member_state{job="mailraft",instance="a",member="3",state="behind"}', values: _x5 1x5}
+    alert_rule_test:
+      - {alertname: MailraftMemberBehind, eval_time: 9m, exp_alerts: []}
+      - alertname: MailraftMemberBehind
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: mailraft, member: "3", severity: warning}
+            exp_annotations: {summary: "Member 3 of mailraft does not keep up. Ask RAFT MEMBERS."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_sync_duration_seconds_bucket{job="mailraft",instance="a",le="0.065536"}', values: 0+950x30}
+      - {series: 'mailraft_sync_duration_seconds_bucket{job="mailraft",instance="a",le="0.131072"}', values: 0+950x30}
+      - {series: 'mailraft_sync_duration_seconds_bucket{job="mailraft",instance="a",le="+Inf"}', values: 0+1000x30}
+      - series: 'mailraft_sync_duration_seconds_bucket{job="mailraft",instance="good",le="0.065536"}'
+        values: 0+995x30
+      - series: 'mailraft_sync_duration_seconds_bucket{job="mailraft",instance="good",le="0.131072"}'
+        values: 0+995x30
+      - {series: 'mailraft_sync_duration_seconds_bucket{job="mailraft",instance="good",le="+Inf"}', values: 0+1000x30}
+      - {series: 'mailraft_disk_wait_seconds{job="mailraft",instance="b"}', values: 0+60x10}
+    alert_rule_test:
+      - alertname: MailraftDiskSlow
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: warning}
+            exp_annotations: {summary: "The disk of a is slow."}
+          - exp_labels: {job: mailraft, instance: b, severity: warning}
+            exp_annotations: {summary: "The disk of b is slow."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="a"}', values: 2e9x60}
+      - {series: 'mailraft_snapshot_size_bytes{job="mailraft",instance="a"}', values: 1e9x60}
+      - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="b"}', values: 9e9-1e7x60}
+      - {series: 'mailraft_disk_available_bytes{job="mailraft",instance="good"}', values: 9e9-1e6x60}
+      - {series: 'mailraft_snapshot_size_bytes{job="mailraft",instance="good"}', values: 1e9x60}
+    alert_rule_test:
+      - alertname: MailraftDiskFills
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: warning}
+            exp_annotations: {summary: "The disk of a will soon be full."}
+          - exp_labels: {job: mailraft, instance: b, severity: warning}
+            exp_annotations: {summary: "The disk of b will soon be full."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_disk_full{job="mailraft",instance="a"}', values: 1 1}
+      - {series: 'mailraft_disk_full{job="mailraft",instance="good"}', values: 0 0}
+    alert_rule_test:
+      - alertname: MailraftDiskFull
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: critical}
+            exp_annotations: {summary: "The log of a has no room to grow."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_backup_timestamp_seconds{job="mailraft",instance="a"}', values: -90000x80 stale}
+    alert_rule_test:
+      - {alertname: MailraftBackupOld, eval_time: 1h, exp_alerts: []}
+      - alertname: MailraftBackupOld
+        eval_time: 75m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: warning}
+            exp_annotations: {summary: "No backup was reported in the last 26 hours."}
+      - alertname: MailraftBackupOld
+        eval_time: 95m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "No backup was reported in the last 26 hours."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_digest_mismatches_total{job="mailraft",instance="a"}', values: 0 1 1}
+      - {series: 'mailraft_digest_mismatches_total{job="mailraft",instance="good"}', values: 1 1 0}
+    alert_rule_test:
+      - alertname: MailraftWrongData
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: critical}
+            exp_annotations: {summary: "a has found wrong data. Read its log."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_certificate_expiry_timestamp_seconds{job="mailraft",instance="a"}', values: 1200000}
+      - {series: 'mailraft_certificate_expiry_timestamp_seconds{job="mailraft",instance="good"}', values: 1220000}
+    alert_rule_test:
+      - alertname: MailraftCertificateExpires
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: warning}
+            exp_annotations: {summary: "The certificate of a expires within 14 days."}

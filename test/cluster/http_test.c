@@ -1,0 +1,311 @@
+/* Tests the admin port of real nodes, and the files in conf/ for HAProxy and Prometheus with these programs. */
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+
+#include "admin/http.h"
+#include "cluster/bad_machine.h"
+#include "cluster/serving.h"
+#include "sockets.h"
+
+#define TOOLS ".build/tools/" /* see unpack-tools */
+
+TestSuite(http, .timeout = 180);
+
+static char answer[256 * 1024]; /* the last one, with its headers */
+
+static struct cluster *new_nodes(int count, const char *settings)
+{
+    struct cluster *cluster = serving_new(count, settings);
+    for (int i = 0; i < count; i++)
+        cluster->nodes[i].admin_port = port_hold(&cluster->nodes[i].admin_port_holder);
+    cluster_write_configs(cluster, settings);
+    return cluster;
+}
+
+/* Starts all nodes, and returns the leader. */
+static int start_nodes(struct cluster *cluster)
+{
+    for (int id = 1; id <= cluster->count; id++)
+        cluster_start_node(cluster, id, NULL);
+    assert_answer_of(cluster, cluster_settle(cluster), "OK", "SET began 1");
+    return cluster_settle(cluster);
+}
+
+/* Sends text over a new connection, and returns its socket. The node may close it before it has read all. */
+static int send_text(struct cluster *cluster, int id, const char *text)
+{
+    int fd = plain_connect((uint16_t)cluster_node(cluster, id)->admin_port);
+    (void)send(fd, text, strlen(text), MSG_NOSIGNAL);
+    return fd;
+}
+
+/* Reads the answer, closes the socket, and returns the HTTP status. */
+static int read_answer(int fd)
+{
+    answer[plain_read(fd, answer, sizeof answer - 1)] = '\0';
+    close(fd);
+    cr_assert(strncmp(answer, "HTTP/1.1 ", 9) == 0 && strstr(answer, "\r\n\r\n") != NULL, "%.200s", answer);
+    return atoi(answer + 9);
+}
+
+struct probe {
+    int id;
+    char request[100];
+    int code;
+    const char *text;
+};
+
+static bool is_answered(struct cluster *cluster, void *context)
+{
+    const struct probe *probe = context;
+    return read_answer(send_text(cluster, probe->id, probe->request)) == probe->code &&
+           strstr(answer, probe->text) != NULL;
+}
+
+/* Waits until a page has this code with each method, and this text with GET. */
+static void await_page(struct cluster *cluster, int id, const char *path, int code, const char *text)
+{
+    static const char *const METHODS[] = {"HEAD", "OPTIONS", "GET"};
+    for (int i = 0; i < 3; i++) {
+        bool is_head = i == 0, is_get = i == 2;
+        struct probe probe = {.id = id, .code = code, .text = is_get ? text : ""};
+        snprintf(probe.request, sizeof probe.request, "%s %s HTTP/1.1\r\nHost: a\r\n\r\n", METHODS[i], path);
+        cluster_wait(cluster, probe.request, is_answered, &probe);
+        size_t size = strlen(strstr(answer, "\r\n\r\n") + 4);
+        size_t promised = strtoul(strstr(answer, "Content-Length:") + 15, NULL, 10);
+        cr_assert_eq(size > 0, is_get, "%s", probe.request);
+        cr_assert(is_head ? promised > 0 : promised == size, "%s", probe.request);
+    }
+}
+
+/* Runs shell commands that must all succeed. $1 is the cluster's folder. */
+__attribute__((format(printf, 2, 3))) static void shell(const struct cluster *cluster, const char *format, ...)
+{
+    char script[1000];
+    va_list values;
+    va_start(values, format);
+    vsnprintf(script, sizeof script, format, values);
+    va_end(values);
+    struct process sh = {0};
+    process_start(&sh, "sh",
+                  (const char *[]){"sh", "-c", "exec sh -exc \"$0\" sh \"$1\" >&2", script, cluster->folder, NULL},
+                  NULL);
+    int status = process_await_end(&sh);
+    cr_assert_eq(status, 0, "%s", sh.printed[1].text);
+    process_fini(&sh);
+}
+
+/* ---- Pages ---- */
+
+Test(http, pages_tell_leader_follower_and_a_lost_majority_apart)
+{
+    struct cluster *cluster = new_nodes(3, STEADY);
+    int leader = start_nodes(cluster), follower = leader % 3 + 1;
+    for (int id = 1; id <= 3; id++) {
+        bool leads = id == leader;
+        await_page(cluster, id, "/readyz?verbose", 200, "[+]leader ok\n");
+        await_page(cluster, id, "/livez", 200, "\r\n\r\nok\n");
+        await_page(cluster, id, "/leader", leads ? 200 : 503, "");
+        await_page(cluster, id, "/primary", leads ? 200 : 503, "");
+        await_page(cluster, id, "/replica", leads ? 503 : 200, "");
+        await_page(cluster, id, "/status", 200,
+                   leads ? "\"leader\": true,\n  \"replica\": false" : "\"replica\": true");
+        await_page(cluster, id, "/metrics", 200, leads ? "\nmailraft_is_leader 1\n" : "\nmailraft_is_leader 0\n");
+        cr_assert_eq(strstr(answer, "mailraft_member_up") != NULL, leads);
+    }
+    cluster_stop(cluster, follower);
+    await_page(cluster, leader, "/metrics", 200, "state=\"down\"} 1\n");
+    cluster_kill(cluster, follower % 3 + 1);
+    await_page(cluster, leader, "/leader", 503, "not a leader");
+    await_page(cluster, leader, "/replica", 503, "not a follower");
+    await_page(cluster, leader, "/readyz", 503, "\r\n\r\n[-]leader failed");
+    await_page(cluster, leader, "/status", 200, "\"leader_id\": null");
+    await_page(cluster, leader, "/metrics", 200, "\nmailraft_has_leader 0\n");
+    await_page(cluster, leader, "/livez", 200, "ok");
+    cluster_stop(cluster, leader);
+    cluster_free(cluster);
+}
+
+static bool has_passed(struct cluster *cluster, void *time_ms)
+{
+    (void)cluster;
+    return process_now_ms() > *(const int64_t *)time_ms;
+}
+
+Test(http, a_resumed_leader_does_not_claim_to_lead)
+{
+    struct cluster *cluster = new_nodes(3, STEADY);
+    int old = start_nodes(cluster);
+    uint64_t term = cluster->leader_term;
+    await_page(cluster, old, "/leader", 200, "ok");
+    cluster_pause(cluster, old);
+    cr_assert_gt(waitpid(cluster_node(cluster, old)->process.pid, NULL, WUNTRACED), 0);
+    int64_t trusted_until_ms = process_now_ms() + atoi(strstr(STEADY, "max\":") + 5);
+    await_page(cluster, cluster_later_leader(cluster, term), "/leader", 200, "ok");
+    cluster_wait(cluster, "the longest election timeout", has_passed, &trusted_until_ms);
+    int waiting = send_text(cluster, old, "GET /leader HTTP/1.0\r\n\r\n");
+    cluster_resume(cluster, old);
+    cr_assert_eq(read_answer(waiting), 503);
+    await_page(cluster, old, "/replica", 200, "ok");
+    cluster_free(cluster);
+}
+
+Test(http, a_starting_node_is_alive_but_not_ready)
+{
+    struct cluster *cluster = new_nodes(1, STEADY);
+    struct bad_machine bad;
+    bad_machine_init(&bad, cluster, "armed", "stall");
+    bad_machine_arm(&bad);
+    cluster_start_node(cluster, 1, bad.environment);
+    bad_machine_await(&bad, cluster);
+    await_page(cluster, 1, "/livez", 200, "ok");
+    await_page(cluster, 1, "/readyz", 503, "[-]started failed");
+    await_page(cluster, 1, "/leader", 503, "");
+    await_page(cluster, 1, "/replica", 503, "");
+    await_page(cluster, 1, "/status", 200, "\"role\": \"STARTING\"");
+    await_page(cluster, 1, "/metrics", 200, "\nmailraft_has_leader 0\n");
+    bad_machine_disarm(&bad);
+    await_page(cluster, 1, "/readyz", 200, "ok");
+    cluster_free(cluster);
+}
+
+/* ---- Bad input ---- */
+
+Test(http, bad_requests_are_refused_and_odd_ones_answered)
+{
+    static char long_url[2000], long_header[100000];
+    snprintf(long_url, sizeof long_url, "GET /%01900d HTTP/1.1\r\n\r\n", 0);
+    memset(stpcpy(long_header, "GET /livez HTTP/1.1\r\nA: "), 'a', 83000);
+    const struct {
+        const char *request;
+        int code;
+    } cases[] = {
+        {"*1\r\n$4\r\nPING\r\n", 400},
+        {"\x16\x03\x01\xff", 400},
+        {"GET /livez HTTP/x\r\n\r\n", 400},
+        {"GET /livez HTTP/1.1\r\nContent-Length: -1\r\n\r\n", 400},
+        {long_header, 400},
+        {long_url, 414},
+        {"GET /live HTTP/1.1\r\n\r\n", 404},
+        {"GET http://a HTTP/1.1\r\n\r\n", 404},
+        {"POST /livez HTTP/1.1\r\nContent-Length: 99999999999\r\n\r\n", 405},
+        {"CONNECT a:1 HTTP/1.1\r\n\r\n", 405},
+        {"GET http://a/livez?b HTTP/1.1\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n", 200},
+        {"GET /livez HTTP/1.1\r\n\r\nGET /livez HTTP/1.1\r\n\r\n", 200},
+    };
+    struct cluster *cluster = new_nodes(1, STEADY);
+    start_nodes(cluster);
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        cr_assert_eq(read_answer(send_text(cluster, 1, cases[i].request)), cases[i].code, "%.60s", cases[i].request);
+        cr_assert_null(strstr(answer + 1, "HTTP/1.1"));
+    }
+    int slow = send_text(cluster, 1, "");
+    for (const char *byte = "GET /livez HTTP/1.1\n\n"; *byte != '\0'; byte++) {
+        close(send_text(cluster, 1, "GET /unfinished"));
+        await_page(cluster, 1, "/livez", 200, "ok");
+        plain_write(slow, byte, 1);
+    }
+    cr_assert_eq(read_answer(slow), 200);
+    cluster_stop(cluster, 1);
+    cluster_free(cluster);
+}
+
+Test(http, idle_connections_and_slow_readers_take_no_room_from_probes_or_files)
+{
+    static const char *const REQUESTS[] = {"", "GET /met", "GET /metrics HTTP/1.1\r\n\r\n"};
+    enum { FILES = 150, VISITORS = 3 * HTTP_CONNECTIONS_MAX };
+    struct cluster *cluster = new_nodes(1, STEADY);
+    shell(cluster, "cd $1; printf '#!/bin/sh\\nulimit -n %d\\nexec $MAILRAFTD $@' >limited; chmod +x limited", FILES);
+    char path[CLUSTER_PATH_MAX];
+    cluster_path(cluster, "limited", path);
+    setenv("LIMITED", path, 1);
+    cluster->program = "LIMITED";
+    cluster_start_node(cluster, 1, NULL);
+    redisContext *client = serving_connect(cluster, cluster_settle(cluster));
+    assert_answer(client, "OK", "SET a 1");
+    int crowd[FILES + VISITORS];
+    for (int i = 0; i < FILES; i++)
+        crowd[i] = plain_connect((uint16_t)cluster->nodes[0].client_port);
+    cluster_expect(cluster, 1, "Refused client");
+    for (int i = 0; i < VISITORS; i++) {
+        crowd[FILES + i] = send_text(cluster, 1, REQUESTS[i % 3]);
+        await_page(cluster, 1, "/livez", 200, "ok");
+    }
+    await_close(crowd[FILES]);
+    assert_answer(client, "OK", "SAVE");
+    cluster_stop(cluster, 1);
+    cluster_assert_never(cluster, 1, "have to wait");
+    for (int i = 0; i < FILES + VISITORS; i++)
+        close(crowd[i]);
+    redisFree(client);
+    cluster_free(cluster);
+}
+
+/* ---- Prometheus and HAProxy ---- */
+
+Test(http, the_alert_rules_pass_their_tests)
+{
+    struct cluster *cluster = cluster_new(0, NULL);
+    shell(cluster, TOOLS "promtool test rules test/cluster/alerts_test.yml");
+    cluster_free(cluster);
+}
+
+Test(http, metrics_come_over_https_pass_promtool_and_cover_the_alert_rules)
+{
+    struct cluster *cluster = new_nodes(1, STEADY "," WITH_TLS(",\"clients\":false,\"client_certificates\":true"));
+    cluster_make_certificates(cluster, NULL);
+    await_page(cluster, start_nodes(cluster), "/leader", 200, "ok");
+    shell(cluster,
+          "for page in leader livez readyz status metrics; do\n"
+          "    curl -qfsS --noproxy '*' --cacert $1/ca.crt https://127.0.0.1:%d/$page >$1/$page\n"
+          "done; python3 -m json.tool $1/status",
+          cluster->nodes[0].admin_port);
+    shell(cluster,
+          "sed -n '/# mailraft-backup DATA_DIR/,/^$/{s/redis-cli/& -p %d/; s/mailraftd/$MAILRAFTD/; p}' conf/README.md"
+          " >$1/backup; sh -e $1/backup $1/data1 $1",
+          cluster->nodes[0].client_port);
+    shell(cluster, TOOLS "promtool check metrics <$1/metrics");
+    shell(cluster, "names=$(grep -o 'mailraft_[a-z_]*' conf/alerts.yml)\n"
+                   "for name in $names; do grep -q \"^$name[ {]\" $1/metrics $1/mailraft.prom; done");
+    cluster_stop(cluster, 1);
+    cluster_free(cluster);
+}
+
+/* Returns whether three connections in a row reach the leader. So HAProxy uses no other node. */
+static bool leads_to_leader(struct cluster *cluster, void *port)
+{
+    (void)cluster;
+    bool good = true;
+    for (int i = 0; i < 3 && good; i++) {
+        redisContext *client = redisConnect("127.0.0.1", *(const int *)port);
+        redisReply *reply = client->err == 0 ? redisCommand(client, "INFO raft") : NULL;
+        good = reply != NULL && strcasestr(answer_text(reply), "raft_role:leader") != NULL;
+        freeReplyObject(reply);
+        redisFree(client);
+    }
+    return good;
+}
+
+Test(http, haproxy_follows_the_leader_through_a_failover)
+{
+    struct cluster *cluster = new_nodes(3, STEADY);
+    int leader = start_nodes(cluster), holder, port = port_hold(&holder);
+    char config[CLUSTER_PATH_MAX];
+    cluster_path(cluster, "haproxy.cfg", config);
+    shell(cluster, "sed s/:6400/:%d/ conf/haproxy.cfg >%s", port, config);
+    for (const struct cluster_node *node = cluster->nodes; node < cluster->nodes + 3; node++)
+        shell(cluster, "sed -i 's/:640%d port 810%d/:%d port %d/' %s", node->id, node->id, node->client_port,
+              node->admin_port, config);
+    struct process haproxy = {0};
+    process_start(&haproxy, "haproxy", (const char *[]){TOOLS "haproxy", "-f", config, NULL}, NULL);
+    cluster_wait(cluster, "HAProxy to find the leader", leads_to_leader, &port);
+    shell(cluster, "until redis-cli -e -p %d SET color blue; do :; done", port); /* a check may time out */
+    cluster_kill(cluster, leader);
+    cluster_wait(cluster, "HAProxy to find the next leader", leads_to_leader, &port);
+    shell(cluster, "until redis-cli -p %d GET color | grep blue; do :; done", port);
+    process_fini(&haproxy);
+    close(holder);
+    cluster_free(cluster);
+}

@@ -1,0 +1,53 @@
+/* Tests the pages of the admin port in states that real nodes reach only after a long time. */
+#include "admin/pages.h"
+
+#include <string.h>
+
+#include "base/clock.h"
+#include "check.h"
+
+static struct board board;
+static struct status status = {.view = 1, .role = "LEADER", .open = true, .vitals.trusted_until_us = CLOCK_NEVER};
+
+static void check_page(page_function *page, int code, const char *text)
+{
+    const struct facts facts = {.id = 1, .data_dir = ".", .clients_max = 1, .board = &board, .status = &status};
+    struct mailraft_buffer body = {.bytes = NULL};
+    cr_assert_eq(page(&facts, &body), code, "%s", text);
+    cr_assert_not_null(memmem(body.bytes, body.size, text, strlen(text)), "%s", text);
+    buffer_fini(&body);
+}
+
+Test(pages, an_old_status_proves_no_leader)
+{
+    check_page(page_leader, 200, "ok");
+    status.vitals.trusted_until_us = clock_now_us();
+    check_page(page_leader, 503, "not a leader");
+}
+
+Test(pages, livez_fails_only_if_the_disk_the_machine_or_the_loop_hangs)
+{
+    status = (struct status){.role = "CANDIDATE", .parted = true, .excluded = true, .vitals.disk_owes_us = 29999999};
+    check_page(page_livez, 200, "ok");
+    check_page(page_readyz, 503, "[-]member");
+    check_page(page_readyz, 503, "[-]data");
+    status.vitals.disk_owes_us++;
+    check_page(page_livez, 503, "[-]disk");
+    status.vitals = (struct vitals){.machine_hangs = true};
+    check_page(page_livez, 503, "[-]machine");
+    status.vitals.machine_hangs = false;
+    board.published_us = clock_now_us() - 10000000;
+    check_page(page_livez, 503, "[-]loop");
+}
+
+Test(pages, a_bucket_counts_all_durations_up_to_its_limit)
+{
+    static const int64_t DURATIONS_US[] = {-1, 0, 1, 64, 65, 128, 1 << 24, (1 << 24) + 1, 1000000000};
+    for (size_t i = 0; i < sizeof DURATIONS_US / sizeof *DURATIONS_US; i++)
+        histogram_add(&board.syncs, DURATIONS_US[i]);
+    check_page(page_metrics, 200, "{le=\"0.000064\"} 4\n");
+    check_page(page_metrics, 200, "{le=\"0.000128\"} 6\n");
+    check_page(page_metrics, 200, "{le=\"16.777216\"} 7\n");
+    check_page(page_metrics, 200, "{le=\"+Inf\"} 9\n");
+    check_page(page_metrics, 200, "_sum 1033.554691\nmailraft_sync_duration_seconds_count 9\n");
+}
