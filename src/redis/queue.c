@@ -7,6 +7,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/latency.h"
 #include "store/reply.h"
 
 /* A session is not read from while it has more exchanges, or more bytes in them, than the first limit of each pair. It
@@ -369,6 +370,7 @@ static void settle(struct exchange *exchange)
 void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
 {
     struct session *session = exchange->session;
+    latency_end(exchange);
     settle(exchange);
     if (STAILQ_FIRST(&session->queue) == exchange) {
         send_answer(session, exchange->silent, answer);

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "redis/asking.h"
+#include "redis/latency.h"
 #include "redis/queue.h"
 #include "redis/subscriptions.h"
 #include "redis/transaction.h"
@@ -103,8 +104,10 @@ static void carry_out(struct session *session, const struct text *arguments, siz
         reply_put_error(session_reply(session), "CLUSTERDOWN this node is not a member; not executed");
     } else if (command->op != 0) {
         session_ask_store(session, command->op, arguments + 1, count - 1, NULL, NULL, NULL);
+        latency_begin(session);
     } else {
         command->run(session, arguments, count);
+        latency_begin(session);
     }
 }
 

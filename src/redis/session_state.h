@@ -80,6 +80,10 @@ struct exchange {
     struct continuation then; /* zeros if the client gets the leader's answer as it is */
     bool is_try;              /* the query is not sent again; if it fails, `then` gets NULL */
     bool has_script;          /* the command needs a trial at the leader */
+
+    /* For latency.h. */
+    const struct command *command; /* NULL: the exchange is not timed */
+    int64_t began_us;              /* when the command came */
 };
 
 STAILQ_HEAD(exchange_queue, exchange);
