@@ -22,6 +22,7 @@
 #include "base/catalog.h"
 #include "base/entry.h"
 #include "base/member.h"
+#include "base/stopwatch.h"
 #include "base/terms.h"
 
 struct credit;
@@ -194,6 +195,7 @@ struct proposer {
     struct pile *pile; /* where the reply goes; must not be freed before the node. NULL: nobody wants a reply */
     uint64_t number;   /* chosen by the proposer; the reply repeats it */
     struct link link;  /* if another member has forwarded the request: over which connection. Otherwise peer is 0 */
+    struct stopwatch stopwatch;
 };
 
 /* A view is the number of the present route from this node to the leader (raft/route.h). A new leader, term or
@@ -381,6 +383,7 @@ struct letter {
             raft_index index;  /* of the entry; 0: the request was not logged */
             raft_id leader_id; /* OUTCOME_NOT_EXECUTED: who may be the leader; otherwise, or if not known, NO_ONE */
             struct link link;  /* as in struct proposer */
+            struct stopwatch stopwatch;
             struct mailraft_buffer bytes;
         } reply;
     };

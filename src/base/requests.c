@@ -28,6 +28,8 @@ void replies_put(struct mailraft_buffer *body, const struct reply *reply)
     bytes_put_u64(head + 8, reply->number);
     bytes_put_u64(head + 16, reply->index);
     bytes_put_u32(head + 24, (uint32_t)reply->leader_id);
+    for (int lap = 0; lap < LAP_COUNT; lap++)
+        bytes_put_u32(head + 28 + 4 * lap, reply->laps.us[lap]);
     mailraft_buffer_put(body, head, sizeof head);
     mailraft_buffer_put(body, reply->bytes, reply->size);
 }
@@ -77,8 +79,7 @@ bool replies_next(const struct mailraft_buffer *body, size_t *at, struct reply *
         return false;
     uint32_t outcome = bytes_get_u32(head);
     raft_id leader_id = (raft_id)bytes_get_u32(head + 24);
-    if (outcome > OUTCOME_LAST || !is_index(bytes_get_u64(head + 16)) || bytes_get_u32(head + 28) != 0 ||
-        (leader_id != NO_ONE && leader_id < 0))
+    if (outcome > OUTCOME_LAST || !is_index(bytes_get_u64(head + 16)) || (leader_id != NO_ONE && leader_id < 0))
         return false;
     *reply = (struct reply){
         .outcome = (enum outcome)outcome,
@@ -88,6 +89,8 @@ bool replies_next(const struct mailraft_buffer *body, size_t *at, struct reply *
         .bytes = head + REPLY_HEAD_BYTES,
         .size = bytes_get_u32(head + 4),
     };
+    for (int lap = 0; lap < LAP_COUNT; lap++)
+        reply->laps.us[lap] = bytes_get_u32(head + 28 + 4 * lap);
     *at += REPLY_HEAD_BYTES + reply->size;
     return true;
 }

@@ -76,6 +76,7 @@ static struct letter *reply_new(const struct proposer *proposer, enum outcome ou
     struct letter *letter = letter_new(LETTER_REPLY);
     letter->number = proposer->number;
     letter->reply.link = proposer->link;
+    letter->reply.stopwatch = proposer->stopwatch;
     letter->reply.outcome = outcome;
     letter->reply.index = index;
     letter->reply.leader_id = leader_id;
@@ -125,10 +126,18 @@ static void send(struct applier *applier, struct pile *pile, struct letter *lett
     letter_list_add(bundle_for(applier, pile), letter);
 }
 
+static void send_bundle(struct bundle *bundle)
+{
+    int64_t now_us = bundle->letters.first != NULL ? clock_now_us() : 0;
+    for (struct letter *reply = bundle->letters.first; reply != NULL; reply = reply->next)
+        stopwatch_lap(&reply->reply.stopwatch, LAP_APPLY, now_us);
+    pile_put_all(bundle->pile, LANE_INNER, &bundle->letters);
+}
+
 static void send_off(struct applier *applier)
 {
     for (size_t i = 0; i < applier->bundle_count; i++)
-        pile_put_all(applier->bundles[i].pile, LANE_INNER, &applier->bundles[i].letters);
+        send_bundle(&applier->bundles[i]);
     applier->gathered_bytes = 0;
 }
 
@@ -294,6 +303,7 @@ static size_t try_command(struct applier *applier, struct letter *letter)
         letter_list_add(&letter->trial.tried, command);
         return command->answer.size;
     }
+    stopwatch_lap(&command->proposer.stopwatch, LAP_APPLY, clock_now_us());
     applier_reply(&command->proposer, OUTCOME_REFUSED, 0, NO_ONE, &command->answer);
     letter_free(command);
     drop_backlog(&letter->trial.untried, letter->trial.given.time_us);

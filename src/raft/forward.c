@@ -90,12 +90,13 @@ static bool is_of_this_route(const struct server *server, const struct forwarded
 /* Takes one reply from the leader. large: the bytes of the answer if it is large; otherwise empty. */
 static void take_reply(struct server *server, const struct reply *reply, struct mailraft_buffer *large)
 {
-    const struct forwarded *forwarded = slots_find(&server->forwarded, reply->number);
+    struct forwarded *forwarded = slots_find(&server->forwarded, reply->number);
     if (forwarded == NULL || !is_of_this_route(server, forwarded)) {
         discard(server, large);
         return;
     }
     mailraft_buffer_put(large, reply->bytes, reply->size);
+    forwarded->proposer.stopwatch.laps = reply->laps;
     /* A leader that refuses a request of our present term takes none from us. One that was meant for an earlier term
      * says nothing about the present route. */
     if (reply->outcome == OUTCOME_NOT_EXECUTED && reply->index == 0 &&
@@ -270,6 +271,7 @@ static void send_answers(struct server *server, struct peer *peer)
                                                         .number = letter->number,
                                                         .index = letter->reply.index,
                                                         .leader_id = letter->reply.leader_id,
+                                                        .laps = letter->reply.stopwatch.laps,
                                                         .bytes = bytes->bytes,
                                                         .size = is_large ? 0 : bytes->size});
         if (is_large || peer->answers.first == NULL || server->answering.size >= FORWARD_GATHER_BYTES)

@@ -195,6 +195,7 @@ static void take_request(struct server *server)
 static void note_saved(struct server *server)
 {
     const struct letter *letter = server->letter;
+    proposals_time_disk(server);
     raft_log_saved(&server->raft_log, letter->number, &letter->place);
     compaction_logged(server);
     server->unsaved_since_us = raft_log_is_saved(&server->raft_log, letter) ? CLOCK_NEVER : server->now_us;

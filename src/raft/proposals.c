@@ -34,7 +34,9 @@ static void await_outcome(struct server *server, raft_index index, size_t size, 
     assert(server->pending_count == 0 || pending_at(server, server->pending_count - 1)->index < index);
     if (server->pending_count == server->pending_room)
         grow(server);
-    *pending_at(server, server->pending_count++) = (struct pending){index, server->current_term, bytes, *proposer};
+    struct pending *pending = pending_at(server, server->pending_count++);
+    *pending = (struct pending){index, server->current_term, bytes, *proposer};
+    pending->proposer.stopwatch.since_us = server->now_us;
     server->pending_bytes += bytes;
 }
 
@@ -44,7 +46,16 @@ static struct pending pending_take(struct server *server)
     server->pending_first = (server->pending_first + 1) & (server->pending_room - 1);
     server->pending_count--;
     server->pending_bytes -= first.bytes;
+    bool is_durable = first.index <= server->raft_log.durable_index;
+    stopwatch_lap(&first.proposer.stopwatch, is_durable ? LAP_MAJORITY : LAP_DISK, server->now_us);
     return first;
+}
+
+void proposals_time_disk(struct server *server)
+{
+    raft_index durable_index = server->raft_log.durable_index;
+    for (size_t i = server->pending_count; i > 0 && pending_at(server, i - 1)->index > durable_index; i--)
+        stopwatch_lap(&pending_at(server, i - 1)->proposer.stopwatch, LAP_DISK, server->now_us);
 }
 
 /* ---- Proposing ---- */

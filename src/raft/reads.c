@@ -14,6 +14,7 @@ static void gather(struct server *server, struct letter *query, bool behind)
 {
     query->index = behind ? raft_log_last_index(&server->raft_log) : reads_index(server);
     letter_list_add(behind && server->trials.exclusive ? &server->trials.held : &server->reads_gathered, query);
+    query->proposer.stopwatch.since_us = server->now_us;
 }
 
 void reads_take(struct server *server)
@@ -36,6 +37,7 @@ void reads_confirm(struct server *server, const struct proposer *proposer)
 {
     struct letter *letter = letter_new(LETTER_CONFIRM);
     letter->proposer = *proposer;
+    letter->proposer.stopwatch.since_us = server->now_us;
     letter_list_add(&server->reads_gathered, letter);
 }
 
@@ -58,6 +60,7 @@ void reads_begin_round(struct server *server)
 
 static void take_confirmed(struct server *server, struct letter *query)
 {
+    stopwatch_lap(&query->proposer.stopwatch, LAP_MAJORITY, server->now_us);
     if (query->kind == LETTER_READ) {
         letter_list_add(&server->reads_confirmed, query);
         return;
@@ -91,6 +94,7 @@ void reads_hand_over(struct server *server)
     server->reads_confirmed = waiting;
     for (query = ready.first; query != NULL; query = query->next) {
         query->kind = LETTER_QUERY;
+        query->proposer.stopwatch.since_us = server->now_us;
         query->time_us = cluster_time_now(&server->time, server->now_us);
     }
     applier_query(server->applier, &ready);

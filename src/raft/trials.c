@@ -33,8 +33,10 @@ void trials_begin(struct server *server)
                                 .wall_offset_us = server->wall_offset_us,
                                 .room = server->clients_room,
                                 .effects_bytes_max = server->settings.entry_bytes_max - ENTRY_HEAD_BYTES};
-    while (is_next_ready(server))
+    while (is_next_ready(server)) {
+        server->trials.waiting.first->proposer.stopwatch.since_us = server->now_us;
         letter_list_add(&letter->trial.untried, letter_list_take(&server->trials.waiting));
+    }
     server->trials.term = server->current_term;
     applier_try(server->applier, letter);
 }
@@ -74,6 +76,8 @@ void trials_tried(struct server *server)
         server->trials.term = 0;
         return;
     }
+    for (struct letter *command = letter->trial.tried.first; command != NULL; command = command->next)
+        stopwatch_lap(&command->proposer.stopwatch, LAP_APPLY, server->now_us);
     letter_list_join(&server->trials.tried, &letter->trial.tried);
     put_back(&server->trials, &letter->trial.untried);
     if (letter->trial.effects.size > 0)
@@ -105,6 +109,8 @@ void trials_settle(struct server *server)
     struct trials *trials = &server->trials;
     bool holds = letter->reply.outcome != OUTCOME_NOT_EXECUTED && letter->reply.bytes.size == 0;
     trials->conflicts = holds ? 0 : trials->conflicts + 1;
+    for (struct letter *command = trials->tried.first; command != NULL; command = command->next)
+        laps_add(&command->proposer.stopwatch.laps, &letter->reply.stopwatch.laps);
     if (letter->reply.outcome == OUTCOME_UNCERTAIN || server->parted)
         tell_uncertain(&trials->tried, letter->reply.index);
     else if (holds)

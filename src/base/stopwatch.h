@@ -1,0 +1,37 @@
+/* stopwatch.h - measures where the leader spends the time of a request. It travels with the request and its reply.
+ * Nothing is decided by it. The caller brings the time, so that many requests share one look at the clock. */
+#ifndef BASE_STOPWATCH_H
+#define BASE_STOPWATCH_H
+
+#include <stdint.h>
+
+enum lap {
+    LAP_DISK,     /* the entry is logged, but neither durable on the leader nor committed */
+    LAP_MAJORITY, /* the leader waits only for followers: to commit the entry, or to confirm that it leads */
+    LAP_APPLY,    /* the applier has the request */
+    LAP_COUNT
+};
+
+struct laps {
+    uint32_t us[LAP_COUNT]; /* enough for an hour */
+};
+
+struct stopwatch {
+    int64_t since_us; /* when the present lap began */
+    struct laps laps;
+};
+
+/* Ends a lap, and begins the next one. */
+static inline void stopwatch_lap(struct stopwatch *stopwatch, enum lap lap, int64_t now_us)
+{
+    stopwatch->laps.us[lap] += (uint32_t)(now_us - stopwatch->since_us);
+    stopwatch->since_us = now_us;
+}
+
+static inline void laps_add(struct laps *sum, const struct laps *more)
+{
+    for (int lap = 0; lap < LAP_COUNT; lap++)
+        sum->us[lap] += more->us[lap];
+}
+
+#endif
