@@ -9,7 +9,8 @@
 #define KEYS_AND_VALUES 1, -1, 2
 #define SUBCOMMAND_KEY  2, 2, 1 /* behind the container's name and the subcommand's */
 
-#define EVAL_FLAGS "noscript stale skip_monitor no_mandatory_keys movablekeys"
+#define EVAL_FLAGS   "noscript stale skip_monitor no_mandatory_keys movablekeys"
+#define LATENCY_TIPS "nondeterministic_output request_policy:all_nodes response_policy:special"
 
 /* A row has its facts in the first line, and how the command is carried out in the second, if one line is too short. */
 /* clang-format off */
@@ -53,6 +54,23 @@ static const struct command CONFIG_SUBCOMMANDS[] = {
      .run = run_config_rewrite},
     {"config|set", -4, "admin noscript loading stale", NO_KEYS, "@admin @slow @dangerous",
      .tips = "request_policy:all_nodes response_policy:all_succeeded", .run = run_config_set},
+    {0},
+};
+
+static const struct command LATENCY_SUBCOMMANDS[] = {
+    {"latency|doctor", 2, "admin noscript loading stale", NO_KEYS, "@admin @slow @dangerous",
+     .tips = LATENCY_TIPS, .run = run_latency_doctor},
+    {"latency|graph", 3, "admin noscript loading stale", NO_KEYS, "@admin @slow @dangerous",
+     .tips = LATENCY_TIPS, .run = run_latency_graph},
+    {"latency|help", 2, "loading stale", NO_KEYS, "@slow", .run = run_help},
+    {"latency|histogram", -2, "admin noscript loading stale", NO_KEYS, "@admin @slow @dangerous",
+     .tips = LATENCY_TIPS, .run = run_latency_histogram},
+    {"latency|history", 3, "admin noscript loading stale", NO_KEYS, "@admin @slow @dangerous",
+     .tips = LATENCY_TIPS, .run = run_latency_history},
+    {"latency|latest", 2, "admin noscript loading stale", NO_KEYS, "@admin @slow @dangerous",
+     .tips = LATENCY_TIPS, .run = run_latency_latest},
+    {"latency|reset", -2, "admin noscript loading stale", NO_KEYS, "@admin @slow @dangerous",
+     .tips = "request_policy:all_nodes response_policy:all_succeeded", .run = run_latency_reset},
     {0},
 };
 
@@ -104,6 +122,17 @@ static const struct command SENTINEL_SUBCOMMANDS[] = {
     {"sentinel|replicas", 3, "admin", NO_KEYS, "@admin @slow @dangerous", .run = run_sentinel_replicas},
     {"sentinel|sentinels", 3, "admin", NO_KEYS, "@admin @slow @dangerous", .run = run_sentinel_sentinels},
     {"sentinel|slaves", 3, "admin", NO_KEYS, "@admin @slow @dangerous", .run = run_sentinel_replicas},
+    {0},
+};
+
+static const struct command SLOWLOG_SUBCOMMANDS[] = {
+    {"slowlog|get", -2, "admin loading stale", NO_KEYS, "@admin @slow @dangerous",
+     .tips = "request_policy:all_nodes nondeterministic_output", .run = run_slowlog_get},
+    {"slowlog|help", 2, "loading stale", NO_KEYS, "@slow", .run = run_help},
+    {"slowlog|len", 2, "admin loading stale", NO_KEYS, "@admin @slow @dangerous",
+     .tips = "request_policy:all_nodes response_policy:agg_sum nondeterministic_output", .run = run_slowlog_len},
+    {"slowlog|reset", 2, "admin loading stale", NO_KEYS, "@admin @slow @dangerous",
+     .tips = "request_policy:all_nodes response_policy:all_succeeded", .run = run_slowlog_reset},
     {0},
 };
 
@@ -170,6 +199,7 @@ const struct command COMMANDS[] = {
      .op = STORE_KEYS, .tips = "request_policy:all_shards nondeterministic_output_order"},
     {"lastsave", 1, "loading stale fast", NO_KEYS, "@admin @fast @dangerous",
      .tips = "nondeterministic_output", .run = run_lastsave},
+    {"latency", -2, "", NO_KEYS, "@slow", .subcommands = LATENCY_SUBCOMMANDS},
     {"mget", -2, "readonly fast", ALL_KEYS, "@read @string @fast",
      .op = STORE_MGET, .key_flags = {"RO access"}, .tips = "request_policy:multi_shard"},
     {"move", 3, "write fast", ONE_KEY, "@keyspace @write @fast",
@@ -214,6 +244,7 @@ const struct command COMMANDS[] = {
     {"setex", 4, "write denyoom", ONE_KEY, "@write @string @slow", .op = STORE_SETEX, .key_flags = {"OW update"}},
     {"setnx", 3, "write denyoom fast", ONE_KEY, "@write @string @fast", .op = STORE_SETNX, .key_flags = {"OW insert"}},
     {"setrange", 4, "write denyoom", ONE_KEY, "@write @string @slow", .op = STORE_SETRANGE, .key_flags = {"RW update"}},
+    {"slowlog", -2, "", NO_KEYS, "@slow", .subcommands = SLOWLOG_SUBCOMMANDS},
     {"strlen", 2, "readonly fast", ONE_KEY, "@read @string @fast", .op = STORE_STRLEN, .key_flags = {"RO"}},
     {"subscribe", -2, "pubsub noscript loading stale", NO_KEYS, "@pubsub @slow", .run = run_subscribe},
     {"time", 1, "loading stale fast", NO_KEYS, "@fast", .op = STORE_TIME, .tips = "nondeterministic_output"},

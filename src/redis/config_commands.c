@@ -5,11 +5,13 @@
 #include <stdio.h>
 
 #include "base/buffer.h"
+#include "redis/latency.h"
 #include "redis/local_commands.h"
 #include "store/number.h"
 
 #define VALUE_BYTES_MAX       320 /* the final zero included */
 #define CLIENT_TIMEOUT_MS_MAX (60 * 60 * 1000)
+#define NO_INTEGER            "argument couldn't be parsed into an integer"
 
 struct setting {
     const char *name;
@@ -54,11 +56,64 @@ static const char *set_client_timeout(struct sessions *sessions, struct text val
 {
     int64_t timeout_ms;
     if (!number_read(value, &timeout_ms))
-        return "argument couldn't be parsed into an integer";
+        return NO_INTEGER;
     if (timeout_ms < 1 || timeout_ms > CLIENT_TIMEOUT_MS_MAX)
         return "argument must be between 1 and 3600000 inclusive";
     if (sessions != NULL)
         sessions->settings.client_timeout_us = timeout_ms * 1000;
+    return NULL;
+}
+
+static void get_slow_us(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%" PRId64, sessions->latency->slow_us);
+}
+
+static const char *set_slow_us(struct sessions *sessions, struct text value)
+{
+    int64_t number;
+    if (!number_read(value, &number))
+        return NO_INTEGER;
+    if (number < -1)
+        return "argument must be between -1 and 9223372036854775807 inclusive";
+    if (sessions != NULL)
+        sessions->latency->slow_us = number;
+    return NULL;
+}
+
+static void get_slow_count_max(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%" PRId64, sessions->latency->slow_count_max);
+}
+
+static const char *set_slow_count_max(struct sessions *sessions, struct text value)
+{
+    int64_t number;
+    if (!number_read(value, &number))
+        return NO_INTEGER;
+    if (number < 0 || number > 10000)
+        return "argument must be between 0 and 10000 inclusive";
+    if (sessions != NULL) {
+        sessions->latency->slow_count_max = number;
+        latency_trim(sessions->latency, number);
+    }
+    return NULL;
+}
+
+static void get_threshold_ms(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%" PRId64, sessions->latency->threshold_ms);
+}
+
+static const char *set_threshold_ms(struct sessions *sessions, struct text value)
+{
+    int64_t number;
+    if (!number_read(value, &number))
+        return NO_INTEGER;
+    if (number < 0)
+        return "argument must be between 0 and 9223372036854775807 inclusive";
+    if (sessions != NULL)
+        sessions->latency->threshold_ms = number;
     return NULL;
 }
 
@@ -100,6 +155,7 @@ static const struct setting SETTINGS[] = {
     {"cluster-enabled", .fixed = "no"},
     {"databases", .fixed = "16"},
     {"enable-debug-command", .get = get_debug},
+    {"latency-monitor-threshold", .get = get_threshold_ms, .set = set_threshold_ms},
     {"loglevel", .get = get_log_level, .set = set_log_level},
     {"maxclients", .size_at = offsetof(struct sessions_settings, connections_max)},
     {"maxmemory", .size_at = offsetof(struct sessions_settings, memory_bytes_max)},
@@ -109,6 +165,8 @@ static const struct setting SETTINGS[] = {
     {"proto-max-bulk-len", .size_at = offsetof(struct sessions_settings, request_bytes_max)},
     {"requirepass", .get = get_password},
     {"save", .fixed = ""},
+    {"slowlog-log-slower-than", .get = get_slow_us, .set = set_slow_us},
+    {"slowlog-max-len", .get = get_slow_count_max, .set = set_slow_count_max},
     {"timeout", .fixed = "0"},
 };
 

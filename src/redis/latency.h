@@ -1,5 +1,8 @@
 /* latency.h - records how long commands take, from their arrival at this node to their answer.
  *
+ * There are three records: histograms on the board, the slow log, and the history of events. latency_commands.c shows
+ * them. Commands that are refused, or only queued for a transaction, are not timed.
+ *
  * Threads:   the clients' thread. */
 #ifndef REDIS_LATENCY_H
 #define REDIS_LATENCY_H
@@ -7,8 +10,44 @@
 #include "redis/commands.h"
 #include "redis/session_state.h"
 
+#define LATENCY_SAMPLES_MAX 160 /* of each event, as in Redis */
+
+/* The whole time of a command, and its parts: the laps of the leader, and the rest. */
+enum latency_event { LATENCY_COMMAND, LATENCY_QUEUE, LATENCY_LAPS, LATENCY_EVENT_COUNT = LATENCY_LAPS + LAP_COUNT };
+extern const char *const LATENCY_EVENT_NAMES[LATENCY_EVENT_COUNT];
+
+struct latency_history {
+    struct latency_sample {
+        int64_t date_s, ms;         /* the longest time in this second */
+    } samples[LATENCY_SAMPLES_MAX]; /* the oldest first */
+    size_t count;
+    int64_t ms_max; /* includes samples that were dropped */
+};
+
+struct slow_command {
+    TAILQ_ENTRY(slow_command) in_log;
+    int64_t id, date_s;
+    int64_t us[LATENCY_EVENT_COUNT];           /* the parts are zeros if no leader has measured any */
+    struct mailraft_buffer words;              /* as a reply */
+    char peer[SESSION_ADDRESS_MAX], name[129]; /* of the client; a longer name is cut */
+};
+
+struct latency {
+    int64_t slow_us;        /* slowlog-log-slower-than; -1: off */
+    int64_t slow_count_max; /* slowlog-max-len */
+    int64_t threshold_ms;   /* latency-monitor-threshold; 0: off */
+
+    TAILQ_HEAD(slow_log, slow_command) slow_log; /* the oldest first */
+    int64_t slow_count, next_id;
+    struct latency_history histories[LATENCY_EVENT_COUNT];
+};
+
+struct latency *latency_new(void);
+void latency_free(struct latency *latency);
+void latency_trim(struct latency *latency, int64_t count); /* keeps at most this many commands in the slow log */
+
 /* Begins to time the command that the session has just carried out. Records it at once if it has no exchange. */
-void latency_begin(struct session *session);
+void latency_begin(struct session *session, const struct text *words, size_t count);
 
 /* Records the command of an exchange that is about to be answered. */
 void latency_end(const struct exchange *exchange);

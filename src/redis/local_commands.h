@@ -31,6 +31,10 @@ local_command run_config_get, run_config_set, run_config_resetstat, run_config_r
 /* info.c: the state of the node */
 local_command run_info, run_role;
 
+/* latency_commands.c: SLOWLOG and LATENCY */
+local_command run_slowlog_get, run_slowlog_len, run_slowlog_reset, run_latency_doctor, run_latency_graph,
+    run_latency_histogram, run_latency_history, run_latency_latest, run_latency_reset;
+
 /* raft_commands.c: RAFT */
 local_command run_raft_add, run_raft_cancel, run_raft_members, run_raft_remove, run_raft_transfer;
 

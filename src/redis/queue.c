@@ -33,11 +33,10 @@
 
 /* ---- Exchanges ---- */
 
-/* Updates all sums after the bytes of an exchange have changed. */
-static void update_counted(struct exchange *exchange)
+void queue_recount(struct exchange *exchange)
 {
     struct session *session = exchange->session;
-    size_t counted = sizeof *exchange + exchange->bytes.size;
+    size_t counted = sizeof *exchange + exchange->bytes.size + exchange->words.size;
     session->counted += counted - exchange->counted;
     session->sessions->counted += counted - exchange->counted;
     exchange->counted = counted;
@@ -58,6 +57,8 @@ static void free_exchange(struct sessions *sessions, struct exchange *exchange)
     bool is_kept = sessions->free_count < FREE_EXCHANGES_MAX;
     if (!is_kept || exchange->bytes.room > FREE_BYTES_MAX)
         buffer_fini(&exchange->bytes);
+    if (!is_kept || exchange->words.room > FREE_BYTES_MAX)
+        buffer_fini(&exchange->words);
     if (!is_kept) {
         memory_free(exchange);
         return;
@@ -71,6 +72,7 @@ void queue_fini(struct sessions *sessions)
     while (sessions->free_count > 0) {
         struct exchange *exchange = new_exchange(sessions);
         buffer_fini(&exchange->bytes);
+        buffer_fini(&exchange->words);
         memory_free(exchange);
     }
 }
@@ -78,16 +80,18 @@ void queue_fini(struct sessions *sessions)
 struct exchange *queue_put(struct session *session)
 {
     struct exchange *exchange = new_exchange(session->sessions);
-    struct mailraft_buffer room = exchange->bytes;
+    struct mailraft_buffer room = exchange->bytes, words = exchange->words;
     buffer_clear(&room);
+    buffer_clear(&words);
     *exchange = (struct exchange){.session = session,
                                   .number = ++session->last_number,
                                   .silent = session->reply_mode != REPLY_ON,
                                   .bytes = room,
+                                  .words = words,
                                   .arrived_us = session->active_us};
     STAILQ_INSERT_TAIL(&session->queue, exchange, in_queue);
     session->exchange_count++;
-    update_counted(exchange);
+    queue_recount(exchange);
     return exchange;
 }
 
@@ -171,7 +175,7 @@ void queue_await(struct exchange *exchange, enum exchange_needs needs)
         move_to(list, exchange);
     }
     set_needs(exchange, needs);
-    update_counted(exchange);
+    queue_recount(exchange);
     exchange->wake_us = CLOCK_NEVER;
     exchange->state = EXCHANGE_WAITING;
     if ((is_timed || needs == NEEDS_TURN) && (blocking == NULL || blocking->number < exchange->number))
@@ -381,7 +385,7 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
     struct mailraft_buffer request = exchange->bytes;
     exchange->bytes = *answer;
     *answer = request;
-    update_counted(exchange);
+    queue_recount(exchange);
 }
 
 void queue_answer_new(struct session *session, struct mailraft_buffer *answer)
@@ -572,6 +576,7 @@ void queue_reply(struct sessions *sessions, struct letter *letter)
         return;
     struct session *session = exchange->session;
     note_answer(session, letter->reply.bytes.size);
+    laps_add(&exchange->laps, &letter->reply.stopwatch.laps);
     take_outcome(exchange, letter);
     queue_send(session);
 }

@@ -38,6 +38,9 @@ struct exchange *queue_put(struct session *session);
 /* Returns the exchange of the command that the session carries out. Adds one if the command has none yet. */
 struct exchange *queue_current(struct session *session);
 
+/* Updates all sums after the bytes or words of an exchange have changed. */
+void queue_recount(struct exchange *exchange);
+
 /* Lets the exchange wait for what it needs. If that is a command or a query, its bytes are the request, which the next
  * queue_send() may send. */
 void queue_await(struct exchange *exchange, enum exchange_needs needs);

@@ -104,10 +104,10 @@ static void carry_out(struct session *session, const struct text *arguments, siz
         reply_put_error(session_reply(session), "CLUSTERDOWN this node is not a member; not executed");
     } else if (command->op != 0) {
         session_ask_store(session, command->op, arguments + 1, count - 1, NULL, NULL, NULL);
-        latency_begin(session);
+        latency_begin(session, arguments, count);
     } else {
         command->run(session, arguments, count);
-        latency_begin(session);
+        latency_begin(session, arguments, count);
     }
 }
 
@@ -121,6 +121,8 @@ static void take_request(struct session *session, const struct text *arguments, 
         queue_answer_new(session, session_reply(session));
     else if (exchange->state == EXCHANGE_ANSWERED)
         queue_answer(exchange, session_reply(session));
+    else
+        queue_recount(exchange);
     queue_send(session);
     queue_flush(session);
     pass_reply_mode(session);

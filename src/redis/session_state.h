@@ -17,6 +17,7 @@
 #define SESSION_ADDRESS_MAX 80 /* bytes of an address as text, the final zero included */
 
 struct command;       /* commands.h */
+struct latency;       /* latency.h */
 struct resp_reader;   /* resp.h */
 struct session;       /* below */
 struct subscriptions; /* subscriptions.c */
@@ -84,6 +85,8 @@ struct exchange {
     /* For latency.h. */
     const struct command *command; /* NULL: the exchange is not timed */
     int64_t began_us;              /* when the command came */
+    struct laps laps;              /* from all replies of the leader */
+    struct mailraft_buffer words;  /* for the slow log, unless the command is the store's: then `bytes` has them */
 };
 
 STAILQ_HEAD(exchange_queue, exchange);
@@ -167,6 +170,7 @@ struct sessions {
     void *ask_context;
     struct log *log; /* borrowed */
     struct complaints complaints;
+    struct latency *latency;
 
     struct session_list all; /* by id */
     size_t count;

@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/latency.h"
 #include "redis/outage.h"
 #include "redis/queue.h"
 #include "redis/session.h"
@@ -28,6 +29,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     sessions->ask = ask;
     sessions->ask_context = context;
     sessions->log = log;
+    sessions->latency = latency_new();
     complaints_init(&sessions->complaints, log);
     sessions->started_us = clock_now_us();
     sessions->outage.answered_us = sessions->started_us;
@@ -68,6 +70,7 @@ void sessions_free(struct sessions *sessions)
     for (struct letter *letter; (letter = letter_list_take(&sessions->letters)) != NULL;)
         letter_free(letter);
     queue_fini(sessions);
+    latency_free(sessions->latency);
     slots_fini(&sessions->flights);
     buffer_fini(&sessions->reply);
     complaints_fini(&sessions->complaints);

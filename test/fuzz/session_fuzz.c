@@ -17,6 +17,7 @@
 #include "replies.h"
 #include "store/store.h"
 #include "store/request.h"
+#include "redis/commands.h"
 #include "redis/session_state.h"
 #include "redis/sessions.h"
 
@@ -443,12 +444,21 @@ static bool tells_of_present(const struct mailraft_buffer *heard)
     return false;
 }
 
+/* Returns whether the input may ask for SLOWLOG or LATENCY. They show only commands that have ended by then. */
+static bool asks_for_times(const uint8_t *bytes, size_t size)
+{
+    for (size_t i = 0; i + 7 <= size; i++)
+        if (text_is((struct text){bytes + i, 7}, "slowlog") || text_is((struct text){bytes + i, 7}, "latency"))
+            return true;
+    return false;
+}
+
 static void compare_pieces(const uint8_t *bytes, size_t size)
 {
     uint8_t seed = size > 0 ? bytes[--size] : 0;
     struct mailraft_buffer whole = hear(bytes, size, 0, 0), pieces = hear(bytes, size, 1 + seed % 16u, seed);
 
-    if (tells_of_present(&whole)) {
+    if (tells_of_present(&whole) || asks_for_times(bytes, size)) {
         assert(replies_count(whole.bytes, whole.size) == replies_count(pieces.bytes, pieces.size));
     } else {
         assert(whole.size == pieces.size);
