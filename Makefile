@@ -57,13 +57,14 @@ CHECK_L  := $(if $(findstring thread,$(SANITIZE)),,-lcriterion)
 PROGRAMS := $(B)/mailraftd $(B)/mailraft-relay
 TESTS    := $(B)/unit $(B)/unit_sim $(B)/scenarios $(B)/cluster $(B)/counterd $(B)/old/mailraftd $(B)/wrong/mailraftd $(B)/chaos
 
-# Debian packages for building and running, and the larger sets for tests, fuzzing and benchmarks.
+# Debian packages for building and running, and the larger sets for tests, fuzzing, packaging and benchmarks.
 RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev libjson-c-dev libprotobuf-c-dev \
                  protobuf-c-compiler libxxhash-dev libsodium-dev libjudy-dev liblua5.1-0-dev lua-cjson-dev libmd-dev \
                  libssl-dev libhttp-parser-dev libsystemd-dev util-linux
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm \
                   python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-14-dev openssl
+DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
 BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2-client openssl
 
 # make sim SEEDS=n FIRST_SEED=m runs the seeds m to m+n-1. make sim SEED=s runs one seed and prints its trace. WITHOUT
@@ -84,7 +85,7 @@ JOBS      = $(if $(findstring -j,$(MAKEFLAGS)),,-j$(shell nproc))
 
 .DELETE_ON_ERROR:
 .PHONY: all programs tests run test test-unit test-sim test-cluster test-chaos sim sim-mutants chaos fuzz \
-        fuzz-programs fuzz-corpus fuzz-seeds lint packages bench clean install help
+        fuzz-programs fuzz-corpus fuzz-seeds lint packages bench clean install deb test-package help
 
 all: programs
 
@@ -98,11 +99,11 @@ tests: programs $(TESTS) $(B)/sim $(B)/preload.so $(B)/bench $(B)/proposerd
 
 # Installs all packages that .ci/run needs.
 packages:
-	@bin/install-packages $(sort $(TEST_PACKAGES) $(FUZZ_PACKAGES) cppcheck patch)
+	@bin/install-packages $(sort $(TEST_PACKAGES) $(FUZZ_PACKAGES) $(DEB_PACKAGES) cppcheck patch)
 	@test/cluster/unpack-tools .build/tools
 
 run:
-	@bin/install-packages $(RUN_PACKAGES)
+	@bin/install-packages $(RUN_PACKAGES) redis-tools
 	@$(MAKE_ALL) $(JOBS) programs
 	@MAILRAFTD=$(B)/mailraftd exec bin/cluster --conf conf
 
@@ -316,13 +317,40 @@ $(B)/%.o: %.c $(B)/flags
 
 -include $(shell find $(B) $(F) -name '*.d' 2>/dev/null)
 
+TO     = $(DESTDIR)$(PREFIX)
+# $(call manual,PAGE,SUMMARY,SECTIONS) makes a manual page from these sections of conf/README.md.
+manual = awk -f bin/manual.awk -v page=$(1) -v summary='$(2)' -v sections='$(3)' -v version=$(VERSION) \
+             -v guide='$(PREFIX)/share/doc/mailraft/conf/README.md' conf/README.md >$(B)/$(1)
+
 install: programs
-	install -d "$(DESTDIR)$(PREFIX)/bin" "$(DESTDIR)$(PREFIX)/share/doc/mailraft/conf"
-	install -m 755 $(B)/mailraftd "$(DESTDIR)$(PREFIX)/bin/mailraftd"
-	install -m 755 $(B)/mailraft-relay "$(DESTDIR)$(PREFIX)/bin/mailraft-relay"
-	install -m 755 bin/cluster "$(DESTDIR)$(PREFIX)/bin/mailraft-cluster"
-	install -m 644 README.md LICENSE "$(DESTDIR)$(PREFIX)/share/doc/mailraft/"
-	install -m 644 conf/* "$(DESTDIR)$(PREFIX)/share/doc/mailraft/conf/"
+	install -D -m 755 -t "$(TO)/bin" $(PROGRAMS)
+	install -m 755 bin/cluster "$(TO)/bin/mailraft-cluster"
+	install -D -m 644 conf/completion.bash "$(TO)/share/bash-completion/completions/mailraftd"
+	@$(call manual,mailraftd.8,runs one node of a mailraft cluster,Command line|The service|Stopping and upgrading)
+	@$(call manual,mailraft.json.5,the config of mailraftd,Settings|Passwords|Certificates|Renewing them)
+	install -D -m 644 -t "$(TO)/share/man/man8" $(B)/mailraftd.8
+	install -D -m 644 -t "$(TO)/share/man/man5" $(B)/mailraft.json.5
+	@rm $(B)/mailraftd.8 $(B)/mailraft.json.5
+	for file in README.md LICENSE $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|cfg\|ya?ml\)' -print); do \
+	    install -D -m 644 $$file "$(TO)/share/doc/mailraft/$$file" || exit; done
+
+# The package is built in a copy of the tree, because Debian's tools need debian/ in the top folder.
+DEB_TREE := .build/deb/mailraft
+
+deb:
+	@bin/install-packages $(DEB_PACKAGES)
+	rm -rf .build/deb
+	mkdir -p $(DEB_TREE)
+	cp -r Makefile README.md LICENSE bin conf conf/debian include src $(DEB_TREE)
+	cp LICENSE $(DEB_TREE)/debian/copyright
+	sed -i 's/@PACKAGES@/$(addsuffix $(comma),$(RUN_PACKAGES))/' $(DEB_TREE)/debian/control
+	printf 'mailraft ($(VERSION)) unstable; urgency=medium\n\n  * Built from the source.\n\n -- %s  %s\n' \
+	    "$$(sed -n 's/^Maintainer: //p' conf/debian/control)" "$$(date -R)" >$(DEB_TREE)/debian/changelog
+	cd $(DEB_TREE) && MAKEFLAGS= dpkg-buildpackage --build=binary --no-sign
+
+test-package: deb
+	@bin/install-packages debootstrap
+	test/package .build/deb/mailraft_*.deb
 
 clean:
 	rm -rf .build bin/mailraftd bin/mailraft-relay
@@ -330,7 +358,8 @@ clean:
 help:
 	@echo 'make                      build bin/mailraftd and bin/mailraft-relay'
 	@echo 'make run                  install missing packages, build, and start three nodes on this machine'
-	@echo 'make install PREFIX=dir   install the programs (default: $(PREFIX)). DESTDIR=dir works, too.'
+	@echo 'make install PREFIX=dir   install programs and manuals (default: $(PREFIX)). DESTDIR=dir works, too.'
+	@echo 'make deb                  install missing packages, and build a Debian package in .build/deb'
 	@echo 'make clean                remove everything that was built'
 	@echo
 	@echo 'make test                 install missing packages, build, and run all tests. Parts of it:'
@@ -350,6 +379,7 @@ help:
 	@echo '                          $(FUZZ_TARGETS)'
 	@echo 'make fuzz-corpus          fuzz each target for 3 seconds'
 	@echo 'make fuzz-seeds           write the initial inputs of all fuzz targets again'
+	@echo 'make test-package         install, upgrade and purge the Debian package in a fresh system. Needs root.'
 	@echo 'make lint                 run cppcheck'
 	@echo 'make bench                run the benchmark. QUICK=1: fewer samples. LOG=1: only the replicated log.'
 	@echo '                          SERVICE=1: only the key-value service, compared with redis-server and etcd.'

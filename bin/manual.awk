@@ -1,0 +1,62 @@
+# manual.awk - makes a manual page from sections of conf/README.md, so that the two never differ.
+#
+# Variables: page, such as "mailraftd.8"; version; summary; guide: where the README is installed; sections: its
+#            headings, with "|" between them.
+# Tables:    each row becomes a paragraph under its first cell.
+# Errors:    the script fails if a section is missing.
+
+function escape(text) {
+    gsub(/\\/, "\\e", text)
+    gsub(/-/, "\\-", text)
+    return "\\&" text
+}
+
+function prose(text) {
+    gsub(/\[below\]\(/, "the guide (", text)
+    while (match(text, /\[[^][]+\]\(/))
+        text = substr(text, 1, RSTART - 1) substr(text, RSTART + 1, RLENGTH - 3) "](" substr(text, RSTART + RLENGTH)
+    gsub(/\]\([^)]*\)|^ +/, "", text)
+    text = escape(text)
+    while (sub(/`|\*\*?/, bold ? "\\fR" : "\\fB", text))
+        bold = !bold
+    return text
+}
+
+function print_row(    cells, count, i) {
+    count = split($0, cells, / *\| */)
+    print ".TP\n" prose(cells[2])
+    for (i = 3; i < count; i++)
+        print prose((columns[i] == "meaning" ? "" : columns[i] ": ") cells[i]) "\n.br"
+}
+
+BEGIN {
+    name = substr(page, 1, length(page) - 2)
+    print ".TH " toupper(name) " " substr(page, length(page)) " \"\" \"mailraft " version "\"\n.nr HY 0\n.nh\n.ad l"
+    print ".SH NAME\n" name " \\- " summary
+}
+
+/^#/ {
+    sub(/^#+ /, "")
+    found += wanted = index("|" sections "|", "|" $0 "|") > 0
+    if (wanted)
+        print ".SH " toupper($0)
+    next
+}
+
+!wanted || /^\|-/   { next }
+/^\| exit status/   { print ".SH EXIT STATUS" }
+/^$/                { print ".PP"; in_table = 0; next }
+/^\|/ && !in_table  { in_table = split($0, columns, / *\| */); next }
+/^\|/               { print_row(); next }
+/^    /             { print ".EX\n" escape(substr($0, 5)) "\n.EE"; next }
+/^(-|[0-9]+\.) /    { print ".IP " ($1 == "-" ? "\\(bu" : $1) " 3"; $1 = "" }
+                    { print prose($0) }
+
+END {
+    print ".SH SEE ALSO\n.BR " (name == "mailraftd" ? "mailraft.json (5)" : "mailraftd (8)") "\n.PP"
+    print prose("This page is a part of the guide for operators, `" guide "`. The examples are in the same folder.")
+    if (found != split(sections, headings, "|")) {
+        print FILENAME " lacks one of these sections: " sections >"/dev/stderr"
+        exit 1
+    }
+}
