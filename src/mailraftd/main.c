@@ -265,9 +265,9 @@ static struct log *aborting_log; /* for on_abort(); NULL: not open */
 /* Writes the log before a failed assert ends the process, because its last lines tell what led to it. */
 static void on_abort(int signal)
 {
-    (void)signal;
     if (aborting_log != NULL)
         log_drain(aborting_log);
+    raise(signal); /* abort() would do this, but a watchdog sends the signal only once */
 }
 
 struct signal_waiter {
@@ -331,7 +331,7 @@ static void prepare_signals(void)
     /* We start no processes. But if we are the first process of a container, others become our children when their
      * parents end. Then the kernel must not keep them as zombies after their end. */
     sigaction(SIGCHLD, &(struct sigaction){.sa_handler = SIG_IGN}, NULL);
-    /* SA_RESETHAND: after the handler, abort() raises the signal again, and this must end the process. */
+    /* SA_RESETHAND: the handler raises the signal again, and this must end the process. */
     sigaction(SIGABRT, &(struct sigaction){.sa_handler = on_abort, .sa_flags = (int)SA_RESETHAND}, NULL);
 }
 

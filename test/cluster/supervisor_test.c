@@ -1,7 +1,9 @@
 /* Tests of what a node reports to systemd. The test has the socket, and runs one node of three, so nobody leads. */
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/ptrace.h>
+#include <sys/resource.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 
@@ -92,3 +94,17 @@ Test(supervisor, the_watchdog_is_fed_only_while_the_loop_of_the_server_runs)
     close(reports);
     cluster_free(cluster);
 }
+
+/* The thread sanitizer runs a handler of SIGABRT even in the middle of its own code, and could then hang. */
+#ifndef CHECK_PLAIN_RUNNER
+Test(supervisor, the_signal_of_the_watchdog_ends_a_node)
+{
+    cr_assert_eq(setrlimit(RLIMIT_CORE, &(struct rlimit){0}), 0);
+    struct cluster *cluster = cluster_new(3, NULL);
+    cluster_start_node(cluster, 1, NULL);
+    cluster_expect(cluster, 1, EVENT_AWAITING_ALL);
+    process_signal(&cluster_node(cluster, 1)->process, SIGABRT);
+    cr_assert_eq(cluster_await_end(cluster, 1), 128 + SIGABRT);
+    cluster_free(cluster);
+}
+#endif
