@@ -100,6 +100,15 @@ static void put_raft(struct mailraft_buffer *out, const struct facts *facts)
                   "Time from a heartbeat of this node to a follower's answer.");
 }
 
+static void put_leader_changes(struct mailraft_buffer *out, const struct board *board)
+{
+    static const char *const CAUSES[CHANGE_CAUSE_COUNT] = {"handover", "connection_closed", "silence", "stepped_down"};
+    put_head(out, "mailraft_leader_changes_total", "Changes of leader, as this node saw them. RAFT WHY says more.");
+    for (int i = 0; i < CHANGE_CAUSE_COUNT; i++)
+        buffer_print(out, "mailraft_leader_changes_total{cause=\"%s\"} %" PRIu64 "\n", CAUSES[i],
+                     (uint64_t)board->leader_changes[i]);
+}
+
 static void put_members(struct mailraft_buffer *out, const struct facts *facts)
 {
     const struct status *status = facts->status;
@@ -162,6 +171,7 @@ int page_metrics(const struct facts *facts, struct mailraft_buffer *body)
     put(body, "mailraft_has_leader", has_leader, "1 if this node reaches a leader, or is one.");
     put(body, "mailraft_is_leader", leads, "1 if this node leads, and holds its majority.");
     put(body, "mailraft_leader_id", has_leader ? (uint64_t)facts->status->leader_id : 0, "The leader's id, or 0.");
+    put_leader_changes(body, facts->board);
     if (facts->status->view == 0)
         return 200; /* the node is still starting, and zeros would raise false alerts */
     put_raft(body, facts);

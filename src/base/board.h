@@ -16,6 +16,9 @@ struct histogram {
     _Atomic uint64_t sum_us;
 };
 
+/* How a node has seen the leader change. */
+enum change_cause { CHANGE_HANDOVER, CHANGE_CLOSED, CHANGE_SILENCE, CHANGE_STEPPED_DOWN, CHANGE_CAUSE_COUNT };
+
 struct board {         /* all zeros at first */
     int64_t period_us; /* the server publishes its status this often; 0: never. Set before the node runs */
 
@@ -23,6 +26,7 @@ struct board {         /* all zeros at first */
     struct status *_Atomic status; /* the newest; NULL: the one reader has taken it over with an exchange */
     _Atomic int64_t published_us;  /* when that was published; 0: the node is still starting */
     struct histogram syncs, round_trips;
+    _Atomic uint64_t leader_changes[CHANGE_CAUSE_COUNT];
 
     /* The clients' thread writes these. */
     _Atomic uint64_t clients, connections, failed_logins;

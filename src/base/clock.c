@@ -1,6 +1,9 @@
 #include "base/clock.h"
 
 #include <assert.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
 #include <sys/resource.h>
 #include <time.h>
 
@@ -34,4 +37,27 @@ void clock_cpu_us(int64_t *user_us, int64_t *system_us)
     assert(result == 0);
     *user_us = timeval_us(usage.ru_utime);
     *system_us = timeval_us(usage.ru_stime);
+}
+
+static int64_t waited_us(void)
+{
+    int64_t waited_ns;
+    FILE *file = fopen("/proc/thread-self/schedstat", "re");
+    if (file == NULL)
+        return 0;
+    if (fscanf(file, "%*s %" SCNd64, &waited_ns) != 1)
+        waited_ns = 0;
+    fclose(file);
+    return waited_ns / 1000;
+}
+
+/* A blocked SIGCONT still continues the process, and then stays pending until it is taken here. */
+struct holdups clock_holdups(void)
+{
+    static _Thread_local uint64_t pauses;
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGCONT);
+    pauses += sigtimedwait(&signals, NULL, &(struct timespec){0}) == SIGCONT;
+    return (struct holdups){waited_us(), pauses};
 }

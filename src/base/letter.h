@@ -58,6 +58,7 @@ enum letter_kind {
     LETTER_LOG_READER_ENDED, /* the log reader's last letter */
     LETTER_APPLIER_ENDED,    /* the applier's last letter */
     LETTER_KEEPER_ENDED,     /* the keeper's last letter */
+    LETTER_DIARIES_WANTED,   /* the watcher wants the diaries of all members (diary.h) [number: the time] */
 
     /* To the server, in the inner lane. */
     LETTER_MESSAGE,        /* another member has sent a message [link, message, entries, body, large] */
@@ -123,6 +124,7 @@ enum letter_kind {
     /* To the watcher (struct node_settings, raft/settings.h), in the inner lane. */
     LETTER_STATUS, /* the route to the leader has changed, or the watcher has asked [status] */
     /* LETTER_FLOWING: the same, for the connections between this node and the leader */
+    /* LETTER_MESSAGE: a RESPONSE_DIARY of this node or another one */
 };
 
 struct ballot {

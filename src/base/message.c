@@ -18,6 +18,8 @@ static const char *const TYPE_NAMES[MESSAGE_TYPE_LAST + 1] = {
     [REQUEST_INSTALL_SNAPSHOT] = "REQUEST_INSTALL_SNAPSHOT",
     [RESPONSE_INSTALL_SNAPSHOT] = "RESPONSE_INSTALL_SNAPSHOT",
     [NOT_A_MEMBER] = "NOT_A_MEMBER",
+    [REQUEST_DIARY] = "REQUEST_DIARY",
+    [RESPONSE_DIARY] = "RESPONSE_DIARY",
 };
 
 static const char *const REFUSAL_NAMES[REFUSAL_LAST + 1] = {
@@ -129,6 +131,7 @@ const char *message_describe(const struct message *message, char *text, size_t s
         add(&description, " large_bytes=%" PRIu64, message->large_bytes);
         break;
     case FORWARD:
+    case RESPONSE_DIARY:
         add(&description, " large_bytes=%" PRIu64, message->large_bytes);
         break;
     case REQUEST_INSTALL_SNAPSHOT:
@@ -142,8 +145,11 @@ const char *message_describe(const struct message *message, char *text, size_t s
         break;
     case HELLO:
     case TIMEOUT_NOW:
+    case REQUEST_DIARY:
         break;
     }
+    if (message->resignation != RESIGNATION_NONE)
+        add(&description, " resignation=%d", message->resignation);
     if (type >= REQUEST_PRE_VOTE && type <= RESPONSE_APPEND_ENTRIES) /* these types use it */
         add(&description, " round=%" PRIu64, message->round);
     return text;

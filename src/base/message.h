@@ -38,8 +38,10 @@ enum message_type {
     /* From the leader: a part of a snapshot's file follows the message (the paper, section 7). */
     REQUEST_INSTALL_SNAPSHOT = 11,
     RESPONSE_INSTALL_SNAPSHOT = 12,
-    NOT_A_MEMBER = 13, /* at the committed entry that prev_index and prev_term name, the receiver is not a member */
-    MESSAGE_TYPE_LAST = NOT_A_MEMBER
+    NOT_A_MEMBER = 13,   /* at the committed entry that prev_index and prev_term name, the receiver is not a member */
+    REQUEST_DIARY = 14,  /* for RAFT WHY. `round` is the time by the sender's clock */
+    RESPONSE_DIARY = 15, /* large_bytes of a diary (diary.h) follow. time_us is the time by the sender's wall clock */
+    MESSAGE_TYPE_LAST = RESPONSE_DIARY
 };
 
 /* Why a voter refuses a vote or a pre-vote. */
@@ -52,6 +54,24 @@ enum refusal {
     REFUSAL_LEADING = 5,      /* the voter is the leader */
     REFUSAL_NEW_FOLDER = 6,   /* the voter's data folder is new to the cluster, so it may have forgotten its votes */
     REFUSAL_LAST = REFUSAL_NEW_FOLDER
+};
+
+/* Why a leader gave up the lead, as far as it knows itself. */
+enum resignation {
+    RESIGNATION_NONE = 0,
+    RESIGNATION_UNKNOWN = 1,
+    RESIGNATION_STOP = 2,
+    RESIGNATION_TRANSFER = 3,
+    RESIGNATION_REMOVED = 4,
+    RESIGNATION_WRONG_DATA = 5,
+    RESIGNATION_DISK_FULL = 6,
+    RESIGNATION_DISK = 7,        /* its disk did not answer */
+    RESIGNATION_MACHINE = 8,     /* its state machine did not answer */
+    RESIGNATION_PAUSED = 9,      /* it sent no heartbeats because of a signal ... */
+    RESIGNATION_STARVED = 10,    /* ... because it waited for a processor ... */
+    RESIGNATION_STALLED = 11,    /* ... or for another reason */
+    RESIGNATION_UNANSWERED = 12, /* it sent them in time, but no majority answered */
+    RESIGNATION_LAST = RESIGNATION_UNANSWERED
 };
 
 /* A checksum of the state machine's state, after the entry at this index (raft/digest.h). Index 0: there is none. */
@@ -77,6 +97,9 @@ struct message {
     bool vote_granted;
     enum refusal refusal;
     int64_t refusal_detail; /* see enum refusal */
+
+    /* TIMEOUT_NOW, RESPONSE_PRE_VOTE: why the sender gave up the lead of the term prev_term. */
+    enum resignation resignation;
 
     /* In heartbeats: the newest digest that a majority shares. In RESPONSE_APPEND_ENTRIES: the sender's newest. */
     struct digest digest;

@@ -7,6 +7,7 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
+#include "base/diary.h"
 #include "base/memory.h"
 #include "raft_message.pb-c.h"
 
@@ -118,6 +119,7 @@ static struct frame *write_packet(const struct message *message, size_t body_siz
     packet.file_bytes = message->file_bytes;
     packet.wants_snapshot = message->wants_snapshot;
     packet.loading = message->loading;
+    packet.resignation = message->resignation;
     return frame_pack(&packet, body_size, entries, droppable);
 }
 
@@ -130,7 +132,7 @@ static bool has_body(enum message_type type)
 /* Returns whether messages of this type travel on the clients channel. */
 static bool is_for_clients(enum message_type type)
 {
-    return has_body(type) || type == REQUEST_INSTALL_SNAPSHOT;
+    return has_body(type) || type == REQUEST_INSTALL_SNAPSHOT || type == RESPONSE_DIARY;
 }
 
 struct frame *wire_write_message(const struct message *message, const struct batch *entries, bool droppable)
@@ -276,6 +278,8 @@ static uint64_t large_bytes_max(enum message_type type, const struct wire_rules 
         return UINT64_MAX;
     if (type == FORWARD)
         return rules->entry_bytes_max;
+    if (type == RESPONSE_DIARY)
+        return DIARY_BYTES_MAX;
     return type == REQUEST_INSTALL_SNAPSHOT ? SNAPSHOT_PART_BYTES : 0;
 }
 
@@ -321,6 +325,8 @@ static void copy_message(struct message *message, const Mailraft__RaftMessage *p
         .conflict_index = packet->conflict_index,
         .digest = {packet->digest_index, packet->digest},
         .room = packet->room,
+        /* A later version may know more reasons. */
+        .resignation = packet->resignation <= RESIGNATION_LAST ? packet->resignation : RESIGNATION_UNKNOWN,
         .request_incarnation = packet->request_incarnation,
         .request_connection = packet->request_connection,
         .request_channel = packet->request_channel,

@@ -12,8 +12,8 @@
  *            (base/entry.h) on the bulk channel. FORWARD always has requests, and FORWARDED always has replies
  *            (base/requests.h); we call them the body. Other types have no cargo.
  *            If the last request or reply of a body is large, its bytes follow the frame. The part of a snapshot that a
- *            REQUEST_INSTALL_SNAPSHOT brings follows the frame, too. The message says how many bytes these are. Only
- *            these three types travel on the clients channel.
+ *            REQUEST_INSTALL_SNAPSHOT brings follows the frame, too, and so does the diary of a RESPONSE_DIARY. The
+ *            message says how many bytes these are. Only these four types travel on the clients channel.
  * Checking:  the functions that read check the form of what another process has sent: lengths, ranges, types, that the
  *            entries begin where the message says, and that requests and replies are valid. They raise PROTOCOL_ERROR,
  *            or UNEXPECTED_MESSAGE_ERROR for a type that does not belong there. Whether a message makes sense is for
@@ -58,7 +58,7 @@ extern const struct wire_rules WIRE_HELLO_RULES; /* for the hello itself */
 struct frame *wire_write_message(const struct message *message, const struct batch *entries, bool droppable);
 
 /* Writes a message for the clients channel, which is not droppable, with a copy of its body: at least one request or
- * reply, or nothing for a REQUEST_INSTALL_SNAPSHOT. If message->large_bytes is not 0, the caller must add that many
+ * reply, or nothing for the other two types. If message->large_bytes is not 0, the caller must add that many
  * with frame_add_large(). */
 struct frame *wire_write_body(const struct message *message, const uint8_t *body, size_t size);
 struct frame *wire_write_hello(const struct hello *hello);

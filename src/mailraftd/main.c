@@ -327,6 +327,7 @@ static void signal_waiter_main(void *context)
 static void prepare_signals(void)
 {
     sigset_t signals = awaited_signals();
+    sigaddset(&signals, SIGCONT); /* for clock_holdups() */
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
     /* We start no processes. But if we are the first process of a container, others become our children when their
      * parents end. Then the kernel must not keep them as zombies after their end. */

@@ -52,6 +52,8 @@ static void begin_round(struct server *server, enum campaign_phase phase)
 
 static void ask(struct server *server, enum message_type type, raft_term term)
 {
+    diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "asks for %s for term %" PRIu64,
+              type == REQUEST_VOTE ? "votes" : "pre-votes", term);
     for (int i = 0; i < server->peer_count; i++) {
         struct message request = {.type_of_message = type,
                                   .curr_term = term,
@@ -225,6 +227,8 @@ static void handle_message(struct server *server)
     case FORWARD:
     case FORWARDED:
     case NOT_A_MEMBER:
+    case REQUEST_DIARY:
+    case RESPONSE_DIARY:
         break;
     }
 }

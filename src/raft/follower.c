@@ -119,6 +119,8 @@ static void handle_message(struct server *server)
     case FORWARD:
     case FORWARDED:
     case NOT_A_MEMBER:
+    case REQUEST_DIARY:
+    case RESPONSE_DIARY:
         break;
     }
 }

@@ -7,6 +7,7 @@
 #include "raft/changes.h"
 #include "raft/commit.h"
 #include "raft/compaction.h"
+#include "raft/evidence.h"
 #include "raft/forward.h"
 #include "raft/heartbeat.h"
 #include "raft/install.h"
@@ -148,6 +149,11 @@ static enum mail open_message(struct server *server)
     if (!is_acceptable(server, message))
         return MAIL_CHANGED;
     server->message = message;
+    evidence_message(server);
+    if (message->type_of_message == REQUEST_DIARY || message->type_of_message == RESPONSE_DIARY) { /* in any term */
+        evidence_pass_on(server);
+        return MAIL_CHANGED;
+    }
     if (message->type_of_message == REQUEST_PRE_VOTE) { /* names a term that no member has yet, so nobody adopts it */
         vote_answer_pre_vote(server);
         return MAIL_CHANGED;
@@ -294,6 +300,9 @@ static enum mail open_letter(struct server *server)
     case LETTER_SAVE_WANTED:
         compaction_ask(server);
         break;
+    case LETTER_DIARIES_WANTED:
+        evidence_gather(server);
+        break;
     case LETTER_ROOM:
         room_note(server);
         break;
@@ -428,6 +437,7 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
 {
     inbox_drop(server);
     server_check(server);
+    evidence_review(server);
     if (!server->waiting) /* otherwise nothing is known of the new term, so the route stays as it is */
         look_at_route(server);
     trials_check(server);
@@ -441,6 +451,7 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
     int64_t until_us = wait_until(server, deadline_us), publish_us = publish_status(server);
     server->letter = take_letter(server, until_us, publish_us);
     server_watch_machine(server);
+    evidence_watch(server);
     if (server->letter == NULL)
         return publish_us <= server->now_us && server->now_us < until_us ? MAIL_CHANGED : meet_deadline(server);
     publish_letter(server);

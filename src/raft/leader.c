@@ -4,6 +4,7 @@
 #include "raft/append.h"
 #include "raft/digest.h"
 #include "raft/entries.h"
+#include "raft/evidence.h"
 #include "raft/heartbeat.h"
 #include "raft/inbox.h"
 #include "raft/install.h"
@@ -93,6 +94,8 @@ static void handle_message(struct server *server)
     case FORWARD:
     case FORWARDED:
     case NOT_A_MEMBER:
+    case REQUEST_DIARY:
+    case RESPONSE_DIARY:
         break;
     }
 }
@@ -202,5 +205,6 @@ void lead(struct server *server)
             break;
         }
     }
+    evidence_resign(server, false);
     end(server);
 }

@@ -33,7 +33,9 @@ void node_propose(struct node *node, const void *request, size_t size, const str
                   struct credit *credit);
 
 /* Hands the server many letters of clients at once, in their order: LETTER_PROPOSE, LETTER_READ, LETTER_REPLICAS,
- * LETTER_ADMIN, LETTER_STATUS_WANTED and LETTER_SAVE_WANTED. Empties the list. */
+ * LETTER_ADMIN, LETTER_STATUS_WANTED and LETTER_SAVE_WANTED. Empties the list. A LETTER_DIARIES_WANTED must be alone in
+ * its list, and may come only after the first LETTER_STATUS. It takes the control lane, so that a server whose disk
+ * hangs still answers it. */
 void node_ask(struct node *node, struct letter_list *letters);
 
 /* Stops the node. A leader hands leadership over first. A second call stops it at once. */

@@ -1,5 +1,6 @@
 #include "raft/peers.h"
 
+#include "raft/evidence.h"
 #include "raft/forward.h"
 #include "raft/joining.h"
 #include "raft/membership.h"
@@ -8,8 +9,9 @@
 #include "raft/timer.h"
 
 /* A member has started anew: the connections of its earlier process are closed, or will be. */
-static void begin_incarnation(struct peer *peer, uint64_t incarnation)
+static void begin_incarnation(struct server *server, struct peer *peer, uint64_t incarnation)
 {
+    evidence_restarted(server, peer);
     peer->incarnation = incarnation;
     peer->keeps_up_us = 0;
     peer->digest = (struct digest){.index = 0};
@@ -25,7 +27,7 @@ static void note_connected(struct server *server, struct peer *peer)
     const struct letter *letter = server->letter;
     const struct link *link = &letter->link;
     if (peer->incarnation != link->incarnation)
-        begin_incarnation(peer, link->incarnation);
+        begin_incarnation(server, peer, link->incarnation);
     else if (peer->connected[link->channel] && peer->connection[link->channel] >= link->connection)
         return;
     peer->connection[link->channel] = link->connection;
@@ -49,6 +51,8 @@ static void note_disconnected(struct server *server, struct peer *peer)
     if (peer->incarnation != link->incarnation || peer->connection[link->channel] != link->connection)
         return; /* an older connection, which a newer one has replaced */
     peer->connected[link->channel] = false;
+    if (link->channel == CHANNEL_URGENT)
+        evidence_closed(server, peer);
     if (link->channel == CHANNEL_URGENT && server->role == FOLLOWER && server->leader_id == peer->id)
         timer_leader_closed(server);
 }

@@ -92,6 +92,7 @@ bool server_init(struct server *server, const struct node_settings *settings, co
     }
     log_set_state(server->log, server->current_term, ROLE_NAMES[FOLLOWER]);
     log_info(server->log, "Follower! cause=\"started\"");
+    diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "has started");
     timer_restart(server);
     membership_compare(server);
     membership_warn(server);
@@ -119,6 +120,7 @@ void server_fini(struct server *server)
     forward_fini(server);
     refuse_mail(server);
     memory_free(server->pending);
+    diary_fini(&server->diary);
     raft_log_fini(&server->raft_log);
     inbox_drop(server);
 }

@@ -26,6 +26,12 @@ static void log_transition(const struct server *server, enum role from, const ch
     }
 }
 
+struct note server_note(const struct server *server, enum note_kind kind, raft_id peer, int64_t value_us)
+{
+    return (struct note){
+        .kind = kind, .peer = peer, .term = server->evidence.term, .at_us = server->now_us, .value_us = value_us};
+}
+
 void server_transition(struct server *server, enum role role, const char *cause, ...)
 {
     char text[200];
@@ -38,6 +44,11 @@ void server_transition(struct server *server, enum role role, const char *cause,
     server->publish_us = 0;
     log_set_state(server->log, server->current_term, ROLE_NAMES[role]);
     log_transition(server, from, text);
+    diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "%s: %s",
+              role == LEADER      ? "wins"
+              : role == CANDIDATE ? "stands"
+                                  : "steps down",
+              text);
 }
 
 /* ---- Disk ---- */

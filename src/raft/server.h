@@ -35,6 +35,8 @@
 
 #include <inttypes.h>
 
+#include "base/clock.h"
+#include "base/diary.h"
 #include "base/requests.h"
 #include "base/slots.h"
 #include "mail/mailbox.h"
@@ -102,6 +104,8 @@ struct peer {
     uint64_t warned_incarnation;        /* the process about whose empty data folder we logged a warning */
     uint64_t told_incarnation;          /* the process that we have told that it is not a member ... */
     int64_t tell_us;                    /* ... and when to tell it again */
+    int64_t spoke_us;                   /* when its last message arrived ... */
+    raft_term spoke_term;               /* ... and evidence.term then, if it or we led that term; otherwise 0 */
 
     /* Only for a leader. */
     uint64_t answered_round;  /* newest round of heartbeats that it answered; earlier_rounds: none in this term */
@@ -188,6 +192,21 @@ struct trials {
     int conflicts;              /* how many trials in a row did not hold */
     bool exclusive;             /* no other command is logged until the next trial has run */
     struct letter_list held;    /* these other commands, and the queries behind them */
+};
+
+/* What we have observed since the last known leader began (evidence.h). */
+struct evidence {
+    raft_term term; /* of that leader; 0: we have known none */
+    raft_id leader_id;
+    int64_t heartbeat_time_us; /* the cluster's time in its last message */
+    int64_t irregular_us;      /* when one of its messages last came late */
+
+    /* If we are that leader. */
+    int64_t review_us;      /* when to look for false alarms again */
+    struct holdups holdups; /* as they were while our heartbeats were punctual ... */
+    int64_t holdups_us;     /* ... at this time; 0: never */
+    enum resignation stall; /* why our heartbeats were last overdue; RESIGNATION_NONE: they never were */
+    int64_t stall_began_us, stall_ended_us;
 };
 
 struct server {
@@ -351,6 +370,10 @@ struct server {
     int64_t letter_minute;      /* of our clock ... */
     int64_t letter_wait_us[2];  /* ... and the longest wait of a letter in it, and in the one before */
 
+    /* For RAFT WHY (evidence.h). */
+    struct diary diary;
+    struct evidence evidence;
+
     /* Stopping. */
     enum stop_phase stop_phase;
     int64_t finish_us;             /* earliest end of FINISHING: other members may ask until they know a new leader */
@@ -362,6 +385,9 @@ struct server {
  * the old role ends and that of the new one begins before the next letter is taken. */
 void server_transition(struct server *server, enum role role, const char *cause, ...)
     __attribute__((format(printf, 3, 4)));
+
+/* Returns a note for our diary, dated now, and filed under the last known leader. */
+struct note server_note(const struct server *server, enum note_kind kind, raft_id peer, int64_t value_us);
 
 /* Sends a new term or vote to the disk, and waits (see above) until it is there. Terms never go back, and a vote never
  * changes within a term. */

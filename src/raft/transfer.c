@@ -1,5 +1,6 @@
 #include "raft/transfer.h"
 
+#include "raft/evidence.h"
 #include "raft/quorum.h"
 
 /* A successor must be connected, count, and have answered within the minimum election timeout. */
@@ -42,6 +43,8 @@ static void tell_to_stand(struct server *server, raft_id id)
 {
     log_info(server->log, "Handing over to %d", id);
     struct message request = {.type_of_message = TIMEOUT_NOW, .curr_term = server->current_term};
+    evidence_resign(server, true);
+    evidence_tell(server, &request);
     server_send(server, id, &request);
 }
 

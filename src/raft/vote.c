@@ -1,5 +1,6 @@
 #include "raft/vote.h"
 
+#include "raft/evidence.h"
 #include "raft/heartbeat.h"
 #include "raft/membership.h"
 #include "raft/timer.h"
@@ -62,6 +63,15 @@ void vote_log(const struct server *server, enum log_level level, const char *dee
 
 static void answer(struct server *server, struct message *answer, const char *what, enum log_level level)
 {
+    char reason[100];
+    struct note note = server_note(server, NOTE_STEP, server->message->server_id, 0);
+    if (answer->vote_granted)
+        diary_add(&server->diary, note, "grants node %d its %s", note.peer, what);
+    else
+        diary_add(&server->diary, note, "refuses node %d its %s: %s", note.peer, what,
+                  message_refusal_describe(answer, reason, sizeof reason));
+    if (answer->type_of_message == RESPONSE_PRE_VOTE)
+        evidence_tell(server, answer);
     vote_log(server, level, "Sent mail to", server->message->server_id, what, answer);
     server_answer(server, answer);
 }

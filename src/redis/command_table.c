@@ -95,6 +95,7 @@ static const struct command RAFT_SUBCOMMANDS[] = {
     {"raft|remove", 3, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_remove},
     {"raft|replace", 4, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_remove},
     {"raft|transfer", -2, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_transfer},
+    {"raft|why", -2, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_why},
     {0},
 };
 

@@ -36,7 +36,8 @@ local_command run_slowlog_get, run_slowlog_len, run_slowlog_reset, run_latency_d
     run_latency_histogram, run_latency_history, run_latency_latest, run_latency_reset;
 
 /* raft_commands.c: RAFT */
-local_command run_raft_add, run_raft_cancel, run_raft_members, run_raft_remove, run_raft_transfer;
+local_command run_raft_add, run_raft_cancel, run_raft_members, run_raft_remove, run_raft_transfer, run_raft_why;
+void raft_take_diary(struct sessions *sessions, const struct letter *letter); /* a RESPONSE_DIARY, for RAFT WHY */
 
 /* saving.c: snapshots */
 local_command run_bgsave, run_save, run_lastsave;

@@ -1,7 +1,7 @@
-/* raft_commands.c - RAFT: shows and changes the members of the cluster.
+/* raft_commands.c - RAFT: shows and changes the members of the cluster, and explains changes of leader.
  *
  * A command begins when all earlier requests are answered. It asks the leader every ASK_AGAIN_US, until the change is
- * complete or refused (base/admin.h). There is no time limit as long as a leader answers. */
+ * complete or refused (base/admin.h). There is no time limit as long as a leader answers. RAFT WHY needs no leader. */
 #include <ctype.h>
 
 #include "base/clock.h"
@@ -9,6 +9,8 @@
 #include "store/number.h"
 
 #define ASK_AGAIN_US 5000
+#define WHY_WAIT_US  1000000 /* for the diaries of all members */
+#define WHY_EVERY_US 100000  /* they are asked for no more often, however many clients wait */
 
 /* ---- Answers ---- */
 
@@ -171,4 +173,99 @@ void run_raft_transfer(struct session *session, const struct text *arguments, si
         reply_put_error(session_reply(session), "ERR syntax error");
     else if (count == 2 || read_id(session, arguments[2], &id))
         begin(session, ADMIN_TRANSFER, id, 0);
+}
+
+/* ---- RAFT WHY ---- */
+
+/* The answer must come before a node without a leader disconnects the client (outage.h). */
+static int64_t why_wait_us(const struct session *session)
+{
+    int64_t half_us = session->sessions->settings.client_timeout_us / 2;
+    return half_us < WHY_WAIT_US ? half_us : WHY_WAIT_US;
+}
+
+static struct testimony *place_of(struct sessions *sessions, raft_id id)
+{
+    if (id == sessions->settings.id)
+        return &sessions->testimonies[MEMBERS_MAX];
+    int place = members_find(&sessions->settings.members, id);
+    return place >= 0 ? &sessions->testimonies[place] : NULL;
+}
+
+/* A diary was written between our question and its arrival. The sender's wall clock says when exactly, if it agrees. */
+void raft_take_diary(struct sessions *sessions, const struct letter *letter)
+{
+    const struct message *message = &letter->message;
+    struct testimony *testimony = place_of(sessions, message->server_id);
+    int64_t wall_us = clock_wall_us(), now_us = clock_now_us(), asked_us = (int64_t)message->round;
+    if (testimony == NULL || asked_us > sessions->diaries_asked_us || asked_us < testimony->asked_us)
+        return;
+    testimony->asked_us = asked_us;
+    testimony->blur_us = now_us - asked_us;
+    bool agrees = message->time_us <= wall_us && message->time_us >= wall_us - testimony->blur_us;
+    int64_t age_us = agrees ? wall_us - message->time_us : testimony->blur_us / 2;
+    testimony->id = diary_read(&testimony->diary, now_us - age_us, &letter->large) ? message->server_id : 0;
+}
+
+/* The letter leaves alone, so that it can overtake the requests of clients. The server must run (node_ask). */
+static void ask_for_diaries(struct sessions *sessions, int64_t now_us)
+{
+    if (sessions->status.view == 0 || sessions->ended || now_us < sessions->diaries_asked_us + WHY_EVERY_US)
+        return;
+    struct letter_list letters = {NULL, NULL};
+    letter_list_add(&letters, letter_new(LETTER_DIARIES_WANTED));
+    letters.first->number = (uint64_t)now_us;
+    sessions->diaries_asked_us = now_us;
+    sessions->ask(sessions->ask_context, &letters);
+}
+
+/* Adds a node's diary to the inquiry if it is newer than the command. Otherwise adds a line to `missing`. */
+static void consult(struct session *session, raft_id id, struct inquiry *inquiry, struct mailraft_buffer *missing)
+{
+    const struct testimony *testimony = place_of(session->sessions, id);
+    if (testimony->id == id && testimony->asked_us >= session->wait_until_us - why_wait_us(session))
+        inquiry->testimonies[inquiry->count++] = testimony;
+    else
+        buffer_print(missing, "No answer from node %d.\n", id);
+}
+
+static void await_diaries(struct session *session)
+{
+    struct sessions *sessions = session->sessions;
+    struct inquiry inquiry = {.term = session->why_term, .leaderless = !sessions->status.open};
+    struct mailraft_buffer lines = {.bytes = NULL}, missing = {.bytes = NULL};
+    int64_t now_us = clock_now_us();
+    consult(session, sessions->settings.id, &inquiry, &missing);
+    for (int i = 0; i < sessions->settings.members.count; i++)
+        if (sessions->settings.members.list[i].id != sessions->settings.id)
+            consult(session, sessions->settings.members.list[i].id, &inquiry, &missing);
+    if (missing.size > 0 && now_us < session->wait_until_us) {
+        ask_for_diaries(sessions, now_us);
+        session_await_time(session, now_us + ASK_AGAIN_US, await_diaries);
+    } else {
+        verdict_put(&lines, &inquiry);
+        mailraft_buffer_put(&lines, missing.bytes, missing.size);
+        put_lines(session_reply(session), (struct text){lines.bytes, lines.size});
+    }
+    buffer_fini(&lines);
+    buffer_fini(&missing);
+}
+
+static void begin_inquiry(struct session *session)
+{
+    session->wait_until_us = clock_now_us() + why_wait_us(session);
+    await_diaries(session);
+}
+
+void run_raft_why(struct session *session, const struct text *arguments, size_t count)
+{
+    int64_t term = 0;
+    if (count > 3) {
+        reply_put_error(session_reply(session), "ERR syntax error");
+    } else if (count == 3 && (!number_read(arguments[2], &term) || term < 1)) {
+        reply_put_error(session_reply(session), "ERR a term is a number from 1 on");
+    } else {
+        session->why_term = (raft_term)term;
+        session_await_turn(session, begin_inquiry);
+    }
 }

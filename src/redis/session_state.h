@@ -13,6 +13,7 @@
 #include "base/slots.h"
 #include "net/complaints.h"
 #include "redis/settings.h"
+#include "redis/verdict.h"
 
 #define SESSION_ADDRESS_MAX 80 /* bytes of an address as text, the final zero included */
 
@@ -141,6 +142,7 @@ struct session {
     int64_t wait_us, wait_until_us; /* how long it may take from its turn on, and when that is over; or CLOCK_NEVER */
 
     struct admin admin; /* the RAFT command that blocks the session; zeros: none. It uses wait_until_us, too */
+    raft_term why_term; /* the argument of RAFT WHY, which uses wait_until_us, too; 0: none */
 
     struct transaction *transaction;     /* between MULTI and EXEC; otherwise NULL */
     struct watches *watches;             /* the keys that WATCH named; NULL: none */
@@ -188,6 +190,10 @@ struct sessions {
     bool ended;   /* nobody is served: the node has stopped, or its data is wrong */
 
     int64_t flowing_us; /* when a large request or reply last moved between this node and the leader; 0: not yet */
+
+    /* For RAFT WHY: the newest diary of each other member, at its place in the settings. This node's is the last. */
+    struct testimony testimonies[MEMBERS_MAX + 1];
+    int64_t diaries_asked_us; /* when the server was last asked for them */
 
     struct letter_list letters; /* for the server; they leave together at the end of each round */
     struct slots flights;       /* of struct flight; a request carries its number, and the reply repeats it */

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "redis/latency.h"
+#include "redis/local_commands.h"
 #include "redis/outage.h"
 #include "redis/queue.h"
 #include "redis/session.h"
@@ -69,6 +70,8 @@ void sessions_free(struct sessions *sessions)
     check_counted(sessions);
     for (struct letter *letter; (letter = letter_list_take(&sessions->letters)) != NULL;)
         letter_free(letter);
+    for (int i = 0; i <= MEMBERS_MAX; i++)
+        diary_fini(&sessions->testimonies[i].diary);
     queue_fini(sessions);
     latency_free(sessions->latency);
     slots_fini(&sessions->flights);
@@ -235,6 +238,8 @@ static void take_letter(void *context, struct letter *letter)
         take_status(sessions, letter->status);
     else if (letter->kind == LETTER_REPLY)
         queue_reply(sessions, letter);
+    else if (letter->kind == LETTER_MESSAGE)
+        raft_take_diary(sessions, letter);
     else if (letter->kind == LETTER_FLOWING)
         sessions->flowing_us = clock_now_us();
     letter_free(letter);

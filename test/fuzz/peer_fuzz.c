@@ -82,7 +82,8 @@ static void mend(uint8_t *bytes, size_t size, bool lengths)
 static struct frame *write_frame(const struct message *message, const struct batch *entries,
                                  const struct mailraft_buffer *body)
 {
-    if (body->size > 0 || message->type_of_message == REQUEST_INSTALL_SNAPSHOT)
+    if (body->size > 0 || message->type_of_message == REQUEST_INSTALL_SNAPSHOT ||
+        message->type_of_message == RESPONSE_DIARY)
         return wire_write_body(message, body->bytes, body->size);
     return wire_write_message(message, entries, false);
 }
@@ -142,7 +143,8 @@ static void check_cargo(const struct letter *letter)
 
     assert(channel == CHANNEL_BULK || entries == NULL);
     assert((channel == CHANNEL_CLIENTS) ==
-           (letter->body.size > 0 || message->type_of_message == REQUEST_INSTALL_SNAPSHOT));
+           (letter->body.size > 0 || message->type_of_message == REQUEST_INSTALL_SNAPSHOT ||
+            message->type_of_message == RESPONSE_DIARY));
     assert(letter->large.size == message->large_bytes);
     assert(letter->large.size == 0 || channel == CHANNEL_CLIENTS);
     assert((entries != NULL ? entries->count : 0) == message->entry_count);

@@ -30,6 +30,11 @@ int64_t clock_wall_us(void)
     return WALL_US + fuzz_now_us;
 }
 
+struct holdups clock_holdups(void)
+{
+    return (struct holdups){0, 0}; /* like a kernel that does not say */
+}
+
 void clock_cpu_us(int64_t *user_us, int64_t *system_us)
 {
     *user_us = *system_us = 0;

@@ -226,7 +226,7 @@ static void answer(unsigned how)
     } else if (question->kind == LETTER_SAVE_WANTED) {
         desk.status.snapshot.ended++;
         desk.status.snapshot.failed = how % 8 != 0;
-    } else {
+    } else if (question->kind != LETTER_DIARIES_WANTED) {
         reply = letter_new(LETTER_REPLY);
         reply->number = question->proposer.number;
         if (how % 8 == 0)

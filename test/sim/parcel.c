@@ -44,7 +44,7 @@ bool parcel_is_forward(const struct parcel *parcel)
 {
     enum message_type type = parcel->message.type_of_message;
 
-    return type == FORWARD || type == FORWARDED || type == REQUEST_INSTALL_SNAPSHOT;
+    return type == FORWARD || type == FORWARDED || type == REQUEST_INSTALL_SNAPSHOT || type == RESPONSE_DIARY;
 }
 
 struct parcel *parcel_copy(const struct parcel *parcel)
@@ -75,7 +75,7 @@ struct mailraft_buffer parcel_body(const struct parcel *parcel)
     struct mailraft_error err;
     bool valid;
 
-    if (!parcel_is_forward(parcel) || parcel->message.type_of_message == REQUEST_INSTALL_SNAPSHOT)
+    if (parcel->message.type_of_message != FORWARD && parcel->message.type_of_message != FORWARDED)
         return body;
     mailraft_buffer_put(&body, parcel->bytes, parcel->size - parcel->message.large_bytes);
     valid = parcel->message.type_of_message == FORWARD ? requests_check(&body, &err) : replies_check(&body, &err);

@@ -63,6 +63,11 @@ void sim_set_wall_clock(struct sim *sim, raft_id id, int64_t lead_us)
     sim_trace(sim, "the wall clock of %d leads by %lld us", id, (long long)lead_us);
 }
 
+struct holdups clock_holdups(void)
+{
+    return (struct holdups){0, 0}; /* like a kernel that does not say */
+}
+
 void clock_cpu_us(int64_t *user_us, int64_t *system_us)
 {
     *user_us = *system_us = 0; /* computing takes no simulated time */

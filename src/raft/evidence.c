@@ -1,0 +1,294 @@
+#include "raft/evidence.h"
+
+#include "raft/heartbeat.h"
+#include "raft/quorum.h"
+
+/* Returns from which length on a pause between heartbeats is unusual. */
+static int64_t unusual_us(const struct server *server)
+{
+    return (server->settings.heartbeat_us + server->settings.election_timeout_min_us) / 2;
+}
+
+static const struct note *find(const struct server *server, enum note_kind kind, raft_id peer)
+{
+    return diary_find(&server->diary, kind, server->evidence.term, peer);
+}
+
+/* ---- A new leader ---- */
+
+static enum change_cause cause_seen_here(const struct server *server)
+{
+    raft_id old_id = server->evidence.leader_id;
+    if (find(server, NOTE_HANDOVER, 0) != NULL)
+        return CHANGE_HANDOVER;
+    if (old_id == server->settings.id)
+        return CHANGE_STEPPED_DOWN;
+    return find(server, NOTE_CLOSED, old_id) != NULL ? CHANGE_CLOSED : CHANGE_SILENCE;
+}
+
+static void note_leader(struct server *server)
+{
+    if (server->settings.board != NULL && server->evidence.term != 0)
+        server->settings.board->leader_changes[cause_seen_here(server)]++;
+    server->evidence = (struct evidence){.term = server->current_term, .leader_id = server->leader_id};
+    struct note note = server_note(server, NOTE_LEADER, server->leader_id, 0);
+    if (server->role == LEADER)
+        diary_add(&server->diary, note, "leads term %" PRIu64, note.term);
+    else
+        diary_add(&server->diary, note, "follows node %d", note.peer);
+}
+
+void evidence_review(struct server *server)
+{
+    struct diary *diary = &server->diary;
+    if (server->leader_id == NO_ONE)
+        return;
+    if (server->current_term != server->evidence.term)
+        note_leader(server);
+    if (server->now_us < server->evidence.review_us && server->role == LEADER)
+        return; /* finding the majority is too slow for every letter */
+    server->evidence.review_us = server->now_us + server->settings.heartbeat_us;
+    if (server->stop_phase == RUNNING)
+        diary_dismiss(diary, server->current_term,
+                      server->role == LEADER ? heartbeat_quorum_us(server) : server->heard_us);
+}
+
+/* ---- This node's own delays ---- */
+
+/* Asks the kernel why our heartbeats are overdue. */
+static void note_stall(struct server *server, int64_t sent_us)
+{
+    struct evidence *evidence = &server->evidence;
+    struct holdups holdups = clock_holdups();
+    int64_t waited_us = holdups.waited_us - evidence->holdups.waited_us;
+    bool measured = evidence->holdups_us != 0;
+    evidence->stall_began_us = sent_us;
+    evidence->stall_ended_us = server->now_us;
+    if (measured && holdups.pauses != evidence->holdups.pauses)
+        evidence->stall = RESIGNATION_PAUSED;
+    else if (measured && evidence->holdups.waited_us > 0 && waited_us > (server->now_us - evidence->holdups_us) / 2)
+        evidence->stall = RESIGNATION_STARVED;
+    else
+        evidence->stall = RESIGNATION_STALLED;
+}
+
+static void watch_heartbeats(struct server *server)
+{
+    struct evidence *evidence = &server->evidence;
+    int64_t sent_us = server->heartbeat_due_us - server->settings.heartbeat_us;
+    if (server->now_us - sent_us >= unusual_us(server)) {
+        if (server->now_us - evidence->stall_ended_us >= PILE_STALL_US) /* not for each letter that has piled up */
+            note_stall(server, sent_us);
+    } else if (server->now_us - evidence->holdups_us >= server->settings.heartbeat_us) {
+        evidence->holdups = clock_holdups();
+        evidence->holdups_us = server->now_us;
+    }
+}
+
+static void note_timeout(struct server *server)
+{
+    const struct evidence *evidence = &server->evidence;
+    bool punctual = server->now_us - server->election_deadline_us < server->settings.heartbeat_us;
+    bool regular = server->heard_us - evidence->irregular_us > server->settings.election_timeout_max_us;
+    int64_t time_us = punctual && regular ? evidence->heartbeat_time_us : 0;
+    diary_add(&server->diary, server_note(server, NOTE_SILENT, server->leader_id, time_us),
+              "has not heard node %d for %" PRId64 " ms", server->leader_id,
+              (server->now_us - server->heard_us) / 1000);
+}
+
+void evidence_watch(struct server *server)
+{
+    const struct letter *letter = server->letter;
+    if (server->role == LEADER)
+        watch_heartbeats(server);
+    if (letter == NULL) {
+        if (server->role == FOLLOWER && server->leader_id != NO_ONE && !server->leader_silent && !server->waiting &&
+            server->stop_phase == RUNNING && server->now_us >= server->election_deadline_us)
+            note_timeout(server);
+    } else if (letter->kind == LETTER_BALLOT_SAVED) {
+        diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "has saved term %" PRIu64 "%s in %.1f ms",
+                  server->wanted.term, server->wanted.voted_for != NO_ONE ? " and its vote" : "",
+                  (double)(server->now_us - server->ballot_asked_us) / 1000);
+    } else if (letter->kind == LETTER_ENTRIES_SAVED && letter->took_us >= server->settings.disk_stall_us / 2) {
+        diary_add(&server->diary, server_note(server, NOTE_SLOW_SYNC, 0, letter->took_us),
+                  "ends a write to its disk after %" PRId64 " ms", letter->took_us / 1000);
+    }
+}
+
+/* ---- Other nodes ---- */
+
+/* Notes the first message after a silence between a leader and a follower. Two followers have nothing to say. */
+static void hear(struct server *server, struct peer *peer)
+{
+    struct evidence *evidence = &server->evidence;
+    int64_t arrived_us = server->letter->put_us < server->now_us ? server->letter->put_us : server->now_us;
+    int64_t silent_us = arrived_us - peer->spoke_us;
+    if (peer->id == evidence->leader_id && server->now_us - peer->spoke_us >= unusual_us(server))
+        evidence->irregular_us = server->now_us;
+    if (peer->spoke_term != 0 && silent_us >= unusual_us(server) &&
+        diary_find(&server->diary, NOTE_HEARD, peer->spoke_term, peer->id) == NULL)
+        diary_add(&server->diary,
+                  (struct note){.kind = NOTE_HEARD, .peer = peer->id, .term = peer->spoke_term, .at_us = arrived_us},
+                  "hears node %d again after %" PRId64 " ms", peer->id, silent_us / 1000);
+    bool paired = evidence->leader_id == peer->id || evidence->leader_id == server->settings.id;
+    peer->spoke_term = paired ? evidence->term : 0;
+    peer->spoke_us = arrived_us;
+}
+
+static void note_resignation(struct server *server, raft_id id, raft_term term, enum resignation resignation)
+{
+    struct note note = server_note(server, NOTE_RESIGNED, id, server->settings.election_timeout_min_us);
+    note.term = term;
+    note.resignation = resignation;
+    if (id == server->settings.id)
+        diary_add(&server->diary, note, "gives up the lead");
+    else if (term <= server->current_term && diary_find(&server->diary, NOTE_RESIGNED, term, id) == NULL)
+        diary_add(&server->diary, note, "learns why node %d gave up the lead", id);
+}
+
+void evidence_message(struct server *server)
+{
+    const struct message *message = server->message;
+    if (server->letter->kept)
+        return;
+    hear(server, &server->peers[server_find(server, message->server_id)]);
+    if (message->type_of_message == REQUEST_APPEND_ENTRIES && message->curr_term == server->evidence.term)
+        server->evidence.heartbeat_time_us = message->time_us;
+    if (message->resignation != RESIGNATION_NONE)
+        note_resignation(server, message->server_id, message->prev_term, message->resignation);
+    if ((message->transfer || message->type_of_message == TIMEOUT_NOW) && find(server, NOTE_HANDOVER, 0) == NULL)
+        diary_add(&server->diary, server_note(server, NOTE_HANDOVER, 0, 0), "hears of a hand-over from node %d",
+                  message->server_id);
+}
+
+/* A connection that closes after a silence says nothing about the cause of that silence. */
+void evidence_closed(struct server *server, const struct peer *peer)
+{
+    if (peer->id != server->evidence.leader_id)
+        return;
+    bool sudden = server->now_us - server->heard_us < server->settings.election_timeout_min_us;
+    diary_add(&server->diary, server_note(server, sudden ? NOTE_CLOSED : NOTE_STEP, peer->id, 0),
+              "sees the connection of node %d close", peer->id);
+}
+
+void evidence_restarted(struct server *server, struct peer *peer)
+{
+    struct note note = {.kind = NOTE_RESTARTED, .peer = peer->id, .term = peer->spoke_term, .at_us = server->now_us};
+    if (note.term != 0)
+        diary_add(&server->diary, note, "finds that node %d was started again", peer->id);
+    peer->spoke_term = 0;
+}
+
+/* ---- Giving up the lead ---- */
+
+/* Returns why we give up although a majority follows us. */
+static enum resignation own_reason(const struct server *server, bool hands_over)
+{
+    bool leaves = server->excluded || server->configuration.leaving_id == server->settings.id;
+    bool stalled = server->now_us - server->evidence.stall_ended_us < server->settings.election_timeout_max_us;
+    if (hands_over && server->stop_phase != RUNNING)
+        return RESIGNATION_STOP;
+    if (server->successor_id != 0 && (hands_over || server->now_us >= server->successor_due_us))
+        return leaves ? RESIGNATION_REMOVED : RESIGNATION_TRANSFER;
+    if (hands_over)
+        return server->parted ? RESIGNATION_WRONG_DATA : RESIGNATION_DISK_FULL;
+    if (server->waiting || stalled) /* a higher term has deposed us, or our other threads may have stood still, too */
+        return RESIGNATION_UNKNOWN;
+    if (server_disk_hangs(server))
+        return server->room == MAILRAFT_ROOM_ENOUGH ? RESIGNATION_DISK : RESIGNATION_DISK_FULL;
+    return server_machine_hangs(server) ? RESIGNATION_MACHINE : RESIGNATION_UNKNOWN;
+}
+
+/* Returns why no majority has answered since followed_us. A stall is the cause only if it began while the followers
+ * still waited, and was long enough for their timeout. */
+static enum resignation silence_reason(const struct server *server, int64_t followed_us)
+{
+    const struct evidence *evidence = &server->evidence;
+    int64_t timeout_us = server->settings.election_timeout_min_us;
+    if (evidence->stall == RESIGNATION_NONE || evidence->stall_ended_us < followed_us - timeout_us)
+        return RESIGNATION_UNANSWERED;
+    bool fits = evidence->stall_began_us < followed_us + timeout_us && followed_us < evidence->stall_ended_us;
+    return fits && evidence->stall_ended_us - evidence->stall_began_us >= timeout_us ? evidence->stall
+                                                                                     : RESIGNATION_UNKNOWN;
+}
+
+static void note_silences(struct server *server, int64_t followed_us)
+{
+    const struct evidence *evidence = &server->evidence;
+    if (evidence->stall != RESIGNATION_NONE && evidence->stall_ended_us >= followed_us)
+        diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "could send no heartbeat for %" PRId64 " ms",
+                  (evidence->stall_ended_us - evidence->stall_began_us) / 1000);
+    for (int i = 0; i < server->peer_count; i++) {
+        const struct peer *peer = &server->peers[i];
+        int64_t silent_us = server->now_us - peer->answered_sent_us;
+        if (i == server->self || !quorum_is_voter(server, i) || silent_us < server->settings.election_timeout_min_us)
+            continue;
+        int64_t time_us = cluster_time_now(&server->time, server->now_us) - silent_us;
+        diary_add(&server->diary, server_note(server, NOTE_UNANSWERED, peer->id, time_us > 0 ? time_us : 0),
+                  "has had no answer from node %d for %" PRId64 " ms", peer->id, silent_us / 1000);
+    }
+}
+
+void evidence_resign(struct server *server, bool hands_over)
+{
+    int64_t followed_us = heartbeat_quorum_us(server);
+    if (find(server, NOTE_RESIGNED, server->settings.id) != NULL || followed_us == QUORUM_NONE)
+        return;
+    bool followed = server->now_us - followed_us < server->settings.election_timeout_min_us;
+    note_silences(server, followed_us);
+    note_resignation(server, server->settings.id, server->current_term,
+                     followed ? own_reason(server, hands_over) : silence_reason(server, followed_us));
+    if (hands_over)
+        diary_add(&server->diary, server_note(server, NOTE_HANDOVER, 0, 0), "tells a successor to stand");
+}
+
+void evidence_tell(const struct server *server, struct message *message)
+{
+    const struct note *note = find(server, NOTE_RESIGNED, server->settings.id);
+    if (note == NULL)
+        return;
+    message->resignation = note->resignation;
+    message->prev_term = note->term;
+}
+
+/* ---- Gathering ---- */
+
+static struct letter *write_diary(const struct server *server, uint64_t round)
+{
+    struct letter *letter = letter_new(LETTER_MESSAGE);
+    int64_t wall_us = clock_wall_us();
+    diary_write(&server->diary, clock_now_us(), &letter->large);
+    letter->message = (struct message){.type_of_message = RESPONSE_DIARY,
+                                       .curr_term = server->current_term,
+                                       .server_id = server->settings.id,
+                                       .time_us = wall_us > 0 ? wall_us : 0,
+                                       .round = round};
+    return letter;
+}
+
+void evidence_gather(struct server *server)
+{
+    struct message request = {
+        .type_of_message = REQUEST_DIARY, .curr_term = server->current_term, .round = server->letter->number};
+    pile_put(server->settings.watcher, LANE_INNER, write_diary(server, request.round));
+    for (int i = 0; i < server->peer_count && !server->waiting; i++)
+        if (i != server->self && server->peers[i].place >= 0 && server->peers[i].reached[CHANNEL_URGENT] != 0)
+            server_send(server, server->peers[i].id, &request);
+}
+
+void evidence_pass_on(struct server *server)
+{
+    raft_id id = server->message->server_id;
+    if (server->message->type_of_message == REQUEST_DIARY) {
+        if (mailbox_waiting_bytes(server->mailbox, id, CHANNEL_CLIENTS) > 2 * SNAPSHOT_PART_BYTES)
+            return; /* this outbox has no limit of its own */
+        struct letter *answer = write_diary(server, server->message->round);
+        server_forward(server, id, &answer->message, &answer->body, &answer->large);
+        letter_free(answer);
+    } else if (server->settings.watcher != NULL) {
+        letter_give_credit(server->letter);
+        pile_put(server->settings.watcher, LANE_INNER, server->letter);
+        server->letter = NULL;
+        server->message = NULL;
+    }
+}

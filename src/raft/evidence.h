@@ -1,0 +1,31 @@
+/* evidence.h - notes in the server's diary (base/diary.h) what may explain a change of leader, and passes diaries on
+ * for RAFT WHY. No decision of Raft depends on any of this, and no message is sent unless an operator asks.
+ *
+ * A leader knows best why it gives up, but often cannot be asked afterwards: it has stopped, or waits for its disk. So
+ * it names the reason in its TIMEOUT_NOW, and in its answers to pre-votes.
+ *
+ * Threads:   the server's thread. */
+#ifndef RAFT_EVIDENCE_H
+#define RAFT_EVIDENCE_H
+
+#include "raft/server.h"
+
+void evidence_review(struct server *server);  /* before each wait: notes a new leader, and dismisses false alarms */
+void evidence_watch(struct server *server);   /* after each wait, with or without a letter */
+void evidence_message(struct server *server); /* the present message is acceptable */
+void evidence_closed(struct server *server, const struct peer *peer); /* its urgent connection has closed */
+void evidence_restarted(struct server *server, struct peer *peer);    /* a new process of it has connected */
+
+/* Notes why we give up the lead. Only the first call in a term counts. */
+void evidence_resign(struct server *server, bool hands_over);
+
+/* Adds that reason to a message, unless we have heard of a successor. */
+void evidence_tell(const struct server *server, struct message *message);
+
+/* Gives our diary to the watcher, and asks the other members for theirs. The letter is a LETTER_DIARIES_WANTED. */
+void evidence_gather(struct server *server);
+
+/* Answers a REQUEST_DIARY, or gives a RESPONSE_DIARY to the watcher. */
+void evidence_pass_on(struct server *server);
+
+#endif

@@ -1,0 +1,28 @@
+/* verdict.h - explains a change of leader from the diaries of several nodes (base/diary.h).
+ *
+ * A cause is named only if notes show it. A missing note proves nothing, because a node may have forgotten it.
+ * Threads:   the function works on the caller's data only. */
+#ifndef REDIS_VERDICT_H
+#define REDIS_VERDICT_H
+
+#include "base/diary.h"
+
+/* A node's diary, with its times converted to our clock. */
+struct testimony {
+    raft_id id;
+    int64_t asked_us; /* when we asked for it */
+    int64_t blur_us;  /* its times may be wrong by this much */
+    struct diary diary;
+};
+
+struct inquiry {
+    raft_term term;  /* whose leader's election is to be explained; 0: the last change */
+    bool leaderless; /* this node reaches no leader */
+    size_t count;
+    const struct testimony *testimonies[MEMBERS_MAX + 1];
+};
+
+/* Appends a sentence with the cause, and then the steps. Each line ends with a line feed. */
+void verdict_put(struct mailraft_buffer *lines, const struct inquiry *inquiry);
+
+#endif
