@@ -190,7 +190,10 @@ struct introduction {
     bool rejoin_empty;                /* started with --rejoin-empty: others may accept its new data folder */
     uint32_t feature_allowed;         /* the highest feature level that it lets the cluster use (base/feature.h) */
     uint64_t memory_bytes_max;        /* how much memory it has for the state machine's state; 0: no limit */
+    uint32_t version_highest;         /* of the protocol (mail/hello.h) */
 };
+
+#define VERSION_DIARIES 2 /* this version of the protocol adds REQUEST_DIARY, RESPONSE_DIARY, and laps in replies */
 
 /* Who made a request, and gets the LETTER_REPLY. */
 struct proposer {

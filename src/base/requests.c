@@ -5,6 +5,16 @@
 #include "base/bytes.h"
 #include "base/error.h"
 
+#define LAPS_BYTES (4 * LAP_COUNT)
+
+static uint32_t laps_size(const struct laps *laps)
+{
+    for (int lap = 0; lap < LAP_COUNT; lap++)
+        if (laps->us[lap] != 0)
+            return LAPS_BYTES;
+    return 0;
+}
+
 /* ---- Writing ---- */
 
 void requests_put(struct mailraft_buffer *body, const struct request *request)
@@ -22,16 +32,18 @@ void requests_put(struct mailraft_buffer *body, const struct request *request)
 void replies_put(struct mailraft_buffer *body, const struct reply *reply)
 {
     assert(reply->size <= UINT32_MAX);
-    uint8_t head[REPLY_HEAD_BYTES] = {0};
+    uint8_t head[REPLY_HEAD_BYTES], laps[LAPS_BYTES];
     bytes_put_u32(head, reply->outcome);
     bytes_put_u32(head + 4, (uint32_t)reply->size);
     bytes_put_u64(head + 8, reply->number);
     bytes_put_u64(head + 16, reply->index);
     bytes_put_u32(head + 24, (uint32_t)reply->leader_id);
+    bytes_put_u32(head + 28, laps_size(&reply->laps));
     for (int lap = 0; lap < LAP_COUNT; lap++)
-        bytes_put_u32(head + 28 + 4 * lap, reply->laps.us[lap]);
+        bytes_put_u32(laps + 4 * lap, reply->laps.us[lap]);
     mailraft_buffer_put(body, head, sizeof head);
     mailraft_buffer_put(body, reply->bytes, reply->size);
+    mailraft_buffer_put(body, laps, laps_size(&reply->laps));
 }
 
 /* ---- Reading ---- */
@@ -89,9 +101,13 @@ bool replies_next(const struct mailraft_buffer *body, size_t *at, struct reply *
         .bytes = head + REPLY_HEAD_BYTES,
         .size = bytes_get_u32(head + 4),
     };
-    for (int lap = 0; lap < LAP_COUNT; lap++)
-        reply->laps.us[lap] = bytes_get_u32(head + 28 + 4 * lap);
-    *at += REPLY_HEAD_BYTES + reply->size;
+    size_t laps_at = *at + REPLY_HEAD_BYTES + reply->size, announced = bytes_get_u32(head + 28);
+    if (announced == LAPS_BYTES && announced <= body->size - laps_at)
+        for (int lap = 0; lap < LAP_COUNT; lap++)
+            reply->laps.us[lap] = bytes_get_u32(body->bytes + laps_at + 4 * lap);
+    if (announced != laps_size(&reply->laps))
+        return false;
+    *at = laps_at + announced;
     return true;
 }
 

@@ -14,10 +14,8 @@
  *                 8  u64  number of the request
  *                16  u64  index       } as in the reply
  *                24  i32  leader_id   } of struct letter
- *                28  u32  microseconds for the disk   }
- *                32  u32  for the majority            } stopwatch.h
- *                36  u32  for applying                }
- *                40       the answer
+ *                28  u32  size of the laps in bytes: 12, or 0 if all of them are 0. Always 0 before VERSION_DIARIES
+ *                32       the answer, and then the laps (stopwatch.h), each a u32
  *
  * Large:     a command, query or answer of REQUESTS_LARGE_BYTES or more is not in its record, whose size is 0. It
  *            follows the body instead, and the record is the last one of the body. So the threads of a node hand it
@@ -30,7 +28,7 @@
 #include "base/letter.h"
 
 #define REQUEST_HEAD_BYTES   24
-#define REPLY_HEAD_BYTES     40
+#define REPLY_HEAD_BYTES     32
 #define BODY_BYTES_MAX       (128 * 1024)
 #define REQUESTS_LARGE_BYTES (64 * 1024)
 

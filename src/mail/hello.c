@@ -124,6 +124,7 @@ struct introduction hello_introduction(const struct hello *hello)
         .rejoin_empty = hello->rejoin_empty,
         .feature_allowed = hello->feature_allowed,
         .memory_bytes_max = hello->memory_bytes_max,
+        .version_highest = hello->version_highest,
     };
 }
 

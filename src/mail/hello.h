@@ -24,7 +24,7 @@
 #include "mail/mailbox.h"
 
 #define VERSION_LOWEST  1 /* the protocol versions that this program speaks */
-#define VERSION_HIGHEST 1
+#define VERSION_HIGHEST VERSION_DIARIES
 
 #define CHALLENGE_BYTES 32
 

@@ -266,13 +266,20 @@ static struct letter *write_diary(const struct server *server, uint64_t round)
     return letter;
 }
 
+/* An older program would close the urgent connection if we asked. A hello is up to date only while it is connected. */
+static bool can_answer(const struct peer *peer)
+{
+    return peer->place >= 0 && peer->reached[CHANNEL_URGENT] != 0 && peer->connected[CHANNEL_CLIENTS] &&
+           peer->hello.version_highest >= VERSION_DIARIES;
+}
+
 void evidence_gather(struct server *server)
 {
     struct message request = {
         .type_of_message = REQUEST_DIARY, .curr_term = server->current_term, .round = server->letter->number};
     pile_put(server->settings.watcher, LANE_INNER, write_diary(server, request.round));
     for (int i = 0; i < server->peer_count && !server->waiting; i++)
-        if (i != server->self && server->peers[i].place >= 0 && server->peers[i].reached[CHANNEL_URGENT] != 0)
+        if (i != server->self && can_answer(&server->peers[i]))
             server_send(server, server->peers[i].id, &request);
 }
 

@@ -170,6 +170,24 @@ Test(why, is_answered_after_a_long_time_without_a_leader)
     sim_free(sim);
 }
 
+Test(why, an_older_program_gets_no_question_and_no_laps)
+{
+    struct sim *sim = served_cluster(1, 3);
+    raft_id leader = sim_leader(sim), other = leader % 3 + 1;
+    struct server *server = sim_server(sim, leader);
+    struct caller *at_leader = caller_open(sim, leader), *at_other = caller_open(sim, other);
+    caller_ask(at_other, "CONFIG SET slowlog-log-slower-than 0");
+    for (uint32_t version = 1; version <= VERSION_DIARIES; version++) {
+        server->peers[server_find(server, other)].hello.version_highest = version;
+        cr_assert_str_eq(caller_ask(at_other, "SET a 1"), "OK");
+        cr_assert(says(caller_ask(at_other, "SLOWLOG GET 1"), "disk=") == (version == VERSION_DIARIES));
+        cr_assert(says(caller_ask(at_leader, "RAFT WHY"), "No answer") == (version < VERSION_DIARIES));
+    }
+    caller_close(at_other);
+    caller_close(at_leader);
+    sim_free(sim);
+}
+
 Test(why, each_node_counts_the_changes_that_it_sees)
 {
     static struct board boards[4];

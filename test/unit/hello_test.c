@@ -96,7 +96,7 @@ Test(hello, each_process_has_another_incarnation)
 Test(hello, the_hello_of_a_member_is_accepted)
 {
     cr_assert(hello_check(&hello, &self, &version, &err), "%s", err.message);
-    cr_assert_eq(version, 1u);
+    cr_assert_eq(version, 2u);
 }
 
 Test(hello, the_highest_version_that_both_know_is_used)
@@ -104,6 +104,10 @@ Test(hello, the_highest_version_that_both_know_is_used)
     hello.version_highest = VERSION_HIGHEST + 5;
     cr_assert(hello_check(&hello, &self, &version, &err));
     cr_assert_eq(version, (uint32_t)VERSION_HIGHEST);
+    hello.version_highest = 1;
+    cr_assert(hello_check(&hello, &self, &version, &err));
+    cr_assert_eq(version, 1u);
+    cr_assert_eq(hello_introduction(&hello).version_highest, 1u);
 }
 
 Test(hello, an_unknown_version_is_refused_whatever_else_the_hello_says)
@@ -111,11 +115,11 @@ Test(hello, an_unknown_version_is_refused_whatever_else_the_hello_says)
     hello.channel = 99;
     hello.version_lowest = VERSION_HIGHEST + 1;
     hello.version_highest = VERSION_HIGHEST + 2;
-    assert_refused("it speaks protocol versions 2 to 3, this node speaks 1 to 1");
+    assert_refused("it speaks protocol versions 3 to 4, this node speaks 1 to 2");
     hello.version_lowest = hello.version_highest = VERSION_LOWEST - 1;
-    assert_refused("it speaks protocol versions 0 to 0, this node speaks 1 to 1");
+    assert_refused("it speaks protocol versions 0 to 0, this node speaks 1 to 2");
     hello.version_lowest = 1;
-    assert_refused("it speaks protocol versions 1 to 0, this node speaks 1 to 1");
+    assert_refused("it speaks protocol versions 1 to 0, this node speaks 1 to 2");
 }
 
 Test(hello, another_cluster_is_refused)

@@ -36,7 +36,6 @@ static struct reply some_reply(enum outcome outcome)
         .number = UINT64_MAX - outcome,
         .index = INT64_MAX - 1,
         .leader_id = outcome % 2 == 0 ? NO_ONE : INT32_MAX,
-        .laps = {{1, 2, UINT32_MAX}},
         .bytes = (const uint8_t *)"what became of it",
         .size = (size_t)outcome,
     };
@@ -109,7 +108,6 @@ Test(requests, every_outcome_is_read_as_it_was_written)
         cr_assert_eq(reply.number, put.number);
         cr_assert_eq(reply.index, put.index);
         cr_assert_eq(reply.leader_id, put.leader_id);
-        cr_assert_arr_eq(&reply.laps, &put.laps, sizeof put.laps);
         cr_assert_eq(reply.size, put.size);
         cr_assert_arr_eq(reply.bytes, put.bytes, put.size);
     }
@@ -125,12 +123,11 @@ Test(requests, a_reply_has_the_documented_format)
         .number = 3,
         .index = 4,
         .leader_id = NO_ONE,
-        .laps = {{5, 6, 7}},
         .bytes = (const uint8_t *)"a",
         .size = 1,
     };
-    static const uint8_t BYTES[] = {1, 0, 0, 0,    1,    0,    0,    0, 3, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0,  0,
-                                    0, 0, 0, 0xff, 0xff, 0xff, 0xff, 5, 0, 0, 0, 6, 0, 0, 0, 7, 0, 0, 0, 'a'};
+    static const uint8_t BYTES[] = {1, 0, 0, 0, 1, 0, 0, 0,    3,    0,    0,    0, 0, 0, 0, 0,  4,
+                                    0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0, 'a'};
     replies_put(&body, &put);
     cr_assert_eq(body.size, sizeof BYTES);
     cr_assert_arr_eq(body.bytes, BYTES, sizeof BYTES);
@@ -178,7 +175,7 @@ Test(requests, replies_that_are_cut_anywhere_are_refused)
     replies_put(&body, &second);
     assert_cuts_are_refused(REPLY_HEAD_BYTES + first.size, true);
     cr_assert_not(check(body.bytes, body.size - 1, true));
-    cr_assert_str_eq(err.message, "there is no valid reply at offset 45 of 90");
+    cr_assert_str_eq(err.message, "there is no valid reply at offset 37 of 74");
 }
 
 static bool check_with_u32(size_t at, uint32_t value, bool replies)
@@ -224,6 +221,21 @@ Test(requests, a_reply_whose_fields_are_out_of_range_is_refused)
     cr_assert_not(check_with_u64(16, INT64_MAX, true));
     cr_assert_not(check_with_u32(24, (uint32_t)-2, true));
     cr_assert(check_with_u32(24, (uint32_t)NO_ONE, true));
+    cr_assert_not(check_with_u32(28, 1, true));
+}
+
+Test(requests, laps_follow_the_answer)
+{
+    struct reply reply, put = some_reply(OUTCOME_READ);
+    size_t at = 0;
+    put.laps = (struct laps){{0, 2, UINT32_MAX}};
+    replies_put(&body, &put);
+    replies_put(&body, &put);
+    cr_assert(replies_next(&body, &at, &reply));
+    cr_assert_eq(at, REPLY_HEAD_BYTES + put.size + 12);
+    cr_assert_arr_eq(reply.bytes, put.bytes, put.size);
+    cr_assert_arr_eq(&reply.laps, &put.laps, sizeof put.laps);
+    assert_cuts_are_refused(at, true);
 }
 
 Test(requests, reading_stops_before_an_invalid_record)

@@ -845,8 +845,8 @@ Test(wire, an_invalid_body_is_refused)
     assert_body_refused(&CLIENTS, frame, "in a FORWARD: there is no valid request at offset 27 of 51");
     frame_free(frame);
     frame = frame_with_body(FORWARDED);
-    frame->bytes[frame->size - REPLY_HEAD_BYTES] = 77; /* the outcome of the second reply */
-    assert_body_refused(&CLIENTS, frame, "in a FORWARDED: there is no valid reply at offset 42 of 82");
+    frame->bytes[frame->size - 1] = 1; /* in the field of the second reply that must be zero */
+    assert_body_refused(&CLIENTS, frame, "in a FORWARDED: there is no valid reply at offset 34 of 66");
     frame_free(frame);
 }
 
