@@ -14,4 +14,7 @@ uint64_t bytes_get_u64(const uint8_t *at);
 uint64_t bytes_checksum(const void *bytes, size_t size); /* XXH3-64 */
 bool bytes_are_zero(const void *bytes, size_t size);
 
+/* Returns the character whose UTF-8 begins here, or -1 if it is not valid. *length: how many bytes it has. */
+int32_t bytes_get_utf8(const uint8_t *at, size_t size, size_t *length);
+
 #endif

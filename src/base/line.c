@@ -5,6 +5,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/bytes.h"
+
 const char *const LOG_LEVEL_NAMES[5] = {"error", "warn", "info", "debug", "trace"};
 
 bool log_level_from_name(const char *name, enum log_level *level)
@@ -29,19 +31,21 @@ static size_t put_head(char *line, size_t size, const struct line_head *head)
                                    (int)(head->wall_us % 1000000), head->node_id, head->term, head->role);
 }
 
-/* Appends the event, but nothing behind position end, and returns the new length. An escaped character is written whole
- * or not at all. */
+/* Appends the event, but nothing behind position end, and returns the new length. A character or an escape is written
+ * whole or not at all. */
 static size_t put_event(char *line, size_t used, size_t end, const char *event)
 {
-    for (const char *at = event; *at != '\0'; at++) {
-        unsigned char byte = (unsigned char)*at;
-        bool control = byte < ' ' || byte == 0x7f;
-        if (used + (control ? 4 : 1) > end)
+    for (const uint8_t *at = (const uint8_t *)event, *event_end = at + strlen(event); at < event_end;) {
+        size_t length = 1;
+        bool escaped =
+            *at < ' ' || *at == 0x7f || (*at > 0x7f && bytes_get_utf8(at, (size_t)(event_end - at), &length) < 0);
+        if (used + (escaped ? 4 : length) > end)
             break;
-        if (control)
-            used += (size_t)sprintf(line + used, "\\x%02x", byte);
+        if (escaped)
+            used += (size_t)sprintf(line + used, "\\x%02x", *at++);
         else
-            line[used++] = *at;
+            while (length-- > 0)
+                line[used++] = (char)*at++;
     }
     return used;
 }

@@ -3,7 +3,7 @@
  *     TIME node=N term=T role=ROLE EVENT key=value ... [level=LEVEL]
  *
  * TIME is UTC with microseconds. Only lines that are not at level info end with their level. An event may contain text
- * from outside, so control characters such as newlines are written as \xNN. */
+ * from outside, so control characters such as newlines are written as \xNN. So are bytes that are not UTF-8. */
 #ifndef BASE_LINE_H
 #define BASE_LINE_H
 

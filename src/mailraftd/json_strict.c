@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/bytes.h"
+
 #define END (-1) /* in the place of a byte, behind the last one */
 
 struct json_scan {
@@ -92,31 +94,12 @@ static int32_t escape_at(const struct json_scan *scan, size_t at, size_t *length
     return low < 0xdc00 || low > 0xdfff ? -1 : 0x10000 + ((high - 0xd800) << 10) + (low - 0xdc00);
 }
 
-/* Returns the character whose UTF-8 begins here, and its length; -1: none. */
-static int32_t utf8_at(const struct json_scan *scan, size_t at, size_t *length)
-{
-    static const int32_t SMALLEST[] = {0, 0, 0x80, 0x800, 0x10000}; /* by length: what is below has a shorter form */
-    int first = byte_at(scan, at);
-    *length = first < 0x80 ? 1 : first >= 0xf0 ? 4 : first >= 0xe0 ? 3 : 2;
-    if (*length == 1)
-        return first;
-    if (first < 0xc0 || first > 0xf7)
-        return -1;
-    int32_t character = first & (0x7f >> *length);
-    for (size_t i = 1; i < *length; i++) {
-        int byte = byte_at(scan, at + i);
-        if (byte == END || (byte & 0xc0) != 0x80)
-            return -1;
-        character = (character << 6) | (byte & 0x3f);
-    }
-    bool surrogate = character >= 0xd800 && character <= 0xdfff;
-    return character < SMALLEST[*length] || character > 0x10ffff || surrogate ? -1 : character;
-}
-
 /* Returns the next character of a string, escaped or not, and its length in the file; -1: none. */
 static int32_t character_at(const struct json_scan *scan, size_t at, size_t *length)
 {
-    return byte_at(scan, at) == '\\' ? escape_at(scan, at, length) : utf8_at(scan, at, length);
+    if (byte_at(scan, at) == '\\')
+        return escape_at(scan, at, length);
+    return bytes_get_utf8((const uint8_t *)scan->text + at, scan->size - at, length);
 }
 
 static bool scan_string(struct json_scan *scan)

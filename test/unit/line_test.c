@@ -73,6 +73,12 @@ Test(line, control_characters_are_escaped)
     cr_assert_eq(strchr(line, '\n'), line + strlen(line) - 1);
 }
 
+Test(line, bytes_that_are_not_utf_8_are_escaped)
+{
+    format("\xa8 \xe2\x82 \xe2\x82\xac \xc3");
+    cr_assert_not_null(strstr(line, "\\xa8 \\xe2\\x82 \xe2\x82\xac \\xc3\n"));
+}
+
 Test(line, a_long_event_is_cut_before_the_level)
 {
     static const char END[] = "xx level=error\n";
