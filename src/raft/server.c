@@ -46,8 +46,8 @@ void server_transition(struct server *server, enum role role, const char *cause,
     log_transition(server, from, text);
     diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "%s: %s",
               role == LEADER      ? "wins"
-              : role == CANDIDATE ? "stands"
-                                  : "steps down",
+              : role == CANDIDATE ? "stands for election"
+                                  : "becomes a follower",
               text);
 }
 

@@ -64,11 +64,12 @@ void vote_log(const struct server *server, enum log_level level, const char *dee
 static void answer(struct server *server, struct message *answer, const char *what, enum log_level level)
 {
     char reason[100];
+    raft_term term = server->message->curr_term;
     struct note note = server_note(server, NOTE_STEP, server->message->server_id, 0);
     if (answer->vote_granted)
-        diary_add(&server->diary, note, "grants node %d its %s", note.peer, what);
+        diary_add(&server->diary, note, "grants node %d its %s for term %" PRIu64, note.peer, what, term);
     else
-        diary_add(&server->diary, note, "refuses node %d its %s: %s", note.peer, what,
+        diary_add(&server->diary, note, "refuses node %d its %s for term %" PRIu64 ": %s", note.peer, what, term,
                   message_refusal_describe(answer, reason, sizeof reason));
     if (answer->type_of_message == RESPONSE_PRE_VOTE)
         evidence_tell(server, answer);
