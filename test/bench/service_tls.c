@@ -94,7 +94,7 @@ static void print_pairs(const char *name, struct pairs *pairs)
 
 void service_tls_report(bool quick, const struct workplace *workplace)
 {
-    int runs = quick ? 1 : 7, failovers = quick ? 5 : 40;
+    int runs = quick ? 1 : 21, failovers = quick ? 5 : 40;
     struct pairs ours = {0}, redis = {0};
     make_certificates(workplace);
     for (int run = 1; run <= runs; run++) {
