@@ -331,7 +331,8 @@ install: programs
 	install -D -m 644 -t "$(TO)/share/man/man8" $(B)/mailraftd.8
 	install -D -m 644 -t "$(TO)/share/man/man5" $(B)/mailraft.json.5
 	@rm $(B)/mailraftd.8 $(B)/mailraft.json.5
-	for file in README.md LICENSE $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|cfg\|ya?ml\)' -print); do \
+	for file in README.md LICENSE \
+	    $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|cfg\|ya?ml\)' -print); do \
 	    install -D -m 644 $$file "$(TO)/share/doc/mailraft/$$file" || exit; done
 
 # The package is built in a copy of the tree, because Debian's tools need debian/ in the top folder.

@@ -5,13 +5,13 @@
 #include "admin/pages.h"
 #include "base/clock.h"
 
-/* A failed /livez ends the process. So it waits until a slow machine is no explanation any more. */
+/* A supervisor kills the process if /livez fails. So these limits are far above the delays of a slow machine. */
 #define LOOP_STALL_US 10000000
 #define DISK_STALL_US 30000000
 
 /* ---- Checks ---- */
 
-/* The status may be old, because the process was paused. So the time counts at which the question is answered. */
+/* Compares with the present time, because the status is old if the process was paused. */
 bool health_has_leader(const struct facts *facts)
 {
     return facts->status->open && clock_now_us() < facts->status->vitals.trusted_until_us;
@@ -27,7 +27,7 @@ static bool follows(const struct facts *facts)
     return strcmp(facts->status->role, "FOLLOWER") == 0 && health_has_leader(facts);
 }
 
-enum { LOCAL_CHECK_COUNT = 3, CHECK_COUNT = 8 }; /* /livez makes only the first ones */
+enum { LOCAL_CHECK_COUNT = 3, CHECK_COUNT = 8 }; /* /livez runs only the local checks, which come first */
 
 struct checks {
     struct check {

@@ -1,7 +1,7 @@
 /* http.h - serves the pages of pages.h over HTTP/1.1, with GET, HEAD and OPTIONS.
  *
- * The sockets are those of net/clients.h, with its TLS and its bounds. A connection carries one request. Until that is
- * complete, it counts as a stranger, so idle connections never keep a probe out.
+ * The sockets are those of net/clients.h, with its TLS and its bounds. A connection carries one request. The client
+ * counts as a stranger until its request is complete, so idle connections never keep a probe out.
  * Threads:   one of its own, which only reads the board. So it answers while other threads hang, and delays none. */
 #ifndef ADMIN_HTTP_H
 #define ADMIN_HTTP_H

@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/disk.h"
 
-#define FIRST_BUCKET 6 /* shorter times than 64 microseconds are not told apart */
+#define FIRST_BUCKET 6 /* all times up to 64 microseconds share one bucket */
 
 /* ---- The format ---- */
 

@@ -7,7 +7,7 @@
 
 #include "base/board.h"
 
-/* All that a page is made from. The pointers are borrowed. */
+/* The input for all pages. The pointers are borrowed. */
 struct facts {
     raft_id id;
     const char *cluster_name, *data_dir;
@@ -27,6 +27,6 @@ page_function page_leader, page_replica, page_livez, page_readyz, page_status; /
 page_function page_metrics;                                                    /* metrics.c */
 
 bool health_leads(const struct facts *facts);      /* this node leads, and a majority has answered lately */
-bool health_has_leader(const struct facts *facts); /* this node leads so, or hears a leader */
+bool health_has_leader(const struct facts *facts); /* health_leads(), or this node hears a leader */
 
 #endif

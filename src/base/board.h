@@ -1,6 +1,6 @@
 /* board.h - the figures that a node's threads publish for operators.
  *
- * Letters would not do here: a probe needs an answer most of all when a thread hangs.
+ * The figures do not travel as letters, because a probe needs an answer even if a thread hangs.
  * Threads:   each field has one writer, named below. Any thread may read it. Nobody ever waits. */
 #ifndef BASE_BOARD_H
 #define BASE_BOARD_H
@@ -31,7 +31,7 @@ struct board {         /* all zeros at first */
     /* The clients' thread writes these. */
     _Atomic uint64_t clients, connections, failed_logins;
     struct command_times {
-        const char *_Atomic name; /* a constant; NULL: the command was never given */
+        const char *_Atomic name; /* a constant; NULL: the command was never used */
         struct histogram times;
     } commands[BOARD_COMMANDS_MAX];
 };

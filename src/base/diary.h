@@ -40,7 +40,7 @@ struct note {
     raft_term term;
     int64_t at_us; /* by the clock of the process that holds the note */
     int64_t value_us;
-    char text[NOTE_TEXT_MAX]; /* continues "node 3 " */
+    char text[NOTE_TEXT_MAX]; /* the rest of a sentence that begins like "node 3 " */
 };
 
 struct diary { /* all zeros: empty */
@@ -51,10 +51,11 @@ struct diary { /* all zeros: empty */
 void diary_fini(struct diary *diary); /* the diary is empty afterwards */
 void diary_add(struct diary *diary, struct note note, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
-/* Removes the notes of a term up to a time, because its leader has outlasted them. Who led or resigned stays. */
+/* Removes the notes of a term up to a time, because its leader has outlasted them. Notes about who led or resigned
+ * stay. */
 void diary_dismiss(struct diary *diary, raft_term term, int64_t until_us);
 
-/* Returns the first such note, or NULL. */
+/* Returns the first note that matches, or NULL. */
 const struct note *diary_find(const struct diary *diary, enum note_kind kind, raft_term term, raft_id peer);
 
 void diary_write(const struct diary *diary, int64_t now_us, struct mailraft_buffer *bytes);

@@ -257,8 +257,8 @@ struct member_status {
 
 /* Facts about a server for health checks and metrics. */
 struct vitals {
-    int64_t trusted_until_us; /* without news, the leader counts as lost then, or our own majority does */
-    int64_t disk_owes_us;     /* for how long a disk that has room has owed an answer; 0: it owes none */
+    int64_t trusted_until_us; /* when the leader, or our own majority, counts as lost if it stays silent */
+    int64_t disk_owes_us;     /* how long we have waited for the disk; 0: we do not wait, or it is full */
     bool machine_hangs;
     enum mailraft_room room;
     uint64_t log_bytes;         /* of the entries in the log's files */

@@ -54,7 +54,7 @@ void pile_close(struct pile *pile);
  * closed and no letter is left. *now_us: the time (clock_now_us), so that the owner need not ask for it again. */
 struct letter *pile_take(struct pile *pile, enum lane upto, int64_t deadline_us, int64_t *now_us);
 
-/* Does the same, but also returns NULL if it has no letter at a time from wake_us until just before the deadline. The
+/* Works like pile_take(), but returns NULL early if wake_us has come and there is no letter. The
  * deadline fires exactly as it would without wake_us, also after a stall. */
 struct letter *pile_take_or_wake(struct pile *pile, enum lane upto, int64_t deadline_us, int64_t wake_us,
                                  int64_t *now_us);

@@ -377,8 +377,8 @@ static bool told_to_stop(void *nothing)
     return sigpending(&pending) == 0 && (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1);
 }
 
-/* Gives the node a board. The server publishes its status only if somebody reads it. A probe needs one that is newer
- * than the last heartbeat. */
+/* Gives the node a board. The server publishes its status only for the admin port or systemd. A probe needs a status
+ * that is newer than the last heartbeat. */
 static void set_board(struct config *config)
 {
     static struct board board; /* static, because a thread that was left behind may still use it */

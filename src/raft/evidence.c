@@ -3,7 +3,7 @@
 #include "raft/heartbeat.h"
 #include "raft/quorum.h"
 
-/* Returns from which length on a pause between heartbeats is unusual. */
+/* Returns the shortest pause between heartbeats that counts as unusual. */
 static int64_t unusual_us(const struct server *server)
 {
     return (server->settings.heartbeat_us + server->settings.election_timeout_min_us) / 2;
@@ -117,7 +117,7 @@ void evidence_watch(struct server *server)
 
 /* ---- Other nodes ---- */
 
-/* Notes the first message after a silence between a leader and a follower. Two followers have nothing to say. */
+/* Notes the first message after a silence between a leader and a follower. Silence between two followers is normal. */
 static void hear(struct server *server, struct peer *peer)
 {
     struct evidence *evidence = &server->evidence;

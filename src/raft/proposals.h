@@ -19,7 +19,7 @@ void proposals_take_forwarded(struct server *server, const void *request, size_t
 /* Logs a command that is prepared, and fits into an entry. */
 void proposals_log(struct server *server, const struct mailraft_buffer *command, const struct proposer *proposer);
 
-/* Counts the time until now as the disk's, for each proposal that is not durable. Call it before more become so. */
+/* Adds the time until now to LAP_DISK of each proposal that is not durable. Call it before durable_index grows. */
 void proposals_time_disk(struct server *server);
 
 /* Answers on how many other members an entry is durable (Redis's WAIT). */

@@ -367,7 +367,7 @@ struct server {
     /* For the board (publish.h). */
     int64_t publish_us;         /* when the next status is due */
     uint64_t digest_mismatches; /* how often our data was wrong, or no majority agreed */
-    int64_t letter_minute;      /* of our clock ... */
+    int64_t letter_minute;      /* the present minute by our clock ... */
     int64_t letter_wait_us[2];  /* ... and the longest wait of a letter in it, and in the one before */
 
     /* For RAFT WHY (evidence.h). */

@@ -144,7 +144,8 @@ static void put_request(struct mailraft_buffer *out, const struct exchange *exch
         memory_free(words);
 }
 
-/* Adds a command to the slow log. A full log reuses its oldest, because with a slow disk every write comes here. */
+/* Adds a command to the slow log. A full log reuses its oldest record, because with a slow disk every write comes
+ * here. */
 static struct slow_command *add_slow(struct latency *latency, const struct session *session)
 {
     struct slow_command *slow =

@@ -52,7 +52,7 @@ void latency_begin(struct session *session, const struct text *words, size_t cou
 /* Records the command of an exchange that is about to be answered. */
 void latency_end(const struct exchange *exchange);
 
-/* Returns the place of a command on the board. It has no name yet if the command was never given. */
+/* Returns the place of a command on the board. It has no name yet if the command was never used. */
 struct command_times *latency_times_of(struct board *board, const struct command *command);
 
 #endif

@@ -173,7 +173,7 @@ void run_latency_doctor(struct session *session, const struct text *arguments, s
 
 /* ---- LATENCY HISTOGRAM ---- */
 
-/* Puts the name and histogram of a command, and returns 1. Returns 0 if the command was never given. */
+/* Puts the name and histogram of a command, and returns 1. Returns 0 if the command was never used. */
 static size_t put_histogram(struct mailraft_buffer *out, const struct session *session, const struct command *command)
 {
     struct board *board = session->sessions->settings.board;

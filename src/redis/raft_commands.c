@@ -10,7 +10,7 @@
 
 #define ASK_AGAIN_US 5000
 #define WHY_WAIT_US  1000000 /* for the diaries of all members */
-#define WHY_EVERY_US 100000  /* they are asked for no more often, however many clients wait */
+#define WHY_EVERY_US 100000  /* the shortest time between two requests for them, however many clients wait */
 
 /* ---- Answers ---- */
 
@@ -192,7 +192,8 @@ static struct testimony *place_of(struct sessions *sessions, raft_id id)
     return place >= 0 ? &sessions->testimonies[place] : NULL;
 }
 
-/* A diary was written between our question and its arrival. The sender's wall clock says when exactly, if it agrees. */
+/* Keeps a diary, and converts its times to our clock. It was written between our question and its arrival. We trust the
+ * sender's wall clock only if it names a time in that span. */
 void raft_take_diary(struct sessions *sessions, const struct letter *letter)
 {
     const struct message *message = &letter->message;
@@ -207,7 +208,8 @@ void raft_take_diary(struct sessions *sessions, const struct letter *letter)
     testimony->id = diary_read(&testimony->diary, now_us - age_us, &letter->large) ? message->server_id : 0;
 }
 
-/* The letter leaves alone, so that it can overtake the requests of clients. The server must run (node_ask). */
+/* Asks the server for all diaries. The letter is sent alone, so that it can overtake the requests of clients. The
+ * server must run (node_ask). */
 static void ask_for_diaries(struct sessions *sessions, int64_t now_us)
 {
     if (sessions->status.view == 0 || sessions->ended || now_us < sessions->diaries_asked_us + WHY_EVERY_US)

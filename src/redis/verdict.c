@@ -100,7 +100,7 @@ static const char *network_reason(const struct change *change, int64_t timeout_u
     const struct note *silent = find(change, change->next->peer, NOTE_SILENT, change->old->peer);
     if (unanswered == NULL || silent == NULL || silent->value_us == 0)
         return NULL;
-    int64_t in_vain_us = silent->value_us - unanswered->value_us; /* for so long, the successor answered in vain */
+    int64_t in_vain_us = silent->value_us - unanswered->value_us; /* how long the successor's answers were lost */
     if (in_vain_us >= timeout_us)
         return "the network lost or held up messages one way: its heartbeats arrived, but the answers did not";
     return in_vain_us < timeout_us / 2 ? direction_of(change, silent, timeout_us) : NULL;

@@ -16,7 +16,7 @@ struct testimony {
 };
 
 struct inquiry {
-    raft_term term;  /* whose leader's election is to be explained; 0: the last change */
+    raft_term term;  /* the term whose election is to be explained; 0: the last change */
     bool leaderless; /* this node reaches no leader */
     size_t count;
     const struct testimony *testimonies[MEMBERS_MAX + 1];

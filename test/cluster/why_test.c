@@ -54,7 +54,7 @@ static bool ask(const char *exact, const char *vague)
     return false;
 }
 
-/* vague: a part of all other causes that are true, too. */
+/* Provokes a change in a new cluster, and returns whether the answer is exact. Any other cause must contain `vague`. */
 static bool attempt(void (*provoke)(void), const char *exact, const char *vague)
 {
     start();
@@ -71,7 +71,7 @@ static void assert_named(void (*provoke)(void), const char *exact, const char *v
         cr_assert(i < ATTEMPTS, "no answer said: %s", exact);
 }
 
-/* A leader may outlast a fault that works by chance. So such a fault ends at this time at the latest. */
+/* A leader may outlast a fault that strikes at random. So such a fault ends at this time at the latest. */
 static _Atomic int64_t fault_until_ms;
 
 static bool fault_is_over(struct cluster *watched, void *context)
