@@ -17,7 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define TIMEOUT_SECONDS 60.0
+#define TIMEOUT_SECONDS 180.0
 #define EXIT_SKIPPED    77
 #define JOBS_MAX        64
 

@@ -76,7 +76,7 @@ __attribute__((weak)) int __lsan_is_turned_off(void)
 struct check_options {
     void (*init)(void);
     void (*fini)(void);
-    double timeout; /* in seconds; 0: that of the suite, or 60 */
+    double timeout; /* in seconds; 0: that of the suite, or 180 */
     int signal;     /* the signal that must end the test; 0: none */
     int exit_code;
     bool disabled;

@@ -355,6 +355,22 @@ int cluster_settle(struct cluster *cluster)
     return cluster->leader;
 }
 
+static bool all_are_born(struct cluster *cluster, void *context)
+{
+    (void)context;
+    for (int i = 0; i < cluster->count; i++) {
+        const char *printed = cluster->nodes[i].process.printed[0].text;
+        if (is_up(&cluster->nodes[i]) && (printed == NULL || strstr(printed, EVENT_BORN) == NULL))
+            return false;
+    }
+    return true;
+}
+
+void cluster_await_birth(struct cluster *cluster)
+{
+    cluster_wait(cluster, "the birth at every node", all_are_born, NULL);
+}
+
 /* ---- Starting and stopping nodes ---- */
 
 void cluster_start_node(struct cluster *cluster, int id, const char *const *environment)

@@ -95,6 +95,9 @@ int cluster_await_end(struct cluster *cluster, int id);
  * not count as running. */
 int cluster_settle(struct cluster *cluster);
 bool cluster_is_settled(struct cluster *cluster); /* whether this is the case, by the lines that were read */
+/* Waits until all running nodes have saved the cluster's uuid. That can be after the first write was answered. Until
+ * then, a node refuses SAVE, and may take itself for a new node after a restart. */
+void cluster_await_birth(struct cluster *cluster);
 /* Waits until a later term than this one has a leader. Returns its id. */
 int cluster_later_leader(struct cluster *cluster, uint64_t term);
 

@@ -30,6 +30,7 @@ static int start_nodes(struct cluster *cluster)
     for (int id = 1; id <= cluster->count; id++)
         cluster_start_node(cluster, id, NULL);
     assert_answer_of(cluster, cluster_settle(cluster), "OK", "SET began 1");
+    cluster_await_birth(cluster);
     return cluster_settle(cluster);
 }
 

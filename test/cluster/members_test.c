@@ -27,6 +27,7 @@ static struct cluster *found(int founders)
         cluster_start_node(cluster, id, NULL);
     cluster_settle(cluster);
     assert_answer_of(cluster, 1, "OK", "SET began 1");
+    cluster_await_birth(cluster);
     assert_answer_of(cluster, 1, "OK", "RAFT TRANSFER 1");
     return cluster;
 }

@@ -122,7 +122,6 @@ Test(way_back, a_snapshot_of_another_cluster_in_the_folder_is_refused)
     struct cluster *origin = serving_start(1, STEADY), *other = serving_start(1, STEADY);
     char backup[CLUSTER_PATH_MAX], planted[CLUSTER_PATH_MAX];
     back_up(origin, 1, backup);
-    cluster_expect(other, 1, "The cluster is born");
     cluster_stop(other, 1);
     snprintf(planted, sizeof planted, "%s/data1/snapshot%s", other->folder, strrchr(backup, '/'));
     cr_assert_eq(link(backup, planted), 0);
@@ -137,10 +136,8 @@ Test(way_back, the_survivor_of_three_goes_on_and_refuses_the_old_members)
     struct cluster *cluster = serving_start(3, STEADY);
     int leader = cluster_settle(cluster), survivor = leader % 3 + 1, behind = survivor % 3 + 1;
     assert_answer_of(cluster, behind, "1", "INCR count");
-    cluster_expect(cluster, behind, "The cluster is born");
     cluster_kill(cluster, behind);
     assert_answer_of(cluster, leader, "2", "INCR count");
-    cluster_expect(cluster, leader, "The cluster is born");
     cluster_kill(cluster, leader);
     run(cluster, survivor, FORCE, "--yes", 3, "is in use");
     cluster_stop(cluster, survivor);

@@ -28,6 +28,7 @@ struct cluster *serving_start(int count, const char *settings)
     for (int id = 1; id <= count; id++)
         cluster_start_node(cluster, id, NULL);
     assert_answer_of(cluster, cluster_settle(cluster), "OK", "SET began 1");
+    cluster_await_birth(cluster);
     return cluster;
 }
 

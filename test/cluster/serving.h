@@ -11,7 +11,7 @@
 
 /* Does the same as cluster_new(), and also gives each node a port for clients. */
 struct cluster *serving_new(int count, const char *settings);
-/* Also starts the nodes, and waits until they have executed a first command. */
+/* Also starts the nodes, and waits until they have executed a first command and saved the cluster's uuid. */
 struct cluster *serving_start(int count, const char *settings);
 
 /* Works like serving_start(), but the nodes require TLS and a password. Programs that the test starts afterwards find

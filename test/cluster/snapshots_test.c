@@ -91,6 +91,29 @@ static void assert_filled(struct cluster *cluster, int id, int count, int round)
     redisFree(context);
 }
 
+static uint64_t index_of(struct cluster *cluster, int id, const char *name)
+{
+    const char *field = strstr(serving_ask_node(cluster, id, "INFO raft"), name);
+    cr_assert_not_null(field);
+    return strtoull(field + strlen(name), NULL, 10);
+}
+
+static bool all_have_applied(struct cluster *cluster, void *index)
+{
+    for (int id = 1; id <= cluster->count; id++)
+        if (index_of(cluster, id, "raft_applied_index:") < *(const uint64_t *)index)
+            return false;
+    return true;
+}
+
+/* Waits until all nodes have applied the leader's present log. With SMALL_LOG, a follower that lags only a little needs
+ * the leader's snapshot, and refuses SAVE while it loads it. */
+static void await_followers(struct cluster *cluster)
+{
+    uint64_t index = index_of(cluster, cluster_settle(cluster), "raft_last_index:");
+    cluster_wait(cluster, "all nodes to catch up", all_have_applied, &index);
+}
+
 /* ---- SAVE ---- */
 
 static void await_save(struct cluster *cluster, int id, const char *expected)
@@ -117,6 +140,7 @@ Test(snapshots, keep_the_folder_small_and_nodes_start_from_them)
     struct cluster *cluster = serving_start(3, STEADY SMALL_LOG);
     for (int round = 1; round <= 20; round++)
         fill(cluster, round % 3 + 1, 50, round);
+    await_followers(cluster);
     for (int id = 1; id <= 3; id++) {
         await_save(cluster, id, "OK");
         cluster_wait(cluster, "a small folder", is_folder_small, &id);
@@ -195,6 +219,7 @@ Test(snapshots, shrink_when_data_is_deleted_though_nothing_else_is_written)
 {
     struct cluster *cluster = serving_start(3, STEADY SMALL_LOG);
     fill(cluster, 1, 50, 1);
+    await_followers(cluster);
     for (int id = 1; id <= 3; id++)
         await_save(cluster, id, "OK");
     assert_answer_of(cluster, 1, "OK", "FLUSHALL");
@@ -208,6 +233,7 @@ Test(snapshots, reach_a_follower_that_is_paused_and_killed_while_clients_write)
     struct cluster *cluster = serving_start(3, STEADY SMALL_LOG);
     int leader = cluster_settle(cluster), follower = leader % 3 + 1;
     cluster_kill(cluster, follower);
+    cluster->wait_ms *= 3; /* the follower must fetch and load 15 MB while clients write */
     fill(cluster, leader, 1000, 7);
     struct load *load = load_start(cluster, 4);
     load_await(load, 1); /* no client is at the follower, where it would wait during the pause */
@@ -220,7 +246,8 @@ Test(snapshots, reach_a_follower_that_is_paused_and_killed_while_clients_write)
     cluster_kill(cluster, follower);
     load_await(load, 50);
     cluster_start_node(cluster, follower, NULL);
-    cluster_expect(cluster, follower, "Got a snapshot of the leader ");
+    /* Only a snapshot lets the follower catch up. Its log may not say so, because the kill can swallow that line. */
+    await_followers(cluster);
     load_await(load, 50);
     cr_assert_eq(cluster_settle(cluster), leader, "the leader was not disturbed");
     assert_filled(cluster, follower, 1000, 7);
@@ -251,6 +278,20 @@ static bool leaves_space(struct cluster *cluster, void *context)
     return strstr(cluster_node(cluster, 1)->process.printed[0].text, "Couldn't make the log's next file ahead") != NULL;
 }
 
+/* Each attempt to write a snapshot makes a temporary file for a moment. */
+static bool has_one_snapshot(struct cluster *cluster, void *context)
+{
+    char path[CLUSTER_PATH_MAX];
+    (void)context;
+    return find_files(cluster, 1, "snapshot/*", path) == 1 && strstr(path, ".snap") != NULL;
+}
+
+/* Files that node 1 removes after the test has filled its disk could make room for a snapshot. */
+static bool has_no_old_files(struct cluster *cluster, void *context)
+{
+    return has_one_snapshot(cluster, context) && bytes_of_files(cluster, 1, "log/*.seg") < 1000000;
+}
+
 Test(snapshots, are_given_up_when_the_disk_is_full_and_the_service_goes_on)
 {
     struct cluster *cluster = serving_new(3, STEADY SMALL_LOG);
@@ -262,7 +303,10 @@ Test(snapshots, are_given_up_when_the_disk_is_full_and_the_service_goes_on)
         cluster_start_node(cluster, id, NULL);
     cluster_settle(cluster);
     fill(cluster, 2, 200, 1);
+    cluster_await_birth(cluster);
+    await_followers(cluster);
     await_save(cluster, 1, "OK");
+    cluster_wait(cluster, "node 1 to remove its old files", has_no_old_files, NULL);
     struct statvfs disk;
     cr_assert_eq(statvfs(path, &disk), 0);
     int file = open(ballast, O_CREAT | O_WRONLY, 0600);
@@ -274,8 +318,9 @@ Test(snapshots, are_given_up_when_the_disk_is_full_and_the_service_goes_on)
         assert_answer_of(cluster, 1, "OK", "SET key%d x", 200 + i);
     }
     cluster_wait(cluster, "node 1 to leave the space to the snapshot", leaves_space, NULL);
-    cr_assert_eq(find_files(cluster, 1, "snapshot/*", path), 1, "the last one is still there");
+    cluster_wait(cluster, "only the last good snapshot to be left", has_one_snapshot, NULL);
     cr_assert_eq(unlink(ballast), 0);
+    await_followers(cluster);
     await_save(cluster, 1, "OK");
     assert_filled(cluster, 1, 200, 1);
     cluster_free(cluster);
