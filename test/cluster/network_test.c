@@ -43,7 +43,9 @@ static void assert_large_value_whole(struct cluster *cluster, int id)
     for (int other = 1; other <= 3; other++) {
         redisContext *reader = serving_connect(cluster, other);
         reply = redisCommand(reader, "GET large");
-        cr_assert(reply != NULL && reply->type == REDIS_REPLY_STRING && reply->len == LARGE_BYTES);
+        cr_assert_not_null(reply, "node %d: %s", other, reader->errstr);
+        cr_assert(reply->type == REDIS_REPLY_STRING && reply->len == LARGE_BYTES, "node %d: %.200s", other,
+                  answer_text(reply));
         cr_assert_eq(memcmp(reply->str, value, LARGE_BYTES), 0);
         freeReplyObject(reply);
         redisFree(reader);
