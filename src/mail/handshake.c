@@ -14,9 +14,13 @@ enum verdict { VERDICT_GOOD, VERDICT_WRONG_HOST, VERDICT_WRONG_PROOF };
 
 static bool write_part(struct stream *stream, const uint8_t *bytes, size_t size, struct mailraft_error *err)
 {
-    size_t written;
-    return stream_write_some(stream, bytes, size, &written, err) &&
-           (written == size || error_raise(err, &NETWORK_ERROR, "the socket took only a part of our hello"));
+    for (size_t at = 0, written; at < size; at += written) {
+        if (!stream_write_some(stream, bytes + at, size - at, &written, err))
+            return false;
+        if (written == 0)
+            return error_raise(err, &NETWORK_ERROR, "the socket took only a part of our hello");
+    }
+    return true;
 }
 
 bool handshake_say(struct stream *stream, const struct hello *hello, struct mailraft_error *err)
