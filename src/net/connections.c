@@ -17,6 +17,7 @@
 #define READ_SMALL_BYTES (4 * 1024) /* one read of a stranger, or of a new request while input_bytes_max is exceeded */
 #define SEND_EARLY_BYTES (256 * 1024) /* as much output as this does not wait for the end of the round */
 #define FULL_BYTES_MIN   (256 * 1024) /* no connection is full with less output than this */
+#define TLS_BUFFERED_MAX 256          /* this many clients keep their buffers for TLS while they are idle */
 #define LEAVING_US       1000000      /* how long a client may take to close its end, after its last bytes */
 
 struct connection {
@@ -474,6 +475,8 @@ static bool decide(struct connection *connection)
         connection->tls = tls_socket_new(port, TLS_ACCEPTS_CLIENT, connection->socket, &err);
         if (connection->tls == NULL)
             throw_out(connection, &err);
+        else if (connection->set->count > TLS_BUFFERED_MAX)
+            tls_save_memory(connection->tls);
     } else if (port->required) {
         (void)send(connection->socket, NEEDS_TLS, sizeof NEEDS_TLS - 1, MSG_NOSIGNAL | MSG_DONTWAIT);
         discard_input(connection);

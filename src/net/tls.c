@@ -223,8 +223,6 @@ static void set_role(SSL *ssl, enum tls_role role, bool checks_clients)
         SSL_set_verify(ssl, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
     if (role == TLS_ACCEPTS_PEER) /* a certificate that was made only for a client must not open this port */
         SSL_set_purpose(ssl, X509_PURPOSE_SSL_SERVER);
-    if (role == TLS_ACCEPTS_CLIENT) /* saves 33 KiB for each idle client */
-        SSL_set_mode(ssl, SSL_MODE_RELEASE_BUFFERS);
 }
 
 struct tls_socket *tls_socket_new(const struct tls_port *port, enum tls_role role, int fd, struct mailraft_error *err)
@@ -251,6 +249,11 @@ void tls_socket_free(struct tls_socket *socket)
     if (socket != NULL)
         SSL_free(socket->ssl);
     memory_free(socket);
+}
+
+void tls_save_memory(struct tls_socket *socket)
+{
+    SSL_set_mode(socket->ssl, SSL_MODE_RELEASE_BUFFERS);
 }
 
 static SSL *begin_call(struct tls_socket *socket)
