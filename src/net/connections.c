@@ -497,7 +497,7 @@ static ssize_t receive(struct connection *connection, uint8_t *bytes, size_t roo
     }
     struct mailraft_error err;
     size_t got;
-    enum tls_result result = tls_read(connection->tls, bytes, room, &got, &err);
+    enum tls_result result = tls_read(connection->tls, bytes, room, MSG_DONTWAIT, &got, &err);
     set_midway(connection, result == TLS_WAITS && tls_is_midway(connection->tls));
     if (connection->set->midway_count > CONNECTIONS_MIDWAY_MAX)
         throw_out_stranger(TAILQ_FIRST(&connection->set->midway));

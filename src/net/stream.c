@@ -180,7 +180,7 @@ struct stream *stream_connect(const struct endpoint *to, int64_t deadline_us, co
 
 static bool await_bytes(struct stream *stream, int64_t deadline_us, const struct bell *stop, struct mailraft_error *err)
 {
-    if (stream->tls == NULL && deadline_us == CLOCK_NEVER && stop == NULL)
+    if (deadline_us == CLOCK_NEVER && stop == NULL)
         return true; /* recv(2) waits as long */
     if (stream->tls != NULL && tls_has_pending(stream->tls))
         return true;
@@ -227,12 +227,12 @@ const struct tls_socket *stream_tls(const struct stream *stream)
     return stream->tls;
 }
 
-/* Reads what has come, perhaps nothing. flags: for recv(2). TLS never waits. */
+/* Reads what has come, perhaps nothing. flags: for recv(2). */
 static bool read_some(struct stream *stream, void *bytes, size_t size, int flags, size_t *got,
                       struct mailraft_error *err)
 {
     if (stream->tls != NULL) {
-        enum tls_result result = tls_read(stream->tls, bytes, size, got, err);
+        enum tls_result result = tls_read(stream->tls, bytes, size, flags, got, err);
         return result == TLS_DONE || result == TLS_WAITS;
     }
     ssize_t received = recv(stream->fd, bytes, size, flags);
@@ -245,9 +245,10 @@ static bool read_some(struct stream *stream, void *bytes, size_t size, int flags
 bool stream_read_full(struct stream *stream, void *bytes, size_t size, int64_t deadline_us, const struct bell *stop,
                       struct mailraft_error *err)
 {
+    int flags = deadline_us == CLOCK_NEVER && stop == NULL ? 0 : MSG_DONTWAIT;
     for (size_t at = 0, got; at < size; at += got)
         if (!await_bytes(stream, deadline_us, stop, err) ||
-            !read_some(stream, (uint8_t *)bytes + at, size - at, 0, &got, err))
+            !read_some(stream, (uint8_t *)bytes + at, size - at, flags, &got, err))
             return false;
     return true;
 }

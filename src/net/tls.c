@@ -32,6 +32,7 @@ struct tls_socket {
     SSL *ssl;
     int fd;
     int reads;    /* during the present call of OpenSSL */
+    int flags;    /* for recv(2), during that call */
     int os_errno; /* of the system call that has failed; 0: none */
     bool ended;   /* recv(2) has found the end */
     bool starved; /* the last call waited for bytes */
@@ -45,13 +46,13 @@ static const char *reason(void)
     return text != NULL ? text : "unknown error";
 }
 
-/* ---- OpenSSL's access to sockets: it never waits, and raises no SIGPIPE ---- */
+/* ---- OpenSSL's access to sockets, which raises no SIGPIPE ---- */
 
 static int outcome(BIO *bio, ssize_t size, int direction)
 {
     struct tls_socket *socket = BIO_get_data(bio);
     BIO_clear_retry_flags(bio);
-    if (size < 0 && errno == EAGAIN)
+    if (size < 0 && (errno == EAGAIN || errno == EINTR))
         BIO_set_flags(bio, direction | BIO_FLAGS_SHOULD_RETRY);
     else if (size < 0)
         socket->os_errno = errno;
@@ -68,7 +69,7 @@ static int receive_some(BIO *bio, char *bytes, int size)
 {
     struct tls_socket *socket = BIO_get_data(bio);
     errno = EAGAIN;
-    ssize_t got = socket->reads++ < READS_MAX ? recv(socket->fd, bytes, (size_t)size, MSG_DONTWAIT) : -1;
+    ssize_t got = socket->reads++ < READS_MAX ? recv(socket->fd, bytes, (size_t)size, socket->flags) : -1;
     socket->ended = got == 0;
     return outcome(bio, got, BIO_FLAGS_READ);
 }
@@ -261,6 +262,7 @@ static SSL *begin_call(struct tls_socket *socket)
     if (ERR_peek_error() != 0) /* SSL_get_error() would report it */
         ERR_clear_error();
     socket->reads = 0;
+    socket->flags = MSG_DONTWAIT;
     return socket->ssl;
 }
 
@@ -312,10 +314,13 @@ bool tls_is_midway(const struct tls_socket *socket)
     return state == TLS_ST_BEFORE || state == TLS_ST_SR_CLNT_HELLO || state == TLS_ST_SR_CERT;
 }
 
-enum tls_result tls_read(struct tls_socket *socket, void *bytes, size_t size, size_t *got, struct mailraft_error *err)
+enum tls_result tls_read(struct tls_socket *socket, void *bytes, size_t size, int flags, size_t *got,
+                         struct mailraft_error *err)
 {
+    SSL *ssl = begin_call(socket);
+    socket->flags = flags;
     *got = 0;
-    return judge(socket, SSL_read_ex(begin_call(socket), bytes, size, got), err);
+    return judge(socket, SSL_read_ex(ssl, bytes, size, got), err);
 }
 
 bool tls_has_pending(const struct tls_socket *socket)

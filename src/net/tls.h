@@ -1,4 +1,4 @@
-/* tls.h - TLS 1.2 and 1.3 on sockets that do not block, with OpenSSL.
+/* tls.h - TLS 1.2 and 1.3 on sockets, with OpenSSL.
  *
  * `struct tls` holds this node's certificate and the authorities that it trusts. A `struct tls_socket` is one
  * connection. There is no renegotiation. No session is resumed, so each handshake checks certificates anew.
@@ -66,8 +66,10 @@ bool tls_is_established(const struct tls_socket *socket);
  * the client announces, so a few bytes can take 150 KiB. */
 bool tls_is_midway(const struct tls_socket *socket);
 
-/* Reads at least one byte, and at most `size`. Goes on with the handshake first. */
-enum tls_result tls_read(struct tls_socket *socket, void *bytes, size_t size, size_t *got, struct mailraft_error *err);
+/* Reads at least one byte, and at most `size`. Goes on with the handshake first.
+ * flags: for recv(2). Without MSG_DONTWAIT the call may wait, unlike all others here. */
+enum tls_result tls_read(struct tls_socket *socket, void *bytes, size_t size, int flags, size_t *got,
+                         struct mailraft_error *err);
 
 /* Returns whether tls_read() may have more to give, although poll(2) would not report the socket. */
 bool tls_has_pending(const struct tls_socket *socket);

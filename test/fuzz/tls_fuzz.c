@@ -123,7 +123,7 @@ static void end_read(struct end *end, const struct end *other)
 
     if (end->is_over)
         return;
-    while ((result = tls_read(end->socket, bytes, sizeof bytes, &got, &err)) == TLS_DONE) {
+    while ((result = tls_read(end->socket, bytes, sizeof bytes, MSG_DONTWAIT, &got, &err)) == TLS_DONE) {
         assert(got > 0 && end->read + got <= other->offered);
         assert(memcmp(bytes, text + end->read % PERIOD, got) == 0);
         end->read += got;

@@ -603,7 +603,7 @@ Test(outbox, a_frame_that_tls_has_encrypted_is_not_dropped)
     for (size_t left = sent + outbox_waiting_bytes(outbox), got = 0; left > 0; left -= got) {
         uint8_t record[16384];
         flush_outbox();
-        cr_assert_leq(tls_read(peer, record, sizeof record, &got, &err), TLS_WAITS, "%s", err.message);
+        cr_assert_leq(tls_read(peer, record, sizeof record, MSG_DONTWAIT, &got, &err), TLS_WAITS, "%s", err.message);
     }
     batch_free(early);
     batch_free(late);
