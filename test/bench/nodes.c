@@ -29,7 +29,7 @@ static volatile sig_atomic_t interrupted;
 
 static void leave(void)
 {
-    if (left_at_exit != NULL)
+    while (left_at_exit != NULL)
         nodes_close(left_at_exit);
 }
 
@@ -41,6 +41,7 @@ static void on_signal(int signal)
 static void prepare_end(struct nodes *nodes)
 {
     static bool prepared;
+    nodes->opened_before = left_at_exit;
     left_at_exit = nodes;
     if (prepared)
         return;
@@ -103,7 +104,7 @@ void nodes_open(struct nodes *nodes, const struct workplace *workplace, const st
 
 void nodes_close(struct nodes *nodes)
 {
-    left_at_exit = NULL;
+    left_at_exit = nodes->opened_before;
     for (int i = 0; i < nodes->count; i++) {
         if (nodes->list[i].pid != 0) {
             nodes_kill(nodes, i + 1);

@@ -52,6 +52,7 @@ struct bench_node {
 };
 
 struct nodes {
+    struct nodes *opened_before; /* must be closed after these; NULL: none */
     int count;
     const char *program; /* path of mailraftd; may be changed before the first start */
     char folder[PATH_MAX / 4];

@@ -35,7 +35,7 @@ void redis_start(struct redis *redis, const struct workplace *workplace)
 {
     *redis = (struct redis){0};
     port_hold(&redis->port);
-    snprintf(redis->folder, sizeof redis->folder, "%s/redis", workplace->folder);
+    snprintf(redis->folder, sizeof redis->folder, "%s/redis-%d", workplace->folder, redis->port.number);
     folder_make(redis->folder);
     start(redis, "yes");
 }

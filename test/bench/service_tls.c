@@ -13,12 +13,13 @@
 
 #define NODES      3
 #define WARM_UP_US 300000
-#define TURN_US    1000000
+#define TURN_US    200000
+#define TURNS      10 /* of each side in one run */
 #define WITH_TLS                                                                                                       \
     ", \"tls\": {\"cert_file\": \"../node{id}.crt\", \"key_file\": \"../node{id}.key\", \"ca_file\": \"../ca.crt\"}"
 
 struct pairs {
-    struct figures plain, tls, ratio; /* one sample for each run */
+    struct figures plain, tls, ratio; /* one sample for each pair of turns */
 };
 
 static void make_certificates(const struct workplace *workplace)
@@ -33,57 +34,64 @@ static void make_certificates(const struct workplace *workplace)
 }
 
 /* Returns requests per second. */
-static double take_turn(int port, bool tls)
+static double take_turn(struct crowd *crowd, int64_t duration_us)
 {
-    struct figures warm_up_ms = {0}, ms = {0};
-    struct crowd crowd;
-    crowd_open(&crowd, CROWD_MAX, LOAD_KEYS, &port, 1);
-    if (tls)
-        crowd_begin_tls(&crowd);
-    crowd_write_for(&crowd, &warm_up_ms, WARM_UP_US);
-    double per_second = crowd_write_for(&crowd, &ms, TURN_US);
-    if (crowd.errors > 0)
-        bench_die("TLS: %d answers were wrong", crowd.errors);
-    crowd_close(&crowd);
-    figures_fini(&warm_up_ms);
+    struct figures ms = {0};
+    double per_second = crowd_write_for(crowd, &ms, duration_us);
+    if (crowd->errors > 0)
+        bench_die("TLS: %d answers were wrong", crowd->errors);
     figures_fini(&ms);
     return per_second;
 }
 
+/* Loads a plain port and one with TLS in short turns, because the machine's speed changes within seconds. TLS comes
+ * first in every other pair, so that the order favours neither side. */
+static void compare(struct pairs *pairs, const int ports[2])
+{
+    struct crowd crowds[2];
+    for (int tls = 0; tls < 2; tls++) {
+        crowd_open(&crowds[tls], CROWD_MAX, LOAD_KEYS, &ports[tls], 1);
+        if (tls)
+            crowd_begin_tls(&crowds[tls]);
+        take_turn(&crowds[tls], WARM_UP_US);
+    }
+    for (int turn = 0; turn < TURNS; turn++) {
+        double per_second[2];
+        per_second[turn % 2] = take_turn(&crowds[turn % 2], TURN_US);
+        per_second[1 - turn % 2] = take_turn(&crowds[1 - turn % 2], TURN_US);
+        figures_add(&pairs->plain, per_second[0]);
+        figures_add(&pairs->tls, per_second[1]);
+        figures_add(&pairs->ratio, per_second[1] / per_second[0]);
+    }
+    crowd_close(&crowds[0]);
+    crowd_close(&crowds[1]);
+}
+
 /* The timeouts are longer than by default, because an election would spoil a turn. */
-static double load_ours(bool tls, const struct workplace *workplace)
+static void compare_ours(struct pairs *pairs, const struct workplace *workplace)
 {
-    const struct settings settings = {"tls", 500, 700, 50, true, true, tls ? WITH_TLS : NULL};
-    struct nodes nodes;
-    nodes_open(&nodes, workplace, &settings, NODES);
-    nodes_start_all(&nodes);
-    double per_second = take_turn(nodes.list[nodes_settle(&nodes) - 1].client_port.number, tls);
-    nodes_close(&nodes);
-    return per_second;
+    struct nodes nodes[2];
+    int ports[2];
+    for (int tls = 0; tls < 2; tls++) {
+        const struct settings settings = {tls ? "tls" : "plain", 500, 700, 50, true, true, tls ? WITH_TLS : NULL};
+        nodes_open(&nodes[tls], workplace, &settings, NODES);
+        nodes_start_all(&nodes[tls]);
+        ports[tls] = nodes[tls].list[nodes_settle(&nodes[tls]) - 1].client_port.number;
+    }
+    compare(pairs, ports);
+    nodes_close(&nodes[1]);
+    nodes_close(&nodes[0]);
 }
 
-static double load_theirs(bool tls, const struct workplace *workplace)
+static void compare_theirs(struct pairs *pairs, const struct workplace *workplace)
 {
-    struct redis redis;
-    redis_start(&redis, workplace);
-    if (tls)
-        redis_switch_to_tls(&redis, "../node1.crt", "../node1.key");
-    double per_second = take_turn(redis.port.number, tls);
-    redis_stop(&redis);
-    return per_second;
-}
-
-/* TLS comes first in every other run, so that the order favours neither side. */
-static void run_pair(struct pairs *pairs, double (*load)(bool, const struct workplace *),
-                     const struct workplace *workplace)
-{
-    bool tls_first = pairs->ratio.count % 2 == 1;
-    double per_second[2];
-    per_second[tls_first] = load(tls_first, workplace);
-    per_second[!tls_first] = load(!tls_first, workplace);
-    figures_add(&pairs->plain, per_second[false]);
-    figures_add(&pairs->tls, per_second[true]);
-    figures_add(&pairs->ratio, per_second[true] / per_second[false]);
+    struct redis redis[2];
+    redis_start(&redis[0], workplace);
+    redis_start(&redis[1], workplace);
+    redis_switch_to_tls(&redis[1], "../node1.crt", "../node1.key");
+    compare(pairs, (int[]){redis[0].port.number, redis[1].port.number});
+    redis_stop(&redis[0]);
+    redis_stop(&redis[1]);
 }
 
 static void print_pairs(const char *name, struct pairs *pairs)
@@ -94,22 +102,22 @@ static void print_pairs(const char *name, struct pairs *pairs)
 
 void service_tls_report(bool quick, const struct workplace *workplace)
 {
-    int runs = quick ? 1 : 21, failovers = quick ? 5 : 40;
+    int runs = quick ? 1 : 12, failovers = quick ? 5 : 40;
     struct pairs ours = {0}, redis = {0};
     make_certificates(workplace);
     for (int run = 1; run <= runs; run++) {
         fprintf(stderr, "bench: TLS: run %d of %d\n", run, runs);
-        run_pair(&ours, load_ours, workplace);
-        run_pair(&redis, load_theirs, workplace);
+        compare_ours(&ours, workplace);
+        compare_theirs(&redis, workplace);
     }
     double plain_ms = service_failover_median_ms(failovers, NULL, workplace);
     double tls_ms = service_failover_median_ms(failovers, WITH_TLS, workplace);
     bench_say("\n### TLS\n\n"
               "%d clients write to the leader of three nodes, or to a redis-server that syncs before it answers. With "
               "TLS, the nodes use it on both ports. The clients encrypt on the same machine, and their handshakes are "
-              "not timed. The figures are medians of %d pairs of runs, and of %d failovers. During a failover, one "
+              "not timed. The figures are medians of %d pairs of turns, and of %d failovers. During a failover, one "
               "client is connected to a node that survives.\n",
-              CROWD_MAX, runs, failovers);
+              CROWD_MAX, runs * TURNS, failovers);
     printf("| | plain | TLS | TLS / plain |\n|---|---|---|---|\n");
     print_pairs("mailraft", &ours);
     print_pairs("redis-server", &redis);
