@@ -121,7 +121,9 @@ Test(upgrade, finds_a_node_that_applies_a_write_wrongly_and_the_node_heals_itsel
     cr_assert_null(redisCommand(client, "GET wrong"), "its clients are disconnected");
     redisFree(client);
     client = serving_connect(cluster, id);
-    cr_assert_null(redisCommand(client, "GET wrong"), "and so are new ones");
+    redisReply *reply = redisCommand(client, "GET wrong");
+    cr_assert(reply == NULL || strcmp(answer_text(reply), "\"right\"") == 0, "and so are new ones, until it has healed");
+    freeReplyObject(reply);
     redisFree(client);
 
     cluster_expect(cluster, id, "Got a snapshot of the leader ");
