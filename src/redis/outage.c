@@ -6,6 +6,12 @@
 #include "redis/queue.h"
 #include "store/reply.h"
 
+static void log_begin(const struct sessions *sessions)
+{
+    log_put(sessions->log, sessions->count > 0 ? LOG_WARN : LOG_INFO,
+            "No leader answers: clients must find another node clients=%zu", sessions->count);
+}
+
 static void end(struct sessions *sessions)
 {
     struct outage *outage = &sessions->outage;
@@ -18,6 +24,8 @@ void outage_take_status(struct sessions *sessions, const struct status *status)
 {
     if (sessions->status.open && !status->open)
         sessions->outage.answered_us = status->answered_us;
+    if (sessions->outage.lasts && sessions->status.view == 0)
+        log_begin(sessions);
     if (sessions->outage.lasts && status->open)
         end(sessions);
 }
@@ -38,8 +46,8 @@ static void begin(struct sessions *sessions, int64_t now_us)
     struct outage *outage = &sessions->outage;
     *outage =
         (struct outage){.lasts = true, .answered_us = outage->answered_us, .began_us = now_us, .checked_us = now_us};
-    log_put(sessions->log, sessions->count > 0 ? LOG_WARN : LOG_INFO,
-            "No leader answers: clients must find another node clients=%zu", sessions->count);
+    if (sessions->status.view != 0) /* before the first status, the line would show a wrong term */
+        log_begin(sessions);
 }
 
 /* Disconnects the clients that have been connected for client_timeout_us. They are the first in the list, because it is

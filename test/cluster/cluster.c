@@ -218,8 +218,6 @@ static void note_candidate_gave_up(struct cluster_node *node, const char *line)
 static void note_line(struct cluster *cluster, struct cluster_node *node, const char *line)
 {
     uint64_t term = line_number(line, "term");
-    if (term == 0 && strstr(line, "No leader answers") != NULL)
-        return; /* a node that starts slowly logs this before it has read its term */
     cr_assert(term >= node->term, "the term of node %d went back: %s", node->id, line);
     node->term = term;
     const char *leader = after_event(line, EVENT_FOLLOWING_LEADER);

@@ -71,6 +71,16 @@ Test(outage, ends_when_there_is_a_route_to_a_leader)
     cr_assert_eq(desk_count_lines("No leader answers"), 2);
 }
 
+Test(outage, is_not_logged_before_the_node_knows_its_term)
+{
+    desk_sessions()->status = (struct status){.leader_id = NO_ONE};
+    desk_pass(3 * SECOND);
+    cr_assert_str_eq(ask(client_open(), "PING\r\n"), DOWN);
+    desk_status(1, false);
+    cr_assert_eq(desk_count_lines("must find another node clients=0"), 0);
+    cr_assert_eq(desk_count_lines("must find another node clients=1"), 1);
+}
+
 Test(outage, is_logged_with_the_number_of_closed_clients)
 {
     client_open();
