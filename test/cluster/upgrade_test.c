@@ -2,6 +2,8 @@
  * applies a certain write wrongly (MAILRAFTD_WRONG). */
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/feature.h"
 #include "cluster/load.h"
@@ -116,16 +118,19 @@ Test(upgrade, finds_a_node_that_applies_a_write_wrongly_and_the_node_heals_itsel
     cluster_start_node(cluster, id, NULL);
     cluster_settle(cluster);
     redisContext *client = serving_connect(cluster, id);
+    char name[64], obstacle[CLUSTER_PATH_MAX]; /* while this folder is in the way, the node cannot heal */
+    snprintf(name, sizeof name, "data%d/snapshot/receiving.tmp", id);
+    cluster_path(cluster, name, obstacle);
+    cr_assert_eq(mkdir(obstacle, 0700), 0);
     assert_answer(client, "OK", "SET wrong right");
     cluster_wait(cluster, "the digest to differ", has_found_it, &id);
     cr_assert_null(redisCommand(client, "GET wrong"), "its clients are disconnected");
     redisFree(client);
     client = serving_connect(cluster, id);
-    redisReply *reply = redisCommand(client, "GET wrong");
-    cr_assert(reply == NULL || strcmp(answer_text(reply), "\"right\"") == 0, "and so are new ones, until it has healed");
-    freeReplyObject(reply);
+    cr_assert_null(redisCommand(client, "GET wrong"), "and so are new ones");
     redisFree(client);
 
+    cr_assert_eq(rmdir(obstacle), 0);
     cluster_expect(cluster, id, "Got a snapshot of the leader ");
     cluster_wait(cluster, "the right data", serves_again, &id);
     assert_answer_of(cluster, id, "\"right\"", "GET wrong");
