@@ -17,7 +17,7 @@ int64_t clock_wall_us(void); /* the wall clock, in microseconds since 1970 */
 /* Finds how much processor time the process has used so far: in its own code, and in the kernel. */
 void clock_cpu_us(int64_t *user_us, int64_t *system_us);
 
-/* What has kept the calling thread from running so far. */
+/* The delays that have kept the calling thread from running so far. */
 struct holdups {
     int64_t waited_us; /* how long it was ready, but had no processor; 0: the kernel does not say */
     uint64_t pauses;   /* grows if the process was continued since the last call. All threads must block SIGCONT */

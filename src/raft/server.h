@@ -194,7 +194,7 @@ struct trials {
     struct letter_list held;    /* these other commands, and the queries behind them */
 };
 
-/* What we have observed since the last known leader began (evidence.h). */
+/* This node's observations since the last known leader began (evidence.h). */
 struct evidence {
     raft_term term; /* of that leader; 0: we have known none */
     raft_id leader_id;
