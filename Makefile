@@ -27,7 +27,7 @@ CPPFLAGS += -Isrc -Iinclude -I$(B)/generated -DMAILRAFT_VERSION='"$(VERSION)"'
 LDFLAGS  += -pthread $(if $(SANITIZE),-fsanitize=$(SANITIZE))
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
-SIM_LIBS := -lxxhash -lsodium -lJudy -llua5.1-cjson -llua5.1 -lmd -lm
+SIM_LIBS := -lxxhash -lsodium -lJudy -llua5.1-cjson -llua5.1-bitop -llua5.1 -lmd -lm
 LIBS     := -ljson-c -lprotobuf-c -lssl -lcrypto -lhttp_parser -lsystemd $(SIM_LIBS)
 
 objects   = $(patsubst %.c,$(B)/%.o,$(1))
@@ -60,7 +60,7 @@ TESTS    := $(B)/unit $(B)/unit_sim $(B)/scenarios $(B)/cluster $(B)/counterd $(
 # Debian packages for building and running, and the larger sets for tests, fuzzing, packaging and benchmarks.
 RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev libjson-c-dev libprotobuf-c-dev \
                  protobuf-c-compiler libxxhash-dev libsodium-dev libjudy-dev liblua5.1-0-dev lua-cjson-dev libmd-dev \
-                 libssl-dev libhttp-parser-dev libsystemd-dev util-linux
+                 lua-bitop-dev libssl-dev libhttp-parser-dev libsystemd-dev util-linux
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm \
                   python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-14-dev openssl

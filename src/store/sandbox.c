@@ -1,6 +1,7 @@
 #include "store/sandbox.h"
 
 #include <limits.h>
+#include <lua5.1/lua-bitop.h>
 #include <lua5.1/lua-cjson.h>
 #include <lua5.1/lualib.h>
 #include <math.h>
@@ -8,6 +9,7 @@
 #include <xxhash.h>
 
 #include "store/conversion.h"
+#include "store/packing.h"
 #include "store/pattern.h"
 
 #define READ_ONLY      "Attempt to modify a readonly table"
@@ -133,6 +135,19 @@ static int guard_unpack(lua_State *lua)
 static int guard_many_arguments(lua_State *lua)
 {
     cage_admit_arguments(lua);
+    return call_original(lua);
+}
+
+/* Replaces a width of -2^31, because bit.tohex would write outside its buffer (CVE-2024-31449). */
+static int guard_tohex(lua_State *lua)
+{
+    double shifted = lua_tonumber(lua, 2) + 0x1.8p52; /* the library takes the lowest 32 bits of this sum */
+    uint64_t bits;
+    memcpy(&bits, &shifted, sizeof bits);
+    if ((int32_t)bits == INT32_MIN) {
+        lua_pushinteger(lua, -8);
+        lua_replace(lua, 2);
+    }
     return call_original(lua);
 }
 
@@ -276,6 +291,10 @@ static const struct replacement {
     {"_G", "setmetatable", guard_raw_write},
     {"_G", "tostring", guard_tostring},
     {"_G", "unpack", guard_unpack},
+    {"bit", "band", guard_many_arguments},
+    {"bit", "bor", guard_many_arguments},
+    {"bit", "bxor", guard_many_arguments},
+    {"bit", "tohex", guard_tohex},
     {"cjson", "decode", guard_decode},
     {"cjson", "encode", guard_encode},
     {"coroutine", "create", guard_coroutine},
@@ -341,7 +360,8 @@ static int open_cjson(lua_State *lua)
 
 static void open_libraries(lua_State *lua)
 {
-    static const lua_CFunction OPENERS[] = {luaopen_base, luaopen_string, luaopen_table, luaopen_math, open_cjson};
+    static const lua_CFunction OPENERS[] = {luaopen_base, luaopen_string, luaopen_table, luaopen_math,
+                                            open_cjson,   luaopen_bit,    packing_open};
     for (size_t i = 0; i < sizeof OPENERS / sizeof *OPENERS; i++) {
         lua_pushcfunction(lua, OPENERS[i]);
         lua_pushnil(lua);
@@ -349,8 +369,9 @@ static void open_libraries(lua_State *lua)
         lua_pop(lua, 1);
     }
     keep_only(lua, "_G",
-              " _G _VERSION assert cjson coroutine error getmetatable ipairs loadstring math next pairs pcall rawequal"
-              " rawget rawset redis select setmetatable string table tonumber tostring type unpack xpcall ");
+              " _G _VERSION assert bit cjson cmsgpack coroutine error getmetatable ipairs loadstring math next"
+              " pairs pcall rawequal rawget rawset redis select setmetatable string struct table tonumber tostring"
+              " type unpack xpcall ");
     keep_only(lua, "cjson", " _NAME _VERSION decode encode null ");
     keep_only(lua, "string", " byte char find format gfind gmatch gsub len lower match rep reverse sub upper ");
 }

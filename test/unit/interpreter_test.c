@@ -1,4 +1,4 @@
-/* Tests the interpreter with its cage, sandbox, patterns and conversions. The host has no data. */
+/* Tests the interpreter with its cage, sandbox, patterns, packing and conversions. The host has no data. */
 #include "store/interpreter.h"
 
 #include <stdio.h>
@@ -135,7 +135,16 @@ static const char *const AS_IN_REDIS[] = {
     "return {loadstring('return 1')(), select(2, loadstring('(')), select(2, loadstring('\\27Lua', 'x'))}",
     "local f = coroutine.wrap(function(a) return coroutine.yield(a + 1) end) return {f(1), f(5)}",
     "return cjson.encode(cjson.decode('[1.5, null, {\"a\": \"/\\\\u00e4\"}, [], true, 1e20]'))",
+    "return {bit.band(7, '12', -1), bit.bor(1, 2^32 + 2), bit.bxor(5, 1), bit.rol(-2, 33), bit.tohex(255, -3)}",
+    "local t = {} t[1] = t return cjson.encode(cmsgpack.pack(t, {a = t}, type, nil, {[1.5] = 1, [2] = 2}))",
+    "local t = {} for i = 1, 2^16 do t[i] = i end return redis.sha1hex(cmsgpack.pack(t, ('a'):rep(2^16)))",
+    "return cmsgpack.unpack('\\223\\0\\0\\0\\1\\1\\221\\0\\0\\0\\1\\219\\0\\0\\0\\1a')",
+    "return {struct.unpack('bc0s', '\\2abc\\0')}",
     /* clang-format off */
+    "bit.band()", "bit.tohex(1, {})", "bit.bor = 1", "cmsgpack.pack()", "cmsgpack.unpack()", "cmsgpack.pack = 1",
+    "cmsgpack.unpack_limit('')", "cmsgpack.unpack(('a'):rep(9000))", "struct.pack('z')", "struct.pack('i')",
+    "struct.size('i33')", "struct.size('!3')", "struct.size('!0')", "struct.size('c2147483648')", "struct.size = 1",
+    "struct.unpack('bc0', '\\255')", "struct.unpack('b', 'a', -1)", "struct.unpack(('i0'):rep(9000), '')",
     "x = 1", "return x", "return _G[{}]", "redis = 1", "KEYS = 1", "math.x = 1", "redis.call = 1", "cjson.encode = 1",
     "rawset(_G, 1, 1)", "table.insert(string, 1)", "setmetatable(_G, {})", "getmetatable('').__index = 1",
     "getmetatable('').__index.len = 1", "select(2, pairs(table)).x = 1", "rawget(_G, 'math').x = 1",
@@ -163,9 +172,24 @@ Test(interpreter, replies_and_errors_are_those_of_redis)
     real_redis_stop(&redis);
 }
 
-static const char DRAW_PATTERNS[] =
+static const char DRAW[] =
     "local function draw(n) seed = seed * 16807 % 2147483647 return seed % n + 1 end "
-    "local function join(parts, n) local s = '' for i = 2, draw(n) do s = s .. parts[draw(#parts)] end return s end "
+    "local function join(parts, n) local s = '' for i = 2, draw(n) do s = s .. parts[draw(#parts)] end return s end ";
+
+static void compare_drawn(const char *source, int seeds)
+{
+    struct real_redis redis;
+    real_redis_start(&redis);
+    for (int seed = 1; seed <= seeds; seed++) {
+        char body[1900];
+        snprintf(body, sizeof body, "local seed = %d %s%s", seed, DRAW, source);
+        compare(&redis, body);
+        cr_assert_eq(end, SCRIPT_RETURNED, "%s", (const char *)out.bytes);
+    }
+    real_redis_stop(&redis);
+}
+
+static const char DRAW_PATTERNS[] =
     "local function all(s, p) local t = {} for a, b in s:gmatch(p) do t[#t + 1] = {a, b} end return t end "
     "local lines = {} "
     "for i = 1, 500 do "
@@ -181,15 +205,44 @@ static const char DRAW_PATTERNS[] =
 
 Test(interpreter, drawn_patterns_match_as_in_redis)
 {
-    struct real_redis redis;
-    real_redis_start(&redis);
-    for (int seed = 1; seed <= CHECK_MANY(30); seed++) {
-        char body[sizeof DRAW_PATTERNS + 32];
-        snprintf(body, sizeof body, "local seed = %d %s", seed, DRAW_PATTERNS);
-        compare(&redis, body);
-        cr_assert_eq(end, SCRIPT_RETURNED);
-    }
-    real_redis_stop(&redis);
+    compare_drawn(DRAW_PATTERNS, CHECK_MANY(30));
+}
+
+/* show() leaves out keys that are tables, because their order depends on addresses. */
+static const char DRAW_PACKING[] =
+    "local function number() return (2^draw(62) + ({-1, 0, 1, 0.5, 0.1})[draw(5)]) * (draw(2) * 2 - 3) end "
+    "local function value(depth) "
+    "  local t, keys = {}, draw(2) "
+    "  for i = 2, depth > 0 and draw(20) or 0 do t[keys == 1 and i - 1 or draw(60)] = value(depth - 1) end "
+    "  return ({t, t, number(), number(), ('a'):rep(2^draw(8) - draw(2) + 1), keys == 1, 1/0, 2^70})[draw(8)] "
+    "end "
+    "local function show(v) "
+    "  if type(v) ~= 'table' then return type(v) == 'number' and ('%.17g'):format(v) or cjson.encode(v) end "
+    "  local t = {} "
+    "  for k, x in pairs(v) do if type(k) ~= 'table' then t[#t + 1] = show(k) .. '=' .. show(x) end end "
+    "  table.sort(t) return '{' .. table.concat(t, ' ') .. '}' "
+    "end "
+    "local lines, m = {}, cmsgpack "
+    "for i = 1, 100 do "
+    "  local s, junk = m.pack(value(1), value(1)), string.char(191 + draw(32)) "
+    "  for j = 2, draw(30) do junk = junk .. string.char(draw(4) == 1 and 0 or draw(255)) end "
+    "  local f = join({'b', 'B', 'h', 'H', 'i', 'I', 'i3', 'I7', 'I12', 'l', 'L', 'T', 'f', 'd', 'x', 'c', 'c5', "
+    "    'Bc0', 's', ' ', '<', '>', '>', '!', '!', '!2'}, 7) "
+    "  lines[i] = show({s, {m.unpack(s)}, junk, {pcall(m.unpack_one, junk)}, "
+    "    {pcall(m.unpack_limit, junk, draw(5) - 2, draw(5) - 2)}, f, {pcall(struct.size, f)}, "
+    "    {pcall(struct.pack, f, number(), number(), number(), number())}, "
+    "    {pcall(struct.unpack, f, junk, draw(9) - 1)}}) "
+    "end "
+    "return lines";
+
+Test(interpreter, drawn_values_are_packed_and_unpacked_as_in_redis)
+{
+    compare_drawn(DRAW_PACKING, CHECK_MANY(30));
+}
+
+Test(interpreter, tohex_takes_the_lowest_width)
+{
+    assert_reply("return {ok = bit.tohex(10, -2^31) .. bit.tohex(11, '2147483647.7')}", "+0000000A0000000B\r\n");
 }
 
 Test(interpreter, every_type_of_reply_passes_through_a_script)
@@ -261,6 +314,9 @@ Test(interpreter, every_script_can_be_stopped)
         {"local s = '[' .. ('[],'):rep(2e5)", "cjson.decode(s)"},
         {SHARED_TABLE, "cjson.encode(t)"},
         {SHARED_TABLE, "return t"},
+        {SHARED_TABLE, "cmsgpack.pack(t)"},
+        {"local s = '\\222\\16\\0' .. ('a'):rep(2^13)", "cmsgpack.unpack(s)"},
+        {"local s = (' '):rep(1e4)", "struct.size(s)"},
     };
     for (size_t i = 0; i < COUNT(SLOW); i++) {
         char body[256];
@@ -283,6 +339,9 @@ Test(interpreter, a_script_that_exceeds_a_bound_fails)
         {"local s, t = ('1'):rep(1e5), {} for i = 1, 7000 do t[i] = s end redis.call(unpack(t))", "memory"},
         {"cjson.decode('[' .. ('[],'):rep(2e5))", "memory"},
         {SHARED_TABLE "cjson.encode(t)", "memory"},
+        {"local t = {('a'):rep(1e5)} t[2], t[3] = t, t cmsgpack.pack(t)", "memory"},
+        {"cmsgpack.unpack(('\\145'):rep(1e5))", ""},
+        {"cmsgpack.unpack('\\221\\255\\255\\255\\255')", "Missing bytes"},
         {SHARED_TABLE "return t", "too large"},
         {"local t = {} t[1] = t return t", "stack limit"},
         {"local t = {} t.map = t return t", "stack limit"},
