@@ -6,6 +6,7 @@
 #include <sys/queue.h>
 
 #include "base/memory.h"
+#include "store/ticker.h"
 
 #define STACK_BYTES_MAX   (144 * 1024) /* of a thread's 256 KiB. The rest is for commands and unchecked recursion */
 #define STEPS_PER_LOOK    16384        /* a look is a call of must_stop() */
@@ -13,6 +14,10 @@
 #define STRIDE_BYTES      (8 * 1024 * 1024) /* how much memory these instructions may walk through */
 #define KEPT_BLOCK_MAX    (256 * 1024) /* a state that had a larger block is not kept, because its stride is short */
 #define SOURCE_PART_BYTES 128          /* the compiler reads this much between two looks */
+
+/* A larger block, or a larger input of a foreign function, can hold enough collisions to need the ticker. */
+#define QUICK_BLOCK_MAX (64 * 1024)
+#define QUICK_INPUT_MAX 4096
 
 struct block { /* precedes each of Lua's allocations */
     LIST_ENTRY(block) link;
@@ -57,6 +62,13 @@ static void abort_task(struct cage *cage, enum cage_end end)
         memset((void *)cage->foreign->bytes, 0, cage->foreign->size);
 }
 
+static void look(void *context)
+{
+    struct cage *cage = context;
+    if (cage->host->must_stop(cage->host->context))
+        abort_task(cage, CAGE_STOPPED);
+}
+
 static void work(struct cage *cage, size_t steps)
 {
     if (cage->stack_top > (uintptr_t)__builtin_frame_address(0) + STACK_BYTES_MAX)
@@ -65,8 +77,7 @@ static void work(struct cage *cage, size_t steps)
     if (cage->steps < STEPS_PER_LOOK)
         return;
     cage->steps = 0;
-    if (cage->host->must_stop(cage->host->context))
-        abort_task(cage, CAGE_STOPPED);
+    look(cage);
 }
 
 static void hook(lua_State *lua, lua_Debug *event);
@@ -104,6 +115,8 @@ static void before_growth(struct cage *cage, size_t size, size_t added)
     if (added > cage->bytes_max || cage->bytes + added + sizeof(struct block) > cage->bytes_max)
         abort_task(cage, CAGE_NO_MEMORY);
     work(cage, added);
+    if (size > QUICK_BLOCK_MAX)
+        ticker_start(look, cage);
     if (cage->lua != NULL && (size > cage->largest || cage->bytes + added > cage->collect_at))
         set_stride(cage->lua, 1);
     cage->largest = MAX(cage->largest, size);
@@ -175,6 +188,7 @@ enum cage_end cage_run(struct cage *cage, const struct script_host *host, void (
         /* The thread sanitizer misses the jumps of Lua's errors. This jump corrects its picture of the stack. */
         longjmp(cage->way_out, 1);
     }
+    ticker_stop();
     if (cage->end != CAGE_DONE || cage->bytes > cage->bytes_max / 8 || cage->largest > KEPT_BLOCK_MAX)
         drop_state(cage);
     return cage->end;
@@ -211,6 +225,8 @@ void cage_expect_coroutine(lua_State *lua)
 int cage_call_foreign(lua_State *lua, struct text input)
 {
     struct cage *cage = cage_of(lua);
+    if (input.size > QUICK_INPUT_MAX)
+        ticker_start(look, cage);
     cage->foreign = &input;
     int status = lua_pcall(lua, 1, 1, 0);
     cage->foreign = NULL;

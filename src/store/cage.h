@@ -5,9 +5,9 @@
  *
  * Ownership: every call of Lua or of cage_work() may abort. So code in the cage must keep nothing in local variables
  *            that would have to be freed.
- * Limits:    the cage gets control between Lua's instructions, and when Lua calls or allocates. It cannot interrupt
- *            the rehashing of one table, or cjson.decode while that finds only strings that exist already. Both take
- *            quadratic time if the keys or strings were crafted to collide. */
+ * Limits:    the cage gets control between Lua's instructions, and when Lua calls or allocates. Keys or strings
+ *            that were crafted to collide can keep Lua busy for minutes without any of these. So a ticker interrupts
+ *            Lua once the data are large enough for that (ticker.h). Only cage_call_foreign() delays an abort. */
 #ifndef STORE_CAGE_H
 #define STORE_CAGE_H
 

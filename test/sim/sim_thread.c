@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "sim/world.h"
+#include "store/ticker.h"
 
 /* ---- Time and numbers ---- */
 
@@ -336,4 +337,14 @@ void wake_all(struct wake *wake)
 {
     while (wake->simulated != NULL)
         wake_thread(wake, wake->simulated);
+}
+
+/* No ticks come, because real time must not change a run. */
+void ticker_start(void (*tick)(void *context), void *context)
+{
+    (void)tick, (void)context;
+}
+
+void ticker_stop(void)
+{
 }

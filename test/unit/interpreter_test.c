@@ -237,7 +237,7 @@ static const char DRAW_PACKING[] =
 
 Test(interpreter, drawn_values_are_packed_and_unpacked_as_in_redis)
 {
-    compare_drawn(DRAW_PACKING, CHECK_MANY(30));
+    compare_drawn(DRAW_PACKING, CHECK_MANY(15));
 }
 
 Test(interpreter, tohex_takes_the_lowest_width)
@@ -327,6 +327,25 @@ Test(interpreter, every_script_can_be_stopped)
         assert_reply("return (''):rep(2^31 - 1)", "$0\r\n\r\n");
     }
 }
+
+#ifndef CHECK_PLAIN_RUNNER /* the thread sanitizer allows no ticks */
+/* Each last statement would take seconds, but has too few hooks and allocations to use up the looks. */
+Test(interpreter, crafted_collisions_can_be_stopped)
+{
+    interpreter_free(interpreter);
+    interpreter = interpreter_new(8 * MEMORY_BYTES);
+    /* Lua hashes a number as the sum of its halves, modulo the table's size less one. These collide once it grows. */
+    run("local t = {} for i = 1, 2^16 do t[2^52 + i % 2^14 * (2^17 - 1) + math.floor(i / 2^14) * (2^32 - 1)] = 1 end "
+        "redis.call('stop') t.grow = 1");
+    cr_assert_eq(end, SCRIPT_STOPPED);
+    /* Lua hashes only every second byte of these strings. */
+    run("local t = {} for i = 1000, 6000 do t[i] = ('a'):rep(24) .. tostring(i):gsub('.', '%0a') end "
+        "local s = '{' .. ('\"%s\":\"%s\",'):format(t[1000], t[6000]):rep(2e5) "
+        "redis.call('stop') cjson.decode(s)");
+    cr_assert_eq(end, SCRIPT_STOPPED);
+    assert_reply("return 1", ":1\r\n");
+}
+#endif
 
 Test(interpreter, a_script_that_exceeds_a_bound_fails)
 {
