@@ -43,34 +43,30 @@ bool name_matches(const char *name, struct text pattern)
 
 /* ---- Finding ---- */
 
-/* Writes a name in lower case. Returns false if it cannot be a command's. */
-static bool lower(struct text name, char word[NAME_BYTES_MAX])
+static const struct command *by_name[1024]; /* a hash table, which never changes once main() has begun */
+
+/* Returns the place of a command, or the empty place where it would be. */
+static const struct command **place_of(struct text name)
 {
-    if (name.size >= NAME_BYTES_MAX || memchr(name.bytes, '\0', name.size) != NULL)
-        return false;
-    for (size_t i = 0; i < name.size; i++)
-        word[i] = (char)tolower(name.bytes[i]);
-    word[name.size] = '\0';
-    return true;
+    size_t hash = 0;
+    for (size_t i = 0; i < name.size && i < NAME_BYTES_MAX; i++)
+        hash = 31 * hash + (name.bytes[i] | ('a' - 'A'));
+    for (;; hash++) {
+        const struct command **place = &by_name[hash % (sizeof by_name / sizeof *by_name)];
+        if (*place == NULL || text_is(name, (*place)->name))
+            return place;
+    }
+}
+
+__attribute__((constructor)) static void place_commands(void)
+{
+    for (const struct command *each = COMMANDS; each->name != NULL; each++)
+        *place_of((struct text){(const uint8_t *)each->name, strlen(each->name)}) = each;
 }
 
 const struct command *command_find(struct text name)
 {
-    char word[NAME_BYTES_MAX];
-    if (!lower(name, word))
-        return NULL;
-    size_t low = 0, high = COMMAND_COUNT;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        int order = strcmp(word, COMMANDS[middle].name);
-        if (order == 0)
-            return &COMMANDS[middle];
-        if (order < 0)
-            high = middle;
-        else
-            low = middle + 1;
-    }
-    return NULL;
+    return *place_of(name);
 }
 
 const struct command *subcommand_find(const struct command *container, struct text name)

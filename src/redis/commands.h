@@ -28,7 +28,7 @@ struct command {
     int key_count_at;                  /* the position of a word that says how many keys follow it; 0: none */
 };
 
-extern const struct command COMMANDS[]; /* sorted by name, ended by a row without a name */
+extern const struct command COMMANDS[]; /* ended by a row without a name */
 extern const size_t COMMAND_COUNT;
 
 /* Finds the command or subcommand of a request, which has at least one argument. If there is none, or the number of

@@ -9,14 +9,17 @@
 #ifndef STORE_CALL_H
 #define STORE_CALL_H
 
-#include "store/keyspace.h"
 #include "store/reply.h"
+#include "store/store.h"
 
 struct store_call {
+    enum store_op op;
+    const char *name;        /* of the command, in lower case */
+    struct scripts *scripts; /* NULL outside a trial */
     struct databases *databases;
     struct keyspace *keyspace;    /* the database that the client has selected */
     const struct text *arguments; /* without the command's name. Borrowed, and unchecked: clients may send anything */
-    size_t count;                 /* how many arguments there are */
+    size_t count;                 /* how many arguments there are; this fits the arity */
     struct mailraft_buffer *out;  /* for the reply */
     bool awaited;                 /* somebody on this node waits for the reply. Otherwise it is thrown away */
     size_t answer_bytes_max;      /* how large `out` may become. If it becomes larger, store.c replaces the reply by an
@@ -31,6 +34,10 @@ struct store_call {
     uint64_t random;              /* random bits. For a log entry they are the same on every node */
     uint64_t visited;             /* how many keys this request has searched through so far */
 };
+
+/* The functions of all operations. */
+#define OP(number, NAME, function, ...) void function(struct store_call *call);
+#include "store/operations.def"
 
 /* ---- Arguments ---- */
 

@@ -50,20 +50,20 @@ static bool find_expiry(const struct store_call *call, int64_t number, struct st
     return true;
 }
 
-static void put_invalid_expiry(struct store_call *call, const char *command)
+static void put_invalid_expiry(struct store_call *call)
 {
-    reply_put_error(call->out, "ERR invalid expire time in '%s' command", command);
+    reply_put_error(call->out, "ERR invalid expire time in '%s' command", call->name);
 }
 
-bool store_read_expiry(struct store_call *call, const char *command, struct text argument,
-                       struct store_time_format format, int64_t *expiry_ms)
+bool store_read_expiry(struct store_call *call, struct text argument, struct store_time_format format,
+                       int64_t *expiry_ms)
 {
     int64_t number;
     if (!store_read_integer(call, argument, &number))
         return false;
     if (number > 0 && find_expiry(call, number, format, expiry_ms))
         return true;
-    put_invalid_expiry(call, command);
+    put_invalid_expiry(call);
     return false;
 }
 
@@ -122,16 +122,15 @@ static bool conditions_hold(struct conditions conditions, int64_t present_ms, in
     return !conditions.nx && (!conditions.gt || wanted_ms > present_ms) && (!conditions.lt || wanted_ms < present_ms);
 }
 
-static void expire(struct store_call *call, const char *command, struct store_time_format format)
+static void expire(struct store_call *call, struct store_time_format format)
 {
     struct conditions conditions;
     int64_t number;
-    if (!store_check_count(call, command, 2, SIZE_MAX) || !read_conditions(call, &conditions) ||
-        !store_read_integer(call, call->arguments[1], &number))
+    if (!read_conditions(call, &conditions) || !store_read_integer(call, call->arguments[1], &number))
         return;
     int64_t wanted_ms;
     if (!find_expiry(call, number, format, &wanted_ms)) {
-        put_invalid_expiry(call, command);
+        put_invalid_expiry(call);
         return;
     }
     struct key *key = keyspace_find(call->keyspace, call->arguments[0]);
@@ -145,28 +144,26 @@ static void expire(struct store_call *call, const char *command, struct store_ti
 
 void store_expire(struct store_call *call)
 {
-    expire(call, "expire", STORE_EX);
+    expire(call, STORE_EX);
 }
 
 void store_pexpire(struct store_call *call)
 {
-    expire(call, "pexpire", STORE_PX);
+    expire(call, STORE_PX);
 }
 
 void store_expireat(struct store_call *call)
 {
-    expire(call, "expireat", STORE_EXAT);
+    expire(call, STORE_EXAT);
 }
 
 void store_pexpireat(struct store_call *call)
 {
-    expire(call, "pexpireat", STORE_PXAT);
+    expire(call, STORE_PXAT);
 }
 
 void store_persist(struct store_call *call)
 {
-    if (!store_check_count(call, "persist", 1, 1))
-        return;
     struct key *key = keyspace_find(call->keyspace, call->arguments[0]);
     bool expires = key_expires(key);
     if (expires)
@@ -183,11 +180,8 @@ static int64_t round_to(int64_t ms, int64_t unit_ms)
 }
 
 /* Answers with a time that `ms_of` finds for the key's expiry; -1: there is no expiry, -2: no key. */
-static void put_time(struct store_call *call, const char *command, int64_t (*ms_of)(const struct store_call *, int64_t),
-                     int64_t unit_ms)
+static void put_time(struct store_call *call, int64_t (*ms_of)(const struct store_call *, int64_t), int64_t unit_ms)
 {
-    if (!store_check_count(call, command, 1, 1))
-        return;
     const struct key *key = keyspace_find(call->keyspace, call->arguments[0]);
     if (key_expires(key))
         reply_put_integer(call->out, round_to(ms_of(call, key_expiry_ms(key)), unit_ms));
@@ -197,20 +191,20 @@ static void put_time(struct store_call *call, const char *command, int64_t (*ms_
 
 void store_expiretime(struct store_call *call)
 {
-    put_time(call, "expiretime", date_ms, 1000);
+    put_time(call, date_ms, 1000);
 }
 
 void store_pexpiretime(struct store_call *call)
 {
-    put_time(call, "pexpiretime", date_ms, 1);
+    put_time(call, date_ms, 1);
 }
 
 void store_ttl(struct store_call *call)
 {
-    put_time(call, "ttl", left_ms, 1000);
+    put_time(call, left_ms, 1000);
 }
 
 void store_pttl(struct store_call *call)
 {
-    put_time(call, "pttl", left_ms, 1);
+    put_time(call, left_ms, 1);
 }

@@ -1,5 +1,5 @@
 /* expiry.h - operations on when keys expire: EXPIRE, TTL, PERSIST and their like. SET and others that set a value with
- * an expiry (strings.h) share the first functions.
+ * an expiry (strings.c) share the first functions.
  *
  * Clients give a relative time ("in 10 seconds") or a date. A relative time counts from the call's time. A date is
  * turned into the time that is left until then, by the wall clock of the leader that logs the command. From then on the
@@ -26,23 +26,13 @@ struct store_time_format { /* how a client writes a time */
 
 /* Reads the time for a command that sets a value, and finds the key's expiry by the cluster's time. The time must
  * be above zero. Returns false after putting an error, which names the command. */
-bool store_read_expiry(struct store_call *call, const char *command, struct text argument,
-                       struct store_time_format format, int64_t *expiry_ms);
+bool store_read_expiry(struct store_call *call, struct text argument, struct store_time_format format,
+                       int64_t *expiry_ms);
 
 /* Checks that there is room for a key's expiry. Returns false after putting an error. */
 bool store_may_expire(struct store_call *call, const struct key *key, int64_t expiry_ms);
 
 /* Sets a key's expiry, or removes the key if that time has come already. name: the key's. */
 void store_set_expiry(struct store_call *call, struct text name, struct key *key, int64_t expiry_ms);
-
-void store_expire(struct store_call *call);
-void store_pexpire(struct store_call *call);
-void store_expireat(struct store_call *call);
-void store_pexpireat(struct store_call *call);
-void store_expiretime(struct store_call *call);
-void store_pexpiretime(struct store_call *call);
-void store_ttl(struct store_call *call);
-void store_pttl(struct store_call *call);
-void store_persist(struct store_call *call);
 
 #endif

@@ -1,11 +1,14 @@
-#include "store/keys.h"
-
+/* keys.c - operations that work on keys with any value: DEL, RENAME, FLUSHALL, OBJECT and their like. The last three
+ * are not for clients: sessions use them for their own work (operations.def says how).
+ *
+ * Reads are not recorded, because a read must not change the store. So OBJECT IDLETIME always returns 0. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/bytes.h"
 #include "base/feature.h"
+#include "store/call.h"
 #include "store/number.h"
 
 #define US_PER_S           1000000
@@ -13,51 +16,26 @@
 
 /* ---- Any number of keys ---- */
 
-static void remove_keys(struct store_call *call, const char *command)
+void store_del(struct store_call *call)
 {
-    if (!store_check_count(call, command, 1, SIZE_MAX))
-        return;
     int64_t removed = 0;
     for (size_t i = 0; i < call->count; i++)
         removed += keyspace_remove(call->keyspace, call->arguments[i]);
     reply_put_integer(call->out, removed);
 }
 
-void store_del(struct store_call *call)
-{
-    remove_keys(call, "del");
-}
-
-void store_unlink(struct store_call *call)
-{
-    remove_keys(call, "unlink");
-}
-
 /* Counts the arguments that are names of keys. A name that is given twice counts twice. */
-static void count_keys(struct store_call *call, const char *command)
+void store_exists(struct store_call *call)
 {
-    if (!store_check_count(call, command, 1, SIZE_MAX))
-        return;
     int64_t found = 0;
     for (size_t i = 0; i < call->count; i++)
         found += keyspace_find(call->keyspace, call->arguments[i]) != NULL;
     reply_put_integer(call->out, found);
 }
 
-void store_exists(struct store_call *call)
-{
-    count_keys(call, "exists");
-}
-
-void store_touch(struct store_call *call)
-{
-    count_keys(call, "touch");
-}
-
 void store_type(struct store_call *call)
 {
-    if (store_check_count(call, "type", 1, 1))
-        reply_put_simple(call->out, keyspace_find(call->keyspace, call->arguments[0]) != NULL ? "string" : "none");
+    reply_put_simple(call->out, keyspace_find(call->keyspace, call->arguments[0]) != NULL ? "string" : "none");
 }
 
 /* ---- From one key to another ---- */
@@ -71,10 +49,8 @@ static bool may_rename(struct store_call *call, const struct key *from, struct t
 }
 
 /* Renames a key. *renamed: false if a key of the other name is in the way. Returns false after putting an error. */
-static bool rename_key(struct store_call *call, const char *command, bool replace, bool *renamed)
+static bool rename_key(struct store_call *call, bool replace, bool *renamed)
 {
-    if (!store_check_count(call, command, 2, 2))
-        return false;
     struct text name = call->arguments[1];
     const struct key *from = keyspace_find(call->keyspace, call->arguments[0]);
     if (from == NULL) {
@@ -93,14 +69,14 @@ static bool rename_key(struct store_call *call, const char *command, bool replac
 void store_rename(struct store_call *call)
 {
     bool renamed;
-    if (rename_key(call, "rename", true, &renamed))
+    if (rename_key(call, true, &renamed))
         reply_put_simple(call->out, "OK");
 }
 
 void store_renamenx(struct store_call *call)
 {
     bool renamed;
-    if (rename_key(call, "renamenx", false, &renamed))
+    if (rename_key(call, false, &renamed))
         reply_put_integer(call->out, renamed);
 }
 
@@ -152,7 +128,7 @@ void store_copy(struct store_call *call)
 {
     bool replace;
     struct store_call to = *call; /* the same call in the database that gets the copy */
-    if (!store_check_count(call, "copy", 2, SIZE_MAX) || !read_copy_options(call, &replace, &to.keyspace))
+    if (!read_copy_options(call, &replace, &to.keyspace))
         return;
     struct text name = call->arguments[1];
     if (to.keyspace == call->keyspace && text_equals(call->arguments[0], name)) {
@@ -171,7 +147,7 @@ void store_copy(struct store_call *call)
 void store_move(struct store_call *call)
 {
     struct store_call to = *call; /* the same call in the database that gets the key */
-    if (!store_check_count(call, "move", 2, 2) || (to.keyspace = read_database(call, call->arguments[1])) == NULL)
+    if ((to.keyspace = read_database(call, call->arguments[1])) == NULL)
         return;
     if (to.keyspace == call->keyspace) {
         put_same_error(call);
@@ -189,8 +165,7 @@ void store_move(struct store_call *call)
 
 void store_dbsize(struct store_call *call)
 {
-    if (store_check_count(call, "dbsize", 0, 0))
-        reply_put_integer(call->out, (int64_t)keyspace_count(call->keyspace));
+    reply_put_integer(call->out, (int64_t)keyspace_count(call->keyspace));
 }
 
 /* Reads the option of FLUSHDB and FLUSHALL, which changes nothing: all keys are gone before the answer, and their
@@ -296,8 +271,6 @@ static const struct object_subcommand *find_subcommand(struct text name)
 
 void store_object(struct store_call *call)
 {
-    if (!store_check_count(call, "object", 1, SIZE_MAX))
-        return;
     struct text name = call->arguments[0];
     const struct object_subcommand *subcommand = find_subcommand(name);
     if (subcommand == NULL) {
@@ -330,8 +303,6 @@ static void put_decimal(struct store_call *call, int64_t number)
 
 void store_time(struct store_call *call)
 {
-    if (!store_check_count(call, "time", 0, 0))
-        return;
     int64_t wall_us;
     if (__builtin_add_overflow(call->time_us, call->wall_offset_us, &wall_us) || wall_us < 0)
         wall_us = 0; /* before 1970: Redis's answer has no sign */
@@ -344,8 +315,7 @@ void store_time(struct store_call *call)
 
 void store_literal(struct store_call *call)
 {
-    if (store_check_count(call, "literal", 1, 1))
-        mailraft_buffer_put(call->out, call->arguments[0].bytes, call->arguments[0].size);
+    mailraft_buffer_put(call->out, call->arguments[0].bytes, call->arguments[0].size);
 }
 
 static void put_u64(struct store_call *call, uint64_t number)

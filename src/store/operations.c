@@ -1,69 +1,30 @@
 #include "store/operations.h"
 
 #include "base/feature.h"
-#include "store/expiry.h"
-#include "store/keys.h"
-#include "store/scan.h"
-#include "store/strings.h"
+
+enum { WRITES = 0, READS = 1, GROWS = 2, TRIED = 4, ANY_KEY = 8 };
 
 const struct store_operation STORE_OPERATIONS[STORE_OP_LAST + 1] = {
-    [STORE_GET] = {.run = store_get, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_SET] = {.run = store_set, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_SETNX] = {.run = store_setnx, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_SETEX] = {.run = store_setex, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_PSETEX] = {.run = store_psetex, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_GETSET] = {.run = store_getset, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_GETDEL] = {.run = store_getdel, .feature_level = FEATURE_BASIS},
-    [STORE_GETEX] = {.run = store_getex, .feature_level = FEATURE_BASIS},
-    [STORE_APPEND] = {.run = store_append, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_STRLEN] = {.run = store_strlen, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_GETRANGE] = {.run = store_getrange, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_SETRANGE] = {.run = store_setrange, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_INCR] = {.run = store_incr, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_DECR] = {.run = store_decr, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_INCRBY] = {.run = store_incrby, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_DECRBY] = {.run = store_decrby, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_INCRBYFLOAT] = {.run = store_incrbyfloat, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_MGET] = {.run = store_mget, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_MSET] = {.run = store_mset, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_MSETNX] = {.run = store_msetnx, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_DEL] = {.run = store_del, .feature_level = FEATURE_BASIS},
-    [STORE_UNLINK] = {.run = store_unlink, .feature_level = FEATURE_BASIS},
-    [STORE_EXISTS] = {.run = store_exists, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_EXPIRE] = {.run = store_expire, .feature_level = FEATURE_BASIS},
-    [STORE_PEXPIRE] = {.run = store_pexpire, .feature_level = FEATURE_BASIS},
-    [STORE_EXPIREAT] = {.run = store_expireat, .feature_level = FEATURE_BASIS},
-    [STORE_PEXPIREAT] = {.run = store_pexpireat, .feature_level = FEATURE_BASIS},
-    [STORE_EXPIRETIME] = {.run = store_expiretime, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_PEXPIRETIME] = {.run = store_pexpiretime, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_TTL] = {.run = store_ttl, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_PTTL] = {.run = store_pttl, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_PERSIST] = {.run = store_persist, .feature_level = FEATURE_BASIS},
-    [STORE_TYPE] = {.run = store_type, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_KEYS] = {.run = store_keys, .feature_level = FEATURE_BASIS, .read = true, .all_keys = true},
-    [STORE_SCAN] = {.run = store_scan, .feature_level = FEATURE_BASIS, .read = true, .all_keys = true},
-    [STORE_RENAME] = {.run = store_rename, .feature_level = FEATURE_BASIS},
-    [STORE_RENAMENX] = {.run = store_renamenx, .feature_level = FEATURE_BASIS},
-    [STORE_COPY] = {.run = store_copy, .feature_level = FEATURE_BASIS, .grows = true},
-    [STORE_TOUCH] = {.run = store_touch, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_RANDOMKEY] = {.run = store_randomkey, .feature_level = FEATURE_BASIS, .read = true, .all_keys = true},
-    [STORE_DBSIZE] = {.run = store_dbsize, .feature_level = FEATURE_BASIS, .read = true, .all_keys = true},
-    [STORE_FLUSHDB] = {.run = store_flushdb, .feature_level = FEATURE_BASIS, .all_keys = true},
-    [STORE_FLUSHALL] = {.run = store_flushall, .feature_level = FEATURE_BASIS, .all_keys = true},
-    [STORE_OBJECT] = {.run = store_object, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_TIME] = {.run = store_time, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_LITERAL] = {.run = store_literal, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_VERSIONS] = {.run = store_versions, .feature_level = FEATURE_BASIS, .read = true},
-    [STORE_STATE] = {.run = store_state, .feature_level = FEATURE_BASIS, .read = true, .all_keys = true},
-    [STORE_MOVE] = {.run = store_move, .feature_level = FEATURE_DATABASES},
-    [STORE_DELEX] = {.run = store_delex, .feature_level = FEATURE_SCRIPTS},
-    [STORE_DELIFEQ] = {.run = store_delifeq, .feature_level = FEATURE_SCRIPTS},
-    [STORE_EVAL] = {.feature_level = FEATURE_SCRIPTS, .script = true},
-    [STORE_EVALSHA] = {.feature_level = FEATURE_SCRIPTS, .script = true},
-    [STORE_EVAL_RO] = {.feature_level = FEATURE_SCRIPTS, .script = true},
-    [STORE_EVALSHA_RO] = {.feature_level = FEATURE_SCRIPTS, .script = true},
-    [STORE_SCRIPT_LOAD] = {.feature_level = FEATURE_SCRIPTS, .script = true},
-    [STORE_SCRIPT_EXISTS] = {.feature_level = FEATURE_SCRIPTS, .script = true},
-    [STORE_SCRIPT_FLUSH] = {.feature_level = FEATURE_SCRIPTS, .script = true},
-    [STORE_SCRIPT_KILL] = {.feature_level = FEATURE_SCRIPTS, .script = true},
+#define OP(number, NAME, function, level, kind, name, arity, ...)                                                      \
+    [number] = {function,                                                                                              \
+                name,                                                                                                  \
+                arity,                                                                                                 \
+                FEATURE_##level,                                                                                       \
+                .read = (READS & (kind)) != 0,                                                                         \
+                .grows = (GROWS & (kind)) != 0,                                                                        \
+                .script = (TRIED & (kind)) != 0,                                                                       \
+                .all_keys = (ANY_KEY & (kind)) != 0},
+#include "store/operations.def"
 };
+
+void store_run(enum store_op op, struct store_call *call)
+{
+    const struct store_operation *operation = &STORE_OPERATIONS[op];
+    int words = (int)call->count + 1;
+    call->op = op;
+    call->name = operation->name;
+    if (operation->arity < 0 ? words >= -operation->arity : words == operation->arity)
+        operation->run(call);
+    else
+        store_put_count_error(call, call->name);
+}

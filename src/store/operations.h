@@ -1,4 +1,4 @@
-/* operations.h - the table of the store's operations: who runs each one, and what it may do. */
+/* operations.h - the store's operations, as operations.def lists them: who runs each one, and what it may do. */
 #ifndef STORE_OPERATIONS_H
 #define STORE_OPERATIONS_H
 
@@ -6,22 +6,28 @@
 #include "store/store.h"
 
 struct store_operation {
-    void (*run)(struct store_call *call); /* NULL: `script` is set, or no operation has this number */
+    void (*run)(struct store_call *call); /* NULL: no operation has this number */
+    const char *name;
+    int arity; /* as in struct command (redis/commands.h) */
 
     /* The feature level that must be in force before the operation can be used (base/feature.h). Never change it. */
     uint32_t feature_level;
 
-    /* The operation changes nothing, so a query may run it without an entry in the log. */
+    /* READS: the operation changes nothing, so a query may run it without an entry in the log. */
     bool read;
 
-    /* The operation usually needs more memory. If the store is full, the leader refuses it before it is logged. Other
-     * operations are logged even then, because most of them free memory. They are refused only if they find no room. */
+    /* GROWS: the operation usually needs more memory. If the store is full, the leader refuses it before it is logged.
+     * Others are logged even then, because most of them free memory. They are refused only if they find no room. */
     bool grows;
 
-    bool all_keys; /* the operation depends on keys that it does not name */
-    bool script;   /* scripts.c runs the operation */
+    bool all_keys; /* ANY_KEY: the operation depends on keys that it does not name */
+    bool script;   /* TRIED: only the leader runs the operation, in a trial. It is never logged */
 };
 
 extern const struct store_operation STORE_OPERATIONS[STORE_OP_LAST + 1]; /* by enum store_op */
+
+/* Checks the number of arguments, because a request from another node has passed no session. Then runs the
+ * operation. */
+void store_run(enum store_op op, struct store_call *call);
 
 #endif

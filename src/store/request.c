@@ -174,7 +174,7 @@ static void check_op(struct store_contents *contents, struct cursor *cursor)
     const struct store_operation *operation = &STORE_OPERATIONS[op];
     size_t count = bytes_get_u32(head + 3);
     check_database(contents, cursor, head[2]);
-    if ((operation->run == NULL && !operation->script) || count > STORE_ARGUMENTS_MAX)
+    if (operation->run == NULL || count > STORE_ARGUMENTS_MAX)
         cursor->invalid = true;
     for (size_t i = 0; i < count && !cursor->invalid; i++)
         take(cursor, take_u32(cursor));

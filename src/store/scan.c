@@ -1,9 +1,12 @@
-#include "store/scan.h"
-
+/* scan.c - operations that walk over the keys: KEYS, SCAN and RANDOMKEY.
+ *
+ * SCAN's cursor is a place in the keyspace (keyspace.h). It is valid on every node and never becomes invalid. SCAN
+ * returns a key exactly once if the key exists during the whole scan. */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/buffer.h"
+#include "store/call.h"
 #include "store/glob.h"
 
 #define SCAN_COUNT_DEFAULT 10       /* keys that SCAN visits if the client does not say how many */
@@ -84,8 +87,6 @@ static void put_found(struct store_call *call, struct search *search, const char
 
 void store_keys(struct store_call *call)
 {
-    if (!store_check_count(call, "keys", 1, 1))
-        return;
     struct search search = {.keyspace = call->keyspace,
                             .pattern = call->arguments[0],
                             .left = SIZE_MAX,
@@ -154,8 +155,6 @@ static bool read_scan_options(struct store_call *call, struct search *search)
 
 void store_scan(struct store_call *call)
 {
-    if (!store_check_count(call, "scan", 1, SIZE_MAX))
-        return;
     uint64_t cursor;
     if (!parse_cursor(call->arguments[0], &cursor)) {
         reply_put_error(call->out, "ERR invalid cursor");
@@ -196,8 +195,6 @@ static bool take(void *context, struct key *key)
 
 void store_randomkey(struct store_call *call)
 {
-    if (!store_check_count(call, "randomkey", 0, 0))
-        return;
     struct sample sample = {.keyspace = call->keyspace};
     keyspace_walk(call->keyspace, call->random >> (64 - KEYSPACE_PLACE_BITS), take, &sample);
     if (sample.count == 0) /* there is no key after this place: begin again at the first */

@@ -175,7 +175,7 @@ static bool compile(struct scripts *scripts, struct text body, struct mailraft_b
 static bool read_arguments(struct script *script, struct store_call *call)
 {
     int64_t key_count;
-    if (!store_check_count(call, "eval", 2, SIZE_MAX) || !store_read_integer(call, call->arguments[1], &key_count))
+    if (!store_read_integer(call, call->arguments[1], &key_count))
         return false;
     if (key_count < 0 || (uint64_t)key_count > call->count - 2) {
         reply_put_error(call->out, "ERR Number of keys can't be %s",
@@ -231,7 +231,7 @@ static void eval(struct scripts *scripts, bool read_only, struct store_call *cal
 
 static void evalsha(struct scripts *scripts, bool read_only, struct store_call *call)
 {
-    bool is_sha = call->count > 0 && call->arguments[0].size == SCRIPT_SHA_BYTES - 1;
+    bool is_sha = call->arguments[0].size == SCRIPT_SHA_BYTES - 1;
     if (is_sha && !read_arguments(&scripts->script, call))
         return;
     const struct key *key = is_sha ? find(scripts, call->arguments[0]) : NULL;
@@ -254,8 +254,6 @@ static void evalsha(struct scripts *scripts, bool read_only, struct store_call *
 
 static void script_load(struct scripts *scripts, struct store_call *call)
 {
-    if (!store_check_count(call, "script|load", 2, 2))
-        return;
     interpreter_sha(call->arguments[1], scripts->script.sha);
     if (compile(scripts, call->arguments[1], call->out) &&
         (find_in(scripts, LOADED) != NULL || change(scripts, STORE_SET, LOADED, *call)))
@@ -264,8 +262,6 @@ static void script_load(struct scripts *scripts, struct store_call *call)
 
 static void script_exists(struct scripts *scripts, struct store_call *call)
 {
-    if (!store_check_count(call, "script|exists", 2, SIZE_MAX))
-        return;
     reply_put_array(call->out, call->count - 1);
     for (size_t i = 1; i < call->count; i++)
         reply_put_integer(call->out, find(scripts, call->arguments[i]) != NULL);
@@ -301,11 +297,10 @@ void scripts_begin(struct scripts *scripts)
     scripts->state = RUNS;
 }
 
-void scripts_run(struct scripts *scripts, enum store_op op, unsigned database, struct store_call *call)
+void store_script(struct store_call *call)
 {
-    if (must_stop(scripts))
-        return;
-    scripts->database = database;
+    struct scripts *scripts = call->scripts;
+    enum store_op op = call->op;
     if (op == STORE_EVAL || op == STORE_EVAL_RO)
         eval(scripts, op == STORE_EVAL_RO, call);
     else if (op == STORE_EVALSHA || op == STORE_EVALSHA_RO)
@@ -316,8 +311,18 @@ void scripts_run(struct scripts *scripts, enum store_op op, unsigned database, s
         script_exists(scripts, call);
     else if (op == STORE_SCRIPT_FLUSH)
         script_flush(scripts, call);
-    else if (op == STORE_SCRIPT_KILL) /* in a transaction */
+    else /* SCRIPT KILL in a transaction */
         reply_put_error(call->out, NOT_BUSY);
+}
+
+void scripts_run(struct scripts *scripts, enum store_op op, unsigned database, struct store_call *call)
+{
+    if (must_stop(scripts))
+        return;
+    scripts->database = database;
+    call->scripts = scripts;
+    if (STORE_OPERATIONS[op].script)
+        store_run(op, call);
     else
         trial_run(scripts->trial, op, database, call);
 }

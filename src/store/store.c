@@ -132,7 +132,7 @@ static void run_next(struct store *store, struct store_contents *contents, struc
     if (contents->script != 0)
         scripts_run(store->scripts, op, contents->database, call);
     else
-        STORE_OPERATIONS[op].run(call);
+        store_run(op, call);
     store_bound_answer(call, began);
 }
 

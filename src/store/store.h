@@ -14,7 +14,7 @@
  * Memory:    the leader logs a limit with each request: the smallest of all members. An operation that would grow the
  *            data beyond it is answered with -OOM, on every node alike. If the store is full already, the leader does
  *            not log such a request at all.
- * Levels:    each operation has a feature level (operations.h), and databases other than 0 need FEATURE_DATABASES.
+ * Levels:    each operation has a feature level (operations.def), and databases other than 0 need FEATURE_DATABASES.
  *            `prepare` refuses a request that needs a higher level than the one in force. If an entry holds something
  *            that this program does not know, `apply` fails, and the node stops.
  * Scripts:   a request with a script is not logged. The leader runs it in a trial, and logs what it did (trial.h).
@@ -28,47 +28,13 @@
 
 #define STORE_ARGUMENTS_MAX (1024 * 1024) /* of one operation */
 
-/* The operations. Their numbers are a wire format: they are written to logs, and sent between nodes. Never change a
- * number, and never reuse one.
- *
- * To add an operation, give it the next number, and a row in operations.c with the newest feature level. If that level
- * has been released, make a new one in base/feature.h. */
-/* clang-format off */
+/* The numbers of the operations, such as STORE_GET. */
 enum store_op {
-    /* Values (strings.c) */
-    STORE_GET = 1,           STORE_SET = 2,           STORE_SETNX = 3,         STORE_SETEX = 4,
-    STORE_PSETEX = 5,        STORE_GETSET = 6,        STORE_GETDEL = 7,        STORE_GETEX = 8,
-    STORE_APPEND = 9,        STORE_STRLEN = 10,       STORE_GETRANGE = 11,     STORE_SETRANGE = 12,
-    STORE_INCR = 13,         STORE_DECR = 14,         STORE_INCRBY = 15,       STORE_DECRBY = 16,
-    STORE_INCRBYFLOAT = 17,  STORE_MGET = 18,         STORE_MSET = 19,         STORE_MSETNX = 20,
-
-    /* Keys (keys.c), expiry (expiry.c) and walks over all keys (scan.c) */
-    STORE_DEL = 21,          STORE_UNLINK = 22,       STORE_EXISTS = 23,       STORE_EXPIRE = 24,
-    STORE_PEXPIRE = 25,      STORE_EXPIREAT = 26,     STORE_PEXPIREAT = 27,    STORE_EXPIRETIME = 28,
-    STORE_PEXPIRETIME = 29,  STORE_TTL = 30,          STORE_PTTL = 31,         STORE_PERSIST = 32,
-    STORE_TYPE = 33,         STORE_KEYS = 34,         STORE_SCAN = 35,         STORE_RENAME = 36,
-    STORE_RENAMENX = 37,     STORE_COPY = 38,         STORE_TOUCH = 39,        STORE_RANDOMKEY = 40,
-    STORE_DBSIZE = 41,       STORE_FLUSHDB = 42,      STORE_FLUSHALL = 43,     STORE_OBJECT = 44,
-    STORE_TIME = 45,
-
-    /* For sessions, not for clients (keys.c) */
-    STORE_LITERAL = 46,  /* the answer is the argument. In a transaction, this takes the place of a command that the
-                          * session answers itself, such as PING */
-    STORE_VERSIONS = 47, /* arguments: names of keys. The answer is not RESP, but a u64 for each: keyspace_watch() */
-    STORE_STATE = 48,    /* the answer is not RESP, but u64: bytes of memory; then for each database: keys, keys with
-                          * an expiry */
-
-    STORE_MOVE = 49, /* keys.c */
-
-    STORE_DELEX = 50,        STORE_DELIFEQ = 51, /* strings.c */
-
-    /* Scripts (scripts.c). Only the leader runs these, in a trial. They are never logged */
-    STORE_EVAL = 52,         STORE_EVALSHA = 53,      STORE_EVAL_RO = 54,      STORE_EVALSHA_RO = 55,
-    STORE_SCRIPT_LOAD = 56,  STORE_SCRIPT_EXISTS = 57, STORE_SCRIPT_FLUSH = 58, STORE_SCRIPT_KILL = 59,
-
-    STORE_OP_LAST = STORE_SCRIPT_KILL
+#define OP(number, NAME, ...) STORE_##NAME = number,
+#include "store/operations.def"
+    STORE_OP_END,
+    STORE_OP_LAST = STORE_OP_END - 1
 };
-/* clang-format on */
 
 /* The flags of a request, also a wire format. */
 enum store_flag {

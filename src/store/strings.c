@@ -1,5 +1,5 @@
-#include "store/strings.h"
-
+/* strings.c - operations on values: GET, SET, APPEND, INCR and their like. A value is a string of bytes. INCR and its
+ * like read it as a number (number.h). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -103,14 +103,13 @@ static bool read_options(struct store_call *call, size_t first, unsigned permitt
 }
 
 /* Reads the time, if the client gave one. Otherwise *expiry_ms is not changed. Returns false after putting an error. */
-static bool read_time(struct store_call *call, const char *command, const struct given_options *options,
-                      int64_t *expiry_ms)
+static bool read_time(struct store_call *call, const struct given_options *options, int64_t *expiry_ms)
 {
     struct store_time_format format = {
         .date = (options->set & (EXAT | PXAT)) != 0,
         .unit_ms = (options->set & (EX | EXAT)) != 0 ? 1000 : 1,
     };
-    return (options->set & TIMES) == 0 || store_read_expiry(call, command, options->time, format, expiry_ms);
+    return (options->set & TIMES) == 0 || store_read_expiry(call, options->time, format, expiry_ms);
 }
 
 /* Refuses comparisons below their feature level, because an older member would find a syntax error in the same entry,
@@ -135,16 +134,15 @@ static bool meets_condition(const struct key *key, const struct given_options *o
 
 void store_get(struct store_call *call)
 {
-    if (store_check_count(call, "get", 1, 1))
-        store_put_value(call, find(call));
+    store_put_value(call, find(call));
 }
 
 void store_set(struct store_call *call)
 {
     struct given_options options;
     int64_t expiry_ms;
-    if (!store_check_count(call, "set", 2, SIZE_MAX) || !read_options(call, 2, SET_OPTIONS, &options) ||
-        !check_level(call, &options) || !read_time(call, "set", &options, &expiry_ms))
+    if (!read_options(call, 2, SET_OPTIONS, &options) || !check_level(call, &options) ||
+        !read_time(call, &options, &expiry_ms))
         return;
     struct text name = call->arguments[0], value = call->arguments[1];
     const struct key *present = (options.set & (CONDITIONS | GET)) != 0 ? find(call) : NULL;
@@ -168,8 +166,6 @@ void store_set(struct store_call *call)
 
 void store_setnx(struct store_call *call)
 {
-    if (!store_check_count(call, "setnx", 2, 2))
-        return;
     bool wanted = find(call) == NULL;
     if (wanted && !store_may_hold(call, call->arguments[0], call->arguments[1].size, false))
         return;
@@ -178,11 +174,10 @@ void store_setnx(struct store_call *call)
     reply_put_integer(call->out, wanted);
 }
 
-static void set_expiring(struct store_call *call, const char *command, struct store_time_format format)
+static void set_expiring(struct store_call *call, struct store_time_format format)
 {
     int64_t expiry_ms;
-    if (!store_check_count(call, command, 3, 3) ||
-        !store_read_expiry(call, command, call->arguments[1], format, &expiry_ms) ||
+    if (!store_read_expiry(call, call->arguments[1], format, &expiry_ms) ||
         !store_may_hold(call, call->arguments[0], call->arguments[2].size, true))
         return;
     struct key *key = keyspace_put(call->keyspace, call->arguments[0], call->arguments[2], false, call->index);
@@ -192,18 +187,17 @@ static void set_expiring(struct store_call *call, const char *command, struct st
 
 void store_setex(struct store_call *call)
 {
-    set_expiring(call, "setex", STORE_EX);
+    set_expiring(call, STORE_EX);
 }
 
 void store_psetex(struct store_call *call)
 {
-    set_expiring(call, "psetex", STORE_PX);
+    set_expiring(call, STORE_PX);
 }
 
 void store_getset(struct store_call *call)
 {
-    if (!store_check_count(call, "getset", 2, 2) ||
-        !store_may_hold(call, call->arguments[0], call->arguments[1].size, false))
+    if (!store_may_hold(call, call->arguments[0], call->arguments[1].size, false))
         return;
     store_put_value(call, find(call));
     keyspace_put(call->keyspace, call->arguments[0], call->arguments[1], false, call->index);
@@ -211,8 +205,6 @@ void store_getset(struct store_call *call)
 
 void store_getdel(struct store_call *call)
 {
-    if (!store_check_count(call, "getdel", 1, 1))
-        return;
     store_put_value(call, find(call));
     keyspace_remove(call->keyspace, call->arguments[0]);
 }
@@ -228,7 +220,7 @@ static void remove_if(struct store_call *call, bool wanted)
 void store_delex(struct store_call *call)
 {
     if (call->count != 1 && call->count != 3) {
-        store_put_count_error(call, "delex");
+        store_put_count_error(call, call->name);
         return;
     }
     const struct key *key = find(call);
@@ -244,19 +236,18 @@ void store_delex(struct store_call *call)
 
 void store_delifeq(struct store_call *call)
 {
-    if (store_check_count(call, "delifeq", 2, 2))
-        remove_if(call, has_value(find(call), call->arguments[1]));
+    remove_if(call, has_value(find(call), call->arguments[1]));
 }
 
 void store_getex(struct store_call *call)
 {
     struct given_options options;
-    if (!store_check_count(call, "getex", 1, SIZE_MAX) || !read_options(call, 1, GETEX_OPTIONS, &options))
+    if (!read_options(call, 1, GETEX_OPTIONS, &options))
         return;
     struct key *key = find(call);
     int64_t expiry_ms;
     bool timed = key != NULL && (options.set & TIMES) != 0; /* for an absent key, Redis does not check the time */
-    if (timed && (!read_time(call, "getex", &options, &expiry_ms) || !store_may_expire(call, key, expiry_ms)))
+    if (timed && (!read_time(call, &options, &expiry_ms) || !store_may_expire(call, key, expiry_ms)))
         return;
     store_put_value(call, key);
     if (timed)
@@ -280,8 +271,6 @@ static bool may_lengthen(struct store_call *call, const struct key *key, size_t 
 
 void store_append(struct store_call *call)
 {
-    if (!store_check_count(call, "append", 2, 2))
-        return;
     struct text more = call->arguments[1];
     const struct key *key = find(call);
     size_t size = key != NULL ? key_value_size(key) : 0;
@@ -296,8 +285,6 @@ void store_append(struct store_call *call)
 
 void store_strlen(struct store_call *call)
 {
-    if (!store_check_count(call, "strlen", 1, 1))
-        return;
     const struct key *key = find(call);
     reply_put_integer(call->out, key != NULL ? (int64_t)key_value_size(key) : 0);
 }
@@ -313,8 +300,7 @@ static int64_t offset_in(int64_t offset, int64_t size)
 void store_getrange(struct store_call *call)
 {
     int64_t first, last;
-    if (!store_check_count(call, "getrange", 3, 3) || !store_read_integer(call, call->arguments[1], &first) ||
-        !store_read_integer(call, call->arguments[2], &last))
+    if (!store_read_integer(call, call->arguments[1], &first) || !store_read_integer(call, call->arguments[2], &last))
         return;
     const struct key *key = find(call);
     int64_t size = key != NULL ? (int64_t)key_value_size(key) : 0;
@@ -332,7 +318,7 @@ void store_getrange(struct store_call *call)
 void store_setrange(struct store_call *call)
 {
     int64_t offset;
-    if (!store_check_count(call, "setrange", 3, 3) || !store_read_integer(call, call->arguments[1], &offset))
+    if (!store_read_integer(call, call->arguments[1], &offset))
         return;
     if (offset < 0) {
         reply_put_error(call->out, "ERR offset is out of range");
@@ -380,27 +366,25 @@ static void add(struct store_call *call, int64_t increment)
 
 void store_incr(struct store_call *call)
 {
-    if (store_check_count(call, "incr", 1, 1))
-        add(call, 1);
+    add(call, 1);
 }
 
 void store_decr(struct store_call *call)
 {
-    if (store_check_count(call, "decr", 1, 1))
-        add(call, -1);
+    add(call, -1);
 }
 
 void store_incrby(struct store_call *call)
 {
     int64_t increment;
-    if (store_check_count(call, "incrby", 2, 2) && store_read_integer(call, call->arguments[1], &increment))
+    if (store_read_integer(call, call->arguments[1], &increment))
         add(call, increment);
 }
 
 void store_decrby(struct store_call *call)
 {
     int64_t decrement;
-    if (!store_check_count(call, "decrby", 2, 2) || !store_read_integer(call, call->arguments[1], &decrement))
+    if (!store_read_integer(call, call->arguments[1], &decrement))
         return;
     if (decrement == INT64_MIN)
         reply_put_error(call->out, "ERR decrement would overflow");
@@ -418,8 +402,6 @@ static bool read_float(struct store_call *call, struct text argument, number_flo
 
 void store_incrbyfloat(struct store_call *call)
 {
-    if (!store_check_count(call, "incrbyfloat", 2, 2))
-        return;
     const struct key *key = find(call);
     number_float number = 0, increment;
     if ((key != NULL && !read_float(call, key_value(key), &number)) ||
@@ -439,18 +421,16 @@ void store_incrbyfloat(struct store_call *call)
 
 void store_mget(struct store_call *call)
 {
-    if (!store_check_count(call, "mget", 1, SIZE_MAX))
-        return;
     reply_put_array(call->out, call->count);
     for (size_t i = 0; i < call->count && !call->too_large; i++)
         store_put_value(call, keyspace_find(call->keyspace, call->arguments[i]));
 }
 
-static bool check_pairs(struct store_call *call, const char *command)
+static bool check_pairs(struct store_call *call)
 {
     if (call->count > 0 && call->count % 2 == 0)
         return true;
-    store_put_count_error(call, command);
+    store_put_count_error(call, call->name);
     return false;
 }
 
@@ -473,13 +453,13 @@ static bool put_pairs(struct store_call *call)
 
 void store_mset(struct store_call *call)
 {
-    if (check_pairs(call, "mset") && put_pairs(call))
+    if (check_pairs(call) && put_pairs(call))
         reply_put_simple(call->out, "OK");
 }
 
 void store_msetnx(struct store_call *call)
 {
-    if (!check_pairs(call, "msetnx"))
+    if (!check_pairs(call))
         return;
     for (size_t i = 0; i < call->count; i += 2)
         if (keyspace_find(call->keyspace, call->arguments[i]) != NULL) {

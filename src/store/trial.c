@@ -81,7 +81,7 @@ void trial_run(struct trial *trial, enum store_op op, unsigned database, struct 
     trial->tried.watches_all |= operation->all_keys;
     call->keyspace = databases_at(trial->databases, database);
     call->index = trial->journal.version;
-    operation->run(call);
+    store_run(op, call);
     if (trial->journal.changes != changes)
         add_effect(trial, op, database, call);
 }

@@ -2,7 +2,7 @@
  * store_set(), which is compiled as right_set() for this program. */
 #include <string.h>
 
-#include "store/strings.h"
+#include "store/call.h"
 
 void right_set(struct store_call *call);
 

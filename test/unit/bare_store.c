@@ -74,7 +74,7 @@ void bare_run(enum store_op op, const struct text *arguments, size_t count)
 {
     const struct store_operation *operation = &STORE_OPERATIONS[op];
     struct store_call call = bare;
-    cr_assert(op > 0 && operation->run != NULL);
+    cr_assert(op > 0 && !operation->script);
     call.index = operation->read ? 0 : ++bare.index;
     databases_set_moment(bare.databases, (struct moment){bare.index, bare.time_us});
     if (!bare_untidy)
@@ -83,7 +83,7 @@ void bare_run(enum store_op op, const struct text *arguments, size_t count)
     call.arguments = arguments;
     call.count = count;
     buffer_clear(&out);
-    operation->run(&call);
+    store_run(op, &call);
     cr_assert(!operation->read || (keyspace_count(bare.keyspace) == keys && databases_bytes(bare.databases) == bytes));
     cr_assert(operation->grows || keyspace_count(bare.keyspace) <= keys);
 }

@@ -51,12 +51,11 @@ Test(commands, a_word_matches_in_any_case_but_only_as_a_whole)
     cr_assert_not(text_is((struct text){(const uint8_t *)"reset\0", 6}, "reset"));
 }
 
-Test(commands, every_command_is_found_by_its_name_and_the_table_is_sorted)
+Test(commands, every_command_is_found_by_its_name)
 {
     size_t count = 0;
     for (const struct command *each = COMMANDS; each->name; each++, count++) {
         cr_assert_eq(command_find(text_of(each->name)), each, "%s", each->name);
-        cr_assert(count == 0 || strcmp(each[-1].name, each->name) < 0, "%s", each->name);
         for (const struct command *sub = each->subcommands; sub && sub->name; sub++) {
             cr_assert_eq(subcommand_find(each, text_of(subcommand_name(sub))), sub);
             cr_assert_eq(strncmp(sub->name, each->name, strlen(each->name)), 0);

@@ -1,5 +1,3 @@
-#include "store/keys.h"
-
 #include <string.h>
 
 #include "base/buffer.h"

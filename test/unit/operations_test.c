@@ -14,7 +14,7 @@ Test(operations, every_operation_has_a_function)
 {
     cr_assert_null(STORE_OPERATIONS[0].run);
     for (size_t op = 1; op <= STORE_OP_LAST; op++)
-        cr_assert((STORE_OPERATIONS[op].run == NULL) == STORE_OPERATIONS[op].script, "%zu", op);
+        cr_assert(STORE_OPERATIONS[op].run != NULL, "%zu", op);
 }
 
 Test(operations, every_operation_has_a_feature_level_that_this_program_knows)

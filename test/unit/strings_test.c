@@ -1,5 +1,3 @@
-#include "store/strings.h"
-
 #include <stdio.h>
 #include <string.h>
 
