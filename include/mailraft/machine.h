@@ -114,6 +114,10 @@ struct mailraft_entry {
     size_t size;            /* of the command, in bytes; 0 if there is none */
     uint32_t feature_level; /* the level that was in force when the entry was logged; never lower than before */
     struct mailraft_buffer *reply; /* empty; the answer goes here. NULL: nobody on this node waits for an answer */
+
+    /* apply may append bytes for this node's own clients, such as published messages. The node hands them on in the
+     * order of the log, and says when a snapshot has made it skip entries. NULL: nobody listens. */
+    struct mailraft_buffer *news;
 };
 
 /* The report that apply makes about the state. */

@@ -133,6 +133,9 @@ static void free_contents(struct letter *letter)
     case LETTER_REPLY:
         buffer_fini(&letter->reply.bytes);
         break;
+    case LETTER_NEWS:
+        buffer_fini(&letter->news);
+        break;
     case LETTER_STATUS:
         memory_free(letter->status);
         break;

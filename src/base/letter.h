@@ -123,6 +123,7 @@ enum letter_kind {
 
     /* To the watcher (struct node_settings, raft/settings.h), in the inner lane. */
     LETTER_STATUS, /* the route to the leader has changed, or the watcher has asked [status] */
+    LETTER_NEWS,   /* from the state machine (struct mailraft_entry). Empty: a snapshot has skipped some [news] */
     /* LETTER_FLOWING: the same, for the connections between this node and the leader */
     /* LETTER_MESSAGE: a RESPONSE_DIARY of this node or another one */
 };
@@ -379,6 +380,7 @@ struct letter {
             struct mailraft_buffer effects;
         } trial;
         struct status *status;
+        struct mailraft_buffer news;
         struct {
             size_t wait_count;
             struct wait *waits; /* sorted by index */

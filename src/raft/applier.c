@@ -31,6 +31,7 @@ struct applier {
     struct snapshot_keeper *keeper;
     struct pile *pile;
     struct pile *answers; /* the server's pile */
+    struct pile *watcher; /* NULL: none */
     struct log *log;
     struct thread thread;
 
@@ -50,6 +51,7 @@ struct applier {
     struct mailraft_entry *entries;           /* the present batch, as the state machine sees it; room for `room` */
     size_t room;
     struct mailraft_buffer answer; /* the one that is being written */
+    struct mailraft_buffer news;   /* not sent yet */
 
     /* The snapshot that is being written. */
     bool saving;
@@ -130,7 +132,8 @@ static void send_bundle(struct bundle *bundle)
 {
     int64_t now_us = bundle->letters.first != NULL ? clock_now_us() : 0;
     for (struct letter *reply = bundle->letters.first; reply != NULL; reply = reply->next)
-        stopwatch_lap(&reply->reply.stopwatch, LAP_APPLY, now_us);
+        if (reply->kind == LETTER_REPLY)
+            stopwatch_lap(&reply->reply.stopwatch, LAP_APPLY, now_us);
     pile_put_all(bundle->pile, LANE_INNER, &bundle->letters);
 }
 
@@ -141,13 +144,10 @@ static void send_off(struct applier *applier)
     applier->gathered_bytes = 0;
 }
 
-static void charge(struct applier *applier, struct letter *reply)
+static void charge(struct applier *applier, struct letter *letter, size_t size)
 {
-    size_t size = reply->reply.bytes.size;
-    if (size < LARGE_BYTES)
-        return;
-    reply->credit = applier->credit;
-    reply->credit_bytes = size;
+    letter->credit = applier->credit;
+    letter->credit_bytes = size;
     credit_charge(applier->credit, size);
 }
 
@@ -158,12 +158,24 @@ static void send_reply(struct applier *applier, const struct proposer *proposer,
     applier->gathered_bytes += sizeof(struct letter) + applier->answer.size;
     if (proposer->pile != NULL) {
         struct letter *reply = reply_new(proposer, outcome, index, NO_ONE, &applier->answer);
-        charge(applier, reply);
+        if (reply->reply.bytes.size >= LARGE_BYTES)
+            charge(applier, reply, reply->reply.bytes.size);
         send(applier, proposer->pile, reply);
     }
     buffer_clear(&applier->answer);
     if (applier->gathered_bytes < GATHER_BYTES)
         return;
+    send_off(applier);
+    credit_await(applier->credit);
+}
+
+static void send_news(struct applier *applier)
+{
+    struct letter *letter = letter_new(LETTER_NEWS);
+    letter->news = applier->news;
+    applier->news = (struct mailraft_buffer){.bytes = NULL};
+    charge(applier, letter, sizeof *letter + letter->news.size);
+    send(applier, applier->watcher, letter);
     send_off(applier);
     credit_await(applier->credit);
 }
@@ -192,7 +204,8 @@ static void show(struct applier *applier, const struct entry *entry, struct mail
     *shown = (struct mailraft_entry){.index = entry->index,
                                      .time_us = entry->time_us,
                                      .wall_offset_us = applier->wall_offset_us,
-                                     .feature_level = applier->feature_level};
+                                     .feature_level = applier->feature_level,
+                                     .news = applier->watcher != NULL ? &applier->news : NULL};
     if (entry->kind == ENTRY_COMMAND) {
         shown->command = entry_payload(entry);
         shown->size = entry_payload_size(entry);
@@ -262,6 +275,8 @@ static void apply(struct applier *applier, struct letter *letter)
     }
     for (; wait < waits_end; wait++) /* the state machine has failed */
         applier_reply(&wait->proposer, OUTCOME_UNCERTAIN, wait->index, NO_ONE, NULL);
+    if (applier->news.size > 0)
+        send_news(applier);
     send_off(applier);
 }
 
@@ -498,6 +513,8 @@ static void load(struct applier *applier, struct snapshot *snapshot)
     applier->digest = (struct digest){.index = 0};
     applier->standing.memory_bytes = snapshot->file_bytes; /* an estimate, until the next entry is applied */
     applier->loads++;
+    if (applier->watcher != NULL)
+        send_news(applier);
 }
 
 /* ---- The thread ---- */
@@ -630,8 +647,8 @@ static void applier_free(struct applier *applier)
 }
 
 struct applier *applier_start(const struct mailraft_machine *machine, const char *data_dir,
-                              struct snapshot_keeper *keeper, struct pile *answers, struct log *log,
-                              struct mailraft_error *err)
+                              struct snapshot_keeper *keeper, struct pile *answers, struct pile *watcher,
+                              struct log *log, struct mailraft_error *err)
 {
     struct applier *applier = memory_new(sizeof *applier);
     applier->machine = machine;
@@ -640,6 +657,7 @@ struct applier *applier_start(const struct mailraft_machine *machine, const char
     applier->pile = pile_new();
     applier->credit = credit_new(UNHANDLED_BYTES_MAX);
     applier->answers = answers;
+    applier->watcher = watcher;
     applier->log = log;
     applier->standing.deadline_us = MAILRAFT_NO_DEADLINE;
     applier->noted_second = -1;

@@ -9,7 +9,7 @@
  *            to apply. The portions go to the keeper (storage/snapshot_keeper.h), which tells the server when the
  *            snapshot is durable. If the disk is slow, so that the state machine has to keep too much for the snapshot,
  *            entries wait. They also wait if they come so fast that the log would outgrow its bound (compaction.h).
- * Bounds:    about 16 MiB of large answers may be unhandled. Above that, the applier waits. The receivers of answers
+ * Bounds:    about 16 MiB of large answers and news may be unhandled. Above that, the applier waits. The receivers
  *            must handle them without waiting for the applier. */
 #ifndef RAFT_APPLIER_H
 #define RAFT_APPLIER_H
@@ -23,10 +23,10 @@ struct applier;
 
 /* Starts the thread. machine, keeper, answers (the server's pile) and log: borrowed until applier_join(). machine NULL:
  * there is none, and entries are only counted. data_dir: where the snapshots are. Raises SERVER_ERROR if no thread can
- * be started. */
+ * be started. watcher: gets each LETTER_NEWS, and is borrowed, too; NULL: none. */
 struct applier *applier_start(const struct mailraft_machine *machine, const char *data_dir,
-                              struct snapshot_keeper *keeper, struct pile *answers, struct log *log,
-                              struct mailraft_error *err);
+                              struct snapshot_keeper *keeper, struct pile *answers, struct pile *watcher,
+                              struct log *log, struct mailraft_error *err);
 
 /* Applies entries. waits: the proposers who wait for some of them, in order of the index; NULL: nobody waits. Takes
  * over both. */

@@ -216,8 +216,8 @@ static bool start_threads(struct node *node, struct mailraft_error *err)
     node->keeper = keeper_start(node->settings.data_dir, node->pile, err);
     if (node->keeper == NULL)
         return false;
-    node->applier =
-        applier_start(node->settings.machine, node->settings.data_dir, node->keeper, node->pile, node->log, err);
+    node->applier = applier_start(node->settings.machine, node->settings.data_dir, node->keeper, node->pile,
+                                  node->settings.watcher, node->log, err);
     return node->applier != NULL && mailbox_start(node->mailbox, err);
 }
 
