@@ -28,11 +28,6 @@ struct interpreter {
     bool failed;
 };
 
-static struct text text_from(const char *string)
-{
-    return (struct text){(const uint8_t *)string, strlen(string)};
-}
-
 /* Every function of the table `redis` has the interpreter as its upvalue. */
 static struct interpreter *interpreter_of(lua_State *lua)
 {

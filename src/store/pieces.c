@@ -22,11 +22,6 @@ struct pieces {
     struct piece *list[];
 };
 
-bool text_equals(struct text a, struct text b)
-{
-    return a.size == b.size && (a.size == 0 || memcmp(a.bytes, b.bytes, a.size) == 0);
-}
-
 static size_t lesser(size_t one, size_t other)
 {
     return one < other ? one : other;

@@ -8,18 +8,9 @@
 #ifndef STORE_PIECES_H
 #define STORE_PIECES_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "store/text.h"
 
 #define PIECE_BYTES (64 * 1024)
-
-struct text { /* borrowed bytes, not ended by a zero */
-    const uint8_t *bytes;
-    size_t size;
-};
-
-bool text_equals(struct text a, struct text b);
 
 struct pieces;
 
