@@ -165,7 +165,8 @@ $(B)/mailraft-relay: $(B)/src/relay/main.o $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(B)/unit: $(call objects,$(UNIT_TESTS) $(addprefix test/unit/,post.c desk.c real_redis.c beside_redis.c bare_store.c) \
-                          test/unit/twin_stores.c test/counter.c test/transcript.c) $(LIBRARY) $(CHECK_O)
+                          test/unit/twin_stores.c test/unit/drawn.c test/counter.c test/transcript.c) \
+           $(LIBRARY) $(CHECK_O)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) $(CHECK_L)
 
 $(B)/unit_sim: $(call objects,$(UNIT_SIM_TESTS) test/unit/stage.c test/unit/counting.c test/counter.c) \

@@ -9,7 +9,7 @@
 
 /* Bucket i counts durations of up to 2^i microseconds that no earlier bucket counts. The last one has no limit. */
 #define HISTOGRAM_BUCKETS  26
-#define BOARD_COMMANDS_MAX 256
+#define BOARD_COMMANDS_MAX 512
 
 struct histogram {
     _Atomic uint64_t counts[HISTOGRAM_BUCKETS];

@@ -61,7 +61,7 @@ static const struct command **place_of(struct text name)
 __attribute__((constructor)) static void place_commands(void)
 {
     for (const struct command *each = COMMANDS; each->name != NULL; each++)
-        *place_of((struct text){(const uint8_t *)each->name, strlen(each->name)}) = each;
+        *place_of(text_from(each->name)) = each;
 }
 
 const struct command *command_find(struct text name)

@@ -14,6 +14,7 @@
 #include "net/complaints.h"
 #include "redis/settings.h"
 #include "redis/verdict.h"
+#include "store/store.h"
 
 #define SESSION_ADDRESS_MAX 80 /* bytes of an address as text, the final zero included */
 
@@ -81,6 +82,8 @@ struct exchange {
 
     struct continuation then; /* zeros if the client gets the leader's answer as it is */
     bool is_try;              /* the query is not sent again; if it fails, `then` gets NULL */
+    bool is_repeatable;       /* the store executes the command once, however often it is sent (blocked.h) */
+    bool is_begun;            /* such a command may have reached the store */
     bool has_script;          /* the command needs a trial at the leader */
 
     /* For latency.h. */
@@ -141,6 +144,8 @@ struct session {
     uint64_t saves_before;          /* SAVE: how many snapshots had ended when it began */
     int64_t wait_us, wait_until_us; /* how long it may take from its turn on, and when that is over; or CLOCK_NEVER */
 
+    uint64_t waiter_number; /* by which the store knows its blocking commands (blocked.h); 0: none yet */
+
     struct admin admin; /* the RAFT command that blocks the session; zeros: none. It uses wait_until_us, too */
     raft_term why_term; /* the argument of RAFT WHY, which uses wait_until_us, too; 0: none */
 
@@ -163,6 +168,17 @@ struct outage {
     int64_t checked_us;  /* client_timeout_us later, the next client may have stayed long enough */
     size_t closed;       /* clients that were disconnected */
 };
+
+/* See errand.h. */
+struct errand {
+    /* Adds one operation. If the outcome stays unknown, `put` is called again, so repeating it must do no harm. */
+    void (*put)(struct sessions *sessions, struct store_request *request);
+    void (*done)(struct sessions *sessions, struct text answer); /* the answer may be an error */
+    bool is_wanted, is_in_flight;
+    int64_t due_us; /* valid if it is wanted */
+};
+
+enum { ERRAND_WAITERS, ERRAND_SUBSCRIPTIONS, ERRAND_COUNT };
 
 struct sessions {
     struct sessions_settings settings;
@@ -188,6 +204,10 @@ struct sessions {
     bool removed; /* the node was a member, and is none any more */
     bool stopped; /* the node has stopped */
     bool ended;   /* nobody is served: the node has stopped, or its data is wrong */
+
+    uint64_t process_id; /* random; the store knows this node's waiters and subscribers by it */
+    struct errand errands[ERRAND_COUNT];
+    struct blocked_clients *blocked; /* blocked.c */
 
     int64_t flowing_us; /* when a large request or reply last moved between this node and the leader; 0: not yet */
 

@@ -6,6 +6,8 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/random.h"
+#include "redis/errand.h"
 #include "redis/latency.h"
 #include "redis/local_commands.h"
 #include "redis/outage.h"
@@ -13,6 +15,7 @@
 #include "redis/session.h"
 #include "redis/subscriptions.h"
 #include "redis/transaction.h"
+#include "store/news.h"
 
 /* How much room a session is expected to take in its turn. As many get their turn at once as fit into the room. */
 #define TURN_BYTES (64 * 1024)
@@ -37,6 +40,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     sessions->timers_us = CLOCK_NEVER;
     sessions->status.leader_id = NO_ONE;
     sessions->told_leader_id = NO_ONE;
+    random_bytes(&sessions->process_id, sizeof sessions->process_id);
     slots_init(&sessions->flights, sizeof(struct flight));
     TAILQ_INIT(&sessions->all);
     TAILQ_INIT(&sessions->holding);
@@ -236,7 +240,7 @@ static void take_letter(void *context, struct letter *letter)
     struct sessions *sessions = context;
     if (letter->kind == LETTER_STATUS)
         take_status(sessions, letter->status);
-    else if (letter->kind == LETTER_REPLY)
+    else if (letter->kind == LETTER_REPLY && !errands_take_reply(sessions, letter))
         queue_reply(sessions, letter);
     else if (letter->kind == LETTER_MESSAGE)
         raft_take_diary(sessions, letter);
@@ -251,6 +255,7 @@ static void gathered(void *context)
     struct sessions *sessions = context;
     publish(sessions);
     let_gather(sessions);
+    errands_send(sessions);
     if (sessions->letters.first != NULL && !sessions->ended)
         sessions->ask(sessions->ask_context, &sessions->letters);
 }
@@ -295,7 +300,7 @@ static int64_t deadline_us(void *context)
         until_us = earlier(until_us, sessions->resume_us);
     if (sessions->status_asked_us != 0)
         until_us = earlier(until_us, sessions->status_asked_us + STATUS_WAIT_US);
-    return until_us;
+    return earlier(until_us, errands_due_us(sessions));
 }
 
 static void wake_timers(struct sessions *sessions, int64_t now_us)

@@ -1,12 +1,23 @@
 #include "store/call.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
+#include "base/buffer.h"
+#include "base/memory.h"
 #include "store/number.h"
 
-#define SHORT_BYTES_MAX (64 * 1024) /* of a command while the disks are short of room */
+#define SHORT_BYTES_MAX (64 * 1024)  /* of a command while the disks are short of room */
+#define OPENED_MAX      (128 * 1024) /* collections of one operation; each may take 700 bytes */
+#define WORK_MAX        10000000
+
+struct opened {
+    struct opened *earlier;
+    size_t count; /* with the earlier ones */
+    struct collection collection;
+};
 
 /* ---- Arguments ---- */
 
@@ -28,6 +39,25 @@ bool store_read_integer(struct store_call *call, struct text argument, int64_t *
     if (number_read(argument, number))
         return true;
     reply_put_error(call->out, "ERR value is not an integer or out of range");
+    return false;
+}
+
+bool store_refuse(struct store_call *call, const char *error)
+{
+    reply_put_error(call->out, "ERR %s", error);
+    return false;
+}
+
+bool store_read_between(struct store_call *call, struct text argument, int64_t least, int64_t most, const char *error,
+                        int64_t *number)
+{
+    if (number_read(argument, number) && *number >= least && *number <= most)
+        return true;
+    if (error != NULL)
+        return store_refuse(call, error);
+    if (store_read_integer(call, argument, number))
+        reply_put_error(call->out, "ERR value is out of range, value must between %" PRId64 " and %" PRId64, least,
+                        most);
     return false;
 }
 
@@ -53,7 +83,246 @@ void store_put_level_error(struct mailraft_buffer *out, uint32_t needed, uint32_
                     needed, in_force, needed);
 }
 
+/* ---- Keys ---- */
+
+bool store_find(struct store_call *call, struct text name, enum value_type type, struct key **key)
+{
+    *key = keyspace_find(call->keyspace, name);
+    if (*key == NULL || key_type(*key) == type)
+        return true;
+    reply_put_error(call->out, "WRONGTYPE Operation against a key holding the wrong kind of value");
+    return false;
+}
+
+void store_notify(const struct store_call *call, enum event_class class, const char *event, struct text name)
+{
+    if (event != NULL && keyspace_number(call->keyspace) < DATABASE_COUNT)
+        news_put_event(call->news, class, event, keyspace_number(call->keyspace), name);
+}
+
+bool store_remove(struct store_call *call, struct text name)
+{
+    bool removed = keyspace_remove(call->keyspace, name);
+    if (removed)
+        store_notify(call, EVENT_GENERIC, "del", name);
+    return removed;
+}
+
+/* ---- Collections ---- */
+
+static const enum event_class CLASSES[TYPE_COUNT] = {EVENT_STRING, EVENT_LIST, EVENT_SET,
+                                                     EVENT_HASH,   EVENT_ZSET, EVENT_STREAM};
+
+static struct collection *add_opened(struct store_call *call, struct collection collection)
+{
+    struct opened *opened = memory_resize(NULL, sizeof *opened);
+    *opened = (struct opened){call->opened, call->opened != NULL ? call->opened->count + 1 : 1, collection};
+    call->opened = opened;
+    return &opened->collection;
+}
+
+struct collection *store_open(struct store_call *call, struct text name, enum value_type type)
+{
+    struct key *key;
+    if (call->opened != NULL && call->opened->count >= OPENED_MAX)
+        store_refuse(call, "the command has too many keys");
+    else if (store_find(call, name, type, &key))
+        return add_opened(call, databases_collection(call->databases, type, key));
+    return NULL;
+}
+
+struct collection *store_open_new(struct store_call *call, enum value_type type)
+{
+    return add_opened(call, databases_collection(call->databases, type, NULL));
+}
+
+struct collection *store_open_copy(struct store_call *call, const struct collection *collection)
+{
+    return add_opened(call, collection_copy(collection));
+}
+
+void store_close(struct store_call *call)
+{
+    struct opened *opened = call->opened;
+    call->opened = opened->earlier;
+    collection_clear(&opened->collection);
+    memory_free(opened);
+}
+
+int64_t store_growth(const struct store_call *call, struct text name, const struct collection *collection)
+{
+    const struct key *key = keyspace_find(call->keyspace, name);
+    size_t wanted =
+        keyspace_bytes_of(name.size, key_value_size_for(collection), key_expires(key)) + key_tree_bytes_for(collection);
+    return (collection_is_empty(collection) ? 0 : (int64_t)wanted) - (int64_t)key_memory_bytes(key);
+}
+
+static bool may_save(struct store_call *call, struct text name, const struct collection *collection)
+{
+    int64_t growth = store_growth(call, name, collection);
+    return growth <= 0 || store_may_grow(call, (size_t)growth);
+}
+
+void store_keep(struct store_call *call, struct text name, const struct collection *collection, const char *event)
+{
+    keyspace_put_collection(call->keyspace, name, collection, true, call->index);
+    store_notify(call, CLASSES[collection->type], event, name);
+    if (collection_is_empty(collection))
+        store_notify(call, EVENT_GENERIC, "del", name);
+}
+
+bool store_save(struct store_call *call, struct text name, const struct collection *collection, const char *event)
+{
+    if (!may_save(call, name, collection))
+        return false;
+    store_keep(call, name, collection, event);
+    return true;
+}
+
+void store_put_stored(struct store_call *call, struct text name, const struct collection *collection, const char *event)
+{
+    if (!may_save(call, name, collection))
+        return;
+    if (!collection_is_empty(collection)) {
+        keyspace_put_collection(call->keyspace, name, collection, false, call->index);
+        store_notify(call, CLASSES[collection->type], event, name);
+    } else {
+        store_remove(call, name);
+    }
+    reply_put_integer(call->out, (int64_t)collection_count(collection));
+}
+
+size_t store_range(const struct collection *collection, int64_t first, int64_t last, size_t *rank)
+{
+    int64_t count = (int64_t)collection_count(collection);
+    first = first >= 0 ? first : first + count > 0 ? first + count : 0;
+    last = last < 0 ? last + count : last < count ? last : count - 1;
+    *rank = first <= last ? (size_t)first : 0;
+    return first <= last ? (size_t)(last - first + 1) : 0;
+}
+
+void store_count_work(struct store_call *call, size_t items)
+{
+    *(call->is_read ? &call->visited : &call->worked) += items < WORK_MAX ? items : WORK_MAX;
+}
+
+bool store_may_work(struct store_call *call, size_t items)
+{
+    if ((call->is_read ? call->visited : call->worked) >= WORK_MAX)
+        return store_refuse(call, "the request goes through too many keys or elements");
+    store_count_work(call, items);
+    return true;
+}
+
+/* ---- Blocking commands ---- */
+
+bool store_read_timeout(struct store_call *call, struct text seconds, int64_t *timeout_ms)
+{
+    number_float number;
+    if (!number_read_float(seconds, &number))
+        return store_refuse(call, "timeout is not a float or out of range");
+    number *= 1000;
+    if (number <= -1 || number > INT64_MAX)
+        return store_refuse(call, "timeout is negative");
+    *timeout_ms = (int64_t)number;
+    *timeout_ms += *timeout_ms < number;
+    return true;
+}
+
+bool store_read_popping(struct store_call *call, bool has_timeout, const char *begin, const char *end,
+                        struct popping *popping)
+{
+    const struct text *arguments = call->arguments;
+    int64_t keys;
+    if (!store_read_between(call, arguments[has_timeout], 1, INT64_MAX, "numkeys should be greater than 0", &keys))
+        return false;
+    *popping = (struct popping){.first_key = has_timeout ? 2 : 1, .key_count = (size_t)keys, .count = 1};
+    size_t at = popping->first_key + popping->key_count;
+    if (at >= call->count || (!store_is_option(arguments[at], begin) && !store_is_option(arguments[at], end)))
+        return store_refuse(call, "syntax error");
+    popping->from_end = store_is_option(arguments[at], end);
+    bool has_count = at + 2 < call->count && store_is_option(arguments[at + 1], "COUNT");
+    if (has_count &&
+        !store_read_between(call, arguments[at + 2], 1, INT64_MAX, "count should be greater than 0", &popping->count))
+        return false;
+    if (at + (has_count ? 3 : 1) != call->count)
+        return store_refuse(call, "syntax error");
+    return !has_timeout || store_read_timeout(call, arguments[0], &popping->timeout_ms);
+}
+
+struct collection *store_open_first(struct store_call *call, size_t first, size_t count, enum value_type type,
+                                    struct text *name)
+{
+    const struct text *key = &call->arguments[first], *last = key + count - 1;
+    if (call->blocking != NULL && call->blocking->ready != NULL)
+        key = last = call->blocking->ready;
+    while (key < last && keyspace_find(call->keyspace, *key) == NULL)
+        key++;
+    *name = *key;
+    return store_open(call, *key, type);
+}
+
+void store_block(struct store_call *call, size_t first, size_t count, enum value_type type, int64_t timeout_ms)
+{
+    struct blocking *blocking = call->blocking;
+    if (blocking == NULL)
+        return;
+    blocking->first_key = first;
+    blocking->key_count = count;
+    blocking->type = type;
+    blocking->timeout_ms = timeout_ms;
+    for (size_t i = collection_count(&blocking->arguments); i < call->count; i++)
+        store_pin(call, i, call->arguments[i]);
+}
+
+void store_pin(struct store_call *call, size_t i, struct text argument)
+{
+    if (call->blocking != NULL)
+        collection_splice(&call->blocking->arguments, i, 1, &(struct item){.name = argument});
+}
+
+void store_undo_with(struct store_call *call, enum store_op op, struct text argument)
+{
+    if (call->blocking == NULL)
+        return;
+    call->blocking->undo_op = op;
+    collection_splice(&call->blocking->undo, 0, 0, &(struct item){.name = argument});
+}
+
+void store_wake(struct collection *ready, size_t database, struct text name, enum value_type type)
+{
+    if (ready != NULL)
+        collection_splice(ready, SIZE_MAX, 0, &(struct item){.order = database * TYPE_COUNT + type, .name = name});
+}
+
 /* ---- Answers ---- */
+
+static bool is_wanted(struct store_call *call, size_t size)
+{
+    if (call->out->size > call->answer_bytes_max || size > call->answer_bytes_max - call->out->size)
+        call->too_large = true;
+    return !call->too_large && call->awaited;
+}
+
+bool store_put_bulk(struct store_call *call, struct text text)
+{
+    if (!is_wanted(call, text.size))
+        return false;
+    reply_put_bulk(call->out, text.bytes, text.size);
+    return true;
+}
+
+void store_put_double(struct store_call *call, double number)
+{
+    char text[32];
+    if (!is_wanted(call, 0))
+        return;
+    snprintf(text, sizeof text, "%.17g", number);
+    if (call->resp3)
+        buffer_print(call->out, ",%s\r\n", text);
+    else
+        reply_put_text(call->out, text);
+}
 
 void store_put_value(struct store_call *call, const struct key *key)
 {
@@ -66,9 +335,7 @@ void store_put_value(struct store_call *call, const struct key *key)
 
 void store_put_part(struct store_call *call, const struct key *key, size_t offset, size_t size)
 {
-    if (call->out->size > call->answer_bytes_max || size > call->answer_bytes_max - call->out->size)
-        call->too_large = true;
-    if (call->too_large || !call->awaited)
+    if (!is_wanted(call, size))
         return;
     reply_begin_bulk(call->out, size);
     for (size_t end = offset + size; offset < end;) {
@@ -87,6 +354,12 @@ void store_bound_answer(struct store_call *call, size_t began)
     call->too_large = false;
     call->out->size = began;
     reply_put_error(call->out, "ERR the answer is larger than %zu bytes", call->answer_bytes_max);
+}
+
+uint64_t store_seed(const struct store_call *call, const struct collection *collection)
+{
+    uint64_t numbers[] = {(uint64_t)call->time_us, collection->items.tally.fingerprint};
+    return text_hash(text_from_u64s(numbers, 2), collection->secret);
 }
 
 uint64_t store_next_random(uint64_t *state)

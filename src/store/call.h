@@ -9,8 +9,22 @@
 #ifndef STORE_CALL_H
 #define STORE_CALL_H
 
+#include "store/news.h"
 #include "store/reply.h"
 #include "store/store.h"
+
+/* The part of a call that lets a command wait (waiters.h). */
+struct blocking {
+    const struct text *ready;    /* the command has waited, and must look at this key alone; NULL: it looks at all */
+    struct collection arguments; /* for the next run, if the command waits. store_pin() changes them */
+
+    size_t first_key, key_count; /* these four: from store_block(); key_count 0: the command does not wait */
+    enum value_type type;
+    int64_t timeout_ms;
+
+    enum store_op undo_op; /* these two: from store_undo_with(); 0: there is nothing to give back */
+    struct collection undo;
+};
 
 struct store_call {
     enum store_op op;
@@ -32,7 +46,13 @@ struct store_call {
     uint32_t feature_level;       /* the level in force (base/feature.h) */
     uint64_t limit;               /* databases_bytes() must not grow beyond this */
     uint64_t random;              /* random bits. For a log entry they are the same on every node */
-    uint64_t visited;             /* how many keys this request has searched through so far */
+    uint64_t visited;             /* how many keys and items the reads of this request have searched through so far */
+    uint64_t worked;              /* likewise for its other operations. Only this number is the same on all nodes */
+    bool is_read;                 /* the operation is a read */
+    struct opened *opened;        /* the collections of store_open(), the newest first */
+    struct news *news;            /* may be NULL, like the next one */
+    struct collection *ready;     /* see store_wake() */
+    struct blocking *blocking;    /* NULL: the command must not wait, as in a transaction or a script */
 };
 
 /* The functions of all operations. */
@@ -47,6 +67,13 @@ void store_put_count_error(struct store_call *call, const char *command);
 
 bool store_read_integer(struct store_call *call, struct text argument, int64_t *number);
 
+/* Reads an integer from least to most. error: the text behind "ERR " for every failure; NULL: Redis's usual ones. */
+bool store_read_between(struct store_call *call, struct text argument, int64_t least, int64_t most, const char *error,
+                        int64_t *number);
+
+/* Puts "ERR " and a text, and returns false. */
+bool store_refuse(struct store_call *call, const char *error);
+
 /* Compares an argument with the name of an option, without regard to case. Like Redis, it ignores what follows a zero
  * byte in the argument. */
 bool store_is_option(struct text argument, const char *option);
@@ -55,7 +82,87 @@ void store_put_syntax_error(struct store_call *call);
 /* Puts the error for a request that needs a higher feature level than the one in force. */
 void store_put_level_error(struct mailraft_buffer *out, uint32_t needed, uint32_t in_force);
 
+/* ---- Keys ---- */
+
+/* Finds a key of a type; *key is NULL if it is absent. The error is -WRONGTYPE. */
+bool store_find(struct store_call *call, struct text name, enum value_type type, struct key **key);
+
+/* Sends a keyspace notification, if the cluster's setting asks for its class. */
+void store_notify(const struct store_call *call, enum event_class class, const char *event, struct text name);
+
+bool store_remove(struct store_call *call, struct text name); /* and notifies; false: the key was absent */
+
+/* ---- Collections ----
+ *
+ * An operation opens a copy of a key's collection, changes the copy, and saves it. Until then nothing has happened, so
+ * the operation may still fail. All copies are closed when the operation returns. */
+
+/* Returns a copy, which is empty if the key is absent. Returns NULL after putting an error, such as -WRONGTYPE. */
+struct collection *store_open(struct store_call *call, struct text name, enum value_type type);
+struct collection *store_open_new(struct store_call *call, enum value_type type);
+struct collection *store_open_copy(struct store_call *call, const struct collection *collection);
+void store_close(struct store_call *call); /* closes the newest copy early */
+
+/* Returns by how much the data would grow if a collection were saved. It is negative if they would shrink. */
+int64_t store_growth(const struct store_call *call, struct text name, const struct collection *collection);
+
+/* Makes a collection the value of a key, whose expiry stays. An empty collection removes the key. Notifies of the
+ * event, and then of the removal. event: NULL: none. The caller has checked the room, or the collection has shrunk. */
+void store_keep(struct store_call *call, struct text name, const struct collection *collection, const char *event);
+
+/* Checks the room, and then calls store_keep(). */
+bool store_save(struct store_call *call, struct text name, const struct collection *collection, const char *event);
+
+/* Ends a command such as SUNIONSTORE: replaces a key of any type, and its expiry. Puts the count or an error. */
+void store_put_stored(struct store_call *call, struct text name, const struct collection *collection,
+                      const char *event);
+
+/* Turns a client's first and last index into ranks. Negative ones count from the end. Returns how many there are. */
+size_t store_range(const struct collection *collection, int64_t first, int64_t last, size_t *rank);
+
+/* Counts items that the operation is about to go through. Fails if the request has gone through ten million already.
+ * Otherwise one small request could keep all nodes busy for hours. */
+bool store_may_work(struct store_call *call, size_t items);
+void store_count_work(struct store_call *call, size_t items); /* for an operation that finds out on its way */
+
+/* ---- Blocking commands ----
+ *
+ * Such a command runs like any other. If it finds nothing, it calls store_block() and puts a null. It runs again when
+ * one of its keys gets a value of its type. */
+
+bool store_read_timeout(struct store_call *call, struct text seconds, int64_t *timeout_ms); /* 0: none */
+
+struct popping {
+    size_t first_key, key_count; /* among the arguments */
+    bool from_end;
+    int64_t count, timeout_ms;
+};
+
+/* Reads the arguments of LMPOP, ZMPOP, BLMPOP or BZMPOP. begin, end: the words for the two ends. */
+bool store_read_popping(struct store_call *call, bool has_timeout, const char *begin, const char *end,
+                        struct popping *popping);
+
+/* Opens the first one of some keys that exists, and sets *name. If none does, returns an empty collection. Returns NULL
+ * after putting an error. first, count: among the arguments. */
+struct collection *store_open_first(struct store_call *call, size_t first, size_t count, enum value_type type,
+                                    struct text *name);
+
+/* The next three do nothing if the command must not wait. */
+void store_block(struct store_call *call, size_t first, size_t count, enum value_type type, int64_t timeout_ms);
+void store_pin(struct store_call *call, size_t i, struct text argument); /* after store_block(): for later runs */
+
+/* Builds the command that gives back what this one has taken, in case its client is gone. Each call puts an argument in
+ * front of those that are there. */
+void store_undo_with(struct store_call *call, enum store_op op, struct text argument);
+
+/* Lets the commands that wait for a key run again after this entry. A new key needs no such call. */
+void store_wake(struct collection *ready, size_t database, struct text name, enum value_type type);
+
 /* ---- Answers ---- */
+
+/* Puts a bulk string. Saves the work if the reply will be thrown away or replaced, and then returns false. */
+bool store_put_bulk(struct store_call *call, struct text text);
+void store_put_double(struct store_call *call, double number); /* as Redis writes a score */
 
 void store_put_value(struct store_call *call, const struct key *key); /* NULL: the key is absent, which is a null */
 
@@ -65,6 +172,10 @@ void store_put_part(struct store_call *call, const struct key *key, size_t offse
 /* Replaces the last operation's answer by an error if the whole answer has become too large. Otherwise one request for
  * many large values could need more memory than the machine has. began: where the operation's answer begins. */
 void store_bound_answer(struct store_call *call, size_t began);
+
+/* Returns random bits for an operation that changes data. Unlike call->random, they are the same when a trial's effects
+ * are repeated. */
+uint64_t store_seed(const struct store_call *call, const struct collection *collection);
 
 /* Returns the next number of the generator SplitMix64 (Steele, Lea and Flood, 2014). */
 uint64_t store_next_random(uint64_t *state);

@@ -3,6 +3,8 @@
 #include <Judy.h>
 #include <assert.h>
 
+#include "base/memory.h"
+
 /* Turn a time into an index, and back. Indexes are unsigned, so the sign bit is flipped to sort times before 1970
  * first. */
 static Word_t time_to_index(int64_t time_ms)
@@ -43,4 +45,33 @@ bool dues_first(void *dues, int64_t *time_ms, uint64_t *hash)
     *time_ms = index_to_time(time);
     *hash = first;
     return true;
+}
+
+/* ---- Memory ----
+ *
+ * libJudy calls the four functions below for memory. It has its own, but a program that links with it may replace them.
+ * Ours use base/memory.h, for two reasons: if memory runs out, the process ends there, and Judy arrays never see a
+ * failure. And the simulator can free the memory of a node that it has killed. */
+
+/* Returns the address of that many words, which are not zeroed. */
+Word_t JudyMalloc(Word_t words)
+{
+    return (Word_t)memory_resize(NULL, words * sizeof(Word_t));
+}
+
+void JudyFree(Pvoid_t memory, Word_t words)
+{
+    (void)words;
+    memory_free(memory);
+}
+
+/* The "virtual" pair is for memory that may be slow to reach. It makes no difference here. */
+Word_t JudyMallocVirtual(Word_t words)
+{
+    return JudyMalloc(words);
+}
+
+void JudyFreeVirtual(Pvoid_t memory, Word_t words)
+{
+    JudyFree(memory, words);
 }

@@ -9,14 +9,16 @@
 #include "base/memory.h"
 #include "store/fingerprint.h"
 
-#define MAGIC          0x4e53564bu /* "KVSN" */
-#define VERSION        1
-#define CLEARED_AT     72
-#define DIGEST_AT      200
-#define REMOVAL_BYTES  25
-#define KEY_HEAD_BYTES 27
+#define MAGIC           0x4e53564bu /* "KVSN" */
+#define VERSION         1
+#define CLEARED_AT      72
+#define DIGEST_AT       200
+#define REMOVAL_BYTES   25
+#define KEY_HEAD_BYTES  27
+#define LEAF_HEAD_BYTES 6
 
-enum record { REMOVAL = 1, KEY = 2, PIECE = 3, END = 4 };
+enum record { REMOVAL = 1, KEY = 2, PIECE = 3, END = 4, LEAF = 5 };
+enum { IS_SIDE = 1, IS_LAST = 2 }; /* flags of a leaf */
 
 /* ---- Writing ---- */
 
@@ -30,6 +32,7 @@ struct dump {
     struct key *large; /* a copy of a key whose value is being written piece by piece; NULL: none */
     size_t large_database, large_written;
     uint64_t large_fingerprint;      /* of the pieces that were written */
+    struct tally items, side;        /* of the leaves that were written */
     struct mailraft_buffer *portion; /* the present one, and how many bytes it should have */
     size_t portion_size;
     uint64_t sum; /* the digest of all that was written */
@@ -95,20 +98,79 @@ static void count_key(struct dump *dump, size_t database, uint64_t fingerprint)
     dump->sum += (2 * database + 1) * fingerprint;
 }
 
-/* Writes a key. If its value has several pieces, only the first one comes with it, and ends the portion. */
-static bool write_key(void *context, size_t database, const struct key *key)
+static void end_large(struct dump *dump, uint64_t value_fingerprint)
 {
-    struct dump *dump = context;
-    struct mailraft_buffer *bytes = dump->portion;
-    struct text name = key_name(key), value = key_value(key);
-    uint8_t head[KEY_HEAD_BYTES] = {KEY, (uint8_t)database, key_is_raw(key)};
+    struct key *key = dump->large;
+    count_key(
+        dump, dump->large_database,
+        fingerprint_of_key(key_name(key), value_fingerprint, key_version(key), key_expiry_ms(key), key_is_raw(key)));
+    key_free(key);
+    dump->large = NULL;
+    dump->items = dump->side = (struct tally){0};
+}
+
+static void write_leaf(struct dump *dump, struct text leaf, bool is_side, bool is_last)
+{
+    uint8_t head[LEAF_HEAD_BYTES] = {LEAF, (uint8_t)((is_side ? IS_SIDE : 0) | (is_last ? IS_LAST : 0))};
+    bytes_put_u32(head + 2, (uint32_t)leaf.size);
+    mailraft_buffer_put(dump->portion, head, sizeof head);
+    mailraft_buffer_put(dump->portion, leaf.bytes, leaf.size);
+}
+
+/* Writes leaves of dump->large until it is complete, or the portion is full. */
+static void write_leaves(struct dump *dump)
+{
+    const struct collection *trees = key_trees(dump->large);
+    bool is_last = false;
+    while (!is_last && !is_full(dump)) {
+        bool is_side = dump->items.count >= trees->items.tally.count;
+        struct text leaf =
+            is_side ? tree_next_leaf(&trees->side, &dump->side) : tree_next_leaf(&trees->items, &dump->items);
+        is_last = dump->items.count >= trees->items.tally.count && dump->side.count >= trees->side.tally.count;
+        write_leaf(dump, leaf, is_side, is_last);
+    }
+    if (is_last)
+        end_large(dump, fingerprint_of_collection(trees->type, dump->items.fingerprint, dump->side.fingerprint));
+}
+
+/* Writes the record of a key. value, value_size: the first piece of a string, and its whole size. */
+static void write_record(struct mailraft_buffer *bytes, size_t database, const struct key *key, struct text value,
+                         size_t value_size)
+{
+    struct text name = key_name(key);
+    uint8_t head[KEY_HEAD_BYTES] = {KEY, (uint8_t)database, (uint8_t)(2 * key_type(key) + key_is_raw(key))};
     bytes_put_u32(head + 3, (uint32_t)name.size);
-    bytes_put_u32(head + 7, (uint32_t)key_value_size(key));
+    bytes_put_u32(head + 7, (uint32_t)value_size);
     bytes_put_u64(head + 11, key_version(key));
     bytes_put_u64(head + 19, (uint64_t)key_expiry_ms(key));
     mailraft_buffer_put(bytes, head, sizeof head);
     mailraft_buffer_put(bytes, name.bytes, name.size);
     mailraft_buffer_put(bytes, value.bytes, value.size);
+}
+
+static void write_collection(struct dump *dump, size_t database, const struct key *key)
+{
+    write_record(dump->portion, database, key, (struct text){NULL, 0}, 0);
+    if (key_trees(key) == NULL) {
+        write_leaf(dump, key_packed_items(key), false, true);
+        count_key(dump, database, key_fingerprint(key, true));
+        return;
+    }
+    dump->large = key_copy(key, key_name(key));
+    dump->large_database = database;
+    write_leaves(dump);
+}
+
+/* Writes a key. If a string has several pieces, only the first one comes with it, and ends the portion. */
+static bool write_key(void *context, size_t database, const struct key *key)
+{
+    struct dump *dump = context;
+    if (key_type(key) != TYPE_STRING) {
+        write_collection(dump, database, key);
+        return !is_full(dump);
+    }
+    struct text name = key_name(key), value = key_value(key);
+    write_record(dump->portion, database, key, value, key_value_size(key));
     if (value.size == key_value_size(key)) {
         count_key(dump, database, key_fingerprint(key, true));
         return !is_full(dump);
@@ -128,13 +190,8 @@ static void write_piece(struct dump *dump, struct mailraft_buffer *bytes)
     mailraft_buffer_put(bytes, piece.bytes, piece.size);
     dump->large_fingerprint += fingerprint_of_piece(piece, dump->large_written / PIECE_BYTES);
     dump->large_written += piece.size;
-    if (dump->large_written < key_value_size(key))
-        return;
-    count_key(dump, dump->large_database,
-              fingerprint_of_key(key_name(key), dump->large_fingerprint, key_version(key), key_expiry_ms(key),
-                                 key_is_raw(key)));
-    key_free(dump->large);
-    dump->large = NULL;
+    if (dump->large_written == key_value_size(key))
+        end_large(dump, dump->large_fingerprint);
 }
 
 bool dump_write(struct dump *dump, size_t size, struct mailraft_buffer *bytes, bool *more, struct mailraft_error *err)
@@ -147,7 +204,9 @@ bool dump_write(struct dump *dump, size_t size, struct mailraft_buffer *bytes, b
     dump->head_written = true;
     while (!is_full(dump) && dump->removals_written < dump->removal_count)
         write_removal(dump, bytes);
-    if (dump->large != NULL && !is_full(dump))
+    if (dump->large != NULL && key_trees(dump->large) != NULL)
+        write_leaves(dump);
+    else if (dump->large != NULL && !is_full(dump))
         write_piece(dump, bytes);
     if (is_full(dump) || dump->large != NULL || databases_walk(dump->databases, write_key, dump))
         return true;
@@ -173,6 +232,7 @@ struct load {
     bool head_read, complete;
     struct key *large; /* a key whose value is not complete; NULL: none */
     size_t large_database, large_size;
+    struct collection leaves; /* that were read for this key; TYPE_STRING: it has pieces instead */
 };
 
 /* The part of a portion that is still to be read. */
@@ -196,6 +256,7 @@ struct load *load_begin(void)
 {
     struct load *load = memory_new(sizeof *load);
     load->databases = databases_new();
+    load->leaves = databases_collection(load->databases, TYPE_STRING, NULL);
     return load;
 }
 
@@ -243,7 +304,8 @@ static bool add_when_complete(struct load *load)
 static bool read_key(struct load *load, struct rest *rest)
 {
     const uint8_t *head = take(rest, KEY_HEAD_BYTES - 1);
-    if (head == NULL || head[0] >= KEYSPACE_COUNT || head[1] > 1 || databases_secret(load->databases) == NULL)
+    if (head == NULL || head[0] >= KEYSPACE_COUNT || head[1] / 2 >= TYPE_COUNT ||
+        databases_secret(load->databases) == NULL)
         return false;
     struct text name = {.size = bytes_get_u32(head + 2)};
     load->large_size = bytes_get_u32(head + 6);
@@ -257,6 +319,27 @@ static bool read_key(struct load *load, struct rest *rest)
         return false;
     load->large = key_restore(name, value, version, (int64_t)bytes_get_u64(head + 18), head[1] != 0);
     load->large_database = head[0];
+    load->leaves.type = (enum value_type)(head[1] / 2);
+    return load->leaves.type == TYPE_STRING ? add_when_complete(load) : load->large_size == 0 && head[1] % 2 == 0;
+}
+
+static bool read_leaf(struct load *load, struct rest *rest)
+{
+    const uint8_t *head = take(rest, LEAF_HEAD_BYTES - 1);
+    if (head == NULL || head[0] > (IS_SIDE | IS_LAST))
+        return false;
+    struct text leaf = {.size = bytes_get_u32(head + 1)};
+    leaf.bytes = take(rest, leaf.size);
+    if (leaf.bytes == NULL || !tree_is_leaf(leaf))
+        return false;
+    struct collection *leaves = &load->leaves;
+    tree_append_leaf(leaves->forest, (head[0] & IS_SIDE) != 0 ? &leaves->side : &leaves->items, leaf);
+    if ((head[0] & IS_LAST) == 0)
+        return true;
+    struct key *bare = load->large;
+    load->large = key_new_collection(key_name(bare), leaves, key_version(bare), key_expiry_ms(bare));
+    key_free(bare);
+    collection_clear(leaves);
     return add_when_complete(load);
 }
 
@@ -274,7 +357,7 @@ static bool read_piece(struct load *load, struct rest *rest)
 static bool read_record(struct load *load, struct rest *rest)
 {
     enum record kind = (enum record) * take(rest, 1);
-    if (load->complete || (load->large != NULL) != (kind == PIECE))
+    if (load->complete || (load->large != NULL) != (kind == PIECE || kind == LEAF))
         return false;
     switch (kind) {
     case REMOVAL:
@@ -282,7 +365,9 @@ static bool read_record(struct load *load, struct rest *rest)
     case KEY:
         return read_key(load, rest);
     case PIECE:
-        return read_piece(load, rest);
+        return load->leaves.type == TYPE_STRING && read_piece(load, rest);
+    case LEAF:
+        return load->leaves.type != TYPE_STRING && read_leaf(load, rest);
     case END:
         load->complete = true;
         return true;
@@ -331,6 +416,7 @@ void load_abandon(struct load *load)
     if (load == NULL)
         return;
     key_free(load->large);
+    collection_clear(&load->leaves);
     databases_free(load->databases);
     memory_free(load);
 }

@@ -26,10 +26,10 @@
  *
  *                    A key:
  *                 0  02                               u8   kind of record
- *                 1  00                               u8   database, or a keyspace of scripts
- *                 2  00                               u8   1: its value is raw (key_is_raw)
+ *                 1  00                               u8   database, or a hidden keyspace
+ *                 2  00                               u8   2 * enum value_type, + 1 if its value is raw (key_is_raw)
  *                 3  01 00 00 00                      u32  size of its name
- *                 7  02 00 00 00                      u32  size of its value
+ *                 7  02 00 00 00                      u32  size of its value; 0 for a collection
  *                11  09 00 00 00 00 00 00 00          u64  version
  *                19  05 00 00 00 00 00 00 00          i64  when it expires, milliseconds; KEY_STAYS: never
  *                27  'k' 'v' 'v'                           name, and the value or its first piece (pieces.h)
@@ -37,6 +37,12 @@
  *                    The next piece of the key before it:
  *                 0  03                               u8   kind of record
  *                 1  (bytes)                               the piece
+ *
+ *                    The next leaf of the collection before it (tree.h). A collection has at least one:
+ *                 0  05                               u8   kind of record
+ *                 1  00                               u8   1: it belongs to the side tree; + 2: it is the last one
+ *                 2  02 00 00 00                      u32  size
+ *                 6  04 'a'                                the items, here one
  *
  *                    The end:
  *                 0  04                               u8   kind of record

@@ -71,15 +71,19 @@ bool store_may_expire(struct store_call *call, const struct key *key, int64_t ex
 {
     if (is_due(call, expiry_ms) || key_expires(key))
         return true;
-    return store_may_hold(call, key_name(key), key_value_size(key), true);
+    size_t name_size = key_name(key).size, value_size = key_value_size(key);
+    return store_may_grow(call, keyspace_bytes_of(name_size, value_size, true) -
+                                    keyspace_bytes_of(name_size, value_size, false));
 }
 
 void store_set_expiry(struct store_call *call, struct text name, struct key *key, int64_t expiry_ms)
 {
-    if (is_due(call, expiry_ms))
-        keyspace_remove(call->keyspace, name);
-    else
-        keyspace_set_expiry(call->keyspace, key, expiry_ms, call->index);
+    if (is_due(call, expiry_ms)) {
+        store_remove(call, name);
+        return;
+    }
+    keyspace_set_expiry(call->keyspace, key, expiry_ms, call->index);
+    store_notify(call, EVENT_GENERIC, expiry_ms == KEY_STAYS ? "persist" : "expire", name);
 }
 
 /* ---- EXPIRE and its like ---- */
@@ -167,7 +171,7 @@ void store_persist(struct store_call *call)
     struct key *key = keyspace_find(call->keyspace, call->arguments[0]);
     bool expires = key_expires(key);
     if (expires)
-        keyspace_set_expiry(call->keyspace, key, KEY_STAYS, call->index);
+        store_set_expiry(call, call->arguments[0], key, KEY_STAYS);
     reply_put_integer(call->out, expires);
 }
 

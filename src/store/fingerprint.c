@@ -22,6 +22,12 @@ uint64_t fingerprint_of_piece(struct text piece, size_t position)
     return bytes_checksum(numbers, sizeof numbers);
 }
 
+uint64_t fingerprint_of_collection(enum value_type type, uint64_t items, uint64_t side)
+{
+    uint64_t numbers[] = {htole64(type), htole64(items), htole64(side)};
+    return bytes_checksum(numbers, sizeof numbers);
+}
+
 uint64_t fingerprint_of_removal(const struct removal *removal)
 {
     uint64_t numbers[] = {htole64(removal->hash), htole64(removal->version), htole64(removal->index)};

@@ -13,6 +13,8 @@
  *                versions   newest + 3 * forgotten + the sum of (2 * database + 5) * cleared[database]
  *                secret     H(secret)
  *                value      H(value), if it has at most PIECE_BYTES
+ *                collection H(type, H(items), 0) if it is packed (key.h); otherwise H(type, tree of items, side tree)
+ *                tree       the sum of H(item) * W^rank over its items (tree.h), with W = 0x9e3779b97f4a7c15
  *
  *            A larger value is a row of pieces (pieces.h). Its fingerprint is the sum of H(H(piece), position) over all
  *            pieces. The first position is 0.
@@ -28,6 +30,7 @@ uint64_t fingerprint_of_key(struct text name, uint64_t value_fingerprint, uint64
                             bool raw);
 uint64_t fingerprint_of_value(struct text value); /* of at most PIECE_BYTES */
 uint64_t fingerprint_of_piece(struct text piece, size_t position);
+uint64_t fingerprint_of_collection(enum value_type type, uint64_t items, uint64_t side);
 uint64_t fingerprint_of_removal(const struct removal *removal);
 uint64_t fingerprint_of_versions(const struct versions *versions);
 uint64_t fingerprint_of_secret(const uint8_t secret[KEYSPACE_SECRET_BYTES]);

@@ -17,7 +17,7 @@
 #ifndef STORE_GLOB_H
 #define STORE_GLOB_H
 
-#include "store/keyspace.h"
+#include "store/text.h"
 
 #define GLOB_NAME_PATTERN_MAX 1000
 

@@ -8,8 +8,11 @@
 
 #define MALLOC_HEAD_BYTES 8
 #define MALLOC_STEP_BYTES 16
+#define LEAF_USED_BYTES   384 /* counted as the average size of a leaf */
+#define LEAF_HEAD_BYTES   88  /* counted for each leaf: its head, its share of the tree, and malloc's header */
 
 _Static_assert(sizeof(struct key) == 24, "key_bytes_of() counts this size, and must not change");
+_Static_assert(sizeof(struct collection) == 136, "and this one");
 
 /* ---- Layout ---- */
 
@@ -41,6 +44,31 @@ size_t key_bytes_of(size_t name_size, size_t value_size, bool expires)
     size_t size = size_of(name_size, value_size, expires) + MALLOC_HEAD_BYTES;
     return (size + MALLOC_STEP_BYTES - 1) / MALLOC_STEP_BYTES * MALLOC_STEP_BYTES +
            (is_large(value_size) ? pieces_memory(value_size) : 0);
+}
+
+static bool fits_into_key(const struct collection *collection)
+{
+    return collection->side.tally.count == 0 && collection->items.tally.bytes <= TREE_LEAF_BYTES;
+}
+
+size_t key_value_size_for(const struct collection *collection)
+{
+    return fits_into_key(collection) ? 1 + collection->items.tally.bytes : sizeof *collection;
+}
+
+size_t key_tree_bytes_for(const struct collection *collection)
+{
+    if (collection == NULL || fits_into_key(collection))
+        return 0;
+    size_t bytes = collection->items.tally.bytes + collection->side.tally.bytes;
+    size_t count = collection->items.tally.count + collection->side.tally.count, leaves = 1 + bytes / LEAF_USED_BYTES;
+    return bytes + (leaves < count ? leaves : count) * LEAF_HEAD_BYTES;
+}
+
+static struct collection *trees_of(const struct key *key)
+{
+    assert(key->has_trees);
+    return (struct collection *)key->bytes; // NOLINT
 }
 
 static struct pieces **pieces_of(const struct key *key)
@@ -116,11 +144,30 @@ struct key *key_restore(struct text name, struct text value, uint64_t version, i
     return key;
 }
 
+struct key *key_new_collection(struct text name, const struct collection *collection, uint64_t version,
+                               int64_t expiry_ms)
+{
+    struct key *key = make(name, key_value_size_for(collection), expiry_ms);
+    key->version = version;
+    key->packed = fits_into_key(collection);
+    key->has_trees = !key->packed;
+    if (key->has_trees) {
+        *trees_of(key) = collection_copy(collection);
+    } else {
+        key->bytes[0] = (uint8_t)collection->type;
+        tree_flatten(&collection->items, key->bytes + 1);
+    }
+    return key;
+}
+
 struct key *key_copy(const struct key *key, struct text name)
 {
+    if (key->has_trees)
+        return key_new_collection(name, trees_of(key), key->version, key_expiry_ms(key));
     struct key *copy = make(name, key->value_size, key_expiry_ms(key));
     copy->version = key->version;
     copy->raw = key->raw;
+    copy->packed = key->packed;
     if (is_large(key->value_size))
         *pieces_of(copy) = pieces_hold(*pieces_of(key));
     else
@@ -132,6 +179,8 @@ void key_free(struct key *key)
 {
     if (key != NULL && is_large(key->value_size))
         pieces_drop(*pieces_of(key));
+    if (key != NULL && key->has_trees)
+        collection_clear(trees_of(key));
     memory_free(key);
 }
 
@@ -139,7 +188,7 @@ void key_free(struct key *key)
 
 struct key *key_put(struct key *key, struct text value)
 {
-    if (value.size != key->value_size || is_large(value.size))
+    if (value.size != key->value_size || is_large(value.size) || key_type(key) != TYPE_STRING)
         return replace(key, make_with(key_name(key), value, key_expiry_ms(key)));
     copy_bytes(key->bytes, value.bytes, value.size);
     key->raw = false;
@@ -158,6 +207,7 @@ static struct key *lengthen(struct key *key, size_t size)
 
 static struct key *write(struct key *key, size_t offset, struct text part)
 {
+    assert(key_type(key) == TYPE_STRING);
     size_t end = offset + part.size, size = end > key->value_size ? end : key->value_size;
     if (is_large(size) && !is_large(key->value_size)) {
         struct key *large = make(key_name(key), size, key_expiry_ms(key));
@@ -206,6 +256,21 @@ struct text key_name(const struct key *key)
     return (struct text){name_of((struct key *)key), key->name_size};
 }
 
+enum value_type key_type(const struct key *key)
+{
+    return key->has_trees ? trees_of(key)->type : key->packed ? (enum value_type)key->bytes[0] : TYPE_STRING;
+}
+
+const struct collection *key_trees(const struct key *key)
+{
+    return key->has_trees ? trees_of(key) : NULL;
+}
+
+struct text key_packed_items(const struct key *key)
+{
+    return key_value_at(key, 1);
+}
+
 size_t key_value_size(const struct key *key)
 {
     return key->value_size;
@@ -242,8 +307,21 @@ bool key_is_raw(const struct key *key)
     return key->raw;
 }
 
+static uint64_t tree_fingerprint(const struct tree *tree, bool anew)
+{
+    struct tally seen = anew ? (struct tally){0} : tree->tally;
+    while (seen.count < tree->tally.count)
+        tree_next_leaf(tree, &seen);
+    return seen.fingerprint;
+}
+
 static uint64_t value_fingerprint(const struct key *key, bool anew)
 {
+    if (key->packed)
+        return fingerprint_of_collection(key_type(key), fingerprint_of_value(key_packed_items(key)), 0);
+    if (key->has_trees)
+        return fingerprint_of_collection(key_type(key), tree_fingerprint(&trees_of(key)->items, anew),
+                                         tree_fingerprint(&trees_of(key)->side, anew));
     if (!is_large(key->value_size))
         return fingerprint_of_value(key_value(key));
     if (!anew)

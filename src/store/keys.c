@@ -20,7 +20,7 @@ void store_del(struct store_call *call)
 {
     int64_t removed = 0;
     for (size_t i = 0; i < call->count; i++)
-        removed += keyspace_remove(call->keyspace, call->arguments[i]);
+        removed += store_remove(call, call->arguments[i]);
     reply_put_integer(call->out, removed);
 }
 
@@ -35,16 +35,18 @@ void store_exists(struct store_call *call)
 
 void store_type(struct store_call *call)
 {
-    reply_put_simple(call->out, keyspace_find(call->keyspace, call->arguments[0]) != NULL ? "string" : "none");
+    const struct key *key = keyspace_find(call->keyspace, call->arguments[0]);
+    reply_put_simple(call->out, key != NULL ? TYPE_NAMES[key_type(key)] : "none");
 }
 
 /* ---- From one key to another ---- */
 
-/* Checks that there is room for a key under another name, which may be longer. */
-static bool may_rename(struct store_call *call, const struct key *from, struct text name)
+/* Checks that there is room for a key under another name, which may be longer. moves: the old key goes. */
+static bool may_copy(struct store_call *call, const struct key *from, struct text name, bool moves)
 {
-    size_t wanted = keyspace_bytes_of(name.size, key_value_size(from), key_expires(from));
-    size_t freed = key_memory_bytes(from) + key_memory_bytes(keyspace_find(call->keyspace, name));
+    size_t wanted =
+        keyspace_bytes_of(name.size, key_value_size(from), key_expires(from)) + key_tree_bytes_for(key_trees(from));
+    size_t freed = (moves ? key_memory_bytes(from) : 0) + key_memory_bytes(keyspace_find(call->keyspace, name));
     return wanted <= freed || store_may_grow(call, wanted - freed);
 }
 
@@ -60,9 +62,11 @@ static bool rename_key(struct store_call *call, bool replace, bool *renamed)
     *renamed = replace || keyspace_find(call->keyspace, name) == NULL;
     if (!*renamed || text_equals(call->arguments[0], name))
         return true;
-    if (!may_rename(call, from, name))
+    if (!may_copy(call, from, name, true))
         return false;
     keyspace_rename(call->keyspace, call->arguments[0], call->keyspace, name, call->index);
+    store_notify(call, EVENT_GENERIC, "rename_from", call->arguments[0]);
+    store_notify(call, EVENT_GENERIC, "rename_to", name);
     return true;
 }
 
@@ -86,12 +90,9 @@ void store_renamenx(struct store_call *call)
 static struct keyspace *read_database(struct store_call *call, struct text argument)
 {
     int64_t number;
-    if (!store_read_integer(call, argument, &number))
+    if (!store_read_between(call, argument, INT32_MIN, INT32_MAX, NULL, &number))
         return NULL;
-    if (number < INT32_MIN || number > INT32_MAX)
-        reply_put_error(call->out, "ERR value is out of range, value must between %" PRId32 " and %" PRId32, INT32_MIN,
-                        INT32_MAX);
-    else if (number < 0 || number >= DATABASE_COUNT)
+    if (number < 0 || number >= DATABASE_COUNT)
         reply_put_error(call->out, "ERR DB index is out of range");
     else if (number > 0 && call->feature_level < FEATURE_DATABASES)
         store_put_level_error(call->out, FEATURE_DATABASES, call->feature_level);
@@ -137,10 +138,12 @@ void store_copy(struct store_call *call)
     }
     const struct key *from = keyspace_find(call->keyspace, call->arguments[0]);
     bool copied = from != NULL && (replace || keyspace_find(to.keyspace, name) == NULL);
-    if (copied && !store_may_hold(&to, name, key_value_size(from), key_expires(from)))
+    if (copied && !may_copy(&to, from, name, false))
         return;
-    if (copied)
+    if (copied) {
         keyspace_copy(from, to.keyspace, name, call->index);
+        store_notify(&to, EVENT_GENERIC, "copy_to", name);
+    }
     reply_put_integer(call->out, copied);
 }
 
@@ -156,8 +159,11 @@ void store_move(struct store_call *call)
     struct text name = call->arguments[0];
     const struct key *from = keyspace_find(call->keyspace, name);
     bool moved = from != NULL && keyspace_find(to.keyspace, name) == NULL;
-    if (moved)
+    if (moved) {
         keyspace_rename(call->keyspace, name, to.keyspace, name, call->index);
+        store_notify(call, EVENT_GENERIC, "move_from", name);
+        store_notify(&to, EVENT_GENERIC, "move_to", name);
+    }
     reply_put_integer(call->out, moved);
 }
 

@@ -2,10 +2,8 @@
 
 #include <Judy.h>
 #include <assert.h>
-#include <sodium.h>
 #include <string.h>
 
-#include "base/bytes.h"
 #include "base/memory.h"
 #include "mailraft/machine.h"
 #include "store/dues.h"
@@ -108,6 +106,8 @@ struct databases {
     int64_t soonest_ms; /* no key of any database expires earlier */
     struct waste *waste;
     size_t waste_bytes; /* of the keys in it */
+    struct forest forest;
+    struct observer observer;
     struct walk walk;
     struct journal *journal; /* NULL: changes are for good */
     struct versions versions;
@@ -125,15 +125,19 @@ _Static_assert(sizeof(struct databases) <= EMPTY_BYTES, "databases_bytes() count
 
 static uint64_t hash_of(const struct keyspace *keyspace, struct text name)
 {
-    static const uint8_t nothing[1];
-    uint8_t hash[crypto_shorthash_BYTES];
-    crypto_shorthash(hash, name.size > 0 ? name.bytes : nothing, name.size, keyspace->databases->secret);
-    return bytes_get_u64(hash);
+    return text_hash(name, keyspace->databases->secret);
 }
 
 static size_t number_of(const struct keyspace *keyspace)
 {
     return (size_t)(keyspace - keyspace->databases->keyspaces);
+}
+
+static void announce(const struct keyspace *keyspace, enum key_event event, const struct key *key)
+{
+    const struct observer *observer = &keyspace->databases->observer;
+    if (observer->see != NULL && keyspace->databases->journal == NULL)
+        observer->see(observer->context, event, number_of(keyspace), key);
 }
 
 /* Finds the pointer that points to a key: an entry of the Judy array, or the `next` of another key. The pointer stays
@@ -200,7 +204,7 @@ static int64_t first_due_ms(const struct keyspace *keyspace)
 static void link_key(struct keyspace *keyspace, uint64_t hash, struct key *key)
 {
     void **first = JudyLIns(&keyspace->keys, hash, PJE0);
-    assert(first != NULL && first != PPJERR); /* memory cannot run out here: see JudyMalloc() below */
+    assert(first != NULL && first != PPJERR); /* memory cannot run out here: see JudyMalloc() in dues.c */
     key->next = *first;
     *first = key;
     keyspace->count++;
@@ -218,9 +222,12 @@ static struct key *unlink_key(struct keyspace *keyspace, uint64_t hash, void **l
     keyspace->digest -= key_fingerprint(key, false);
     keyspace->bytes -= key_memory_bytes(key);
     keyspace->count--;
-    if (key->version > databases->versions.forgotten && databases->journal == NULL)
+    if (key->version > databases->versions.forgotten && databases->journal == NULL &&
+        number_of(keyspace) < DATABASE_COUNT)
         databases_add_removal(databases,
                               (struct removal){hash ^ number_of(keyspace), key->version, databases->moment.index});
+    if (databases->journal == NULL)
+        announce(keyspace, key_is_gone(keyspace, key) ? KEY_EXPIRED : KEY_REMOVED, key);
     *link = key->next;
     if (*JudyLGet(keyspace->keys, hash, PJE0) == NULL)
         judy_delete(&keyspace->keys, hash);
@@ -242,7 +249,7 @@ static bool is_ahead(const struct walk *walk, struct cursor walked, size_t datab
  * (raft/applier.h). */
 static size_t kept_bytes_of(const struct key *key)
 {
-    size_t size = key_value_size(key);
+    size_t size = key_value_size(key) + key_tree_bytes_for(key_trees(key));
     return key_bytes_of(key_name(key).size, size < 2 * PIECE_BYTES ? size : 2 * PIECE_BYTES, key_expires(key));
 }
 
@@ -259,6 +266,8 @@ static void add_former(struct keyspace *keyspace, struct former former)
     former.earlier = journal->newest;
     former.keyspace = keyspace;
     former.bytes = sizeof former + key_memory_bytes(former.key) + former.cleared.bytes;
+    if (former.key != NULL) /* its trees share most pieces with the new ones: see databases_tree_bytes() */
+        former.bytes -= key_tree_bytes_for(key_trees(former.key));
     journal->newest = memory_new(sizeof former);
     *journal->newest = former;
     journal->bytes += former.bytes;
@@ -339,7 +348,28 @@ size_t databases_bytes(const struct databases *databases)
 
 size_t databases_waste(const struct databases *databases)
 {
-    return databases->waste_bytes;
+    return databases->waste_bytes + databases->forest.dead_bytes;
+}
+
+size_t databases_tree_bytes(const struct databases *databases)
+{
+    return databases->forest.bytes;
+}
+
+void databases_set_observer(struct databases *databases, struct observer observer)
+{
+    databases->observer = observer;
+}
+
+struct collection databases_collection(struct databases *databases, enum value_type type, const struct key *key)
+{
+    struct collection collection = {.type = type, .forest = &databases->forest, .secret = databases->secret};
+    if (key == NULL || key_type(key) != type)
+        return collection;
+    if (key_trees(key) != NULL)
+        return collection_copy(key_trees(key));
+    tree_append_leaf(collection.forest, &collection.items, key_packed_items(key));
+    return collection;
 }
 
 void databases_set_moment(struct databases *databases, struct moment moment)
@@ -434,6 +464,11 @@ uint64_t databases_digest_anew(const struct databases *databases)
 
 /* ---- Sizes ---- */
 
+size_t keyspace_number(const struct keyspace *keyspace)
+{
+    return number_of(keyspace);
+}
+
 size_t keyspace_count(const struct keyspace *keyspace)
 {
     return keyspace->count;
@@ -473,7 +508,9 @@ bool key_is_gone(const struct keyspace *keyspace, const struct key *key)
 
 size_t key_memory_bytes(const struct key *key)
 {
-    return key != NULL ? keyspace_bytes_of(key->name_size, key->value_size, key_expires(key)) : 0;
+    if (key == NULL)
+        return 0;
+    return keyspace_bytes_of(key->name_size, key->value_size, key_expires(key)) + key_tree_bytes_for(key_trees(key));
 }
 
 uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*each)(void *context, struct key *key),
@@ -514,7 +551,7 @@ static bool was_there(const struct keyspace *keyspace, uint64_t hash, uint64_t s
     struct databases *databases = keyspace->databases;
     const struct versions *versions = &databases->versions;
     if (number_of(keyspace) >= DATABASE_COUNT)
-        return false; /* nobody cares about a script that came and went */
+        return false; /* nobody cares about a hidden key that came and went */
     if (versions->forgotten > since || versions->cleared[number_of(keyspace)] > since)
         return true;
     for (size_t i = databases->removal_count, left = databases_removals(databases); left > 0; left--) {
@@ -589,6 +626,7 @@ static struct key *add_new(struct keyspace *keyspace, uint64_t hash, struct key 
     }
     set_version(keyspace, key, index);
     link_key(keyspace, hash, key);
+    announce(keyspace, KEY_ADDED, key);
     return key;
 }
 
@@ -600,9 +638,36 @@ struct key *keyspace_put(struct keyspace *keyspace, struct text name, struct tex
     void **link = find_living(keyspace, hash, name);
     if (link == NULL)
         return add_new(keyspace, hash, key_new(name, value), index);
+    if (key_type(*link) != TYPE_STRING)
+        announce(keyspace, KEY_REMOVED, *link);
     begin_change(keyspace, hash, link);
     *link = key_put(*link, value);
     if (!keep_expiry) /* comes second, because `value` may lie in the key */
+        change_expiry(keyspace, hash, link, KEY_STAYS);
+    return end_change(keyspace, link, index);
+}
+
+struct key *keyspace_put_collection(struct keyspace *keyspace, struct text name, const struct collection *collection,
+                                    bool keep_expiry, uint64_t index)
+{
+    if (collection_is_empty(collection)) {
+        keyspace_remove(keyspace, name);
+        return NULL;
+    }
+    uint64_t hash = hash_of(keyspace, name);
+    void **link = find_living(keyspace, hash, name);
+    if (link == NULL)
+        return add_new(keyspace, hash, key_new_collection(name, collection, index, KEY_STAYS), index);
+    begin_change(keyspace, hash, link);
+    struct key *old = *link, *key = key_new_collection(name, collection, index, key_expiry_ms(old));
+    if (key_type(old) != collection->type) {
+        announce(keyspace, KEY_REMOVED, old);
+        announce(keyspace, KEY_RETYPED, key);
+    }
+    key->next = old->next;
+    *link = key;
+    key_free(old);
+    if (!keep_expiry)
         change_expiry(keyspace, hash, link, KEY_STAYS);
     return end_change(keyspace, link, index);
 }
@@ -685,6 +750,7 @@ void keyspace_clear(struct keyspace *keyspace)
     struct databases *databases = keyspace->databases;
     if (keyspace->count == 0)
         return; /* nobody who watches an absent key notices */
+    announce(keyspace, KEYS_CLEARED, NULL);
     if (databases->journal != NULL)
         add_former(keyspace, (struct former){.cleared = *keyspace});
     else
@@ -703,6 +769,12 @@ void databases_open_journal(struct databases *databases, struct journal *journal
     journal->moment = databases->moment;
     databases->journal = journal;
     databases_set_moment(databases, (struct moment){databases->moment.index, time_us});
+}
+
+void databases_lend_secret(struct databases *databases, const uint8_t secret[KEYSPACE_SECRET_BYTES])
+{
+    assert(!databases->has_secret);
+    memcpy(databases->secret, secret, KEYSPACE_SECRET_BYTES);
 }
 
 /* Undoes one change. All later ones must be undone already. */
@@ -828,19 +900,23 @@ static void free_waste(struct databases *databases, size_t most)
 
 void databases_limit_waste(struct databases *databases, size_t bytes_max)
 {
-    while (databases->waste_bytes > bytes_max)
+    while (databases_waste(databases) > bytes_max) {
         free_waste(databases, 1);
+        forest_sweep(&databases->forest, 1);
+    }
 }
 
 void databases_free(struct databases *databases)
 {
     if (databases == NULL)
         return;
+    databases->observer.see = NULL;
     databases_end_walk(databases);
     for (size_t i = 0; i < KEYSPACE_COUNT; i++)
         keyspace_clear(&databases->keyspaces[i]);
     while (databases->waste != NULL)
         free_waste(databases, SIZE_MAX);
+    forest_fini(&databases->forest);
     memory_free(databases->removals);
     memory_free(databases);
 }
@@ -853,6 +929,7 @@ void databases_tidy(struct databases *databases, int64_t passed_us)
     size_t removed = remove_expired(databases, most);
     if (databases->walk.kept_bytes < WALK_BYTES_AHEAD)
         free_waste(databases, most - removed);
+    forest_sweep(&databases->forest, most);
 }
 
 int64_t databases_deadline_us(const struct databases *databases)
@@ -861,7 +938,8 @@ int64_t databases_deadline_us(const struct databases *databases)
     for (size_t i = 0; i < KEYSPACE_COUNT; i++)
         if (first_due_ms(&databases->keyspaces[i]) < first_ms)
             first_ms = first_due_ms(&databases->keyspaces[i]);
-    if (databases->waste != NULL || first_ms <= databases->moment.time_us / US_PER_MS)
+    if (databases->waste != NULL || databases->forest.dead_bytes > 0 ||
+        first_ms <= databases->moment.time_us / US_PER_MS)
         return databases->moment.time_us;
     return first_ms <= MAILRAFT_NO_DEADLINE / US_PER_MS ? first_ms * US_PER_MS : MAILRAFT_NO_DEADLINE;
 }
@@ -961,33 +1039,4 @@ void databases_end_walk(struct databases *databases)
 size_t databases_walk_bytes(const struct databases *databases)
 {
     return databases->walk.kept_bytes;
-}
-
-/* ---- Memory ----
- *
- * libJudy calls the four functions below for memory. It has its own, but a program that links with it may replace them.
- * Ours use base/memory.h, for two reasons: if memory runs out, the process ends there, and Judy arrays never see a
- * failure. And the simulator can free the memory of a node that it has killed. */
-
-/* Returns the address of that many words, which are not zeroed. */
-Word_t JudyMalloc(Word_t words)
-{
-    return (Word_t)memory_resize(NULL, words * sizeof(Word_t));
-}
-
-void JudyFree(Pvoid_t memory, Word_t words)
-{
-    (void)words;
-    memory_free(memory);
-}
-
-/* The "virtual" pair is for memory that may be slow to reach. It makes no difference here. */
-Word_t JudyMallocVirtual(Word_t words)
-{
-    return JudyMalloc(words);
-}
-
-void JudyFreeVirtual(Pvoid_t memory, Word_t words)
-{
-    JudyFree(memory, words);
 }

@@ -1,7 +1,7 @@
 /* keyspace.h - the data of the key-value store, in memory: keys with their values, versions and expiry times.
  *
  * There are DATABASE_COUNT databases, numbered from 0. A keyspace holds the keys of one of them. `struct databases`
- * holds all keyspaces, and what they share. Two more keyspaces hold scripts (scripts.h). Clients cannot select them.
+ * holds all keyspaces, and what they share. Some more keyspaces are hidden: clients cannot select them.
  *
  * Threads:   there are no locks. Only one thread at a time may use the databases.
  * Ownership: the keyspaces belong to the databases, and live as long as these. Names and values are copied in. The
@@ -31,11 +31,20 @@
 #include "store/key.h"
 
 #define DATABASE_COUNT        16
-#define KEYSPACE_COUNT        (DATABASE_COUNT + 2)
+#define KEYSPACE_COUNT        (DATABASE_COUNT + 5)
 #define KEYSPACE_SECRET_BYTES 16
 #define KEYSPACE_PLACE_BITS   52
 #define KEYSPACE_VALUE_MAX    (512u * 1024 * 1024) /* bytes of a name or a value, as in Redis (proto-max-bulk-len) */
 #define REMOVALS_MAX          (128 * 1024)         /* how many removed keys are remembered, in 3 MiB */
+
+/* The hidden keyspaces. Their keys are logged, counted, compared and saved like all others. */
+enum {
+    KEYSPACE_LOADED = DATABASE_COUNT, /* these two: scripts.h */
+    KEYSPACE_EVALUATED,
+    KEYSPACE_WAITERS,       /* waiters.h */
+    KEYSPACE_SUBSCRIPTIONS, /* these two: channels.c */
+    KEYSPACE_SETTINGS
+};
 
 struct databases;
 struct keyspace;
@@ -66,13 +75,32 @@ const uint8_t *databases_secret(const struct databases *databases); /* NULL: not
 /* Returns the memory of all keys and tables. The removals do not count, because they never shrink: if the limit is
  * small, they would take the place of the data for good. */
 size_t databases_bytes(const struct databases *databases);
-size_t databases_waste(const struct databases *databases); /* memory of cleared keyspaces, which is not free yet */
+size_t databases_waste(const struct databases *databases);      /* memory of what is gone, but not freed yet */
+size_t databases_tree_bytes(const struct databases *databases); /* memory of all trees, even of old copies */
+
+enum key_event {
+    KEY_ADDED,
+    KEY_REMOVED, /* or replaced by a key of another type ... */
+    KEY_RETYPED, /* ... which is this collection */
+    KEY_EXPIRED,
+    KEYS_CLEARED /* the key is NULL */
+};
+
+/* Learns of keys that come and go, except in a trial. `see` must not use the databases. */
+struct observer {
+    void (*see)(void *context, enum key_event event, size_t database, const struct key *key);
+    void *context;
+};
+void databases_set_observer(struct databases *databases, struct observer observer);
+
+/* Returns a copy of a key's collection. If the key is NULL or has another type, returns an empty one. */
+struct collection databases_collection(struct databases *databases, enum value_type type, const struct key *key);
 
 /* Sets the entry that is being applied. Keys expire by its time. */
 void databases_set_moment(struct databases *databases, struct moment moment);
 struct moment databases_moment(const struct databases *databases);
 
-/* Frees a portion of what is gone: expired keys, and cleared keyspaces. passed_us: the cluster's time since the entry
+/* Frees a portion of what is gone: expired keys, cleared keyspaces, trees. passed_us: the time since the entry
  * before. The portion depends on it, because thousands of entries may be applied at once. Then their portions together
  * must not delay anybody either. */
 void databases_tidy(struct databases *databases, int64_t passed_us);
@@ -106,6 +134,7 @@ uint64_t databases_digest_anew(const struct databases *databases);
 
 /* ---- One database: its size ---- */
 
+size_t keyspace_number(const struct keyspace *keyspace);
 size_t keyspace_count(const struct keyspace *keyspace);                      /* how many keys there are */
 size_t keyspace_expiring(const struct keyspace *keyspace);                   /* how many of them have an expiry */
 size_t keyspace_bytes(const struct keyspace *keyspace);                      /* memory of its keys */
@@ -134,6 +163,9 @@ uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*e
 /* Sets a key's value, and adds the key if it is absent. keep_expiry: an expiry stays; otherwise it is removed. */
 struct key *keyspace_put(struct keyspace *keyspace, struct text name, struct text value, bool keep_expiry,
                          uint64_t index);
+/* Does the same with a copy of a collection. If that is empty, removes the key, and returns NULL. */
+struct key *keyspace_put_collection(struct keyspace *keyspace, struct text name, const struct collection *collection,
+                                    bool keep_expiry, uint64_t index);
 /* Writes a part of a value, beginning at an offset, and marks the value as raw. Adds the key if it is absent. A value
  * that is too short grows, with zeros in front of the offset. The expiry stays. part: must not lie in this value. */
 struct key *keyspace_write(struct keyspace *keyspace, struct text name, size_t offset, struct text part,
@@ -191,6 +223,8 @@ struct journal {
 
 /* Opens a journal, which is borrowed until it is closed. Meanwhile keys expire by time_us. */
 void databases_open_journal(struct databases *databases, struct journal *journal, int64_t time_us);
+/* Lets the trial hash with this secret, because there is none yet. Call it before the first change. */
+void databases_lend_secret(struct databases *databases, const uint8_t secret[KEYSPACE_SECRET_BYTES]);
 void databases_undo(struct databases *databases, const struct former *newest); /* until this is the newest again */
 void databases_close_journal(struct databases *databases);                     /* undoes all changes */
 

@@ -10,7 +10,7 @@
 #ifndef STORE_NUMBER_H
 #define STORE_NUMBER_H
 
-#include "store/keyspace.h"
+#include "store/text.h"
 
 #define NUMBER_FLOAT_MAX (5 * 1024) /* characters of a float, as in Redis. The longest number_float fits */
 

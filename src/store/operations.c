@@ -2,7 +2,7 @@
 
 #include "base/feature.h"
 
-enum { WRITES = 0, READS = 1, GROWS = 2, TRIED = 4, ANY_KEY = 8 };
+enum { WRITES = 0, READS = 1, GROWS = 2, TRIED = 4, ANY_KEY = 8, PUBLISHES = 16, BLOCKS = 32 };
 
 const struct store_operation STORE_OPERATIONS[STORE_OP_LAST + 1] = {
 #define OP(number, NAME, function, level, kind, name, arity, ...)                                                      \
@@ -13,7 +13,9 @@ const struct store_operation STORE_OPERATIONS[STORE_OP_LAST + 1] = {
                 .read = (READS & (kind)) != 0,                                                                         \
                 .grows = (GROWS & (kind)) != 0,                                                                        \
                 .script = (TRIED & (kind)) != 0,                                                                       \
-                .all_keys = (ANY_KEY & (kind)) != 0},
+                .all_keys = (ANY_KEY & (kind)) != 0,                                                                   \
+                .publishes = (PUBLISHES & (kind)) != 0,                                                                \
+                .blocks = (BLOCKS & (kind)) != 0},
 #include "store/operations.def"
 };
 
@@ -22,9 +24,12 @@ void store_run(enum store_op op, struct store_call *call)
     const struct store_operation *operation = &STORE_OPERATIONS[op];
     int words = (int)call->count + 1;
     call->op = op;
+    call->is_read = operation->read;
     call->name = operation->name;
     if (operation->arity < 0 ? words >= -operation->arity : words == operation->arity)
         operation->run(call);
     else
         store_put_count_error(call, call->name);
+    while (call->opened != NULL)
+        store_close(call);
 }

@@ -20,8 +20,10 @@ struct store_operation {
      * Others are logged even then, because most of them free memory. They are refused only if they find no room. */
     bool grows;
 
-    bool all_keys; /* ANY_KEY: the operation depends on keys that it does not name */
-    bool script;   /* TRIED: only the leader runs the operation, in a trial. It is never logged */
+    bool all_keys;  /* ANY_KEY: the operation depends on keys that it does not name */
+    bool publishes; /* PUBLISHES: the operation is an effect of a trial, although it changes no key */
+    bool blocks;    /* BLOCKS: the operation may call store_block() */
+    bool script;    /* TRIED: only the leader runs the operation, in a trial. It is never logged */
 };
 
 extern const struct store_operation STORE_OPERATIONS[STORE_OP_LAST + 1]; /* by enum store_op */

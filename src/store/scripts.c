@@ -10,8 +10,6 @@
 #include "base/memory.h"
 #include "store/interpreter.h"
 
-enum { LOADED = DATABASE_COUNT, EVALUATED }; /* the keyspaces of scripts */
-
 #define MIB ((size_t)1024 * 1024)
 
 /* Lua may take a quarter as much memory as the data, within these bounds. */
@@ -133,8 +131,8 @@ static const struct key *find(struct scripts *scripts, struct text sha)
         return NULL;
     for (size_t i = 0; i < sha.size; i++)
         scripts->script.sha[i] = (char)(isxdigit(sha.bytes[i]) ? tolower(sha.bytes[i]) : '?');
-    const struct key *loaded = find_in(scripts, LOADED);
-    return loaded != NULL ? loaded : find_in(scripts, EVALUATED);
+    const struct key *loaded = find_in(scripts, KEYSPACE_LOADED);
+    return loaded != NULL ? loaded : find_in(scripts, KEYSPACE_EVALUATED);
 }
 
 /* Runs STORE_SET for scripts->script, or STORE_FLUSHDB. Returns false after putting an error, and puts nothing else. */
@@ -154,12 +152,12 @@ static bool change(struct scripts *scripts, enum store_op op, unsigned keyspace,
 /* Makes the script of an EVAL known if there is room. Otherwise it still runs, for example to delete keys. */
 static void remember(struct scripts *scripts, const struct store_call *call)
 {
-    size_t began = call->out->size, bytes = keyspace_bytes(databases_at(call->databases, EVALUATED));
+    size_t began = call->out->size, bytes = keyspace_bytes(databases_at(call->databases, KEYSPACE_EVALUATED));
     if (find(scripts, name_of(&scripts->script)) != NULL)
         return;
     if (bytes > EVALUATED_BYTES_MAX || bytes > call->limit / LIMIT_SHARE)
-        change(scripts, STORE_FLUSHDB, EVALUATED, *call);
-    change(scripts, STORE_SET, EVALUATED, *call);
+        change(scripts, STORE_FLUSHDB, KEYSPACE_EVALUATED, *call);
+    change(scripts, STORE_SET, KEYSPACE_EVALUATED, *call);
     call->out->size = began;
 }
 
@@ -256,7 +254,7 @@ static void script_load(struct scripts *scripts, struct store_call *call)
 {
     interpreter_sha(call->arguments[1], scripts->script.sha);
     if (compile(scripts, call->arguments[1], call->out) &&
-        (find_in(scripts, LOADED) != NULL || change(scripts, STORE_SET, LOADED, *call)))
+        (find_in(scripts, KEYSPACE_LOADED) != NULL || change(scripts, STORE_SET, KEYSPACE_LOADED, *call)))
         reply_put_text(call->out, scripts->script.sha);
 }
 
@@ -273,7 +271,8 @@ static void script_flush(struct scripts *scripts, const struct store_call *call)
                       (store_is_option(call->arguments[1], "SYNC") || store_is_option(call->arguments[1], "ASYNC"));
     if (call->count != 1 && !has_option)
         reply_put_error(call->out, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
-    else if (change(scripts, STORE_FLUSHDB, EVALUATED, *call) && change(scripts, STORE_FLUSHDB, LOADED, *call))
+    else if (change(scripts, STORE_FLUSHDB, KEYSPACE_EVALUATED, *call) &&
+             change(scripts, STORE_FLUSHDB, KEYSPACE_LOADED, *call))
         reply_put_simple(call->out, "OK");
 }
 

@@ -37,6 +37,7 @@ struct store {
     struct mailraft_buffer scratch; /* for answers that nobody on this node waits for */
     struct load *load;              /* the snapshot that restore() reads; NULL: none */
     struct trial trial;
+    struct news news;
 };
 
 bool store_op_is_read(enum store_op op)
@@ -129,6 +130,8 @@ static void run_next(struct store *store, struct store_contents *contents, struc
     size_t began = call->out->size;
     call->keyspace = databases_at(store->databases, contents->database);
     call->arguments = store->arguments;
+    if ((contents->flags & STORE_TRIED) != 0) /* the trial has allowed this work, so it must not be refused now */
+        call->worked = 0;
     if (contents->script != 0)
         scripts_run(store->scripts, op, contents->database, call);
     else
@@ -173,11 +176,12 @@ static void run(struct store *store, struct store_contents *contents, struct sto
 }
 
 /* Returns a call for a request's operations, with all that a query needs except random bits. */
-static struct store_call call_for(const struct store *store, const struct store_contents *contents, int64_t time_us,
+static struct store_call call_for(struct store *store, const struct store_contents *contents, int64_t time_us,
                                   struct mailraft_buffer *out)
 {
     return (struct store_call){.databases = store->databases,
                                .out = out,
+                               .news = &store->news,
                                .awaited = out != &store->scratch,
                                .answer_bytes_max = store->answer_bytes_max,
                                .resp3 = (contents->flags & STORE_RESP3) != 0,
@@ -333,9 +337,13 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
                   struct mailraft_standing *standing, struct mailraft_error *err)
 {
     struct store *store = context;
-    for (size_t i = 0; i < count; i++)
-        if (!apply_one(store, entries[i], err))
+    for (size_t i = 0; i < count; i++) {
+        store->news.out = entries[i]->news;
+        bool is_known = apply_one(store, entries[i], err);
+        store->news.out = NULL;
+        if (!is_known)
             return false;
+    }
     *standing = (struct mailraft_standing){.deadline_us = databases_deadline_us(store->databases),
                                            .memory_bytes = databases_bytes(store->databases),
                                            .snapshot_bytes = databases_walk_bytes(store->databases),
@@ -392,10 +400,20 @@ static void snapshot_end(void *context, void *snapshot)
     dump_end(snapshot);
 }
 
+static void see_key(void *context, enum key_event event, size_t database, const struct key *key)
+{
+    struct store *store = context;
+    if (event == KEY_ADDED && database < DATABASE_COUNT)
+        news_put_event(&store->news, EVENT_NEW, "new", database, key_name(key));
+    if (event == KEY_EXPIRED && database < DATABASE_COUNT)
+        news_put_event(&store->news, EVENT_EXPIRED, "expired", database, key_name(key));
+}
+
 static void replace_databases(struct store *store, struct databases *databases)
 {
     databases_free(store->databases);
     store->databases = databases;
+    databases_set_observer(databases, (struct observer){see_key, store});
     atomic_store(&store->has_secret, databases_secret(databases) != NULL);
 }
 
@@ -433,7 +451,7 @@ struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest)
     store->answer_bytes_max = answer_bytes_max(memory_bytes_max);
     store->feature_highest = feature_highest;
     atomic_init(&store->has_secret, false);
-    store->databases = databases_new();
+    replace_databases(store, databases_new());
     return store;
 }
 

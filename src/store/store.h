@@ -1,4 +1,4 @@
-/* store.h - the key-value store: strings, their expiry, and transactions, with the answers of Redis 7.0.
+/* store.h - the key-value store: keys of all types, their expiry, and transactions, with the answers of Redis 7.0.
  *
  * The store is a state machine (mailraft/machine.h) that the replicated log drives. A session builds a *request* with
  * the functions below. The leader logs it, and every node applies it. A request that changes nothing is a query: it
@@ -27,6 +27,7 @@
 #include "store/keyspace.h"
 
 #define STORE_ARGUMENTS_MAX (1024 * 1024) /* of one operation */
+#define STORE_LEASE_MS      2000 /* the waiters and subscribers of a node count for this long after its last word */
 
 /* The numbers of the operations, such as STORE_GET. */
 enum store_op {

@@ -14,6 +14,19 @@ static struct key *find(const struct store_call *call)
     return keyspace_find(call->keyspace, call->arguments[0]);
 }
 
+/* Finds that key, which must be a string or absent. Returns false after putting an error. */
+static bool find_string(struct store_call *call, struct key **key)
+{
+    return store_find(call, call->arguments[0], TYPE_STRING, key);
+}
+
+static struct key *set(struct store_call *call, struct text name, struct text value, bool keep_expiry)
+{
+    struct key *key = keyspace_put(call->keyspace, name, value, keep_expiry, call->index);
+    store_notify(call, EVENT_STRING, "set", name);
+    return key;
+}
+
 /* Returns whether a key has this value. key: NULL if it is absent, and then it has no value. */
 static bool has_value(const struct key *key, struct text value)
 {
@@ -134,7 +147,9 @@ static bool meets_condition(const struct key *key, const struct given_options *o
 
 void store_get(struct store_call *call)
 {
-    store_put_value(call, find(call));
+    struct key *key;
+    if (find_string(call, &key))
+        store_put_value(call, key);
 }
 
 void store_set(struct store_call *call)
@@ -145,7 +160,9 @@ void store_set(struct store_call *call)
         !read_time(call, &options, &expiry_ms))
         return;
     struct text name = call->arguments[0], value = call->arguments[1];
-    const struct key *present = (options.set & (CONDITIONS | GET)) != 0 ? find(call) : NULL;
+    struct key *present = (options.set & (NX | XX)) != 0 ? find(call) : NULL;
+    if ((options.set & (COMPARISONS | GET)) != 0 && !find_string(call, &present))
+        return;
     bool wanted = meets_condition(present, &options);
     bool keeps_expiry = (options.set & KEEPTTL) != 0;
     bool expires = (options.set & TIMES) != 0 || (keeps_expiry && key_expires(find(call)));
@@ -159,7 +176,7 @@ void store_set(struct store_call *call)
         reply_put_simple(call->out, "OK");
     if (!wanted)
         return;
-    struct key *key = keyspace_put(call->keyspace, name, value, keeps_expiry, call->index);
+    struct key *key = set(call, name, value, keeps_expiry);
     if ((options.set & TIMES) != 0)
         store_set_expiry(call, name, key, expiry_ms);
 }
@@ -170,7 +187,7 @@ void store_setnx(struct store_call *call)
     if (wanted && !store_may_hold(call, call->arguments[0], call->arguments[1].size, false))
         return;
     if (wanted)
-        keyspace_put(call->keyspace, call->arguments[0], call->arguments[1], false, call->index);
+        set(call, call->arguments[0], call->arguments[1], false);
     reply_put_integer(call->out, wanted);
 }
 
@@ -180,7 +197,7 @@ static void set_expiring(struct store_call *call, struct store_time_format forma
     if (!store_read_expiry(call, call->arguments[1], format, &expiry_ms) ||
         !store_may_hold(call, call->arguments[0], call->arguments[2].size, true))
         return;
-    struct key *key = keyspace_put(call->keyspace, call->arguments[0], call->arguments[2], false, call->index);
+    struct key *key = set(call, call->arguments[0], call->arguments[2], false);
     store_set_expiry(call, call->arguments[0], key, expiry_ms);
     reply_put_simple(call->out, "OK");
 }
@@ -197,23 +214,27 @@ void store_psetex(struct store_call *call)
 
 void store_getset(struct store_call *call)
 {
-    if (!store_may_hold(call, call->arguments[0], call->arguments[1].size, false))
+    struct key *key;
+    if (!find_string(call, &key) || !store_may_hold(call, call->arguments[0], call->arguments[1].size, false))
         return;
-    store_put_value(call, find(call));
-    keyspace_put(call->keyspace, call->arguments[0], call->arguments[1], false, call->index);
+    store_put_value(call, key);
+    set(call, call->arguments[0], call->arguments[1], false);
 }
 
 void store_getdel(struct store_call *call)
 {
-    store_put_value(call, find(call));
-    keyspace_remove(call->keyspace, call->arguments[0]);
+    struct key *key;
+    if (!find_string(call, &key))
+        return;
+    store_put_value(call, key);
+    store_remove(call, call->arguments[0]);
 }
 
 /* Removes the key if that is wanted, and answers how many keys were removed. */
 static void remove_if(struct store_call *call, bool wanted)
 {
     if (wanted)
-        keyspace_remove(call->keyspace, call->arguments[0]);
+        store_remove(call, call->arguments[0]);
     reply_put_integer(call->out, wanted);
 }
 
@@ -223,7 +244,9 @@ void store_delex(struct store_call *call)
         store_put_count_error(call, call->name);
         return;
     }
-    const struct key *key = find(call);
+    struct key *key = find(call);
+    if (call->count > 1 && !find_string(call, &key))
+        return;
     if (key == NULL || call->count == 1) /* for an absent key, Redis does not check the condition */
         remove_if(call, key != NULL);
     else if (store_is_option(call->arguments[1], "IFEQ"))
@@ -236,7 +259,9 @@ void store_delex(struct store_call *call)
 
 void store_delifeq(struct store_call *call)
 {
-    remove_if(call, has_value(find(call), call->arguments[1]));
+    struct key *key;
+    if (find_string(call, &key))
+        remove_if(call, has_value(key, call->arguments[1]));
 }
 
 void store_getex(struct store_call *call)
@@ -244,7 +269,9 @@ void store_getex(struct store_call *call)
     struct given_options options;
     if (!read_options(call, 1, GETEX_OPTIONS, &options))
         return;
-    struct key *key = find(call);
+    struct key *key;
+    if (!find_string(call, &key))
+        return;
     int64_t expiry_ms;
     bool timed = key != NULL && (options.set & TIMES) != 0; /* for an absent key, Redis does not check the time */
     if (timed && (!read_time(call, &options, &expiry_ms) || !store_may_expire(call, key, expiry_ms)))
@@ -253,7 +280,7 @@ void store_getex(struct store_call *call)
     if (timed)
         store_set_expiry(call, call->arguments[0], key, expiry_ms);
     else if ((options.set & PERSIST) != 0 && key_expires(key))
-        keyspace_set_expiry(call->keyspace, key, KEY_STAYS, call->index);
+        store_set_expiry(call, call->arguments[0], key, KEY_STAYS);
 }
 
 /* ---- Parts of values ---- */
@@ -272,7 +299,9 @@ static bool may_lengthen(struct store_call *call, const struct key *key, size_t 
 void store_append(struct store_call *call)
 {
     struct text more = call->arguments[1];
-    const struct key *key = find(call);
+    struct key *key;
+    if (!find_string(call, &key))
+        return;
     size_t size = key != NULL ? key_value_size(key) : 0;
     if (!may_lengthen(call, key, size, more.size))
         return;
@@ -280,12 +309,15 @@ void store_append(struct store_call *call)
         keyspace_put(call->keyspace, call->arguments[0], more, false, call->index);
     else
         keyspace_write(call->keyspace, call->arguments[0], size, more, call->index);
+    store_notify(call, EVENT_STRING, "append", call->arguments[0]);
     reply_put_integer(call->out, (int64_t)(size + more.size));
 }
 
 void store_strlen(struct store_call *call)
 {
-    const struct key *key = find(call);
+    struct key *key;
+    if (!find_string(call, &key))
+        return;
     reply_put_integer(call->out, key != NULL ? (int64_t)key_value_size(key) : 0);
 }
 
@@ -302,7 +334,9 @@ void store_getrange(struct store_call *call)
     int64_t first, last;
     if (!store_read_integer(call, call->arguments[1], &first) || !store_read_integer(call, call->arguments[2], &last))
         return;
-    const struct key *key = find(call);
+    struct key *key;
+    if (!find_string(call, &key))
+        return;
     int64_t size = key != NULL ? (int64_t)key_value_size(key) : 0;
     bool backwards = first < 0 && last < 0 && first > last;
     first = offset_in(first, size);
@@ -325,7 +359,9 @@ void store_setrange(struct store_call *call)
         return;
     }
     struct text part = call->arguments[2];
-    const struct key *key = find(call);
+    struct key *key;
+    if (!find_string(call, &key))
+        return;
     size_t size = key != NULL ? key_value_size(key) : 0;
     if (part.size > 0) {
         if (!may_lengthen(call, key, (size_t)offset, part.size))
@@ -333,6 +369,7 @@ void store_setrange(struct store_call *call)
         if (size < (size_t)offset + part.size)
             size = (size_t)offset + part.size;
         keyspace_write(call->keyspace, call->arguments[0], (size_t)offset, part, call->index);
+        store_notify(call, EVENT_STRING, "setrange", call->arguments[0]);
     }
     reply_put_integer(call->out, (int64_t)size);
 }
@@ -346,12 +383,15 @@ static bool put_number(struct store_call *call, const struct key *key, const cha
     if (!store_may_hold(call, call->arguments[0], size, key_expires(key)))
         return false;
     keyspace_put(call->keyspace, call->arguments[0], (struct text){(const uint8_t *)text, size}, true, call->index);
+    store_notify(call, EVENT_STRING, call->op == STORE_INCRBYFLOAT ? "incrbyfloat" : "incrby", call->arguments[0]);
     return true;
 }
 
 static void add(struct store_call *call, int64_t increment)
 {
-    const struct key *key = find(call);
+    struct key *key;
+    if (!find_string(call, &key))
+        return;
     int64_t number = 0;
     if (key != NULL && !store_read_integer(call, key_value(key), &number))
         return;
@@ -402,7 +442,9 @@ static bool read_float(struct store_call *call, struct text argument, number_flo
 
 void store_incrbyfloat(struct store_call *call)
 {
-    const struct key *key = find(call);
+    struct key *key;
+    if (!find_string(call, &key))
+        return;
     number_float number = 0, increment;
     if ((key != NULL && !read_float(call, key_value(key), &number)) ||
         !read_float(call, call->arguments[1], &increment))
@@ -422,8 +464,10 @@ void store_incrbyfloat(struct store_call *call)
 void store_mget(struct store_call *call)
 {
     reply_put_array(call->out, call->count);
-    for (size_t i = 0; i < call->count && !call->too_large; i++)
-        store_put_value(call, keyspace_find(call->keyspace, call->arguments[i]));
+    for (size_t i = 0; i < call->count && !call->too_large; i++) {
+        const struct key *key = keyspace_find(call->keyspace, call->arguments[i]);
+        store_put_value(call, key != NULL && key_type(key) == TYPE_STRING ? key : NULL);
+    }
 }
 
 static bool check_pairs(struct store_call *call)
@@ -447,7 +491,7 @@ static bool put_pairs(struct store_call *call)
     if (more > 0 && !store_may_grow(call, more))
         return false;
     for (size_t i = 0; i < call->count; i += 2)
-        keyspace_put(call->keyspace, call->arguments[i], call->arguments[i + 1], false, call->index);
+        set(call, call->arguments[i], call->arguments[i + 1], false);
     return true;
 }
 

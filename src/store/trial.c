@@ -27,7 +27,8 @@ void trial_begin(struct trial *trial, struct databases *databases, const struct 
                             .databases = databases,
                             .journal = {.looked_up = watch, .context = trial, .version = index + 1},
                             .tried = {.moment = {index, given->time_us}, .wall_offset_us = given->wall_offset_us},
-                            .bytes_before = databases_bytes(databases)};
+                            .bytes_before = databases_bytes(databases),
+                            .tree_bytes_before = databases_tree_bytes(databases)};
     store_request_begin(&trial->watches, &trial->watch_bytes, STORE_TRANSACTION);
     store_request_begin(&trial->ops, &trial->op_bytes, STORE_TRANSACTION);
     store_request_ops(&trial->ops);
@@ -43,7 +44,11 @@ bool trial_join(struct trial *trial, const struct store_contents *command)
     trial->commands++;
     trial->is_full = false;
     trial->limit = command->settled.limit;
-    memcpy(trial->secret, command->settled.secret, sizeof trial->secret);
+    if (trial->commands == 1 && databases_secret(trial->databases) == NULL) {
+        memcpy(trial->secret, command->settled.secret, sizeof trial->secret);
+        databases_lend_secret(trial->databases, trial->secret);
+        trial->tried.watches_all = true; /* another entry could bring another secret, and SPOP depends on it */
+    }
     return true;
 }
 
@@ -54,8 +59,10 @@ static bool check_room(struct trial *trial, const struct store_operation *operat
     size_t most = trial->given.effects_bytes_max, size = operation->read ? 0 : trial->op_bytes.size;
     for (size_t i = 0; i < call->count; i++)
         size += sizeof(uint32_t) + call->arguments[i].size;
-    if (size + HEADS_BYTES + most / WATCHES_SHARE <= most &&
-        trial->journal.bytes <= JOURNAL_BYTES + trial->bytes_before + trial->limit / 4)
+    size_t kept_max = JOURNAL_BYTES + trial->bytes_before + trial->limit / 4;
+    size_t trees_max = trial->tree_bytes_before + databases_bytes(trial->databases) + kept_max;
+    if (size + HEADS_BYTES + most / WATCHES_SHARE <= most && trial->journal.bytes <= kept_max &&
+        databases_tree_bytes(trial->databases) <= trees_max)
         return operation->read || store_check_disks(trial->given.room, operation->grows, size, call->out);
     trial->is_full = true;
     reply_put_error(call->out, "ERR the script is too large");
@@ -82,7 +89,7 @@ void trial_run(struct trial *trial, enum store_op op, unsigned database, struct 
     call->keyspace = databases_at(trial->databases, database);
     call->index = trial->journal.version;
     store_run(op, call);
-    if (trial->journal.changes != changes)
+    if (trial->journal.changes != changes || operation->publishes)
         add_effect(trial, op, database, call);
 }
 

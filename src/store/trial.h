@@ -25,8 +25,9 @@ struct trial {
     /* Only trial.c uses the rest. */
     struct journal journal;
     struct store_tried tried;
-    uint64_t limit; /* these two: as settled for the last command */
-    uint8_t secret[KEYSPACE_SECRET_BYTES];
+    uint64_t limit;                        /* as settled for the last command */
+    uint8_t secret[KEYSPACE_SECRET_BYTES]; /* as settled for the first one, if the databases have none */
+    size_t tree_bytes_before;
     size_t bytes_before, bytes_peak; /* of the data */
     void *watched;                   /* Judy1 array: the ids of the watched keys */
     size_t op_count;
