@@ -55,6 +55,8 @@ struct clients_calls {
     void (*due)(void *context, int64_t now_us);
     void (*stopping)(void *context);    /* clients_stop() was called: the last chance to send something */
     bool (*must_log_in)(void *session); /* NULL: no session must */
+    /* The client has closed its end while the connection is not read from. `ended` may follow. NULL: not wanted. */
+    void (*hung_up)(void *session);
 };
 
 struct clients_settings {

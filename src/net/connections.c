@@ -606,7 +606,7 @@ static void watch(struct connection *connection, uint32_t events)
  * input after the first one. */
 static void watch_for_more(struct connection *connection)
 {
-    uint32_t events = connection->watched & EPOLLIN;
+    uint32_t events = connection->watched & (EPOLLIN | EPOLLRDHUP);
     if (is_discarding(connection) || may_read(connection))
         events |= EPOLLIN;
     if (connection->blocked)
@@ -631,6 +631,14 @@ static void read_in_turn(struct connection *connection)
         read_input(connection);
 }
 
+/* Stops the reports of input that may not be read now. The session still learns if the client hangs up. */
+static void put_off_input(struct connection *connection, uint32_t events)
+{
+    watch(connection, connection->watched & ~(EPOLLIN | (events & EPOLLRDHUP)));
+    if ((events & EPOLLRDHUP) != 0 && connection->session != NULL && connection->set->calls.hung_up != NULL)
+        connection->set->calls.hung_up(connection->session);
+}
+
 void connections_handle(struct connection *connection, uint32_t events)
 {
     if (connection->broken)
@@ -639,7 +647,7 @@ void connections_handle(struct connection *connection, uint32_t events)
         stop_waiting(connection);
         mark_changed(connection);
     }
-    if ((events & (EPOLLIN | EPOLLHUP | EPOLLERR)) == 0)
+    if ((events & (EPOLLIN | EPOLLRDHUP | EPOLLHUP | EPOLLERR)) == 0)
         return;
     if (is_discarding(connection))
         discard(connection);
@@ -648,7 +656,7 @@ void connections_handle(struct connection *connection, uint32_t events)
     else if ((events & (EPOLLHUP | EPOLLERR)) != 0)
         lose(connection, "the connection failed");
     else
-        watch(connection, connection->watched & ~(uint32_t)EPOLLIN);
+        put_off_input(connection, events);
 }
 
 /* ---- The end of a round ---- */
@@ -814,11 +822,11 @@ void connections_add(struct connections *connections, int socket, const struct e
     *connection = (struct connection){.set = connections,
                                       .socket = socket,
                                       .peer = *peer,
-                                      .watched = EPOLLIN,
+                                      .watched = EPOLLIN | EPOLLRDHUP,
                                       .undecided = connections->settings.port.tls != NULL};
     char name[ENDPOINT_TEXT_MAX], local[ENDPOINT_TEXT_MAX];
     name_of(connection, name);
-    struct epoll_event event = {.events = EPOLLIN, .data.ptr = connection};
+    struct epoll_event event = {.events = connection->watched, .data.ptr = connection};
     if (epoll_ctl(connections->epoll, EPOLL_CTL_ADD, socket, &event) != 0) {
         struct mailraft_error err;
         error_raise_os(&err, &NETWORK_ERROR, "Couldn't watch its socket");

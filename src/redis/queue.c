@@ -297,6 +297,7 @@ static void abandon_flight(struct exchange *exchange)
     struct flight *flight = slots_find(&sessions->flights, exchange->flight);
     *flight = (struct flight){.bytes = exchange->bytes.size};
     sessions->counted += flight->bytes;
+    exchange->is_begun = exchange->is_repeatable;
     land(exchange);
 }
 
@@ -343,6 +344,10 @@ void queue_flush(struct session *session)
     while ((first = STAILQ_FIRST(&session->queue)) != NULL && first->state == EXCHANGE_ANSWERED) {
         send_answer(session, first->silent, &first->bytes);
         pop(session);
+    }
+    if (first != NULL && first->is_repeatable && (session->closing || session->has_hung_up)) {
+        queue_end(session, "the connection is closing"); /* nothing may be taken for a client that is gone */
+        return;
     }
     if (first != NULL && first->state == EXCHANGE_WAITING && first->needs == NEEDS_TURN) {
         queue_finish(first, NULL, 0); /* calls queue_flush() again */
@@ -527,7 +532,10 @@ static enum outcome outcome_of(const struct exchange *exchange, const struct let
 
 static void take_outcome(struct exchange *exchange, struct letter *letter)
 {
-    switch (outcome_of(exchange, letter)) {
+    enum outcome outcome = outcome_of(exchange, letter);
+    if (outcome == OUTCOME_APPLIED || outcome == OUTCOME_UNCERTAIN)
+        exchange->is_begun = exchange->is_repeatable;
+    switch (outcome) {
     case OUTCOME_APPLIED:
     case OUTCOME_REFUSED:
         if (letter->reply.index > exchange->session->last_index)
@@ -547,7 +555,7 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
         retry(exchange);
         break;
     case OUTCOME_UNCERTAIN:
-        if (exchange->needs == NEEDS_COMMAND)
+        if (exchange->needs == NEEDS_COMMAND && !exchange->is_repeatable)
             give_up(exchange, true, "the leader's answer was lost");
         else
             retry(exchange);
@@ -584,7 +592,7 @@ void queue_reply(struct sessions *sessions, struct letter *letter)
 /* Returns whether this node cannot know if the command of an exchange is executed. */
 static bool is_in_doubt(const struct exchange *exchange)
 {
-    return (exchange->state == EXCHANGE_IN_FLIGHT && exchange->needs == NEEDS_COMMAND) ||
+    return (exchange->state == EXCHANGE_IN_FLIGHT && exchange->needs == NEEDS_COMMAND) || exchange->is_begun ||
            exchange->session->admin.stage != ADMIN_NEW;
 }
 

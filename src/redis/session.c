@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "redis/asking.h"
+#include "redis/blocked.h"
 #include "redis/latency.h"
 #include "redis/queue.h"
 #include "redis/subscriptions.h"
@@ -102,6 +103,8 @@ static void carry_out(struct session *session, const struct text *arguments, siz
         transaction_queue(session, command, arguments, count);
     } else if (command->op != 0 && session->sessions->removed) {
         reply_put_error(session_reply(session), "CLUSTERDOWN this node is not a member; not executed");
+    } else if (blocked_takes(command->op, arguments + 1, count - 1)) {
+        blocked_begin(session, command->op, arguments + 1, count - 1);
     } else if (command->op != 0) {
         session_ask_store(session, command->op, arguments + 1, count - 1, NULL, NULL, NULL);
         latency_begin(session, arguments, count);

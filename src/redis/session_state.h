@@ -135,6 +135,7 @@ struct session {
     struct exchange *current;  /* of the command that is being carried out; NULL: it has not asked for anything yet */
     struct exchange *blocking; /* no request behind this one is read until it is answered or goes on; NULL: none */
     bool closing;              /* nothing is read any more; the connection is closed when the queue is empty */
+    bool has_hung_up;          /* the client sends no more than has come already, and may be gone */
     bool paused;               /* its connection is not read from */
     struct session_list *line; /* in which it waits for room: sessions->waiting or ->gathering; or NULL */
     bool has_turn;             /* it waited for room, and may now read if there still is some */

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "redis/blocked.h"
 #include "redis/errand.h"
 #include "redis/latency.h"
 #include "redis/local_commands.h"
@@ -49,6 +50,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     TAILQ_INIT(&sessions->unanswered);
     TAILQ_INIT(&sessions->timers);
     STAILQ_INIT(&sessions->free_exchanges);
+    blocked_init(sessions);
     return sessions;
 }
 
@@ -76,6 +78,7 @@ void sessions_free(struct sessions *sessions)
         letter_free(letter);
     for (int i = 0; i <= MEMBERS_MAX; i++)
         diary_fini(&sessions->testimonies[i].diary);
+    blocked_fini(sessions);
     queue_fini(sessions);
     latency_free(sessions->latency);
     slots_fini(&sessions->flights);
@@ -131,6 +134,13 @@ static void *opened(void *context, struct connection *connection, const char *pe
 static void ended(void *session)
 {
     quit(session);
+}
+
+static void hung_up(void *context)
+{
+    struct session *session = context;
+    session->has_hung_up = true;
+    queue_flush(session);
 }
 
 static void drained(void *context)
@@ -235,6 +245,15 @@ static void take_status(struct sessions *sessions, const struct status *status)
     sessions->ended = sessions->stopped || status->parted;
 }
 
+static void take_news(struct sessions *sessions, struct text row)
+{
+    if (row.size == 0)
+        blocked_wake_all(sessions);
+    for (struct report report; news_take(&row, &report);)
+        if (report.kind == REPORT_WAKE)
+            blocked_wake(sessions, report.subject);
+}
+
 static void take_letter(void *context, struct letter *letter)
 {
     struct sessions *sessions = context;
@@ -242,6 +261,8 @@ static void take_letter(void *context, struct letter *letter)
         take_status(sessions, letter->status);
     else if (letter->kind == LETTER_REPLY && !errands_take_reply(sessions, letter))
         queue_reply(sessions, letter);
+    else if (letter->kind == LETTER_NEWS)
+        take_news(sessions, (struct text){letter->news.bytes, letter->news.size});
     else if (letter->kind == LETTER_MESSAGE)
         raft_take_diary(sessions, letter);
     else if (letter->kind == LETTER_FLOWING)
@@ -367,6 +388,7 @@ struct clients_calls sessions_calls(struct sessions *sessions)
                                   .opened = opened,
                                   .bytes = session_bytes,
                                   .ended = ended,
+                                  .hung_up = hung_up,
                                   .drained = drained,
                                   .closed = closed,
                                   .letter = take_letter,

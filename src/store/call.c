@@ -271,8 +271,6 @@ void store_block(struct store_call *call, size_t first, size_t count, enum value
     blocking->key_count = count;
     blocking->type = type;
     blocking->timeout_ms = timeout_ms;
-    for (size_t i = collection_count(&blocking->arguments); i < call->count; i++)
-        store_pin(call, i, call->arguments[i]);
 }
 
 void store_pin(struct store_call *call, size_t i, struct text argument)
@@ -289,10 +287,15 @@ void store_undo_with(struct store_call *call, enum store_op op, struct text argu
     collection_splice(&call->blocking->undo, 0, 0, &(struct item){.name = argument});
 }
 
+/* The side tree holds the same items, sorted, so that each key is noted once. */
 void store_wake(struct collection *ready, size_t database, struct text name, enum value_type type)
 {
-    if (ready != NULL)
-        collection_splice(ready, SIZE_MAX, 0, &(struct item){.order = database * TYPE_COUNT + type, .name = name});
+    struct item item = {.order = database * TYPE_COUNT + type, .name = name};
+    size_t rank;
+    if (ready == NULL || tree_seek(&ready->side, item.order, name, &rank))
+        return;
+    tree_splice(ready->forest, &ready->side, rank, 0, &item);
+    collection_splice(ready, SIZE_MAX, 0, &item);
 }
 
 /* ---- Answers ---- */

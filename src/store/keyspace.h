@@ -86,7 +86,7 @@ enum key_event {
     KEYS_CLEARED /* the key is NULL */
 };
 
-/* Learns of keys that come and go, except in a trial. `see` must not use the databases. */
+/* Learns of keys that come and go, except in a trial. `see` must not look up or change keys. */
 struct observer {
     void (*see)(void *context, enum key_event event, size_t database, const struct key *key);
     void *context;

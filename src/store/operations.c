@@ -19,6 +19,21 @@ const struct store_operation STORE_OPERATIONS[STORE_OP_LAST + 1] = {
 #include "store/operations.def"
 };
 
+bool store_op_is_read(enum store_op op)
+{
+    return (unsigned)op <= STORE_OP_LAST && STORE_OPERATIONS[op].read;
+}
+
+bool store_op_is_script(enum store_op op)
+{
+    return (unsigned)op <= STORE_OP_LAST && STORE_OPERATIONS[op].script;
+}
+
+bool store_op_blocks(enum store_op op)
+{
+    return (unsigned)op <= STORE_OP_LAST && STORE_OPERATIONS[op].blocks;
+}
+
 void store_run(enum store_op op, struct store_call *call)
 {
     const struct store_operation *operation = &STORE_OPERATIONS[op];

@@ -15,6 +15,7 @@
 #include "store/operations.h"
 #include "store/request.h"
 #include "store/scripts.h"
+#include "store/waiters.h"
 
 /* The largest answer to one request has room for the largest value. But while it is sent, it is in memory twice. So its
  * limit is half of the limit for all data, but at least ANSWER_BYTES_MIN. */
@@ -38,17 +39,8 @@ struct store {
     struct load *load;              /* the snapshot that restore() reads; NULL: none */
     struct trial trial;
     struct news news;
+    struct collection ready; /* for waiters.h; empty between entries */
 };
-
-bool store_op_is_read(enum store_op op)
-{
-    return (unsigned)op <= STORE_OP_LAST && STORE_OPERATIONS[op].read;
-}
-
-bool store_op_is_script(enum store_op op)
-{
-    return (unsigned)op <= STORE_OP_LAST && STORE_OPERATIONS[op].script;
-}
 
 /* Answers a request that could not be read. */
 static void put_read_error(struct mailraft_buffer *out, const struct store_contents *contents)
@@ -182,6 +174,7 @@ static struct store_call call_for(struct store *store, const struct store_conten
     return (struct store_call){.databases = store->databases,
                                .out = out,
                                .news = &store->news,
+                               .ready = contents->script == 0 && waiters_exist(store->databases) ? &store->ready : NULL,
                                .awaited = out != &store->scratch,
                                .answer_bytes_max = store->answer_bytes_max,
                                .resp3 = (contents->flags & STORE_RESP3) != 0,
@@ -317,6 +310,15 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
     return true;
 }
 
+static void serve_waiters(struct store *store, const struct mailraft_entry *entry)
+{
+    struct store_call call =
+        call_for(store, &(struct store_contents){.settled.limit = UINT64_MAX}, entry->time_us, &store->scratch);
+    call.index = entry->index;
+    call.ready = &store->ready;
+    waiters_serve(&call);
+}
+
 /* Moves the time on, frees a portion of what is gone, and runs the entry's request. The effects of a trial run first.
  * Otherwise a slow script would never succeed with keys that expire soon. */
 static bool apply_one(struct store *store, const struct mailraft_entry *entry, struct mailraft_error *err)
@@ -330,7 +332,10 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
         return false;
     databases_set_moment(store->databases, (struct moment){entry->index, entry->time_us});
     databases_tidy(store->databases, passed_us);
-    return entry->command == NULL || is_tried || execute(store, entry, err);
+    bool is_known = entry->command == NULL || is_tried || execute(store, entry, err);
+    if (!collection_is_empty(&store->ready))
+        serve_waiters(store, entry);
+    return is_known;
 }
 
 static bool apply(void *context, const struct mailraft_entry *const *entries, size_t count,
@@ -403,6 +408,7 @@ static void snapshot_end(void *context, void *snapshot)
 static void see_key(void *context, enum key_event event, size_t database, const struct key *key)
 {
     struct store *store = context;
+    waiters_see(store->databases, &store->ready, event, database, key);
     if (event == KEY_ADDED && database < DATABASE_COUNT)
         news_put_event(&store->news, EVENT_NEW, "new", database, key_name(key));
     if (event == KEY_EXPIRED && database < DATABASE_COUNT)
@@ -413,6 +419,7 @@ static void replace_databases(struct store *store, struct databases *databases)
 {
     databases_free(store->databases);
     store->databases = databases;
+    store->ready = databases_collection(databases, TYPE_LIST, NULL);
     databases_set_observer(databases, (struct observer){see_key, store});
     atomic_store(&store->has_secret, databases_secret(databases) != NULL);
 }

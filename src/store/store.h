@@ -61,6 +61,7 @@ void store_request_op(struct store_request *request, enum store_op op, const str
 
 bool store_op_is_read(enum store_op op);   /* the operation changes nothing, so it may be a query */
 bool store_op_is_script(enum store_op op); /* a request with this operation needs a trial */
+bool store_op_blocks(enum store_op op);    /* the operation may wait (waiters.h) */
 
 struct store;
 

@@ -410,8 +410,8 @@ Test(store, apply_fails_if_an_entry_holds_something_that_this_program_does_not_k
     command.bytes[0] |= 16;
     assert_unknown("flag 16,");
     command.bytes[0] ^= 16;
-    command.bytes[41] = 99; /* behind u8 flags, the settled part of 32 bytes, and two counts of u32 */
-    assert_unknown("operation 99,");
+    command.bytes[41] = 255; /* behind u8 flags, the settled part of 32 bytes, and two counts of u32 */
+    assert_unknown("operation 255,");
     command.bytes[41] = STORE_SET;
     command.bytes[43] = 16;
     assert_unknown("database 16,");
@@ -424,7 +424,7 @@ Test(store, apply_fails_if_the_feature_level_is_higher_than_this_program_knows)
 {
     buffer_clear(&command);
     feature_level = FEATURE_HIGHEST + 1;
-    assert_unknown("feature level 4, and this program knows only the levels up to 3");
+    assert_unknown("feature level 5, and this program knows only the levels up to 4");
     store_free(store);
     store = store_new(LIMIT, FEATURE_DATABASES - 1);
     machine = store_machine(store);

@@ -74,6 +74,7 @@ Test(trial, holds_unless_something_has_changed_that_it_has_looked_at)
 
 Test(trial, is_repeated_at_its_own_time)
 {
+    ask("del|n", ":0"); /* brings the secret; a trial without one watches all keys */
     TRY(CALL("set|n|5|px|1"), CALL("incr|n"), CALL("set|long|1|px|1000"));
     twins_pass_time(10000);
     cr_assert(twins_apply_effects());

@@ -1,0 +1,202 @@
+#include "redis/blocked.h"
+
+#include <Judy.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/memory.h"
+#include "redis/asking.h"
+#include "redis/errand.h"
+#include "redis/queue.h"
+#include "store/waiters.h"
+
+#define RECEIPT_BYTES      (RECEIPT_FIELD_COUNT * sizeof(uint64_t))
+#define RECEIPTS_BYTES_MAX (160 * RECEIPT_BYTES) /* in one errand; this fits into the smallest entry */
+
+struct blocked_clients {
+    void *by_number; /* Judy array: a waiter's number -> struct blocked */
+    uint64_t last_number;
+    struct mailraft_buffer receipts; /* that the store may not have yet ... */
+    size_t sent_bytes;               /* ... and how many of them are in the errand in flight */
+};
+
+/* A blocking command. Its request stays in exchange->bytes. */
+struct blocked {
+    struct exchange *exchange;
+    size_t head_at; /* where enum await_field is in the request */
+    int64_t began_us, until_us;
+    bool is_woken; /* since the request was sent last */
+    bool is_delivered;
+};
+
+/* ---- The errand ---- */
+
+static void put_attend(struct sessions *sessions, struct store_request *request)
+{
+    struct blocked_clients *all = sessions->blocked;
+    uint64_t process = sessions->process_id;
+    all->sent_bytes = all->receipts.size < RECEIPTS_BYTES_MAX ? all->receipts.size : RECEIPTS_BYTES_MAX;
+    const struct text arguments[] = {text_from_u64s(&process, 1), {all->receipts.bytes, all->sent_bytes}};
+    store_request_op(request, STORE_ATTEND, arguments, 2);
+}
+
+static void want_attend(struct sessions *sessions, bool is_urgent)
+{
+    errand_want(&sessions->errands[ERRAND_WAITERS], is_urgent ? 0 : clock_now_us() + ERRAND_RENEWAL_US);
+}
+
+static void end_attend(struct sessions *sessions, struct text answer)
+{
+    struct blocked_clients *all = sessions->blocked;
+    bool has_sent = text_equals(answer, text_from("+OK\r\n")) && all->sent_bytes > 0;
+    if (has_sent) {
+        all->receipts.size -= all->sent_bytes;
+        memmove(all->receipts.bytes, all->receipts.bytes + all->sent_bytes, all->receipts.size);
+    }
+    if (all->by_number != NULL || all->receipts.size > 0)
+        want_attend(sessions, has_sent && all->sent_bytes == RECEIPTS_BYTES_MAX);
+}
+
+void blocked_init(struct sessions *sessions)
+{
+    sessions->blocked = memory_new(sizeof *sessions->blocked);
+    sessions->errands[ERRAND_WAITERS] = (struct errand){.put = put_attend, .done = end_attend};
+}
+
+void blocked_fini(struct sessions *sessions)
+{
+    buffer_fini(&sessions->blocked->receipts);
+    memory_free(sessions->blocked);
+}
+
+/* ---- One command ---- */
+
+/* Writes the receipt, however the command has ended. If the answer was not delivered, the session takes a new number.
+ * Otherwise its next command could overtake the receipt, and make the store forget what it has to give back. */
+static void end(void *context)
+{
+    struct blocked *blocked = context;
+    struct session *session = blocked->exchange->session;
+    struct blocked_clients *all = session->sessions->blocked;
+    uint64_t receipt[RECEIPT_FIELD_COUNT] = {session->waiter_number, blocked->exchange->number, blocked->is_delivered};
+    if (blocked->exchange->is_begun) {
+        mailraft_buffer_put(&all->receipts, text_from_u64s(receipt, RECEIPT_FIELD_COUNT).bytes, sizeof receipt);
+        want_attend(session->sessions, !blocked->is_delivered || all->receipts.size >= RECEIPTS_BYTES_MAX);
+    }
+    JudyLDel(&all->by_number, session->waiter_number, PJE0);
+    if (!blocked->is_delivered)
+        session->waiter_number = 0;
+    memory_free(blocked);
+}
+
+static void await(struct blocked *blocked, enum exchange_needs needs, finish_function *finish)
+{
+    blocked->exchange->then = (struct continuation){.finish = finish, .drop = end, .context = blocked};
+    blocked->exchange->session->blocking = blocked->exchange;
+    queue_await(blocked->exchange, needs);
+}
+
+static finish_function take_answer;
+
+static void ask(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)session, (void)bytes, (void)size;
+    struct blocked *blocked = context;
+    uint8_t *head = blocked->exchange->bytes.bytes + blocked->head_at;
+    bytes_put_u64(head + AWAIT_IS_LAST * sizeof(uint64_t), clock_now_us() >= blocked->until_us);
+    blocked->is_woken = false;
+    await(blocked, NEEDS_COMMAND, take_answer);
+}
+
+static void fall_asleep(struct blocked *blocked, uint64_t timeout_ms)
+{
+    if (timeout_ms > 0 && timeout_ms < (uint64_t)(CLOCK_NEVER - blocked->began_us) / 1000)
+        blocked->until_us = blocked->began_us + (int64_t)timeout_ms * 1000;
+    await(blocked, NEEDS_TIME, ask);
+    queue_wake_at(blocked->exchange, blocked->is_woken ? clock_now_us() : blocked->until_us);
+    want_attend(blocked->exchange->session->sessions, false);
+}
+
+static void take_answer(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    struct blocked *blocked = context;
+    blocked->is_delivered = size > 1 && bytes[0] == 'A';
+    if (blocked->is_delivered)
+        mailraft_buffer_put(session_reply(session), bytes + 1, size - 1);
+    else if (size > 1 && bytes[0] == 'W')
+        fall_asleep(blocked, text_u64((struct text){bytes + 1, size - 1}, 0));
+    else if (size > 0 && !blocked->exchange->is_begun)
+        mailraft_buffer_put(session_reply(session), bytes, size);
+    else /* an error, such as a full disk, but the command may have run before */
+        reply_put_error(session_reply(session), "UNCERTAIN %.*s: the command may or may not be executed",
+                        size > 3 ? (int)size - 3 : 0, size > 3 ? (const char *)bytes + 1 : "");
+}
+
+bool blocked_takes(enum store_op op, const struct text *arguments, size_t count)
+{
+    if (op != STORE_XREAD && op != STORE_XREADGROUP)
+        return store_op_blocks(op);
+    for (size_t i = 0; i < count; i++)
+        if (store_is_option(arguments[i], "BLOCK")) /* a key of that name does no harm */
+            return true;
+    return false;
+}
+
+static void put_request(struct blocked *blocked, enum store_op op, const struct text *arguments, size_t count)
+{
+    struct exchange *exchange = blocked->exchange;
+    const struct session *session = exchange->session;
+    uint64_t head[AWAIT_FIELD_COUNT] = {session->sessions->process_id, session->waiter_number, exchange->number, op};
+    struct text *all = memory_new((1 + count) * sizeof *all);
+    struct store_request request;
+    all[0] = text_from_u64s(head, AWAIT_FIELD_COUNT);
+    memcpy(all + 1, arguments, count * sizeof *all);
+    store_request_begin(&request, &exchange->bytes, session_is_resp3(session) ? STORE_RESP3 : 0);
+    request.database = session->database;
+    store_request_ops(&request);
+    store_request_op(&request, STORE_AWAIT, all, 1 + count);
+    blocked->head_at = exchange->bytes.size - sizeof head;
+    for (size_t i = 0; i < count; i++)
+        blocked->head_at -= sizeof(uint32_t) + arguments[i].size;
+    memory_free(all);
+}
+
+void blocked_begin(struct session *session, enum store_op op, const struct text *arguments, size_t count)
+{
+    struct blocked_clients *all = session->sessions->blocked;
+    struct blocked *blocked = memory_new(sizeof *blocked);
+    *blocked =
+        (struct blocked){.exchange = queue_current(session), .began_us = session->active_us, .until_us = CLOCK_NEVER};
+    if (session->waiter_number == 0)
+        session->waiter_number = ++all->last_number;
+    *JudyLIns(&all->by_number, session->waiter_number, PJE0) = blocked;
+    put_request(blocked, op, arguments, count);
+    blocked->exchange->is_repeatable = true;
+    await(blocked, NEEDS_TURN, ask);
+}
+
+/* ---- Waking ---- */
+
+/* The report may come before the answer which says that the command waits. */
+static void wake(struct blocked *blocked)
+{
+    blocked->is_woken = true;
+    if (blocked->exchange->needs == NEEDS_TIME)
+        queue_finish(blocked->exchange, NULL, 0);
+}
+
+void blocked_wake(struct sessions *sessions, struct text id)
+{
+    void **found = JudyLGet(sessions->blocked->by_number, text_u64(id, AWAIT_NUMBER), PJE0);
+    if (found != NULL && text_u64(id, AWAIT_PROCESS) == sessions->process_id)
+        wake(*found);
+}
+
+void blocked_wake_all(struct sessions *sessions)
+{
+    Word_t number = 0;
+    for (void **found; (found = JudyLNext(sessions->blocked->by_number, &number, PJE0)) != NULL;)
+        wake(*found);
+}

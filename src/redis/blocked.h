@@ -1,0 +1,24 @@
+/* blocked.h - the clients of this node that are in a blocking command, such as BLPOP. store/waiters.h is the other end.
+ *
+ * The session sends the command. If the store says that it waits, the session sleeps until the store wakes it or its
+ * time is over, and then sends the command again. It also does so if an answer was lost, so the client notices no change
+ * of leader. In the end a *receipt* tells the store whether the client got the answer.
+ *
+ * Order:     the command begins when all earlier ones of its client are answered, so its answer never has to wait.
+ * Threads:   the clients' thread. */
+#ifndef REDIS_BLOCKED_H
+#define REDIS_BLOCKED_H
+
+#include "redis/session_state.h"
+
+void blocked_init(struct sessions *sessions);
+void blocked_fini(struct sessions *sessions);
+
+/* Returns whether a command may have to wait. arguments: without its name. */
+bool blocked_takes(enum store_op op, const struct text *arguments, size_t count);
+void blocked_begin(struct session *session, enum store_op op, const struct text *arguments, size_t count);
+
+void blocked_wake(struct sessions *sessions, struct text id); /* for a REPORT_WAKE */
+void blocked_wake_all(struct sessions *sessions);             /* such reports may have been missed */
+
+#endif

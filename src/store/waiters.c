@@ -1,0 +1,427 @@
+/* KEYSPACE_WAITERS has three kinds of keys. The size of the name tells them apart.
+ *
+ *              name                                  items                             side
+ *     lease    process id                            its WAITING and SERVED waiters    -
+ *     waiter   process id, number                    the command's arguments           its fields and answer; the undo
+ *     line     kind (store_wake), 9 zeros, the key   its WAITING waiters               -
+ *
+ * In a lease or a line, a waiter is an item with its ticket as the order, and its id as the name. */
+#include "store/waiters.h"
+
+#include "base/buffer.h"
+#include "base/bytes.h"
+#include "base/memory.h"
+#include "store/operations.h"
+
+#define PROCESS_BYTES 8
+#define ID_BYTES      16
+#define CLOSED_MS     10000
+
+/* Waiters work even if the data have reached their limit, because workers must be able to empty a full store. They have
+ * a limit of their own: this, and a quarter of the data's. An element that was taken for a waiter always has room. */
+#define WAITERS_BYTES_MAX ((size_t)64 * 1024 * 1024)
+#define LINE_BYTES        128                         /* counted for each key that a command waits for */
+#define ANSWER_BYTES_MAX  ((size_t)128 * 1024 * 1024) /* the same on all nodes, unlike call->answer_bytes_max */
+
+/* Two more kinds of items in `ready`, beside those of store_wake(). */
+#define READY_LAPSE   UINT64_MAX       /* the name is the id of a waiter */
+#define READY_CLEARED (UINT64_MAX - 1) /* a database was cleared */
+
+enum state { CLOSED, WAITING, SERVED, LAPSED, ANSWERED };
+enum field {
+    STATE,
+    SEQUENCE,
+    TICKET,
+    OP,
+    DATABASE,
+    IS_RESP3,
+    TYPE,
+    FIRST_KEY,
+    KEY_COUNT,
+    TIMEOUT_MS,
+    UNDO_OP,
+    FIELD_COUNT
+};
+
+/* A copy of a waiter's key, from load() to save(). */
+struct waiter {
+    struct store_call *call;
+    struct text id;
+    uint64_t fields[FIELD_COUNT];
+    struct collection arguments, undo;
+    struct mailraft_buffer answer;
+};
+
+/* ---- Keys ---- */
+
+static struct keyspace *keyspace_of(const struct store_call *call)
+{
+    return databases_at(call->databases, KEYSPACE_WAITERS);
+}
+
+bool waiters_exist(const struct databases *databases)
+{
+    return keyspace_count(databases_at(databases, KEYSPACE_WAITERS)) > 0;
+}
+
+static bool has_room(const struct store_call *call, size_t bytes)
+{
+    bytes += keyspace_bytes(keyspace_of(call));
+    return bytes <= WAITERS_BYTES_MAX && bytes <= call->limit / 4;
+}
+
+static struct collection get(const struct store_call *call, struct text name)
+{
+    return databases_collection(call->databases, TYPE_LIST, keyspace_find(keyspace_of(call), name));
+}
+
+static void let_expire(const struct store_call *call, struct text name, int64_t after_ms)
+{
+    struct key *key = keyspace_find(keyspace_of(call), name);
+    if (key != NULL)
+        keyspace_set_expiry(keyspace_of(call), key, call->time_us / 1000 + after_ms, call->index);
+}
+
+static struct waiter load(struct store_call *call, struct text id)
+{
+    struct waiter waiter = {call, id, .arguments = get(call, id),
+                            .undo = databases_collection(call->databases, TYPE_LIST, NULL)};
+    struct item head = tree_at(&waiter.arguments.side, 0);
+    for (size_t i = 0; i < FIELD_COUNT; i++)
+        waiter.fields[i] = text_u64(head.name, i);
+    mailraft_buffer_put(&waiter.answer, head.value.bytes, head.value.size);
+    waiter.undo.items = tree_hold(&waiter.arguments.side);
+    tree_drop(waiter.arguments.forest, &waiter.arguments.side);
+    collection_splice(&waiter.undo, 0, 1, NULL);
+    return waiter;
+}
+
+static void forget_result(struct waiter *waiter)
+{
+    waiter->fields[UNDO_OP] = 0;
+    collection_clear(&waiter->undo);
+    buffer_fini(&waiter->answer);
+}
+
+static void discard(struct waiter *waiter)
+{
+    forget_result(waiter);
+    collection_clear(&waiter->arguments);
+}
+
+/* Writes a waiter to its key, and discards the copy. */
+static void save(struct waiter *waiter)
+{
+    uint64_t state = waiter->fields[STATE];
+    struct item head = {0, text_from_u64s(waiter->fields, FIELD_COUNT), {waiter->answer.bytes, waiter->answer.size}};
+    collection_splice(&waiter->undo, 0, 0, &head);
+    waiter->arguments.side = tree_hold(&waiter->undo.items);
+    keyspace_put_collection(keyspace_of(waiter->call), waiter->id, &waiter->arguments, false, waiter->call->index);
+    if (state != WAITING && state != SERVED)
+        let_expire(waiter->call, waiter->id, state == CLOSED ? CLOSED_MS : WAITER_KEPT_MS);
+    discard(waiter);
+}
+
+/* ---- Lines and leases ---- */
+
+static struct text name_line(struct mailraft_buffer *name, uint64_t kind, struct text key)
+{
+    uint8_t head[ID_BYTES + 1] = {0};
+    bytes_put_u64(head, kind);
+    buffer_clear(name);
+    mailraft_buffer_put(name, head, sizeof head);
+    mailraft_buffer_put(name, key.bytes, key.size);
+    return (struct text){name->bytes, name->size};
+}
+
+/* Puts a waiter into a line or a lease, or takes it out. */
+static void enlist(const struct waiter *waiter, struct text name, bool is_in)
+{
+    struct collection list = get(waiter->call, name);
+    struct item item = {.order = waiter->fields[TICKET], .name = waiter->id};
+    size_t rank;
+    bool was_in = tree_seek(&list.items, item.order, item.name, &rank);
+    collection_splice(&list, rank, was_in, is_in ? &item : NULL);
+    keyspace_put_collection(keyspace_of(waiter->call), name, &list, true, waiter->call->index);
+    collection_clear(&list);
+}
+
+static void enlist_in_lines(const struct waiter *waiter, bool is_in)
+{
+    struct mailraft_buffer name = {.bytes = NULL};
+    uint64_t kind = waiter->fields[DATABASE] * TYPE_COUNT + waiter->fields[TYPE];
+    for (size_t i = 0; i < waiter->fields[KEY_COUNT] && i < collection_count(&waiter->arguments); i++)
+        enlist(waiter, name_line(&name, kind, tree_at(&waiter->arguments.items, waiter->fields[FIRST_KEY] + i).name),
+               is_in);
+    buffer_fini(&name);
+}
+
+/* Every change of state passes here, so that lines and leases agree with it. */
+static void set_state(struct waiter *waiter, enum state state)
+{
+    struct text lease = {waiter->id.bytes, waiter->id.size / 2};
+    uint64_t old = waiter->fields[STATE];
+    bool is_leased = state == WAITING || state == SERVED;
+    if ((old == WAITING) != (state == WAITING))
+        enlist_in_lines(waiter, state == WAITING);
+    if ((old == WAITING || old == SERVED) != is_leased)
+        enlist(waiter, lease, is_leased);
+    if (state == WAITING)
+        let_expire(waiter->call, lease, STORE_LEASE_MS);
+    if (state == SERVED || state == LAPSED)
+        news_put(waiter->call->news, (struct report){REPORT_WAKE, .subject = waiter->id});
+    if (state == ANSWERED || state == CLOSED)
+        collection_clear(&waiter->arguments);
+    waiter->fields[STATE] = state;
+}
+
+/* ---- Running commands ---- */
+
+/* Runs an operation in the waiter's database, and puts its reply into waiter->answer. Without `blocking`, it gives
+ * something back, which must not fail for lack of memory. */
+static void run(struct waiter *waiter, uint64_t op, const struct collection *arguments, struct blocking *blocking)
+{
+    struct store_call call = *waiter->call;
+    struct text *texts = memory_new((collection_count(arguments) + 1) * sizeof *texts);
+    for (call.count = 0; call.count < collection_count(arguments); call.count++)
+        texts[call.count] = tree_at(&arguments->items, call.count).name;
+    call.arguments = texts;
+    call.keyspace = databases_at(call.databases, waiter->fields[DATABASE] % DATABASE_COUNT);
+    call.resp3 = waiter->fields[IS_RESP3] != 0;
+    call.out = &waiter->answer;
+    call.awaited = true;
+    call.answer_bytes_max = ANSWER_BYTES_MAX;
+    call.visited = call.worked = 0;
+    call.limit = blocking != NULL ? call.limit : UINT64_MAX;
+    call.blocking = blocking;
+    if (blocking != NULL ? store_op_blocks((enum store_op)op)
+                         : op == STORE_LPUSH || op == STORE_RPUSH || op == STORE_ZADD)
+        store_run((enum store_op)op, &call);
+    store_bound_answer(&call, 0);
+    memory_free(texts);
+}
+
+static void give_back(struct waiter *waiter)
+{
+    run(waiter, waiter->fields[UNDO_OP], &waiter->undo, NULL);
+    forget_result(waiter);
+}
+
+/* Runs the waiter's command. Returns false if it has to wait. ready: as in struct blocking. */
+static bool try_command(struct waiter *waiter, const struct text *ready)
+{
+    struct blocking blocking = {ready, collection_copy(&waiter->arguments), .undo = waiter->undo};
+    run(waiter, waiter->fields[OP], &waiter->arguments, &blocking);
+    collection_clear(&waiter->arguments);
+    waiter->arguments = blocking.arguments;
+    waiter->undo = blocking.undo;
+    waiter->fields[UNDO_OP] = blocking.undo_op;
+    if (blocking.undo_op != 0 && waiter->answer.bytes[0] == '-') {
+        give_back(waiter);
+        reply_put_error(&waiter->answer, "ERR the answer is larger than %zu bytes", ANSWER_BYTES_MAX);
+    }
+    if (blocking.key_count == 0)
+        return true;
+    forget_result(waiter);
+    waiter->fields[TYPE] = blocking.type;
+    waiter->fields[FIRST_KEY] = blocking.first_key;
+    waiter->fields[KEY_COUNT] = blocking.key_count;
+    waiter->fields[TIMEOUT_MS] = (uint64_t)blocking.timeout_ms;
+    return false;
+}
+
+/* ---- Requests of the waiter's node ---- */
+
+/* Begins a new command. A node sends it under the same id only if the client has got the last answer. */
+static void begin(struct waiter *waiter, struct text head)
+{
+    const struct store_call *call = waiter->call;
+    set_state(waiter, CLOSED);
+    forget_result(waiter);
+    waiter->fields[STATE] = LAPSED;
+    waiter->fields[SEQUENCE] = text_u64(head, AWAIT_SEQUENCE);
+    waiter->fields[TICKET] = call->index;
+    waiter->fields[OP] = text_u64(head, AWAIT_OP);
+    waiter->fields[DATABASE] = keyspace_number(call->keyspace);
+    waiter->fields[IS_RESP3] = call->resp3;
+    for (size_t i = 1; i < call->count; i++)
+        collection_splice(&waiter->arguments, SIZE_MAX, 0, &(struct item){.name = call->arguments[i]});
+}
+
+/* Returns whether the waiter goes on waiting. Otherwise it has its answer. */
+static bool must_wait(struct waiter *waiter, bool is_last)
+{
+    bool is_lapsed = waiter->fields[STATE] == LAPSED;
+    if (is_lapsed ? try_command(waiter, NULL) : waiter->fields[STATE] != WAITING)
+        return false;
+    if (is_last)
+        reply_put_null_array(&waiter->answer, waiter->call->resp3);
+    else if (is_lapsed &&
+             !has_room(waiter->call, 2 * waiter->arguments.items.tally.bytes + LINE_BYTES * waiter->fields[KEY_COUNT]))
+        reply_put_error(&waiter->answer, "OOM blocked clients take too much memory");
+    return waiter->answer.size == 0;
+}
+
+static void put_answer(struct waiter *waiter)
+{
+    struct store_call *call = waiter->call;
+    set_state(waiter, ANSWERED);
+    mailraft_buffer_put(call->out, "A", 1);
+    mailraft_buffer_put(call->out, waiter->answer.bytes, waiter->answer.size);
+    if (waiter->fields[UNDO_OP] != 0 || has_room(call, waiter->answer.size))
+        return;
+    forget_result(waiter);
+    reply_put_error(&waiter->answer, "UNCERTAIN the leader's answer was lost: the command may or may not be executed");
+}
+
+void store_await(struct store_call *call)
+{
+    struct text head = call->arguments[0];
+    uint64_t sequence = text_u64(head, AWAIT_SEQUENCE);
+    if (!store_op_blocks((enum store_op)text_u64(head, AWAIT_OP)) || call->scripts != NULL) {
+        store_put_syntax_error(call);
+        return;
+    }
+    struct waiter waiter = load(call, (struct text){head.bytes, ID_BYTES});
+    if (sequence > waiter.fields[SEQUENCE])
+        begin(&waiter, head);
+    if (sequence < waiter.fields[SEQUENCE] || waiter.fields[STATE] == CLOSED) {
+        store_refuse(call, "the command has ended already");
+    } else if (must_wait(&waiter, text_u64(head, AWAIT_IS_LAST) != 0)) {
+        uint8_t answer[1 + sizeof(uint64_t)] = {'W'};
+        bytes_put_u64(answer + 1, waiter.fields[TIMEOUT_MS]);
+        mailraft_buffer_put(call->out, answer, sizeof answer);
+        set_state(&waiter, WAITING);
+    } else {
+        put_answer(&waiter);
+    }
+    save(&waiter);
+}
+
+static void take_receipt(struct store_call *call, uint64_t process, struct text receipt)
+{
+    uint64_t id[] = {process, text_u64(receipt, RECEIPT_NUMBER)}, sequence = text_u64(receipt, RECEIPT_SEQUENCE);
+    struct waiter waiter = load(call, text_from_u64s(id, 2));
+    if (sequence < waiter.fields[SEQUENCE]) {
+        discard(&waiter);
+        return;
+    }
+    if (sequence == waiter.fields[SEQUENCE] && text_u64(receipt, RECEIPT_IS_DELIVERED) == 0)
+        give_back(&waiter);
+    forget_result(&waiter);
+    set_state(&waiter, CLOSED);
+    waiter.fields[SEQUENCE] = sequence;
+    save(&waiter);
+}
+
+/* The last receipt comes first, because elements are given back in the opposite order of their taking. */
+void store_attend(struct store_call *call)
+{
+    const size_t size = RECEIPT_FIELD_COUNT * sizeof(uint64_t);
+    uint64_t process = text_u64(call->arguments[0], 0);
+    for (size_t i = call->arguments[1].size / size; i > 0; i--)
+        take_receipt(call, process, (struct text){call->arguments[1].bytes + (i - 1) * size, size});
+    let_expire(call, text_from_u64s(&process, 1), STORE_LEASE_MS);
+    reply_put_simple(call->out, "OK");
+}
+
+/* ---- Serving ---- */
+
+/* The waiter with the latest ticket lapses first, so that elements return in their old order. */
+static void see_lease_end(struct databases *databases, struct collection *ready, const struct key *key)
+{
+    struct collection lease = databases_collection(databases, TYPE_LIST, key);
+    for (size_t i = 0; i < collection_count(&lease); i++)
+        collection_splice(ready, 0, 0, &(struct item){READY_LAPSE, .name = tree_at(&lease.items, i).name});
+    collection_clear(&lease);
+}
+
+/* The end of a stream matters, because it ends XREADGROUP with an error. */
+void waiters_see(struct databases *databases, struct collection *ready, enum key_event event, size_t database,
+                 const struct key *key)
+{
+    if (database == KEYSPACE_WAITERS && event == KEY_EXPIRED && key_name(key).size == PROCESS_BYTES)
+        see_lease_end(databases, ready, key);
+    if (database >= DATABASE_COUNT || !waiters_exist(databases))
+        return;
+    enum value_type type = key != NULL ? key_type(key) : TYPE_STRING;
+    if (event == KEYS_CLEARED && tree_at(&ready->items, 0).order != READY_CLEARED)
+        collection_splice(ready, 0, 0, &(struct item){.order = READY_CLEARED});
+    else if (type == TYPE_STREAM ||
+             ((type == TYPE_LIST || type == TYPE_ZSET) && (event == KEY_ADDED || event == KEY_RETYPED)))
+        store_wake(ready, database, key_name(key), type);
+}
+
+static void lapse(struct store_call *call, struct text id)
+{
+    struct waiter waiter = load(call, id);
+    if (waiter.fields[STATE] == WAITING || (waiter.fields[STATE] == SERVED && waiter.fields[UNDO_OP] != 0)) {
+        give_back(&waiter);
+        set_state(&waiter, LAPSED);
+    } else if (waiter.fields[STATE] == SERVED) { /* as with BLMOVE: the effect stays, so it must not run again */
+        set_state(&waiter, ANSWERED);
+    }
+    save(&waiter);
+}
+
+/* One entry of a stream may be the answer of many waiters. So XREAD runs only when its node asks, and XREADGROUP does
+ * so, too, if there is no room for its answer. */
+static void serve(struct store_call *call, struct text id, struct text key)
+{
+    struct waiter waiter = load(call, id);
+    bool is_waiting = waiter.fields[STATE] == WAITING;
+    if (is_waiting && (waiter.fields[OP] == STORE_XREAD || !has_room(call, 0))) {
+        set_state(&waiter, LAPSED);
+    } else if (is_waiting && try_command(&waiter, &key)) {
+        set_state(&waiter, SERVED);
+    } else {
+        discard(&waiter);
+        return;
+    }
+    save(&waiter);
+}
+
+static bool may_serve(const struct store_call *call, struct item ready)
+{
+    const struct key *key = keyspace_find(databases_at(call->databases, ready.order / TYPE_COUNT), ready.name);
+    return ready.order % TYPE_COUNT == TYPE_STREAM || (key != NULL && key_type(key) == ready.order % TYPE_COUNT);
+}
+
+static void serve_line(struct store_call *call, struct item ready)
+{
+    struct mailraft_buffer name = {.bytes = NULL};
+    struct collection line = get(call, name_line(&name, ready.order, ready.name));
+    for (size_t i = 0; i < collection_count(&line) && may_serve(call, ready); i++)
+        serve(call, tree_at(&line.items, i).name, ready.name);
+    collection_clear(&line);
+    buffer_fini(&name);
+}
+
+static bool wake_if_stream(void *context, struct key *key)
+{
+    struct text name = key_name(key);
+    uint64_t kind = text_u64(name, 0);
+    if (name.size > ID_BYTES && kind % TYPE_COUNT == TYPE_STREAM && kind / TYPE_COUNT < DATABASE_COUNT)
+        store_wake(context, kind / TYPE_COUNT, (struct text){name.bytes + ID_BYTES + 1, name.size - ID_BYTES - 1},
+                   TYPE_STREAM);
+    return true;
+}
+
+/* Serving may fill more keys. This ends, because each time a waiter has left its lines. */
+void waiters_serve(struct store_call *call)
+{
+    while (!collection_is_empty(call->ready)) {
+        struct collection ready = collection_copy(call->ready);
+        collection_clear(call->ready);
+        for (size_t i = 0; i < collection_count(&ready); i++) {
+            struct item item = tree_at(&ready.items, i);
+            if (item.order == READY_LAPSE)
+                lapse(call, item.name);
+            else if (item.order == READY_CLEARED)
+                keyspace_walk(keyspace_of(call), 0, wake_if_stream, call->ready);
+            else
+                serve_line(call, item);
+        }
+        collection_clear(&ready);
+    }
+}

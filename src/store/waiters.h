@@ -1,0 +1,50 @@
+/* waiters.h - blocking commands, such as BLPOP, in the store. redis/blocked.h is the other end.
+ *
+ * A *waiter* is a client's latest blocking command. Waiters are data, so the whole cluster has one line for each key,
+ * and a new leader knows it. The client's node sends the command as STORE_AWAIT, and may repeat that at any time: the
+ * command still takes effect once.
+ *
+ *                   finds nothing              its key is filled            AWAIT               ATTEND
+ *     first AWAIT ---------------> WAITING -----------------------> SERVED -------> ANSWERED ----------> CLOSED
+ *                                   ^   |                             |
+ *                             AWAIT |   +--- its node is silent ------+
+ *                                   |   v
+ *                                  LAPSED
+ *
+ * WAITING:   it stands in the lines of its keys. Its ticket is the index of its first entry.
+ * SERVED:    the command has run, in the entry that filled the key. Its node gets a REPORT_WAKE, but not the answer.
+ *            So the client certainly has no answer, and the element can still be given back.
+ * LAPSED:    it stands in no line and holds nothing, but keeps its ticket. Its node gets a REPORT_WAKE, too.
+ * ANSWERED:  its node may have the answer. Only that node knows whether the client got it, and says so with
+ *            STORE_ATTEND. If the client did not, the element is given back. A command that finds something at once
+ *            begins here, and one whose time is over comes here.
+ * CLOSED:    a late AWAIT does nothing.
+ *
+ * Format:    numbers are u64, little-endian. The id of a waiter is the process id of its node, and its number there.
+ *
+ *                STORE_AWAIT    enum await_field; then the command's own arguments
+ *                its answer     'A' and the command's answer; or 'W' and the timeout in ms; or an error
+ *                STORE_ATTEND   the process id; then enum receipt_field, for any number of waiters. Renews the lease
+ *
+ * Source:    Ongaro's dissertation, section 6.3, for commands that take effect once. */
+#ifndef STORE_WAITERS_H
+#define STORE_WAITERS_H
+
+#include "store/call.h"
+
+#define WAITER_KEPT_MS (10 * 60 * 1000) /* a waiter that is ANSWERED or LAPSED is forgotten after this time */
+
+/* The sequence grows with each command of a waiter. AWAIT_IS_LAST: its time is over. */
+enum await_field { AWAIT_PROCESS, AWAIT_NUMBER, AWAIT_SEQUENCE, AWAIT_OP, AWAIT_IS_LAST, AWAIT_FIELD_COUNT };
+enum receipt_field { RECEIPT_NUMBER, RECEIPT_SEQUENCE, RECEIPT_IS_DELIVERED, RECEIPT_FIELD_COUNT };
+
+bool waiters_exist(const struct databases *databases);
+
+/* Notes in `ready` what an event means for waiters. */
+void waiters_see(struct databases *databases, struct collection *ready, enum key_event event, size_t database,
+                 const struct key *key);
+
+/* Does all that is noted in call->ready, at the end of an entry. */
+void waiters_serve(struct store_call *call);
+
+#endif
