@@ -293,7 +293,7 @@ bench:
 	@bin/install-packages $(BENCH_PACKAGES)
 	@$(MAKE_ALL) $(JOBS) programs $(B)/bench $(B)/proposerd
 	$(B)/bench $(if $(QUICK),--quick) $(if $(LOG),--log) $(if $(SERVICE),--service) $(if $(SCRIPTS),--scripts) \
-	    $(if $(SNAPSHOTS),--snapshots) $(if $(MEMBERS),--members) $(if $(TLS),--tls) \
+	    $(if $(SNAPSHOTS),--snapshots) $(if $(MEMBERS),--members) $(if $(TLS),--tls) $(if $(TYPES),--types) \
 	    $(B)/mailraftd $(B)/proposerd $(B)
 
 $(B)/generated/raft_message.pb-c.c: src/mail/raft_message.proto
@@ -386,6 +386,6 @@ help:
 	@echo 'make bench                run the benchmark. QUICK=1: fewer samples. LOG=1: only the replicated log.'
 	@echo '                          SERVICE=1: only the key-value service, compared with redis-server and etcd.'
 	@echo '                          SNAPSHOTS=1: only snapshots. MEMBERS=1: only changes of the leader and the members.'
-	@echo '                          SCRIPTS=1: only scripts. TLS=1: only what TLS costs.'
+	@echo '                          SCRIPTS=1: only scripts. TLS=1: only what TLS costs. TYPES=1: only collections.'
 	@echo
 	@echo 'Every target accepts CC=clang, SANITIZE=thread or SANITIZE=address,undefined, and WERROR=1.'

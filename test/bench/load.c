@@ -11,7 +11,6 @@
 #include "child.h"
 #include "figures.h"
 
-#define KEY_BYTES       16
 #define FILL_AT_ONCE    1000
 #define PUT_BYTES_LEAST 5 /* size of gRPC's head; errors have no body, not even this */
 #define OUTPUT_NAME     "load.out"
@@ -24,6 +23,8 @@
 static void parse_csv(struct loaded *loaded, const char *text)
 {
     const char *line = strstr(text, "\n\"");
+    while (line != NULL && strstr(line + 1, "\n\"") != NULL)
+        line = strstr(line + 1, "\n\"");
     if (line == NULL ||
         sscanf(line, "\n\"%*[^\"]\",\"%lf\",\"%*f\",\"%*f\",\"%lf\"", &loaded->per_second, &loaded->median_ms) != 2)
         bench_die("redis-benchmark said: %.500s", text);
@@ -32,6 +33,7 @@ static void parse_csv(struct loaded *loaded, const char *text)
 bool load_redis(struct loaded *loaded, const struct load *load, int port, const struct workplace *workplace)
 {
     char number[12], clients[12], pipeline[12], requests[24], keys[12], bytes[12];
+    const char *test = load->test != NULL ? load->test : load->writes ? "set" : "get";
     snprintf(number, sizeof number, "%d", port);
     snprintf(clients, sizeof clients, "%d", load->clients);
     snprintf(pipeline, sizeof pipeline, "%d", load->pipeline);
@@ -41,9 +43,8 @@ bool load_redis(struct loaded *loaded, const struct load *load, int port, const 
     const struct program program = {.file = "redis-benchmark",
                                     .folder = workplace->folder,
                                     .output = OUTPUT_NAME,
-                                    .arguments = {"redis-benchmark", "-p", number, "-t", load->writes ? "set" : "get",
-                                                  "-c", clients, "-P", pipeline, "-n", requests, "-r", keys, "-d",
-                                                  bytes, "--csv"}};
+                                    .arguments = {"redis-benchmark", "-p", number, "-t", test, "-c", clients, "-P",
+                                                  pipeline, "-n", requests, "-r", keys, "-d", bytes, "--csv"}};
     char *text = child_run(&program);
     if (text == NULL)
         return false;
@@ -52,11 +53,11 @@ bool load_redis(struct loaded *loaded, const struct load *load, int port, const 
     return true;
 }
 
-static void ask_to_set(redisContext *context, long number, const char *value)
+static void ask_to_set(redisContext *context, long number, const char *format)
 {
-    char key[KEY_BYTES + 1];
-    snprintf(key, sizeof key, "key:%012ld", number);
-    redisAppendCommand(context, "SET %b %b", key, (size_t)KEY_BYTES, value, (size_t)LOAD_VALUE_BYTES);
+    char command[2 * LOAD_VALUE_BYTES];
+    snprintf(command, sizeof command, format, number, number * 2654435761 % 1000000007);
+    redisAppendCommand(context, command);
 }
 
 static void await_set(redisContext *context)
@@ -64,27 +65,32 @@ static void await_set(redisContext *context)
     redisReply *reply;
     if (redisGetReply(context, (void **)&reply) != REDIS_OK)
         bench_die("Couldn't set a key: %s", context->errstr);
-    if (reply->type != REDIS_REPLY_STATUS)
+    if (reply->type == REDIS_REPLY_ERROR)
         bench_die("Couldn't set a key: %s", reply->str);
     freeReplyObject(reply);
 }
 
-void load_fill(long keys, int port)
+void load_repeat(const char *format, long count, int port)
 {
-    char value[LOAD_VALUE_BYTES];
     redisContext *context = redisConnect("127.0.0.1", port);
     if (context == NULL || context->err != 0)
         bench_die("Couldn't connect to port %d", port);
-    memset(value, 'v', sizeof value);
-    for (long asked = 0, done = 0; done < keys;) {
-        while (asked < keys && asked < done + FILL_AT_ONCE)
-            ask_to_set(context, asked++, value);
+    for (long asked = 0, done = 0; done < count;) {
+        while (asked < count && asked < done + FILL_AT_ONCE)
+            ask_to_set(context, asked++, format);
         while (done < asked) {
             await_set(context);
             done++;
         }
     }
     redisFree(context);
+}
+
+void load_fill(long keys, int port)
+{
+    char format[2 * LOAD_VALUE_BYTES] = "SET key:%012ld ";
+    memset(format + strlen(format), 'v', LOAD_VALUE_BYTES);
+    load_repeat(format, keys, port);
 }
 
 /* ---- h2load ---- */

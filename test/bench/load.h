@@ -16,6 +16,7 @@ struct load {
     int clients;
     int pipeline; /* requests of each client on their way */
     long requests;
+    const char *test; /* of redis-benchmark; NULL: SET or GET */
 };
 
 struct loaded {
@@ -28,5 +29,8 @@ bool load_etcd(struct loaded *loaded, const struct load *load, int port, const s
 
 /* Sets keys 0 to keys - 1. */
 void load_fill(long keys, int port);
+
+/* Sends commands, many at once. format: for printf(3), with two longs: the command's number, and a random one. */
+void load_repeat(const char *format, long count, int port);
 
 #endif

@@ -14,10 +14,11 @@
 #include "service_scripts.h"
 #include "service_snapshots.h"
 #include "service_tls.h"
+#include "service_types.h"
 #include "start.h"
 
 static const char USAGE[] = "usage: bench [--quick] [--log] [--service] [--snapshots] [--members] [--scripts] [--tls] "
-                            "MAILRAFTD PROPOSERD FOLDER\n"
+                            "[--types] MAILRAFTD PROPOSERD FOLDER\n"
                             "\n"
                             "Measures mailraftd and prints Markdown tables. MAILRAFTD and PROPOSERD are the paths of "
                             "the programs. FOLDER gets\n"
@@ -31,7 +32,8 @@ static const char USAGE[] = "usage: bench [--quick] [--log] [--service] [--snaps
                             "  --snapshots  measure only snapshots, compared with redis-server\n"
                             "  --members    measure only a planned hand-over and the addition of a member\n"
                             "  --scripts    measure only scripts, compared with redis-server\n"
-                            "  --tls        measure only what TLS costs, compared with redis-server\n";
+                            "  --tls        measure only what TLS costs, compared with redis-server\n"
+                            "  --types      measure only collections, compared with redis-server\n";
 
 /* One row of the failover table. */
 struct row {
@@ -53,7 +55,7 @@ static const struct row ROWS[] = {
 #define ROW_COUNT (int)(sizeof ROWS / sizeof ROWS[0])
 
 struct bench {
-    bool quick, log_only, service_only, snapshots_only, members_only, scripts_only, tls_only;
+    bool quick, log_only, service_only, snapshots_only, members_only, scripts_only, tls_only, types_only;
     struct workplace workplace;
     struct figures sync_ms, start_ms;
     struct failover failovers[ROW_COUNT];
@@ -222,6 +224,8 @@ static bool read_option(struct bench *bench, const char *argument)
         return bench->scripts_only = true;
     if (strcmp(argument, "--tls") == 0)
         return bench->tls_only = true;
+    if (strcmp(argument, "--types") == 0)
+        return bench->types_only = true;
     return false;
 }
 
@@ -269,7 +273,7 @@ int main(int count, char **arguments)
     workplace_make(&bench.workplace, arguments[at + 2], arguments[at], arguments[at + 1]);
     machine_sample_syncs(&bench.sync_ms, 100, &bench.workplace);
     bool all = !bench.log_only && !bench.service_only && !bench.snapshots_only && !bench.members_only &&
-               !bench.scripts_only && !bench.tls_only;
+               !bench.scripts_only && !bench.tls_only && !bench.types_only;
     if (all)
         elections(&bench);
     if (all || bench.service_only)
@@ -282,6 +286,8 @@ int main(int count, char **arguments)
         service_scripts_report(bench.quick, &bench.workplace);
     if (all || bench.tls_only)
         service_tls_report(bench.quick, &bench.workplace);
+    if (all || bench.types_only)
+        service_types_report(bench.quick, &bench.workplace);
     if (all || bench.log_only)
         replicated_log(&bench);
     print_machine(&bench);

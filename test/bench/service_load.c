@@ -20,16 +20,16 @@
 #define WARM_UP_AT_ONCE 16
 
 static const struct service_row ROWS[SERVICE_ROWS] = {
-    {.name = "SET", .load = {true, 1, 1, 10000}, .etcd_requests = 3000, .with_floor = true},
-    {.name = "SET", .load = {true, 50, 1, 100000}, .etcd_requests = 10000},
-    {.name = "SET", .load = {true, 256, 1, 150000}, .etcd_requests = 15000},
-    {.name = "SET, pipelined", .load = {true, 50, 16, 400000}, .etcd_requests = 20000},
-    {.name = "SET, through a follower", .load = {true, 50, 1, 80000}, .through_follower = true},
-    {.name = "GET", .load = {false, 1, 1, 15000}, .etcd_requests = 3000},
-    {.name = "GET", .load = {false, 50, 1, 150000}, .etcd_requests = 15000},
-    {.name = "GET", .load = {false, 256, 1, 150000}, .etcd_requests = 15000},
-    {.name = "GET, pipelined", .load = {false, 50, 16, 800000}, .etcd_requests = 30000},
-    {.name = "GET, through a follower", .load = {false, 50, 1, 80000}, .through_follower = true},
+    {.name = "SET", .load = {true, 1, 1, 10000, NULL}, .etcd_requests = 3000, .with_floor = true},
+    {.name = "SET", .load = {true, 50, 1, 100000, NULL}, .etcd_requests = 10000},
+    {.name = "SET", .load = {true, 256, 1, 150000, NULL}, .etcd_requests = 15000},
+    {.name = "SET, pipelined", .load = {true, 50, 16, 400000, NULL}, .etcd_requests = 20000},
+    {.name = "SET, through a follower", .load = {true, 50, 1, 80000, NULL}, .through_follower = true},
+    {.name = "GET", .load = {false, 1, 1, 15000, NULL}, .etcd_requests = 3000},
+    {.name = "GET", .load = {false, 50, 1, 150000, NULL}, .etcd_requests = 15000},
+    {.name = "GET", .load = {false, 256, 1, 150000, NULL}, .etcd_requests = 15000},
+    {.name = "GET, pipelined", .load = {false, 50, 16, 800000, NULL}, .etcd_requests = 30000},
+    {.name = "GET, through a follower", .load = {false, 50, 1, 80000, NULL}, .through_follower = true},
 };
 
 static const struct settings SETTINGS = {"service", 150, 300, 50, true, true, NULL};
@@ -167,7 +167,8 @@ static void run_row(struct service_row *row, int share, struct field *field)
 
 static void warm_up(struct field *field, int share)
 {
-    const struct load writes = {true, 50, WARM_UP_AT_ONCE, WARM_UP_COUNT}, etcd_writes = {true, 50, 1, 2000 / share};
+    const struct load writes = {true, 50, WARM_UP_AT_ONCE, WARM_UP_COUNT, NULL},
+                      etcd_writes = {true, 50, 1, 2000 / share, NULL};
     double cpu_seconds;
     load_until_good(&writes, OURS, false, &cpu_seconds, field);
     load_until_good(&writes, REDIS, false, &cpu_seconds, field);

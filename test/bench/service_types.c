@@ -1,0 +1,98 @@
+#include "service_types.h"
+
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "figures.h"
+#include "load.h"
+#include "nodes.h"
+#include "process.h"
+#include "redis.h"
+
+#define NODES   3
+#define REST_US 1000000
+
+/* Tests of redis-benchmark. Each pop takes what the row before has added. */
+static const char *const TESTS[] = {"SET", "LPUSH", "LPOP", "SADD", "HSET", "ZADD", "ZPOPMIN", "LRANGE_100"};
+#define TEST_COUNT (sizeof TESTS / sizeof *TESTS)
+
+/* The timeouts are long, because an election would spoil a turn. */
+static const struct settings SETTINGS = {"types", 1000, 2000, 50, true, true, NULL};
+
+struct pair {
+    struct nodes nodes;
+    struct redis redis;
+    int our_port;
+};
+
+static void open_pair(struct pair *pair, const struct workplace *workplace)
+{
+    redis_start(&pair->redis, workplace);
+    nodes_open(&pair->nodes, workplace, &SETTINGS, NODES);
+    nodes_start_all(&pair->nodes);
+    pair->our_port = pair->nodes.list[nodes_settle(&pair->nodes) - 1].client_port.number;
+}
+
+static void close_pair(struct pair *pair)
+{
+    nodes_close(&pair->nodes);
+    redis_stop(&pair->redis);
+}
+
+static double take_turn(const struct load *load, int port, struct figures *figures, const struct workplace *workplace)
+{
+    struct loaded loaded;
+    if (!load_redis(&loaded, load, port, workplace))
+        bench_die("%s failed", load->test);
+    figures_add(figures, loaded.per_second);
+    return loaded.per_second;
+}
+
+static void report_speed(int runs, long requests, const struct workplace *workplace)
+{
+    struct figures ours[TEST_COUNT] = {0}, redis[TEST_COUNT] = {0}, ratio[TEST_COUNT] = {0};
+    struct pair pair;
+    open_pair(&pair, workplace);
+    for (int run = 1; run <= runs; run++)
+        for (size_t i = 0; i < TEST_COUNT; i++) {
+            struct load load = {.clients = 50, .pipeline = 1, .requests = requests, .test = TESTS[i]};
+            double per_second = take_turn(&load, pair.our_port, &ours[i], workplace);
+            figures_add(&ratio[i], per_second / take_turn(&load, pair.redis.port.number, &redis[i], workplace));
+        }
+    close_pair(&pair);
+    bench_say("\n### Collections\n\n"
+              "50 clients of `redis-benchmark` are connected to the leader of three nodes, or to a redis-server that "
+              "syncs before it answers. Values and list elements have %d bytes, and there are %d different members. "
+              "The figures are medians of %d runs with %ld requests for each row.\n",
+              LOAD_VALUE_BYTES, LOAD_KEYS, runs, requests);
+    printf("| requests per second | mailraft | redis-server | mailraft / redis-server |\n|---|---|---|---|\n");
+    for (size_t i = 0; i < TEST_COUNT; i++)
+        printf("| %s | %.0f | %.0f | %.2f |\n", TESTS[i], figures_take_median(&ours[i]), figures_take_median(&redis[i]),
+               figures_take_median(&ratio[i]));
+}
+
+static void report_memory(const char *name, const char *command, long count, const struct workplace *workplace)
+{
+    struct pair pair;
+    open_pair(&pair, workplace);
+    load_repeat(command, count, pair.our_port);
+    load_repeat(command, count, pair.redis.port.number);
+    nodes_watch(&pair.nodes, clock_now_us() + REST_US);
+    double ours = 0, redis = (double)process_status(pair.redis.pid, "VmRSS:") / 1024;
+    for (int i = 0; i < NODES; i++) {
+        double mib = (double)process_status(pair.nodes.list[i].pid, "VmRSS:") / 1024;
+        ours = mib > ours ? mib : ours;
+    }
+    close_pair(&pair);
+    printf("| %ld %s | %.1f | %.1f | %.2f |\n", count, name, ours, redis, ours / redis);
+}
+
+void service_types_report(bool quick, const struct workplace *workplace)
+{
+    long count = quick ? 100000 : 1000000;
+    report_speed(quick ? 2 : 9, quick ? 5000 : 20000, workplace);
+    printf("\n| MiB (VmRSS) | the largest node | redis-server | mailraft / redis-server |\n|---|---|---|---|\n");
+    report_memory("hashes of five short fields", "HSET user:%ld name Ada city London role admin age 36 token %ld",
+                  count, workplace);
+    report_memory("members of one sorted set", "ZADD ranking %2$ld member:%1$012ld", count, workplace);
+}

@@ -1,0 +1,10 @@
+/* service_types.h - measures speed and memory of lists, sets, hashes and sorted sets, compared with redis-server. */
+#ifndef BENCH_SERVICE_TYPES_H
+#define BENCH_SERVICE_TYPES_H
+
+#include "bench.h"
+
+/* Measures, and prints the results. */
+void service_types_report(bool quick, const struct workplace *workplace);
+
+#endif
