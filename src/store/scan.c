@@ -1,7 +1,8 @@
-/* scan.c - operations that walk over the keys: KEYS, SCAN and RANDOMKEY.
+/* scan.c - operations that walk over keys or members: KEYS, SCAN, RANDOMKEY, HSCAN, SRANDMEMBER and their like.
  *
  * SCAN's cursor is a place in the keyspace (keyspace.h). It is valid on every node and never becomes invalid. SCAN
- * returns a key exactly once if the key exists during the whole scan. */
+ * returns a key exactly once if the key exists during the whole scan. The same holds for members, whose place is the
+ * upper bits of their hash. A collection that is not hashed comes whole, as in Redis. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -9,23 +10,23 @@
 #include "store/call.h"
 #include "store/glob.h"
 
-#define SCAN_COUNT_DEFAULT 10       /* keys that SCAN visits if the client does not say how many */
-#define VISITED_MAX        10000000 /* a request that has visited this many keys may not search again */
+#define SCAN_COUNT_DEFAULT 10 /* keys that SCAN visits if the client does not say how many */
+#define PLACE_SHIFT        (64 - KEYSPACE_PLACE_BITS)
 
 /* No sensible pattern takes more steps for each byte of the names. One that does may take STEPS_MORE beyond that, which
  * is some 20 ms. */
 #define STEPS_PER_BYTE 8
 #define STEPS_MORE     (16 * 1024 * 1024)
+#define STEPS_PER_WORK 8 /* this many steps count as one more item for store_may_work() */
 
-struct search { /* a walk over the keys that collects the matching names */
-    const struct keyspace *keyspace;
+struct search { /* a walk over keys or members that collects the matching names */
+    struct store_call *call;
     struct text pattern;
-    bool nothing_matches;
-    size_t left;  /* how many more keys to visit */
-    size_t steps; /* how much may be done to match the names (glob.h) */
+    const struct text *type; /* the name of the only type that matches; NULL: all do */
+    size_t left;             /* how many more names to visit */
+    size_t steps;            /* how much may be done to match the names (glob.h) */
     size_t found;
-    struct mailraft_buffer names; /* those found, as bulk strings */
-    size_t names_bytes_max;       /* the walk ends if `names` becomes larger, because the answer will be refused */
+    struct mailraft_buffer names; /* those found, as bulk strings; a value or a score follows its member */
 };
 
 /* Redis does not match a key with an empty name against "*", but returns every key. */
@@ -34,50 +35,51 @@ static bool is_everything(struct text pattern)
     return pattern.size == 1 && pattern.bytes[0] == '*';
 }
 
-static bool visit(void *context, struct key *key)
+/* Counts a name as visited, and returns whether it matches the pattern. */
+static bool visit(struct search *search, struct text name)
+{
+    search->left -= search->left > 0;
+    search->steps += STEPS_PER_BYTE * (name.size + 1);
+    size_t before = search->steps;
+    bool matches = is_everything(search->pattern) || glob_match(search->pattern, name, &search->steps);
+    store_count_work(search->call, 1 + (before - search->steps) / STEPS_PER_WORK);
+    return matches;
+}
+
+static void collect(struct search *search, struct text text)
+{
+    struct store_call *call = search->call;
+    call->too_large |= call->out->size + search->names.size + text.size > call->answer_bytes_max;
+    if (!call->too_large)
+        reply_put_bulk(&search->names, text.bytes, text.size);
+    search->found++;
+}
+
+static bool goes_on(const struct search *search)
+{
+    return search->left > 0 && search->steps > 0 && !search->call->too_large;
+}
+
+static bool visit_key(void *context, struct key *key)
 {
     struct search *search = context;
-    struct text name = key_name(key);
-    search->steps += STEPS_PER_BYTE * (name.size + 1);
-    if (!search->nothing_matches && !key_is_gone(search->keyspace, key) &&
-        (is_everything(search->pattern) || glob_match(search->pattern, name, &search->steps))) {
-        reply_put_bulk(&search->names, name.bytes, name.size);
-        search->found++;
-    }
-    search->left -= search->left > 0;
-    return search->left > 0 && search->steps > 0 && search->names.size <= search->names_bytes_max;
+    if (visit(search, key_name(key)) && !key_is_gone(search->call->keyspace, key) &&
+        (search->type == NULL || store_is_option(*search->type, TYPE_NAMES[key_type(key)])))
+        collect(search, key_name(key));
+    return goes_on(search);
 }
 
-static size_t names_bytes_max(const struct store_call *call)
-{
-    return call->out->size < call->answer_bytes_max ? call->answer_bytes_max - call->out->size : 0;
-}
-
-/* Walks over the keys from a place on. If the request has searched too much already, returns false after putting an
- * error. Otherwise a transaction could keep this node busy for hours. A single search is never refused. */
-static bool find_names(struct store_call *call, uint64_t *place, struct search *search)
-{
-    size_t count = keyspace_count(call->keyspace);
-    if (call->visited >= VISITED_MAX) {
-        reply_put_error(call->out, "ERR the transaction searches through too many keys");
-        return false;
-    }
-    call->visited += search->left < count ? search->left : count;
-    *place = keyspace_walk(call->keyspace, *place, visit, search);
-    if (search->steps < STEPS_MORE) /* the pattern took as long as more keys would have */
-        call->visited += (STEPS_MORE - search->steps) / STEPS_PER_BYTE;
-    return true;
-}
-
-/* Puts the names that the walk has found. cursor: for SCAN; otherwise NULL. */
-static void put_found(struct store_call *call, struct search *search, const char *cursor)
+/* Puts the names that the walk has found. cursor: NULL for KEYS. */
+static void put_found(struct store_call *call, struct search *search, const uint64_t *cursor)
 {
     if (search->steps == 0) {
         reply_put_error(call->out, "ERR the pattern takes too long to match");
     } else {
         if (cursor != NULL) {
+            char text[24];
+            snprintf(text, sizeof text, "%" PRIu64, *cursor);
             reply_put_array(call->out, 2);
-            reply_put_text(call->out, cursor);
+            reply_put_text(call->out, text);
         }
         reply_put_array(call->out, search->found);
         mailraft_buffer_put(call->out, search->names.bytes, search->names.size);
@@ -87,14 +89,11 @@ static void put_found(struct store_call *call, struct search *search, const char
 
 void store_keys(struct store_call *call)
 {
-    struct search search = {.keyspace = call->keyspace,
-                            .pattern = call->arguments[0],
-                            .left = SIZE_MAX,
-                            .steps = STEPS_MORE,
-                            .names_bytes_max = names_bytes_max(call)};
-    uint64_t first = 0;
-    if (find_names(call, &first, &search))
-        put_found(call, &search, NULL);
+    struct search search = {call, call->arguments[0], .left = SIZE_MAX, .steps = STEPS_MORE};
+    if (!store_may_work(call, 0))
+        return;
+    keyspace_walk(call->keyspace, 0, visit_key, &search);
+    put_found(call, &search, NULL);
 }
 
 /* ---- SCAN ---- */
@@ -117,59 +116,102 @@ static bool parse_cursor(struct text argument, uint64_t *cursor)
     return !sign || at > 1;
 }
 
-/* Reads an option and its argument. Returns false after putting an error. */
-static bool read_scan_option(struct store_call *call, struct text option, struct text argument, struct search *search)
+static bool read_cursor(struct store_call *call, struct text argument, uint64_t *cursor)
 {
-    if (store_is_option(option, "MATCH")) {
-        search->pattern = argument;
-        return true;
-    }
-    if (store_is_option(option, "TYPE")) {
-        search->nothing_matches = !store_is_option(argument, "string");
-        return true;
-    }
-    if (store_is_option(option, "COUNT")) {
-        int64_t count;
-        if (!store_read_integer(call, argument, &count))
-            return false;
-        search->left = (size_t)count;
-        if (count >= 1)
-            return true;
-    }
-    store_put_syntax_error(call);
-    return false;
+    return parse_cursor(argument, cursor) || store_refuse(call, "invalid cursor");
 }
 
-static bool read_scan_options(struct store_call *call, struct search *search)
+/* Prepares a search with the options from an argument on. Returns false after putting an error. */
+static bool begin_scan(struct store_call *call, size_t i, struct search *search)
 {
-    for (size_t i = 1; i < call->count; i += 2) {
-        if (i + 1 == call->count) {
-            store_put_syntax_error(call);
-            return false;
-        }
-        if (!read_scan_option(call, call->arguments[i], call->arguments[i + 1], search))
+    *search = (struct search){call, text_from("*"), .steps = STEPS_MORE};
+    int64_t count = SCAN_COUNT_DEFAULT;
+    for (; i + 1 < call->count && count > 0; i += 2) {
+        if (store_is_option(call->arguments[i], "MATCH"))
+            search->pattern = call->arguments[i + 1];
+        else if (store_is_option(call->arguments[i], "TYPE") && call->op == STORE_SCAN)
+            search->type = &call->arguments[i + 1];
+        else if (!store_is_option(call->arguments[i], "COUNT"))
+            break;
+        else if (!store_read_integer(call, call->arguments[i + 1], &count))
             return false;
     }
-    return true;
+    search->left = (size_t)count;
+    return i == call->count && count > 0 ? store_may_work(call, 0) : store_refuse(call, "syntax error");
 }
 
 void store_scan(struct store_call *call)
 {
     uint64_t cursor;
-    if (!parse_cursor(call->arguments[0], &cursor)) {
-        reply_put_error(call->out, "ERR invalid cursor");
+    struct search search;
+    if (!read_cursor(call, call->arguments[0], &cursor) || !begin_scan(call, 1, &search))
         return;
+    cursor = keyspace_walk(call->keyspace, cursor, visit_key, &search);
+    put_found(call, &search, &cursor);
+}
+
+/* ---- HSCAN, SSCAN and ZSCAN ---- */
+
+/* Opens the key as the type that the first letter of the command stands for. */
+static struct collection *open_members(struct store_call *call)
+{
+    char letter = call->name[0];
+    return store_open(call, call->arguments[0], letter == 'h' ? TYPE_HASH : letter == 's' ? TYPE_SET : TYPE_ZSET);
+}
+
+static void visit_member(struct search *search, enum value_type type, struct item member)
+{
+    if (!visit(search, member.name))
+        return;
+    collect(search, member.name);
+    if (type == TYPE_HASH)
+        collect(search, member.value);
+    if (type == TYPE_ZSET) {
+        char score[32];
+        snprintf(score, sizeof score, "%.17g", score_of_order(member.order));
+        collect(search, text_from(score));
     }
-    struct search search = {.keyspace = call->keyspace,
-                            .pattern = {(const uint8_t *)"*", 1},
-                            .left = SCAN_COUNT_DEFAULT,
-                            .steps = STEPS_MORE,
-                            .names_bytes_max = names_bytes_max(call)};
-    if (!read_scan_options(call, &search) || !find_names(call, &cursor, &search))
+}
+
+/* Visits members from a place on, and never stops within a place. Returns the next place, or 0 at the end. */
+static uint64_t walk_hashed(struct search *search, const struct collection *members, uint64_t place)
+{
+    struct tree_reader reader = {.tree = collection_by_hash(members)};
+    size_t rank = SIZE_MAX;
+    if (place >> KEYSPACE_PLACE_BITS == 0)
+        tree_seek(reader.tree, place << PLACE_SHIFT, text_from(""), &rank);
+    for (; rank < reader.tree->tally.count; rank++) {
+        struct item member = tree_read(&reader, rank);
+        if (member.order >> PLACE_SHIFT != place && !goes_on(search))
+            return member.order >> PLACE_SHIFT;
+        place = member.order >> PLACE_SHIFT;
+        member.order = text_u64(member.value, 0); /* the score, if it has one */
+        visit_member(search, members->type, member);
+    }
+    return 0;
+}
+
+static uint64_t walk_members(struct search *search, const struct collection *members, uint64_t place)
+{
+    if (collection_by_hash(members) != NULL)
+        return walk_hashed(search, members, place);
+    struct tree_reader reader = {.tree = &members->items};
+    for (size_t i = 0; i < collection_count(members) && search->steps > 0; i++)
+        visit_member(search, members->type, tree_read(&reader, i));
+    return 0;
+}
+
+/* Like Redis, these commands ignore their options if the key is absent. */
+void store_scan_members(struct store_call *call)
+{
+    uint64_t cursor;
+    struct search search;
+    const struct collection *members;
+    if (!read_cursor(call, call->arguments[1], &cursor) || (members = open_members(call)) == NULL ||
+        !begin_scan(call, collection_is_empty(members) ? call->count : 2, &search))
         return;
-    char text[24];
-    snprintf(text, sizeof text, "%" PRIu64, cursor);
-    put_found(call, &search, text);
+    cursor = walk_members(&search, members, cursor);
+    put_found(call, &search, &cursor);
 }
 
 /* ---- RANDOMKEY ---- */
@@ -196,7 +238,7 @@ static bool take(void *context, struct key *key)
 void store_randomkey(struct store_call *call)
 {
     struct sample sample = {.keyspace = call->keyspace};
-    keyspace_walk(call->keyspace, call->random >> (64 - KEYSPACE_PLACE_BITS), take, &sample);
+    keyspace_walk(call->keyspace, call->random >> PLACE_SHIFT, take, &sample);
     if (sample.count == 0) /* there is no key after this place: begin again at the first */
         keyspace_walk(call->keyspace, 0, take, &sample);
     if (sample.count == 0) {
@@ -205,4 +247,66 @@ void store_randomkey(struct store_call *call)
     }
     struct text name = key_name(sample.keys[call->random % sample.count]);
     reply_put_bulk(call->out, name.bytes, name.size);
+}
+
+/* ---- HRANDFIELD, SRANDMEMBER and ZRANDMEMBER ---- */
+
+/* Reads the count, and checks the option behind it. */
+static bool read_draw_count(struct store_call *call, int64_t *count)
+{
+    if (call->op == STORE_SRANDMEMBER && call->count > 2)
+        return store_refuse(call, "syntax error");
+    if (!store_read_between(call, call->arguments[1], -INT64_MAX, INT64_MAX, NULL, count))
+        return false;
+    if (call->count == 2)
+        return true;
+    const char *option = call->op == STORE_HRANDFIELD ? "WITHVALUES" : "WITHSCORES";
+    if (call->count > 3 || !store_is_option(call->arguments[2], option))
+        return store_refuse(call, "syntax error");
+    return imaxabs(*count) <= INT64_MAX / 2 || store_refuse(call, "value is out of range");
+}
+
+static void put_drawn(struct store_call *call, struct item member, bool as_pair)
+{
+    if (as_pair && call->resp3)
+        reply_put_array(call->out, 2);
+    store_put_bulk(call, member.name);
+    if (as_pair && call->op == STORE_HRANDFIELD)
+        store_put_bulk(call, member.value);
+    else if (as_pair)
+        store_put_double(call, score_of_order(member.order));
+}
+
+/* Puts an array of random members. Unless they may repeat, it takes each one out of the operation's copy. */
+static void draw_many(struct store_call *call, struct collection *members, size_t count, bool repeats)
+{
+    bool as_pairs = call->count == 3;
+    bool takes_all = collection_count(members) == 0 || (!repeats && count >= collection_count(members));
+    if (takes_all)
+        count = collection_count(members);
+    store_count_work(call, count); /* before the check, because nothing else limits repetitions */
+    if (!store_may_work(call, 0))
+        return;
+    reply_put_array(call->out, as_pairs && !call->resp3 ? 2 * count : count);
+    uint64_t state = call->random;
+    for (size_t i = 0; i < count && call->awaited && !call->too_large; i++) {
+        size_t rank = takes_all ? i : store_next_random(&state) % collection_count(members);
+        put_drawn(call, tree_at(&members->items, rank), as_pairs);
+        if (!takes_all && !repeats)
+            tree_splice(members->forest, &members->items, rank, 1, NULL);
+    }
+}
+
+void store_draw_members(struct store_call *call)
+{
+    int64_t count = 0;
+    struct collection *members;
+    if ((call->count > 1 && !read_draw_count(call, &count)) || (members = open_members(call)) == NULL)
+        return;
+    if (call->count > 1)
+        draw_many(call, members, (size_t)imaxabs(count), count < 0);
+    else if (collection_count(members) == 0)
+        reply_put_null(call->out, call->resp3);
+    else
+        store_put_bulk(call, tree_at(&members->items, call->random % collection_count(members)).name);
 }

@@ -85,6 +85,7 @@ void bare_run(enum store_op op, const struct text *arguments, size_t count)
     buffer_clear(&out);
     store_run(op, &call);
     cr_assert(!operation->read || (keyspace_count(bare.keyspace) == keys && databases_bytes(bare.databases) == bytes));
+    keys += op == STORE_SMOVE; /* it may add a key, although Redis does not count it as growing */
     cr_assert(operation->grows || keyspace_count(bare.keyspace) <= keys);
 }
 

@@ -6,6 +6,7 @@
 #include "base/memory.h"
 #include "check.h"
 #include "unit/bare_store.h"
+#include "unit/drawn.h"
 
 #define MANY 1000
 
@@ -93,10 +94,11 @@ Test(scan, a_search_ends_when_its_answer_is_too_large)
     call.answer_bytes_max = MAX;
     call.arguments = arguments;
     call.count = 1;
-    store_keys(&call);
+    store_run(STORE_KEYS, &call);
     cr_assert_gt(large.size, MAX, "so that it is thrown away");
     cr_assert_lt(large.size, MAX + 100);
     large.size = MAX - 10;
+    call.too_large = false;
     call.arguments = all;
     call.count = 3;
     store_scan(&call);
@@ -114,11 +116,11 @@ Test(scan, a_transaction_may_search_only_so_much)
     call.out = &answer;
     call.arguments = &everything;
     call.count = 1;
-    store_keys(&call);
+    store_run(STORE_KEYS, &call);
     cr_assert_eq(call.visited, keyspace_count(call.keyspace));
     call.visited = 10000000;
     buffer_clear(&answer);
-    store_keys(&call);
+    store_run(STORE_KEYS, &call);
     cr_assert_eq(answer.bytes[0], '-');
     buffer_fini(&answer);
 }
@@ -139,8 +141,8 @@ Test(scan, a_transaction_may_not_match_one_difficult_pattern_after_the_other)
     call.count = 1;
     for (int i = 0; i < 6; i++) {
         buffer_clear(&answer);
-        store_keys(&call);
-        const char *error = i < 5 ? "-ERR the pattern takes too long" : "-ERR the transaction searches";
+        store_run(STORE_KEYS, &call);
+        const char *error = i < 5 ? "-ERR the pattern takes too long" : "-ERR the request goes through";
         cr_assert_eq(memcmp(answer.bytes, error, strlen(error)), 0, "%d", i);
     }
     buffer_fini(&answer);
@@ -286,4 +288,67 @@ Test(scan, other_bits_find_other_keys)
     for (int i = 0; i < MANY; i++)
         found += times[i] > 0;
     cr_assert_gt(found, MANY * 9 / 10);
+}
+
+/* ---- Members ---- */
+
+static void change_members(const char *command, int first, int count)
+{
+    for (int i = first; i < first + count; i++) {
+        char line[40];
+        snprintf(line, sizeof line, "%s s m%d", command, i);
+        bare_ask(line);
+    }
+}
+
+static void count_members(const char *answer, int *seen)
+{
+    while ((answer = strchr(answer, 'm')) != NULL)
+        seen[atoi(++answer)]++;
+}
+
+Test(scan, a_member_that_stays_comes_once_even_if_hashes_collide)
+{
+    int seen[2 * MANY] = {0}, calls = 0;
+    unsigned long long cursor = 0;
+    bare_hash_mask = UINT64_C(0xff000000000000ff);
+    change_members("sadd", 0, MANY);
+    do {
+        char line[40];
+        snprintf(line, sizeof line, "sscan s %llu", cursor);
+        const char *answer = bare_ask(line);
+        cr_assert_eq(sscanf(answer, "*2 $%*d %llu", &cursor), 1);
+        count_members(answer, seen);
+        change_members("srem", calls, 1);
+        change_members("sadd", MANY + calls++, 1);
+    } while (cursor != 0 && calls < MANY);
+    cr_assert(calls > MANY / 20 && calls < MANY / 5);
+    for (int i = calls; i < MANY; i++)
+        cr_assert_eq(seen[i], 1);
+    assert_answer("sscan s 4503599627370496", "*2 $1 0 *0");
+}
+
+Test(scan, random_members_repeat_only_for_a_negative_count)
+{
+    int distinct[200] = {0}, repeated[200] = {0};
+    change_members("sadd", 0, 200);
+    count_members(bare_ask("srandmember s 199"), distinct);
+    count_members(bare_ask("srandmember s -10000"), repeated);
+    for (int i = 0; i < 200; i++)
+        cr_assert(distinct[i] <= 1 && repeated[i] > 20 && repeated[i] < 90);
+    assert_answer("srandmember s -9223372036854775807", "-ERR the request goes through too many keys or elements");
+}
+
+/* No score lies between 1e17 and 2^62, because Redis writes those in two ways, depending on its encoding. */
+Test(scan, drawn_commands_on_sorted_sets_answer_as_in_redis, .timeout = 300)
+{
+    static const char *const GRAMMAR[] = {
+        "c=zadd z @s #999 @s #999|~zscan z 0 count 9999 match *#9|~zrandmember z 9999 @w|?zrandmember z @n @w|"
+        "zadd one @s m;zscan one 0;zrandmember one;zrandmember one @n @w",
+        "s=#9|-1#9|#9.1|inf|-inf|1e#16|1e2#9",
+        "n=#3|-#3|9223372036854775807",
+        "w=|withscores|withscores|withvalues",
+        NULL,
+    };
+    drawn_compare(GRAMMAR, CHECK_MANY(1000));
 }

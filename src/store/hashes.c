@@ -1,0 +1,162 @@
+/* hashes.c - operations on hashes: HSET, HGETALL, HINCRBY and their like. HSCAN and HRANDFIELD are in scan.c. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "store/call.h"
+#include "store/number.h"
+
+static struct collection *open_hash(struct store_call *call)
+{
+    return store_open(call, call->arguments[0], TYPE_HASH);
+}
+
+/* Finds the value of a field. *value stays as it is if the field is absent. */
+static bool find_value(const struct collection *hash, struct text field, struct text *value)
+{
+    size_t rank;
+    bool found = collection_find(hash, field, &rank);
+    if (found)
+        *value = tree_at(&hash->items, rank).value;
+    return found;
+}
+
+/* ---- Reading ---- */
+
+void store_hlen(struct store_call *call)
+{
+    const struct collection *hash = open_hash(call);
+    if (hash != NULL)
+        reply_put_integer(call->out, (int64_t)collection_count(hash));
+}
+
+/* HGET, HMGET, HEXISTS and HSTRLEN. */
+void store_hget(struct store_call *call)
+{
+    const struct collection *hash = open_hash(call);
+    if (hash == NULL)
+        return;
+    if (call->op == STORE_HMGET)
+        reply_put_array(call->out, call->count - 1);
+    for (size_t i = 1; i < call->count; i++) {
+        struct text value = {NULL, 0};
+        bool found = find_value(hash, call->arguments[i], &value);
+        if (call->op == STORE_HEXISTS)
+            reply_put_integer(call->out, found);
+        else if (call->op == STORE_HSTRLEN)
+            reply_put_integer(call->out, (int64_t)value.size);
+        else if (found)
+            store_put_bulk(call, value);
+        else
+            reply_put_null(call->out, call->resp3);
+    }
+}
+
+/* HGETALL, HKEYS and HVALS. */
+void store_hgetall(struct store_call *call)
+{
+    const struct collection *hash = open_hash(call);
+    if (hash == NULL || !store_may_work(call, collection_count(hash)))
+        return;
+    if (call->op == STORE_HGETALL)
+        reply_put_map(call->out, collection_count(hash), call->resp3);
+    else
+        reply_put_array(call->out, collection_count(hash));
+    struct tree_reader reader = {.tree = &hash->items};
+    for (size_t i = 0; i < collection_count(hash) && !call->too_large; i++) {
+        struct item field = tree_read(&reader, i);
+        if (call->op != STORE_HVALS)
+            store_put_bulk(call, field.name);
+        if (call->op != STORE_HKEYS)
+            store_put_bulk(call, field.value);
+    }
+}
+
+/* ---- Setting and removing ---- */
+
+/* HSET, HMSET and HSETNX. */
+void store_hset(struct store_call *call)
+{
+    if (call->count % 2 == 0) {
+        store_put_count_error(call, call->name);
+        return;
+    }
+    struct collection *hash = open_hash(call);
+    if (hash == NULL)
+        return;
+    bool sets = call->op != STORE_HSETNX || !collection_find(hash, call->arguments[1], NULL);
+    int64_t added = 0;
+    for (size_t i = 1; sets && i < call->count; i += 2)
+        added += collection_put(hash, (struct item){0, call->arguments[i], call->arguments[i + 1]});
+    if (sets && !store_save(call, call->arguments[0], hash, "hset"))
+        return;
+    if (call->op == STORE_HMSET)
+        reply_put_simple(call->out, "OK");
+    else
+        reply_put_integer(call->out, added);
+}
+
+/* HDEL and SREM. */
+void store_hdel(struct store_call *call)
+{
+    struct collection *members = store_open(call, call->arguments[0], call->op == STORE_HDEL ? TYPE_HASH : TYPE_SET);
+    if (members == NULL)
+        return;
+    int64_t removed = 0;
+    for (size_t i = 1; i < call->count; i++)
+        removed += collection_remove(members, call->arguments[i]);
+    if (removed > 0)
+        store_keep(call, call->arguments[0], members, call->name);
+    reply_put_integer(call->out, removed);
+}
+
+/* ---- Counting ---- */
+
+static struct text counter_of(const struct store_call *call, const struct collection *hash)
+{
+    struct text value = text_from("0");
+    find_value(hash, call->arguments[1], &value);
+    return value;
+}
+
+static bool save_counter(struct store_call *call, struct collection *hash, const char *text, size_t size)
+{
+    collection_put(hash, (struct item){0, call->arguments[1], {(const uint8_t *)text, size}});
+    return store_save(call, call->arguments[0], hash, call->name);
+}
+
+void store_hincrby(struct store_call *call)
+{
+    int64_t increment, number;
+    struct collection *hash;
+    if (!store_read_integer(call, call->arguments[2], &increment) || (hash = open_hash(call)) == NULL)
+        return;
+    char text[24];
+    if (!number_read(counter_of(call, hash), &number))
+        store_refuse(call, "hash value is not an integer");
+    else if (__builtin_add_overflow(number, increment, &number))
+        store_refuse(call, "increment or decrement would overflow");
+    else if (save_counter(call, hash, text, (size_t)snprintf(text, sizeof text, "%" PRId64, number)))
+        reply_put_integer(call->out, number);
+}
+
+static bool read_finite(struct store_call *call, struct text argument, number_float *number)
+{
+    if (!number_read_float(argument, number))
+        return store_refuse(call, "value is not a valid float");
+    return number_add_floats(*number, 0, number) || store_refuse(call, "value is NaN or Infinity");
+}
+
+void store_hincrbyfloat(struct store_call *call)
+{
+    number_float increment, number;
+    struct collection *hash;
+    if (!read_finite(call, call->arguments[2], &increment) || (hash = open_hash(call)) == NULL)
+        return;
+    char text[NUMBER_FLOAT_MAX];
+    if (!number_read_float(counter_of(call, hash), &number))
+        store_refuse(call, "hash value is not a float");
+    else if (!number_add_floats(number, increment, &number))
+        store_refuse(call, "increment would produce NaN or Infinity");
+    else if (save_counter(call, hash, text, number_write_float(text, number)))
+        store_put_bulk(call, counter_of(call, hash));
+}

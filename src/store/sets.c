@@ -1,0 +1,126 @@
+/* sets.c - operations on sets: SADD, SPOP, SMOVE and their like. Those that sets share with other types are in
+ * hashes.c, scan.c and combine.c. */
+#include "store/call.h"
+
+static struct collection *open_set(struct store_call *call)
+{
+    return store_open(call, call->arguments[0], TYPE_SET);
+}
+
+/* ---- Reading ---- */
+
+void store_scard(struct store_call *call)
+{
+    const struct collection *set = open_set(call);
+    if (set != NULL)
+        reply_put_integer(call->out, (int64_t)collection_count(set));
+}
+
+/* SISMEMBER and SMISMEMBER. */
+void store_sismember(struct store_call *call)
+{
+    const struct collection *set = open_set(call);
+    if (set == NULL)
+        return;
+    if (call->op == STORE_SMISMEMBER)
+        reply_put_array(call->out, call->count - 1);
+    for (size_t i = 1; i < call->count; i++)
+        reply_put_integer(call->out, collection_find(set, call->arguments[i], NULL));
+}
+
+static void put_members(struct store_call *call, const struct collection *set)
+{
+    struct tree_reader reader = {.tree = &set->items};
+    for (size_t i = 0; i < collection_count(set); i++)
+        if (!store_put_bulk(call, tree_read(&reader, i).name))
+            return;
+}
+
+void store_smembers(struct store_call *call)
+{
+    const struct collection *set = open_set(call);
+    if (set == NULL || !store_may_work(call, collection_count(set)))
+        return;
+    reply_put_set(call->out, collection_count(set), call->resp3);
+    put_members(call, set);
+}
+
+/* ---- Adding and moving ---- */
+
+static bool add(struct collection *set, struct text member)
+{
+    return collection_put(set, (struct item){.name = member});
+}
+
+void store_sadd(struct store_call *call)
+{
+    struct collection *set = open_set(call);
+    if (set == NULL)
+        return;
+    int64_t added = 0;
+    for (size_t i = 1; i < call->count; i++)
+        added += add(set, call->arguments[i]);
+    if (added == 0 || store_save(call, call->arguments[0], set, "sadd"))
+        reply_put_integer(call->out, added);
+}
+
+void store_smove(struct store_call *call)
+{
+    struct text from = call->arguments[0], to = call->arguments[1], member = call->arguments[2];
+    struct collection *source = open_set(call), *target = NULL;
+    if (source == NULL || (!collection_is_empty(source) && (target = store_open(call, to, TYPE_SET)) == NULL))
+        return;
+    bool found = target != NULL && collection_remove(source, member);
+    if (found && !text_equals(from, to)) {
+        bool is_new = add(target, member);
+        int64_t growth = store_growth(call, from, source) + store_growth(call, to, target);
+        if (is_new && growth > 0 && !store_may_grow(call, (size_t)growth))
+            return;
+        store_keep(call, from, source, "srem");
+        if (is_new)
+            store_keep(call, to, target, "sadd");
+    }
+    reply_put_integer(call->out, found);
+}
+
+/* ---- Popping ---- */
+
+/* Takes random members from a set that has enough of them, and puts them. */
+static void pop(struct store_call *call, struct collection *set, size_t count)
+{
+    if (count == collection_count(set)) {
+        put_members(call, set);
+        collection_clear(set);
+        return;
+    }
+    for (uint64_t state = store_seed(call, set); count > 0; count--) {
+        size_t rank = store_next_random(&state) % collection_count(set);
+        store_put_bulk(call, tree_at(&set->items, rank).name);
+        collection_remove_ranks(set, rank, 1);
+    }
+}
+
+static bool read_pop_count(struct store_call *call, int64_t *count)
+{
+    if (call->count > 2)
+        return store_refuse(call, "syntax error");
+    return store_read_between(call, call->arguments[1], 0, INT64_MAX, "value is out of range, must be positive", count);
+}
+
+void store_spop(struct store_call *call)
+{
+    int64_t wanted = 1;
+    struct collection *set;
+    if ((call->count > 1 && !read_pop_count(call, &wanted)) || (set = open_set(call)) == NULL)
+        return;
+    size_t count = (size_t)wanted < collection_count(set) ? (size_t)wanted : collection_count(set);
+    if (!store_may_work(call, count))
+        return;
+    if (call->count > 1)
+        reply_put_set(call->out, count, call->resp3);
+    else if (count == 0)
+        reply_put_null(call->out, call->resp3);
+    pop(call, set, count);
+    if (count > 0)
+        store_keep(call, call->arguments[0], set, "spop");
+}
