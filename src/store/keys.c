@@ -14,6 +14,11 @@
 #define US_PER_S           1000000
 #define EMBEDDED_BYTES_MAX 44 /* Redis keeps values up to this size beside the object's header ("embstr") */
 
+/* Redis's default limits for its compact encodings. */
+#define COMPACT_COUNT_MAX      512
+#define COMPACT_ZSET_COUNT_MAX 128
+#define COMPACT_TEXT_BYTES_MAX 64
+
 /* ---- Any number of keys ---- */
 
 void store_del(struct store_call *call)
@@ -204,11 +209,37 @@ void store_flushall(struct store_call *call)
 
 /* ---- OBJECT ---- */
 
+static bool is_compact(const struct collection *members)
+{
+    struct tree_reader reader = {.tree = &members->items};
+    bool fits = collection_count(members) <= (members->type == TYPE_ZSET ? COMPACT_ZSET_COUNT_MAX : COMPACT_COUNT_MAX);
+    for (size_t i = 0; fits && i < collection_count(members); i++) {
+        struct item member = tree_read(&reader, i);
+        int64_t number;
+        fits = member.name.size <= COMPACT_TEXT_BYTES_MAX && member.value.size <= COMPACT_TEXT_BYTES_MAX &&
+               (members->type != TYPE_SET || number_read(member.name, &number));
+    }
+    return fits;
+}
+
+/* Returns the encoding that Redis would choose for a new key with the same contents. */
+static const char *collection_encoding(struct store_call *call, const struct key *key)
+{
+    enum value_type type = key_type(key);
+    if (type == TYPE_LIST || type == TYPE_STREAM)
+        return type == TYPE_LIST ? "quicklist" : "stream";
+    if (is_compact(store_open(call, key_name(key), type)))
+        return type == TYPE_SET ? "intset" : "listpack";
+    return type == TYPE_ZSET ? "skiplist" : "hashtable";
+}
+
 static void put_encoding(struct store_call *call, const struct key *key)
 {
     struct text value = key_value(key);
     int64_t number;
-    if (key_is_raw(key))
+    if (key_type(key) != TYPE_STRING)
+        reply_put_text(call->out, collection_encoding(call, key));
+    else if (key_is_raw(key))
         reply_put_text(call->out, "raw");
     else if (number_read(value, &number))
         reply_put_text(call->out, "int");
@@ -241,7 +272,7 @@ static void put_help(struct store_call *call)
     static const char *const LINES[] = {
         "OBJECT <subcommand> [<key>]. Subcommands are:",
         "ENCODING <key>",
-        "    Show how Redis would store the value: int, embstr or raw.",
+        "    Show how Redis would store the value, such as int, raw, listpack or hashtable.",
         "FREQ <key>",
         "    Show how often the key is used. This server does not count that, and returns an error.",
         "IDLETIME <key>",
