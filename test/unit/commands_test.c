@@ -98,7 +98,7 @@ Test(commands, a_wrong_number_of_arguments_is_reported_with_the_full_name)
 
 Test(commands, an_unknown_command_is_reported_with_its_first_arguments)
 {
-    check_error("LPUSH a b", "-ERR unknown command 'LPUSH', with args beginning with: 'a' 'b' \r\n");
+    check_error("LPULL a b", "-ERR unknown command 'LPULL', with args beginning with: 'a' 'b' \r\n");
     check_error("foo", "-ERR unknown command 'foo', with args beginning with: \r\n");
     char line[300] = "foo ", wanted[400];
     memset(line + 4, 'x', 200);

@@ -1,0 +1,99 @@
+/* Tests of blocking commands with real processes. The simulator checks their promise under all kinds of faults. */
+#include <string.h>
+
+#include "base/clock.h"
+#include "check.h"
+#include "cluster/serving.h"
+
+/* Waits until a node has this many blocked clients, and until their commands are in the log. */
+static void await_blocked(redisContext *control, int count)
+{
+    char line[40];
+    snprintf(line, sizeof line, "blocked_clients:%d", count);
+    for (int64_t until_us = clock_now_us() + PROCESS_WAIT_MS * 1000;
+         !strstr(serving_ask(control, "INFO clients"), line);)
+        cr_assert_lt(clock_now_us(), until_us, "no %s", line);
+    assert_answer(control, "OK", "SET string 1");
+}
+
+static redisContext *send_to(struct cluster *cluster, int id, const char *command)
+{
+    redisContext *client = serving_connect(cluster, id);
+    redisAppendCommand(client, command);
+    serving_flush(client);
+    return client;
+}
+
+static void assert_gets(redisContext *client, const char *answer)
+{
+    cr_assert_str_eq(serving_take(client), answer);
+    redisFree(client);
+}
+
+Test(blocking, each_kind_of_command_is_woken_by_whatever_fills_or_ends_its_key)
+{
+    static const struct {
+        const char *before, *blocks, *wakes, *answer;
+    } CASES[] = {
+        {"PING", "BRPOP x q 0", "RPUSH q a b", "[\"q\", \"b\"]"},
+        {"RPUSH r a b c", "BLMPOP 0 1 q LEFT COUNT 2", "RENAME r q", "[\"q\", [\"a\", \"b\"]]"},
+        {"PING", "BLMOVE q r LEFT LEFT 0", "EVAL redis.call('lpush','q','a') 0", "\"a\""},
+        {"PING", "BRPOPLPUSH q string 0", "RPUSH q a",
+         "-WRONGTYPE Operation against a key holding the wrong kind of value"},
+        {"PING", "BZPOPMAX q 0", "ZADD q 1 a 2 b", "[\"q\", \"b\", \"2\"]"},
+        {"SADD r a", "BZMPOP 0 1 q MIN", "ZUNIONSTORE q 1 r", "[\"q\", [[\"a\", \"1\"]]]"},
+        {"XADD q 1 f a", "XREAD BLOCK 0 STREAMS q $", "XADD q 2 f b", "[[\"q\", [[\"2-0\", [\"f\", \"b\"]]]]]"},
+        {"XGROUP CREATE q g $ MKSTREAM", "XREADGROUP GROUP g c BLOCK 0 STREAMS q >", "XADD q 1 f a",
+         "[[\"q\", [[\"1-0\", [\"f\", \"a\"]]]]]"},
+    };
+    struct cluster *cluster = serving_start(3, STEADY);
+    int follower = cluster_settle(cluster) % 3 + 1;
+    redisContext *control = serving_connect(cluster, follower);
+    for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
+        assert_answer(control, "OK", "FLUSHALL");
+        freeReplyObject(redisCommand(control, CASES[i].before));
+        redisContext *client = send_to(cluster, follower, CASES[i].blocks);
+        await_blocked(control, 1);
+        freeReplyObject(redisCommand(control, CASES[i].wakes));
+        assert_gets(client, CASES[i].answer);
+    }
+    redisContext *reader = send_to(cluster, follower, "XREADGROUP GROUP g c BLOCK 0 STREAMS q >");
+    await_blocked(control, 1);
+    assert_answer(control, "OK", "FLUSHALL");
+    const char *error = serving_take(reader); /* the second one, if the waiter has lapsed on a slow machine */
+    cr_assert(strstr(error, "-UNBLOCKED") == error || strstr(error, "-NOGROUP") == error, "%s", error);
+    assert_answer(reader, "nil", "BLPOP q 0.001");
+    assert_answer(reader, "OK", "MULTI");
+    assert_answer(reader, "QUEUED", "BLPOP q 0");
+    assert_answer(reader, "[nil]", "EXEC");
+    redisFree(reader);
+    redisFree(control);
+    cluster_free(cluster);
+}
+
+/* The first client in line hangs up behind a request that its node has not read, and the second one's node dies. */
+Test(blocking, an_element_passes_clients_that_are_gone_and_reaches_one_that_has_waited_through_a_failover)
+{
+    struct cluster *cluster = serving_start(3, STEADY);
+    int leader = cluster_settle(cluster), follower = leader % 3 + 1;
+    redisContext *control = serving_connect(cluster, follower), *at_leader = serving_connect(cluster, leader);
+    redisContext *leaves = send_to(cluster, follower, "BZPOPMIN q 0");
+    await_blocked(control, 1);
+    redisContext *dies = send_to(cluster, leader, "BZPOPMIN q 0");
+    await_blocked(at_leader, 1);
+    redisContext *stays = send_to(cluster, follower, "BZPOPMIN q 0");
+    await_blocked(control, 2);
+    redisAppendCommand(leaves, "PING");
+    serving_flush(leaves);
+    redisFree(leaves);
+    await_blocked(control, 1);
+    cluster_kill(cluster, leader);
+    cluster_settle(cluster);
+    assert_answer(control, "1", "ZADD q 0.5 job");
+    assert_gets(stays, "[\"q\", \"job\", \"0.5\"]");
+    assert_answer(control, "0", "EXISTS q");
+    redisFree(dies);
+    redisFree(at_leader);
+    redisFree(control);
+    cluster_free(cluster);
+}
