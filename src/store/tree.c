@@ -384,6 +384,7 @@ static void splice_root(struct forest *forest, struct tree *tree, size_t rank, s
     *tree = row.count == 1 ? row.trees[0] : new_fork(forest, row.trees, row.count);
     while (tree->width == 1)
         take_branches(forest, *tree, tree);
+    forest_sweep(forest, 1); /* queries build and drop trees, too, and no entry may come to free them */
 }
 
 void tree_splice(struct forest *forest, struct tree *tree, size_t rank, size_t count, const struct item *item)
