@@ -112,5 +112,6 @@ const char *bare_ask(const char *words)
         if (end - word == 2 && memcmp(word, "''", 2) == 0)
             arguments[count - 1] = (struct text){NULL, 0};
     }
-    return bare_ask_op(bare_op(arguments[0]), arguments + 1, count - 1);
+    const struct command *command = command_of(arguments, count, &out); /* finds subcommands, too */
+    return bare_ask_op(command != NULL ? command->op : bare_op(arguments[0]), arguments + 1, count - 1);
 }

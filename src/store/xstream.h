@@ -1,0 +1,129 @@
+/* xstream.h - a Redis stream with its consumer groups, as the operations XADD, XCLAIM and their like see it.
+ *
+ * Entries:   are the items of a collection. The order is the id's time, and the name is its sequence number. The value
+ *            holds the fields and their values, each behind its size: one byte, or 255 and a u32.
+ * The rest:  is sorted into the side tree. So every count is a difference of ranks, and an empty stream still exists.
+ *            Numbers are big-endian in names, and little-endian u64 in values. An id is two numbers.
+ *
+ *                            order   name                   value
+ *     head                   0                              last id, highest deleted id, entries added, last number
+ *     group G                1       its name               last delivered id, entries read, G
+ *     consumer C             4G      its name               when it was seen, C
+ *     name of C              4G + 1  C                      its name
+ *     pending entry          4G + 2  id                     when it was delivered, how often, C
+ *     pending entry of C     4G + 3  C, id
+ *
+ * Numbers:   groups and consumers get numbers, from 1 on. So a long name is not repeated for each pending entry.
+ * Changes:   happen to a copy (call.h), until xstream_save().
+ * Errors:    as in call.h. A function that returns false has put an error, unless it finds, removes or parses. */
+#ifndef STORE_XSTREAM_H
+#define STORE_XSTREAM_H
+
+#include "store/call.h"
+
+__extension__ typedef unsigned __int128 xid; /* of an entry: its time in ms, and below it 64 bits of sequence number */
+
+#define XID_MAX         (~(xid)0)
+#define XID_TEXT_MAX    42
+#define XPENDING_WORK   10         /* for store_may_work(): changing a pending entry counts as this many items */
+#define XSTREAM_UNKNOWN UINT64_MAX /* a number of entries that cannot be known, because of deletions */
+
+#define QUOTED(text) (int)(text).size, (text).size > 0 ? (const char *)(text).bytes : "" /* for "%.*s" */
+
+struct xstream {
+    struct store_call *call;
+    struct text key;
+    struct collection *data;
+    xid last_id, deleted_id_max; /* these four are the head. Call xstream_write_head() after changing them */
+    uint64_t added, last_number;
+    bool exists, changed, has_new_consumer;
+};
+
+struct xgroup {
+    struct xstream *stream;
+    struct text name;
+    xid last_id;
+    uint64_t read;   /* how many entries were ever added up to last_id, or XSTREAM_UNKNOWN */
+    uint64_t number; /* 0: the group does not exist */
+};
+
+struct xconsumer {
+    struct text name;
+    uint64_t seen_ms, number;
+};
+
+struct xpending {
+    xid id;
+    uint64_t delivered_ms, deliveries, consumer; /* consumer 0: the entry is not pending */
+};
+
+/* Neighbouring items of a tree. The ranks are valid until items are added or removed. */
+struct ranks {
+    size_t first, count;
+};
+
+struct ranks ranks_limit(struct ranks ranks, int64_t most); /* keeps the first ones; most <= 0: all */
+
+/* ---- Ids ---- */
+
+xid xid_of(uint64_t ms, uint64_t sequence);
+bool xid_parse(struct text text, uint64_t default_sequence, xid *id);
+bool xid_read(struct store_call *call, struct text text, xid *id);
+bool xid_read_bound(struct store_call *call, struct text text, bool is_end, xid *id); /* also "-", "+" and "(id" */
+struct text xid_write(char text[XID_TEXT_MAX], xid id);
+void xid_put(struct store_call *call, xid id);
+
+/* ---- Streams ---- */
+
+bool xstream_open(struct xstream *stream, struct store_call *call, struct text key);
+void xstream_write_head(struct xstream *stream);
+void xstream_keep(const struct xstream *stream, const char *event); /* as store_keep(), if the stream has changed */
+bool xstream_save(const struct xstream *stream, const char *event); /* checks the room first */
+void xstream_wake(const struct xstream *stream);
+uint64_t xstream_now_ms(const struct xstream *stream);
+int64_t xstream_ms_since(const struct xstream *stream, uint64_t then_ms); /* at least 0 */
+
+/* ---- Entries ---- */
+
+void xstream_add(struct xstream *stream, xid id, const struct text *fields, size_t count);
+void xstream_remove(struct xstream *stream, struct ranks entries);
+struct ranks xstream_entries(const struct xstream *stream, xid first, xid last);
+xid xstream_id_at(const struct xstream *stream, size_t rank); /* 0 if there is no such entry */
+
+/* ---- Groups ---- */
+
+struct ranks xstream_groups(const struct xstream *stream);
+struct xgroup xgroup_at(struct xstream *stream, size_t rank); /* its name is borrowed until the stream changes */
+struct xgroup xgroup_find(struct xstream *stream, struct text name);
+void xgroup_write(struct xgroup *group); /* creates the group, if it does not exist */
+void xgroup_remove(const struct xgroup *group);
+void xgroup_advance(struct xgroup *group, xid id); /* counts the next entry as delivered. The caller writes the group */
+uint64_t xgroup_read_count(const struct xgroup *group); /* for its lag; may be XSTREAM_UNKNOWN */
+bool xgroup_check(const struct xgroup *group);          /* the error is -NOGROUP, in the words of this command */
+
+/* ---- Consumers ---- */
+
+struct ranks xgroup_consumers(const struct xgroup *group);
+struct xconsumer xconsumer_at(const struct xgroup *group, size_t rank);
+uint64_t xconsumer_find(const struct xgroup *group, struct text name); /* returns its number, or 0 */
+uint64_t xconsumer_see(const struct xgroup *group, struct text name);  /* creates it if needed, and notes the time */
+struct text xconsumer_name(const struct xgroup *group, uint64_t consumer);
+void xconsumer_remove(const struct xgroup *group, struct text name); /* with its pending entries; it must exist */
+
+/* ---- Pending entries ---- */
+
+struct ranks xgroup_pending(const struct xgroup *group, uint64_t consumer, xid first, xid last); /* consumer 0: all */
+struct xpending xpending_at(const struct xgroup *group, size_t rank);
+struct xpending xpending_find(const struct xgroup *group, xid id);
+void xpending_write(const struct xgroup *group, struct xpending pending); /* takes it from its former consumer */
+bool xpending_remove(const struct xgroup *group, xid id);
+
+/* ---- Answers ---- */
+
+bool xreply_is_wanted(const struct store_call *call);
+void xreply_put_entry(const struct xstream *stream, xid id); /* a deleted entry has a null for its fields */
+void xreply_put_entries(const struct xstream *stream, struct ranks entries, bool reversed);
+void xreply_put_listed(const struct xstream *stream, const struct mailraft_buffer *ids, bool just_ids); /* of xid */
+bool xreply_refuse_subcommand(struct store_call *call, const char *container);
+
+#endif
