@@ -219,6 +219,64 @@ Test(dump, a_snapshot_shows_the_data_as_they_were_when_it_began)
     decoded = NULL;
 }
 
+/* Adds items to the collection of this type, after it has removed some. The key has the name of the type. */
+static void change_collection(enum value_type type, size_t count)
+{
+    static const uint8_t filling[3 * PIECE_BYTES];
+    struct text name = text(TYPE_NAMES[type]);
+    struct collection collection = databases_collection(databases, type, keyspace_find(keyspace, name));
+    if (collection_count(&collection) > 100)
+        collection_remove_ranks(&collection, draw(collection_count(&collection) - 100), 100);
+    for (size_t i = 0; i < count; i++) {
+        char member[64];
+        snprintf(member, sizeof member, "%060zu", draw(1000000));
+        struct item item = {.order = type == TYPE_ZSET ? order_of_score((double)draw(99)) : 0, .name = text(member)};
+        if (type == TYPE_HASH)
+            item.value = (struct text){filling, i == 500 ? sizeof filling : 10};
+        if (type == TYPE_LIST)
+            collection_splice(&collection, draw(collection_count(&collection) + 1), 0, &item);
+        else
+            collection_put(&collection, item);
+    }
+    keyspace_put_collection(keyspace, name, &collection, true, databases_moment(databases).index);
+    collection_clear(&collection);
+}
+
+/* In each round, the keys go away after another portion, and so in the middle of another collection. */
+Test(dump, large_collections_may_change_and_go_while_they_are_written)
+{
+    databases_set_secret(databases, (const uint8_t *)"sixteen letters!");
+    for (uint64_t round = 0, index = 0; round < 6; round++) {
+        databases_set_moment(databases, (struct moment){++index, 0});
+        for (enum value_type type = TYPE_LIST; type <= TYPE_ZSET; type++)
+            change_collection(type, 3000);
+        uint64_t digest = databases_digest(databases), portions = 0;
+        size_t size = databases_bytes(databases);
+        struct dump *dump = dump_begin(databases, &HEAD);
+        for (buffer_clear(&bytes); write_portion(dump); portions++) {
+            databases_set_moment(databases, (struct moment){++index, 0});
+            if (portions == 3 * round && round % 2 == 1)
+                keyspace_clear(keyspace);
+            for (enum value_type type = TYPE_LIST; type <= TYPE_ZSET; type++)
+                if (portions < 3 * round)
+                    change_collection(type, 20);
+                else
+                    keyspace_remove(keyspace, text(TYPE_NAMES[type]));
+            databases_tidy(databases, 1000000);
+        }
+        dump_end(dump);
+        cr_assert_gt(portions, 3 * round);
+        cr_assert(decode(), "%s", err.message);
+        cr_assert_eq(databases_digest_anew(decoded), digest);
+        cr_assert_eq(databases_bytes(decoded), size);
+        databases_free(decoded);
+        decoded = NULL;
+    }
+    for (int i = 0; i < 1000; i++)
+        databases_tidy(databases, 1000000);
+    cr_assert_eq(databases_tree_bytes(databases), 0);
+}
+
 Test(dump, neither_a_large_value_nor_many_new_keys_make_a_step_long)
 {
     char name[20];
