@@ -5,9 +5,58 @@
 
 #include "base/buffer.h"
 #include "redis/local_commands.h"
+#include "store/call.h"
 #include "store/number.h"
 
 #define NAMES_MAX 1024 /* in one COMMAND INFO, because the facts about a command are much longer than its name */
+
+/* ---- Key specifications ---- */
+
+#define SPECS_MAX 3
+
+/* Says where some keys are among the words of a request. https://redis.io/docs/reference/key-specs */
+struct key_spec {
+    const char *flags;
+    int first;           /* the position of the first key; 0: a specification cannot express it */
+    const char *keyword; /* if not NULL, the keys follow this word instead, which is at `first` or later */
+    bool is_counted;     /* the word at `first` says how many keys follow it */
+    int last;            /* counts from the first key, or from the end if it is negative */
+    int limit;           /* 2: only the first half of these words are keys; 0: all are */
+};
+
+/* Derives the specifications of a command from its row, and returns how many there are. */
+static size_t key_specs_of(const struct command *command, struct key_spec specs[SPECS_MAX])
+{
+    const char *flags = command->key_flags[0];
+    int first = command->first_key, last = command->last_key, options_at = -command->arity;
+    size_t count = 0;
+    if (command->key_flags[1] != NULL) {
+        specs[count++] = (struct key_spec){flags, .first = first};
+        first++;
+        flags = command->key_flags[1];
+    }
+    if (command->key_count_at > 0) {
+        specs[count++] = (struct key_spec){flags, command->key_count_at, .is_counted = true};
+    } else if (command->op == STORE_XREAD || command->op == STORE_XREADGROUP) {
+        specs[count++] =
+            (struct key_spec){flags, command->op == STORE_XREAD ? 1 : 4, "STREAMS", .last = -1, .limit = 2};
+    } else if (command->op == STORE_GEORADIUS || command->op == STORE_GEORADIUSBYMEMBER) {
+        specs[count++] = (struct key_spec){flags, options_at, .keyword = "STORE"};
+        specs[count++] = (struct key_spec){flags, options_at, .keyword = "STOREDIST"};
+    } else if (command->op == STORE_SORT || command->op == STORE_SORT_RO) {
+        specs[count++] = (struct key_spec){.flags = flags}; /* BY and GET */
+        if (command->op == STORE_SORT)
+            specs[count++] = (struct key_spec){"OW update", .keyword = "STORE"};
+    } else if (first > 0) {
+        specs[count++] = (struct key_spec){flags, first, .last = last < 0 ? last : last - first};
+    }
+    return count;
+}
+
+static int key_step_of(const struct command *command)
+{
+    return command->key_step > 0 ? command->key_step : 1;
+}
 
 /* ---- INFO ---- */
 
@@ -37,57 +86,56 @@ static void put_number(struct mailraft_buffer *reply, const char *name, int64_t 
     reply_put_integer(reply, number);
 }
 
-/* Puts a key specification, which says where the keys are among the words of a request. The search begins at `first`.
- * The caller puts the three numbers that this type of search has. */
-static void begin_key_spec(struct mailraft_buffer *reply, const char *flags, int first, const char *type, bool resp3)
+/* Begins one of the two searches of a key specification. The caller puts its `count` facts. */
+static void begin_search(struct mailraft_buffer *reply, const char *name, const char *type, size_t count, bool resp3)
 {
-    reply_put_map(reply, 3, resp3);
-    reply_put_text(reply, "flags");
-    put_words(reply, flags, false, resp3);
-    reply_put_text(reply, "begin_search");
-    reply_put_map(reply, 2, resp3);
-    reply_put_text(reply, "type");
-    reply_put_text(reply, "index");
-    reply_put_text(reply, "spec");
-    reply_put_map(reply, 1, resp3);
-    put_number(reply, "index", first);
-    reply_put_text(reply, "find_keys");
+    reply_put_text(reply, name);
     reply_put_map(reply, 2, resp3);
     reply_put_text(reply, "type");
     reply_put_text(reply, type);
     reply_put_text(reply, "spec");
-    reply_put_map(reply, 3, resp3);
+    reply_put_map(reply, count, resp3);
 }
 
-/* Puts the specification of a range of keys. If last is negative, it counts from the end, otherwise from `first`. */
-static void put_key_spec(struct mailraft_buffer *reply, const char *flags, int first, int last, int step, bool resp3)
+static void put_searches(struct mailraft_buffer *reply, const struct key_spec *spec, int step, bool resp3)
 {
-    begin_key_spec(reply, flags, first, "range", resp3);
-    put_number(reply, "lastkey", last);
-    put_number(reply, "keystep", step);
-    put_number(reply, "limit", 0);
+    if (spec->first == 0) {
+        begin_search(reply, "begin_search", "unknown", 0, resp3);
+        begin_search(reply, "find_keys", "unknown", 0, resp3);
+        return;
+    }
+    if (spec->keyword != NULL) {
+        begin_search(reply, "begin_search", "keyword", 2, resp3);
+        reply_put_text(reply, "keyword");
+        reply_put_text(reply, spec->keyword);
+        put_number(reply, "startfrom", spec->first);
+    } else {
+        begin_search(reply, "begin_search", "index", 1, resp3);
+        put_number(reply, "index", spec->first);
+    }
+    begin_search(reply, "find_keys", spec->is_counted ? "keynum" : "range", 3, resp3);
+    if (spec->is_counted) {
+        put_number(reply, "keynumidx", 0);
+        put_number(reply, "firstkey", 1);
+        put_number(reply, "keystep", step);
+    } else {
+        put_number(reply, "lastkey", spec->last);
+        put_number(reply, "keystep", step);
+        put_number(reply, "limit", spec->limit);
+    }
 }
 
 static void put_key_specs(struct mailraft_buffer *reply, const struct command *command, bool resp3)
 {
-    if (command->key_count_at > 0) {
-        reply_put_set(reply, 1, resp3);
-        begin_key_spec(reply, command->key_flags[0], command->key_count_at, "keynum", resp3);
-        put_number(reply, "keynumidx", 0);
-        put_number(reply, "firstkey", 1);
-        put_number(reply, "keystep", 1);
-        return;
+    struct key_spec specs[SPECS_MAX];
+    size_t count = key_specs_of(command, specs);
+    reply_put_set(reply, count, resp3);
+    for (size_t i = 0; i < count; i++) {
+        reply_put_map(reply, 3, resp3);
+        reply_put_text(reply, "flags");
+        put_words(reply, specs[i].flags, false, resp3);
+        put_searches(reply, &specs[i], key_step_of(command), resp3);
     }
-    if (command->key_flags[1] != NULL) { /* a specification for each of the two keys */
-        reply_put_set(reply, 2, resp3);
-        for (int i = 0; i < 2; i++)
-            put_key_spec(reply, command->key_flags[i], command->first_key + i, 0, 1, resp3);
-        return;
-    }
-    reply_put_set(reply, command->first_key > 0, resp3);
-    int last = command->last_key < 0 ? command->last_key : command->last_key - command->first_key;
-    if (command->first_key > 0)
-        put_key_spec(reply, command->key_flags[0], command->first_key, last, command->key_step, resp3);
 }
 
 static size_t subcommand_count(const struct command *command)
@@ -246,11 +294,11 @@ void run_command_list(struct session *session, const struct text *arguments, siz
 static const struct command *find_with_keys(struct session *session, const struct text *arguments, size_t count)
 {
     const struct command *command = command_find(arguments[0]);
-    const struct command *subcommand = command != NULL && count > 1 ? subcommand_find(command, arguments[1]) : NULL;
-    command = subcommand != NULL ? subcommand : command;
+    if (command != NULL && command->subcommands != NULL && count > 1)
+        command = subcommand_find(command, arguments[1]);
     if (command == NULL)
         reply_put_error(session_reply(session), "ERR Invalid command specified");
-    else if (command->key_flags[0] == NULL)
+    else if (command->key_flags[0] == NULL || strcmp(command->key_flags[0], "not_key") == 0)
         reply_put_error(session_reply(session), "ERR The command has no key arguments");
     else if (!command_takes(command, count))
         reply_put_error(session_reply(session), "ERR Invalid number of arguments specified for command");
@@ -259,30 +307,82 @@ static const struct command *find_with_keys(struct session *session, const struc
     return NULL;
 }
 
+/* Returns the position of a word from `first` on, or at least `count` if it is absent. */
+static size_t find_word(const struct text *words, size_t count, size_t first, const char *word)
+{
+    while (first < count && !store_is_option(words[first], word))
+        first++;
+    return first;
+}
+
+/* Returns the position of the key that SORT stores into, or `count` if there is none. */
+static size_t find_sort_destination(const struct text *words, size_t count)
+{
+    size_t found = count;
+    for (size_t i = 2; i + 1 < count; i++) {
+        if (text_is(words[i], "store"))
+            found = ++i;
+        else if (text_is(words[i], "by") || text_is(words[i], "get"))
+            i++;
+    }
+    return found;
+}
+
+/* Finds the *size words from *first on that a specification means. Returns false if the request does not fit it. */
+static bool find_keys(const struct key_spec *spec, const struct text *words, size_t count, size_t *first, size_t *size)
+{
+    *first = (size_t)spec->first;
+    *size = 0;
+    if (spec->keyword != NULL)
+        *first = *first > 0 ? find_word(words, count, *first, spec->keyword) + 1 : find_sort_destination(words, count);
+    if (*first == 0 || *first >= count)
+        return spec->last == 0; /* a single key may be optional */
+    int64_t wanted = spec->last + 1 + (spec->last < 0 ? (int64_t)(count - *first) : 0);
+    if (spec->is_counted && !number_read(words[(*first)++], &wanted))
+        return false;
+    wanted /= spec->limit > 0 ? spec->limit : 1;
+    if (wanted > 0 && (size_t)wanted <= count - *first)
+        *size = (size_t)wanted;
+    return *size > 0;
+}
+
+/* Returns the flags of a key. Those of SET and BITFIELD depend on the options. */
+static const char *flags_of(enum store_op op, const struct key_spec *spec, const struct text *words, size_t count)
+{
+    if (op == STORE_SET)
+        return find_word(words, count, 3, "get") < count ? "RW access update" : "OW update";
+    if (op != STORE_BITFIELD)
+        return spec->flags;
+    bool writes = find_word(words, count, 2, "set") < count || find_word(words, count, 2, "incrby") < count;
+    return writes ? "RW access update" : "RO access";
+}
+
 static void put_keys(struct session *session, const struct text *arguments, size_t count, bool with_flags)
 {
     const struct command *command = find_with_keys(session, arguments, count);
     if (command == NULL)
         return;
     struct mailraft_buffer *reply = session_reply(session);
-    size_t first = (size_t)command->first_key, step = (size_t)command->key_step;
-    size_t last = command->last_key < 0 ? count - (size_t)-command->last_key : (size_t)command->last_key;
-    if (command->key_count_at > 0) {
-        int64_t keys;
-        first = (size_t)command->key_count_at + 1;
-        step = 1;
-        bool is_valid = number_read(arguments[first - 1], &keys) && (uint64_t)keys <= count - first;
-        last = first - 1 + (is_valid ? (size_t)keys : 0);
+    struct key_spec specs[SPECS_MAX];
+    size_t spec_count = key_specs_of(command, specs), step = (size_t)key_step_of(command);
+    size_t first[SPECS_MAX], size[SPECS_MAX], key_count = 0;
+    for (size_t i = 0; i < spec_count; i++) {
+        if (!find_keys(&specs[i], arguments, count, &first[i], &size[i]) &&
+            strstr(command->flags, "no_mandatory_keys") == NULL) {
+            reply_put_error(reply, "ERR Invalid arguments specified for command");
+            return;
+        }
+        key_count += (size[i] + step - 1) / step;
     }
-    reply_put_array(reply, (last + step - first) / step);
-    for (size_t i = first; i <= last; i += step) {
-        if (with_flags)
-            reply_put_array(reply, 2);
-        reply_put_bulk(reply, arguments[i].bytes, arguments[i].size);
-        if (with_flags)
-            put_words(reply, command->key_flags[i > first && command->key_flags[1] != NULL ? 1 : 0], false,
-                      session_is_resp3(session));
-    }
+    reply_put_array(reply, key_count);
+    for (size_t i = 0; i < spec_count; i++)
+        for (size_t at = first[i]; at < first[i] + size[i]; at += step) {
+            if (with_flags)
+                reply_put_array(reply, 2);
+            reply_put_bulk(reply, arguments[at].bytes, arguments[at].size);
+            if (with_flags)
+                put_words(reply, flags_of(command->op, &specs[i], arguments, count), false, session_is_resp3(session));
+        }
 }
 
 void run_command_getkeys(struct session *session, const struct text *arguments, size_t count)

@@ -23,7 +23,7 @@ struct command {
     void (*run)(struct session *session, const struct text *arguments, size_t count);
 
     const struct command *subcommands; /* of a container, ended by a row without a name; otherwise NULL */
-    const char *key_flags[2];          /* "RW access update", for all keys; or for the first and for the second */
+    const char *key_flags[2];          /* "RW access update", for all keys; or for the first and for the others */
     const char *tips;                  /* NULL: none */
     int key_count_at;                  /* the position of a word that says how many keys follow it; 0: none */
 };

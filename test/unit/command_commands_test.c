@@ -23,17 +23,23 @@ Test(command_commands, each_command_is_carried_out_by_the_store_or_by_the_sessio
     }
 }
 
-Test(command_commands, each_operation_of_the_store_has_a_command)
+static const bool IS_INNER[STORE_OP_LAST + 1] = {
+#define OP(...)
+#define INNER_OP(number, ...) [number] = true,
+#define CONTAINER(...)
+#include "store/operations.def"
+};
+
+Test(command_commands, each_operation_of_the_store_has_a_command_unless_it_is_an_inner_one)
 {
     for (int op = 1; op <= STORE_OP_LAST; op++) {
-        bool found =
-            op == STORE_LITERAL || op == STORE_VERSIONS || op == STORE_STATE; /* these are used by sessions only */
+        bool found = false;
         for (const struct command *each = COMMANDS; each->name; each++) {
             found |= each->op == (enum store_op)op;
             for (const struct command *sub = each->subcommands; sub && sub->name; sub++)
                 found |= sub->op == (enum store_op)op;
         }
-        cr_assert(found, "%d", op);
+        cr_assert_eq(found, !IS_INNER[op], "%d", op);
     }
 }
 
@@ -81,12 +87,11 @@ Test(command_commands, the_names_in_one_command_info_are_limited)
 static void drop_notes(char *answer)
 {
     static const char MAP[] = "%4\r\n$5\r\nnotes\r\n$";
-    char *at = strstr(answer, MAP);
-    if (!at)
-        return;
-    char *end = strstr(strstr(at + strlen(MAP), "\r\n") + 2, "\r\n") + 2;
-    at[1] = '3';
-    memmove(at + 4, end, strlen(end) + 1);
+    for (char *at; (at = strstr(answer, MAP)) != NULL;) {
+        char *end = strstr(strstr(at + strlen(MAP), "\r\n") + 2, "\r\n") + 2;
+        at[1] = '3';
+        memmove(at + 4, end, strlen(end) + 1);
+    }
 }
 
 /* Cuts off the subcommands of a container, because Redis has more of them. */
@@ -172,6 +177,55 @@ Test(command_commands, keys_are_found_as_in_redis)
                          "HELLO 3\r\nCOMMAND GETKEYSANDFLAGS rename a b\r\nCOMMAND GETKEYSANDFLAGS mset a 1 b 2\r\n"
                          "COMMAND INFO nosuch\r\nCOMMAND LIST FILTERBY PATTERN getse?\r\n"
                          "COMMAND LIST FILTERBY FOO x\r\nCOMMAND LIST FILTERBY MODULE x\r\n");
+    real_redis_stop(&redis);
+}
+
+static void check_keys(const struct real_redis *redis, struct client *client, const char *name, const char *arguments)
+{
+    char lines[256];
+    snprintf(lines, sizeof lines, "COMMAND GETKEYS %s %s\r\nCOMMAND GETKEYSANDFLAGS %s %s\r\n", name, arguments, name,
+             arguments);
+    for (char *bar; (bar = strchr(lines, '|')) != NULL;)
+        *bar = ' ';
+    char *theirs = redis_answers(redis, lines);
+    client_says(client, lines);
+    cr_assert_str_eq(client_hears(client), theirs, "%s", lines);
+    free(theirs);
+}
+
+static void check_keys_of_all(const struct real_redis *redis, struct client *client, const struct command *commands)
+{
+    for (const struct command *each = commands; each && each->name; each++) {
+        char arguments[] = "1 2 3 4 5 6 7 8 9 a b c";
+        int count = each->arity < 0 ? 2 - each->arity : each->arity - 1 - (commands != COMMANDS);
+        arguments[2 * count] = '\0';
+        if (is_of_redis(each) && each->key_flags[0] != NULL)
+            check_keys(redis, client, each->name, each->op == STORE_BITFIELD ? "a get u8 0" : arguments);
+        check_keys_of_all(redis, client, each->subcommands);
+    }
+}
+
+Test(command_commands, the_keys_of_every_command_are_those_of_redis)
+{
+    struct real_redis redis;
+    struct client *client = client_open();
+    real_redis_start(&redis);
+    check_keys_of_all(&redis, client, COMMANDS);
+    check_keys(&redis, client, "sort", "a store b limit 0 1 STORE c by store get store alpha");
+    check_keys(&redis, client, "sort_ro", "a store b");
+    check_keys(&redis, client, "georadius", "store 1 1 1 m storedist b store c store d");
+    check_keys(&redis, client, "georadiusbymember", "a store 1 m store");
+    check_keys(&redis, client, "xread", "count 1 streams a b 0 0");
+    check_keys(&redis, client, "xread", "count 1 streams a");
+    check_keys(&redis, client, "xreadgroup", "group streams c streams a b >");
+    check_keys(&redis, client, "zunionstore", "a 0 b");
+    check_keys(&redis, client, "zunionstore", "a 2 b");
+    check_keys(&redis, client, "zunion", "x a");
+    check_keys(&redis, client, "eval", "a 2 b");
+    check_keys(&redis, client, "pfmerge", "a");
+    check_keys(&redis, client, "set", "a b get");
+    check_keys(&redis, client, "bitfield", "a get u8 0 incrby u8 0 1");
+    check_keys(&redis, client, "xgroup", "nosuch a");
     real_redis_stop(&redis);
 }
 

@@ -31,17 +31,25 @@ Test(operations, no_read_needs_more_memory)
         cr_assert_not(STORE_OPERATIONS[op].read && STORE_OPERATIONS[op].grows, "%zu", op);
 }
 
+/* PUBLISH goes through the log, but has no flag "write", because it changes no key. */
+static void check_flags(const struct command *commands)
+{
+    for (const struct command *each = commands; each != NULL && each->name != NULL; each++) {
+        check_flags(each->subcommands);
+        if (each->op == 0 || store_op_is_script(each->op))
+            continue;
+        const struct store_operation *operation = &STORE_OPERATIONS[each->op];
+        cr_assert_eq(operation->read + operation->publishes + (strstr(each->flags, "write") != NULL), 1, "%s",
+                     each->name);
+        cr_assert_eq(operation->grows, strstr(each->flags, "denyoom") != NULL, "%s", each->name);
+        cr_assert_eq(operation->blocks, strstr(each->flags, "blocking") != NULL, "%s", each->name);
+    }
+}
+
 /* COMMAND shows these flags to clients, which rely on them. */
 Test(operations, reads_and_growing_operations_have_the_same_flags_in_the_table_of_commands)
 {
-    for (size_t i = 0; i < COMMAND_COUNT; i++) {
-        const struct command *command = &COMMANDS[i];
-        if (command->op == 0 || store_op_is_script(command->op))
-            continue;
-        cr_assert_eq(STORE_OPERATIONS[command->op].read, strstr(command->flags, "write") == NULL, "%s", command->name);
-        cr_assert_eq(STORE_OPERATIONS[command->op].grows, strstr(command->flags, "denyoom") != NULL, "%s",
-                     command->name);
-    }
+    check_flags(COMMANDS);
 }
 
 static bool is_resp(enum store_op op)
