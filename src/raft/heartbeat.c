@@ -4,6 +4,8 @@
 #include "raft/quorum.h"
 #include "raft/reads.h"
 
+#define ANNOUNCE_US 1000 /* how long a commit waits for new entries that carry it to the followers */
+
 /* ---- Rounds ---- */
 
 void heartbeat_begin(struct server *server)
@@ -87,6 +89,7 @@ static uint32_t round_trip_max_us(const struct server *server)
 static void send_heartbeat(struct server *server, int position)
 {
     raft_index match_index = server->peers[position].progress.match_index;
+    progress_tell(&server->peers[position].progress, server->commit_index, match_index);
     if (match_index < raft_log_base_index(&server->raft_log))
         match_index = 0;
     struct message request = {.type_of_message = REQUEST_APPEND_ENTRIES,
@@ -108,6 +111,19 @@ static void send_round(struct server *server)
         if (server_has_follower(server, i))
             send_heartbeat(server, i);
     membership_tell_others(server);
+}
+
+int64_t heartbeat_next_us(const struct server *server)
+{
+    int64_t due_us = server->heartbeat_due_us;
+    for (int i = 0; i < server->peer_count; i++) {
+        const struct progress *progress = &server->peers[i].progress;
+        int64_t quiet_us = progress->moved_us > server->committed_us ? progress->moved_us : server->committed_us;
+        bool is_unaware = progress->told_index < server->commit_index && progress->told_index < progress->match_index;
+        if (is_unaware && progress->count == 0 && server_has_follower(server, i) && quiet_us + ANNOUNCE_US < due_us)
+            due_us = quiet_us + ANNOUNCE_US;
+    }
+    return due_us;
 }
 
 void heartbeat_send(struct server *server)

@@ -174,7 +174,7 @@ static int64_t next_deadline_us(const struct server *server)
     int64_t due_us = heartbeat_quorum_us(server) + server->settings.election_timeout_max_us;
     if (server->unsaved_since_us != CLOCK_NEVER)
         due_us = earlier(due_us, server->unsaved_since_us + server->settings.disk_stall_us);
-    return earlier(earlier(due_us, machine_due_us(server)), server->heartbeat_due_us);
+    return earlier(earlier(due_us, machine_due_us(server)), heartbeat_next_us(server));
 }
 
 /* Runs only when a deadline has passed and no earlier letter is left, because such a letter may hold the answer that
@@ -184,7 +184,7 @@ static void meet_deadlines(struct server *server)
     if (!check_quorum(server) || !check_disk(server) || !check_machine(server) || !transfer_check(server))
         return;
     append_time(server);
-    if (server->now_us >= server->heartbeat_due_us) {
+    if (server->now_us >= heartbeat_next_us(server)) {
         room_decide(server);
         heartbeat_send(server);
     }

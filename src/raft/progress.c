@@ -36,6 +36,13 @@ static void land(struct progress *progress, raft_index match_index)
     }
 }
 
+void progress_tell(struct progress *progress, raft_index commit_index, raft_index last)
+{
+    raft_index usable = commit_index < last ? commit_index : last;
+    if (usable > progress->told_index)
+        progress->told_index = usable;
+}
+
 bool progress_acknowledged(struct progress *progress, raft_index match_index, int64_t now_us)
 {
     bool news = match_index > progress->match_index;

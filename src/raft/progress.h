@@ -16,6 +16,7 @@
 struct progress {
     raft_index match_index; /* highest entry known to be durable there and equal to ours; below next_index */
     raft_index next_index;  /* next entry to send; at most one beyond the log's end */
+    raft_index told_index;  /* highest commit index that it was sent, and could use */
     bool probing;
     unsigned resent;  /* how often in a row messages were taken for lost; 0 after each acknowledgement */
     int64_t moved_us; /* when it last acknowledged something, or a message left while none was on its way */
@@ -36,6 +37,9 @@ bool progress_has_room(const struct progress *progress);
 
 /* Notes that a message with entries up to `last` has left. */
 void progress_sent(struct progress *progress, raft_index last, size_t bytes, int64_t now_us);
+
+/* Notes that a message carries commit_index. The follower can use it up to the entry `last`. */
+void progress_tell(struct progress *progress, raft_index commit_index, raft_index last);
 
 /* Notes that everything up to match_index is durable there. Returns whether this is news. */
 bool progress_acknowledged(struct progress *progress, raft_index match_index, int64_t now_us);

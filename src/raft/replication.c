@@ -49,6 +49,7 @@ static void send_batch(struct server *server, int position, struct batch *entrie
                               .entry_count = (uint32_t)entries->count,
                               .time_us = cluster_time_now(&server->time, server->now_us)};
     progress_sent(progress, entries->list[entries->count - 1]->index, entries->bytes, server->now_us);
+    progress_tell(progress, server->commit_index, entries->list[entries->count - 1]->index);
     server_send_entries(server, server->peers[position].id, &request, entries);
 }
 
@@ -173,8 +174,10 @@ void replication_count(struct server *server)
     match[server->self] = (int64_t)server->raft_log.durable_index;
     int64_t reached = quorum_reached(server, match);
     if (reached > (int64_t)server->commit_index &&
-        raft_log_term_at(&server->raft_log, (raft_index)reached) == server->current_term)
+        raft_log_term_at(&server->raft_log, (raft_index)reached) == server->current_term) {
+        server->committed_us = server->now_us;
         commit_advance(server, (raft_index)reached);
+    }
 }
 
 /* ---- Answers ---- */
