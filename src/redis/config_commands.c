@@ -5,12 +5,17 @@
 #include <stdio.h>
 
 #include "base/buffer.h"
+#include "base/feature.h"
+#include "base/memory.h"
 #include "redis/latency.h"
 #include "redis/local_commands.h"
+#include "redis/queue.h"
+#include "store/channels.h"
 #include "store/number.h"
 
 #define VALUE_BYTES_MAX       320 /* the final zero included */
 #define CLIENT_TIMEOUT_MS_MAX (60 * 60 * 1000)
+#define EVENTS                "notify-keyspace-events" /* the only setting of the whole cluster: the store has it */
 #define NO_INTEGER            "argument couldn't be parsed into an integer"
 
 struct setting {
@@ -147,6 +152,18 @@ static const char *set_log_level(struct sessions *sessions, struct text value)
     return "argument(s) must be one of the following: error, warn, info, debug, trace";
 }
 
+static const char *check_events(struct sessions *sessions, struct text value)
+{
+    (void)sessions;
+    return channels_are_events(value) ? NULL : "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
+}
+
+/* Returns false if the cluster's feature level is known to be too low for keyspace notifications. */
+static bool may_have_events(const struct sessions *sessions)
+{
+    return !sessions->status.open || sessions->status.feature_level >= FEATURE_TYPES;
+}
+
 static const struct setting SETTINGS[] = {
     {"appendfsync", .fixed = "always"},
     {"appendonly", .fixed = "yes"},
@@ -160,7 +177,7 @@ static const struct setting SETTINGS[] = {
     {"maxclients", .size_at = offsetof(struct sessions_settings, connections_max)},
     {"maxmemory", .size_at = offsetof(struct sessions_settings, memory_bytes_max)},
     {"maxmemory-policy", .fixed = "noeviction"},
-    {"notify-keyspace-events", .fixed = ""},
+    {EVENTS, .fixed = "", .set = check_events},
     {"port", .get = get_port},
     {"proto-max-bulk-len", .size_at = offsetof(struct sessions_settings, request_bytes_max)},
     {"requirepass", .get = get_password},
@@ -205,21 +222,48 @@ static bool matches_one(const struct setting *setting, const struct text *patter
     return false;
 }
 
-void run_config_get(struct session *session, const struct text *arguments, size_t count)
+/* Answers CONFIG GET. context: a bool for each setting, which says whether it is wanted. bytes: the store's value of
+ * EVENTS, or an error if the feature level is too low for it; NULL: the value is not known, and is left out. */
+static void put_settings(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
+    const bool *is_wanted = context;
     struct mailraft_buffer found = {.bytes = NULL};
     size_t found_count = 0;
     for (size_t i = 0; i < SETTING_COUNT; i++) {
         char text[VALUE_BYTES_MAX];
-        if (!matches_one(&SETTINGS[i], arguments + 2, count - 2))
+        bool is_stored = SETTINGS[i].set == check_events && may_have_events(session->sessions);
+        if (!is_wanted[i] || (is_stored && size == 0))
             continue;
         reply_put_text(&found, SETTINGS[i].name);
-        reply_put_text(&found, value_of(&SETTINGS[i], session->sessions, text));
+        if (is_stored && bytes[0] == '$')
+            mailraft_buffer_put(&found, bytes, size);
+        else
+            reply_put_text(&found, value_of(&SETTINGS[i], session->sessions, text));
         found_count++;
     }
     reply_put_map(session_reply(session), found_count, session_is_resp3(session));
     mailraft_buffer_put(session_reply(session), found.bytes, found.size);
     buffer_fini(&found);
+}
+
+/* Waits for a leader only if EVENTS alone is wanted, so that operators can look at a node that has none. */
+void run_config_get(struct session *session, const struct text *arguments, size_t count)
+{
+    bool *is_wanted = memory_new(SETTING_COUNT * sizeof *is_wanted), needs_store = false;
+    size_t wanted_count = 0;
+    for (size_t i = 0; i < SETTING_COUNT; i++) {
+        is_wanted[i] = matches_one(&SETTINGS[i], arguments + 2, count - 2);
+        wanted_count += is_wanted[i];
+        needs_store |= is_wanted[i] && SETTINGS[i].set == check_events && may_have_events(session->sessions);
+    }
+    if (needs_store && wanted_count == 1) {
+        session_ask_store(session, STORE_GET_EVENTS, NULL, 0, put_settings, memory_free, is_wanted);
+    } else if (needs_store && queue_may_ask(session)) {
+        session_try_store(session, STORE_GET_EVENTS, NULL, 0, put_settings, memory_free, is_wanted);
+    } else {
+        put_settings(session, is_wanted, NULL, 0);
+        memory_free(is_wanted);
+    }
 }
 
 /* ---- SET: all settings that are named, or none ---- */
@@ -265,12 +309,18 @@ void run_config_set(struct session *session, const struct text *arguments, size_
     }
     if (!check_pairs(session, arguments + 2, count - 2))
         return;
+    const struct text *events = NULL;
     for (size_t i = 2; i < count; i += 2) {
         const struct setting *setting = setting_of(arguments[i]);
-        if (setting->set != NULL)
+        if (setting->set == check_events)
+            events = &arguments[i + 1];
+        else if (setting->set != NULL)
             setting->set(session->sessions, arguments[i + 1]);
     }
-    reply_put_simple(session_reply(session), "OK");
+    if (events != NULL && (events->size > 0 || may_have_events(session->sessions)))
+        session_ask_store(session, STORE_SET_EVENTS, events, 1, NULL, NULL, NULL);
+    else
+        reply_put_simple(session_reply(session), "OK");
 }
 
 /* ---- RESETSTAT and REWRITE ---- */

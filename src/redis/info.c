@@ -13,10 +13,11 @@
 #include "base/memory.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
+#include "redis/subscriptions.h"
 
 #define LINE_BYTES_MAX (ADDRESS_TEXT_MAX * 2 + 128)
 
-struct report {
+struct info_report {
     const struct sessions *sessions;
     struct {
         uint64_t keys, expiring_keys; /* 0 if they are not known */
@@ -25,7 +26,7 @@ struct report {
 };
 
 /* Adds one line. */
-__attribute__((format(printf, 2, 3))) static void put(struct report *report, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void put(struct info_report *report, const char *format, ...)
 {
     char line[LINE_BYTES_MAX];
     va_list values;
@@ -53,7 +54,7 @@ static const char *human(uint64_t bytes, char text[32])
 
 /* ---- Sections ---- */
 
-static void put_server(struct report *report)
+static void put_server(struct info_report *report)
 {
     put(report, "redis_version:" REDIS_VERSION);
     put(report, "mailraft_version:" MAILRAFT_VERSION);
@@ -78,7 +79,7 @@ static void put_server(struct report *report)
     put(report, "tls_cert_expires_in_seconds:%" PRId64, expiry_s - clock_wall_us() / 1000000);
 }
 
-static void put_clients(struct report *report)
+static void put_clients(struct info_report *report)
 {
     size_t blocked = 0;
     const struct session *each;
@@ -90,7 +91,7 @@ static void put_clients(struct report *report)
     put(report, "blocked_clients:%zu", blocked);
 }
 
-static void put_memory(struct report *report)
+static void put_memory(struct info_report *report)
 {
     char text[32];
     const struct status *status = &report->sessions->status;
@@ -111,7 +112,7 @@ static enum mailraft_room room_of(const struct status *status, raft_id id)
     return MAILRAFT_ROOM_ENOUGH;
 }
 
-static void put_persistence(struct report *report)
+static void put_persistence(struct info_report *report)
 {
     const struct status *status = &report->sessions->status;
     const struct snapshot_status *snapshot = &status->snapshot;
@@ -132,16 +133,19 @@ static void put_persistence(struct report *report)
         room_of(status, report->sessions->settings.id) == MAILRAFT_ROOM_ENOUGH ? "ok" : "err");
 }
 
-static void put_stats(struct report *report)
+static void put_stats(struct info_report *report)
 {
     put(report, "total_connections_received:%" PRIu64, report->sessions->last_id);
     put(report, "total_commands_processed:%" PRIu64, report->sessions->commands);
     put(report, "evicted_keys:0");
+    put(report, "pubsub_channels:%zu", subscriptions_topic_count(report->sessions, SUBSCRIPTION_CHANNEL));
+    put(report, "pubsub_patterns:%zu", subscriptions_topic_count(report->sessions, SUBSCRIPTION_PATTERN));
+    put(report, "pubsubshard_channels:%zu", subscriptions_topic_count(report->sessions, SUBSCRIPTION_SHARD));
     put(report, "acl_access_denied_auth:%" PRIu64, report->sessions->failed_logins);
 }
 
 /* In an outage, this node is like a replica of Redis that has lost its master. */
-static void put_role(struct report *report)
+static void put_role(struct info_report *report)
 {
     const struct outage *outage = &report->sessions->outage;
     if (!outage->lasts) {
@@ -155,7 +159,7 @@ static void put_role(struct report *report)
     put(report, "master_link_down_since_seconds:%" PRId64, (clock_now_us() - outage->began_us) / 1000000);
 }
 
-static void put_replication(struct report *report)
+static void put_replication(struct info_report *report)
 {
     put_role(report);
     put(report, "connected_slaves:0");
@@ -166,7 +170,7 @@ static void put_replication(struct report *report)
     put(report, "master_repl_offset:%" PRIu64, report->sessions->status.commit_index);
 }
 
-static void put_cpu(struct report *report)
+static void put_cpu(struct info_report *report)
 {
     int64_t user_us, system_us;
     clock_cpu_us(&user_us, &system_us);
@@ -174,12 +178,12 @@ static void put_cpu(struct report *report)
     put(report, "used_cpu_user:%" PRId64 ".%06d", user_us / 1000000, (int)(user_us % 1000000));
 }
 
-static void put_cluster(struct report *report)
+static void put_cluster(struct info_report *report)
 {
     put(report, "cluster_enabled:0");
 }
 
-static void put_keyspace(struct report *report)
+static void put_keyspace(struct info_report *report)
 {
     for (int i = 0; i < DATABASE_COUNT; i++)
         if (report->databases[i].keys > 0)
@@ -196,7 +200,7 @@ static const char *address_text(const struct address *address, char text[ADDRESS
 static const char *const DISKS[] = {
     [MAILRAFT_ROOM_ENOUGH] = "ok", [MAILRAFT_ROOM_SHORT] = "short", [MAILRAFT_ROOM_LAST] = "full"};
 
-static void put_member(struct report *report, int number, const struct member *member)
+static void put_member(struct info_report *report, int number, const struct member *member)
 {
     const struct status *status = &report->sessions->status;
     char peer[ADDRESS_TEXT_MAX], client[ADDRESS_TEXT_MAX];
@@ -212,7 +216,7 @@ static void put_member(struct report *report, int number, const struct member *m
         DISKS[room_of(status, member->id)]);
 }
 
-static void put_raft(struct report *report)
+static void put_raft(struct info_report *report)
 {
     const struct sessions_settings *settings = &report->sessions->settings;
     const struct status *status = &report->sessions->status;
@@ -236,7 +240,7 @@ static void put_raft(struct report *report)
 
 static const struct section {
     const char *title, *name;
-    void (*put)(struct report *report);
+    void (*put)(struct info_report *report);
 } SECTIONS[] = {
     /* in the order of the report */
     {"Server", "server", put_server},
@@ -276,7 +280,7 @@ static bool wants_keyspace(const struct wanted_sections *wanted)
 }
 
 /* Takes the store's answer to STORE_STATE. */
-static void take_state(struct report *report, const uint8_t *bytes, size_t size)
+static void take_state(struct info_report *report, const uint8_t *bytes, size_t size)
 {
     if (size != 8 + DATABASE_COUNT * 16)
         return; /* there is no answer, or it is an error */
@@ -290,7 +294,7 @@ static void take_state(struct report *report, const uint8_t *bytes, size_t size)
 static void finish_info(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     const struct wanted_sections *wanted = context;
-    struct report report = {.sessions = session->sessions};
+    struct info_report report = {.sessions = session->sessions};
     take_state(&report, bytes, size);
     for (size_t i = 0; i < SECTION_COUNT; i++) {
         if (!wanted->is_wanted[i])

@@ -46,8 +46,8 @@ local_command run_bgsave, run_save, run_lastsave;
 local_command run_sentinel_ckquorum, run_sentinel_get_master_addr_by_name, run_sentinel_master, run_sentinel_masters,
     run_sentinel_myid, run_sentinel_replicas, run_sentinel_sentinels;
 
-/* subscriptions.c: news of the leader */
-local_command run_subscribe, run_psubscribe, run_unsubscribe, run_punsubscribe;
+/* subscriptions.c: SUBSCRIBE, UNSUBSCRIBE, and their forms with P and S */
+local_command run_subscription;
 
 /* transaction.c */
 local_command run_multi, run_exec, run_discard, run_watch, run_unwatch;

@@ -401,6 +401,25 @@ void queue_answer_new(struct session *session, struct mailraft_buffer *answer)
         queue_answer(queue_put(session), answer);
 }
 
+bool queue_push(struct session *session, struct mailraft_buffer *message)
+{
+    const struct sessions *sessions = session->sessions;
+    const struct exchange *first = STAILQ_FIRST(&session->queue);
+    if (first == NULL || (session->exchange_count == 1 && (first->list == &sessions->timers || first->is_repeatable))) {
+        send_answer(session, false, message);
+        return true;
+    }
+    size_t room = sessions->settings.flight_bytes_max;
+    if (session->counted > room / 4 * 3 || sessions->counted > 4 * room)
+        return false;
+    struct exchange *exchange = queue_put(session);
+    exchange->silent = false;
+    exchange->state = EXCHANGE_ANSWERED;
+    mailraft_buffer_put(&exchange->bytes, message->bytes, message->size);
+    queue_recount(exchange);
+    return true;
+}
+
 void queue_continue(struct session *session, struct continuation then, const uint8_t *bytes, size_t size)
 {
     struct exchange *exchange = session->current;

@@ -14,7 +14,7 @@
  *
  * HELD:      needs an answer from the leader, but its request is not on its way. session->unsent is the first of these.
  * IN_FLIGHT: its request was sent to the leader. A flight refers to it.
- * WAITING:   needs something else: a status, a leader, the clock, or its turn.
+ * WAITING:   needs something else: a status, a leader, a ticket, the clock, or its turn.
  * ANSWERED:  needs nothing. Its bytes are the answer. (While queue_finish() lets a command go on, its exchange is in
  *            this state, too. If the command asks for more, it goes back to HELD or WAITING.)
  *
@@ -61,6 +61,10 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer);
 
 /* Answers a request that has no exchange. */
 void queue_answer_new(struct session *session, struct mailraft_buffer *answer);
+
+/* Sends a message to a subscriber, behind the answers that it waits for. A message passes a command that may block for
+ * long. Returns false, and sends nothing, if too much waits already. */
+bool queue_push(struct session *session, struct mailraft_buffer *message);
 
 /* Lets the command of an exchange go on, because what it needed is there or will not come. Answers the exchange, unless
  * the command asks for more. bytes: what the leader answered, or NULL. */

@@ -193,9 +193,13 @@ static bool may_read(struct session *session)
 }
 
 /* Returns whether a request may be taken now. Otherwise the session waits until there is room for what the request adds
- * to its transaction. */
+ * to its transaction, or until it cannot overtake earlier ones. */
 static bool may_take(struct session *session, struct text name)
 {
+    if (subscriptions_delay(session, name)) {
+        pause(session);
+        return false;
+    }
     bool may = transaction_has_room(session, name);
     if (!may)
         pause(session);

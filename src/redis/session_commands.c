@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/census.h"
 #include "redis/local_commands.h"
 #include "redis/outage.h"
 #include "redis/subscriptions.h"
@@ -55,6 +56,7 @@ void run_quit(struct session *session, const struct text *arguments, size_t coun
 void run_reset(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
+    uint64_t issued = session->sessions->census->issued;
     transaction_forget(session);
     subscriptions_forget(session);
     session->must_log_in = secret_is_set(session->sessions->settings.password);
@@ -64,6 +66,8 @@ void run_reset(struct session *session, const struct text *arguments, size_t cou
     memory_free(session->name);
     session->name = NULL;
     reply_put_simple(session_reply(session), "RESET");
+    if (session->sessions->census->issued != issued)
+        census_await(session);
 }
 
 /* ---- AUTH ---- */

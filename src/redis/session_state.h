@@ -48,6 +48,7 @@ enum exchange_needs {
     /* On this node: */
     NEEDS_STATUS, /* the server's present status */
     NEEDS_LEADER, /* a route to the leader, or an outage */
+    NEEDS_TICKET, /* the confirmation of changed subscriptions (census.h) */
     NEEDS_TIME,   /* the clock to reach wake_us */
     NEEDS_TURN    /* the answers of all exchanges before it */
 };
@@ -153,6 +154,7 @@ struct session {
     struct transaction *transaction;     /* between MULTI and EXEC; otherwise NULL */
     struct watches *watches;             /* the keys that WATCH named; NULL: none */
     struct subscriptions *subscriptions; /* NULL: none */
+    struct exchange *subscribing;        /* the newest that needs a ticket; NULL: none */
 };
 
 /* A request that was sent to the leader, and whose reply has not come. */
@@ -209,6 +211,8 @@ struct sessions {
     uint64_t process_id; /* random; the store knows this node's waiters and subscribers by it */
     struct errand errands[ERRAND_COUNT];
     struct blocked_clients *blocked; /* blocked.c */
+    struct audience *audience;       /* subscriptions.c */
+    struct census *census;           /* census.h */
 
     int64_t flowing_us; /* when a large request or reply last moved between this node and the leader; 0: not yet */
 

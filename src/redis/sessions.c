@@ -51,6 +51,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     TAILQ_INIT(&sessions->timers);
     STAILQ_INIT(&sessions->free_exchanges);
     blocked_init(sessions);
+    subscriptions_init(sessions);
     return sessions;
 }
 
@@ -79,6 +80,7 @@ void sessions_free(struct sessions *sessions)
     for (int i = 0; i <= MEMBERS_MAX; i++)
         diary_fini(&sessions->testimonies[i].diary);
     blocked_fini(sessions);
+    subscriptions_fini(sessions);
     queue_fini(sessions);
     latency_free(sessions->latency);
     slots_fini(&sessions->flights);
@@ -247,11 +249,15 @@ static void take_status(struct sessions *sessions, const struct status *status)
 
 static void take_news(struct sessions *sessions, struct text row)
 {
-    if (row.size == 0)
+    if (row.size == 0) { /* a snapshot has skipped entries */
         blocked_wake_all(sessions);
+        subscriptions_take_report(sessions, &(struct report){.kind = REPORT_GAP});
+    }
     for (struct report report; news_take(&row, &report);)
         if (report.kind == REPORT_WAKE)
             blocked_wake(sessions, report.subject);
+        else
+            subscriptions_take_report(sessions, &report);
 }
 
 static void take_letter(void *context, struct letter *letter)
@@ -315,6 +321,7 @@ static int64_t deadline_us(void *context)
     const struct sessions *sessions = context;
     const struct exchange *oldest = TAILQ_FIRST(&sessions->unanswered);
     int64_t until_us = earlier(earlier(sessions->timers_us, outage_due_us(sessions)), gathering_due_us(sessions));
+    until_us = earlier(until_us, subscriptions_due_us(sessions));
     if (oldest != NULL)
         until_us = earlier(until_us, oldest->arrived_us + sessions->settings.client_timeout_us);
     if (sessions->resume_us != 0)
@@ -359,6 +366,8 @@ static void due(void *context, int64_t now_us)
         sessions->resume_us = 0;
         send_held(sessions);
     }
+    if (subscriptions_due_us(sessions) <= now_us)
+        subscriptions_time_out(sessions);
     check_gathering(sessions, now_us);
     let_go_on(sessions);
 }

@@ -1,168 +1,303 @@
 #include "redis/subscriptions.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/clock.h"
+#include "base/error.h"
 #include "base/memory.h"
+#include "redis/census.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
 #include "store/glob.h"
 
-#define KIND_COUNT 2 /* of enum subscription_kind */
+#define AUDIENCE_BYTES_MAX (128 * 1024 * 1024) /* the memory for all subscriptions of a node */
 
-struct subscriptions {
-    size_t counts[KIND_COUNT];
-    struct text names[KIND_COUNT][SUBSCRIPTIONS_MAX]; /* their bytes are owned */
+static const struct {
+    const char *subscribe, *unsubscribe, *message;
+} WORDS[SUBSCRIPTION_KIND_COUNT] = {{"subscribe", "unsubscribe", "message"},
+                                    {"psubscribe", "punsubscribe", "pmessage"},
+                                    {"ssubscribe", "sunsubscribe", "smessage"}};
+
+/* A channel or pattern that has subscribers at this node. */
+struct topic {
+    LIST_HEAD(, subscription) subscriptions;
+    size_t count;
 };
+
+struct subscription {
+    LIST_ENTRY(subscription) in_topic;
+    struct session *session;
+    uint64_t ticket; /* it hears the log once this is confirmed (census.h); 0: never, because its name is Sentinel's */
+};
+
+/* The trees of the next two structs are sorted by names. Their values are pointers. */
+struct subscriptions {
+    struct tree names[SUBSCRIPTION_KIND_COUNT]; /* of struct subscription */
+};
+
+struct audience {
+    struct tree topics[SUBSCRIPTION_KIND_COUNT]; /* of struct topic */
+    struct forest forest;                        /* also for the trees of the sessions */
+    size_t count;                                /* of all subscriptions */
+};
+
+/* ---- Who has subscribed to what ---- */
+
+static void *pointer_of(struct item item)
+{
+    void *pointer;
+    memcpy(&pointer, item.value.bytes, sizeof pointer);
+    return pointer;
+}
+
+static void *find(const struct tree *tree, struct text name)
+{
+    size_t rank;
+    return tree_seek(tree, 0, name, &rank) ? pointer_of(tree_at(tree, rank)) : NULL;
+}
+
+/* Adds a name that is absent, and returns its new struct. */
+static void *insert(struct audience *audience, struct tree *tree, struct text name, size_t size)
+{
+    void *pointer = memory_new(size);
+    size_t rank;
+    tree_seek(tree, 0, name, &rank);
+    tree_splice(&audience->forest, tree, rank, 0, &(struct item){0, name, {(const uint8_t *)&pointer, sizeof pointer}});
+    return pointer;
+}
+
+static void erase(struct audience *audience, struct tree *tree, struct text name)
+{
+    size_t rank;
+    tree_seek(tree, 0, name, &rank);
+    memory_free(pointer_of(tree_at(tree, rank)));
+    tree_splice(&audience->forest, tree, rank, 1, NULL);
+    forest_sweep(&audience->forest, SIZE_MAX);
+}
 
 size_t subscriptions_count(const struct session *session, enum subscription_kind kind)
 {
-    return session->subscriptions != NULL ? session->subscriptions->counts[kind] : 0;
+    return session->subscriptions != NULL ? session->subscriptions->names[kind].tally.count : 0;
 }
 
-static size_t count_all(const struct session *session)
+size_t subscriptions_topic_count(const struct sessions *sessions, enum subscription_kind kind)
 {
+    return sessions->audience->topics[kind].tally.count;
+}
+
+/* Returns the number that a confirmation reports. Shard channels are counted apart from the rest. */
+static size_t count_with(const struct session *session, enum subscription_kind kind)
+{
+    if (kind == SUBSCRIPTION_SHARD)
+        return subscriptions_count(session, kind);
     return subscriptions_count(session, SUBSCRIPTION_CHANNEL) + subscriptions_count(session, SUBSCRIPTION_PATTERN);
 }
 
-/* ---- The names of one kind ---- */
-
-/* Returns the position of a name, or the count if it is not there. */
-static size_t find(const struct session *session, enum subscription_kind kind, struct text name)
+static struct subscription *subscription_of(const struct session *session, enum subscription_kind kind,
+                                            struct text name)
 {
-    size_t count = subscriptions_count(session, kind);
-    for (size_t i = 0; i < count; i++) {
-        struct text each = session->subscriptions->names[kind][i];
-        if (text_equals(each, name))
-            return i;
-    }
-    return count;
+    return session->subscriptions != NULL ? find(&session->subscriptions->names[kind], name) : NULL;
+}
+
+/* Returns whether clients of Sentinel subscribe to this channel or pattern while they look for the leader. */
+static bool is_sentinels(struct text name)
+{
+    static const char *const NAMES[] = {"+switch-master",
+                                        "switch-master",
+                                        "+slave",
+                                        "+sentinel",
+                                        "+sdown",
+                                        "-sdown",
+                                        "[-+]sdown",
+                                        "+odown",
+                                        "-odown",
+                                        "[-+]odown",
+                                        "+slave-reconf-done",
+                                        "+replica-reconf-done"};
+    for (size_t i = 0; i < sizeof NAMES / sizeof *NAMES; i++)
+        if (text_equals_string(name, NAMES[i]))
+            return true;
+    return false;
 }
 
 static void add(struct session *session, enum subscription_kind kind, struct text name)
 {
+    struct audience *audience = session->sessions->audience;
+    struct topic *topic = find(&audience->topics[kind], name);
+    if (topic == NULL)
+        topic = insert(audience, &audience->topics[kind], name, sizeof *topic);
     if (session->subscriptions == NULL)
         session->subscriptions = memory_new(sizeof *session->subscriptions);
-    struct subscriptions *subscriptions = session->subscriptions;
-    uint8_t *bytes = memory_new(name.size + 1);
-    memcpy(bytes, name.bytes, name.size);
-    subscriptions->names[kind][subscriptions->counts[kind]++] = (struct text){bytes, name.size};
+    struct subscription *added = insert(audience, &session->subscriptions->names[kind], name, sizeof *added);
+    added->session = session;
+    if (!is_sentinels(name))
+        added->ticket = census_change(session->sessions, kind, name, topic->count, topic->count + 1);
+    LIST_INSERT_HEAD(&topic->subscriptions, added, in_topic);
+    topic->count++;
+    audience->count++;
 }
 
-static void take_out(struct session *session, enum subscription_kind kind, size_t at)
+/* Ends a subscription if it exists. The name may be borrowed from the session's tree. */
+static void take_out(struct session *session, enum subscription_kind kind, struct text name)
 {
-    struct subscriptions *subscriptions = session->subscriptions;
-    struct text *names = subscriptions->names[kind];
-    memory_free((void *)names[at].bytes);
-    memmove(names + at, names + at + 1, (--subscriptions->counts[kind] - at) * sizeof *names);
-    if (count_all(session) > 0)
+    struct audience *audience = session->sessions->audience;
+    struct subscription *subscription = subscription_of(session, kind, name);
+    if (subscription == NULL)
         return;
-    memory_free(subscriptions);
+    struct topic *topic = find(&audience->topics[kind], name);
+    if (subscription->ticket != 0)
+        census_change(session->sessions, kind, name, topic->count, topic->count - 1);
+    LIST_REMOVE(subscription, in_topic);
+    audience->count--;
+    if (--topic->count == 0)
+        erase(audience, &audience->topics[kind], name);
+    erase(audience, &session->subscriptions->names[kind], name);
+    if (count_with(session, SUBSCRIPTION_CHANNEL) + count_with(session, SUBSCRIPTION_SHARD) > 0)
+        return;
+    memory_free(session->subscriptions);
     session->subscriptions = NULL;
 }
 
 void subscriptions_forget(struct session *session)
 {
-    while (subscriptions_count(session, SUBSCRIPTION_CHANNEL) > 0)
-        take_out(session, SUBSCRIPTION_CHANNEL, 0);
-    while (subscriptions_count(session, SUBSCRIPTION_PATTERN) > 0)
-        take_out(session, SUBSCRIPTION_PATTERN, 0);
+    for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
+        while (subscriptions_count(session, kind) > 0)
+            take_out(session, kind, tree_at(&session->subscriptions->names[kind], 0).name);
+}
+
+static void recount(struct sessions *sessions)
+{
+    for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
+        for (size_t i = 0; i < subscriptions_topic_count(sessions, kind); i++) {
+            struct item item = tree_at(&sessions->audience->topics[kind], i);
+            const struct topic *topic = pointer_of(item);
+            if (!is_sentinels(item.name))
+                census_change(sessions, kind, item.name, 0, topic->count);
+        }
+}
+
+void subscriptions_init(struct sessions *sessions)
+{
+    sessions->audience = memory_new(sizeof *sessions->audience);
+    census_init(sessions, recount);
+}
+
+void subscriptions_fini(struct sessions *sessions)
+{
+    census_fini(sessions);
+    forest_fini(&sessions->audience->forest);
+    memory_free(sessions->audience);
 }
 
 /* ---- The commands ---- */
 
 /* Puts the head of a message to a subscriber. RESP3 marks it as different from an answer. */
-static void put_head(struct mailraft_buffer *out, int count, bool resp3)
+static void put_head(struct session *session, int count, const char *word)
 {
-    char head[8];
-    mailraft_buffer_put(out, head, (size_t)snprintf(head, sizeof head, "%c%d\r\n", resp3 ? '>' : '*', count));
+    const char head[] = {session_is_resp3(session) ? '>' : '*', (char)('0' + count), '\r', '\n'};
+    mailraft_buffer_put(session_reply(session), head, sizeof head);
+    reply_put_text(session_reply(session), word);
 }
 
 /* Confirms that a subscription has begun or ended. name: NULL if there was nothing to unsubscribe from. */
-static void confirm(struct session *session, const char *command, const struct text *name)
+static void confirm(struct session *session, const char *command, const struct text *name, size_t count)
 {
     struct mailraft_buffer *reply = session_reply(session);
-    put_head(reply, 3, session_is_resp3(session));
-    reply_put_text(reply, command);
+    put_head(session, 3, command);
     if (name != NULL)
         reply_put_bulk(reply, name->bytes, name->size);
     else
         reply_put_null(reply, session_is_resp3(session));
-    reply_put_integer(reply, (int64_t)count_all(session));
+    reply_put_integer(reply, (int64_t)count);
 }
 
-static void subscribe(struct session *session, enum subscription_kind kind, const struct text *names, size_t count,
-                      const char *command)
+/* Returns what a command subscribes to or unsubscribes from, or SUBSCRIPTION_KIND_COUNT for any other command. */
+static enum subscription_kind kind_of(struct text command)
 {
+    enum subscription_kind kind = 0;
+    while (kind < SUBSCRIPTION_KIND_COUNT && !text_is(command, WORDS[kind].subscribe) &&
+           !text_is(command, WORDS[kind].unsubscribe))
+        kind++;
+    return kind;
+}
+
+static bool has_room(const struct sessions *sessions, const struct text *names, size_t count)
+{
+    size_t bytes = sessions->audience->forest.bytes + sessions->census->forest.bytes +
+                   (sessions->audience->count + count) * (sizeof(struct subscription) + sizeof(struct topic));
     for (size_t i = 0; i < count; i++) {
-        bool is_new = find(session, kind, names[i]) == subscriptions_count(session, kind);
-        if (is_new && (count_all(session) == SUBSCRIPTIONS_MAX || names[i].size > SUBSCRIPTION_BYTES_MAX)) {
-            reply_put_error(session_reply(session), "ERR too many subscriptions, or the name is too long");
-            return;
-        }
-        if (is_new)
+        if (names[i].size > census_name_bytes_max(sessions))
+            return false;
+        bytes += 3 * names[i].size; /* for the session, the topic and the census */
+    }
+    return bytes <= AUDIENCE_BYTES_MAX;
+}
+
+static void subscribe(struct session *session, enum subscription_kind kind, const struct text *names, size_t count)
+{
+    if (!has_room(session->sessions, names, count)) {
+        reply_put_error(session_reply(session), "ERR too many subscriptions, or the name is too long");
+        return;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (subscription_of(session, kind, names[i]) == NULL)
             add(session, kind, names[i]);
-        confirm(session, command, &names[i]);
+        confirm(session, WORDS[kind].subscribe, &names[i], count_with(session, kind));
     }
 }
 
-static void unsubscribe_all(struct session *session, enum subscription_kind kind, const char *command)
+static void unsubscribe_all(struct session *session, enum subscription_kind kind)
 {
     if (subscriptions_count(session, kind) == 0)
-        confirm(session, command, NULL);
+        confirm(session, WORDS[kind].unsubscribe, NULL, count_with(session, kind));
     while (subscriptions_count(session, kind) > 0) {
-        uint8_t bytes[SUBSCRIPTION_BYTES_MAX];
-        struct text name = session->subscriptions->names[kind][0];
-        memcpy(bytes, name.bytes, name.size);
-        name.bytes = bytes;
-        take_out(session, kind, 0);
-        confirm(session, command, &name);
+        struct text name = tree_at(&session->subscriptions->names[kind], 0).name;
+        confirm(session, WORDS[kind].unsubscribe, &name, count_with(session, kind) - 1);
+        take_out(session, kind, name);
     }
 }
 
-static void unsubscribe(struct session *session, enum subscription_kind kind, const struct text *names, size_t count,
-                        const char *command)
+static void unsubscribe(struct session *session, enum subscription_kind kind, const struct text *names, size_t count)
 {
     if (count == 0)
-        unsubscribe_all(session, kind, command);
+        unsubscribe_all(session, kind);
     for (size_t i = 0; i < count; i++) {
-        size_t at = find(session, kind, names[i]);
-        if (at < subscriptions_count(session, kind))
-            take_out(session, kind, at);
-        confirm(session, command, &names[i]);
+        take_out(session, kind, names[i]);
+        confirm(session, WORDS[kind].unsubscribe, &names[i], count_with(session, kind));
     }
 }
 
-void run_subscribe(struct session *session, const struct text *arguments, size_t count)
+void run_subscription(struct session *session, const struct text *arguments, size_t count)
 {
-    subscribe(session, SUBSCRIPTION_CHANNEL, arguments + 1, count - 1, "subscribe");
+    enum subscription_kind kind = kind_of(arguments[0]);
+    uint64_t issued = session->sessions->census->issued;
+    assert(kind < SUBSCRIPTION_KIND_COUNT);
+    if (text_is(arguments[0], WORDS[kind].subscribe))
+        subscribe(session, kind, arguments + 1, count - 1);
+    else
+        unsubscribe(session, kind, arguments + 1, count - 1);
+    if (session->sessions->census->issued != issued)
+        census_await(session);
 }
 
-void run_psubscribe(struct session *session, const struct text *arguments, size_t count)
+bool subscriptions_delay(struct session *session, struct text command)
 {
-    subscribe(session, SUBSCRIPTION_PATTERN, arguments + 1, count - 1, "psubscribe");
-}
-
-void run_unsubscribe(struct session *session, const struct text *arguments, size_t count)
-{
-    unsubscribe(session, SUBSCRIPTION_CHANNEL, arguments + 1, count - 1, "unsubscribe");
-}
-
-void run_punsubscribe(struct session *session, const struct text *arguments, size_t count)
-{
-    unsubscribe(session, SUBSCRIPTION_PATTERN, arguments + 1, count - 1, "punsubscribe");
+    bool is_subscription = command.size >= strlen("subscribe") && kind_of(command) < SUBSCRIPTION_KIND_COUNT;
+    if (is_subscription && session->subscribing == NULL)
+        session->blocking = STAILQ_FIRST(&session->queue);
+    else if (!is_subscription)
+        session->blocking = session->subscribing;
+    return session->blocking != NULL;
 }
 
 bool subscriptions_allow(struct session *session, const struct command *command)
 {
-    static const char *const ALLOWED[] = {"psubscribe", "subscribe", "punsubscribe", "unsubscribe",
-                                          "ping",       "quit",      "reset"};
-    if (session->subscriptions == NULL || session_is_resp3(session))
+    if (session->subscriptions == NULL || session_is_resp3(session) || command->run == run_subscription ||
+        command->run == run_ping || command->run == run_quit || command->run == run_reset)
         return true;
-    for (size_t i = 0; i < sizeof ALLOWED / sizeof *ALLOWED; i++)
-        if (strcmp(command->name, ALLOWED[i]) == 0)
-            return true;
     reply_put_error(session_reply(session),
                     "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
                     "in this context",
@@ -170,46 +305,125 @@ bool subscriptions_allow(struct session *session, const struct command *command)
     return false;
 }
 
-/* ---- News ---- */
+/* ---- Gaps ---- */
 
-static struct text text_of(const char *word)
+static bool hears_log(const struct subscription *subscription)
 {
-    return (struct text){(const uint8_t *)word, strlen(word)};
+    return subscription->ticket != 0 && subscription->ticket <= subscription->session->sessions->census->confirmed;
 }
 
-/* Tells one subscriber: once for the channel, and once for each pattern that matches it. Answers that the client waits
- * for come first. */
-static void publish_to(struct session *session, const char *channel, const char *news)
+/* Closes the connection without waiting for answers, because a command may block for ever. */
+static void disconnect(struct session *session, const char *reason)
 {
-    struct mailraft_buffer out = {.bytes = NULL};
-    bool resp3 = session_is_resp3(session);
-    if (find(session, SUBSCRIPTION_CHANNEL, text_of(channel)) < subscriptions_count(session, SUBSCRIPTION_CHANNEL)) {
-        put_head(&out, 3, resp3);
-        reply_put_text(&out, "message");
-        reply_put_text(&out, channel);
-        reply_put_text(&out, news);
-    }
-    for (size_t i = 0; i < subscriptions_count(session, SUBSCRIPTION_PATTERN); i++) {
-        struct text pattern = session->subscriptions->names[SUBSCRIPTION_PATTERN][i];
-        if (!glob_match_name(pattern, channel))
+    struct mailraft_error err;
+    error_raise(&err, &SERVER_ERROR, "%s", reason);
+    complaints_warn(&session->sessions->complaints, &err, "Closed the connection of client %s", session->peer);
+    session->closing = true;
+    session->sessions->connection.close(session->connection);
+}
+
+static void disconnect_all(struct sessions *sessions, const char *reason)
+{
+    for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
+        for (size_t i = 0; i < subscriptions_topic_count(sessions, kind); i++) {
+            const struct topic *topic = pointer_of(tree_at(&sessions->audience->topics[kind], i));
+            const struct subscription *each;
+            LIST_FOREACH(each, &topic->subscriptions, in_topic)
+            if (hears_log(each) && !each->session->closing)
+                disconnect(each->session, reason);
+        }
+}
+
+int64_t subscriptions_due_us(const struct sessions *sessions)
+{
+    return sessions->census->overdue_us;
+}
+
+void subscriptions_time_out(struct sessions *sessions)
+{
+    sessions->census->overdue_us = CLOCK_NEVER;
+    disconnect_all(sessions, "it has subscribed, and no messages reach this node");
+}
+
+/* ---- Messages ---- */
+
+struct delivery {
+    struct text channel, body;
+    bool is_logged; /* otherwise this node publishes it, as a Sentinel */
+};
+
+static bool is_for(const struct delivery *delivery, const struct subscription *subscription)
+{
+    return !subscription->session->closing && (!delivery->is_logged || hears_log(subscription));
+}
+
+static void tell(struct session *session, enum subscription_kind kind, struct text name,
+                 const struct delivery *delivery)
+{
+    struct mailraft_buffer *out = session_reply(session);
+    buffer_clear(out);
+    put_head(session, kind == SUBSCRIPTION_PATTERN ? 4 : 3, WORDS[kind].message);
+    if (kind == SUBSCRIPTION_PATTERN)
+        reply_put_bulk(out, name.bytes, name.size);
+    reply_put_bulk(out, delivery->channel.bytes, delivery->channel.size);
+    reply_put_bulk(out, delivery->body.bytes, delivery->body.size);
+    if (!queue_push(session, out))
+        disconnect(session, "too many messages wait behind one of its commands");
+}
+
+/* Matches a pattern with half of the steps that are left, so that a slow pattern leaves some to the others. */
+static void deliver_by_pattern(struct item pattern, const struct delivery *delivery, size_t *steps_left)
+{
+    const struct topic *topic = pointer_of(pattern);
+    const struct subscription *each = LIST_FIRST(&topic->subscriptions);
+    while (each != NULL && !is_for(delivery, each))
+        each = LIST_NEXT(each, in_topic);
+    size_t steps = *steps_left / 2;
+    bool matches = each != NULL && glob_match(pattern.name, delivery->channel, &steps);
+    *steps_left -= *steps_left / 2 - steps;
+    for (; each != NULL && (matches || steps == 0); each = LIST_NEXT(each, in_topic)) {
+        if (!is_for(delivery, each))
             continue;
-        put_head(&out, 4, resp3);
-        reply_put_text(&out, "pmessage");
-        reply_put_bulk(&out, pattern.bytes, pattern.size);
-        reply_put_text(&out, channel);
-        reply_put_text(&out, news);
+        if (matches)
+            tell(each->session, SUBSCRIPTION_PATTERN, pattern.name, delivery);
+        else
+            disconnect(each->session, "its pattern takes too long to match");
     }
-    if (out.size > 0)
-        queue_answer_new(session, &out);
-    buffer_fini(&out);
 }
+
+static void deliver(struct sessions *sessions, enum subscription_kind kind, const struct delivery *delivery)
+{
+    const struct topic *topic = find(&sessions->audience->topics[kind], delivery->channel);
+    const struct subscription *each = topic != NULL ? LIST_FIRST(&topic->subscriptions) : NULL;
+    for (; each != NULL; each = LIST_NEXT(each, in_topic))
+        if (is_for(delivery, each))
+            tell(each->session, kind, delivery->channel, delivery);
+    if (kind == SUBSCRIPTION_SHARD)
+        return;
+    struct tree_reader reader = {.tree = &sessions->audience->topics[SUBSCRIPTION_PATTERN]};
+    size_t steps = CHANNEL_STEPS_MAX;
+    for (size_t i = 0; i < reader.tree->tally.count; i++)
+        deliver_by_pattern(tree_read(&reader, i), delivery, &steps);
+}
+
+void subscriptions_take_report(struct sessions *sessions, const struct report *report)
+{
+    struct delivery delivery = {report->subject, report->body, true};
+    if (report->kind == REPORT_MESSAGE)
+        deliver(sessions, SUBSCRIPTION_CHANNEL, &delivery);
+    else if (report->kind == REPORT_SHARD_MESSAGE)
+        deliver(sessions, SUBSCRIPTION_SHARD, &delivery);
+    else if (report->kind == REPORT_SUBSCRIBED)
+        census_take_report(sessions, report->subject);
+    else if (report->kind == REPORT_GAP)
+        disconnect_all(sessions, "it has subscribed, and this node has skipped messages");
+}
+
+/* ---- Sentinel's messages ---- */
 
 static void publish(struct sessions *sessions, const char *channel, const char *news)
 {
-    struct session *each;
-    TAILQ_FOREACH (each, &sessions->all, in_all)
-        if (each->subscriptions != NULL && !each->closing)
-            publish_to(each, channel, news);
+    deliver(sessions, SUBSCRIPTION_CHANNEL, &(struct delivery){text_from(channel), text_from(news), false});
 }
 
 void subscriptions_publish(struct sessions *sessions)

@@ -1,6 +1,10 @@
-/* subscriptions.h - SUBSCRIBE, PSUBSCRIBE and their opposites, as Redis Sentinel has them. Only the node itself
- * publishes. When another member becomes leader, it tells the subscribers in Sentinel's words, so that clients look for
- * the leader again:
+/* subscriptions.h - SUBSCRIBE and its kin, and the delivery of messages to the subscribers of this node.
+ *
+ * Messages come from the log, as news (store/news.h). A subscription hears them from its registration on (census.h). A
+ * subscriber that may miss a message is disconnected.
+ *
+ * The node also publishes by itself. When another member becomes leader, it tells its subscribers in Sentinel's words,
+ * so that clients look for the leader again. Sentinel's channels are not registered, so they need no leader.
  *
  *     +switch-master NAME OLD-IP OLD-PORT NEW-IP NEW-PORT
  *     +slave slave OLD-IP:OLD-PORT OLD-IP OLD-PORT @ NAME NEW-IP NEW-PORT     (node-redis listens for this one)
@@ -11,18 +15,28 @@
 
 #include "redis/commands.h"
 #include "redis/session_state.h"
+#include "store/channels.h"
 
-#define SUBSCRIPTIONS_MAX      64  /* channels and patterns of one session together */
-#define SUBSCRIPTION_BYTES_MAX 512 /* of the name of one */
+void subscriptions_init(struct sessions *sessions);
+void subscriptions_fini(struct sessions *sessions); /* after the last session */
 
-enum subscription_kind { SUBSCRIPTION_CHANNEL, SUBSCRIPTION_PATTERN };
-
+size_t subscriptions_topic_count(const struct sessions *sessions, enum subscription_kind kind); /* distinct names */
 size_t subscriptions_count(const struct session *session, enum subscription_kind kind);
 void subscriptions_forget(struct session *session); /* ends all of a session's subscriptions */
 
 /* Returns whether the session may give this command. If not, puts Redis's error into session_reply(). A subscriber with
  * RESP2 may give only few commands, because it could not tell their answers from news. */
 bool subscriptions_allow(struct session *session, const struct command *command);
+
+/* Returns whether the next command has to wait, and blocks the session if so. A session never has changes of its
+ * subscriptions and other commands under way together, because they could overtake each other. */
+bool subscriptions_delay(struct session *session, struct text command);
+
+void subscriptions_take_report(struct sessions *sessions, const struct report *report);
+
+/* Returns when to call subscriptions_time_out(), which disconnects subscribers because no news come any more. */
+int64_t subscriptions_due_us(const struct sessions *sessions);
+void subscriptions_time_out(struct sessions *sessions);
 
 /* Tells all subscribers if sessions->status names another leader than they know of. */
 void subscriptions_publish(struct sessions *sessions);

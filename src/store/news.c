@@ -8,9 +8,14 @@ void news_put(const struct news *news, struct report report)
 {
     if (news == NULL || news->out == NULL)
         return;
+    bool was_full = news->out->size > NEWS_BYTES_MAX;
+    if (was_full && report.kind < REPORT_GAP)
+        return;
     mailraft_buffer_put(news->out, &report, sizeof report);
     mailraft_buffer_put(news->out, report.subject.bytes, report.subject.size);
     mailraft_buffer_put(news->out, report.body.bytes, report.body.size);
+    if (!was_full && news->out->size > NEWS_BYTES_MAX)
+        news_put(news, (struct report){.kind = REPORT_GAP});
 }
 
 static void put_notification(const struct news *news, const char *kind, size_t database, struct text about,

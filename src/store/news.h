@@ -10,10 +10,13 @@
 #include "mailraft/buffer.h"
 #include "store/text.h"
 
+#define NEWS_BYTES_MAX (128 * 1024 * 1024) /* a row that grows beyond this gets a REPORT_GAP */
+
 enum report_kind {
     REPORT_MESSAGE,       /* subject: the channel; body: the message */
     REPORT_SHARD_MESSAGE, /* likewise, from SPUBLISH */
-    REPORT_SUBSCRIBED,    /* a node's subscriptions count from here on (channels.c) */
+    REPORT_SUBSCRIBED,    /* a node's subscriptions count from here on (channels.h) */
+    REPORT_GAP,           /* reports of the kinds above may be missing from here to the end of the row */
     REPORT_WAKE           /* subject: the id of a waiter that should ask again (waiters.h) */
 };
 

@@ -11,6 +11,7 @@
 #include "base/feature.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "store/channels.h"
 #include "store/dump.h"
 #include "store/operations.h"
 #include "store/request.h"
@@ -421,6 +422,7 @@ static void replace_databases(struct store *store, struct databases *databases)
     store->databases = databases;
     store->ready = databases_collection(databases, TYPE_LIST, NULL);
     databases_set_observer(databases, (struct observer){see_key, store});
+    channels_load_events(databases, &store->news);
     atomic_store(&store->has_secret, databases_secret(databases) != NULL);
 }
 

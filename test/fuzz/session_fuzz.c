@@ -16,6 +16,7 @@
 #include "base/memory.h"
 #include "replies.h"
 #include "store/store.h"
+#include "store/news.h"
 #include "store/request.h"
 #include "redis/commands.h"
 #include "redis/session_state.h"
@@ -62,6 +63,7 @@ static struct desk {
     uint64_t index;
     bool stopped;
     bool may_know; /* as for a client, but for any of them */
+    bool is_deaf;  /* subscribers get no messages, because their place among the answers depends on timing */
 } desk;
 
 static struct secret *password; /* set only if the input asks for it */
@@ -143,10 +145,22 @@ static void tell_status(void)
     desk.calls.letter(desk.calls.context, letter);
 }
 
+/* Hands news to the sessions. Leaves messages out if desk.is_deaf. */
+static void tell_news(struct mailraft_buffer news)
+{
+    struct letter *letter = letter_new(LETTER_NEWS);
+    struct report first;
+    letter->news = news;
+    if (news_take(&(struct text){news.bytes, news.size}, &first) && (!desk.is_deaf || first.kind == REPORT_SUBSCRIBED))
+        desk.calls.letter(desk.calls.context, letter);
+    else
+        letter_free(letter);
+}
+
 /* Executes a request like the state machine of a node. */
 static void execute(const struct letter *question, struct letter *reply)
 {
-    struct mailraft_buffer command = {.bytes = NULL};
+    struct mailraft_buffer command = {.bytes = NULL}, news = {.bytes = NULL};
     struct mailraft_standing standing;
     struct mailraft_error err;
     struct mailraft_proposal proposal = {.request = question->request.bytes,
@@ -166,9 +180,11 @@ static void execute(const struct letter *question, struct letter *reply)
                                    .command = command.bytes,
                                    .size = command.size,
                                    .feature_level = FEATURE_HIGHEST,
-                                   .reply = &reply->reply.bytes};
+                                   .reply = &reply->reply.bytes,
+                                   .news = &news};
     bool known = desk.machine.apply(desk.machine.context, &(const struct mailraft_entry *){&entry}, 1, &standing, &err);
     assert(known);
+    tell_news(news);
     reply->reply.outcome = OUTCOME_APPLIED;
     reply->reply.index = entry.index;
     buffer_fini(&command);
@@ -411,6 +427,7 @@ static struct mailraft_buffer hear(const uint8_t *bytes, size_t size, size_t pie
     struct mailraft_buffer heard;
 
     desk_open();
+    desk.is_deaf = true;
     open_client(client);
     for (size_t at = 0; at < size;) {
         seed = seed * 1664525 + 1013904223;

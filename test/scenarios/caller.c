@@ -168,6 +168,12 @@ const char *caller_wait(struct caller *caller)
     return answer != NULL ? answer : "lost";
 }
 
+const char *caller_listen(struct caller *caller)
+{
+    caller->waits++;
+    return caller_wait(caller);
+}
+
 const char *caller_ask(struct caller *caller, const char *format, ...)
 {
     va_list values;

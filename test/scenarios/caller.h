@@ -26,6 +26,7 @@ bool caller_is_lost(const struct caller *caller); /* the node has closed the cab
 /* Lets time pass until the next answer is complete, and returns it. Returns "lost" if the cable was closed before.
  * Fails if this takes longer than a simulated minute. */
 const char *caller_wait(struct caller *caller);
+const char *caller_listen(struct caller *caller); /* for a message, which answers no command */
 __attribute__((format(printf, 2, 3))) const char *caller_ask(struct caller *caller, const char *format, ...);
 
 /* Returns whether an answer says that the command was not executed, or that nobody knows. */

@@ -3,18 +3,102 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/buffer.h"
+#include "base/feature.h"
+#include "base/memory.h"
+#include "redis/errand.h"
 #include "unit/beside_redis.h"
+
+#define MEMORY_BYTES (256 * 1024 * 1024)
+#define MESSAGE      "*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n"
+
+/* A store that answers the sessions at once, after serve(). */
+static struct store *store;
+static struct mailraft_entry last;
+static struct mailraft_buffer logged; /* the command of that entry */
+
+static void hand_over(struct letter *letter)
+{
+    sessions_calls(desk_sessions()).letter(desk_sessions(), letter);
+}
+
+static enum outcome execute(const struct letter *request, struct mailraft_buffer *answer, struct mailraft_buffer *news)
+{
+    struct mailraft_machine machine = store_machine(store);
+    struct mailraft_proposal proposal = {.request = request->request.bytes,
+                                         .size = request->request.size,
+                                         .memory_bytes_max = MEMORY_BYTES,
+                                         .feature_level = last.feature_level,
+                                         .random = {[8] = 1}};
+    if (request->kind == LETTER_READ) {
+        machine.read(store, proposal.request, proposal.size, last.time_us, answer);
+        return OUTCOME_READ;
+    }
+    buffer_clear(&logged);
+    if (!machine.prepare(store, &proposal, &logged)) {
+        mailraft_buffer_put(answer, logged.bytes, logged.size);
+        return OUTCOME_REFUSED;
+    }
+    struct mailraft_standing standing;
+    struct mailraft_error err;
+    last.index++;
+    last.command = logged.bytes;
+    last.size = logged.size;
+    last.reply = answer;
+    last.news = news;
+    cr_assert(machine.apply(store, &(const struct mailraft_entry *){&last}, 1, &standing, &err));
+    return OUTCOME_APPLIED;
+}
+
+/* Hands the news over before the reply, as it may happen at a follower. */
+static void answer_all(void *context, struct letter_list *requests)
+{
+    (void)context;
+    for (struct letter *request; (request = letter_list_take(requests)) != NULL; letter_free(request)) {
+        struct letter *reply = letter_new(LETTER_REPLY), *news = letter_new(LETTER_NEWS);
+        cr_assert_leq(request->request.size, desk_sessions()->settings.request_bytes_max);
+        reply->number = request->proposer.number;
+        reply->reply.outcome = execute(request, &reply->reply.bytes, &news->news);
+        if (news->news.size > 0)
+            hand_over(news);
+        else
+            letter_free(news);
+        hand_over(reply);
+        errands_send(desk_sessions());
+    }
+}
+
+static void serve(uint32_t level)
+{
+    last.feature_level = level;
+    desk_sessions()->ask = answer_all;
+    desk_tells(&(struct status){.view = 1, .open = true, .role = "FOLLOWER", .leader_id = 2, .feature_level = level});
+}
+
+static void renew(void)
+{
+    errand_want(&desk_sessions()->errands[ERRAND_SUBSCRIPTIONS], 0);
+    desk_pass(0);
+}
+
+static void finish(void)
+{
+    desk_close();
+    store_free(store);
+    buffer_fini(&logged);
+}
 
 static void prepare(void)
 {
     desk_open_unconnected();
+    store = store_new(MEMORY_BYTES, FEATURE_HIGHEST);
     struct members *members = &desk_sessions()->settings.members;
     members->count = 3;
     for (int i = 0; i < 3; i++)
         members->list[i] = (struct member){.id = i + 1, .client = {"10.0.0.1", (uint16_t)(6401 + i)}};
 }
 
-TestSuite(subscriptions, .init = prepare, .fini = desk_close, .timeout = 60);
+TestSuite(subscriptions, .init = prepare, .fini = finish, .timeout = 60);
 
 static void lead(uint64_t view, raft_id leader_id)
 {
@@ -33,6 +117,7 @@ static struct client *subscriber(const char *lines)
 
 Test(subscriptions, each_subscription_is_confirmed_with_how_many_there_are)
 {
+    serve(FEATURE_TYPES);
     cr_assert_str_eq(desk_answers("SUBSCRIBE a b a\r\nPSUBSCRIBE c*\r\n"),
                      "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\nb\r\n:2\r\n"
                      "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:2\r\n*3\r\n$10\r\npsubscribe\r\n$2\r\nc*\r\n:3\r\n");
@@ -40,21 +125,26 @@ Test(subscriptions, each_subscription_is_confirmed_with_how_many_there_are)
                      ">3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
 }
 
-Test(subscriptions, the_subscriptions_of_a_client_are_limited)
+Test(subscriptions, many_pipelined_subscriptions_share_entries)
 {
+    struct mailraft_buffer lines = {.bytes = NULL};
     struct client *client = client_open();
-    char line[SUBSCRIPTION_BYTES_MAX + 32];
-    for (int i = 0; i < SUBSCRIPTIONS_MAX; i++) {
-        snprintf(line, sizeof line, "SUBSCRIBE c%d\r\n", i);
-        client_says(client, line);
-    }
-    client_hears(client);
-    client_says(client, "PSUBSCRIBE x\r\n");
-    cr_assert_str_eq(client_hears(client), "-ERR too many subscriptions, or the name is too long\r\n");
-    cr_assert_eq(subscriptions_count(client_session(client), SUBSCRIPTION_CHANNEL), SUBSCRIPTIONS_MAX);
-    client_says(client, "SUBSCRIBE c0\r\n");
-    cr_assert_str_eq(client_hears(client), "*3\r\n$9\r\nsubscribe\r\n$2\r\nc0\r\n:64\r\n");
-    snprintf(line, sizeof line, "SUBSCRIBE %0*d\r\n", SUBSCRIPTION_BYTES_MAX + 1, 0);
+    serve(FEATURE_TYPES);
+    for (int i = 0; i < 10000; i++)
+        buffer_print(&lines, "PSUBSCRIBE c%d\r\n", i);
+    client_says_bytes(client, lines.bytes, lines.size);
+    buffer_fini(&lines);
+    cr_assert_not_null(strstr(client_hears(client), ":10000\r\n"));
+    cr_assert_lt(last.index, UINT64_C(500));
+    cr_assert_str_eq(desk_answers("PUBSUB NUMPAT\r\n"), ":10000\r\n");
+    client_close(client);
+    cr_assert_str_eq(desk_answers("PUBSUB NUMPAT\r\n"), ":0\r\n");
+}
+
+Test(subscriptions, a_name_must_fit_into_a_registration)
+{
+    char line[DESK_REQUEST_MAX];
+    snprintf(line, sizeof line, "SUBSCRIBE a %0*d\r\n", DESK_REQUEST_MAX / 2 + 1, 0);
     cr_assert_str_eq(desk_answers(line), "-ERR too many subscriptions, or the name is too long\r\n");
 }
 
@@ -62,16 +152,139 @@ Test(subscriptions, subscribers_are_answered_as_in_redis)
 {
     struct real_redis redis;
     real_redis_start(&redis);
+    serve(FEATURE_TYPES);
     assert_same_as_redis(&redis,
                          "SUBSCRIBE a b a\r\nGET x\r\nPING\r\nPING hi\r\nPING a b\r\nCLIENT INFO\r\n"
                          "PSUBSCRIBE n*\r\nPUNSUBSCRIBE x y\r\nUNSUBSCRIBE a\r\nSUBSCRIBE\r\nNOSUCH\r\nRESET\r\n"
                          "PING\r\nUNSUBSCRIBE\r\nPUNSUBSCRIBE\r\nUNSUBSCRIBE a\r\n");
     assert_same_as_redis(&redis, "SUBSCRIBE a\r\nPSUBSCRIBE b\r\nUNSUBSCRIBE\r\nPING\r\nPUNSUBSCRIBE\r\nPING\r\n");
     assert_same_as_redis(&redis, "HELLO 3\r\nSUBSCRIBE a\r\nPING\r\nECHO a\r\nUNSUBSCRIBE\r\nUNSUBSCRIBE\r\n");
+    assert_same_as_redis(&redis, "SUBSCRIBE a\r\nSSUBSCRIBE a b\r\nUNSUBSCRIBE\r\nGET a\r\nSUNSUBSCRIBE b c\r\n"
+                                 "SUNSUBSCRIBE\r\nSUNSUBSCRIBE\r\nMULTI\r\nSUBSCRIBE a\r\nUNSUBSCRIBE\r\nEXEC\r\n");
+    assert_same_as_redis(&redis, "HELLO 3\r\nSUBSCRIBE a\r\nPSUBSCRIBE b* c\r\nSSUBSCRIBE d\r\nPUBSUB CHANNELS\r\n"
+                                 "PUBSUB CHANNELS b*\r\nPUBSUB channels a b\r\nPUBSUB NUMPAT\r\nPUBSUB NUMSUB\r\n"
+                                 "PUBSUB NUMSUB a c d\r\nPUBSUB SHARDCHANNELS ?\r\nPUBSUB SHARDNUMSUB a d\r\n"
+                                 "PUBLISH d x\r\nSPUBLISH c x\r\nUNSUBSCRIBE\r\nPUBSUB NUMSUB a\r\n");
     real_redis_stop(&redis);
 }
 
-/* ---- News ---- */
+Test(subscriptions, the_setting_for_notifications_is_spelled_as_in_redis)
+{
+    static const char *const VALUES[] = {"KEA", "xEg", "Q", "mnK$", "dtexzhsl$g", "AnmE", "''"};
+    struct real_redis redis;
+    char lines[128];
+    real_redis_start(&redis);
+    serve(FEATURE_TYPES);
+    for (size_t i = 0; i < sizeof VALUES / sizeof *VALUES; i++) {
+        snprintf(lines, sizeof lines, "CONFIG SET notify-keyspace-events %s\r\nCONFIG GET notify*\r\n", VALUES[i]);
+        assert_same_as_redis(&redis, lines);
+    }
+    real_redis_stop(&redis);
+}
+
+/* ---- Registrations ---- */
+
+Test(subscriptions, a_subscription_without_a_leader_ends_the_connection_unless_it_is_sentinels)
+{
+    struct client *client = subscriber("SUBSCRIBE a\r\n");
+    cr_assert_eq(desk_answers("SUBSCRIBE +switch-master\r\n")[0], '*');
+    cr_assert_eq(desk_answers("CONFIG GET *\r\n")[0], '*');
+    desk_pass(DESK_TIMEOUT_US);
+    cr_assert_not_null(strstr(client_hears(client), "-CLUSTERDOWN"));
+    cr_assert(client_is_closing(client));
+}
+
+Test(subscriptions, are_registered_after_an_upgrade_and_after_the_store_has_forgotten_them)
+{
+    serve(FEATURE_SCRIPTS);
+    struct client *client = subscriber("SUBSCRIBE a\r\n");
+    serve(FEATURE_TYPES);
+    for (int i = 0; i < 2; i++, last.time_us += STORE_LEASE_MS * 1000) {
+        renew();
+        cr_assert_str_eq(desk_answers("PUBLISH a x\r\n"), ":1\r\n");
+        cr_assert_str_eq(client_hears(client), MESSAGE);
+    }
+}
+
+Test(subscriptions, a_registration_that_was_overtaken_changes_nothing)
+{
+    serve(FEATURE_TYPES);
+    subscriber("SUBSCRIBE b\r\n");
+    subscriber("SUBSCRIBE a\r\n");
+    uint64_t head[] = {desk_sessions()->process_id, 1, true, 1};
+    struct text argument = text_from_u64s(head, REGISTER_FIELD_COUNT);
+    struct letter *late = letter_new(LETTER_PROPOSE);
+    struct store_request request;
+    store_request_begin(&request, &late->request, 0);
+    store_request_ops(&request);
+    store_request_op(&request, STORE_REGISTER, &argument, 1);
+    execute(late, NULL, NULL);
+    letter_free(late);
+    cr_assert_str_eq(desk_answers("PUBLISH a x\r\n"), ":1\r\n");
+}
+
+/* ---- Messages ---- */
+
+Test(subscriptions, a_message_to_oneself_comes_behind_the_answer_to_exec)
+{
+    serve(FEATURE_TYPES);
+    const char *heard = desk_answers("HELLO 3\r\nSUBSCRIBE a\r\nPSUBSCRIBE ?\r\nSSUBSCRIBE a\r\n"
+                                     "MULTI\r\nPUBLISH a x\r\nSPUBLISH a y\r\nEXEC\r\n");
+    cr_assert_str_eq(strstr(heard, "*2\r\n"), "*2\r\n:2\r\n:1\r\n>3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n"
+                                              ">4\r\n$8\r\npmessage\r\n$1\r\n?\r\n$1\r\na\r\n$1\r\nx\r\n"
+                                              ">3\r\n$8\r\nsmessage\r\n$1\r\na\r\n$1\r\ny\r\n");
+}
+
+static void report_message(struct text channel, struct text body)
+{
+    struct letter *letter = letter_new(LETTER_NEWS);
+    news_put(&(struct news){.out = &letter->news}, (struct report){REPORT_MESSAGE, channel, body});
+    hand_over(letter);
+}
+
+Test(subscriptions, messages_pass_a_blocked_command_and_do_not_pile_up_behind_others)
+{
+    static const uint8_t BODY[DESK_FLIGHT_MAX / 4];
+    serve(FEATURE_TYPES);
+    struct client *blocked = subscriber("HELLO 3\r\nSUBSCRIBE a\r\nBLPOP list 0\r\n");
+    struct client *waiting = subscriber("HELLO 3\r\nSUBSCRIBE a\r\n");
+    lead(2, NO_ONE);
+    client_says(waiting, "GET a\r\n");
+    for (int i = 0; i < 4; i++) {
+        cr_assert_not(client_is_closing(waiting));
+        report_message(text_from("a"), (struct text){BODY, sizeof BODY});
+        cr_assert_eq(client_hears(blocked)[0], '>');
+    }
+    cr_assert(client_is_closing(waiting));
+}
+
+Test(subscriptions, a_slow_pattern_disconnects_only_its_own_subscribers)
+{
+    static uint8_t channel[100000];
+    char line[1100];
+    memset(channel, '0', sizeof channel);
+    snprintf(line, sizeof line, "PSUBSCRIBE *%01000d\r\n", 1);
+    serve(FEATURE_TYPES);
+    struct client *slow = subscriber(line), *other = subscriber("PSUBSCRIBE 0*\r\n");
+    report_message((struct text){channel, sizeof channel}, text_from("x"));
+    cr_assert(client_is_closing(slow));
+    cr_assert_not_null(strstr(client_hears(other), "pmessage"));
+}
+
+Test(subscriptions, news_that_grow_too_large_end_with_a_gap_but_still_wake_waiters)
+{
+    struct mailraft_buffer out = {memory_resize(NULL, NEWS_BYTES_MAX + 4096), NEWS_BYTES_MAX, NEWS_BYTES_MAX + 4096};
+    struct report report;
+    for (int i = 0; i < 3; i++)
+        news_put(&(struct news){.out = &out}, (struct report){.kind = i < 2 ? REPORT_MESSAGE : REPORT_WAKE});
+    struct text row = {out.bytes + NEWS_BYTES_MAX, out.size - NEWS_BYTES_MAX};
+    cr_assert(news_take(&row, &report) && report.kind == REPORT_MESSAGE);
+    cr_assert(news_take(&row, &report) && report.kind == REPORT_GAP);
+    cr_assert(news_take(&row, &report) && report.kind == REPORT_WAKE);
+    buffer_fini(&out);
+}
+
+/* ---- Sentinel's messages ---- */
 
 Test(subscriptions, subscribers_hear_when_another_member_leads)
 {
@@ -90,7 +303,7 @@ Test(subscriptions, subscribers_hear_when_another_member_leads)
 
 Test(subscriptions, patterns_hear_of_the_channels_that_they_match)
 {
-    lead(1, 2);
+    serve(FEATURE_SCRIPTS);
     struct client *client = subscriber("HELLO 3\r\nPSUBSCRIBE +sl* [-+]sdown\r\n");
     lead(2, 3);
     cr_assert_str_eq(client_hears(client), ">4\r\n$8\r\npmessage\r\n$4\r\n+sl*\r\n$6\r\n+slave\r\n$54\r\n"
@@ -110,7 +323,7 @@ Test(subscriptions, news_come_behind_the_answers_that_a_client_waits_for)
 
 Test(subscriptions, the_first_leader_is_no_news)
 {
-    struct client *client = subscriber("PSUBSCRIBE *\r\n");
+    struct client *client = subscriber("SUBSCRIBE +switch-master\r\n");
     lead(1, 2);
     cr_assert_str_eq(client_hears(client), "");
 }

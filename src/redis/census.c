@@ -1,0 +1,174 @@
+#include "redis/census.h"
+
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "base/memory.h"
+#include "redis/asking.h"
+#include "redis/errand.h"
+#include "redis/queue.h"
+
+#define ERRAND_BYTES_MAX (60 * 1024) /* the store takes this much even if the disks are nearly full */
+#define HEADS_BYTES      64          /* of an errand without changes, rounded up */
+#define CHANGE_BYTES     24          /* of a change in an errand, without its name */
+
+/* A command that waits for a ticket. The bytes of its exchange are its answer. */
+struct confirmation {
+    TAILQ_ENTRY(confirmation) in_awaited;
+    struct exchange *exchange;
+    uint64_t ticket;
+};
+
+/* ---- Confirmations ---- */
+
+static void put_answer(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context, (void)bytes, (void)size;
+    mailraft_buffer_put(session_reply(session), session->current->bytes.bytes, session->current->bytes.size);
+}
+
+static void drop_confirmation(void *context)
+{
+    struct confirmation *confirmation = context;
+    struct session *session = confirmation->exchange->session;
+    struct census *census = session->sessions->census;
+    session->closing |= confirmation->ticket > census->confirmed;
+    if (session->subscribing == confirmation->exchange)
+        session->subscribing = NULL;
+    TAILQ_REMOVE(&census->awaited, confirmation, in_awaited);
+    memory_free(confirmation);
+}
+
+void census_await(struct session *session)
+{
+    struct census *census = session->sessions->census;
+    struct exchange *exchange = queue_current(session);
+    struct confirmation *confirmation = memory_new(sizeof *confirmation);
+    *confirmation = (struct confirmation){.exchange = exchange, .ticket = census->issued};
+    TAILQ_INSERT_TAIL(&census->awaited, confirmation, in_awaited);
+    session->subscribing = exchange;
+    buffer_clear(&exchange->bytes);
+    mailraft_buffer_put(&exchange->bytes, session_reply(session)->bytes, session_reply(session)->size);
+    exchange->then = (struct continuation){.finish = put_answer, .drop = drop_confirmation, .context = confirmation};
+    queue_await(exchange, NEEDS_TICKET);
+}
+
+static void confirm(struct sessions *sessions, uint64_t ticket)
+{
+    const struct sessions_settings *settings = &sessions->settings;
+    struct census *census = sessions->census;
+    census->overdue_us = clock_now_us() + ERRAND_RENEWAL_US + settings->leader_timeout_us +
+                         settings->client_timeout_us + settings->script_timeout_us;
+    if (ticket > census->confirmed && ticket <= census->issued)
+        census->confirmed = ticket;
+    const struct confirmation *first;
+    while ((first = TAILQ_FIRST(&census->awaited)) != NULL && first->ticket <= census->confirmed)
+        queue_finish(first->exchange, NULL, 0);
+}
+
+void census_take_report(struct sessions *sessions, struct text subject)
+{
+    if (text_u64(subject, REGISTER_PROCESS) == sessions->process_id)
+        confirm(sessions, text_u64(subject, REGISTER_TICKET));
+}
+
+/* ---- Changes ---- */
+
+static size_t errand_bytes_max(const struct sessions *sessions)
+{
+    size_t most = sessions->settings.request_bytes_max;
+    return most < ERRAND_BYTES_MAX ? most : ERRAND_BYTES_MAX;
+}
+
+size_t census_name_bytes_max(const struct sessions *sessions)
+{
+    return errand_bytes_max(sessions) / 2;
+}
+
+uint64_t census_change(struct sessions *sessions, enum subscription_kind kind, struct text name, size_t from, size_t to)
+{
+    struct census *census = sessions->census;
+    uint64_t row[] = {kind, to};
+    tree_splice(&census->forest, &census->changes, SIZE_MAX, 0, &(struct item){0, name, text_from_u64s(row, 2)});
+    census->names += from == 0;
+    census->names -= to == 0;
+    errand_want(&sessions->errands[ERRAND_SUBSCRIPTIONS], 0);
+    return ++census->issued;
+}
+
+static void put_errand(struct sessions *sessions, struct store_request *request)
+{
+    struct census *census = sessions->census;
+    struct tree_reader reader = {.tree = &census->changes};
+    size_t waiting = census->changes.tally.count, bytes = HEADS_BYTES, count = 1;
+    struct text *arguments = memory_resize(NULL, (1 + 2 * ERRAND_BYTES_MAX / CHANGE_BYTES) * sizeof *arguments);
+    for (census->sent = 0; census->sent < waiting; census->sent++) {
+        struct item change = tree_read(&reader, census->sent);
+        bytes += CHANGE_BYTES + change.name.size;
+        if (bytes > errand_bytes_max(sessions))
+            break;
+        arguments[count++] = change.name;
+        arguments[count++] = change.value;
+    }
+    uint64_t ticket = census->issued - waiting + census->sent;
+    uint64_t head[] = {[REGISTER_PROCESS] = sessions->process_id,
+                       [REGISTER_SERIAL] = ++census->serial,
+                       [REGISTER_ANEW] = !census->has_base,
+                       [REGISTER_TICKET] = ticket >= census->whole_at ? ticket : 0};
+    arguments[0] = text_from_u64s(head, REGISTER_FIELD_COUNT);
+    store_request_op(request, STORE_REGISTER, arguments, count);
+    memory_free(arguments);
+}
+
+static void start_anew(struct sessions *sessions)
+{
+    struct census *census = sessions->census;
+    tree_drop(&census->forest, &census->changes);
+    census->has_base = false;
+    census->names = 0;
+    census->recount(sessions);
+    census->whole_at = census->issued;
+}
+
+static bool begins_with(struct text text, const char *begin)
+{
+    return text.size >= strlen(begin) && memcmp(text.bytes, begin, strlen(begin)) == 0;
+}
+
+static void take_answer(struct sessions *sessions, struct text answer)
+{
+    struct census *census = sessions->census;
+    struct errand *errand = &sessions->errands[ERRAND_SUBSCRIPTIONS];
+    if (begins_with(answer, ":1")) {
+        tree_splice(&census->forest, &census->changes, 0, census->sent, NULL);
+        census->has_base = census->names > 0 || census->changes.tally.count > 0;
+    } else {
+        start_anew(sessions);
+    }
+    forest_sweep(&census->forest, SIZE_MAX);
+    errand->is_wanted = false;
+    if (begins_with(answer, ":0") || (begins_with(answer, ":1") && census->changes.tally.count > 0))
+        errand_want(errand, 0);
+    else if (census->names > 0 || !TAILQ_EMPTY(&census->awaited)) /* a snapshot may skip the awaited report */
+        errand_want(errand, clock_now_us() + ERRAND_RENEWAL_US);
+    if (begins_with(answer, "-ERR")) /* the feature level is too low */
+        confirm(sessions, census->issued);
+}
+
+/* ---- The whole ---- */
+
+void census_init(struct sessions *sessions, void (*recount)(struct sessions *sessions))
+{
+    sessions->census = memory_new(sizeof *sessions->census);
+    *sessions->census = (struct census){.overdue_us = CLOCK_NEVER, .recount = recount};
+    TAILQ_INIT(&sessions->census->awaited);
+    sessions->errands[ERRAND_SUBSCRIPTIONS] = (struct errand){.put = put_errand, .done = take_answer};
+}
+
+void census_fini(struct sessions *sessions)
+{
+    tree_drop(&sessions->census->forest, &sessions->census->changes);
+    forest_fini(&sessions->census->forest);
+    memory_free(sessions->census);
+}

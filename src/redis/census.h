@@ -1,0 +1,49 @@
+/* census.h - tells the store how many subscribers this node has for each channel and pattern (store/channels.h).
+ *
+ * Tickets:   each change of a count gets the next *ticket*. Changes go to the store in this order, many in one errand
+ *            (errand.h). A ticket is *confirmed* when this node has applied the entry with its change. All later
+ *            messages in this node's news are newer than the change, and every node counts it.
+ * Renewals:  are confirmed like changes. So they prove that messages still reach this node.
+ * Levels:    below FEATURE_TYPES the leader refuses the errand. The refusal confirms all tickets, because nobody can
+ *            publish yet.
+ * Threads:   the clients' thread. */
+#ifndef REDIS_CENSUS_H
+#define REDIS_CENSUS_H
+
+#include "redis/session_state.h"
+#include "store/channels.h"
+
+struct census {
+    uint64_t issued, confirmed; /* the newest tickets; 0: none */
+    int64_t overdue_us;         /* without another confirmation, messages may be missing by then; or CLOCK_NEVER */
+    struct forest forest;       /* the memory of `changes` */
+
+    /* Only census.c uses the rest. */
+    struct tree changes; /* that the store may lack, the oldest first; the last one has the ticket `issued` */
+    size_t sent;         /* this many of them are in the newest errand */
+    uint64_t serial;     /* of that errand */
+    uint64_t whole_at;   /* after a recount, the store has all counts from this ticket on */
+    bool has_base;       /* the changes build on counts that the store has */
+    size_t names;        /* how many have subscribers */
+    void (*recount)(struct sessions *sessions);
+    TAILQ_HEAD(, confirmation) awaited; /* by ticket */
+};
+
+/* Sets sessions->census. `recount` is called if the store has forgotten this node. It must call census_change() for
+ * each name, as if that had had no subscribers. */
+void census_init(struct sessions *sessions, void (*recount)(struct sessions *sessions));
+void census_fini(struct sessions *sessions);
+
+size_t census_name_bytes_max(const struct sessions *sessions);
+
+/* Notes that the number of a name's subscribers has changed, and returns the ticket. */
+uint64_t census_change(struct sessions *sessions, enum subscription_kind kind, struct text name, size_t from,
+                       size_t to);
+
+/* Holds back the answer in session_reply() until all tickets so far are confirmed. If the command times out, the client
+ * is disconnected, because its subscriptions have changed all the same. */
+void census_await(struct session *session);
+
+void census_take_report(struct sessions *sessions, struct text subject); /* of a REPORT_SUBSCRIBED */
+
+#endif

@@ -1,0 +1,36 @@
+/* channels.h - messages, the number of subscribers in the whole cluster, and the setting notify-keyspace-events.
+ *
+ * A message changes no data. It is logged, so that every node puts it into its news (news.h) in the same order.
+ *
+ * Counts:    each process with subscribers has a key in KEYSPACE_SUBSCRIPTIONS, which expires after STORE_LEASE_MS. Its
+ *            items are sorted. Their order is a kind, their name a channel or a pattern, and their value the number of
+ *            subscribers (u64). A last item of the order SUBSCRIPTION_KIND_COUNT holds the newest serial number.
+ * Format:    STORE_REGISTER changes and renews that key. Its first argument is a row of u64, with the fields below.
+ *            Pairs of arguments follow: a name, and a row of its kind and its new count. The answer is 1, and the first
+ *            argument becomes the subject of a REPORT_SUBSCRIBED. Or the answer is 0 and nothing happens, because the
+ *            key has expired, or a later registration has overtaken this one. */
+#ifndef STORE_CHANNELS_H
+#define STORE_CHANNELS_H
+
+#include "store/keyspace.h"
+#include "store/news.h"
+
+/* The numbers of both enums are written to logs. */
+enum subscription_kind { SUBSCRIPTION_CHANNEL, SUBSCRIPTION_PATTERN, SUBSCRIPTION_SHARD, SUBSCRIPTION_KIND_COUNT };
+
+enum {
+    REGISTER_PROCESS,
+    REGISTER_SERIAL, /* grows with each request of the process */
+    REGISTER_ANEW,   /* 1: earlier counts are void, so the key need not exist */
+    REGISTER_TICKET, /* only the process itself reads this */
+    REGISTER_FIELD_COUNT
+};
+
+#define CHANNEL_STEPS_MAX 20000000 /* for matching one channel against all patterns (glob.h) */
+
+bool channels_are_events(struct text letters); /* returns whether notify-keyspace-events may have this value */
+
+/* Copies the setting from the data to news->events. */
+void channels_load_events(const struct databases *databases, struct news *news);
+
+#endif

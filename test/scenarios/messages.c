@@ -1,0 +1,205 @@
+/* Scenarios about published messages, and about what their subscribers hear. */
+#include <stdio.h>
+#include <string.h>
+
+#include "check.h"
+#include "scenarios/caller.h"
+#include "scenarios/served.h"
+
+#define CONFIRMED "[\"subscribe\", \"c\", 1]"
+
+static struct caller *subscriber_at(struct sim *sim, raft_id node)
+{
+    struct caller *caller = caller_open(sim, node);
+    cr_assert_str_eq(caller_ask(caller, "SUBSCRIBE c"), CONFIRMED);
+    return caller;
+}
+
+/* Returns the next message, which is a number. */
+static int hear(struct caller *subscriber)
+{
+    const char *message = caller_listen(subscriber);
+    int number;
+    cr_assert_eq(sscanf(message, "[\"message\", \"c\", \"%d\"]", &number), 1, "%s", message);
+    return number;
+}
+
+static raft_id a_follower(struct sim *sim)
+{
+    return sim_leader(sim) % 3 + 1;
+}
+
+static void finish(struct sim *sim, struct caller *publisher, struct caller *subscriber)
+{
+    caller_close(publisher);
+    caller_close(subscriber);
+    sim_free(sim);
+}
+
+/* ---- Order ---- */
+
+#define MESSAGES 90
+
+static void publish_through_a_failover(uint64_t seed)
+{
+    struct sim *sim = served_cluster_patient(seed, 3, 5 * SECOND);
+    struct caller *subscribers[3], *publishers[3];
+    int heard[MESSAGES] = {0};
+    bool is_answered[MESSAGES];
+    for (int i = 0; i < 3; i++) {
+        subscribers[i] = subscriber_at(sim, i + 1);
+        publishers[i] = caller_open(sim, i + 1);
+    }
+    for (int i = 0; i < MESSAGES; i++) {
+        caller_say(publishers[i % 3], "PUBLISH c %d", i);
+        sim_run_us(sim, sim_draw_us(sim, i < MESSAGES / 2 ? MS : 30 * MS));
+        if (i == MESSAGES / 3)
+            sim_isolate(sim, sim_leader(sim));
+    }
+    sim_heal(sim);
+    for (int i = 0; i < MESSAGES; i++)
+        is_answered[i] = caller_wait(publishers[i % 3])[0] != '-';
+    sim_run_us(sim, 20 * SECOND);
+    cr_assert_str_eq(caller_ask(publishers[0], "PUBLISH c -1"), "3");
+    for (int number; (number = hear(subscribers[0])) >= 0; heard[number]++)
+        cr_assert(hear(subscribers[1]) == number && hear(subscribers[2]) == number);
+    for (int i = 0; i < MESSAGES; i++)
+        cr_assert(heard[i] == 1 || (heard[i] == 0 && !is_answered[i]), "message %d", i);
+    for (int i = 0; i < 3; i++) {
+        caller_close(subscribers[i]);
+        caller_close(publishers[i]);
+    }
+    sim_free(sim);
+}
+
+Test(messages, all_subscribers_hear_one_order_through_failovers)
+{
+    for (uint64_t seed = 1; seed <= 5; seed++)
+        publish_through_a_failover(seed);
+}
+
+Test(messages, scripts_publish_once_and_count_all_subscribers)
+{
+    static const char SCRIPT[] = "if redis.call('publish', 'c', 1) == 0 then redis.call('incr', 'unheard') end";
+    struct sim *sim = served_cluster(1, 3);
+    struct caller *publisher = caller_open(sim, sim_leader(sim)), *subscriber = subscriber_at(sim, a_follower(sim));
+    caller_ask(publisher, "EVAL \"%s\" 0", SCRIPT);
+    caller_ask(publisher, "EVAL \"redis.call('publish', 'c', 2) redis.call('incr', 'n')\" 0");
+    caller_ask(publisher, "EVAL \"redis.call('publish', 'c', 0) error('undone')\" 0");
+    caller_ask(publisher, "PUBLISH c 3");
+    for (int i = 1; i <= 3; i++)
+        cr_assert_eq(hear(subscriber), i);
+    caller_ask(subscriber, "UNSUBSCRIBE");
+    caller_ask(publisher, "EVAL \"%s\" 0", SCRIPT);
+    cr_assert_eq(served_count(sim, "unheard"), 1);
+    finish(sim, publisher, subscriber);
+}
+
+Test(messages, a_message_does_not_wait_for_a_heartbeat)
+{
+    struct sim *sim = served_cluster(1, 3);
+    struct caller *publisher = caller_open(sim, sim_leader(sim)), *subscriber = subscriber_at(sim, a_follower(sim));
+    int64_t began_us = sim_now_us(sim);
+    for (int i = 0; i < 20; i++) {
+        caller_ask(publisher, "PUBLISH c %d", i);
+        cr_assert_eq(hear(subscriber), i);
+    }
+    cr_assert_lt(sim_now_us(sim) - began_us, 20 * 5 * MS);
+    finish(sim, publisher, subscriber);
+}
+
+/* ---- The beginning of a subscription ---- */
+
+Test(messages, a_subscriber_hears_exactly_the_messages_that_count_it)
+{
+    struct sim *sim = served_cluster(1, 3);
+    struct caller *publisher = caller_open(sim, sim_leader(sim)), *subscriber = caller_open(sim, a_follower(sim));
+    for (int i = 0; i < 200; i++) {
+        caller_say(publisher, "PUBLISH c %d", i);
+        sim_run_us(sim, 100);
+        if (i == 50)
+            caller_say(subscriber, "SUBSCRIBE c");
+    }
+    cr_assert_str_eq(caller_wait(subscriber), CONFIRMED);
+    int first = hear(subscriber);
+    for (int i = 0; i < 200; i++) {
+        cr_assert_str_eq(caller_wait(publisher), i < first ? "0" : "1");
+        cr_assert(i <= first || hear(subscriber) == i);
+    }
+    finish(sim, publisher, subscriber);
+}
+
+Test(messages, a_restarted_node_sends_no_old_messages)
+{
+    struct sim *sim = served_cluster_patient(1, 3, 5 * SECOND);
+    raft_id node = a_follower(sim);
+    struct caller *publisher = caller_open(sim, sim_leader(sim)), *subscriber = subscriber_at(sim, node);
+    for (int i = 0; i < 300; i++)
+        caller_ask(publisher, "PUBLISH c 0");
+    sim_kill(sim, node);
+    caller_close(subscriber);
+    sim_run_us(sim, 3 * SECOND);
+    sim_isolate(sim, node);
+    sim_restart(sim, node);
+    sim_run_us(sim, 200 * MS);
+    subscriber = caller_open(sim, node);
+    caller_say(subscriber, "SUBSCRIBE c");
+    sim_run_us(sim, 10 * MS);
+    sim_heal(sim);
+    cr_assert_str_eq(caller_wait(subscriber), CONFIRMED);
+    cr_assert_str_eq(caller_ask(publisher, "PUBLISH c 1"), "1");
+    cr_assert_eq(hear(subscriber), 1);
+    finish(sim, publisher, subscriber);
+}
+
+/* ---- Gaps ---- */
+
+Test(messages, no_subscriber_is_left_in_silence)
+{
+    for (int is_cut_off = 0; is_cut_off <= 1; is_cut_off++) {
+        struct sim *sim = served_cluster(1, 3);
+        raft_id node = a_follower(sim);
+        struct caller *publisher = caller_open(sim, sim_leader(sim)), *subscriber = subscriber_at(sim, node);
+        if (is_cut_off)
+            sim_isolate(sim, node);
+        else
+            sim_disk_hang(sim, node, true);
+        for (int i = 0; i < 1000; i++)
+            caller_ask(publisher, "SET a %03000d", i);
+        cr_assert_str_eq(caller_listen(subscriber), "lost");
+        sim_run_us(sim, 3 * SECOND);
+        cr_assert_str_eq(caller_ask(publisher, "PUBLISH c 1"), "0");
+        finish(sim, publisher, subscriber);
+    }
+}
+
+Test(messages, a_snapshot_disconnects_subscribers_and_brings_the_setting)
+{
+    struct sim *sim = sim_new(1);
+    sim_serve(sim, 600 * SECOND);
+    for (raft_id id = 1; id <= 3; id++) {
+        struct node_settings settings;
+        sim_configure(&settings, id, 3);
+        settings.snapshot_log_bytes = 20000;
+        settings.log_keep_bytes = 0;
+        sim_add_node(sim, &settings);
+    }
+    served_settle(sim);
+    raft_id leader = sim_leader(sim), node = a_follower(sim);
+    struct caller *publisher = caller_open(sim, leader), *subscriber = subscriber_at(sim, node);
+    sim_isolate(sim, node);
+    sim_run_us(sim, 30 * SECOND);
+    cr_assert_str_eq(caller_ask(publisher, "CONFIG SET notify-keyspace-events KA"), "OK");
+    raft_index skipped = sim_server(sim, leader)->commit_index;
+    while (raft_log_base_index(&sim_server(sim, leader)->raft_log) <= skipped)
+        cr_assert_str_eq(caller_ask(publisher, "PUBLISH c %0500d", 0), "0");
+    cr_assert_not(caller_is_lost(subscriber));
+    sim_heal(sim);
+    cr_assert_str_eq(caller_listen(subscriber), "lost");
+    caller_close(subscriber);
+    subscriber = caller_open(sim, node);
+    caller_ask(subscriber, "SUBSCRIBE __keyspace@0__:a");
+    caller_ask(publisher, "SET a 1");
+    cr_assert_str_eq(caller_listen(subscriber), "[\"message\", \"__keyspace@0__:a\", \"set\"]");
+    finish(sim, publisher, subscriber);
+}
