@@ -243,7 +243,7 @@ void store_get_events(struct store_call *call)
     channels_load_events(call->databases, &saved);
     char *letters = saved.events;
     if (strncmp(letters, USUAL_EVENTS, strlen(USUAL_EVENTS)) == 0) {
-        letters += strlen(USUAL_EVENTS) - 1;
+        letters += strspn(letters, USUAL_EVENTS "n") - 1; /* Redis 7.0 does not show n beside A */
         *letters = 'A';
     }
     reply_put_text(call->out, letters);
