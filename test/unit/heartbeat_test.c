@@ -37,6 +37,25 @@ Test(heartbeat, names_the_last_entry_that_its_receiver_has_acknowledged)
     stage_close(sim);
 }
 
+Test(heartbeat, announces_a_commit_once_unless_entries_carry_it)
+{
+    struct sim *sim = stage_open(2);
+    stage_leader(sim);
+    for (uint64_t number = 1; number <= 5; number++) {
+        stage_propose_line(sim, number, "add 1");
+        sim_run_us(sim, 3 * US);
+        cr_assert_eq(stage_expect(sim, 2, REQUEST_APPEND_ENTRIES).entry_count, 1);
+        stage_acknowledge(sim, 2, 1, number + 1);
+        sim_run_us(sim, US / 2);
+        stage_expect_silence(sim);
+    }
+    sim_run_us(sim, US);
+    cr_assert_eq(stage_expect(sim, 2, REQUEST_APPEND_ENTRIES).commit_index, 6);
+    sim_run_us(sim, 40 * US);
+    stage_expect_silence(sim);
+    stage_close(sim);
+}
+
 Test(heartbeat, carries_the_slowest_round_trip)
 {
     struct sim *sim = stage_open(3);

@@ -191,6 +191,8 @@ void stage_leader(struct sim *sim)
     stage_unborn_leader(sim);
     for (raft_id peer = 2; peer <= stage_server(sim)->settings.members.count; peer++)
         stage_acknowledge(sim, peer, 1, 1);
+    for (int i = 0; i < stage_server(sim)->peer_count; i++) /* as if the commit was announced, so no round is early */
+        progress_tell(&stage_server(sim)->peers[i].progress, 1, 1);
     sim_forget_sent(sim, 1);
     cr_assert_eq(stage_server(sim)->commit_index, 1);
 }
