@@ -296,7 +296,7 @@ bool subscriptions_delay(struct session *session, struct text command)
 bool subscriptions_allow(struct session *session, const struct command *command)
 {
     if (session->subscriptions == NULL || session_is_resp3(session) || command->run == run_subscription ||
-        command->run == run_ping || command->run == run_quit || command->run == run_reset)
+        strcmp(command->name, "ping") == 0 || strcmp(command->name, "quit") == 0 || strcmp(command->name, "reset") == 0)
         return true;
     reply_put_error(session_reply(session),
                     "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
@@ -328,9 +328,9 @@ static void disconnect_all(struct sessions *sessions, const char *reason)
         for (size_t i = 0; i < subscriptions_topic_count(sessions, kind); i++) {
             const struct topic *topic = pointer_of(tree_at(&sessions->audience->topics[kind], i));
             const struct subscription *each;
-            LIST_FOREACH(each, &topic->subscriptions, in_topic)
-            if (hears_log(each) && !each->session->closing)
-                disconnect(each->session, reason);
+            LIST_FOREACH (each, &topic->subscriptions, in_topic)
+                if (hears_log(each) && !each->session->closing)
+                    disconnect(each->session, reason);
         }
 }
 
