@@ -5,6 +5,9 @@
 #include "check.h"
 #include "cluster/serving.h"
 
+/* No client is sent away, even if votes are split or a disk is slow. */
+#define PATIENT STEADY ",\"client_timeout_ms\":60000"
+
 /* Waits until a node has this many blocked clients, and until their commands are in the log. */
 static void await_blocked(redisContext *control, int count)
 {
@@ -46,7 +49,7 @@ Test(blocking, each_kind_of_command_is_woken_by_whatever_fills_or_ends_its_key)
         {"XGROUP CREATE q g $ MKSTREAM", "XREADGROUP GROUP g c BLOCK 0 STREAMS q >", "XADD q 1 f a",
          "[[\"q\", [[\"1-0\", [\"f\", \"a\"]]]]]"},
     };
-    struct cluster *cluster = serving_start(3, STEADY);
+    struct cluster *cluster = serving_start(3, PATIENT);
     int follower = cluster_settle(cluster) % 3 + 1;
     redisContext *control = serving_connect(cluster, follower);
     for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
@@ -74,7 +77,7 @@ Test(blocking, each_kind_of_command_is_woken_by_whatever_fills_or_ends_its_key)
 /* The first client in line hangs up behind a request that its node has not read, and the second one's node dies. */
 Test(blocking, an_element_passes_clients_that_are_gone_and_reaches_one_that_has_waited_through_a_failover)
 {
-    struct cluster *cluster = serving_start(3, STEADY);
+    struct cluster *cluster = serving_start(3, PATIENT);
     int leader = cluster_settle(cluster), follower = leader % 3 + 1;
     redisContext *control = serving_connect(cluster, follower), *at_leader = serving_connect(cluster, leader);
     redisContext *leaves = send_to(cluster, follower, "BZPOPMIN q 0");
