@@ -48,6 +48,13 @@ bool store_refuse(struct store_call *call, const char *error)
     return false;
 }
 
+bool store_refuse_subcommand(struct store_call *call, const char *container)
+{
+    reply_put_error(call->out, "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",
+                    QUOTED(call->arguments[0]), container);
+    return false;
+}
+
 bool store_read_between(struct store_call *call, struct text argument, int64_t least, int64_t most, const char *error,
                         int64_t *number)
 {
@@ -59,6 +66,11 @@ bool store_read_between(struct store_call *call, struct text argument, int64_t l
         reply_put_error(call->out, "ERR value is out of range, value must between %" PRId64 " and %" PRId64, least,
                         most);
     return false;
+}
+
+bool store_read_count(struct store_call *call, struct text argument, int64_t *count)
+{
+    return store_read_between(call, argument, 0, INT64_MAX, "value is out of range, must be positive", count);
 }
 
 bool store_is_option(struct text argument, const char *option)
@@ -131,6 +143,13 @@ struct collection *store_open(struct store_call *call, struct text name, enum va
     return NULL;
 }
 
+struct collection *store_open_by_letter(struct store_call *call)
+{
+    static const enum value_type TYPES[] = {
+        ['l'] = TYPE_LIST, ['s'] = TYPE_SET, ['h'] = TYPE_HASH, ['z'] = TYPE_ZSET, ['x'] = TYPE_STREAM};
+    return store_open(call, call->arguments[0], TYPES[(uint8_t)call->name[0]]);
+}
+
 struct collection *store_open_new(struct store_call *call, enum value_type type)
 {
     return add_opened(call, databases_collection(call->databases, type, NULL));
@@ -157,9 +176,8 @@ int64_t store_growth(const struct store_call *call, struct text name, const stru
     return (collection_is_empty(collection) ? 0 : (int64_t)wanted) - (int64_t)key_memory_bytes(key);
 }
 
-static bool may_save(struct store_call *call, struct text name, const struct collection *collection)
+bool store_may_change(struct store_call *call, int64_t growth)
 {
-    int64_t growth = store_growth(call, name, collection);
     return growth <= 0 || store_may_grow(call, (size_t)growth);
 }
 
@@ -173,7 +191,7 @@ void store_keep(struct store_call *call, struct text name, const struct collecti
 
 bool store_save(struct store_call *call, struct text name, const struct collection *collection, const char *event)
 {
-    if (!may_save(call, name, collection))
+    if (!store_may_change(call, store_growth(call, name, collection)))
         return false;
     store_keep(call, name, collection, event);
     return true;
@@ -181,7 +199,7 @@ bool store_save(struct store_call *call, struct text name, const struct collecti
 
 void store_put_stored(struct store_call *call, struct text name, const struct collection *collection, const char *event)
 {
-    if (!may_save(call, name, collection))
+    if (!store_may_change(call, store_growth(call, name, collection)))
         return;
     if (!collection_is_empty(collection)) {
         keyspace_put_collection(call->keyspace, name, collection, false, call->index);
@@ -315,12 +333,26 @@ bool store_put_bulk(struct store_call *call, struct text text)
     return true;
 }
 
+void store_put_names(struct store_call *call, const struct collection *collection)
+{
+    struct tree_reader reader = {.tree = &collection->items};
+    for (size_t i = 0; i < collection_count(collection); i++)
+        if (!store_put_bulk(call, tree_read(&reader, i).name))
+            return;
+}
+
+struct text store_write_score(char text[STORE_SCORE_MAX], double score)
+{
+    snprintf(text, STORE_SCORE_MAX, "%.17g", score);
+    return text_from(text);
+}
+
 void store_put_double(struct store_call *call, double number)
 {
-    char text[32];
+    char text[STORE_SCORE_MAX];
     if (!is_wanted(call, 0))
         return;
-    snprintf(text, sizeof text, "%.17g", number);
+    store_write_score(text, number);
     if (call->resp3)
         buffer_print(call->out, ",%s\r\n", text);
     else

@@ -13,6 +13,8 @@
 #include "store/reply.h"
 #include "store/store.h"
 
+#define QUOTED(text) (int)(text).size, (text).size > 0 ? (const char *)(text).bytes : "" /* for "%.*s" */
+
 /* The part of a call that lets a command wait (waiters.h). */
 struct blocking {
     const struct text *ready;    /* the command has waited, and must look at this key alone; NULL: it looks at all */
@@ -70,9 +72,11 @@ bool store_read_integer(struct store_call *call, struct text argument, int64_t *
 /* Reads an integer from least to most. error: the text behind "ERR " for every failure; NULL: Redis's usual ones. */
 bool store_read_between(struct store_call *call, struct text argument, int64_t least, int64_t most, const char *error,
                         int64_t *number);
+bool store_read_count(struct store_call *call, struct text argument, int64_t *count); /* of elements to pop */
 
 /* Puts "ERR " and a text, and returns false. */
 bool store_refuse(struct store_call *call, const char *error);
+bool store_refuse_subcommand(struct store_call *call, const char *container); /* the text points to its HELP */
 
 /* Compares an argument with the name of an option, without regard to case. Like Redis, it ignores what follows a zero
  * byte in the argument. */
@@ -103,8 +107,12 @@ struct collection *store_open_new(struct store_call *call, enum value_type type)
 struct collection *store_open_copy(struct store_call *call, const struct collection *collection);
 void store_close(struct store_call *call); /* closes the newest copy early */
 
+/* Opens the first argument as the type that the command's first letter stands for: L, S, H, Z or X. */
+struct collection *store_open_by_letter(struct store_call *call);
+
 /* Returns by how much the data would grow if a collection were saved. It is negative if they would shrink. */
 int64_t store_growth(const struct store_call *call, struct text name, const struct collection *collection);
+bool store_may_change(struct store_call *call, int64_t growth); /* checks the room for such a growth */
 
 /* Makes a collection the value of a key, whose expiry stays. An empty collection removes the key. Notifies of the
  * event, and then of the removal. event: NULL: none. The caller has checked the room, or the collection has shrunk. */
@@ -162,6 +170,10 @@ void store_wake(struct collection *ready, size_t database, struct text name, enu
 
 /* Puts a bulk string. Saves the work if the reply will be thrown away or replaced, and then returns false. */
 bool store_put_bulk(struct store_call *call, struct text text);
+void store_put_names(struct store_call *call, const struct collection *collection); /* without an array's head */
+
+#define STORE_SCORE_MAX 32 /* characters, the final zero included */
+struct text store_write_score(char text[STORE_SCORE_MAX], double score);
 void store_put_double(struct store_call *call, double number); /* as Redis writes a score */
 
 void store_put_value(struct store_call *call, const struct key *key); /* NULL: the key is absent, which is a null */

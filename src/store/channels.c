@@ -180,18 +180,15 @@ void store_pubsub_numpat(struct store_call *call)
 void store_pubsub_channels(struct store_call *call)
 {
     if (call->count > 2) {
-        reply_put_error(call->out, "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try PUBSUB HELP.",
-                        (int)call->arguments[0].size, (const char *)call->arguments[0].bytes);
+        store_refuse_subcommand(call, "PUBSUB");
         return;
     }
     const struct collection *names =
         open_names(call, call->op == STORE_PUBSUB_CHANNELS ? SUBSCRIPTION_CHANNEL : SUBSCRIPTION_SHARD);
     if (names == NULL)
         return;
-    struct tree_reader reader = {.tree = &names->items};
     reply_put_array(call->out, collection_count(names));
-    for (size_t i = 0; i < collection_count(names); i++)
-        store_put_bulk(call, tree_read(&reader, i).name);
+    store_put_names(call, names);
 }
 
 /* ---- notify-keyspace-events ---- */

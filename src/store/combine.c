@@ -224,10 +224,8 @@ static void put_result(struct store_call *call, const struct combining *job)
     } else if (job->is_sorted) {
         zset_put_all(call, job->result, job->with_scores);
     } else {
-        struct tree_reader reader = {.tree = &job->result->items};
         reply_put_set(call->out, collection_count(job->result), call->resp3);
-        for (size_t i = 0; i < collection_count(job->result); i++)
-            store_put_bulk(call, tree_read(&reader, i).name);
+        store_put_names(call, job->result);
     }
 }
 

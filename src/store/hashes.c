@@ -1,4 +1,4 @@
-/* hashes.c - operations on hashes: HSET, HGETALL, HINCRBY and their like. HSCAN and HRANDFIELD are in scan.c. */
+/* hashes.c - operations on hashes: HSET, HGETALL, HINCRBY and their like. More are in keys.c and scan.c. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -21,13 +21,6 @@ static bool find_value(const struct collection *hash, struct text field, struct 
 }
 
 /* ---- Reading ---- */
-
-void store_hlen(struct store_call *call)
-{
-    const struct collection *hash = open_hash(call);
-    if (hash != NULL)
-        reply_put_integer(call->out, (int64_t)collection_count(hash));
-}
 
 /* HGET, HMGET, HEXISTS and HSTRLEN. */
 void store_hget(struct store_call *call)
@@ -71,7 +64,7 @@ void store_hgetall(struct store_call *call)
     }
 }
 
-/* ---- Setting and removing ---- */
+/* ---- Setting ---- */
 
 /* HSET, HMSET and HSETNX. */
 void store_hset(struct store_call *call)
@@ -93,20 +86,6 @@ void store_hset(struct store_call *call)
         reply_put_simple(call->out, "OK");
     else
         reply_put_integer(call->out, added);
-}
-
-/* HDEL and SREM. */
-void store_hdel(struct store_call *call)
-{
-    struct collection *members = store_open(call, call->arguments[0], call->op == STORE_HDEL ? TYPE_HASH : TYPE_SET);
-    if (members == NULL)
-        return;
-    int64_t removed = 0;
-    for (size_t i = 1; i < call->count; i++)
-        removed += collection_remove(members, call->arguments[i]);
-    if (removed > 0)
-        store_keep(call, call->arguments[0], members, call->name);
-    reply_put_integer(call->out, removed);
 }
 
 /* ---- Counting ---- */

@@ -44,6 +44,30 @@ void store_type(struct store_call *call)
     reply_put_simple(call->out, key != NULL ? TYPE_NAMES[key_type(key)] : "none");
 }
 
+/* ---- Collections of any type ---- */
+
+/* LLEN, HLEN, SCARD, ZCARD and XLEN. */
+void store_length(struct store_call *call)
+{
+    const struct collection *collection = store_open_by_letter(call);
+    if (collection != NULL)
+        reply_put_integer(call->out, (int64_t)collection_count(collection));
+}
+
+/* HDEL, SREM and ZREM. */
+void store_remove_members(struct store_call *call)
+{
+    struct collection *members = store_open_by_letter(call);
+    if (members == NULL)
+        return;
+    int64_t removed = 0;
+    for (size_t i = 1; i < call->count; i++)
+        removed += collection_remove(members, call->arguments[i]);
+    if (removed > 0)
+        store_keep(call, call->arguments[0], members, call->name);
+    reply_put_integer(call->out, removed);
+}
+
 /* ---- From one key to another ---- */
 
 /* Checks that there is room for a key under another name, which may be longer. moves: the old key goes. */

@@ -75,9 +75,7 @@ void store_pop(struct store_call *call)
     int64_t count = 1;
     struct collection *list;
     if (!store_check_count(call, call->name, 1, 2) ||
-        (call->count == 2 && !store_read_between(call, call->arguments[1], 0, INT64_MAX,
-                                                 "value is out of range, must be positive", &count)) ||
-        (list = open_list(call)) == NULL)
+        (call->count == 2 && !store_read_count(call, call->arguments[1], &count)) || (list = open_list(call)) == NULL)
         return;
     if (!collection_is_empty(list))
         pop(call, call->arguments[0], list, call->op == STORE_LPOP ? LEFT : RIGHT, (size_t)count, call->count == 2);
@@ -119,8 +117,7 @@ static void move(struct store_call *call, struct collection *source, enum end fr
     struct text element = tree_at(&store_open_copy(call, source)->items, rank_from(source, from, 0)).name;
     collection_splice(source, rank_from(source, from, 0), 1, NULL);
     push_one(target, to, element);
-    int64_t growth = store_growth(call, names[0], source) + store_growth(call, names[1], target);
-    if (growth > 0 && !store_may_grow(call, (size_t)growth))
+    if (!store_may_change(call, store_growth(call, names[0], source) + store_growth(call, names[1], target)))
         return;
     store_keep(call, names[1], target, PUSH_EVENTS[to]);
     store_keep(call, names[0], source, POP_EVENTS[from]);
@@ -148,13 +145,6 @@ void store_lmove(struct store_call *call)
 }
 
 /* ---- By index ---- */
-
-void store_llen(struct store_call *call)
-{
-    const struct collection *list = open_list(call);
-    if (list != NULL)
-        reply_put_integer(call->out, (int64_t)collection_count(list));
-}
 
 void store_lindex(struct store_call *call)
 {

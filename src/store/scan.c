@@ -152,13 +152,6 @@ void store_scan(struct store_call *call)
 
 /* ---- HSCAN, SSCAN and ZSCAN ---- */
 
-/* Opens the key as the type that the first letter of the command stands for. */
-static struct collection *open_members(struct store_call *call)
-{
-    char letter = call->name[0];
-    return store_open(call, call->arguments[0], letter == 'h' ? TYPE_HASH : letter == 's' ? TYPE_SET : TYPE_ZSET);
-}
-
 static void visit_member(struct search *search, enum value_type type, struct item member)
 {
     if (!visit(search, member.name))
@@ -167,9 +160,8 @@ static void visit_member(struct search *search, enum value_type type, struct ite
     if (type == TYPE_HASH)
         collect(search, member.value);
     if (type == TYPE_ZSET) {
-        char score[32];
-        snprintf(score, sizeof score, "%.17g", score_of_order(member.order));
-        collect(search, text_from(score));
+        char score[STORE_SCORE_MAX];
+        collect(search, store_write_score(score, score_of_order(member.order)));
     }
 }
 
@@ -207,7 +199,7 @@ void store_scan_members(struct store_call *call)
     uint64_t cursor;
     struct search search;
     const struct collection *members;
-    if (!read_cursor(call, call->arguments[1], &cursor) || (members = open_members(call)) == NULL ||
+    if (!read_cursor(call, call->arguments[1], &cursor) || (members = store_open_by_letter(call)) == NULL ||
         !begin_scan(call, collection_is_empty(members) ? call->count : 2, &search))
         return;
     cursor = walk_members(&search, members, cursor);
@@ -301,7 +293,7 @@ void store_draw_members(struct store_call *call)
 {
     int64_t count = 0;
     struct collection *members;
-    if ((call->count > 1 && !read_draw_count(call, &count)) || (members = open_members(call)) == NULL)
+    if ((call->count > 1 && !read_draw_count(call, &count)) || (members = store_open_by_letter(call)) == NULL)
         return;
     if (call->count > 1)
         draw_many(call, members, (size_t)imaxabs(count), count < 0);

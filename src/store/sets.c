@@ -1,5 +1,5 @@
 /* sets.c - operations on sets: SADD, SPOP, SMOVE and their like. Those that sets share with other types are in
- * hashes.c, scan.c and combine.c. */
+ * keys.c, scan.c and combine.c. */
 #include "store/call.h"
 
 static struct collection *open_set(struct store_call *call)
@@ -8,13 +8,6 @@ static struct collection *open_set(struct store_call *call)
 }
 
 /* ---- Reading ---- */
-
-void store_scard(struct store_call *call)
-{
-    const struct collection *set = open_set(call);
-    if (set != NULL)
-        reply_put_integer(call->out, (int64_t)collection_count(set));
-}
 
 /* SISMEMBER and SMISMEMBER. */
 void store_sismember(struct store_call *call)
@@ -28,21 +21,13 @@ void store_sismember(struct store_call *call)
         reply_put_integer(call->out, collection_find(set, call->arguments[i], NULL));
 }
 
-static void put_members(struct store_call *call, const struct collection *set)
-{
-    struct tree_reader reader = {.tree = &set->items};
-    for (size_t i = 0; i < collection_count(set); i++)
-        if (!store_put_bulk(call, tree_read(&reader, i).name))
-            return;
-}
-
 void store_smembers(struct store_call *call)
 {
     const struct collection *set = open_set(call);
     if (set == NULL || !store_may_work(call, collection_count(set)))
         return;
     reply_put_set(call->out, collection_count(set), call->resp3);
-    put_members(call, set);
+    store_put_names(call, set);
 }
 
 /* ---- Adding and moving ---- */
@@ -73,8 +58,7 @@ void store_smove(struct store_call *call)
     bool found = target != NULL && collection_remove(source, member);
     if (found && !text_equals(from, to)) {
         bool is_new = add(target, member);
-        int64_t growth = store_growth(call, from, source) + store_growth(call, to, target);
-        if (is_new && growth > 0 && !store_may_grow(call, (size_t)growth))
+        if (is_new && !store_may_change(call, store_growth(call, from, source) + store_growth(call, to, target)))
             return;
         store_keep(call, from, source, "srem");
         if (is_new)
@@ -89,7 +73,7 @@ void store_smove(struct store_call *call)
 static void pop(struct store_call *call, struct collection *set, size_t count)
 {
     if (count == collection_count(set)) {
-        put_members(call, set);
+        store_put_names(call, set);
         collection_clear(set);
         return;
     }
@@ -104,7 +88,7 @@ static bool read_pop_count(struct store_call *call, int64_t *count)
 {
     if (call->count > 2)
         return store_refuse(call, "syntax error");
-    return store_read_between(call, call->arguments[1], 0, INT64_MAX, "value is out of range, must be positive", count);
+    return store_read_count(call, call->arguments[1], count);
 }
 
 void store_spop(struct store_call *call)

@@ -226,8 +226,7 @@ static bool emit(struct sort *sort, struct text pattern, struct text element)
     struct text value = {sort->values.bytes, sort->values.size};
     if (sort->target != NULL) {
         collection_splice(sort->stored, SIZE_MAX, 0, &(struct item){.name = value});
-        int64_t growth = store_growth(sort->call, *sort->target, sort->stored);
-        return growth <= 0 || store_may_grow(sort->call, (size_t)growth);
+        return store_may_change(sort->call, store_growth(sort->call, *sort->target, sort->stored));
     }
     if (found)
         store_put_bulk(sort->call, value);

@@ -24,7 +24,7 @@ static bool read_group_options(struct store_call *call, bool *makes_stream, int6
         if (call->op == STORE_XGROUP_CREATE && store_is_option(call->arguments[i], "MKSTREAM"))
             *makes_stream = true;
         else if (i + 1 == call->count || !store_is_option(call->arguments[i], "ENTRIESREAD"))
-            return xreply_refuse_subcommand(call, "XGROUP");
+            return store_refuse_subcommand(call, "XGROUP");
         else if (!store_read_integer(call, call->arguments[++i], read))
             return false;
         else if (*read < -1)
@@ -42,7 +42,7 @@ static bool place_group(struct store_call *call, struct xstream *stream, struct 
     if (!read_group_options(call, &makes_stream, &read) || !open_group(call, makes_stream, stream, group))
         return false;
     if (call->count > 7)
-        return xreply_refuse_subcommand(call, "XGROUP");
+        return store_refuse_subcommand(call, "XGROUP");
     group->read = read < 0 ? XSTREAM_UNKNOWN : (uint64_t)read;
     group->last_id = stream->last_id;
     if (call->op == STORE_XGROUP_SETID && (store_is_option(id, "-") || store_is_option(id, "+")))

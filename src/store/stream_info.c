@@ -276,7 +276,7 @@ void store_xinfo_stream(struct store_call *call)
         put_entry_at(call, "first-entry", &stream, 0);
         put_entry_at(call, "last-entry", &stream, collection_count(stream.data) - 1);
     } else if (!store_is_option(call->arguments[2], "FULL") || (call->count > 3 && !has_count)) {
-        xreply_refuse_subcommand(call, "XINFO");
+        store_refuse_subcommand(call, "XINFO");
     } else if (!has_count || store_read_integer(call, call->arguments[4], &most)) {
         put_full_stream(call, &stream, most < 0 ? FULL_COUNT : most);
     }

@@ -241,13 +241,6 @@ void store_xsetid(struct store_call *call)
 
 /* ---- Ranges ---- */
 
-void store_xlen(struct store_call *call)
-{
-    struct xstream stream;
-    if (xstream_open(&stream, call, call->arguments[0]))
-        reply_put_integer(call->out, (int64_t)collection_count(stream.data));
-}
-
 static void put_range(struct store_call *call, bool reversed)
 {
     struct xstream stream;
@@ -423,8 +416,7 @@ static struct ranks entries_after(const struct xreading *reading, const struct x
 
 static bool may_grow(const struct xreading *reading, size_t more)
 {
-    int64_t growth = reading->growth + (int64_t)more;
-    return growth <= 0 || store_may_grow(reading->call, (size_t)growth);
+    return store_may_change(reading->call, reading->growth + (int64_t)more);
 }
 
 static bool deliver_new(const struct xreading *reading, struct xsource *source, struct xgroup *group)
@@ -525,6 +517,7 @@ static void finish_reading(const struct xreading *reading)
             put_source(call, &reading->sources[i]);
 }
 
+/* XREAD and XREADGROUP. */
 void store_xread(struct store_call *call)
 {
     struct xreading reading = {call, .ready = call->blocking != NULL ? call->blocking->ready : NULL, .timeout_ms = -1};
@@ -542,9 +535,4 @@ void store_xread(struct store_call *call)
     for (size_t i = 0; i < reading.key_count; i++)
         buffer_fini(&reading.sources[i].ids);
     memory_free(reading.sources);
-}
-
-void store_xreadgroup(struct store_call *call)
-{
-    store_xread(call);
 }

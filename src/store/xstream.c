@@ -196,8 +196,7 @@ void xstream_keep(const struct xstream *stream, const char *event)
 
 bool xstream_save(const struct xstream *stream, const char *event)
 {
-    int64_t growth = store_growth(stream->call, stream->key, stream->data);
-    if (growth > 0 && !store_may_grow(stream->call, (size_t)growth))
+    if (!store_may_change(stream->call, store_growth(stream->call, stream->key, stream->data)))
         return false;
     xstream_keep(stream, event);
     return true;
@@ -544,11 +543,4 @@ void xreply_put_listed(const struct xstream *stream, const struct mailraft_buffe
         else
             xreply_put_entry(stream, id);
     }
-}
-
-bool xreply_refuse_subcommand(struct store_call *call, const char *container)
-{
-    reply_put_error(call->out, "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",
-                    QUOTED(call->arguments[0]), container);
-    return false;
 }

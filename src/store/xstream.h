@@ -28,8 +28,6 @@ __extension__ typedef unsigned __int128 xid; /* of an entry: its time in ms, and
 #define XPENDING_WORK   10         /* for store_may_work(): changing a pending entry counts as this many items */
 #define XSTREAM_UNKNOWN UINT64_MAX /* a number of entries that cannot be known, because of deletions */
 
-#define QUOTED(text) (int)(text).size, (text).size > 0 ? (const char *)(text).bytes : "" /* for "%.*s" */
-
 struct xstream {
     struct store_call *call;
     struct text key;
@@ -124,6 +122,5 @@ bool xreply_is_wanted(const struct store_call *call);
 void xreply_put_entry(const struct xstream *stream, xid id); /* a deleted entry has a null for its fields */
 void xreply_put_entries(const struct xstream *stream, struct ranks entries, bool reversed);
 void xreply_put_listed(const struct xstream *stream, const struct mailraft_buffer *ids, bool just_ids); /* of xid */
-bool xreply_refuse_subcommand(struct store_call *call, const char *container);
 
 #endif

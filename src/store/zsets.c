@@ -4,7 +4,6 @@
 #include <ctype.h>
 #include <errno.h>
 #include <math.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -136,19 +135,6 @@ void store_zadd(struct store_call *call)
 
 /* ---- By name ---- */
 
-void store_zrem(struct store_call *call)
-{
-    struct collection *zset = open_zset(call);
-    if (zset == NULL)
-        return;
-    int64_t removed = 0;
-    for (size_t i = 1; i < call->count; i++)
-        removed += collection_remove(zset, call->arguments[i]);
-    if (removed > 0)
-        store_keep(call, call->arguments[0], zset, "zrem");
-    reply_put_integer(call->out, removed);
-}
-
 /* ZSCORE and ZMSCORE. */
 void store_zscore(struct store_call *call)
 {
@@ -271,13 +257,6 @@ static struct collection *open_range(struct store_call *call, const struct text 
 }
 
 /* ---- Counting and removing ranges ---- */
-
-void store_zcard(struct store_call *call)
-{
-    const struct collection *zset = open_zset(call);
-    if (zset != NULL)
-        reply_put_integer(call->out, (int64_t)collection_count(zset));
-}
 
 /* ZCOUNT and ZLEXCOUNT. */
 void store_zcount(struct store_call *call)
@@ -409,10 +388,9 @@ static void prepare_undo(struct store_call *call, struct text name, const struct
 {
     for (size_t i = 0; i < range.count; i++) {
         struct item member = tree_at(&zset->items, range.rank + i);
-        char score[32];
-        snprintf(score, sizeof score, "%.17g", score_of_order(member.order));
+        char score[STORE_SCORE_MAX];
         store_undo_with(call, STORE_ZADD, member.name);
-        store_undo_with(call, STORE_ZADD, text_from(score));
+        store_undo_with(call, STORE_ZADD, store_write_score(score, score_of_order(member.order)));
     }
     store_undo_with(call, STORE_ZADD, text_from("NX"));
     store_undo_with(call, STORE_ZADD, name);
@@ -437,8 +415,7 @@ void store_zpop(struct store_call *call)
     struct collection *zset;
     if (call->count > 2)
         store_put_syntax_error(call);
-    else if ((call->count == 1 || store_read_between(call, call->arguments[1], 0, INT64_MAX,
-                                                     "value is out of range, must be positive", &popping.count)) &&
+    else if ((call->count == 1 || store_read_count(call, call->arguments[1], &popping.count)) &&
              (zset = open_zset(call)) != NULL && store_may_work(call, 0))
         pop(call, call->arguments[0], zset, popping, call->count == 1 ? FLAT : layout_of(call, true));
 }
