@@ -5,7 +5,7 @@
  *     set          order: a hash; name: the member              empty
  *     hash         order: a hash; name: the field; value        empty
  *     sorted set   order: the score; name: the member           order: a hash; name: the member; value: the score
- *     stream       the entries                                  all the rest (streams.c)
+ *     stream       the entries                                  all the rest (xstream.h)
  *
  * Members:   sets, hashes and sorted sets have *members*, which are found by their names. A small collection has no
  *            hashes, and is searched from end to end. So its members have the order that Redis users know: the order

@@ -1,5 +1,5 @@
 /* expiry.h - operations on when keys expire: EXPIRE, TTL, PERSIST and their like. SET and others that set a value with
- * an expiry (strings.c) share the first functions.
+ * an expiry (strings.c) share these functions.
  *
  * Clients give a relative time ("in 10 seconds") or a date. A relative time counts from the call's time. A date is
  * turned into the time that is left until then, by the wall clock of the leader that logs the command. From then on the

@@ -82,7 +82,7 @@ struct item tree_read(struct tree_reader *reader, size_t rank);
 
 /* ---- Changing ---- */
 
-/* Replaces `count` items from a rank on by one item, or by none if `item` is NULL. The time does not grow with count. */
+/* Replaces `count` items from a rank on by one item, or by none if `item` is NULL. A large count takes no longer. */
 void tree_splice(struct forest *forest, struct tree *tree, size_t rank, size_t count, const struct item *item);
 
 /* ---- Leaves as bytes ---- */

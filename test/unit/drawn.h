@@ -7,7 +7,7 @@
 
 /* grammar: rows such as "k=a|b|c", ended by NULL. The first row yields a command, as words with spaces between them.
  *
- *     @k     one of the choices of row k          ~   in front of a command: the lines of its answer may be in any order
+ *     @k     one of the choices of row k          ~   in front of a command: the lines of its answer come in any order
  *     #99    a number from 0 to 99                ?   in front: only the first line of its answer must be the same
  *     ^99    99 letters                           ;   separates commands
  *     ''     an empty word */
