@@ -301,6 +301,13 @@ static bool check_pairs(struct session *session, const struct text *pairs, size_
     return true;
 }
 
+/* Passes the store's answer on. In a transaction, EXEC goes on only through such a function. */
+static void put_answer(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context;
+    mailraft_buffer_put(session_reply(session), bytes, size);
+}
+
 void run_config_set(struct session *session, const struct text *arguments, size_t count)
 {
     if (count % 2 != 0) {
@@ -318,7 +325,7 @@ void run_config_set(struct session *session, const struct text *arguments, size_
             setting->set(session->sessions, arguments[i + 1]);
     }
     if (events != NULL && (events->size > 0 || may_have_events(session->sessions)))
-        session_ask_store(session, STORE_SET_EVENTS, events, 1, NULL, NULL, NULL);
+        session_ask_store(session, STORE_SET_EVENTS, events, 1, put_answer, NULL, NULL);
     else
         reply_put_simple(session_reply(session), "OK");
 }

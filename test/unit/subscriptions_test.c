@@ -179,6 +179,7 @@ Test(subscriptions, the_setting_for_notifications_is_spelled_as_in_redis)
         snprintf(lines, sizeof lines, "CONFIG SET notify-keyspace-events %s\r\nCONFIG GET notify*\r\n", VALUES[i]);
         assert_same_as_redis(&redis, lines);
     }
+    assert_same_as_redis(&redis, "MULTI\r\nCONFIG SET notify-keyspace-events Kx\r\nCONFIG GET notify*\r\nEXEC\r\n");
     real_redis_stop(&redis);
 }
 
