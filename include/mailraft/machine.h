@@ -116,7 +116,7 @@ struct mailraft_entry {
     struct mailraft_buffer *reply; /* empty; the answer goes here. NULL: nobody on this node waits for an answer */
 
     /* apply may append bytes for this node's own clients, such as published messages. The node hands them on in the
-     * order of the log, and says when a snapshot has made it skip entries. NULL: nobody listens. */
+     * order of the log, and reports if a snapshot has skipped entries. NULL: nobody listens. */
     struct mailraft_buffer *news;
 };
 

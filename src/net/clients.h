@@ -55,7 +55,7 @@ struct clients_calls {
     void (*due)(void *context, int64_t now_us);
     void (*stopping)(void *context);    /* clients_stop() was called: the last chance to send something */
     bool (*must_log_in)(void *session); /* NULL: no session must */
-    /* The client has closed its end while the connection is not read from. `ended` may follow. NULL: not wanted. */
+    /* Reports that the client has closed its end while reading is paused. `ended` may follow. May be NULL. */
     void (*hung_up)(void *session);
 };
 

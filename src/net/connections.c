@@ -631,7 +631,7 @@ static void read_in_turn(struct connection *connection)
         read_input(connection);
 }
 
-/* Stops the reports of input that may not be read now. The session still learns if the client hangs up. */
+/* Stops watching for input while reading is paused. The session still learns if the client hangs up. */
 static void put_off_input(struct connection *connection, uint32_t events)
 {
     watch(connection, connection->watched & ~(EPOLLIN | (events & EPOLLRDHUP)));

@@ -12,8 +12,9 @@
 /* Begins a new leader's term: no round has been answered yet, and the first heartbeats are due at once. */
 void heartbeat_begin(struct server *server);
 
-/* Returns when the next heartbeats are due. They leave early if a follower does not know of a commit, and no entries
- * follow that would carry it. Otherwise its subscribers and blocked clients would lag by a heartbeat interval. */
+/* Returns when the next heartbeats are due. They are due early if a follower has not learned of a commit, and no new
+ * entries carry the commit index. Otherwise the follower's subscribers and blocked clients would lag by a heartbeat
+ * interval. */
 int64_t heartbeat_next_us(const struct server *server);
 
 /* Sends a heartbeat to every other member. */

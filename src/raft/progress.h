@@ -16,7 +16,7 @@
 struct progress {
     raft_index match_index; /* highest entry known to be durable there and equal to ours; below next_index */
     raft_index next_index;  /* next entry to send; at most one beyond the log's end */
-    raft_index told_index;  /* highest commit index that it was sent, and could use */
+    raft_index told_index;  /* highest commit index sent to the follower and usable by it */
     bool probing;
     unsigned resent;  /* how often in a row messages were taken for lost; 0 after each acknowledgement */
     int64_t moved_us; /* when it last acknowledged something, or a message left while none was on its way */

@@ -27,7 +27,7 @@ struct blocked {
     struct exchange *exchange;
     size_t head_at; /* where enum await_field is in the request */
     int64_t began_us, until_us;
-    bool is_woken; /* since the request was sent last */
+    bool is_woken; /* a wake-up came after the request was last sent */
     bool is_delivered;
 };
 
@@ -73,7 +73,7 @@ void blocked_fini(struct sessions *sessions)
 
 /* ---- One command ---- */
 
-/* Writes the receipt, however the command has ended. If the answer was not delivered, the session takes a new number.
+/* Writes the receipt, no matter how the command ended. If the answer was not delivered, the session takes a new number.
  * Otherwise its next command could overtake the receipt, and make the store forget what it has to give back. */
 static void end(void *context)
 {
@@ -179,7 +179,7 @@ void blocked_begin(struct session *session, enum store_op op, const struct text 
 
 /* ---- Waking ---- */
 
-/* The report may come before the answer which says that the command waits. */
+/* Wakes a command, and remembers that, because a REPORT_WAKE may arrive before the store's answer "wait". */
 static void wake(struct blocked *blocked)
 {
     blocked->is_woken = true;

@@ -1,8 +1,8 @@
 /* blocked.h - the clients of this node that are in a blocking command, such as BLPOP. store/waiters.h is the other end.
  *
  * The session sends the command. If the store says that it waits, the session sleeps until the store wakes it or its
- * time is over, and then sends the command again. It also does so if an answer was lost, so the client notices no
- * change of leader. In the end a *receipt* tells the store whether the client got the answer.
+ * time is over, and then sends the command again. The session also repeats the command if an answer was lost, so the
+ * client notices no change of leader. In the end a *receipt* tells the store whether the client got the answer.
  *
  * Order:     the command begins when all earlier ones of its client are answered, so its answer never has to wait.
  * Threads:   the clients' thread. */

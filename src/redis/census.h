@@ -1,9 +1,9 @@
-/* census.h - tells the store how many subscribers this node has for each channel and pattern (store/channels.h).
+/* census.h - reports to the store how many subscribers this node has for each channel and pattern (store/channels.h).
  *
  * Tickets:   each change of a count gets the next *ticket*. Changes go to the store in this order, many in one errand
  *            (errand.h). A ticket is *confirmed* when this node has applied the entry with its change. All later
  *            messages in this node's news are newer than the change, and every node counts it.
- * Renewals:  are confirmed like changes. So they prove that messages still reach this node.
+ * Renewals:  a renewal is confirmed like a change. So it proves that messages still reach this node.
  * Levels:    below FEATURE_TYPES the leader refuses the errand. The refusal confirms all tickets, because nobody can
  *            publish yet.
  * Threads:   the clients' thread. */
@@ -19,7 +19,7 @@ struct census {
     struct forest forest;       /* the memory of `changes` */
 
     /* Only census.c uses the rest. */
-    struct tree changes; /* that the store may lack, the oldest first; the last one has the ticket `issued` */
+    struct tree changes; /* the store may lack these; oldest first, and the last has the ticket `issued` */
     size_t sent;         /* this many of them are in the newest errand */
     uint64_t serial;     /* of that errand */
     uint64_t whole_at;   /* after a recount, the store has all counts from this ticket on */
@@ -30,7 +30,7 @@ struct census {
 };
 
 /* Sets sessions->census. `recount` is called if the store has forgotten this node. It must call census_change() for
- * each name, as if that had had no subscribers. */
+ * each name, as if the name had no subscribers before. */
 void census_init(struct sessions *sessions, void (*recount)(struct sessions *sessions));
 void census_fini(struct sessions *sessions);
 

@@ -328,7 +328,8 @@ static size_t find_sort_destination(const struct text *words, size_t count)
     return found;
 }
 
-/* Finds the *size words from *first on that a specification means. Returns false if the request does not fit it. */
+/* Sets *first and *size to the range of words that a specification selects. Returns false if the request does not fit
+ * the specification. */
 static bool find_keys(const struct key_spec *spec, const struct text *words, size_t count, size_t *first, size_t *size)
 {
     *first = (size_t)spec->first;

@@ -246,7 +246,8 @@ static void put_settings(struct session *session, void *context, const uint8_t *
     buffer_fini(&found);
 }
 
-/* Waits for a leader only if EVENTS alone is wanted, so that operators can look at a node that has none. */
+/* Runs CONFIG GET. The command waits for a leader only if the client asks for EVENTS alone, because operators must be
+ * able to inspect a node without a leader. */
 void run_config_get(struct session *session, const struct text *arguments, size_t count)
 {
     bool *is_wanted = memory_new(SETTING_COUNT * sizeof *is_wanted), needs_store = false;

@@ -1,4 +1,4 @@
-/* errand.h - requests that the sessions send to the store for this node, and for no client.
+/* errand.h - requests that the sessions send to the store on behalf of the node, not of a client.
  *
  * The store knows the blocked clients and the subscriptions of each node. It forgets them if the node is silent for
  * STORE_LEASE_MS, so the node repeats an errand while it has any. One request of each kind is in flight at a time.
@@ -11,7 +11,8 @@
 
 #define ERRAND_RENEWAL_US (STORE_LEASE_MS * 1000 / 4)
 
-/* Wants an errand to be sent by due_us; 0: in this round. It waits for a route, and for the last one's outcome. */
+/* Schedules an errand for due_us; 0: for this round. The errand is not sent until there is a route to the leader, and
+ * its previous request has ended. */
 void errand_want(struct errand *errand, int64_t due_us);
 
 int64_t errands_due_us(const struct sessions *sessions);

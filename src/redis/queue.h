@@ -62,7 +62,7 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer);
 /* Answers a request that has no exchange. */
 void queue_answer_new(struct session *session, struct mailraft_buffer *answer);
 
-/* Sends a message to a subscriber, behind the answers that it waits for. A message passes a command that may block for
+/* Sends a message to a subscriber, after its pending answers. But a message overtakes a command that may block for
  * long. Returns false, and sends nothing, if too much waits already. */
 bool queue_push(struct session *session, struct mailraft_buffer *message);
 

@@ -30,7 +30,7 @@ struct topic {
 struct subscription {
     LIST_ENTRY(subscription) in_topic;
     struct session *session;
-    uint64_t ticket; /* it hears the log once this is confirmed (census.h); 0: never, because its name is Sentinel's */
+    uint64_t ticket; /* logged messages are delivered once this is confirmed (census.h); 0: never (Sentinel's names) */
 };
 
 /* The trees of the next two structs are sorted by names. Their values are pointers. */

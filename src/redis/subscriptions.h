@@ -34,7 +34,7 @@ bool subscriptions_delay(struct session *session, struct text command);
 
 void subscriptions_take_report(struct sessions *sessions, const struct report *report);
 
-/* Returns when to call subscriptions_time_out(), which disconnects subscribers because no news come any more. */
+/* Returns when to call subscriptions_time_out(), which disconnects the subscribers if news has stopped arriving. */
 int64_t subscriptions_due_us(const struct sessions *sessions);
 void subscriptions_time_out(struct sessions *sessions);
 

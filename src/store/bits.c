@@ -88,7 +88,7 @@ void store_setbit(struct store_call *call)
 
 /* ---- Ranges ---- */
 
-/* The bits of a value from `begin` on and before `end`. There are none unless begin is less than end. */
+/* The bits [begin, end) of a value. The range is empty unless begin is less than end. */
 struct range {
     size_t begin, end;
 };
@@ -276,7 +276,7 @@ struct step {
     int64_t operand;
 };
 
-/* Takes the first character from a text if it is this one. */
+/* Removes `prefix` from the start of a text. Returns whether it was there. */
 static bool take_prefix(struct text *text, char prefix)
 {
     if (text->size == 0 || text->bytes[0] != prefix)
@@ -336,7 +336,7 @@ static bool check_steps(struct store_call *call, size_t *answers, size_t *size)
     return *size == 0 || !call->is_read || store_refuse(call, "BITFIELD_RO only supports the GET subcommand");
 }
 
-/* Returns the number that the lowest bits mean in a field. */
+/* Cuts `bits` to the width of the step's field, and returns them as a number of the field's type. */
 static int64_t wrap(const struct step *step, uint64_t bits)
 {
     uint64_t highest = UINT64_C(1) << (step->width - 1), sign = step->is_signed ? highest : 0;

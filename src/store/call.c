@@ -305,7 +305,7 @@ void store_undo_with(struct store_call *call, enum store_op op, struct text argu
     collection_splice(&call->blocking->undo, 0, 0, &(struct item){.name = argument});
 }
 
-/* The side tree holds the same items, sorted, so that each key is noted once. */
+/* Appends a key to `ready` unless it is there already. The side tree holds the same items, sorted for this check. */
 void store_wake(struct collection *ready, size_t database, struct text name, enum value_type type)
 {
     struct item item = {.order = database * TYPE_COUNT + type, .name = name};

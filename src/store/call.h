@@ -125,13 +125,14 @@ bool store_save(struct store_call *call, struct text name, const struct collecti
 void store_put_stored(struct store_call *call, struct text name, const struct collection *collection,
                       const char *event);
 
-/* Turns a client's first and last index into ranks. Negative ones count from the end. Returns how many there are. */
+/* Turns a client's first and last index into ranks. Negative ones count from the end. Returns the length of the
+ * range. */
 size_t store_range(const struct collection *collection, int64_t first, int64_t last, size_t *rank);
 
 /* Counts items that the operation is about to go through. Fails if the request has gone through ten million already.
  * Otherwise one small request could keep all nodes busy for hours. */
 bool store_may_work(struct store_call *call, size_t items);
-void store_count_work(struct store_call *call, size_t items); /* for an operation that finds out on its way */
+void store_count_work(struct store_call *call, size_t items); /* for work that is not known in advance */
 
 /* ---- Blocking commands ----
  *
@@ -150,8 +151,8 @@ struct popping {
 bool store_read_popping(struct store_call *call, bool has_timeout, const char *begin, const char *end,
                         struct popping *popping);
 
-/* Opens the first one of some keys that exists, and sets *name. If none does, returns an empty collection. Returns NULL
- * after putting an error. first, count: among the arguments. */
+/* Opens the first existing key among the given ones, and sets *name. If all are absent, returns an empty collection.
+ * Returns NULL after putting an error. first, count: among the arguments. */
 struct collection *store_open_first(struct store_call *call, size_t first, size_t count, enum value_type type,
                                     struct text *name);
 
@@ -159,8 +160,8 @@ struct collection *store_open_first(struct store_call *call, size_t first, size_
 void store_block(struct store_call *call, size_t first, size_t count, enum value_type type, int64_t timeout_ms);
 void store_pin(struct store_call *call, size_t i, struct text argument); /* after store_block(): for later runs */
 
-/* Builds the command that gives back what this one has taken, in case its client is gone. Each call puts an argument in
- * front of those that are there. */
+/* Builds the undo command, which gives the taken elements back if the client is gone. Each call adds one argument in
+ * front of the earlier ones. */
 void store_undo_with(struct store_call *call, enum store_op op, struct text argument);
 
 /* Lets the commands that wait for a key run again after this entry. A new key needs no such call. */

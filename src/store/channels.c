@@ -125,7 +125,8 @@ static void gather_names(struct survey *survey, const struct collection *counts)
 
 /* ---- Commands ---- */
 
-/* Publishes in any case, because only one node counts the receivers. If that takes too long, patterns are left out. */
+/* Publishes a message, and counts its receivers. If counting takes too long, patterns are left out of the count. The
+ * command must not fail then, because only one node counts, and the others publish anyway. */
 void store_publish(struct store_call *call)
 {
     bool is_shard = call->op == STORE_SPUBLISH;

@@ -1,4 +1,4 @@
-/* collection.h - the value of a key that is no string: a type, and two trees of items (tree.h).
+/* collection.h - the value of a key that is not a string: a type, and two trees of items (tree.h).
  *
  *                  items                                        side
  *     list         name: the element                            empty
@@ -53,7 +53,7 @@ void collection_remove_ranks(struct collection *collection, size_t rank, size_t 
 /* Returns the tree that is sorted by the hashes of the members, or NULL if the collection is not hashed. */
 const struct tree *collection_by_hash(const struct collection *collection);
 
-/* Turn a score, which is not NaN, into an order that sorts alike, and back. -0 becomes 0. */
+/* These two convert a score to an order that sorts alike, and back. The score must not be NaN. -0 becomes 0. */
 uint64_t order_of_score(double score);
 double score_of_order(uint64_t order);
 

@@ -141,7 +141,8 @@ static bool unite(struct combining *job, struct text name, double score)
     return keep(job, name, score);
 }
 
-/* Keeps a member of the first source if all others have it or, for a difference, if none has it. */
+/* Keeps or skips a member of the first source. An intersection keeps it if all other sources have it. A difference
+ * keeps it if no other source has it. */
 static bool sift(struct combining *job, struct text name, double score)
 {
     for (size_t i = 1, rank; i < job->key_count; i++) {
@@ -197,7 +198,8 @@ static bool subtract_smaller(struct combining *job)
     return true;
 }
 
-/* Sorts the smallest source first. No two are equal, because the order of a sum decides how it is rounded. */
+/* Sorts the smallest source first. The position in the command breaks ties, because the order of a sum decides how it
+ * is rounded. */
 static int compare_sources(const void *left, const void *right)
 {
     const struct source *a = left, *b = right;

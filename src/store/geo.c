@@ -242,7 +242,7 @@ void store_geodist(struct store_call *call)
 struct search {
     const struct collection *zset;
     size_t at;         /* the next argument to read */
-    bool is_georadius; /* the centre and the radius follow the key, and are no options */
+    bool is_georadius; /* the centre and the radius follow the key, and are not options */
     bool from_member, from_place, by_radius, by_box, with_distance, with_hash, with_place, any, stores_distance;
     struct place centre;
     double east, north, unit_m; /* how far the area reaches from its centre, and the unit of both */
@@ -340,7 +340,8 @@ static bool read_option(struct store_call *call, struct search *search)
     return true;
 }
 
-/* Reads the centre and the radius of GEORADIUS and its like. Redis ignores the radius around a member of no key. */
+/* Reads the centre and the radius of GEORADIUS and its like. Redis ignores the radius around a member if the key is
+ * absent. */
 static bool read_circle(struct store_call *call, struct search *search)
 {
     search->by_radius = true;
@@ -403,7 +404,7 @@ static void add_hit(struct search *search, struct hit hit)
     search->hits[search->hit_count++] = hit;
 }
 
-/* Searches square x, y of those squares that are `side` columns wide. */
+/* Searches the square at x, y in a grid whose squares are `side` columns wide. */
 static void search_square(struct store_call *call, struct search *search, int64_t x, int64_t y, int64_t side)
 {
     struct tree_reader reader = {.tree = &search->zset->items};

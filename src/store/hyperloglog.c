@@ -3,7 +3,7 @@
  * The hash of an element chooses one of 16,384 registers. The register keeps the highest *rank* of its elements: 1 more
  * than the number of zeros that the rest of the hash ends with.
  *
- * Format:    a string, as in Redis, so GET and SET can carry it from one to the other.
+ * Format:    a string, as in Redis, so GET and SET can carry it between Redis and mailraft.
  *
  *                "HYLL", a byte that is 1 if the registers are sparse and otherwise 0, and 3 unused bytes
  *                u64      Redis's cache for the estimate. We ignore it, and set its highest bit, which means "stale"

@@ -63,7 +63,7 @@ uint64_t key_fingerprint(const struct key *key, bool anew);
 /* Returns how much memory a key takes. It depends on nothing but the sizes, because all nodes must count the same. */
 size_t key_bytes_of(size_t name_size, size_t value_size, bool expires);
 
-/* Return the value_size of a key with this collection, and the memory that it takes in addition. */
+/* These two return the value_size of a key with this collection, and the additional memory of its trees. */
 size_t key_value_size_for(const struct collection *collection);
 size_t key_tree_bytes_for(const struct collection *collection); /* 0 for NULL */
 

@@ -70,7 +70,7 @@ void store_remove_members(struct store_call *call)
 
 /* ---- From one key to another ---- */
 
-/* Checks that there is room for a key under another name, which may be longer. moves: the old key goes. */
+/* Checks that there is room for a key under another name, which may be longer. moves: the old key will be removed. */
 static bool may_copy(struct store_call *call, const struct key *from, struct text name, bool moves)
 {
     size_t wanted =

@@ -551,7 +551,7 @@ static bool was_there(const struct keyspace *keyspace, uint64_t hash, uint64_t s
     struct databases *databases = keyspace->databases;
     const struct versions *versions = &databases->versions;
     if (number_of(keyspace) >= DATABASE_COUNT)
-        return false; /* nobody cares about a hidden key that came and went */
+        return false; /* a hidden key that was added and removed does not count */
     if (versions->forgotten > since || versions->cleared[number_of(keyspace)] > since)
         return true;
     for (size_t i = databases->removal_count, left = databases_removals(databases); left > 0; left--) {

@@ -86,7 +86,7 @@ enum key_event {
     KEYS_CLEARED /* the key is NULL */
 };
 
-/* Learns of keys that come and go, except in a trial. `see` must not look up or change keys. */
+/* An observer learns when keys are added or removed, except in a trial. `see` must not look up or change keys. */
 struct observer {
     void (*see)(void *context, enum key_event event, size_t database, const struct key *key);
     void *context;
@@ -163,7 +163,7 @@ uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*e
 /* Sets a key's value, and adds the key if it is absent. keep_expiry: an expiry stays; otherwise it is removed. */
 struct key *keyspace_put(struct keyspace *keyspace, struct text name, struct text value, bool keep_expiry,
                          uint64_t index);
-/* Does the same with a copy of a collection. If that is empty, removes the key, and returns NULL. */
+/* Sets a key to a copy of a collection. If the collection is empty, removes the key, and returns NULL. */
 struct key *keyspace_put_collection(struct keyspace *keyspace, struct text name, const struct collection *collection,
                                     bool keep_expiry, uint64_t index);
 /* Writes a part of a value, beginning at an offset, and marks the value as raw. Adds the key if it is absent. A value
@@ -178,7 +178,7 @@ void keyspace_clear(struct keyspace *keyspace);                    /* removes al
  * lie in this key. */
 void keyspace_rename(struct keyspace *from, struct text name, struct keyspace *to, struct text new_name,
                      uint64_t index);
-/* Does the same with a copy of a key, which may be in any keyspace. A large value is shared, and not copied. */
+/* Sets a key to a copy of another key, which may be in any keyspace. A large value is shared, not copied. */
 void keyspace_copy(const struct key *from, struct keyspace *to, struct text new_name, uint64_t index);
 
 /* Takes over a key of a snapshot, with its version. Returns false, and frees the key, if there is one of that name. */

@@ -1,4 +1,4 @@
-/* news.h - what the store tells the sessions of its own node while it applies entries (mailraft/machine.h).
+/* news.h - the store's reports to the sessions of its own node while it applies entries (mailraft/machine.h).
  *
  * Every node applies the same entries, so all nodes get the same news in the same order. News are not part of the
  * state: a node that loads a snapshot misses some.

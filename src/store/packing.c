@@ -34,7 +34,7 @@ static double real_of_bits(uint64_t bits, size_t size)
     return size == 4 ? small.narrow : large.wide;
 }
 
-/* Converts a number out of range as Redis does on x86-64. */
+/* Converts a number to an integer. A number out of range gives the same result as in Redis on x86-64. */
 static uint64_t bits_of_integer(double number)
 {
     if (number >= 0)
@@ -72,7 +72,8 @@ static struct text string_argument(lua_State *lua, int index)
 
 /* ---- cmsgpack ---- */
 
-/* The first byte of a value. A FIX tag has a small number added. A tag with a width is followed by its wider kin. */
+/* The first byte of a value. A FIX tag has a small number added. The wider forms of a tag have the numbers that follow
+ * it. */
 enum tag {
     FIX_MAP = 0x80,
     FIX_ARRAY = 0x90,
@@ -263,7 +264,8 @@ static void unpack_value(lua_State *lua, struct text *rest)
         luaL_error(lua, "Bad data format in input.");
 }
 
-/* Returns the next offset (-1 at the end), and up to `limit` values. If both numbers are 0, returns just all values. */
+/* Returns the next offset (-1 at the end), and up to `limit` values. If `limit` and `offset` are both 0, returns all
+ * values and no offset. */
 static int unpack_values(lua_State *lua, int limit, int offset)
 {
     struct text rest = string_argument(lua, 1);

@@ -2,7 +2,7 @@
  *
  * SCAN's cursor is a place in the keyspace (keyspace.h). It is valid on every node and never becomes invalid. SCAN
  * returns a key exactly once if the key exists during the whole scan. The same holds for members, whose place is the
- * upper bits of their hash. A collection that is not hashed comes whole, as in Redis. */
+ * upper bits of their hash. A collection that is not hashed is returned in one call, as in Redis. */
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -1,6 +1,6 @@
 /* sort.c - SORT and SORT_RO.
  *
- * Order:     is the same on all nodes. ALPHA compares bytes, whatever the locale is, and ties keep their order.
+ * Order:     all nodes sort alike. ALPHA compares bytes, whatever the locale is, and ties keep their order.
  * Limits:    a pattern can name one large value for each element. So all bytes count as work (store_may_work), which
  *            bounds both time and memory. */
 #include <errno.h>
@@ -154,8 +154,8 @@ static bool open_source(struct sort *sort)
 
 /* ---- Sorting ---- */
 
-/* Takes the only value as a number. An empty one is 0. ERANGE counts only for 0 and infinity, because machines disagree
- * about it for other tiny numbers. */
+/* Parses sort->values as one number, and clears it. An empty text is 0. ERANGE counts only for 0 and infinity, because
+ * machines disagree about it for other tiny numbers. */
 static bool take_score(struct sort *sort, double *score)
 {
     char *end;

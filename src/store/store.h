@@ -27,7 +27,7 @@
 #include "store/keyspace.h"
 
 #define STORE_ARGUMENTS_MAX (1024 * 1024) /* of one operation */
-#define STORE_LEASE_MS      2000 /* the waiters and subscribers of a node count for this long after its last word */
+#define STORE_LEASE_MS      2000          /* the store keeps the waiters and subscribers of a silent node this long */
 
 /* The numbers of the operations, such as STORE_GET. */
 enum store_op {

@@ -3,7 +3,7 @@
 #include "store/number.h"
 #include "store/xstream.h"
 
-#define LOOKS_PER_CLAIM 10 /* XAUTOCLAIM looks at no more pending entries than this many times its COUNT */
+#define LOOKS_PER_CLAIM 10 /* XAUTOCLAIM looks at up to COUNT times this many pending entries */
 
 /* ---- XGROUP ---- */
 
@@ -143,7 +143,7 @@ void store_xack(struct store_call *call)
 struct xclaim {
     struct xstream stream;
     struct xgroup group;
-    int64_t idle_ms_min, deliveries; /* deliveries < 0: they are counted on */
+    int64_t idle_ms_min, deliveries; /* deliveries < 0: the old count continues */
     uint64_t delivered_ms, consumer; /* consumer 0: it has not claimed anything yet */
     xid last_id;
     bool forces, just_ids;

@@ -91,8 +91,9 @@ static bool read_adding(struct store_call *call, struct adding *adding)
     return valid && check_trimming(call, trimming);
 }
 
-/* Rounds a number of entries down to whole batches, unless they are all. A batch is about one node of Redis. Its length
- * follows from the average size of the entries, because the tree's own leaves differ between nodes. */
+/* Rounds a number of entries down to whole batches, unless it covers the whole stream. A batch is about as large as a
+ * node of Redis's radix tree. Its length follows from the average size of the entries, because the tree's own leaves
+ * differ between nodes. */
 static size_t round_down(const struct tally *entries, size_t count)
 {
     if (count == entries->count)
@@ -194,7 +195,7 @@ void store_xdel(struct store_call *call)
 /* ---- XSETID ---- */
 
 struct new_head {
-    xid last_id, deleted_id_max; /* the second one 0: not given */
+    xid last_id, deleted_id_max; /* deleted_id_max 0: not given */
     int64_t added;               /* -1: not given */
 };
 

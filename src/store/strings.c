@@ -14,7 +14,7 @@ static struct key *find(const struct store_call *call)
     return keyspace_find(call->keyspace, call->arguments[0]);
 }
 
-/* Finds that key, which must be a string or absent. Returns false after putting an error. */
+/* Finds the key of the first argument, which must be a string or absent. Returns false after putting an error. */
 static bool find_string(struct store_call *call, struct key **key)
 {
     return store_find(call, call->arguments[0], TYPE_STRING, key);

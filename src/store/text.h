@@ -1,4 +1,4 @@
-/* text.h - borrowed bytes, which no zero ends: names, values and arguments. */
+/* text.h - borrowed bytes without a terminating zero: names, values and arguments. */
 #ifndef STORE_TEXT_H
 #define STORE_TEXT_H
 
@@ -20,7 +20,7 @@ uint64_t text_hash(struct text text, const uint8_t *secret); /* SipHash-2-4; the
 /* Reads a text as a row of little-endian u64, and returns number i. Returns 0 if the text is too short. */
 uint64_t text_u64(struct text text, size_t i);
 
-/* Writes numbers as such a row, over the numbers themselves. */
+/* Converts numbers in place to a row of little-endian u64, and returns the row. */
 struct text text_from_u64s(uint64_t *numbers, size_t count);
 
 #endif

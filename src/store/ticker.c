@@ -61,7 +61,7 @@ static void install_handler(void)
     sigaction(SIGVTALRM, &(struct sigaction){.sa_sigaction = on_signal, .sa_flags = SA_SIGINFO | SA_RESTART}, NULL);
 }
 
-/* The signal is blocked in a new thread, and after a jump out of the handler. */
+/* Unblocks the signal, because it is blocked in a new thread, and after a jump out of the handler. */
 static void unblock_signal(void)
 {
     sigset_t signals;

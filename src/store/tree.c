@@ -135,7 +135,7 @@ static void free_piece(struct forest *forest, const struct tree *tree)
     memory_free(tree->root);
 }
 
-/* Makes a leaf of some parts, which hold whole items together. tally: of these items; NULL: not known yet. */
+/* Joins parts into a leaf. The result must consist of whole items. tally: of these items; NULL: not known yet. */
 static struct tree new_leaf(struct forest *forest, const struct text *parts, size_t count, const struct tally *tally)
 {
     struct tree leaf = {.root = NULL};
@@ -164,7 +164,7 @@ static struct tree new_fork(struct forest *forest, const struct tree *branches, 
     return fork;
 }
 
-/* Gives up a reference to a tree that is no leaf, in exchange for references to its branches. */
+/* Gives up a reference to a tree that is not a leaf, in exchange for references to its branches. */
 static void take_branches(struct forest *forest, struct tree fork, struct tree *branches)
 {
     memcpy(branches, fork.root->branches, fork.width * sizeof *branches);
@@ -345,8 +345,8 @@ static size_t at_most(size_t number, size_t most)
     return number < most ? number : most;
 }
 
-/* Takes over a tree, replaces its ranks [from, to) by a leaf, and adds the resulting trees to a row. The leaf may be
- * empty, and is empty afterwards. */
+/* Takes over a tree, replaces its ranks [from, to) by a leaf, and adds the resulting trees to a row. Also takes over
+ * the leaf, which may be empty. */
 static void splice(struct forest *forest, struct tree tree, size_t from, size_t to, struct tree *leaf, struct row *out)
 {
     if (tree.height == 0 || (to - from == tree.tally.count && leaf->root == NULL)) {

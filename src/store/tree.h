@@ -1,12 +1,12 @@
 /* tree.h - a sequence of items, as a tree of small pieces. Lists, hashes, sets, sorted sets and streams consist of it.
  *
- * It is a B+ tree that counts the items below each branch. So an item is found by its *rank*, which counts from 0, in
- * logarithmic time. If the caller keeps the items sorted, tree_seek() also finds one by its contents.
+ * The structure is a B+ tree that counts the items below each branch. So an item is found by its *rank*, which counts
+ * from 0, in logarithmic time. If the caller keeps the items sorted, tree_seek() also finds one by its contents.
  *
  * Pieces:    a leaf holds items of up to TREE_LEAF_BYTES together, or one larger item. A piece never changes. A change
  *            replaces the pieces on the path from the root to one leaf. So copies of a tree share all other pieces.
- * Shape:     may differ between nodes, because a snapshot does not keep it. The tally does not depend on the shape.
- * Format:    of an item, in a leaf and in a snapshot. A varint has 7 bits in each byte, the lowest first.
+ * Shape:     the shape may differ between nodes, because a snapshot does not keep it. The tally does not depend on it.
+ * Format:    an item is the same in a leaf and in a snapshot. A varint has 7 bits in each byte, the lowest first.
  *
  *                varint   4 * size of the name, + 2 if the value is not empty, + 1 if the order is not 0
  *                u64      the order, little-endian, if it is not 0
@@ -16,7 +16,7 @@
  * Ownership: a struct tree is one reference. An item that was read is borrowed until that tree changes. It may be an
  *            argument of the change.
  * Errors:    none. An item beyond the end is empty, and a change there happens at the end.
- * Threads:   one at a time may use a forest and its trees.
+ * Threads:   one thread at a time may use a forest and its trees.
  * Source:    Rodeh, "B-trees, Shadowing, and Clones" (2008). */
 #ifndef STORE_TREE_H
 #define STORE_TREE_H
@@ -26,7 +26,7 @@
 
 #define TREE_LEAF_BYTES 512
 
-/* Sorted items are sorted by their order first, and then by the bytes of their names. */
+/* A sorted tree compares its items by `order` first, and then by the bytes of their names. */
 struct item {
     uint64_t order;
     struct text name, value;

@@ -17,8 +17,9 @@
 #define ID_BYTES      16
 #define CLOSED_MS     10000
 
-/* Waiters work even if the data have reached their limit, because workers must be able to empty a full store. They have
- * a limit of their own: this, and a quarter of the data's. An element that was taken for a waiter always has room. */
+/* Waiters work even if the data have reached their limit, because workers must be able to empty a full store. Their own
+ * limit is this constant or a quarter of the data's limit, whichever is less. An element that was taken for a waiter
+ * always has room. */
 #define WAITERS_BYTES_MAX ((size_t)64 * 1024 * 1024)
 #define LINE_BYTES        128                         /* counted for each key that a command waits for */
 #define ANSWER_BYTES_MAX  ((size_t)128 * 1024 * 1024) /* the same on all nodes, unlike call->answer_bytes_max */
@@ -156,7 +157,7 @@ static void enlist_in_lines(const struct waiter *waiter, bool is_in)
     buffer_fini(&name);
 }
 
-/* Every change of state passes here, so that lines and leases agree with it. */
+/* Changes a waiter's state, and updates its lines and its lease to match. */
 static void set_state(struct waiter *waiter, enum state state)
 {
     struct text lease = {waiter->id.bytes, waiter->id.size / 2};
@@ -177,8 +178,8 @@ static void set_state(struct waiter *waiter, enum state state)
 
 /* ---- Running commands ---- */
 
-/* Runs an operation in the waiter's database, and puts its reply into waiter->answer. Without `blocking`, it gives
- * something back, which must not fail for lack of memory. */
+/* Runs an operation in the waiter's database, and puts its reply into waiter->answer. Without `blocking`, the operation
+ * is an undo, and must not fail for lack of memory. */
 static void run(struct waiter *waiter, uint64_t op, const struct collection *arguments, struct blocking *blocking)
 {
     struct store_call call = *waiter->call;
@@ -314,7 +315,8 @@ static void take_receipt(struct store_call *call, uint64_t process, struct text 
     save(&waiter);
 }
 
-/* The last receipt comes first, because elements are given back in the opposite order of their taking. */
+/* Handles a node's receipts, and renews its lease. The last receipt is handled first, because the element that was
+ * taken last must be given back first. */
 void store_attend(struct store_call *call)
 {
     const size_t size = RECEIPT_FIELD_COUNT * sizeof(uint64_t);
@@ -327,7 +329,8 @@ void store_attend(struct store_call *call)
 
 /* ---- Serving ---- */
 
-/* The waiter with the latest ticket lapses first, so that elements return in their old order. */
+/* Notes that the waiters of an expired lease must lapse. The latest ticket lapses first, so that elements return in
+ * their old order. */
 static void see_lease_end(struct databases *databases, struct collection *ready, const struct key *key)
 {
     struct collection lease = databases_collection(databases, TYPE_LIST, key);
@@ -336,7 +339,7 @@ static void see_lease_end(struct databases *databases, struct collection *ready,
     collection_clear(&lease);
 }
 
-/* The end of a stream matters, because it ends XREADGROUP with an error. */
+/* Notes an event for waiters_serve(). The removal of a stream counts, too, because it ends XREADGROUP with an error. */
 void waiters_see(struct databases *databases, struct collection *ready, enum key_event event, size_t database,
                  const struct key *key)
 {
@@ -364,8 +367,9 @@ static void lapse(struct store_call *call, struct text id)
     save(&waiter);
 }
 
-/* One entry of a stream may be the answer of many waiters. So XREAD runs only when its node asks, and XREADGROUP does
- * so, too, if there is no room for its answer. */
+/* Runs a waiter's command for a key that is ready. If the waiters have no room left, the waiter lapses instead, and its
+ * command runs when its node asks again. XREAD always lapses, because otherwise one entry of a stream could be stored
+ * as the answer of many waiters. */
 static void serve(struct store_call *call, struct text id, struct text key)
 {
     struct waiter waiter = load(call, id);
@@ -407,7 +411,8 @@ static bool wake_if_stream(void *context, struct key *key)
     return true;
 }
 
-/* Serving may fill more keys. This ends, because each time a waiter has left its lines. */
+/* Serves waiters until no key is ready. A served command may fill more keys. The loop still ends, because each served
+ * waiter leaves its lines. */
 void waiters_serve(struct store_call *call)
 {
     while (!collection_is_empty(call->ready)) {

@@ -11,13 +11,13 @@
  *                                   |   v
  *                                  LAPSED
  *
- * WAITING:   it stands in the lines of its keys. Its ticket is the index of its first entry.
+ * WAITING:   the waiter is in the lines of its keys. Its ticket is the index of its first entry.
  * SERVED:    the command has run, in the entry that filled the key. Its node gets a REPORT_WAKE, but not the answer.
  *            So the client certainly has no answer, and the element can still be given back.
- * LAPSED:    it stands in no line and holds nothing, but keeps its ticket. Its node gets a REPORT_WAKE, too.
+ * LAPSED:    the waiter is in no line and holds nothing, but keeps its ticket. Its node gets a REPORT_WAKE, too.
  * ANSWERED:  its node may have the answer. Only that node knows whether the client got it, and says so with
  *            STORE_ATTEND. If the client did not, the element is given back. A command that finds something at once
- *            begins here, and one whose time is over comes here.
+ *            begins in this state. A command that times out also enters it.
  * CLOSED:    a late AWAIT does nothing.
  *
  * Format:    numbers are u64, little-endian. The id of a waiter is the process id of its node, and its number there.
@@ -44,7 +44,7 @@ bool waiters_exist(const struct databases *databases);
 void waiters_see(struct databases *databases, struct collection *ready, enum key_event event, size_t database,
                  const struct key *key);
 
-/* Does all that is noted in call->ready, at the end of an entry. */
+/* Handles the events that are noted in call->ready. The store calls this at the end of an entry. */
 void waiters_serve(struct store_call *call);
 
 #endif

@@ -1,8 +1,8 @@
 /* xstream.h - a Redis stream with its consumer groups, as the operations XADD, XCLAIM and their like see it.
  *
- * Entries:   are the items of a collection. The order is the id's time, and the name is its sequence number. The value
- *            holds the fields and their values, each behind its size: one byte, or 255 and a u32.
- * The rest:  is sorted into the side tree. So every count is a difference of ranks, and an empty stream still exists.
+ * Entries:   each is an item of a collection. The order is the id's time, and the name is its sequence number. The
+ *            value holds the fields and their values, each behind its size: one byte, or 255 and a u32.
+ * The rest:  the side tree holds it, sorted. So every count is a difference of ranks, and an empty stream still exists.
  *            Numbers are big-endian in names, and little-endian u64 in values. An id is two numbers.
  *
  *                            order   name                   value
@@ -14,7 +14,7 @@
  *     pending entry of C     4G + 3  C, id
  *
  * Numbers:   groups and consumers get numbers, from 1 on. So a long name is not repeated for each pending entry.
- * Changes:   happen to a copy (call.h), until xstream_save().
+ * Changes:   an operation changes a copy (call.h), until it calls xstream_save().
  * Errors:    as in call.h. A function that returns false has put an error, unless it finds, removes or parses. */
 #ifndef STORE_XSTREAM_H
 #define STORE_XSTREAM_H

@@ -24,7 +24,7 @@ size_t zset_work_of(struct text name)
     return 1 + name.size / 256;
 }
 
-/* Reads all that strtod(3) accepts but NaN, and leaves its errno. An empty text is 0. */
+/* Parses a number like strtod(3), but refuses NaN. errno stays as strtod set it. An empty text is 0. */
 static bool parse_double(struct text text, double *number)
 {
     char copy[NUMBER_FLOAT_MAX], *end;
