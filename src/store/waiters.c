@@ -41,6 +41,7 @@ enum field {
     KEY_COUNT,
     TIMEOUT_MS,
     UNDO_OP,
+    LIMIT, /* of the data, from the last AWAIT. The entry that serves the waiter may have none */
     FIELD_COUNT
 };
 
@@ -193,7 +194,7 @@ static void run(struct waiter *waiter, uint64_t op, const struct collection *arg
     call.awaited = true;
     call.answer_bytes_max = ANSWER_BYTES_MAX;
     call.visited = call.worked = 0;
-    call.limit = blocking != NULL ? call.limit : UINT64_MAX;
+    call.limit = blocking != NULL ? waiter->fields[LIMIT] : UINT64_MAX;
     call.blocking = blocking;
     if (blocking != NULL ? store_op_blocks((enum store_op)op)
                          : op == STORE_LPUSH || op == STORE_RPUSH || op == STORE_ZADD)
@@ -284,6 +285,7 @@ void store_await(struct store_call *call)
         return;
     }
     struct waiter waiter = load(call, (struct text){head.bytes, ID_BYTES});
+    waiter.fields[LIMIT] = call->limit;
     if (sequence > waiter.fields[SEQUENCE])
         begin(&waiter, head);
     if (sequence < waiter.fields[SEQUENCE] || waiter.fields[STATE] == CLOSED) {
