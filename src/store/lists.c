@@ -2,6 +2,8 @@
 #include "base/buffer.h"
 #include "store/call.h"
 
+#define BYTES_PER_WORK 256 /* moving this many bytes counts as one item for store_may_work() */
+
 enum end { LEFT, RIGHT };
 
 static const char *const PUSH_EVENTS[] = {"lpush", "rpush"}, *const POP_EVENTS[] = {"lpop", "rpop"};
@@ -59,6 +61,7 @@ static void pop(struct store_call *call, struct text name, struct collection *li
         reply_put_array(call->out, count);
     if (count == 0)
         return;
+    store_count_work(call, count);
     for (size_t i = 0; i < count && call->awaited; i++) {
         struct text element = tree_read(&reader, rank_from(list, end, i)).name;
         store_put_bulk(call, element);
@@ -75,7 +78,8 @@ void store_pop(struct store_call *call)
     int64_t count = 1;
     struct collection *list;
     if (!store_check_count(call, call->name, 1, 2) ||
-        (call->count == 2 && !store_read_count(call, call->arguments[1], &count)) || (list = open_list(call)) == NULL)
+        (call->count == 2 && !store_read_count(call, call->arguments[1], &count)) || (list = open_list(call)) == NULL ||
+        !store_may_work(call, 0))
         return;
     if (!collection_is_empty(list))
         pop(call, call->arguments[0], list, call->op == STORE_LPOP ? LEFT : RIGHT, (size_t)count, call->count == 2);
@@ -94,7 +98,8 @@ void store_pop_first(struct store_call *call)
     struct text name;
     if (!(takes_many ? store_read_popping(call, call->op == STORE_BLMPOP, "LEFT", "RIGHT", &popping)
                      : store_read_timeout(call, call->arguments[call->count - 1], &popping.timeout_ms)) ||
-        (list = store_open_first(call, popping.first_key, popping.key_count, TYPE_LIST, &name)) == NULL)
+        (list = store_open_first(call, popping.first_key, popping.key_count, TYPE_LIST, &name)) == NULL ||
+        !store_may_work(call, 0))
         return;
     if (collection_is_empty(list)) {
         store_block(call, popping.first_key, popping.key_count, TYPE_LIST, popping.timeout_ms);
@@ -115,6 +120,8 @@ static void move(struct store_call *call, struct collection *source, enum end fr
     if (target == NULL)
         return;
     struct text element = tree_at(&store_open_copy(call, source)->items, rank_from(source, from, 0)).name;
+    if (!store_may_work(call, element.size / BYTES_PER_WORK))
+        return;
     collection_splice(source, rank_from(source, from, 0), 1, NULL);
     push_one(target, to, element);
     if (!store_may_change(call, store_growth(call, names[0], source) + store_growth(call, names[1], target)))

@@ -9,6 +9,8 @@
 
 #include "store/number.h"
 
+#define BYTES_PER_WORK 256 /* hashing this many bytes counts as one item for store_may_work() */
+
 static struct collection *open_zset(struct store_call *call)
 {
     return store_open(call, call->arguments[0], TYPE_ZSET);
@@ -21,7 +23,7 @@ static double score_at(const struct collection *zset, size_t rank)
 
 size_t zset_work_of(struct text name)
 {
-    return 1 + name.size / 256;
+    return 1 + name.size / BYTES_PER_WORK;
 }
 
 /* Parses a number like strtod(3), but refuses NaN. errno stays as strtod set it. An empty text is 0. */
@@ -271,7 +273,10 @@ static void remove_range(struct store_call *call, struct text name, struct colle
 {
     if (range.count == 0)
         return;
-    collection_remove_ranks(zset, range.rank, range.count);
+    size_t before = zset->items.tally.bytes;
+    collection_remove_ranks(zset, range.rank, range.count); /* hashes the removed members, or the others if fewer */
+    size_t kept = zset->items.tally.bytes;
+    store_count_work(call, (collection_count(zset) < range.count ? kept : before - kept) / BYTES_PER_WORK);
     store_keep(call, name, zset, event);
 }
 
@@ -430,7 +435,7 @@ void store_zpop_first(struct store_call *call)
     if (!(takes_many ? store_read_popping(call, call->op == STORE_BZMPOP, "MIN", "MAX", &popping)
                      : store_read_timeout(call, call->arguments[call->count - 1], &popping.timeout_ms)) ||
         (zset = store_open_first(call, popping.first_key, popping.key_count, TYPE_ZSET, &name)) == NULL ||
-        (popping.count > 1 && !store_may_work(call, 0)))
+        !store_may_work(call, 0))
         return;
     if (collection_is_empty(zset)) {
         store_block(call, popping.first_key, popping.key_count, TYPE_ZSET, popping.timeout_ms);

@@ -122,3 +122,31 @@ Test(call, a_request_that_fills_and_clears_the_databases_again_and_again_stays_w
         assert_answer("flushall", "+OK");
     }
 }
+
+/* COPY costs nothing, so a short transaction could repeat each of these commands for hours. */
+Test(call, taking_many_or_large_elements_counts_as_work)
+{
+    static const uint8_t large[256 * 3];
+    const struct text l = text_from("l"), z = text_from("z"), one = text_from("1"), element = {large, sizeof large};
+    const struct {
+        enum store_op op;
+        size_t count;
+        struct text arguments[5];
+    } cases[] = {{STORE_RPOPLPUSH, 2, {l, l}},
+                 {STORE_LPOP, 2, {l, text_from("3")}},
+                 {STORE_LMPOP, 5, {one, l, text_from("left"), text_from("count"), text_from("3")}},
+                 {STORE_ZMPOP, 3, {one, z, text_from("min")}}};
+    bare_ask("zadd z 2 b 3 c");
+    bare_ask_op(STORE_ZADD, (struct text[]){z, one, element}, 3);
+    bare_ask_op(STORE_RPUSH, (struct text[]){l, one, one, one, one, one, one, element}, 8);
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        bare.arguments = cases[i].arguments;
+        bare.count = cases[i].count;
+        bare.worked = 10000000 - 3;
+        for (int round = 0; round < 2; round++) {
+            bare.out->size = 0;
+            store_run(cases[i].op, &bare);
+            cr_assert_eq(bare.out->bytes[0] == '-', round == 1, "case %zu", i);
+        }
+    }
+}
