@@ -12,6 +12,7 @@
 #define SHORT_BYTES_MAX (64 * 1024)  /* of a command while the disks are short of room */
 #define OPENED_MAX      (128 * 1024) /* collections of one operation; each may take 700 bytes */
 #define WORK_MAX        10000000
+#define UNDONE_MAX      100000 /* elements that one waiter takes; every node copies each, to be able to give it back */
 
 struct opened {
     struct opened *earlier;
@@ -265,6 +266,8 @@ bool store_read_popping(struct store_call *call, bool has_timeout, const char *b
         return false;
     if (at + (has_count ? 3 : 1) != call->count)
         return store_refuse(call, "syntax error");
+    if (call->blocking != NULL && popping->count > UNDONE_MAX)
+        popping->count = UNDONE_MAX;
     return !has_timeout || store_read_timeout(call, arguments[0], &popping->timeout_ms);
 }
 

@@ -150,3 +150,15 @@ Test(call, taking_many_or_large_elements_counts_as_work)
         }
     }
 }
+
+Test(call, a_waiter_takes_a_limited_number_of_elements)
+{
+    const struct text one = text_from("1");
+    struct popping popping;
+    struct store_call call = bare;
+    call.arguments = (struct text[]){one, one, one, text_from("min"), text_from("count"), text_from("100001")};
+    call.count = 6;
+    cr_assert(store_read_popping(&call, true, "MIN", "MAX", &popping) && popping.count == 100001);
+    call.blocking = &(struct blocking){.ready = NULL};
+    cr_assert(store_read_popping(&call, true, "MIN", "MAX", &popping) && popping.count == 100000);
+}
