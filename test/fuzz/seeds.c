@@ -18,6 +18,7 @@
 #include "raft/configuration.h"
 #include "store/store.h"
 #include "store/dump.h"
+#include "store/operations.h"
 #include "storage/ballot.h"
 #include "storage/identity.h"
 
@@ -661,8 +662,27 @@ static void save_snapshot(const char *name)
     save("dump", name);
 }
 
+/* A leaf with one item, which has an order and a name. */
+static void put_leaf(unsigned flags)
+{
+    put_u8(5);
+    put_u8(flags);
+    put_u32(10);
+    put_u8(1 << 2 | 1);
+    put_u64(7);
+    put_text("m");
+}
+
 static void make_snapshots(void)
 {
+    put_snapshot_head(1, 0, true);
+    put_key(0, "list", "", 900, 2 * TYPE_LIST);
+    put_leaf(2);
+    put_key(0, "zset", "", KEY_STAYS, 2 * TYPE_ZSET);
+    put_leaf(0);
+    put_leaf(0);
+    put_leaf(3);
+    save_snapshot("collections");
     put_snapshot_head(1, -55, true);
     put_key(0, "plain", "value", KEY_STAYS, 0);
     put_key(0, "soon", "x", 900, 0);
@@ -710,6 +730,85 @@ static void put_ask(unsigned deed, enum store_op op, const char *const *words)
     put_u8(0);
     put_u8(0);
     put_op(op, words);
+}
+
+/* "^" is a long word, and "=1,2" a row of u64. */
+static void put_word(char *word)
+{
+    size_t size_at = out.size;
+
+    put_u8(0);
+    if (word[0] == '^')
+        buffer_print(&out, "%250s", word);
+    else if (word[0] != '=')
+        put_text(word);
+    else
+        while (*word != '\0')
+            put_u64(strtoull(word + 1, &word, 10));
+    out.bytes[size_at] = (uint8_t)(out.size - size_at - 1);
+}
+
+/* The first word is the name of an operation. */
+static void put_line(char *line)
+{
+    const char *name = strsep(&line, " ");
+    enum store_op op = 1;
+
+    while (strcmp(STORE_OPERATIONS[op].name, name) != 0)
+        op++;
+    put_ask(store_op_is_read(op), op, WORDS(NULL));
+    for (size_t count_at = out.size - 1; line != NULL; out.bytes[count_at]++)
+        put_word(strsep(&line, " "));
+}
+
+/* Saves commands with ';' between them. An empty one stands for a snapshot. In the end, all leases expire. */
+static void save_lines(const char *name, const char *lines)
+{
+    char *copy = strdup(lines);
+
+    for (char *rest = copy, *line; (line = strsep(&rest, ";")) != NULL;)
+        if (*line == '\0')
+            put_u8(6);
+        else
+            put_line(line);
+    put("\5\0\0\0\1\0\0\0\0\0\0\0\0\0", 14);
+    save("store", name);
+    free(copy);
+}
+
+static void make_waiters(void)
+{
+    char lines[1024];
+
+    snprintf(lines, sizeof lines,
+             "await =1,1,1,%d,0 a b 0;await =1,2,1,%d,0 c a left right 0;await =2,1,1,%d,0 0 1 z min count 2;"
+             "xgroup|create create x g $ mkstream;await =2,2,1,%d,0 group g c block 0 streams x >;"
+             "await =2,3,1,%d,0 block 0 streams x $;rpush c 1 2;;zadd z 1 m;xadd x * f v;await =1,1,1,%d,1 a b 0;"
+             "attend =1 =1,1,0,2,1,1",
+             STORE_BLPOP, STORE_BLMOVE, STORE_BZMPOP, STORE_XREADGROUP, STORE_XREAD, STORE_BLPOP);
+    save_lines("waiters", lines);
+}
+
+static void make_types(void)
+{
+    save_lines("lists", "rpush a 1 ^ ^ 2 ^ 1;copy a b;;linsert a before 2 x;lset a 1 y;lrem a -1 1;lrange a 0 -1;"
+                        "lpos a 2 rank -1 count 0;lmove a b left right;ltrim b 1 -2;lmpop 2 c a left count 2;"
+                        "sort b by *->f get # limit 0 9 alpha desc store c");
+    save_lines("hashes_and_sets", "hset h f 1 g ^ ^ ^;sadd a 1 2 x ^;;hincrbyfloat h f 1.5;hscan h 0 match * count 1;"
+                                  "hrandfield h -3 withvalues;hdel h g;smove a b x;sunionstore c a b;sdiff c b;"
+                                  "sintercard 2 a c limit 1;spop c 2");
+    save_lines("sorted_sets", "zadd a 1 ^ 2 ^2 inf m;;zadd a gt ch incr 1 n;zrangestore b a (9 0 byscore rev limit 0 2;"
+                              "zunionstore c 2 a b weights 0 2 aggregate max;zrange c 0 -1 withscores;"
+                              "zremrangebylex c [m +;zpopmax a 2;geoadd g 13 38 p 15 37 q;geodist g p q km;"
+                              "geosearch g frommember p bybox 500 500 km asc withcoord;georadius g 15 37 9 mi store b");
+    save_lines("streams", "xadd x 1 f ^;xadd x 2-* ^ ^;xgroup|create create x g 0;xreadgroup group g c streams x >;;"
+                          "xclaim x g d 0 1 idle 5 force;xdel x 2;xautoclaim x g e 0 0 count 5;xpending x g - + 9;"
+                          "xinfo|stream stream x full;xrange x - +;xack x g 1;xtrim x maxlen ~ 0;"
+                          "xsetid x 9 entriesadded 9;xgroup|delconsumer delconsumer x g c");
+    save_lines("bits", "setbit a 99 1;bitfield b overflow sat incrby i5 #3 99 get u8 0;bitop xor c a b;"
+                       "bitpos c 1 0 -1 bit;lcs a c idx;pfadd p 1 2;pfmerge q p;setrange q 17 x;pfcount p q");
+    save_lines("messages", "set-events KEA;register =1,1,1,1 c =0,2 c* =1,1;;publish c m;pubsub|channels channels *;"
+                           "pubsub|numsub numsub c;get-events;set a 1 px 5");
 }
 
 static void make_stores(void)
@@ -943,6 +1042,8 @@ int main(int argc, char **argv)
     make_logs();
     make_snapshots();
     make_stores();
+    make_types();
+    make_waiters();
     make_sessions();
     make_logins();
     make_events();

@@ -39,6 +39,8 @@ FUZZ_MARK(malformed, "a command of the log that is malformed");
 FUZZ_MARK(unknown, "a command of the log that only a newer program knows");
 FUZZ_MARK(full, "a command that finds no room");
 FUZZ_MARK(expired, "time that removes keys");
+FUZZ_MARK(woken, "a waiter that is woken");
+FUZZ_MARK(subscribed, "subscriptions that are registered");
 FUZZ_MARK(copied, "a snapshot of several keys");
 
 static struct store *stores[2];
@@ -82,11 +84,15 @@ static void check_digest(struct mailraft_buffer snapshot)
     databases_free(databases);
 }
 
+/* Loading a snapshot may divide the same items into other leaves. Then only the digests can be compared. */
 static void check_same_state(void)
 {
     struct mailraft_buffer one = snapshot_of(0), other = snapshot_of(1);
 
-    assert(one.size == other.size && memcmp(one.bytes, other.bytes, one.size) == 0);
+    if (!text_equals((struct text){one.bytes, one.size}, (struct text){other.bytes, other.size})) {
+        assert(has_copied);
+        check_digest(other);
+    }
     check_digest(one);
     buffer_fini(&one);
     buffer_fini(&other);
@@ -109,7 +115,7 @@ static void take_snapshot(void)
 /* The answers of the other operations are only for sessions. The first operation decides. */
 static bool is_plain(enum store_op op)
 {
-    return op != STORE_LITERAL && op != STORE_VERSIONS && op != STORE_STATE;
+    return op != STORE_LITERAL && op != STORE_VERSIONS && op != STORE_STATE && op != STORE_AWAIT;
 }
 
 static bool runs_no_script(enum store_op op)
@@ -141,6 +147,18 @@ static void check_answer(const struct mailraft_buffer *answer, bool plain)
         fuzz_reach(replied);
 }
 
+static void read_news(struct mailraft_buffer *news)
+{
+    struct report report;
+
+    for (struct text row = {news->bytes, news->size}; news_take(&row, &report);)
+        if (report.kind == REPORT_WAKE)
+            fuzz_reach(woken);
+        else if (report.kind == REPORT_SUBSCRIBED)
+            fuzz_reach(subscribed);
+    buffer_fini(news);
+}
+
 /* ---- Entries ---- */
 
 /* Applies an entry to both stores. plain: the answer is a reply, or there is none. */
@@ -148,18 +166,20 @@ static void apply(const void *command, size_t size, bool plain)
 {
     struct mailraft_standing standings[2];
     struct mailraft_error err;
-    struct mailraft_buffer reply = {.bytes = NULL};
+    struct mailraft_buffer reply = {.bytes = NULL}, news = {.bytes = NULL};
     struct mailraft_entry entry = {.index = ++index_now,
                                    .time_us = time_us,
                                    .wall_offset_us = wall_offset_us,
                                    .command = command,
                                    .size = size,
                                    .feature_level = FEATURE_HIGHEST,
-                                   .reply = &reply};
+                                   .reply = &reply,
+                                   .news = &news};
     const struct mailraft_entry *list = &entry;
 
     bool known = machines[0].apply(machines[0].context, &list, 1, &standings[0], &err);
-    entry.reply = NULL;
+    read_news(&news);
+    entry.reply = entry.news = NULL;
     assert(machines[1].apply(machines[1].context, &list, 1, &standings[1], &err) == known);
     if (!known) { /* a node would stop. Here, both stores go on without the entry */
         assert(reply.size == 0);
@@ -169,13 +189,9 @@ static void apply(const void *command, size_t size, bool plain)
     if (command != NULL)
         check_answer(&reply, plain);
     assert(standings[0].digest == standings[1].digest);
-    if (has_copied) { /* a snapshot has no cleared keyspaces, so the second store may have less to free */
-        assert(standings[0].deadline_us <= standings[1].deadline_us);
-        assert(standings[0].memory_bytes >= standings[1].memory_bytes);
-    } else {
+    assert(standings[0].memory_bytes == standings[1].memory_bytes);
+    if (standings[0].deadline_us > time_us && standings[1].deadline_us > time_us) /* each store has its own waste */
         assert(standings[0].deadline_us == standings[1].deadline_us);
-        assert(standings[0].memory_bytes == standings[1].memory_bytes);
-    }
     deadline_us = standings[0].deadline_us;
     if (command == NULL && standings[0].memory_bytes < memory_bytes)
         fuzz_reach(expired);
