@@ -9,7 +9,7 @@
 #define NOTICE_US    500 /* longest time until the other end notices a closed socket */
 #define WHOLE_SHARE  0.7 /* share of sends whose bytes arrive together */
 
-enum load_kind { LOAD_OPEN, LOAD_BYTES, LOAD_CLOSE };
+enum load_kind { LOAD_OPEN, LOAD_BYTES, LOAD_SHUT, LOAD_CLOSE };
 
 /* Bytes on their way. */
 struct load {
@@ -34,6 +34,7 @@ struct cable {
     raft_id to;
     uint64_t life;                 /* number of the life that has accepted the cable; 0: none yet */
     struct connection *connection; /* in that life; NULL: not accepted yet, or not used any more */
+    bool is_kept_alive;
     struct cable_calls calls;
     void *client; /* NULL: the client has closed the cable, or knows that it is closed */
 };
@@ -151,6 +152,8 @@ static void arrive_at_node(struct cable *cable, const struct load *load)
     life_enter(the_sim, life);
     if (load->kind == LOAD_BYTES)
         connection_hear(cable->connection, load->bytes, load->size);
+    else if (load->kind == LOAD_SHUT)
+        connection_shut(cable->connection);
     else
         connection_end(cable->connection);
     life_leave(the_sim);
@@ -213,6 +216,21 @@ void cable_close(struct cable *cable)
     strand_add(&cable->up, LOAD_CLOSE, NULL, 0, draw_delay());
 }
 
+void cable_leave(struct cable *cable, bool resets)
+{
+    strand_add(&cable->up, resets ? LOAD_CLOSE : LOAD_SHUT, NULL, 0, draw_delay());
+}
+
+void cable_keep_alive(struct cable *cable)
+{
+    cable->is_kept_alive = true;
+}
+
+uint64_t cable_life(const struct cable *cable)
+{
+    return cable->life;
+}
+
 /* ---- The node's end ---- */
 
 void cable_answer(struct cable *cable, struct connection *connection)
@@ -239,7 +257,7 @@ void cables_life_ended(struct sim *sim, const struct life *life, bool silently)
         if (cable->life != life->number)
             continue;
         cable->connection = NULL;
-        if (!silently)
+        if (!silently || cable->is_kept_alive)
             strand_add(&cable->down, LOAD_CLOSE, NULL, 0, sim_draw(sim, 0, NOTICE_US));
     }
 }

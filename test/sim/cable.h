@@ -22,6 +22,11 @@ struct cable_calls {
 struct cable *cable_open(struct sim *sim, raft_id to, const struct cable_calls *calls, void *client);
 void cable_send(struct cable *cable, const void *bytes, size_t size);
 void cable_close(struct cable *cable); /* by the client; its functions are not called any more */
+/* Hangs up, but lets the client see all that the node still writes. resets: the node's connection breaks. Otherwise the
+ * node only learns that no more bytes will come. */
+void cable_leave(struct cable *cable, bool resets);
+void cable_keep_alive(struct cable *cable);     /* a power cut closes this cable, too */
+uint64_t cable_life(const struct cable *cable); /* the number of the life that has accepted it; 0: none */
 
 /* ---- The node's end ---- */
 
@@ -35,7 +40,8 @@ void cable_hang_up(struct cable *cable); /* after all sent bytes; the connection
 /* Functions of the node's end. They are called in the node's life. */
 void clients_ring(struct clients *clients, struct cable *cable);                        /* a client opens a cable */
 void connection_hear(struct connection *connection, const uint8_t *bytes, size_t size); /* bytes have arrived */
-void connection_end(struct connection *connection); /* the client closed the cable */
+void connection_end(struct connection *connection);  /* the client closed the cable */
+void connection_shut(struct connection *connection); /* the client sends no more */
 
 void cables_fini(struct sim *sim);
 void cables_life_ended(struct sim *sim, const struct life *life, bool silently);

@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/feature.h"
 #include "store/store.h"
+#include "sim/queues.h"
 #include "sim/world.h"
 
 #define LOOK_EVERY       8    /* entries between two looks at the state */
@@ -78,7 +79,8 @@ static bool machine_apply(void *context, const struct mailraft_entry *const *ent
 
     for (size_t i = 0; i < count; i++) {
         check_applying(life->machine, entries[i]);
-        if (!store->apply(store->context, &entries[i], 1, standing, err))
+        if (the_sim->queues != NULL ? !queues_apply(the_sim->queues, store, entries[i], standing, err)
+                                    : !store->apply(store->context, &entries[i], 1, standing, err))
             return false;
         if (entries[i]->index % LOOK_EVERY == 0)
             check_state(life->machine, entries[i]->index, hash_state(store, entries[i]->time_us));

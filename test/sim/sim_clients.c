@@ -18,7 +18,8 @@ struct connection {
     void *session; /* NULL: no session yet */
     struct mailraft_buffer input, output;
     bool paused, closing;
-    bool ended;    /* the client has closed the connection */
+    bool ended;                                               /* the client has closed the connection */
+    enum { SENDING, SHUT, TOLD_HUNG_UP, TOLD_ENDED } sending; /* whether the client is, and what the session knows */
     bool has_news; /* there are bytes that the session has not seen, or the session can continue */
     bool full;     /* until the next round, which empties it */
 };
@@ -93,6 +94,12 @@ void connection_end(struct connection *connection)
     wake_up(connection->clients);
 }
 
+void connection_shut(struct connection *connection)
+{
+    connection->sending = SHUT;
+    wake_up(connection->clients);
+}
+
 /* ---- Functions for sessions ---- */
 
 bool connection_send(struct connection *connection, struct mailraft_buffer *bytes)
@@ -147,6 +154,20 @@ static bool has_input(const struct connection *connection)
            !connection->clients->stopping;
 }
 
+/* A paused connection is not read to its end, so its session only learns that the client has hung up. */
+static void report_shut(struct connection *connection)
+{
+    if (connection->sending == SENDING || connection->sending == TOLD_ENDED || connection->closing)
+        return;
+    if (!connection->paused) {
+        connection->sending = TOLD_ENDED;
+        connection->clients->calls.ended(connection->session);
+    } else if (connection->sending == SHUT) {
+        connection->sending = TOLD_HUNG_UP;
+        connection->clients->calls.hung_up(connection->session);
+    }
+}
+
 static void drain(struct connection *connection)
 {
     if (!connection->full)
@@ -176,6 +197,7 @@ static void run_round(struct clients *clients)
         drain(connection);
         while (has_input(connection))
             use_input(connection);
+        report_shut(connection);
     }
     now_us = clock_now_us();
     if (calls->deadline_us(calls->context) <= now_us)

@@ -9,6 +9,7 @@
 #include "sim/faults.h"
 #include "sim/operators.h"
 #include "sim/survivor.h"
+#include "sim/workers.h"
 
 /* The check for a leader begins this time plus three timeouts after the last fault. By then, connections are open
  * again, the slowest call of a disk has ended, and nodes have noticed that they do not lead or follow any more. */
@@ -26,6 +27,8 @@
 
 #define SEEKING_US 2000000 /* how long a node without a leader may take to call all nodes of its config file */
 
+#define FORGETTING_US 11000000 /* how long the store remembers a blocking call that has ended, by the slowest clock */
+
 #define END_US 5000000 /* how long a node may take to stop */
 
 /* Limits for the store of a node, if it has little memory. An empty store takes 4096 bytes, and a key about 100. */
@@ -41,11 +44,12 @@ struct swarm {
     const struct plan *plan;
     struct swarm_result *result;
     struct faults *faults;
-    struct users *users; /* NULL: the state machine is a counter, and the test proposes directly */
-    int count;           /* of machines */
-    int founders;        /* the first machines; the others wait to be added */
-    int64_t timeout_us;  /* longest election timeout; durations are multiples of it */
-    uint64_t changes;    /* sim->changes after the last step */
+    struct users *users;     /* NULL: the state machine is a counter, and the test proposes directly */
+    struct workers *workers; /* NULL: no client uses lists */
+    int count;               /* of machines */
+    int founders;            /* the first machines; the others wait to be added */
+    int64_t timeout_us;      /* longest election timeout; durations are multiples of it */
+    uint64_t changes;        /* sim->changes after the last step */
     int64_t delay_mended_us;
     int64_t propose_every_us;
     int64_t sync_max_us[MEMBERS_MAX];
@@ -152,7 +156,9 @@ static void proposal_fire(struct event *event)
                  (users_see_two_leaders(swarm->users) || (sim->slow_scripts && is_trial_repeated(swarm)));
 
     if (sim->now_us >= swarm->proposal_due_us || hurry) {
-        if (swarm->users != NULL)
+        if (swarm->workers != NULL && sim->now_us >= swarm->proposal_due_us && sim_flip_coin())
+            workers_call(swarm->workers);
+        else if (swarm->users != NULL)
             users_call(swarm->users);
         else
             propose_some(swarm);
@@ -207,7 +213,8 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
 
     uint64_t snapshot_log_bytes = (uint64_t)sim_draw(swarm->sim, 2000, 60000);
     uint64_t log_keep_bytes = (uint64_t)sim_draw(swarm->sim, 0, 20000);
-    bool is_up_to_date = has_scripts(swarm->sim) && sim_chance(swarm->sim, 0.9); /* or scripts are mostly refused */
+    bool needs_features = has_scripts(swarm->sim) || swarm->workers != NULL;
+    bool is_up_to_date = needs_features && sim_chance(swarm->sim, 0.9); /* or their calls are mostly refused */
 
     swarm->sim->feature_level_max = !is_up_to_date && sim_chance(swarm->sim, 0.3) ? FEATURE_BASIS : FEATURE_HIGHEST;
     assert(settings != NULL); /* with birth_all, all votes are needed, so they must not take too long */
@@ -245,14 +252,16 @@ static void draw_clients(struct swarm *swarm)
     sim->slow_scripts = has_scripts(sim);
     if (sim->slow_scripts)
         users_use_scripts(swarm->users);
+    if (sim->seed % 8 == 2)
+        swarm->workers = workers_new(sim, 4 * swarm->timeout_us);
 }
 
-/* In a quarter of the runs, each life of a node has another memory limit, and clients reach them. */
+/* In a quarter of the runs without workers, each life of a node has another memory limit, and clients reach them. */
 static void draw_memory(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
 
-    if (swarm->users == NULL || !sim_chance(sim, 0.25))
+    if (swarm->users == NULL || swarm->workers != NULL || !sim_chance(sim, 0.25))
         return;
     users_expect_little_memory(swarm->users);
     sim->memory_bytes_min = STORE_BYTES_MIN;
@@ -603,18 +612,32 @@ static bool all_are_protected(struct sim *sim, void *context)
     return true;
 }
 
+/* Waits for something that needs a log at rest. After the workers' last call, the log still grows for a while, because
+ * the store forgets their calls one by one. */
+static bool run_until_idle(struct swarm *swarm, int64_t us, bool (*holds)(struct sim *sim, void *context))
+{
+    return sim_run_until(swarm->sim, us + (swarm->workers != NULL ? FORGETTING_US : 0), holds, swarm);
+}
+
+static void end_calls(struct swarm *swarm)
+{
+    event_cancel(swarm->sim, &swarm->next_proposal);
+    if (swarm->workers != NULL)
+        workers_check(swarm->workers, swarm->left_out, agreement_us(swarm));
+}
+
 /* After the last proposal, all logs must become equal, all entries must be applied, and all proposals answered. */
 static void check_agreement(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
 
-    event_cancel(sim, &swarm->next_proposal);
-    if (!sim_run_until(sim, agreement_us(swarm), all_agree, swarm)) {
+    end_calls(swarm);
+    if (!run_until_idle(swarm, agreement_us(swarm), all_agree)) {
         tell_who_lacks(swarm);
         sim_fail("20 timeouts after the last proposal, logs differ, or not all is applied and answered");
     }
     sim_trace(sim, "all agree on %zu entries", sim->chosen_count);
-    if (!sim_run_until(sim, PROTECTED_US + 20 * swarm->timeout_us, all_are_protected, swarm))
+    if (!run_until_idle(swarm, PROTECTED_US + 20 * swarm->timeout_us, all_are_protected))
         sim_fail("an idle node has no witness behind its newest entries, or no second copy of its ballot");
 }
 
@@ -748,8 +771,9 @@ static void check_reads(struct swarm *swarm)
     for (int i = 0; i < swarm->count; i++)
         sim_set_wall_clock(sim, sim->machines[i]->id, USERS_CLOCKS_US);
     sim_run_us(sim, EXPIRED_US);
+    end_calls(swarm);
     users_read_all(swarm->users, swarm->left_out);
-    if (!sim_run_until(sim, 20 * swarm->timeout_us, all_agree, swarm))
+    if (!run_until_idle(swarm, 20 * swarm->timeout_us, all_agree))
         sim_fail("without a fault, clients got no answers to their last reads");
     after = users_unanswered(swarm->users);
     if (memcmp(&before, &after, sizeof before) != 0)
@@ -852,6 +876,7 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
     note_result(swarm->sim, swarm);
     if (swarm->users != NULL)
         users_free(swarm->users);
+    workers_free(swarm->workers);
     sim_free(swarm->sim);
     faults_free(swarm->faults);
     free(swarm);

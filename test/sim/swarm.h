@@ -14,6 +14,7 @@
  * Odd seeds:  the state machine is a counter, and the test proposes requests directly (proposer.c).
  * Even seeds: the state machine is the key-value service, and clients use it over cables (users.h). At the end, every
  *             key is read at every node, and all results must be linearizable.
+ * Queues:     in the seeds 2, 10, 18 and so on, more clients push to lists, pop and block (workers.h).
  * Members:    seeds that end in 3, 4, 8 or 9 have spare machines, and operators who change members during the faults
  *             (operators.h). Afterwards, each change must end, and each node must learn whether it is a member.
  * Recovery:   the seeds 19, 39, 59 and so on end with a recovery right after the faults (survivor.h). */

@@ -1,0 +1,442 @@
+#include "sim/queues.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/queue.h>
+
+#include "base/buffer.h"
+#include "store/request.h"
+#include "store/waiters.h"
+
+#define CALLS_MAX  4096
+#define LENGTH_MAX 4096
+#define ANSWER_MAX 80
+#define BULK       "$40\r\n" QUEUES_ELEMENT "\r\n"
+#define BULK_BYTES 47
+
+enum stage { UNLOGGED, WAITING, SERVED, LAPSED, FETCHED, CLOSED }; /* as in store/waiters.h */
+
+struct waiter_id {
+    uint64_t process, number, sequence;
+};
+
+struct call {
+    struct queue_call given;
+    enum queue_result result;
+    uint64_t life;
+    int pops_before; /* LPOPs in the log when the call began */
+
+    /* The log decides the fields below. */
+    enum stage stage;
+    char answer[ANSWER_MAX];
+    int element, from; /* the element that BLPOP holds, and its list; 0: none */
+    struct waiter_id id;
+    int64_t heard_ms; /* when its node last renewed the lease */
+    bool must_lapse;  /* in the present entry */
+    TAILQ_ENTRY(call) in_line;
+};
+
+/* An LPOP in the log. Nothing in it tells which call it belongs to. */
+struct pop {
+    int list, element;
+    bool is_answered;
+};
+
+struct list {
+    char key[SIM_KEY_TEXT_MAX];
+    int elements[LENGTH_MAX], length;
+    int filling; /* lists serve their calls in the order in which they were filled */
+    bool is_changed;
+};
+
+struct queues {
+    struct sim *sim;
+    raft_index index; /* of the model's last entry */
+    int64_t time_ms;
+    struct list lists[QUEUES_LISTS];
+    TAILQ_HEAD(, call) line; /* blocking calls, from their first entry to their receipt */
+    struct call calls[CALLS_MAX];
+    struct pop pops[CALLS_MAX];
+    struct waiter_id given_up[CALLS_MAX]; /* a receipt may overtake its call */
+    int call_count, pop_count, given_up_count, fillings;
+    bool is_pushed[CALLS_MAX * QUEUES_PUSH_MAX], is_delivered[CALLS_MAX * QUEUES_PUSH_MAX];
+};
+
+struct queues *queues_new(struct sim *sim)
+{
+    struct queues *queues = calloc(1, sizeof *queues);
+
+    assert(queues != NULL);
+    queues->sim = sim;
+    TAILQ_INIT(&queues->line);
+    for (int i = 0; i < QUEUES_LISTS; i++)
+        snprintf(queues->lists[i].key, SIM_KEY_TEXT_MAX, QUEUES_KEY, i);
+    return queues;
+}
+
+/* ---- The model's lists ---- */
+
+static void put(struct queues *queues, int to, int element, bool in_front)
+{
+    struct list *list = &queues->lists[to];
+
+    assert(list->length < LENGTH_MAX);
+    if (list->length == 0)
+        list->filling = ++queues->fillings;
+    if (in_front)
+        memmove(list->elements + 1, list->elements, (size_t)list->length * sizeof element);
+    list->elements[in_front ? 0 : list->length] = element;
+    list->length++;
+    list->is_changed = true;
+}
+
+static int take(struct list *list) /* returns 0 if the list is empty */
+{
+    int element = list->elements[0];
+
+    if (list->length == 0)
+        return 0;
+    memmove(list->elements, list->elements + 1, (size_t)--list->length * sizeof element);
+    list->is_changed = true;
+    return element;
+}
+
+int queues_length(const struct queues *queues, int list)
+{
+    return queues->lists[list].length;
+}
+
+/* ---- The model's line ---- */
+
+/* Serves a call from a list. Returns false if the list is empty, or the call does not take from it. */
+static bool serve(struct queues *queues, struct call *call, int from)
+{
+    bool moves = call->given.verb == QUEUE_BLMOVE;
+    int element = from == call->given.list || (from == call->given.other && !moves) ? take(&queues->lists[from]) : 0;
+
+    if (element == 0)
+        return false;
+    sim_trace(queues->sim, "entry %" PRIu64 " gives element %d to call %td", queues->index, element,
+              call - queues->calls);
+    call->stage = moves ? FETCHED : SERVED; /* a move is never taken back */
+    call->element = moves ? 0 : element;
+    call->from = from;
+    if (moves) {
+        put(queues, call->given.other, element, false);
+        snprintf(call->answer, ANSWER_MAX, BULK, element);
+    } else {
+        snprintf(call->answer, ANSWER_MAX, "*2\r\n$7\r\n" QUEUES_KEY "\r\n" BULK, from, element);
+    }
+    return true;
+}
+
+static void serve_line(struct queues *queues, int filling)
+{
+    struct call *call;
+
+    for (int i = 0; i < QUEUES_LISTS; i++)
+        TAILQ_FOREACH (call, &queues->line, in_line)
+            if (queues->lists[i].filling == filling && call->stage == WAITING)
+                serve(queues, call, i);
+}
+
+static void give_back(struct queues *queues, struct call *call)
+{
+    if (call->element == 0)
+        return;
+    sim_trace(queues->sim, "entry %" PRIu64 " gives element %d back", queues->index, call->element);
+    put(queues, call->from, call->element, true);
+    call->element = 0;
+}
+
+static void renew_lease(struct queues *queues, uint64_t process)
+{
+    struct call *call;
+
+    TAILQ_FOREACH (call, &queues->line, in_line)
+        if (call->id.process == process)
+            call->heard_ms = queues->time_ms;
+}
+
+static bool is_leased(const struct call *call)
+{
+    return call->stage == WAITING || call->stage == SERVED;
+}
+
+/* Lets the calls of silent nodes lapse. Their order is not promised, so it is taken from the store's news. */
+static void lapse(struct queues *queues, struct text news)
+{
+    struct call *call;
+
+    for (struct report report; news_take(&news, &report);)
+        TAILQ_FOREACH (call, &queues->line, in_line)
+            if (call->must_lapse && is_leased(call) && call->id.process == text_u64(report.subject, AWAIT_PROCESS) &&
+                call->id.number == text_u64(report.subject, AWAIT_NUMBER)) {
+                give_back(queues, call);
+                call->stage = LAPSED;
+            }
+    TAILQ_FOREACH (call, &queues->line, in_line)
+        if (call->must_lapse && is_leased(call))
+            sim_fail("the lease of call %td is over, but the call is not woken", call - queues->calls);
+}
+
+bool queues_is_waiting(const struct queues *queues, int number)
+{
+    return queues->calls[number].stage == WAITING;
+}
+
+/* ---- Following the log ---- */
+
+static int read_digits(const uint8_t *digits, size_t count)
+{
+    int number = 0;
+
+    for (size_t i = 0; i < count; i++)
+        number = 10 * number + digits[i] - '0';
+    return number;
+}
+
+static int read_list(struct text key)
+{
+    return key.bytes[key.size - 1] - '0';
+}
+
+static void check_refusal(const struct queues *queues, const struct call *call)
+{
+    if (call->result == QUEUE_REFUSED && call->stage != UNLOGGED)
+        sim_fail("call %td is refused, but executed", call - queues->calls);
+}
+
+static void follow_push(struct queues *queues, const struct text *arguments, size_t count)
+{
+    struct call *call = &queues->calls[read_digits(arguments[1].bytes, arguments[1].size) / QUEUES_PUSH_MAX];
+    size_t size = strlen(call->answer);
+
+    for (size_t i = 1; i < count; i++) {
+        int element = read_digits(arguments[i].bytes, arguments[i].size);
+
+        if (queues->is_pushed[element])
+            sim_fail("element %d is pushed twice", element);
+        queues->is_pushed[element] = true;
+        put(queues, read_list(arguments[0]), element, false);
+    }
+    snprintf(call->answer + size, ANSWER_MAX - size, ":%d\r\n", queues_length(queues, read_list(arguments[0])));
+    call->stage = CLOSED;
+    check_refusal(queues, call);
+}
+
+static void follow_pop(struct queues *queues, int list)
+{
+    assert(queues->pop_count < CALLS_MAX);
+    queues->pops[queues->pop_count++] = (struct pop){.list = list, .element = take(&queues->lists[list])};
+}
+
+static bool is_given_up(const struct queues *queues, struct waiter_id id)
+{
+    return memmem(queues->given_up, (size_t)queues->given_up_count * sizeof id, &id, sizeof id) != NULL;
+}
+
+static void follow_await(struct queues *queues, struct text head, struct text timeout)
+{
+    struct call *call = &queues->calls[read_digits(timeout.bytes + timeout.size - QUEUES_TAG_WIDTH, QUEUES_TAG_WIDTH)];
+    struct waiter_id id = {text_u64(head, AWAIT_PROCESS), text_u64(head, AWAIT_NUMBER), text_u64(head, AWAIT_SEQUENCE)};
+
+    if (call->stage == UNLOGGED && !is_given_up(queues, id)) {
+        call->id = id;
+        call->stage = LAPSED;
+        TAILQ_INSERT_TAIL(&queues->line, call, in_line);
+    }
+    if (call->stage == LAPSED && !serve(queues, call, call->given.list) && !serve(queues, call, call->given.other))
+        call->stage = WAITING;
+    if (call->stage == SERVED) {
+        call->stage = FETCHED;
+    } else if (call->stage == WAITING && text_u64(head, AWAIT_IS_LAST) != 0) {
+        call->stage = FETCHED;
+        strcpy(call->answer, "*-1\r\n");
+    } else if (call->stage == WAITING) {
+        renew_lease(queues, id.process);
+    }
+    check_refusal(queues, call);
+}
+
+static void follow_receipt(struct queues *queues, uint64_t process, struct text receipt)
+{
+    struct waiter_id id = {process, text_u64(receipt, RECEIPT_NUMBER), text_u64(receipt, RECEIPT_SEQUENCE)};
+    bool is_delivered = text_u64(receipt, RECEIPT_IS_DELIVERED) != 0;
+    struct call *call = TAILQ_FIRST(&queues->line);
+
+    while (call != NULL && memcmp(&call->id, &id, sizeof id) != 0)
+        call = TAILQ_NEXT(call, in_line);
+    if (call != NULL) {
+        if (!is_delivered)
+            give_back(queues, call);
+        call->stage = CLOSED;
+        TAILQ_REMOVE(&queues->line, call, in_line);
+    } else if (!is_delivered && !is_given_up(queues, id)) {
+        queues->given_up[queues->given_up_count++] = id;
+    }
+}
+
+static void follow_attend(struct queues *queues, uint64_t process, struct text receipts)
+{
+    const size_t size = RECEIPT_FIELD_COUNT * sizeof(uint64_t);
+
+    for (size_t end = receipts.size; end > 0; end -= size)
+        follow_receipt(queues, process, (struct text){receipts.bytes + end - size, size});
+    renew_lease(queues, process);
+}
+
+static void follow_request(struct queues *queues, struct store_contents *request)
+{
+    struct text arguments[1 + QUEUES_PUSH_MAX];
+
+    assert(request->arguments_max <= 1 + QUEUES_PUSH_MAX);
+    for (size_t i = 0, count; i < request->ops; i++) {
+        enum store_op op = store_contents_take_op(request, arguments, &count);
+
+        if (op == STORE_RPUSH)
+            follow_push(queues, arguments, count);
+        else if (op == STORE_LPOP)
+            follow_pop(queues, read_list(arguments[0]));
+        else if (op == STORE_AWAIT)
+            follow_await(queues, arguments[0], arguments[count - 1]);
+        else if (op == STORE_ATTEND)
+            follow_attend(queues, text_u64(arguments[0], 0), arguments[1]);
+    }
+}
+
+/* request: NULL if the entry has none that takes effect. */
+static void follow_entry(struct queues *queues, struct store_contents *request, struct text news)
+{
+    int filling = queues->fillings;
+    struct call *call;
+
+    TAILQ_FOREACH (call, &queues->line, in_line)
+        call->must_lapse = is_leased(call) && call->heard_ms + STORE_LEASE_MS <= queues->time_ms;
+    if (request != NULL)
+        follow_request(queues, request);
+    lapse(queues, news);
+    while (filling < queues->fillings)
+        serve_line(queues, ++filling);
+}
+
+static void compare_list(struct list *list, const struct mailraft_machine *store, const struct mailraft_entry *entry)
+{
+    struct mailraft_buffer query = {.bytes = NULL}, answer = {.bytes = NULL};
+    struct store_request request;
+
+    store_request_begin(&request, &query, 0);
+    store_request_ops(&request);
+    store_request_op(&request, STORE_LRANGE, (struct text[]){text_from(list->key), text_from("0"), text_from("-1")}, 3);
+    store->read(store->context, query.bytes, query.size, entry->time_us, &answer);
+    const uint8_t *bulk = answer.bytes + answer.size % BULK_BYTES;
+    bool is_same = answer.size / BULK_BYTES == (size_t)list->length;
+
+    for (int i = 0; is_same && i < list->length; i++, bulk += BULK_BYTES)
+        is_same = atoi((const char *)bulk + strlen("$40\r\n")) == list->elements[i];
+    if (!is_same)
+        sim_fail("after entry %" PRIu64 ", %s does not hold the elements that it should", entry->index, list->key);
+    list->is_changed = false;
+    buffer_fini(&query);
+    buffer_fini(&answer);
+}
+
+/* The effects of a trial have a reply only if a conflict has kept them from being applied. */
+bool queues_apply(struct queues *queues, const struct mailraft_machine *store, const struct mailraft_entry *entry,
+                  struct mailraft_standing *standing, struct mailraft_error *err)
+{
+    if (entry->index <= queues->index)
+        return store->apply(store->context, &entry, 1, standing, err);
+    struct store_contents request;
+    bool has_request = entry->command != NULL && store_contents_read(&request, entry->command, entry->size, true);
+    struct mailraft_buffer reply = {.bytes = NULL};
+    struct mailraft_entry copy = *entry;
+    size_t old_news = entry->news->size;
+
+    if (copy.reply == NULL)
+        copy.reply = &reply;
+    if (!store->apply(store->context, &(const struct mailraft_entry *){&copy}, 1, standing, err))
+        sim_fail("%s", err->message);
+    bool has_effect = has_request && ((request.flags & STORE_TRIED) == 0 || copy.reply->size == 0);
+    size_t news = entry->news->size - old_news;
+
+    buffer_fini(&reply);
+    queues->index = entry->index;
+    queues->time_ms = entry->time_us / 1000;
+    follow_entry(queues, has_effect ? &request : NULL,
+                 (struct text){news > 0 ? entry->news->bytes + old_news : NULL, news});
+    for (int i = 0; i < QUEUES_LISTS; i++)
+        if (queues->lists[i].is_changed)
+            compare_list(&queues->lists[i], store, entry);
+    return true;
+}
+
+/* ---- Calls and their results ---- */
+
+int queues_begin(struct queues *queues, struct queue_call call)
+{
+    if (queues->call_count + 1 == CALLS_MAX)
+        return 0;
+    queues->calls[++queues->call_count] = (struct call){.given = call, .pops_before = queues->pop_count};
+    return queues->call_count;
+}
+
+/* Finds the earliest LPOP in the log that explains an answer. Returns false if there is none. */
+static bool claim_pop(struct queues *queues, const struct call *call, int element)
+{
+    for (struct pop *pop = queues->pops + call->pops_before; pop < queues->pops + queues->pop_count; pop++)
+        if (!pop->is_answered && pop->list == call->given.list && pop->element == element) {
+            pop->is_answered = true;
+            return true;
+        }
+    return false;
+}
+
+void queues_end(struct queues *queues, int number, enum queue_result result, uint64_t life, const char *answer)
+{
+    struct call *call = &queues->calls[number];
+
+    call->result = result;
+    call->life = life;
+    check_refusal(queues, call);
+    if (result != QUEUE_ANSWERED)
+        return;
+    const char *bulk = strstr(answer, "$40\r\n");
+    int element = bulk != NULL ? atoi(strchr(bulk, '\n')) : 0;
+
+    if (element != 0 && queues->is_delivered[element] && call->given.verb != QUEUE_BLMOVE)
+        sim_fail("element %d is delivered twice", element);
+    queues->is_delivered[element] |= call->given.verb != QUEUE_BLMOVE;
+    if (call->given.verb == QUEUE_POP ? !claim_pop(queues, call, element)
+                                      : call->stage < FETCHED || strcmp(answer, call->answer) != 0)
+        sim_fail("call %d gets an answer that is not due to it", number);
+}
+
+int queues_find_missing(const struct queues *queues, const bool *left_out)
+{
+    for (const struct call *call = queues->calls + 1; call <= queues->calls + queues->call_count; call++) {
+        if (call->element == 0 || call->result == QUEUE_ANSWERED)
+            continue;
+        const struct machine *machine = sim_machine(queues->sim, call->given.node);
+        bool is_gone = machine->life == NULL || machine->life->number != call->life || left_out[machine->position];
+
+        if (call->stage != FETCHED || !is_gone)
+            return call->element;
+    }
+    return 0;
+}
+
+void queues_check_pops(const struct queues *queues)
+{
+    int excuses[QUEUES_LISTS] = {0};
+    const struct call *call = queues->calls + 1;
+
+    for (int i = 0; i < queues->pop_count; i++) {
+        for (; call <= queues->calls + queues->call_count && call->pops_before <= i; call++)
+            excuses[call->given.list] += call->given.verb == QUEUE_POP && call->result == QUEUE_UNKNOWN;
+        if (!queues->pops[i].is_answered && excuses[queues->pops[i].list]-- == 0)
+            sim_fail("an LPOP is executed twice, or although it was refused");
+    }
+}
