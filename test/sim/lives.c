@@ -210,7 +210,7 @@ static void node_main(void *context)
     life->node = NULL;
     if (life->client_pile != NULL)
         client_stop(life);
-    if (life->service != NULL)
+    if (life->service != NULL && !life->abandoned) /* as in mailraftd: a stuck thread may still use it */
         serving_end(life);
 }
 
