@@ -62,7 +62,8 @@ RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev lib
                  protobuf-c-compiler libxxhash-dev libsodium-dev libjudy-dev liblua5.1-0-dev lua-cjson-dev libmd-dev \
                  lua-bitop-dev libssl-dev libhttp-parser-dev libsystemd-dev util-linux
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm \
-                  python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl
+                  python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl \
+                  ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-14-dev openssl
 DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
 BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2-client openssl

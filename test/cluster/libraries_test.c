@@ -1,6 +1,7 @@
-/* Tests with libraries that use scripts for locks and limits. Two workers (cluster/clients/worker.*) compete for one
- * lock or counter while the leader is killed. Each is connected to another follower, and works until its input ends.
- * All use TLS and a password, as serving_start_guarded() describes.
+/* Tests with real libraries for locks, limits and jobs. Jobs are described in their own section.
+ *
+ * Two workers (cluster/clients/worker.*) compete for one lock or counter while the leader is killed. Each is connected
+ * to another follower, and works until its input ends. All use TLS and a password, as serving_start_guarded() says.
  *
  * Counters:  a worker prints "got N" with the count that the library has returned, or "uncertain" if the outcome of the
  *            call is unknown. No command is sent twice.
@@ -20,14 +21,15 @@
 #define NUMBERS_MAX (1 << 18)
 
 struct language {
-    const char *program, *worker;
+    const char *program, *worker, *jobs;
     const char *folder; /* has a file or folder for each installed library; NULL: node_modules in $CLIENTS */
 };
 
-static const struct language NODE = {"node", "test/cluster/clients/worker.js", NULL};
+static const struct language NODE = {"node", "test/cluster/clients/worker.js", "test/cluster/clients/jobs.js", NULL};
 static const struct language PYTHON = {"/usr/bin/python3", "test/cluster/clients/worker.py",
-                                       "/usr/lib/python3/dist-packages"};
-static const struct language PHP = {"php", "test/cluster/clients/worker.php", "/usr/share/doc"};
+                                       "test/cluster/clients/jobs.py", "/usr/lib/python3/dist-packages"};
+static const struct language PHP = {"php", "test/cluster/clients/worker.php", NULL, "/usr/share/doc"};
+static const struct language RUBY = {"/usr/bin/ruby", NULL, "test/cluster/clients/jobs.rb", "/usr/share/doc"};
 
 struct contest {
     struct worker {
@@ -77,9 +79,9 @@ static void take_lines(struct contest *contest, struct worker *worker)
         take_line(contest, worker, line);
 }
 
-static const char *errors_of(const struct worker *worker)
+static const char *errors_of(const struct process *process)
 {
-    return worker->process.printed[1].text != NULL ? worker->process.printed[1].text : "";
+    return process->printed[1].text != NULL ? process->printed[1].text : "";
 }
 
 static bool rounds_are_done(struct cluster *cluster, void *context)
@@ -89,7 +91,7 @@ static bool rounds_are_done(struct cluster *cluster, void *context)
     bool done = true;
     for (struct worker *worker = contest->workers; worker < contest->workers + WORKERS; worker++) {
         take_lines(contest, worker);
-        cr_assert_geq(worker->process.outputs[1], 0, "a worker has ended: %s", errors_of(worker));
+        cr_assert_geq(worker->process.outputs[1], 0, "a worker has ended: %s", errors_of(&worker->process));
         done = done && worker->rounds >= ROUNDS;
     }
     return done;
@@ -107,7 +109,7 @@ static void await_rounds(struct contest *contest, struct cluster *cluster)
 static void end_worker(struct contest *contest, struct worker *worker)
 {
     process_close_input(&worker->process);
-    cr_assert_eq(process_await_end(&worker->process), 0, "%s", errors_of(worker));
+    cr_assert_eq(process_await_end(&worker->process), 0, "%s", errors_of(&worker->process));
     take_lines(contest, worker);
     process_fini(&worker->process);
 }
@@ -179,6 +181,16 @@ Test(libraries, a_session_of_phpredis_has_one_holder_at_a_time_through_a_failove
     run(&PHP, "php-redis", holders_never_overlap);
 }
 
+Test(libraries, redis_semaphore_never_gives_out_too_many_permits_through_a_failover)
+{
+    run(&NODE, "redis-semaphore", holders_never_overlap);
+}
+
+Test(libraries, tooz_keeps_its_lock_and_its_groups_through_a_failover)
+{
+    run(&PYTHON, "tooz", holders_never_overlap);
+}
+
 /* ---- Limits ---- */
 
 /* No call was lost, because take_line() has seen no count twice. Only an uncertain call may leave a gap. */
@@ -203,4 +215,169 @@ Test(libraries, rate_limit_redis_counts_exactly_through_a_failover)
 Test(libraries, django_redis_counts_exactly_through_a_failover)
 {
     run(&PYTHON, "django_redis", each_call_counts_once);
+}
+
+/* ---- Jobs ----
+ *
+ * A producer at node 2 sends numbered jobs to a worker at node 1 (cluster/clients/jobs.*), while three leaders are
+ * killed. Both print "ready" first. The producer reads lines of numbers, and sends each job until the library reports
+ * success. It prints "sending N" before each attempt. The worker prints "done N". */
+
+#if defined(CHECK_PLAIN_RUNNER) || defined(CHECK_LEAKS)
+#define JOBS 600
+#else
+#define JOBS 10000
+#endif
+/* Celery and RQ need a minute of processor time or more for 10,000 jobs. They get all only if $ALL_JOBS is set. */
+#define COSTLY_JOBS   (getenv("ALL_JOBS") != NULL ? JOBS : 600)
+#define JOBS_PER_LINE 20
+#define JOBS_AHEAD    80 /* of the worker. So the producer is still busy when a leader dies */
+#define KILLS         3
+
+enum promise {
+    /* No job is done more often than it was sent. Only node 3 is killed, because the library cannot recover a job that
+     * was on its way to the worker. */
+    ONCE_PER_SENDING,
+    /* The library hands out abandoned jobs again. Each node is killed once. */
+    AT_LEAST_ONCE,
+};
+
+struct jobs {
+    struct process producer, worker;
+    int times_sent[JOBS], times_done[JOBS];
+    int count;    /* a multiple of JOBS_PER_LINE, up to JOBS */
+    int ordered;  /* the producer has been given the jobs below this number */
+    int finished; /* how many different jobs were done */
+};
+
+/* Counts the new lines of a client, by job. Returns how many jobs were named for the first time. */
+static int count_jobs(struct process *client, int times[JOBS])
+{
+    int fresh = 0;
+    for (const char *line; (line = process_next_line(client)) != NULL;) {
+        if (strcmp(line, "ready") == 0)
+            continue;
+        int job = 0;
+        cr_assert(sscanf(line, "%*s %d", &job) == 1 && job >= 0 && job < JOBS, "%s printed: %s", client->name, line);
+        fresh += times[job]++ == 0;
+    }
+    return fresh;
+}
+
+static void order_jobs(struct jobs *jobs)
+{
+    while (jobs->ordered < jobs->count && jobs->ordered < jobs->finished + JOBS_AHEAD) {
+        char word[16];
+        int job = jobs->ordered++;
+        snprintf(word, sizeof word, "%d%c", job, jobs->ordered % JOBS_PER_LINE == 0 ? '\n' : ' ');
+        process_write(&jobs->producer, word);
+    }
+}
+
+/* Waits until this many jobs are done. Each job renews the deadline. */
+static void await_jobs(struct jobs *jobs, struct cluster *cluster, int count)
+{
+    struct process *all[] = {&jobs->producer, &jobs->worker, &cluster->nodes[0].process, &cluster->nodes[1].process,
+                             &cluster->nodes[2].process};
+    for (int64_t progress_ms = process_now_ms(); jobs->finished < count;) {
+        bool running = jobs->producer.outputs[1] >= 0 && jobs->worker.outputs[1] >= 0;
+        cr_assert(running && process_now_ms() < progress_ms + 2 * PROCESS_WAIT_MS,
+                  "only %d of %d jobs were done\nproducer: %s\nworker: %s", jobs->finished, jobs->ordered,
+                  errors_of(&jobs->producer), errors_of(&jobs->worker));
+        order_jobs(jobs);
+        process_read(all, sizeof all / sizeof all[0], 50);
+        int fresh = count_jobs(&jobs->worker, jobs->times_done);
+        jobs->finished += fresh;
+        if (fresh > 0)
+            progress_ms = process_now_ms();
+    }
+}
+
+/* Asks for a transfer to a node. That may fail while the node catches up. */
+static bool takes_the_lead(struct cluster *cluster, void *context)
+{
+    const int *id = context;
+    return strcmp(serving_ask_node(cluster, cluster_settle(cluster), "RAFT TRANSFER %d", *id), "OK") == 0;
+}
+
+static void start_client(struct process *client, const char *role, const struct language *language, const char *library,
+                         const struct cluster_node *node)
+{
+    char port[12];
+    snprintf(port, sizeof port, "%d", node->client_port);
+    process_start(client, role, (const char *[]){language->program, language->jobs, library, port, role, NULL}, NULL);
+    process_expect(client, "ready");
+}
+
+static void run_jobs(const struct language *language, const char *library, int count, enum promise promise)
+{
+    struct jobs jobs = {.count = count};
+    skip_without(language, library);
+    /* A slow election must not disconnect the clients, because that would be like the death of their node. */
+    struct cluster *cluster = serving_start(3, STEADY ",\"client_timeout_ms\":60000");
+    start_client(&jobs.worker, "worker", language, library, cluster_node(cluster, 1));
+    start_client(&jobs.producer, "producer", language, library, cluster_node(cluster, 2));
+    for (int round = 0; round < KILLS; round++) {
+        int victim = promise == AT_LEAST_ONCE ? round + 1 : 3;
+        await_jobs(&jobs, cluster, round * count / KILLS + 1);
+        cluster_wait(cluster, "a transfer", takes_the_lead, &victim);
+        await_jobs(&jobs, cluster, round * count / KILLS + count / KILLS / 2);
+        cluster_kill(cluster, victim);
+        cluster_settle(cluster);
+        cluster_start_node(cluster, victim, NULL);
+    }
+    await_jobs(&jobs, cluster, count);
+    process_close_input(&jobs.producer);
+    cr_assert_eq(process_await_end(&jobs.producer), 0, "%s", errors_of(&jobs.producer));
+    count_jobs(&jobs.producer, jobs.times_sent);
+    for (int job = 0; job < count && promise == ONCE_PER_SENDING; job++)
+        cr_assert_leq(jobs.times_done[job], jobs.times_sent[job], "job %d was done too often", job);
+    process_fini(&jobs.producer);
+    process_fini(&jobs.worker);
+    cluster_free(cluster);
+}
+
+Test(libraries, sidekiq_does_each_job_once_through_three_failovers)
+{
+    run_jobs(&RUBY, "ruby-sidekiq", JOBS, ONCE_PER_SENDING);
+}
+
+Test(libraries, celery_does_each_job_once_through_three_failovers)
+{
+    run_jobs(&PYTHON, "celery", COSTLY_JOBS, ONCE_PER_SENDING);
+}
+
+Test(libraries, rq_does_each_job_once_through_three_failovers)
+{
+    run_jobs(&PYTHON, "rq", COSTLY_JOBS, ONCE_PER_SENDING);
+}
+
+Test(libraries, bullmq_loses_no_job_through_three_failovers)
+{
+    run_jobs(&NODE, "bullmq", JOBS, AT_LEAST_ONCE);
+}
+
+Test(libraries, bull_loses_no_job_through_three_failovers)
+{
+    run_jobs(&NODE, "bull", JOBS, AT_LEAST_ONCE);
+}
+
+Test(libraries, bee_queue_loses_no_job_through_three_failovers)
+{
+    run_jobs(&NODE, "bee-queue", JOBS, AT_LEAST_ONCE);
+}
+
+Test(libraries, django_channels_delivers_each_message_once_through_three_failovers)
+{
+    run_jobs(&PYTHON, "channels_redis", JOBS, ONCE_PER_SENDING);
+}
+
+Test(libraries, socket_io_delivers_each_message_once_through_three_failovers)
+{
+    run_jobs(&NODE, "@socket.io/redis-adapter", JOBS, ONCE_PER_SENDING);
+}
+
+Test(libraries, an_imitation_of_spring_session_hears_of_each_expiry_once_through_three_failovers)
+{
+    run_jobs(&NODE, "ioredis-5", JOBS, ONCE_PER_SENDING);
 }

@@ -29,21 +29,21 @@ function report(error) {
     }
 }
 
+async function hold(began, work) {
+    const token = await client.incr('token');
+    fs.appendFileSync(witness, `${token}\n`);
+    await work();
+    fs.appendFileSync(witness, `${token}\n`);
+    if (performance.now() - began < TRUSTED_MS)
+        console.log(`got ${token}`);
+}
+
 function locking(Redlock) {
     const redlock = new Redlock([client], { retryCount: 0 }).on('clientError', report).on('error', report);
     return async () => {
         const began = performance.now();
         let lock = await redlock.acquire(['lock'], LEASE_MS);
-        try {
-            const token = await client.incr('token');
-            fs.appendFileSync(witness, `${token}\n`);
-            lock = await lock.extend(LEASE_MS);
-            fs.appendFileSync(witness, `${token}\n`);
-            if (performance.now() - began < TRUSTED_MS)
-                console.log(`got ${token}`);
-        } finally {
-            await redlock.release(lock);
-        }
+        await hold(began, async () => (lock = await lock.extend(LEASE_MS))).finally(() => redlock.release(lock));
     };
 }
 
@@ -51,6 +51,13 @@ function locking(Redlock) {
 const LIBRARIES = {
     'redlock': locking,
     '@sesamecare-oss/redlock': ({ Redlock }) => locking(Redlock),
+    'redis-semaphore': ({ MultiSemaphore }) => async () => {
+        const began = performance.now();
+        const options = { lockTimeout: LEASE_MS, refreshInterval: 0, acquireAttemptsLimit: 1, retryInterval: 1 };
+        const semaphore = new MultiSemaphore(client, 'permits', 3, 2, options); // each worker needs 2 of 3 permits
+        if (await semaphore.tryAcquire())
+            await hold(began, () => client.dbsize()).finally(() => semaphore.release());
+    },
     'rate-limiter-flexible': ({ RateLimiterRedis }) => {
         const limiter = new RateLimiterRedis({ storeClient: client, points: LIMIT, duration: 3600 });
         const note = (allowed) => (result) => {

@@ -52,6 +52,35 @@ def dogpile():
     return lambda began: region.get_or_create("page", lambda: hold(began, client.dbsize))
 
 
+def tooz():
+    """After each turn with the lock, the worker makes a group, joins it, and removes it again."""
+    from tooz import ToozError, coordination
+
+    address = url.replace("rediss", "redis") + f"?ssl=true&lock_timeout={LEASE_SECONDS}&membership_timeout=3600"
+    coordinator = coordination.get_coordinator(address, port.encode())
+    coordinator.start()
+
+    def visit_group():
+        group = os.urandom(8).hex().encode()
+        coordinator.create_group(group).get(None)
+        coordinator.join_group(group).get(None)
+        assert coordinator.get_members(group).get(None) == {port.encode()}
+        coordinator.leave_group(group).get(None)
+        coordinator.delete_group(group).get(None)
+
+    def attempt(began):
+        try:
+            with coordinator.get_lock(b"lock")(blocking=False):
+                hold(began, client.dbsize)
+            visit_group()
+        except coordination.LockAcquireFailed:
+            pass
+        except ToozError as error:
+            raise error.cause or error
+
+    return attempt
+
+
 def django_redis():
     from django.conf import settings
     from django.core.cache import cache
@@ -68,7 +97,7 @@ def django_redis():
     return attempt
 
 
-attempt = {"redis": redis_py, "dogpile": dogpile, "django_redis": django_redis}[library]()
+attempt = {"redis": redis_py, "dogpile": dogpile, "tooz": tooz, "django_redis": django_redis}[library]()
 while not select.select([sys.stdin], [], [], random.uniform(0, 0.004))[0]:
     try:
         attempt(time.monotonic())
