@@ -12,6 +12,7 @@
 #include "redis/queue.h"
 #include "store/waiters.h"
 
+#define KEPT_MS_LEAST      (10 * 60 * 1000)
 #define RECEIPT_BYTES      (RECEIPT_FIELD_COUNT * sizeof(uint64_t))
 #define RECEIPTS_BYTES_MAX (160 * RECEIPT_BYTES) /* in one errand; this fits into the smallest entry */
 
@@ -148,7 +149,9 @@ static void put_request(struct blocked *blocked, enum store_op op, const struct 
 {
     struct exchange *exchange = blocked->exchange;
     const struct session *session = exchange->session;
-    uint64_t head[AWAIT_FIELD_COUNT] = {session->sessions->process_id, session->waiter_number, exchange->number, op};
+    uint64_t kept_ms = KEPT_MS_LEAST + 2 * (uint64_t)session->sessions->settings.client_timeout_us / 1000;
+    uint64_t head[AWAIT_FIELD_COUNT] = {session->sessions->process_id, session->waiter_number, exchange->number, op,
+                                        kept_ms};
     struct text *all = memory_new((1 + count) * sizeof *all);
     struct store_request request;
     all[0] = text_from_u64s(head, AWAIT_FIELD_COUNT);

@@ -40,6 +40,7 @@ enum field {
     FIRST_KEY,
     KEY_COUNT,
     TIMEOUT_MS,
+    KEPT_MS,
     UNDO_OP,
     LIMIT, /* of the data, from the last AWAIT. The entry that serves the waiter may have none */
     FIELD_COUNT
@@ -120,7 +121,7 @@ static void save(struct waiter *waiter)
     waiter->arguments.side = tree_hold(&waiter->undo.items);
     keyspace_put_collection(keyspace_of(waiter->call), waiter->id, &waiter->arguments, false, waiter->call->index);
     if (state != WAITING && state != SERVED)
-        let_expire(waiter->call, waiter->id, state == CLOSED ? CLOSED_MS : WAITER_KEPT_MS);
+        let_expire(waiter->call, waiter->id, state == CLOSED ? CLOSED_MS : (uint32_t)waiter->fields[KEPT_MS]);
     discard(waiter);
 }
 
@@ -242,6 +243,7 @@ static void begin(struct waiter *waiter, struct text head)
     forget_result(waiter);
     waiter->fields[STATE] = LAPSED;
     waiter->fields[SEQUENCE] = text_u64(head, AWAIT_SEQUENCE);
+    waiter->fields[KEPT_MS] = text_u64(head, AWAIT_KEPT_MS);
     waiter->fields[TICKET] = call->index;
     waiter->fields[OP] = text_u64(head, AWAIT_OP);
     waiter->fields[DATABASE] = keyspace_number(call->keyspace);

@@ -32,10 +32,16 @@
 
 #include "store/call.h"
 
-#define WAITER_KEPT_MS (10 * 60 * 1000) /* a waiter that is ANSWERED or LAPSED is forgotten after this time */
+enum await_field {
+    AWAIT_PROCESS,
+    AWAIT_NUMBER,
+    AWAIT_SEQUENCE, /* grows with each command of a waiter */
+    AWAIT_OP,
+    AWAIT_KEPT_MS, /* how long the store keeps it when ANSWERED or LAPSED. The node gives up much earlier */
+    AWAIT_IS_LAST, /* its time is over */
+    AWAIT_FIELD_COUNT
+};
 
-/* The sequence grows with each command of a waiter. AWAIT_IS_LAST: its time is over. */
-enum await_field { AWAIT_PROCESS, AWAIT_NUMBER, AWAIT_SEQUENCE, AWAIT_OP, AWAIT_IS_LAST, AWAIT_FIELD_COUNT };
 enum receipt_field { RECEIPT_NUMBER, RECEIPT_SEQUENCE, RECEIPT_IS_DELIVERED, RECEIPT_FIELD_COUNT };
 
 bool waiters_exist(const struct databases *databases);

@@ -7,7 +7,7 @@
 
 static void await_move(struct text target)
 {
-    uint64_t head[AWAIT_FIELD_COUNT] = {1, 1, 1, STORE_BRPOPLPUSH};
+    uint64_t head[AWAIT_FIELD_COUNT] = {1, 1, 1, STORE_BRPOPLPUSH, 600000};
     const struct text arguments[] = {text_from_u64s(head, AWAIT_FIELD_COUNT), text_from("q"), target, text_from("0")};
     struct mailraft_buffer bytes = {.bytes = NULL};
     struct store_request request;
