@@ -74,8 +74,8 @@ static const struct bad_config {
     {"{}", "cluster: is missing; write {'name': ..., 'members': [...]}"},
     {WITH(",'colour':'red'"),
      "colour: 'red' is not known; the keys here are id, data_dir, cluster, listen, election_timeout_ms, heartbeat_ms, "
-     "fast_failover, segment_bytes, log_cache_bytes, max_entry_bytes, snapshot_log_bytes, log_keep_bytes, "
-     "disk_stall_ms, machine_stall_ms, script_timeout_ms, feature_level_max, client_timeout_ms, "
+     "fast_failover, reads, lease_ms, segment_bytes, log_cache_bytes, max_entry_bytes, snapshot_log_bytes, "
+     "log_keep_bytes, disk_stall_ms, machine_stall_ms, script_timeout_ms, feature_level_max, client_timeout_ms, "
      "client_stall_ms, client_output_bytes, max_request_bytes, max_clients, max_memory_bytes, debug_commands, "
      "trusted_network, requirepass, tls, log"},
 
@@ -182,6 +182,9 @@ static const struct bad_config {
     {WITH(",'heartbeat_ms':0"), "heartbeat_ms: 0 is not right; write a whole number from 1 to 30000"},
     {WITH(",'heartbeat_ms':76"),
      "heartbeat_ms: 76 is too slow; with election_timeout_ms.min at 150 it must be at most 75"},
+    {WITH(",'reads':'fast'"), "reads: 'fast' is not right; write 'index' or 'lease'"},
+    {WITH(",'reads':'lease','lease_ms':151"),
+     "lease_ms: 151 is too long; with election_timeout_ms.min at 150 it must be at most 150"},
 
     /* The log's files. */
     {WITH(",'segment_bytes':65535"),

@@ -20,6 +20,11 @@ int64_t clock_now_us(void)
     return read_clock_us(CLOCK_MONOTONIC);
 }
 
+int64_t clock_boot_us(void)
+{
+    return read_clock_us(CLOCK_BOOTTIME);
+}
+
 int64_t clock_wall_us(void)
 {
     return read_clock_us(CLOCK_REALTIME);

@@ -1,6 +1,7 @@
-/* clock.h - the two clocks of this machine. The simulator replaces this header's functions.
+/* clock.h - the clocks of this machine. The simulator replaces this header's functions.
  *
  * Monotonic clock: decides when something is due, because it never jumps.
+ * Boot clock:      is like the monotonic one, but goes on while the machine is suspended. Leases need that.
  * Wall clock:      shows the date, and jumps when somebody sets it. So no decision of Raft uses it. It dates the lines
  *                  of the state log. The cluster's time (raft/cluster_time.h) starts with it. And the leader logs how
  *                  far it is ahead of the cluster's time, because clients may let keys expire at a date. */
@@ -12,6 +13,7 @@
 #define CLOCK_NEVER INT64_MAX /* a deadline that never comes */
 
 int64_t clock_now_us(void);  /* the monotonic clock, in microseconds since an unknown moment */
+int64_t clock_boot_us(void); /* the boot clock, likewise */
 int64_t clock_wall_us(void); /* the wall clock, in microseconds since 1970 */
 
 /* Finds how much processor time the process has used so far: in its own code, and in the kernel. */

@@ -9,7 +9,7 @@
 #define FEATURE_BASIS     1 /* elections, the log, strings and keys */
 #define FEATURE_DATABASES 2 /* databases 1 to 15 */
 #define FEATURE_SCRIPTS   3 /* scripts, and commands that compare a value before they change it */
-#define FEATURE_TYPES     4 /* collections, bits, HyperLogLog, blocking commands, and messages */
+#define FEATURE_TYPES     4 /* collections, bits, HyperLogLog, blocking commands, messages, and leases */
 
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */
 #ifndef FEATURE_HIGHEST

@@ -192,6 +192,7 @@ struct introduction {
     uint32_t feature_allowed;         /* the highest feature level that it lets the cluster use (base/feature.h) */
     uint64_t memory_bytes_max;        /* how much memory it has for the state machine's state; 0: no limit */
     uint32_t version_highest;         /* of the protocol (mail/hello.h) */
+    uint32_t lease_us;                /* the longest lease that it allows (raft/lease.h); 0: none */
 };
 
 #define VERSION_DIARIES 2 /* this version of the protocol adds REQUEST_DIARY, RESPONSE_DIARY, and laps in replies */
@@ -280,6 +281,8 @@ struct status {
     uint64_t memory_bytes_max; /* ... and may take; UINT64_MAX: no limit */
     bool parted;               /* this node's data is wrong: its clients must be disconnected (raft/digest.h) */
     uint32_t feature_level;    /* in force; 0: the cluster is not born */
+    uint32_t lease_us;         /* the length of leases; 0: there are none */
+    bool has_lease;            /* this node leads, and reads without a round trip */
     struct digest digest;      /* this node's newest */
     struct snapshot_status snapshot;
     struct vitals vitals;           /* only in a status on the board (board.h) */

@@ -30,6 +30,7 @@ static const char *const REFUSAL_NAMES[REFUSAL_LAST + 1] = {
     [REFUSAL_LEADER_LIVES] = "LEADER_LIVES",
     [REFUSAL_LEADING] = "LEADING",
     [REFUSAL_NEW_FOLDER] = "NEW_FOLDER",
+    [REFUSAL_PROMISED] = "PROMISED",
 };
 
 const char *message_type_name(enum message_type type)
@@ -170,6 +171,9 @@ const char *message_refusal_describe(const struct message *message, char *text, 
         break;
     case REFUSAL_VOTED:
         snprintf(text, size, "voted for %" PRId64, detail);
+        break;
+    case REFUSAL_PROMISED:
+        snprintf(text, size, "a lease may hold for %" PRId64 " ms more", detail);
         break;
     case REFUSAL_LEADER_LIVES:
         snprintf(text, size, "heard the leader %" PRId64 " ms ago", detail);

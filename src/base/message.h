@@ -53,7 +53,8 @@ enum refusal {
     REFUSAL_LEADER_LIVES = 4, /* the voter has heard from a leader recently; refusal_detail: milliseconds since then */
     REFUSAL_LEADING = 5,      /* the voter is the leader */
     REFUSAL_NEW_FOLDER = 6,   /* the voter's data folder is new to the cluster, so it may have forgotten its votes */
-    REFUSAL_LAST = REFUSAL_NEW_FOLDER
+    REFUSAL_PROMISED = 7,     /* a lease may still hold (raft/lease.h); refusal_detail: for how many milliseconds */
+    REFUSAL_LAST = REFUSAL_PROMISED
 };
 
 /* Why a leader gave up the lead, as far as it knows itself. */

@@ -16,6 +16,7 @@ void speaker_init(struct speaker *self, const struct mailbox_settings *settings)
     self->feature_highest = settings->feature_highest;
     self->feature_allowed = settings->feature_allowed;
     self->memory_bytes_max = settings->memory_bytes_max;
+    self->lease_us = settings->lease_us;
     self->addresses = settings->members.list[members_find(&settings->members, settings->id)];
     self->port = settings->port;
     self->secret = settings->secret;
@@ -105,6 +106,7 @@ void hello_make(struct hello *hello, struct speaker *self, raft_id receiver, enu
         .feature_allowed = self->feature_allowed,
         .feature_level = get_feature_level(self),
         .memory_bytes_max = self->memory_bytes_max,
+        .lease_us = self->lease_us,
         .peer = self->addresses.peer,
         .client = self->addresses.client,
         .admin = self->addresses.admin,
@@ -124,6 +126,7 @@ struct introduction hello_introduction(const struct hello *hello)
         .rejoin_empty = hello->rejoin_empty,
         .feature_allowed = hello->feature_allowed,
         .memory_bytes_max = hello->memory_bytes_max,
+        .lease_us = hello->lease_us,
         .version_highest = hello->version_highest,
     };
 }

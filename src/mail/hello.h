@@ -43,6 +43,7 @@ struct hello { /* as its sender wrote it: do not trust a field before hello_chec
     uint32_t feature_allowed;  /* the highest level that the sender lets the cluster use; at most feature_highest */
     uint32_t feature_level;    /* the level in force, as the sender's log says; 0: it does not know */
     uint64_t memory_bytes_max; /* how much memory the sender has for the state machine's state; 0: no limit */
+    uint32_t lease_us;         /* the longest lease that the sender allows (raft/lease.h); 0: none */
     struct address peer, client, admin; /* the sender's, as its own config has them */
     bool needs_tls;                     /* the sender refuses plain connections */
     bool has_secret;                    /* the sender has a cluster.secret ... */
@@ -61,6 +62,7 @@ struct speaker {
 
     uint32_t feature_highest, feature_allowed;
     uint64_t memory_bytes_max;
+    uint32_t lease_us;
     struct tls_port port;
     struct secret *secret; /* borrowed; NULL: none */
     struct members listed; /* the members in the config */

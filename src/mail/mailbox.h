@@ -54,6 +54,7 @@ struct mailbox_settings {
     bool rejoin_empty;                         /* this node was started with --rejoin-empty; every hello says so */
     uint32_t feature_highest, feature_allowed; /* as in struct hello */
     uint64_t memory_bytes_max;                 /* as in struct hello */
+    uint32_t lease_us;                         /* as in struct hello */
     size_t entry_bytes_max;                    /* a received entry may not be larger */
     const struct address *reach;               /* these three: as in struct node_settings (raft/settings.h) */
     struct tls_port port;

@@ -182,6 +182,7 @@ struct frame *wire_write_hello(const struct hello *hello)
     hello_packet.feature_allowed = said.feature_allowed;
     hello_packet.feature_level = said.feature_level;
     hello_packet.memory_bytes_max = said.memory_bytes_max;
+    hello_packet.lease_us = said.lease_us;
     hello_packet.challenge = (ProtobufCBinaryData){said.has_secret ? sizeof said.challenge : 0, said.challenge};
     hello_packet.needs_tls = said.needs_tls;
     char peer[ADDRESS_TEXT_MAX], client[ADDRESS_TEXT_MAX], admin[ADDRESS_TEXT_MAX];
@@ -462,6 +463,7 @@ bool wire_read_hello(const uint8_t *rest, size_t size, struct hello *hello, stru
         .feature_allowed = said->feature_allowed,
         .feature_level = said->feature_level,
         .memory_bytes_max = said->memory_bytes_max,
+        .lease_us = said->lease_us,
         .needs_tls = said->needs_tls,
         .has_secret = said->challenge.len > 0,
     };

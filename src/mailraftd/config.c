@@ -40,6 +40,7 @@ enum kind {
     ADDRESS,      /* "host:port" */
     REACHABLE,    /* an address that other machines can connect to */
     BIRTH,        /* "majority" or "all" */
+    READS,        /* "index" or "lease" */
     LEVEL,        /* the name of a log level */
     NAME,         /* the cluster's name */
     OBJECT,       /* an object with a table of its own */
@@ -57,6 +58,7 @@ static const char *const WRONG[] = {
     [ADDRESS] = "is not an address; write \"host:port\", with a port from 1 to 65535",
     [REACHABLE] = "is not an address; write \"host:port\", with a port from 1 to 65535",
     [BIRTH] = "is not right; write \"majority\" or \"all\"",
+    [READS] = "is not right; write \"index\" or \"lease\"",
     [LEVEL] = "is no level; write \"error\", \"warn\", \"info\", \"debug\" or \"trace\"",
     [NAME] = "is no name; write 1 to 64 printable ASCII characters without spaces and quotes",
     [PATH] = "is no file; write a path, such as \"node{id}.crt\"",
@@ -137,6 +139,8 @@ static const struct config_key TOP[] = {
     {"election_timeout_ms", OBJECT, .inner = ELECTION_TIMEOUT},
     {"heartbeat_ms", MILLISECONDS, TO(node.heartbeat_us), 1, CONFIG_TIMEOUT_MS_MAX / 2, 50},
     {"fast_failover", FLAG, TO(node.fast_failover), .initial = true},
+    {"reads", READS, TO(reads_by_lease)},
+    {"lease_ms", MILLISECONDS, TO(node.lease_us), 1, CONFIG_TIMEOUT_MS_MAX},
     {"segment_bytes", WHOLE, TO(node.segment_bytes), 64 * 1024, 1024 * MIB, 64 * MIB},
     {"log_cache_bytes", WHOLE, TO(node.log_cache_bytes), 64 * 1024, CONFIG_CACHE_BYTES_MAX, 8 * MIB},
     {"max_entry_bytes", WHOLE, TO(node.entry_bytes_max), ENTRY_BYTES_MIN, 64 * MIB},
@@ -214,12 +218,14 @@ static bool refuse_unknown(const char *parent, const char *name, struct json_obj
 
 static void put_number(const struct config_key *key, int64_t number, void *field)
 {
+    if (key->kind == MILLISECONDS)
+        number *= 1000;
     if (key->size == sizeof(bool))
         *(bool *)field = number != 0;
     else if (key->size == sizeof(int32_t))
         *(int32_t *)field = (int32_t)number;
     else
-        *(int64_t *)field = key->kind == MILLISECONDS ? 1000 * number : number;
+        *(int64_t *)field = number;
 }
 
 static bool put_name(const char *text, char name[CLUSTER_NAME_MAX])
@@ -245,6 +251,9 @@ static bool put_value(const struct config_key *key, struct json_object *value, v
     case BIRTH:
         put_number(key, strcmp(text, "all") == 0, field);
         return strcmp(text, "all") == 0 || strcmp(text, "majority") == 0;
+    case READS:
+        put_number(key, strcmp(text, "lease") == 0, field);
+        return strcmp(text, "lease") == 0 || strcmp(text, "index") == 0;
     case LEVEL:
         return log_level_from_name(text, field);
     case NAME:
@@ -452,6 +461,7 @@ static bool check_numbers(const struct config *config, struct mailraft_error *er
         int64_t other_number;
     } LIMITS[] = {
         {"heartbeat_ms", node->heartbeat_us / 1000, min_ms / 2, "slow", "election_timeout_ms.min", min_ms},
+        {"lease_ms", node->lease_us / 1000, min_ms, "long", "election_timeout_ms.min", min_ms},
         {"max_entry_bytes", entry_bytes, largest_entry(segment_bytes), "large", "segment_bytes", segment_bytes},
         {"max_request_bytes", (int64_t)config->service.sessions.request_bytes_max, entry_bytes - REQUEST_HEADS_BYTES,
          "large", "max_entry_bytes", entry_bytes},
@@ -518,6 +528,10 @@ static void complete(struct config *config)
         clients->listen = self->client;
     if (config->listen_admin.port == 0)
         config->listen_admin = self->admin;
+    if (!config->reads_by_lease)
+        node->lease_us = 0;
+    else if (node->lease_us == 0)
+        node->lease_us = (uint32_t)(2 * node->heartbeat_us);
     if (node->entry_bytes_max == 0)
         node->entry_bytes_max = (size_t)at_most(ENTRY_BYTES_USUAL, largest_entry((int64_t)node->segment_bytes));
     if (sessions->request_bytes_max == 0)

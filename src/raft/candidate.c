@@ -162,6 +162,8 @@ static void handle_pre_vote(struct server *server)
         count_pre_votes(server);
     else if (is_false_alarm(server))
         timer_false_alarm(server);
+    else if (answer->refusal == REFUSAL_PROMISED)
+        timer_voter_promised(server, answer->refusal_detail);
 }
 
 static void handle_vote(struct server *server)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/feature.h"
 
 /* ---- Members ---- */
 
@@ -101,6 +102,8 @@ void configuration_encode(const struct configuration *configuration, struct mail
     }
     put_u32(payload, (uint32_t)configuration->joining_id);
     put_u32(payload, (uint32_t)configuration->leaving_id);
+    if (configuration->lease_us > 0)
+        put_u32(payload, configuration->lease_us);
 }
 
 /* ---- Decoding ---- */
@@ -204,6 +207,13 @@ static bool take_listed(struct payload *payload, const struct configuration *con
     return *id == 0 || configuration_has(configuration, *id);
 }
 
+static bool take_lease(struct payload *payload, struct configuration *configuration)
+{
+    if (payload->left == 0 || configuration->feature_level < FEATURE_TYPES)
+        return true;
+    return take_u32(payload, &configuration->lease_us) && configuration->lease_us > 0;
+}
+
 static bool take_all(struct payload *payload, struct configuration *configuration)
 {
     uint32_t count = 0;
@@ -218,7 +228,8 @@ static bool take_all(struct payload *payload, struct configuration *configuratio
     configuration->members.count = (int)count;
     return take_suffrages(payload, configuration) && take_listed(payload, configuration, &configuration->joining_id) &&
            !configuration_has_voter(configuration, configuration->joining_id) &&
-           take_listed(payload, configuration, &configuration->leaving_id) && payload->left == 0;
+           take_listed(payload, configuration, &configuration->leaving_id) && take_lease(payload, configuration) &&
+           payload->left == 0;
 }
 
 bool configuration_decode(const struct entry *entry, struct configuration *configuration, struct mailraft_error *err)

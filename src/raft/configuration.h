@@ -15,7 +15,8 @@
  *                         after the last member:
  *                    u8   for each member: enum suffrage
  *                    u32  joining_id
- *                    u32  leaving_id */
+ *                    u32  leaving_id
+ *                    u32  lease_us; left out if it is 0, as it always is below FEATURE_TYPES */
 #ifndef RAFT_CONFIGURATION_H
 #define RAFT_CONFIGURATION_H
 
@@ -37,6 +38,7 @@ struct configuration {
     struct cluster_uuid uuid;
     uint32_t feature_level;                  /* what all members understand; only grows */
     char version[CONFIGURATION_VERSION_MAX]; /* of the program that raised it, for errors of older ones */
+    uint32_t lease_us;                       /* how long a promise lasts (lease.h); 0: there are no leases */
     struct members members;
     struct data_id data_ids[MEMBERS_MAX]; /* by position in members, like the next ones */
     uint64_t memory_bytes_max[MEMBERS_MAX];

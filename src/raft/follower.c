@@ -4,6 +4,7 @@
 #include "raft/digest.h"
 #include "raft/inbox.h"
 #include "raft/install.h"
+#include "raft/lease.h"
 #include "raft/membership.h"
 #include "raft/proposals.h"
 #include "raft/roles.h"
@@ -34,10 +35,11 @@ static void hear_leader(struct server *server)
     }
     cluster_time_hear(&server->time, server->message->time_us, server->now_us);
     bool is_heartbeat = server->letter->link.channel == CHANNEL_URGENT;
-    if (is_heartbeat)
+    if (is_heartbeat) {
+        lease_promise(server);
         digest_heard(server);
-    if (is_heartbeat)
         server->leader_round_trip_us = server->message->round_trip_max_us;
+    }
     if (is_heartbeat || !server->leader_silent)
         timer_leader_spoke(server);
 }
@@ -127,10 +129,24 @@ static void handle_message(struct server *server)
 
 /* ---- Deadline ---- */
 
+/* Puts our candidacy off until our promise has ended. Returns false if it has ended already. */
+static bool await_promise(struct server *server)
+{
+    int64_t left_us = lease_promise_left_us(server);
+    if (left_us == 0)
+        return false;
+    diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "waits %.1f ms for the lease to end",
+              (double)left_us / 1000);
+    timer_await_promise(server, left_us);
+    return true;
+}
+
 /* "If election timeout elapses without receiving AppendEntries RPC from current leader or granting vote to candidate:
  * convert to candidate." */
 static void become_candidate(struct server *server)
 {
+    if (await_promise(server))
+        return;
     if (!may_stand(server)) {
         server->leader_silent = true; /* clients must not wait for this leader */
         proposals_abandon(server);

@@ -1,5 +1,6 @@
 #include "raft/heartbeat.h"
 
+#include "raft/lease.h"
 #include "raft/membership.h"
 #include "raft/quorum.h"
 #include "raft/reads.h"
@@ -39,6 +40,7 @@ static void begin_round(struct server *server)
     server->heartbeat_round++;
     server->round_sent_us[server->heartbeat_round % ROUNDS_KEPT] = server->now_us;
     mark_round(server);
+    lease_begin_round(server);
 }
 
 /* Finds when a round left us. For a round that is not kept, this is when the last marked round before it left. Returns
@@ -136,6 +138,10 @@ void heartbeat_confirm_reads(struct server *server)
 {
     if (!reads_want_round(server) || server->stop_phase == HANDED_OVER)
         return;
+    if (lease_holds(server)) {
+        reads_skip_round(server);
+        return;
+    }
     begin_round(server);
     send_round(server);
     reads_begin_round(server);

@@ -22,7 +22,8 @@ void heartbeat_send(struct server *server);
 
 /* Starts a round of heartbeats for waiting queries (reads.h), even if the last round has only just begun. Heartbeats
  * sent before a query arrived prove nothing about it. Only heartbeats sent afterwards, and answered by a majority,
- * prove that no newer leader had been elected when the query arrived. One such round is in flight at a time. */
+ * prove that no newer leader had been elected when the query arrived. One such round is in flight at a time. While a
+ * lease holds, the queries need no round (lease.h). */
 void heartbeat_confirm_reads(struct server *server);
 
 /* Notes the round that the present RESPONSE_APPEND_ENTRIES echoes. */

@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "raft/entries.h"
+#include "raft/lease.h"
 #include "raft/quorum.h"
 #include "raft/reads.h"
 
@@ -64,6 +65,7 @@ void joining_append(struct server *server, struct configuration *next)
 {
     struct mailraft_buffer payload = {.bytes = NULL};
     update_members(server, next);
+    lease_drop(server);
     configuration_encode(next, &payload);
     entries_append(server, ENTRY_CONFIG, payload.bytes, payload.size);
     buffer_fini(&payload);
@@ -188,6 +190,24 @@ static bool raise_level(const struct server *server, struct configuration *next)
     return true;
 }
 
+/* A member that is not connected counts as one that allows the present length. So its absence changes nothing. */
+static bool change_lease(const struct server *server, struct configuration *next)
+{
+    uint32_t lease_us = next->feature_level >= FEATURE_TYPES ? server->settings.lease_us : 0;
+    for (int i = 0; i < server->peer_count; i++) {
+        const struct peer *peer = &server->peers[i];
+        uint32_t allowed_us = peer->connected[CHANNEL_URGENT] ? peer->hello.lease_us : next->lease_us;
+        if (server_has_follower(server, i) && allowed_us < lease_us)
+            lease_us = allowed_us;
+    }
+    if (lease_us == next->lease_us)
+        return false;
+    log_info(server->log, "Changing the lease lease_ms=%" PRIu32 " from=%" PRIu32, lease_us / 1000,
+             next->lease_us / 1000);
+    next->lease_us = lease_us;
+    return true;
+}
+
 void joining_propose(struct server *server)
 {
     if (!joining_may_change(server))
@@ -195,7 +215,7 @@ void joining_propose(struct server *server)
     struct configuration *next = memory_new(sizeof *next);
     *next = server->configuration;
     if (change_folder(server, next) || promote(server, next) || dismiss(server, next) || raise_level(server, next) ||
-        update_members(server, next))
+        change_lease(server, next) || update_members(server, next))
         joining_append(server, next);
     memory_free(next);
 }

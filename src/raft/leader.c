@@ -9,6 +9,7 @@
 #include "raft/inbox.h"
 #include "raft/install.h"
 #include "raft/joining.h"
+#include "raft/lease.h"
 #include "raft/membership.h"
 #include "raft/proposals.h"
 #include "raft/quorum.h"
@@ -31,6 +32,7 @@ static void begin(struct server *server)
     server->leader_id = server->settings.id;
     server->leader_silent = false;
     server->hint_span_us = 0;
+    lease_drop(server);
     heartbeat_begin(server);
     replication_begin(server);
 }
@@ -61,6 +63,7 @@ static void handle_answer(struct server *server)
     if (replication_is_of_the_past(server))
         return;
     heartbeat_answered(server);
+    lease_answered(server);
     room_answered(server);
     digest_reported(server);
     replication_answered(server);

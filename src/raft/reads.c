@@ -69,6 +69,13 @@ static void take_confirmed(struct server *server, struct letter *query)
     letter_free(query);
 }
 
+void reads_skip_round(struct server *server)
+{
+    while (server->reads_gathered.first != NULL)
+        take_confirmed(server, letter_list_take(&server->reads_gathered));
+    reads_hand_over(server);
+}
+
 void reads_count(struct server *server)
 {
     int64_t rounds[PEERS_MAX];

@@ -3,7 +3,7 @@
  * A query passes three stages:
  *   gathered    it waits for the next round of heartbeats. Only a round that begins after the query came can prove that
  *               we still led at that moment. All queries that have gathered share it.
- *   confirming  it waits until a majority has answered that round.
+ *   confirming  it waits until a majority has answered that round. While a lease holds, it skips this (lease.h).
  *   confirmed   it waits until its index has been handed to the applier. Its index is the commit index when it came,
  *               but at least the first entry of our term, because a new leader does not know before that what is
  *               committed. A query behind commands of the same client waits for them, too.
@@ -32,6 +32,9 @@ bool reads_want_round(const struct server *server);
 
 /* Lets the gathered queries wait for the round of heartbeats that has just begun. */
 void reads_begin_round(struct server *server);
+
+/* Confirms the gathered queries, because a lease holds. Only if reads_want_round(), so that they overtake no others. */
+void reads_skip_round(struct server *server);
 
 /* Confirms the queries whose round a majority has answered. */
 void reads_count(struct server *server);

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "raft/digest.h"
+#include "raft/lease.h"
 #include "raft/membership.h"
 #include "raft/quorum.h"
 
@@ -117,6 +118,8 @@ struct status *route_status(const struct server *server)
                               .memory_bytes_max = configuration_memory(&server->configuration),
                               .parted = server->parted,
                               .feature_level = server->configuration.feature_level,
+                              .lease_us = server->configuration.lease_us,
+                              .has_lease = lease_holds(server),
                               .digest = digest_newest(server),
                               .snapshot = server->compaction.status,
                               .excluded = server->excluded,

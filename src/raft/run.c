@@ -7,6 +7,7 @@
 #include "raft/compaction.h"
 #include "raft/forward.h"
 #include "raft/inbox.h"
+#include "raft/lease.h"
 #include "raft/membership.h"
 #include "raft/proposals.h"
 #include "raft/reads.h"
@@ -93,6 +94,7 @@ bool server_init(struct server *server, const struct node_settings *settings, co
     log_set_state(server->log, server->current_term, ROLE_NAMES[FOLLOWER]);
     log_info(server->log, "Follower! cause=\"started\"");
     diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "has started");
+    lease_promise(server);
     timer_restart(server);
     membership_compare(server);
     membership_warn(server);

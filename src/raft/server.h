@@ -111,6 +111,7 @@ struct peer {
     uint64_t answered_round;  /* newest round of heartbeats that it answered; earlier_rounds: none in this term */
     int64_t answered_sent_us; /* when that round left us; none answered: when we began to lead */
     int64_t round_trip_us;    /* how long that answer took; 0: none yet */
+    int64_t bound_us;         /* until when we count on its promise, by the boot clock (lease.h) */
     struct progress progress; /* how far its log is */
     struct install install;
     raft_index goal_index;   /* the entry that it should reach next. It was our last one ... */
@@ -254,8 +255,9 @@ struct server {
     enum role role;
     raft_id leader_id;            /* leader of current_term; NO_ONE: not known */
     raft_index commit_index;      /* highest entry known to be on a majority; only grows; lost at restart */
-    int64_t now_us;               /* when the last letter was taken; the server reads no other clock */
+    int64_t now_us;               /* when the last letter was taken; only leases need a fresher time */
     int64_t heard_us;             /* when leader_id last spoke to us */
+    int64_t promised_us;          /* until when we neither stand nor vote (lease.h) */
     int64_t led_us;               /* when we last led: until when a majority followed us */
     int64_t election_deadline_us; /* follower, candidate: when to stand (again) */
     struct peer peers[PEERS_MAX]; /* each keeps its position; of our own, only `id`, `place` and `was_member` count */
@@ -339,6 +341,7 @@ struct server {
                                * round late echoes it in a refusal of the present term */
     uint64_t earlier_rounds;  /* last round before this term */
     int64_t round_sent_us[ROUNDS_KEPT];              /* when the last rounds left, by number modulo ROUNDS_KEPT */
+    int64_t round_boot_us[ROUNDS_KEPT];              /* these times by the boot clock (lease.h) */
     struct round_mark round_marks[ROUND_MARK_COUNT]; /* some older rounds; a ring */
     size_t round_marks_set;                          /* how many marks were ever set in this term */
     raft_index term_begin_index;                     /* first entry of our term */

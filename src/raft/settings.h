@@ -28,6 +28,7 @@ struct node_settings {
     int64_t heartbeat_us;
     int64_t disk_stall_us; /* a leader steps down if its disk has not answered for this long */
     bool fast_failover;    /* stand before the timeout if the leader's connection closes */
+    uint32_t lease_us;     /* the longest lease that this node allows (lease.h); 0: none */
 
     uint64_t segment_bytes; /* largest size of a log file */
     size_t log_cache_bytes; /* newest entries that stay in memory */

@@ -79,6 +79,19 @@ void timer_round_lost(struct server *server)
         set_deadline(server, random_between(0, 2 * server->hint_span_us));
 }
 
+void timer_await_promise(struct server *server, int64_t left_us)
+{
+    set_deadline(server, left_us + random_between(0, first_span(server)));
+}
+
+void timer_voter_promised(struct server *server, int64_t left_ms)
+{
+    int64_t most_us =
+        server->round_lost ? server->settings.election_timeout_max_us : server->election_deadline_us - server->now_us;
+    if (left_ms > 0 && left_ms < most_us / 1000)
+        timer_await_promise(server, left_ms * 1000);
+}
+
 void timer_yield(struct server *server)
 {
     if (server->role != FOLLOWER || server->hint_span_us == 0)

@@ -39,6 +39,7 @@ static const struct peer *find_best(const struct server *server, bool (*passes)(
     return best;
 }
 
+/* The caller must step down, or be stopping, because the successor is elected in spite of our lease (lease.h). */
 static void tell_to_stand(struct server *server, raft_id id)
 {
     log_info(server->log, "Handing over to %d", id);

@@ -2,6 +2,7 @@
 
 #include "raft/evidence.h"
 #include "raft/heartbeat.h"
+#include "raft/lease.h"
 #include "raft/membership.h"
 #include "raft/timer.h"
 
@@ -23,10 +24,16 @@ static bool log_is_behind(const struct server *server, const struct message *req
     return request->last_log_index < raft_log_last_index(&server->raft_log);
 }
 
+static enum refusal promise_refusal(const struct server *server, int64_t *detail)
+{
+    *detail = (lease_promise_left_us(server) + 999) / 1000;
+    return *detail > 0 ? REFUSAL_PROMISED : REFUSAL_NONE;
+}
+
 static enum refusal leader_refusal(const struct server *server, int64_t *detail)
 {
     if (!vote_leader_lives(server))
-        return REFUSAL_NONE;
+        return promise_refusal(server, detail);
     *detail = server->role == LEADER ? 0 : (server->now_us - server->heard_us) / 1000;
     return server->role == LEADER ? REFUSAL_LEADING : REFUSAL_LEADER_LIVES;
 }

@@ -14,9 +14,9 @@ bool vote_leader_lives(const struct server *server);
  * granted pre-vote delays our own candidacy (timer.h). */
 void vote_answer_pre_vote(struct server *server);
 
-/* Returns why the present REQUEST_VOTE would disrupt a living leader. Such a request is refused, and its term is not
- * adopted. REFUSAL_NONE: it would disrupt none, or the leader itself asked for the vote. *detail: the refusal_detail of
- * struct message. */
+/* Returns why the present REQUEST_VOTE would disrupt a living leader, or a lease. Such a request is refused, and its
+ * term is not adopted. REFUSAL_NONE: it would disrupt none, or the leader itself asked for the vote. *detail: the
+ * refusal_detail of struct message. */
 enum refusal vote_disruption(const struct server *server, int64_t *detail);
 
 /* Returns why the present REQUEST_VOTE gets no vote in its term. REFUSAL_NONE: it gets one. voted_for: our choice in

@@ -232,6 +232,9 @@ static void put_raft(struct info_report *report)
     put(report, "raft_commit_index:%" PRIu64, status->commit_index);
     put(report, "raft_applied_index:%" PRIu64, status->applied_index);
     put(report, "raft_feature_level:%" PRIu32, status->feature_level);
+    put(report, "raft_reads:%s", status->lease_us > 0 ? "lease" : "index");
+    put(report, "raft_lease_ms:%" PRIu32, status->lease_us / 1000);
+    put(report, "raft_lease_held:%d", status->has_lease);
     put(report, "raft_state_digest:checksum=%016" PRIx64 ",index=%" PRIu64, status->digest.value, status->digest.index);
     put(report, "raft_members:%d", settings->members.count);
     for (int i = 0; i < settings->members.count; i++)

@@ -25,6 +25,11 @@ int64_t clock_now_us(void)
     return fuzz_now_us;
 }
 
+int64_t clock_boot_us(void)
+{
+    return clock_now_us();
+}
+
 int64_t clock_wall_us(void)
 {
     return WALL_US + fuzz_now_us;

@@ -198,6 +198,8 @@ static void check_new_leader(struct machine *machine, raft_term term)
     sim->leaders = list_reserve(sim->leaders, &sim->leaders_room, term);
     sim->leaders[term] = machine->id;
     sim->elections++;
+    if (term > sim->led_term)
+        sim->led_term = term;
     machine->ghost.leads_since_us = sim->now_us;
     if (sim->scripted)
         return; /* the test plays the voters */
@@ -256,6 +258,9 @@ void check_sending(struct machine *machine, raft_id to, const struct message *me
         check_standing(machine);
     if (message->vote_granted)
         check_vote_granted(machine, to, message);
+    if (message->vote_granted || message->type_of_message == REQUEST_VOTE ||
+        message->type_of_message == REQUEST_PRE_VOTE)
+        check_free_to_elect(machine, message);
     if (message->type_of_message == RESPONSE_APPEND_ENTRIES)
         check_acknowledgement(machine, to, message);
     if ((message->type_of_message == REQUEST_APPEND_ENTRIES || message->type_of_message == TIMEOUT_NOW) &&

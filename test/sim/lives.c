@@ -237,6 +237,12 @@ void sim_restart(struct sim *sim, raft_id id)
             (size_t)sim_draw(sim, (int64_t)sim->memory_bytes_min, (int64_t)sim->memory_bytes_max);
         sim_trace(sim, "the state of node %d may take %zu bytes", id, machine->settings.memory_bytes_max);
     }
+    if (sim->leases) {
+        int64_t most_us = machine->settings.election_timeout_min_us;
+
+        machine->settings.lease_us = sim_chance(sim, 0.05) ? 0 : (uint32_t)sim_draw(sim, most_us / 3, most_us);
+        sim_trace(sim, "node %d allows a lease of %u us", id, machine->settings.lease_us);
+    }
     life_begin(sim, machine, node_main);
 }
 
@@ -328,11 +334,14 @@ void sim_stop(struct sim *sim, raft_id id)
 
 void sim_pause(struct sim *sim, raft_id id)
 {
-    struct machine *machine = sim_machine(sim, id);
+    struct life *life = sim_machine(sim, id)->life;
 
     sim_trace(sim, "pause machine %d", id);
-    if (machine->life != NULL)
-        machine->life->paused = true;
+    if (life == NULL || life->paused)
+        return;
+    life->paused = true;
+    if (sim->suspends)
+        life->frozen_us = life_clock_us(life, sim->now_us) - life->slept_us;
 }
 
 void sim_resume(struct sim *sim, raft_id id)
@@ -344,6 +353,9 @@ void sim_resume(struct sim *sim, raft_id id)
         return;
     sim_trace(sim, "resume machine %d", id);
     life->paused = false;
+    if (life->frozen_us != 0)
+        life->slept_us = life_clock_us(life, sim->now_us) - life->frozen_us;
+    life->frozen_us = 0;
     life->resumed_us = sim->now_us;
     while ((event = events_take(&life->postponed_threads)) != NULL)
         event_schedule(sim, event, sim->now_us);
@@ -380,6 +392,7 @@ static void check_server(const struct life *life)
     check_digests(life->machine, server);
     check_log_step(life->machine, server);
     check_members_step(life->machine, server);
+    check_leases(the_sim);
     if (the_sim->life_bytes_max > 0 && life->bytes > the_sim->life_bytes_max)
         sim_fail("node %d uses %zu bytes of memory", life->machine->id, life->bytes);
 }

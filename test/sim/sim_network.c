@@ -552,7 +552,8 @@ static struct introduction introduce(const struct mailbox *mailbox)
     const struct mailbox_settings *settings = &mailbox->settings;
 
     return (struct introduction){settings->data_id,         settings->cluster_uuid,     settings->rejoin_empty,
-                                 settings->feature_allowed, settings->memory_bytes_max, VERSION_DIARIES};
+                                 settings->feature_allowed, settings->memory_bytes_max, VERSION_DIARIES,
+                                 settings->lease_us};
 }
 
 static void path_connect(struct sim *sim, struct path *path)

@@ -17,14 +17,12 @@
 #define CLOCK_LOOKS_MAX 100000           /* looks at the clock between two waits */
 #define WALL_START_US   1767225600000000 /* 2026-01-01T00:00:00Z */
 
-/* Converts simulated time to the time that a life's clock shows. */
-static int64_t life_clock_us(const struct life *life, int64_t at_us)
+int64_t life_clock_us(const struct life *life, int64_t at_us)
 {
     return life->clock_offset_us + at_us + at_us * life->clock_drift / 1000000;
 }
 
-/* Finds the earliest simulated time at which a life's clock shows this time. */
-static int64_t life_moment_us(const struct life *life, int64_t clock_us)
+int64_t life_moment_us(const struct life *life, int64_t clock_us)
 {
     /* 2 less, because of rounding */
     int64_t at_us = (clock_us - life->clock_offset_us) * 1000000 / (1000000 + life->clock_drift) - 2;
@@ -43,12 +41,21 @@ static void count_look(struct sim_thread *thread)
         sim_fail("thread %s of machine %d is in an endless loop", thread->name, thread->life->machine->id);
 }
 
-int64_t clock_now_us(void)
+int64_t clock_boot_us(void)
 {
     if (the_sim == NULL)
         return 0;
     count_look(the_sim->thread);
     return the_sim->life != NULL ? life_clock_us(the_sim->life, the_sim->now_us) : the_sim->now_us;
+}
+
+int64_t clock_now_us(void)
+{
+    const struct life *life = the_sim != NULL ? the_sim->life : NULL;
+
+    if (life == NULL)
+        return clock_boot_us();
+    return life->frozen_us != 0 ? life->frozen_us : clock_boot_us() - life->slept_us;
 }
 
 int64_t clock_wall_us(void)
@@ -310,9 +317,11 @@ bool wake_wait_until(struct wake *wake, struct mutex *mutex, int64_t deadline_us
     mutex_unlock(mutex);
     self->woken = false;
     waiting_add(wake, self);
-    if (deadline_us != CLOCK_NEVER)
-        event_schedule(the_sim, &self->event, life_moment_us(self->life, deadline_us));
-    thread_yield(self);
+    do {
+        if (deadline_us != CLOCK_NEVER)
+            event_schedule(the_sim, &self->event, life_moment_us(self->life, deadline_us + self->life->slept_us));
+        thread_yield(self);
+    } while (!self->woken && clock_now_us() < deadline_us); /* the machine was suspended */
     if (!self->woken)
         waiting_remove(wake, self);
     mutex_lock(mutex);

@@ -213,7 +213,7 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
 
     uint64_t snapshot_log_bytes = (uint64_t)sim_draw(swarm->sim, 2000, 60000);
     uint64_t log_keep_bytes = (uint64_t)sim_draw(swarm->sim, 0, 20000);
-    bool needs_features = has_scripts(swarm->sim) || swarm->workers != NULL;
+    bool needs_features = has_scripts(swarm->sim) || swarm->workers != NULL || swarm->sim->leases;
     bool is_up_to_date = needs_features && sim_chance(swarm->sim, 0.9); /* or their calls are mostly refused */
 
     swarm->sim->feature_level_max = !is_up_to_date && sim_chance(swarm->sim, 0.3) ? FEATURE_BASIS : FEATURE_HIGHEST;
@@ -317,8 +317,10 @@ static void swarm_draw(struct swarm *swarm)
     sim->life_bytes_max = LIFE_BYTES_MAX;
     sim->wake_max_us = sim_draw(sim, 0, 50);
     sim->clock_drift_max = faults_include(swarm->faults, DRIFT) ? CLOCK_DRIFT_MAX : 0;
+    sim->leases = sim->seed % 7 < 2;
     draw_network(swarm, timeouts->delay_max_us);
     draw_clients(swarm);
+    sim->suspends = sim->leases && swarm->users == NULL; /* clients expect keys to expire in time */
     draw_memory(swarm);
     add_nodes(swarm, timeouts, !sim_chance(sim, 0.25));
     draw_disks(swarm, sim_flip_coin() ? FAST_SYNC_US_MAX : timeouts->min_us / 4);
@@ -508,7 +510,7 @@ static bool is_higher_term_out(const struct swarm *swarm)
 static bool settings_are_known(struct sim *sim, void *context)
 {
     raft_id leader = sim_leader(sim);
-    uint32_t level = FEATURE_HIGHEST;
+    uint32_t level = FEATURE_HIGHEST, lease_us = UINT32_MAX;
 
     (void)context;
     if (leader == NO_ONE)
@@ -519,10 +521,12 @@ static bool settings_are_known(struct sim *sim, void *context)
 
         if (settings->feature_allowed < level)
             level = settings->feature_allowed;
+        if (settings->lease_us < lease_us)
+            lease_us = settings->lease_us;
         if (configuration->memory_bytes_max[i] != settings->memory_bytes_max)
             return false;
     }
-    return configuration->feature_level == level;
+    return configuration->feature_level == level && configuration->lease_us == (level >= FEATURE_TYPES ? lease_us : 0);
 }
 
 /* The nodes that were left out come back. They must not depose the leader (dissertation, section 9.6). */
@@ -543,7 +547,7 @@ static void check_return(struct swarm *swarm)
     if (sim->elections != elections && !disturbs)
         sim_fail("a node that came back deposed the leader");
     if (!sim_run_until(sim, 20 * swarm->timeout_us, settings_are_known, swarm))
-        sim_fail("the leader does not raise the feature level, or does not note how much memory a node has");
+        sim_fail("the leader does not raise the feature level, or does not note a node's memory or lease");
 }
 
 /* ---- Agreement ---- */

@@ -69,6 +69,8 @@ struct life {
     uint64_t number; /* unique over all machines */
     int64_t clock_offset_us;
     int64_t clock_drift;  /* error of the clock's speed, in millionths; positive: fast */
+    int64_t slept_us;     /* how far the monotonic clock is behind the boot clock */
+    int64_t frozen_us;    /* what the monotonic clock shows while the machine is suspended; 0: it is not */
     struct block *blocks; /* all allocated memory, ... */
     size_t bytes;         /* ... and its total size */
     struct sim_thread *threads;
@@ -318,6 +320,7 @@ struct sim {
     raft_id *leaders;     /* by term, over the whole run; 0: none */
     size_t leaders_room;  /* number of terms that fit into leaders */
     uint64_t elections;   /* how many leaders there were */
+    raft_term led_term;   /* the highest term that has had one */
     int64_t check_due_us; /* next time for check_leaders() */
 
     struct known **known; /* by index: all entries that any disk has held */
@@ -336,6 +339,8 @@ struct sim {
     bool serving;              /* new lives have the key-value service */
     int64_t client_timeout_us; /* for that service */
     bool slow_scripts;         /* a trial may take longer than an election */
+    bool leases;               /* each life of a node draws the lease that it allows */
+    bool suspends;             /* a pause stops the monotonic clock */
     /* Each life of a node draws its memory limit from this range. 0: no node has a limit. */
     size_t memory_bytes_min, memory_bytes_max;
     uint32_t feature_level_max; /* as in conf/README.md; 0: all nodes always run the newest program */
@@ -366,6 +371,9 @@ bool sim_step(struct sim *sim);                   /* fires the next event; false
 /* Between these two calls, the simulator does something on behalf of a life, with the life's clock and memory. */
 void life_enter(struct sim *sim, struct life *life);
 void life_leave(struct sim *sim);
+int64_t life_clock_us(const struct life *life, int64_t at_us); /* what its boot clock shows at a simulated time */
+/* Finds the earliest simulated time, from now on, at which a life's boot clock has reached this time. */
+int64_t life_moment_us(const struct life *life, int64_t clock_us);
 
 struct sim_thread *thread_spawn(struct sim *sim, struct life *life, const char *name, void (*main)(void *context),
                                 void *context);
@@ -424,6 +432,9 @@ struct lineup lineup_at(const struct known *entry); /* the one in force at this 
 struct lineup lineup_in_log(const struct machine *machine, size_t age);
 void check_members_step(struct machine *machine, const struct server *server); /* after check_log_step() */
 void check_standing(const struct machine *machine);                            /* it asks for a vote or a pre-vote */
+
+void check_leases(const struct sim *sim);                                               /* after a step of any server */
+void check_free_to_elect(const struct machine *machine, const struct message *message); /* it asks or grants */
 
 uint64_t check_proposed(struct sim *sim); /* counts a new proposal, and returns its number, from 1 */
 void check_answer(struct machine *machine, const struct letter *letter);

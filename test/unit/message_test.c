@@ -143,6 +143,7 @@ Test(message, every_refusal_has_a_reason)
         [REFUSAL_LOG_BEHIND] = "the candidate's log is behind",
         [REFUSAL_VOTED] = "voted for 12",
         [REFUSAL_LEADER_LIVES] = "heard the leader 12 ms ago",
+        [REFUSAL_PROMISED] = "a lease may hold for 12 ms more",
         [REFUSAL_LEADING] = "is the leader",
         [REFUSAL_NEW_FOLDER] = "the voter's data folder is new to the cluster",
     };
