@@ -88,17 +88,23 @@ static void measure_ours(struct service_failover *failover, const struct workpla
     nodes_close(&nodes);
 }
 
-double service_failover_median_ms(int times, const char *tls, const struct workplace *workplace)
+/* Measures with more settings, and with a client at a node that survives. */
+static void measure_with(const char *more, bool tls, int times, struct figures *ms, const struct workplace *workplace)
 {
     struct settings settings = SETTINGS;
-    struct figures ms = {0};
     struct nodes nodes;
-    settings.more = tls;
+    settings.more = more;
     nodes_open(&nodes, workplace, &settings, NODES);
     nodes_start_all(&nodes);
     for (int i = 0; i < times; i++)
-        figures_add(&ms, fail_over(&nodes, false, tls != NULL));
+        figures_add(ms, fail_over(&nodes, false, tls));
     nodes_close(&nodes);
+}
+
+double service_failover_median_ms(int times, const char *tls, const struct workplace *workplace)
+{
+    struct figures ms = {0};
+    measure_with(tls, tls != NULL, times, &ms, workplace);
     return figures_take_median(&ms);
 }
 
@@ -131,9 +137,10 @@ static void measure_etcd(struct service_failover *failover, const struct workpla
 
 void service_failover_measure(struct service_failover *failover, const struct workplace *workplace)
 {
-    fprintf(stderr, "bench: failover as clients see it: 2 x %d times, etcd %d times\n", failover->times,
+    fprintf(stderr, "bench: failover as clients see it: 3 x %d times, etcd %d times\n", failover->times,
             failover->etcd_times);
     measure_ours(failover, workplace);
+    measure_with(", \"reads\": \"lease\"", false, failover->times, &failover->lease_ms, workplace);
     measure_etcd(failover, workplace);
 }
 
@@ -152,6 +159,7 @@ void service_failover_print(struct service_failover *failover)
     printf("| | failovers | median | mean | 99 %% within | longest |\n|---|---|---|---|---|---|\n");
     print_failover("mailraft, client connected to another node", &failover->elsewhere_ms);
     print_failover("mailraft, client connected to the leader; it then tries the next address", &failover->at_leader_ms);
+    print_failover("mailraft with leases of 100 ms, client connected to another node", &failover->lease_ms);
     print_failover("etcd, client connected to another node", &failover->etcd_ms);
     bench_say("\netcd had shorter timeouts here than by default: heartbeats every %d ms instead of %d, and an "
               "election timeout of %d ms instead of %d.",
