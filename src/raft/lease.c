@@ -9,8 +9,11 @@
 /* The clock is read anew, because server->now_us may be older than the heartbeat. */
 void lease_promise(struct server *server)
 {
-    if (server->configuration.lease_us > 0)
-        server->promised_us = clock_now_us() + server->configuration.lease_us;
+    if (server->configuration.lease_us == 0)
+        return;
+    int64_t until_us = clock_now_us() + server->configuration.lease_us;
+    if (until_us > server->promised_us)
+        server->promised_us = until_us;
 }
 
 int64_t lease_promise_left_us(const struct server *server)

@@ -3,8 +3,10 @@
  * - While a leader's lease holds, no node has been elected in a later term. So no other node commits anything new.
  * - While the leader counts on a promise, its giver is bound by it, whatever their clocks' speeds and across restarts.
  * - That node neither asks for nor grants a vote or a pre-vote for a later term.
+ * - A lease ends by the boot clock.
+ * - A node never takes a promise back, and takes part in no pre-vote before it ends, even if nobody counts on it.
  *
- * Only the first one matters to clients. The other two fail long before a run has the bad luck to break it. */
+ * Only the first one matters to clients. The others fail long before a run has the bad luck to break it. */
 #include <inttypes.h>
 
 #include "raft/lease.h"
@@ -22,6 +24,8 @@ static const struct server *holder_on(const struct machine *machine)
     the_sim->life = machine->life; /* for its clocks */
     bool holds = lease_holds(server);
     the_sim->life = running;
+    if (holds && lease_until_us(server) <= life_clock_us(machine->life, the_sim->now_us))
+        sim_fail("node %d holds a lease that has ended by its boot clock", machine->id);
     return holds ? server : NULL;
 }
 
@@ -52,8 +56,13 @@ static void check_promises(const struct machine *leader, const struct server *ho
     }
 }
 
-void check_leases(const struct sim *sim)
+void check_lease_step(struct machine *machine, const struct server *server)
 {
+    const struct sim *sim = the_sim;
+
+    if (server->promised_us < machine->life->promised_us)
+        sim_fail("node %d takes a promise back", machine->id);
+    machine->life->promised_us = server->promised_us;
     for (int i = 0; i < sim->machine_count; i++) {
         const struct server *holder = holder_on(sim->machines[i]);
 
@@ -68,6 +77,11 @@ void check_leases(const struct sim *sim)
 
 void check_free_to_elect(const struct machine *machine, const struct message *message)
 {
+    /* A later round may follow a hand-over, which has released the candidate. */
+    bool stands = message->type_of_message == REQUEST_PRE_VOTE && sim_server(the_sim, machine->id)->rounds_failed == 0;
+
+    if ((stands || message->type_of_message == RESPONSE_PRE_VOTE) && clock_now_us() < machine->life->promised_us)
+        sim_fail("node %d sends %s in spite of its promise", machine->id, message_type_name(message->type_of_message));
     for (int i = 0; i < the_sim->machine_count; i++) {
         const struct server *holder = holder_on(the_sim->machines[i]);
 

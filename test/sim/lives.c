@@ -178,6 +178,7 @@ static struct life *life_begin(struct sim *sim, struct machine *machine, void (*
     life->number = ++sim->lives;
     life->clock_offset_us = sim_draw(sim, 1000000, 1000000000000);
     life->clock_drift = sim_draw(sim, -sim->clock_drift_max, sim->clock_drift_max + 1);
+    life->slept_us = sim->suspends ? life->clock_offset_us / 2 : 0;
     life->resumed_us = sim->now_us;
     machine->life = life;
     machine->end_now = false;
@@ -392,7 +393,7 @@ static void check_server(const struct life *life)
     check_digests(life->machine, server);
     check_log_step(life->machine, server);
     check_members_step(life->machine, server);
-    check_leases(the_sim);
+    check_lease_step(life->machine, server);
     if (the_sim->life_bytes_max > 0 && life->bytes > the_sim->life_bytes_max)
         sim_fail("node %d uses %zu bytes of memory", life->machine->id, life->bytes);
 }

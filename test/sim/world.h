@@ -86,6 +86,7 @@ struct life {
     int64_t mail_in_us;
     int roles_since_mail; /* changes of role since one of its threads last waited */
     int64_t resumed_us;   /* end of the last pause, or begin of the life */
+    int64_t promised_us;  /* the server's, after its last step */
 
     /* Only with a counter machine or operators (proposer.c). */
     struct counter counter;
@@ -433,7 +434,7 @@ struct lineup lineup_in_log(const struct machine *machine, size_t age);
 void check_members_step(struct machine *machine, const struct server *server); /* after check_log_step() */
 void check_standing(const struct machine *machine);                            /* it asks for a vote or a pre-vote */
 
-void check_leases(const struct sim *sim);                                               /* after a step of any server */
+void check_lease_step(struct machine *machine, const struct server *server);            /* after a step of the server */
 void check_free_to_elect(const struct machine *machine, const struct message *message); /* it asks or grants */
 
 uint64_t check_proposed(struct sim *sim); /* counts a new proposal, and returns its number, from 1 */

@@ -76,6 +76,7 @@ static struct hello full_hello(void)
         .connection = 1ull << 50,
         .members_checksum = 0x0123456789abcdef,
         .rejoin_empty = true,
+        .lease_us = 100000,
         .memory_bytes_max = 1ull << 51,
     };
     memset(hello.cluster_name, 'c', CLUSTER_NAME_MAX - 1);
@@ -223,6 +224,7 @@ Test(wire, every_field_of_a_hello_comes_back_as_it_was_written)
     cr_assert_arr_eq(read.data_id.bytes, written.data_id.bytes, DATA_ID_SIZE);
     cr_assert_eq(read.members_checksum, written.members_checksum);
     cr_assert(read.rejoin_empty);
+    cr_assert_eq(read.lease_us, 100000);
     frame_free(frame);
 }
 
