@@ -93,12 +93,12 @@ static void draw_settings(struct chaos *chaos, char *settings, size_t size)
              "\"trusted_network\":true,\"election_timeout_ms\":{\"min\":%" PRId64 ",\"max\":%" PRId64
              "},\"heartbeat_ms\":%" PRId64 ",\"fast_failover\":%s,\"segment_bytes\":%d,\"log_cache_bytes\":%d,"
              "\"snapshot_log_bytes\":%d,\"log_keep_bytes\":%d,\"max_entry_bytes\":32768,\"disk_stall_ms\":%" PRId64
-             ",\"client_timeout_ms\":%" PRId64 "%s",
+             ",\"client_timeout_ms\":%" PRId64 ",\"reads\":\"%s\"%s",
              min_ms, 2 * min_ms, min_ms / 4, dice_chance(dice, 0.8) ? "true" : "false",
              dice_chance(dice, 0.5) ? 65536 : 262144, dice_chance(dice, 0.5) ? 65536 : 8388608,
              dice_chance(dice, 0.8) ? 65536 : 1048576, dice_chance(dice, 0.8) ? 0 : 1048576,
              dice_between(dice, 200, 2000) * CHAOS_SLOWNESS, dice_between(dice, 200, 3000) * CHAOS_SLOWNESS,
-             has_tls(chaos) ? "," WITH_TLS(",\"clients\":false") : "");
+             chaos->seed % 3 == 1 ? "lease" : "index", has_tls(chaos) ? "," WITH_TLS(",\"clients\":false") : "");
     chaos_tell(chaos, "settings: %s", settings);
 }
 

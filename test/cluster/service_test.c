@@ -570,3 +570,26 @@ Test(service, every_node_tells_where_the_leader_serves_clients)
     assert_answer_of(cluster, next, "nil", "SENTINEL GET-MASTER-ADDR-BY-NAME other");
     cluster_free(cluster);
 }
+
+static bool has_lease_holder(struct cluster *cluster, void *context)
+{
+    (void)context;
+    const char *info = serving_ask_node(cluster, cluster_settle(cluster), "INFO raft");
+    return strstr(info, "raft_reads:lease") != NULL && strstr(info, "raft_lease_ms:900") != NULL &&
+           strstr(info, "raft_lease_held:1") != NULL;
+}
+
+Test(service, reads_by_lease_before_and_after_a_failover)
+{
+    struct cluster *cluster = serving_start(3, STEADY ",\"reads\":\"lease\",\"lease_ms\":900");
+    cluster_wait(cluster, "a lease", has_lease_holder, NULL);
+    int old = cluster_settle(cluster);
+    uint64_t term = cluster->leader_term;
+    assert_answer_of(cluster, old, "OK", "SET a 1");
+    assert_answer_of(cluster, old, "\"1\"", "GET a");
+    cluster_kill(cluster, old);
+    cluster_later_leader(cluster, term);
+    cluster_wait(cluster, "the next lease", has_lease_holder, NULL);
+    assert_answer_of(cluster, old % 3 + 1, "\"1\"", "GET a");
+    cluster_free(cluster);
+}
