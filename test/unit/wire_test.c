@@ -466,7 +466,7 @@ Test(wire, an_unknown_refusal_is_refused)
     packet.server_id = SENDER;
     packet.refusal = REFUSAL_LAST + 1;
     cr_assert_not(read_packet(&packet));
-    cr_assert_str_eq(err.message, "a message has an unknown refusal: 7");
+    cr_assert_str_eq(err.message, "a message has an unknown refusal: 8");
 }
 
 Test(wire, unknown_fields_are_ignored)
