@@ -53,6 +53,9 @@ static void check_promises(const struct machine *leader, const struct server *ho
         int64_t free_us = life_moment_us(machine->life, voter->promised_us + machine->life->slept_us);
         if (the_sim->now_us + counted_us(leader, holder, voter) > free_us)
             sim_fail("node %d counts on node %d for longer than that one has promised", leader->id, machine->id);
+        int64_t anew_us = life_clock_us(machine->life, the_sim->now_us) + voter->configuration.lease_us;
+        if (the_sim->now_us + counted_us(leader, holder, voter) > life_moment_us(machine->life, anew_us))
+            sim_fail("node %d counts on node %d for longer than a restart would bind it", leader->id, machine->id);
     }
 }
 
