@@ -24,6 +24,8 @@
 /* A larger answer is thrown away if the client does not read, and asked for again later. */
 #define ANSWER_SMALL ((size_t)16 * 1024)
 
+#define LOGGED_REACH 16 /* a query is logged if a command follows within this many requests */
+
 #define FREE_EXCHANGES_MAX 4096 /* how many are kept to be used again */
 #define FREE_BYTES_MAX     2048 /* a larger buffer is not kept with them */
 
@@ -222,6 +224,34 @@ static bool is_behind(const struct session *session)
     return session->commands_in_flight > 0 || (session->queries_in_flight > 0 && session->is_query_behind);
 }
 
+static bool travels_as_command(const struct exchange *exchange)
+{
+    return exchange->needs == NEEDS_COMMAND || exchange->is_logged;
+}
+
+static bool command_follows(const struct exchange *exchange)
+{
+    for (int i = 0; i < LOGGED_REACH && exchange != NULL; i++, exchange = STAILQ_NEXT(exchange, in_queue))
+        if (exchange->needs == NEEDS_COMMAND)
+            return !exchange->has_script;
+    return false;
+}
+
+/* Decides whether a query is logged. It is logged only when it is first sent, because a full disk refuses it. Answers
+ * must have been small, because a logged one cannot be asked for again. */
+static void choose_path(struct exchange *exchange)
+{
+    struct session *session = exchange->session;
+    bool may_log = exchange->needs == NEEDS_QUERY && exchange->flight == 0 && exchange->then.finish == NULL &&
+                   session->queries_in_flight == 0 && session->answer_bytes > 0 &&
+                   session->answer_bytes <= ANSWER_SMALL;
+    bool ends_mixture = session->commands_in_flight > 0 && session->logged_number > 0 &&
+                        exchange->number < session->logged_number + LOGGED_REACH;
+    if (may_log && command_follows(exchange))
+        session->logged_number = exchange->number;
+    exchange->is_logged = may_log && (ends_mixture || session->logged_number == exchange->number);
+}
+
 static struct letter *new_request(const struct exchange *exchange)
 {
     struct session *session = exchange->session;
@@ -235,7 +265,7 @@ static struct letter *new_request(const struct exchange *exchange)
         admin_put(&letter->request, &session->admin);
         return letter;
     }
-    bool is_query = exchange->needs == NEEDS_QUERY;
+    bool is_query = !travels_as_command(exchange);
     struct letter *letter = letter_new(is_query ? LETTER_READ : LETTER_PROPOSE);
     mailraft_buffer_put(&letter->request, exchange->bytes.bytes, exchange->bytes.size);
     letter->behind = is_query && is_behind(session);
@@ -255,7 +285,7 @@ static void send_request(struct exchange *exchange)
     session->has_sent_script = exchange->has_script;
     if (exchange->has_script)
         session->script_due_us = clock_now_us() + sessions->settings.script_timeout_us;
-    if (exchange->needs == NEEDS_COMMAND)
+    if (travels_as_command(exchange))
         session->commands_in_flight++;
     else
         session->queries_in_flight++;
@@ -270,6 +300,7 @@ void queue_send(struct session *session)
     while ((exchange = session->unsent) != NULL &&
            may_send(session, exchange->needs, exchange->has_script, exchange->number)) {
         release(exchange);
+        choose_path(exchange);
         send_request(exchange);
     }
 }
@@ -282,10 +313,18 @@ static void land(struct exchange *exchange)
     struct session *session = exchange->session;
     assert(exchange->state == EXCHANGE_IN_FLIGHT);
     exchange->state = EXCHANGE_WAITING;
-    if (exchange->needs == NEEDS_COMMAND)
+    if (travels_as_command(exchange))
         session->commands_in_flight--;
     else
         session->queries_in_flight--;
+}
+
+/* Notes that the leader may have carried out a request. */
+static void note_effect(struct exchange *exchange)
+{
+    exchange->is_begun = exchange->is_repeatable;
+    if (exchange->needs == NEEDS_COMMAND && exchange->number > exchange->session->effect_number)
+        exchange->session->effect_number = exchange->number;
 }
 
 /* Lets an exchange in flight go on without the reply. Its request still counts, until the reply comes. */
@@ -297,7 +336,7 @@ static void abandon_flight(struct exchange *exchange)
     struct flight *flight = slots_find(&sessions->flights, exchange->flight);
     *flight = (struct flight){.bytes = exchange->bytes.size};
     sessions->counted += flight->bytes;
-    exchange->is_begun = exchange->is_repeatable;
+    note_effect(exchange);
     land(exchange);
 }
 
@@ -476,7 +515,7 @@ static void ask_again(struct exchange *exchange)
 static void retry(struct exchange *exchange)
 {
     struct sessions *sessions = exchange->session->sessions;
-    if (exchange->session->flight_view == sessions->status.view)
+    if (exchange->session->flight_view == sessions->status.view && !exchange->is_logged)
         sessions->resume_us = clock_now_us() + RESUME_US;
     ask_again(exchange);
 }
@@ -513,7 +552,8 @@ static bool has_overtaken(const struct exchange *exchange)
 /* Returns whether a query's answer is large and the client would not read it now. Asking again later saves memory. */
 static bool is_too_early(const struct exchange *exchange, size_t answer_bytes)
 {
-    return exchange->session->choked && exchange->then.finish == NULL && answer_bytes > ANSWER_SMALL;
+    return exchange->session->choked && !exchange->is_logged && exchange->then.finish == NULL &&
+           answer_bytes > ANSWER_SMALL;
 }
 
 /* Hands the leader's answer to the command, or to the client if the command does not want it. */
@@ -527,7 +567,9 @@ static void take_answer(struct exchange *exchange, struct mailraft_buffer *answe
 
 static void take_read(struct exchange *exchange, struct mailraft_buffer *answer)
 {
-    if (has_overtaken(exchange) || is_too_early(exchange, answer->size))
+    if (!exchange->is_logged && exchange->then.finish == NULL && exchange->number < exchange->session->effect_number)
+        give_up(exchange, false, "the answer was lost, and a later command may have changed the data");
+    else if (has_overtaken(exchange) || is_too_early(exchange, answer->size))
         ask_again(exchange);
     else
         take_answer(exchange, answer);
@@ -544,6 +586,8 @@ static enum outcome outcome_of(const struct exchange *exchange, const struct let
                                                 [OUTCOME_ADMIN] = NEEDS_ADMIN};
     enum outcome outcome = letter->reply.outcome;
     bool is_empty = letter->reply.bytes.size == 0 && exchange->then.finish == NULL;
+    if (exchange->is_logged)
+        return outcome == OUTCOME_APPLIED && !is_empty ? OUTCOME_READ : OUTCOME_NOT_EXECUTED;
     if (NEEDS[outcome] == NEEDS_NOTHING)
         return outcome; /* it fits any request */
     return NEEDS[outcome] == exchange->needs && !is_empty ? outcome : OUTCOME_UNCERTAIN;
@@ -553,7 +597,7 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
 {
     enum outcome outcome = outcome_of(exchange, letter);
     if (outcome == OUTCOME_APPLIED || outcome == OUTCOME_UNCERTAIN)
-        exchange->is_begun = exchange->is_repeatable;
+        note_effect(exchange);
     switch (outcome) {
     case OUTCOME_APPLIED:
     case OUTCOME_REFUSED:

@@ -22,6 +22,9 @@
  *            term and the connection (raft/route.h). Requests that come back unexecuted are sent again in their
  *            original order. Two rules ensure this. While a session has requests in flight, it sends nothing over
  *            another route. And a request that came back is not sent again while a later one is in flight.
+ * Mixed:     a command must not overtake a query, so it waits for the query's answer. In a pipeline, that would cost a
+ *            commit for each change of kind. So queries between commands are *logged*: they travel like commands. If the
+ *            answer to one is lost, and a later command may have had an effect, the query gets -CLUSTERDOWN.
  * Scripts:   keep their order at the leader, but other requests may overtake them (raft/trials.h). So a session never
  *            has scripts and other requests in flight together.
  * Ownership: exchanges belong to the queue. A pointer is valid until the exchange is answered. */

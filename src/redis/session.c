@@ -109,6 +109,7 @@ static void carry_out(struct session *session, const struct text *arguments, siz
         session_ask_store(session, command->op, arguments + 1, count - 1, NULL, NULL, NULL);
         latency_begin(session, arguments, count);
     } else {
+        queue_send(session);
         command->run(session, arguments, count);
         latency_begin(session, arguments, count);
     }
@@ -126,7 +127,6 @@ static void take_request(struct session *session, const struct text *arguments, 
         queue_answer(exchange, session_reply(session));
     else
         queue_recount(exchange);
-    queue_send(session);
     queue_flush(session);
     pass_reply_mode(session);
 }
@@ -256,6 +256,7 @@ size_t session_bytes(void *context, const uint8_t *bytes, size_t size, size_t *w
         }
         done += used;
     }
+    queue_send(session); /* only now, because the path of a query depends on what follows it */
     session->has_turn = false;
     return session->closing ? size : done;
 }

@@ -83,6 +83,7 @@ struct exchange {
 
     struct continuation then; /* zeros if the client gets the leader's answer as it is */
     bool is_try;              /* the query is not sent again; if it fails, `then` gets NULL */
+    bool is_logged;           /* the query was last sent through the log (queue.h) */
     bool is_repeatable;       /* the store executes the command once, however often it is sent (blocked.h) */
     bool is_begun;            /* such a command may have reached the store */
     bool has_script;          /* the command needs a trial at the leader */
@@ -121,17 +122,19 @@ struct session {
     struct exchange *unsent; /* the first that is HELD; NULL: none. Only then is the session not in sessions->holding */
     uint64_t last_number;    /* of the newest exchange */
     size_t exchange_count;
-    size_t counted; /* bytes of all its exchanges */
-    size_t commands_in_flight, queries_in_flight;
-    bool has_sent_script;  /* the exchange that was sent last has a script ... */
-    int64_t script_due_us; /* ... which may run until this time */
-    uint64_t flight_view;  /* over which these were sent; see queue.h */
-    uint64_t sent_number;  /* number of the exchange that was sent last */
-    bool is_query_behind;  /* the last query in flight was sent with letter->behind, so it sees all earlier commands */
-    raft_index last_index; /* log index of the last command that was answered; 0: none */
-    bool choked;           /* the client does not read its answers, so the leader is asked for nothing until it does */
-    size_t answer_bytes;   /* estimate of the next answer's size: the largest of the latest, which fades */
-    int64_t answered_us;   /* when the leader answered last */
+    size_t counted;                               /* bytes of all its exchanges */
+    size_t commands_in_flight, queries_in_flight; /* a logged query counts as a command */
+    uint64_t logged_number; /* of the last query that was logged because a command followed; 0: none */
+    uint64_t effect_number; /* of the last command that is not in flight any more, and may have had an effect */
+    bool has_sent_script;   /* the exchange that was sent last has a script ... */
+    int64_t script_due_us;  /* ... which may run until this time */
+    uint64_t flight_view;   /* over which these were sent; see queue.h */
+    uint64_t sent_number;   /* number of the exchange that was sent last */
+    bool is_query_behind;   /* the last query in flight was sent with letter->behind, so it sees all earlier commands */
+    raft_index last_index;  /* log index of the last command that was answered; 0: none */
+    bool choked;            /* the client does not read its answers, so the leader is asked for nothing until it does */
+    size_t answer_bytes;    /* estimate of the next answer's size: the largest of the latest, which fades */
+    int64_t answered_us;    /* when the leader answered last */
 
     struct exchange *current;  /* of the command that is being carried out; NULL: it has not asked for anything yet */
     struct exchange *blocking; /* no request behind this one is read until it is answered or goes on; NULL: none */

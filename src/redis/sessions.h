@@ -6,7 +6,7 @@
  * Threads:   the clients' thread, which calls the functions of sessions_calls().
  * Order:     a client's commands are executed and answered in the order in which they came. Two rules ensure this. All
  *            requests in flight for one client take the same route to the leader. And a command waits until the
- *            client's earlier queries are answered, so that it cannot overtake them.
+ *            client's earlier queries are answered or logged (queue.h), so that it cannot overtake them.
  * Certainty: a request that was certainly not executed is sent again, over the next route to a leader. If it has no
  *            answer client_timeout_us after it came, the client gets -CLUSTERDOWN. Queries have no effect, so this is
  *            true of every query. If a command may have been executed, the client gets -UNCERTAIN instead, as soon as

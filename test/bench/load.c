@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "child.h"
 #include "figures.h"
@@ -70,11 +71,32 @@ static void await_set(redisContext *context)
     freeReplyObject(reply);
 }
 
-void load_repeat(const char *format, long count, int port)
+static redisContext *connect_to(int port)
 {
     redisContext *context = redisConnect("127.0.0.1", port);
     if (context == NULL || context->err != 0)
         bench_die("Couldn't connect to port %d", port);
+    return context;
+}
+
+double load_pipeline(bool mixed, long requests, int port)
+{
+    static const char VALUE[LOAD_VALUE_BYTES];
+    redisContext *context = connect_to(port);
+    int64_t began_us = clock_now_us();
+    for (long i = 1; i <= requests; i++) {
+        redisAppendCommand(context, mixed && i % 2 == 1 ? "GET key:%012ld" : "SET key:%012ld %b", i % LOAD_KEYS, VALUE,
+                           sizeof VALUE);
+        for (int j = 0; i % 16 == 0 && j < 16; j++)
+            await_set(context);
+    }
+    redisFree(context);
+    return (double)requests * 1e6 / (double)(clock_now_us() - began_us);
+}
+
+void load_repeat(const char *format, long count, int port)
+{
+    redisContext *context = connect_to(port);
     for (long asked = 0, done = 0; done < count;) {
         while (asked < count && asked < done + FILL_AT_ONCE)
             ask_to_set(context, asked++, format);

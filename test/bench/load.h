@@ -27,6 +27,10 @@ struct loaded {
 bool load_redis(struct loaded *loaded, const struct load *load, int port, const struct workplace *workplace);
 bool load_etcd(struct loaded *loaded, const struct load *load, int port, const struct workplace *workplace);
 
+/* Lets one client send 16 requests at once, again and again, and returns the requests per second. mixed: every other
+ * one is a GET; otherwise all are SETs. */
+double load_pipeline(bool mixed, long requests, int port);
+
 /* Sets keys 0 to keys - 1. */
 void load_fill(long keys, int port);
 

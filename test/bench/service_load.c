@@ -18,6 +18,7 @@
 #define ENTRY_BYTES     (ENTRY_HEAD_BYTES + REQUEST_BYTES)
 #define WARM_UP_COUNT   600000 /* number of first writes, so that nearly all keys exist when they are read */
 #define WARM_UP_AT_ONCE 16
+#define PIPELINED_COUNT 16000
 
 static const struct service_row ROWS[SERVICE_ROWS] = {
     {.name = "SET", .load = {true, 1, 1, 10000, NULL}, .etcd_requests = 3000, .with_floor = true},
@@ -210,6 +211,8 @@ void service_load_measure(struct service_load *service, const struct workplace *
             fprintf(stderr, "bench:   %s, %d clients: %.0f a second, %.2f of redis-server's\n", row->name,
                     row->load.clients, last(&row->per_second[OURS]), last(&row->ratio[REDIS]));
         }
+        double mixed = load_pipeline(true, PIPELINED_COUNT, port_of(&field, OURS, false));
+        figures_add(&service->mixed_ratio, mixed / load_pipeline(false, PIPELINED_COUNT, port_of(&field, OURS, false)));
     }
     service->repeated = field.repeated;
     close_field(&field);
@@ -297,6 +300,8 @@ void service_load_print(struct service_load *service)
               "1, mailraft is faster.\n",
               LOAD_VALUE_BYTES, LOAD_KEYS, service->runs);
     print_speeds(service);
+    bench_say("\nIf `GET` and `SET` alternate in one client's pipeline, it is %.2f times as fast as with `SET` alone.",
+              median(&service->mixed_ratio));
     if (service->repeated > 0)
         bench_say("\n%d measurements were repeated, because a request had failed.", service->repeated);
     print_latencies(service);

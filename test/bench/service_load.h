@@ -27,7 +27,8 @@ struct service_load {
     int runs;
     int share; /* a run makes this fraction of the requests: 1 / share */
     struct service_row rows[SERVICE_ROWS];
-    int repeated; /* loads that were repeated because a request had failed */
+    struct figures mixed_ratio; /* of a pipeline of GET and SET to one of SET alone */
+    int repeated;               /* loads that were repeated because a request had failed */
 };
 
 void service_load_measure(struct service_load *service, const struct workplace *workplace);

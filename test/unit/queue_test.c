@@ -40,6 +40,39 @@ Test(queue, a_clients_commands_are_sent_without_waiting_for_answers)
     cr_assert_str_eq(desk_asked(), "set a 1; set b 2; incr c");
 }
 
+static void send_mixed_pipeline(void)
+{
+    client_says(client, "DEL a\r\n");
+    desk_applies(0, ":0\r\n");
+    client_hears(client);
+    desk_asked();
+    client_says(client, "GET a\r\nINCR a\r\nGET a\r\n");
+    cr_assert_str_eq(desk_asked(), "get a; incr a; get a");
+}
+
+Test(queue, a_logged_query_is_not_repeated_after_a_later_command_that_may_have_run)
+{
+    send_mixed_pipeline();
+    for (size_t i = 1; i <= 3; i++)
+        desk_reply(i, UNCERTAIN);
+    desk_reads(4, "$1\r\n1\r\n");
+    desk_reads(5, "$1\r\n1\r\n");
+    cr_assert_str_eq(
+        client_hears(client),
+        "-CLUSTERDOWN the answer was lost, and a later command may have changed the data; not executed\r\n" BROKEN
+        "$1\r\n1\r\n");
+}
+
+Test(queue, a_logged_query_is_still_answered_if_the_disks_are_full)
+{
+    send_mixed_pipeline();
+    for (size_t i = 1; i <= 3; i++)
+        desk_reply(i, OUTCOME_REFUSED, 0, "-MISCONF\r\n");
+    desk_reads(4, "$-1\r\n");
+    desk_reads(5, "$-1\r\n");
+    cr_assert_str_eq(client_hears(client), "$-1\r\n-MISCONF\r\n$-1\r\n");
+}
+
 Test(queue, answers_leave_in_the_order_of_their_requests)
 {
     client_says(client, "SET a 1\r\nINCR b\r\nINCR c\r\n");
@@ -307,7 +340,7 @@ Test(queue, a_request_does_not_time_out_while_its_client_does_not_read)
     desk_pass(3 * DESK_TIMEOUT_US);
     cr_assert_str_eq(client_hears(client), "");
     client_reads_on(client);
-    desk_reads(1, "$1\r\n2\r\n");
+    desk_applies(1, "$1\r\n2\r\n");
     cr_assert_str_eq(client_hears(client), "$1\r\n2\r\n");
     desk_status(1, false);
     desk_pass(7 * DESK_TIMEOUT_US);
