@@ -21,6 +21,11 @@
  * return. */
 #define READS_MAX 4
 
+/* OpenSSL parses a stranger's handshake, and keeps the results. Its own limits allow 3 MiB or 0.1 s for each. */
+#define HELLO_BYTES_MAX 8192        /* in all, if we ask for a second hello */
+#define NAMES_BYTES_MAX 1024        /* of a list of names in a hello. Parsed, it takes up to 50 times as much */
+#define CHAIN_BYTES_MAX (16 * 1024) /* of a client's certificates */
+
 struct tls {
     BIO_METHOD *method; /* send_some() and receive_some() */
     _Atomic int64_t expiry_s;
@@ -113,6 +118,26 @@ static bool set_groups(SSL_CTX *context)
     return SSL_CTX_set1_groups_list(context, CURVES);
 }
 
+static size_t extension_bytes(SSL *ssl, unsigned type)
+{
+    const unsigned char *bytes;
+    size_t size;
+    return SSL_client_hello_get0_ext(ssl, type, &bytes, &size) ? size : 0;
+}
+
+/* Refuses a large hello before OpenSSL parses its lists. */
+static int check_hello(SSL *ssl, int *alert, void *nothing)
+{
+    (void)nothing;
+    if (BIO_number_read(SSL_get_rbio(ssl)) <= HELLO_BYTES_MAX &&
+        extension_bytes(ssl, TLSEXT_TYPE_certificate_authorities) <= NAMES_BYTES_MAX &&
+        extension_bytes(ssl, TLSEXT_TYPE_status_request) <= NAMES_BYTES_MAX)
+        return SSL_CLIENT_HELLO_SUCCESS;
+    ERR_raise(ERR_LIB_SSL, SSL_R_EXCESSIVE_MESSAGE_SIZE);
+    *alert = SSL_AD_ILLEGAL_PARAMETER;
+    return SSL_CLIENT_HELLO_ERROR;
+}
+
 /* A missing close_notify is no error, because both of our protocols notice a message that was cut off. */
 static bool configure(SSL_CTX *context, struct mailraft_error *err)
 {
@@ -123,6 +148,7 @@ static bool configure(SSL_CTX *context, struct mailraft_error *err)
     SSL_CTX_set_mode(context, SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_num_tickets(context, 0);
+    SSL_CTX_set_client_hello_cb(context, check_hello, NULL);
     SSL_CTX_set_read_ahead(context, 1);
     SSL_CTX_set_default_passwd_cb_userdata(context, ""); /* otherwise OpenSSL asks the terminal for a passphrase */
     return true;
@@ -222,6 +248,8 @@ static void set_role(SSL *ssl, enum tls_role role, bool checks_clients)
         SSL_set_accept_state(ssl);
     if (role != TLS_ACCEPTS_CLIENT || checks_clients)
         SSL_set_verify(ssl, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+    if (role == TLS_ACCEPTS_CLIENT) /* all clients share one thread */
+        SSL_set_max_cert_list(ssl, CHAIN_BYTES_MAX);
     if (role == TLS_ACCEPTS_PEER) /* a certificate that was made only for a client must not open this port */
         SSL_set_purpose(ssl, X509_PURPOSE_SSL_SERVER);
 }

@@ -1,5 +1,6 @@
 /* Tests of TLS, passwords and the cluster's secret, with real processes. */
 #include <openssl/err.h>
+#include <openssl/ocsp.h>
 #include <openssl/ssl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -177,6 +178,38 @@ Test(credentials, clients_must_show_a_certificate_of_the_authority_if_the_config
     cluster_make_certificates(cluster, "s/ ca\\./ other./g; s/mailraft-ca/other/");
     assert_alert(call_with(1, TLS1_3_VERSION, "client"), SSL_AD_UNKNOWN_CA);
     cluster_expect(cluster, 1, "its certificate is not valid");
+    finish();
+}
+
+Test(credentials, a_client_cannot_make_the_node_parse_long_lists_in_its_handshake)
+{
+    enum { AUTHORITIES, RESPONDERS, PROTOCOLS, CHAIN, LIST_COUNT };
+    static unsigned char protocols[9000];
+    memset(protocols, 1, sizeof protocols);
+    start(1, PATIENT WITH_TLS(",\"client_certificates\":true"));
+    SSL *clients[LIST_COUNT];
+    for (int i = 0; i < LIST_COUNT; i++)
+        clients[i] = call_with(1, TLS1_3_VERSION, "client");
+    X509 *certificate = SSL_get_certificate(clients[CHAIN]);
+    STACK_OF(OCSP_RESPID) *responders = sk_OCSP_RESPID_new_null();
+    for (int i = 0; i < 80; i++) {
+        OCSP_RESPID *responder = OCSP_RESPID_new();
+        cr_assert(OCSP_RESPID_set_by_name(responder, certificate) && sk_OCSP_RESPID_push(responders, responder));
+        cr_assert(SSL_add1_to_CA_list(clients[AUTHORITIES], certificate));
+        cr_assert(SSL_add1_chain_cert(clients[CHAIN], certificate));
+    }
+    SSL_set_tlsext_status_type(clients[RESPONDERS], TLSEXT_STATUSTYPE_ocsp);
+    SSL_set_tlsext_status_ids(clients[RESPONDERS], responders);
+    cr_assert_eq(SSL_set_alpn_protos(clients[PROTOCOLS], protocols, sizeof protocols), 0);
+    signal(SIGPIPE, SIG_IGN); /* the node may close a connection while its client still writes */
+    for (int i = 0; i < LIST_COUNT; i++) {
+        char byte;
+        cr_assert(SSL_write(clients[i], "PING\r\n", 6) <= 0 || SSL_read(clients[i], &byte, 1) <= 0, "list %d", i);
+        ERR_clear_error();
+        SSL_free(clients[i]);
+    }
+    cluster_expect(cluster, 1, "TLS failed: excessive message size");
+    SSL_free(ask(call_with(1, TLS1_3_VERSION, "client"), "PING\r\n", "+PONG\r\n"));
     finish();
 }
 
