@@ -333,9 +333,10 @@ static enum resp_state read_inline(struct resp_reader *reader, const uint8_t *by
 
 /* ---- Requests ---- */
 
-/* Forgets the last request. */
-static void begin(struct resp_reader *reader)
+void resp_forget(struct resp_reader *reader)
 {
+    if (!reader->is_delivered)
+        return;
     if (reader->room > ROOM_KEPT) {
         memory_free(reader->arguments);
         reader->arguments = NULL;
@@ -362,8 +363,7 @@ enum resp_state resp_read(struct resp_reader *reader, const uint8_t *bytes, size
     *used = 0;
     if (reader->error[0] != '\0')
         return RESP_ERROR;
-    if (reader->is_delivered)
-        begin(reader);
+    resp_forget(reader);
     assert(reader->at <= size);
     reader->seen = size;
     if (size == 0)

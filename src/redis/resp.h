@@ -41,6 +41,9 @@ enum resp_state resp_read(struct resp_reader *reader, const uint8_t *bytes, size
  * The list is valid until the next resp_read(), and points into the bytes that were given to the last one. */
 const struct text *resp_arguments(const struct resp_reader *reader, size_t *count);
 
+/* Frees the arguments of a complete request, so that an idle client holds little memory. resp_read() does this, too. */
+void resp_forget(struct resp_reader *reader);
+
 const char *resp_error(const struct resp_reader *reader);
 
 /* Returns how many bytes the incomplete request will have at least, but at most twice as many as have come. The caller

@@ -257,6 +257,7 @@ size_t session_bytes(void *context, const uint8_t *bytes, size_t size, size_t *w
         done += used;
     }
     queue_send(session); /* only now, because the path of a query depends on what follows it */
+    resp_forget(session->reader);
     session->has_turn = false;
     return session->closing ? size : done;
 }

@@ -11,6 +11,8 @@
 
 #define SLEEP_S_MAX (24 * 60 * 60) /* DEBUG SLEEP */
 
+#define STRANGER_NAME_BYTES_MAX 256 /* otherwise strangers could fill the memory, and CLIENT LIST */
+
 void run_ping(struct session *session, const struct text *arguments, size_t count)
 {
     struct mailraft_buffer *reply = session_reply(session);
@@ -120,6 +122,14 @@ static bool check_version(struct session *session, struct text text)
     return true;
 }
 
+static bool take_name(struct session *session, struct text name)
+{
+    if (!session->must_log_in || name.size <= STRANGER_NAME_BYTES_MAX)
+        return client_set_name(session, name);
+    reply_put_error(session_reply(session), "NOAUTH Authentication required.");
+    return false;
+}
+
 /* Obeys the options one by one, so those before a wrong one have their effect, as in Redis. Returns false, with an
  * error in session_reply(), if one is wrong. */
 static bool take_options(struct session *session, const struct text *options, size_t count)
@@ -131,7 +141,7 @@ static bool take_options(struct session *session, const struct text *options, si
                 return false;
             i += 2;
         } else if (text_is(options[i], "setname") && behind >= 1) {
-            if (!client_set_name(session, options[++i]))
+            if (!take_name(session, options[++i]))
                 return false;
         } else {
             reply_put_error(session_reply(session), "ERR Syntax error in HELLO option '%.*s'", (int)options[i].size,

@@ -1,3 +1,4 @@
+#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -185,6 +186,31 @@ Test(session_commands, only_small_requests_are_read_before_the_login)
     check("*11\r\n", "-ERR Protocol error: unauthenticated multibulk length\r\n");
     check("*1\r\n$16385\r\n", "-ERR Protocol error: unauthenticated bulk length\r\n");
     check("AUTH sesame\r\n*11\r\n$16385\r\n", "+OK\r\n");
+    secret_free(password);
+}
+
+static size_t allocated_bytes(void)
+{
+    struct mallinfo2 heap = mallinfo2();
+    return heap.uordblks + heap.hblkhd;
+}
+
+Test(session_commands, an_idle_stranger_holds_neither_its_last_request_nor_a_long_name)
+{
+    static char line[60020];
+    struct secret *password = require_password();
+    desk_sessions()->settings.request_bytes_max = sizeof line;
+    struct client *client = client_open();
+    char *end = stpcpy(line, "DEL");
+    for (int i = 0; i < 30000; i++)
+        end = stpcpy(end, " a");
+    strcpy(end, "\r\n");
+    size_t before = allocated_bytes();
+    client_says(client, line);
+    cr_assert_str_eq(client_hears(client), "-NOAUTH Authentication required.\r\n");
+    cr_assert_lt(allocated_bytes(), before + 30000 * sizeof(struct text));
+    snprintf(line, sizeof line, "HELLO 2 SETNAME %0257d\r\nAUTH sesame\r\nCLIENT GETNAME\r\n", 0);
+    check(line, "-NOAUTH Authentication required.\r\n+OK\r\n$-1\r\n");
     secret_free(password);
 }
 
