@@ -171,9 +171,9 @@ static uint8_t *choose_buffer(struct connection *connection, size_t *room)
         *room = connection->is_stranger || (is_input_full(set) && held == 0) ? held + READ_SMALL_BYTES : SCRATCH_BYTES;
         return set->scratch;
     }
-    if (connection->input_room == held)
-        resize_input(connection,
-                     connection->wanted > held && connection->wanted < 2 * held ? connection->wanted : 2 * held);
+    size_t more = connection->wanted > held && connection->wanted < 2 * held ? connection->wanted - held : held;
+    if (connection->input_room == held) /* a line of unknown length wants only one more byte each time */
+        resize_input(connection, held + (more > READ_SMALL_BYTES ? more : READ_SMALL_BYTES));
     *room = connection->input_room;
     return connection->input;
 }

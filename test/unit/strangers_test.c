@@ -110,6 +110,24 @@ Test(strangers, are_read_in_small_portions)
     cr_assert_eq(handed_bytes, 4096u);
 }
 
+static size_t want_another_byte(void *session, const uint8_t *bytes, size_t size, size_t *wanted)
+{
+    (void)session, (void)bytes;
+    handed_bytes = size;
+    *wanted = size + 1;
+    return 0;
+}
+
+Test(strangers, cannot_make_the_node_read_byte_by_byte)
+{
+    static const char LINE[15 * 4096] = "";
+    set.calls.bytes = want_another_byte;
+    come_and_say(LINE, sizeof LINE);
+    for (int i = 0; i < 15; i++)
+        run_round();
+    cr_assert_eq(handed_bytes, sizeof LINE);
+}
+
 /* ---- TLS ---- */
 
 static void use_tls(void)
