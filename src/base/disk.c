@@ -43,7 +43,7 @@ struct disk_file *disk_open(const char *path, enum disk_open_mode mode, struct m
         [DISK_OPEN] = O_RDWR,
         [DISK_CREATE] = O_RDWR | O_CREAT,
         [DISK_REPLACE] = O_RDWR | O_CREAT | O_TRUNC,
-        [DISK_READ] = O_RDONLY,
+        [DISK_READ] = O_RDONLY | O_NONBLOCK, /* otherwise opening a named pipe would wait for its writer */
     };
     int fd;
     do

@@ -6,6 +6,7 @@
 #include <openssl/x509v3.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 
 #include "base/memory.h"
 #include "base/random.h"
@@ -154,8 +155,19 @@ static bool configure(SSL_CTX *context, struct mailraft_error *err)
     return true;
 }
 
+/* Refuses a pipe or a device, because OpenSSL could wait for it for ever. OpenSSL reports a missing file. */
+static bool check_regular(const char *path, struct mailraft_error *err)
+{
+    struct stat status;
+    return stat(path, &status) != 0 || S_ISREG(status.st_mode) ||
+           error_raise(err, &CONFIG_ERROR, "tls: %s is not a regular file", path);
+}
+
 static bool read_files(SSL_CTX *context, const struct tls_files *files, struct mailraft_error *err)
 {
+    if (!check_regular(files->certificate, err) || !check_regular(files->key, err) ||
+        !check_regular(files->authorities, err))
+        return false;
     if (!SSL_CTX_use_certificate_chain_file(context, files->certificate))
         return error_raise(err, &CONFIG_ERROR, "tls.cert_file: %s must hold a certificate in PEM: %s",
                            files->certificate, reason());

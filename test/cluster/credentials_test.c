@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "cluster/load.h"
 #include "cluster/serving.h"
@@ -455,6 +456,20 @@ Test(credentials, a_wrong_file_prevents_a_start_and_changes_nothing_in_a_running
         assert_no_start(WRONG[i][2]);
     }
     SSL_free(ask(client, "AUTH sesame\r\n", "+OK\r\n"));
+    finish();
+}
+
+Test(credentials, sighup_does_not_wait_for_a_named_pipe)
+{
+    static const char *const NAMES[] = {"ca.crt", "node1.key", "node1.crt", "password", "node1.json"};
+    start(1, WITH_TLS("") PASSWORD_FILE);
+    for (size_t i = 0; i < sizeof NAMES / sizeof *NAMES; i++) {
+        char path[CLUSTER_PATH_MAX];
+        cluster_path(cluster, NAMES[i], path);
+        cr_assert(unlink(path) == 0 && mkfifo(path, 0600) == 0);
+        assert_kept(NAMES[i]);
+    }
+    cluster_stop(cluster, 1);
     finish();
 }
 
