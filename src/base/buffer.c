@@ -1,7 +1,6 @@
 #include "base/buffer.h"
 
 #include <assert.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -38,10 +37,15 @@ void buffer_clear(struct mailraft_buffer *buffer)
 
 void buffer_print(struct mailraft_buffer *buffer, const char *format, ...)
 {
-    char text[1024];
     va_list values;
     va_start(values, format);
-    vsnprintf(text, sizeof text, format, values);
+    buffer_vprint(buffer, format, values);
     va_end(values);
+}
+
+void buffer_vprint(struct mailraft_buffer *buffer, const char *format, va_list values)
+{
+    char text[1024];
+    vsnprintf(text, sizeof text, format, values);
     mailraft_buffer_put(buffer, text, strlen(text));
 }

@@ -2,6 +2,8 @@
 #ifndef BASE_BUFFER_H
 #define BASE_BUFFER_H
 
+#include <stdarg.h>
+
 #include "mailraft/buffer.h"
 
 void buffer_fini(struct mailraft_buffer *buffer);  /* frees the bytes; the buffer is empty and can be used again */
@@ -9,5 +11,7 @@ void buffer_clear(struct mailraft_buffer *buffer); /* empties the buffer, but ke
 
 /* Appends a formatted text, without its final zero. It is cut after 1023 bytes. */
 void buffer_print(struct mailraft_buffer *buffer, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void buffer_vprint(struct mailraft_buffer *buffer, const char *format, va_list values)
+    __attribute__((format(printf, 2, 0)));
 
 #endif

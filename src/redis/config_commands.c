@@ -16,7 +16,6 @@
 #define VALUE_BYTES_MAX       320 /* the final zero included */
 #define CLIENT_TIMEOUT_MS_MAX (60 * 60 * 1000)
 #define EVENTS                "notify-keyspace-events" /* the only setting of the whole cluster: the store has it */
-#define NO_INTEGER            "argument couldn't be parsed into an integer"
 
 struct setting {
     const char *name;
@@ -26,8 +25,12 @@ struct setting {
     size_t size_at; /* where struct sessions_settings has it as a size_t */
 
     /* Changes the setting, or only checks the value if sessions is NULL. Returns NULL, or why the value is invalid. A
-     * setting without this function cannot be changed. */
+     * setting without this function or number.set cannot be changed. */
     const char *(*set)(struct sessions *sessions, struct text value);
+    struct {
+        void (*set)(struct sessions *sessions, int64_t number);
+        int64_t min, max;
+    } number;
 };
 
 /* ---- Settings ---- */
@@ -57,16 +60,9 @@ static void get_client_timeout(const struct sessions *sessions, char text[VALUE_
     snprintf(text, VALUE_BYTES_MAX, "%" PRId64, sessions->settings.client_timeout_us / 1000);
 }
 
-static const char *set_client_timeout(struct sessions *sessions, struct text value)
+static void set_client_timeout(struct sessions *sessions, int64_t number)
 {
-    int64_t timeout_ms;
-    if (!number_read(value, &timeout_ms))
-        return NO_INTEGER;
-    if (timeout_ms < 1 || timeout_ms > CLIENT_TIMEOUT_MS_MAX)
-        return "argument must be between 1 and 3600000 inclusive";
-    if (sessions != NULL)
-        sessions->settings.client_timeout_us = timeout_ms * 1000;
-    return NULL;
+    sessions->settings.client_timeout_us = number * 1000;
 }
 
 static void get_slow_us(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
@@ -74,16 +70,9 @@ static void get_slow_us(const struct sessions *sessions, char text[VALUE_BYTES_M
     snprintf(text, VALUE_BYTES_MAX, "%" PRId64, sessions->latency->slow_us);
 }
 
-static const char *set_slow_us(struct sessions *sessions, struct text value)
+static void set_slow_us(struct sessions *sessions, int64_t number)
 {
-    int64_t number;
-    if (!number_read(value, &number))
-        return NO_INTEGER;
-    if (number < -1)
-        return "argument must be between -1 and 9223372036854775807 inclusive";
-    if (sessions != NULL)
-        sessions->latency->slow_us = number;
-    return NULL;
+    sessions->latency->slow_us = number;
 }
 
 static void get_slow_count_max(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
@@ -91,18 +80,10 @@ static void get_slow_count_max(const struct sessions *sessions, char text[VALUE_
     snprintf(text, VALUE_BYTES_MAX, "%" PRId64, sessions->latency->slow_count_max);
 }
 
-static const char *set_slow_count_max(struct sessions *sessions, struct text value)
+static void set_slow_count_max(struct sessions *sessions, int64_t number)
 {
-    int64_t number;
-    if (!number_read(value, &number))
-        return NO_INTEGER;
-    if (number < 0 || number > 10000)
-        return "argument must be between 0 and 10000 inclusive";
-    if (sessions != NULL) {
-        sessions->latency->slow_count_max = number;
-        latency_trim(sessions->latency, number);
-    }
-    return NULL;
+    sessions->latency->slow_count_max = number;
+    latency_trim(sessions->latency, number);
 }
 
 static void get_threshold_ms(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
@@ -110,16 +91,9 @@ static void get_threshold_ms(const struct sessions *sessions, char text[VALUE_BY
     snprintf(text, VALUE_BYTES_MAX, "%" PRId64, sessions->latency->threshold_ms);
 }
 
-static const char *set_threshold_ms(struct sessions *sessions, struct text value)
+static void set_threshold_ms(struct sessions *sessions, int64_t number)
 {
-    int64_t number;
-    if (!number_read(value, &number))
-        return NO_INTEGER;
-    if (number < 0)
-        return "argument must be between 0 and 9223372036854775807 inclusive";
-    if (sessions != NULL)
-        sessions->latency->threshold_ms = number;
-    return NULL;
+    sessions->latency->threshold_ms = number;
 }
 
 static void get_log_level(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
@@ -168,11 +142,11 @@ static const struct setting SETTINGS[] = {
     {"appendfsync", .fixed = "always"},
     {"appendonly", .fixed = "yes"},
     {"bind", .get = get_bind},
-    {"client-timeout-ms", .get = get_client_timeout, .set = set_client_timeout},
+    {"client-timeout-ms", .get = get_client_timeout, .number = {set_client_timeout, 1, CLIENT_TIMEOUT_MS_MAX}},
     {"cluster-enabled", .fixed = "no"},
     {"databases", .fixed = "16"},
     {"enable-debug-command", .get = get_debug},
-    {"latency-monitor-threshold", .get = get_threshold_ms, .set = set_threshold_ms},
+    {"latency-monitor-threshold", .get = get_threshold_ms, .number = {set_threshold_ms, 0, INT64_MAX}},
     {"loglevel", .get = get_log_level, .set = set_log_level},
     {"maxclients", .size_at = offsetof(struct sessions_settings, connections_max)},
     {"maxmemory", .size_at = offsetof(struct sessions_settings, memory_bytes_max)},
@@ -182,8 +156,8 @@ static const struct setting SETTINGS[] = {
     {"proto-max-bulk-len", .size_at = offsetof(struct sessions_settings, request_bytes_max)},
     {"requirepass", .get = get_password},
     {"save", .fixed = ""},
-    {"slowlog-log-slower-than", .get = get_slow_us, .set = set_slow_us},
-    {"slowlog-max-len", .get = get_slow_count_max, .set = set_slow_count_max},
+    {"slowlog-log-slower-than", .get = get_slow_us, .number = {set_slow_us, -1, INT64_MAX}},
+    {"slowlog-max-len", .get = get_slow_count_max, .number = {set_slow_count_max, 0, 10000}},
     {"timeout", .fixed = "0"},
 };
 
@@ -269,13 +243,19 @@ void run_config_get(struct session *session, const struct text *arguments, size_
 
 /* ---- SET: all settings that are named, or none ---- */
 
-/* Returns why the setting cannot have this value, or NULL if it can. */
-static const char *refusal_of(const struct setting *setting, const struct sessions *sessions, struct text value)
+/* Returns why the setting cannot have this value, or NULL if it can. The reason may be written into text. */
+static const char *refusal_of(const struct setting *setting, const struct sessions *sessions, struct text value,
+                              char text[VALUE_BYTES_MAX])
 {
-    char text[VALUE_BYTES_MAX];
     if (setting->set != NULL)
         return setting->set(NULL, value);
-    return text_equals_string(value, value_of(setting, sessions, text)) ? NULL : "can't set immutable config";
+    if (setting->number.set == NULL)
+        return text_equals_string(value, value_of(setting, sessions, text)) ? NULL : "can't set immutable config";
+    int64_t number, min = setting->number.min, max = setting->number.max;
+    if (!number_read(value, &number))
+        return "argument couldn't be parsed into an integer";
+    snprintf(text, VALUE_BYTES_MAX, "argument must be between %" PRId64 " and %" PRId64 " inclusive", min, max);
+    return number < min || number > max ? text : NULL;
 }
 
 /* pairs: names and values. Returns false, with an error in session_reply(), if one of them is refused. */
@@ -290,8 +270,9 @@ static bool check_pairs(struct session *session, const struct text *pairs, size_
                             (int)pairs[i].size, (const char *)pairs[i].bytes);
             return false;
         }
-        const char *refusal =
-            is_named[setting - SETTINGS] ? "duplicate parameter" : refusal_of(setting, session->sessions, pairs[i + 1]);
+        char text[VALUE_BYTES_MAX];
+        const char *refusal = is_named[setting - SETTINGS] ? "duplicate parameter"
+                                                           : refusal_of(setting, session->sessions, pairs[i + 1], text);
         is_named[setting - SETTINGS] = true;
         if (refusal != NULL) {
             reply_put_error(reply, "ERR CONFIG SET failed (possibly related to argument '%s') - %s", setting->name,
@@ -320,10 +301,13 @@ void run_config_set(struct session *session, const struct text *arguments, size_
     const struct text *events = NULL;
     for (size_t i = 2; i < count; i += 2) {
         const struct setting *setting = setting_of(arguments[i]);
+        int64_t number;
         if (setting->set == check_events)
             events = &arguments[i + 1];
         else if (setting->set != NULL)
             setting->set(session->sessions, arguments[i + 1]);
+        else if (setting->number.set != NULL && number_read(arguments[i + 1], &number))
+            setting->number.set(session->sessions, number);
     }
     if (events != NULL && (events->size > 0 || may_have_events(session->sessions)))
         session_ask_store(session, STORE_SET_EVENTS, events, 1, put_answer, NULL, NULL);

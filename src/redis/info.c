@@ -15,8 +15,6 @@
 #include "redis/queue.h"
 #include "redis/subscriptions.h"
 
-#define LINE_BYTES_MAX (ADDRESS_TEXT_MAX * 2 + 128)
-
 struct info_report {
     const struct sessions *sessions;
     struct {
@@ -28,12 +26,10 @@ struct info_report {
 /* Adds one line. */
 __attribute__((format(printf, 2, 3))) static void put(struct info_report *report, const char *format, ...)
 {
-    char line[LINE_BYTES_MAX];
     va_list values;
     va_start(values, format);
-    int size = vsnprintf(line, sizeof line, format, values);
+    buffer_vprint(&report->text, format, values);
     va_end(values);
-    mailraft_buffer_put(&report->text, line, (size_t)size < sizeof line ? (size_t)size : sizeof line - 1);
     mailraft_buffer_put(&report->text, "\r\n", 2);
 }
 
