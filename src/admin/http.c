@@ -4,6 +4,7 @@
 #include <stdatomic.h>
 #include <string.h>
 
+#include "admin/space.h"
 #include "base/clock.h"
 #include "base/memory.h"
 
@@ -31,6 +32,7 @@ struct http {
     struct facts facts;
     struct status *status; /* the newest that was taken from the board */
     struct pile *pile;     /* stays empty */
+    struct space *space;
     struct clients *clients;
 };
 
@@ -83,6 +85,7 @@ static void serve(struct visit *visit, const struct page *page)
         http->status = newer;
     }
     http->facts.status = http->status;
+    http->facts.free_bytes = space_bytes(http->space);
     http->facts.verbose = strstr(visit->url, "?verbose") != NULL || strstr(visit->url, "&verbose") != NULL;
     send_answer(visit, page->put(&http->facts, &body), page->type, &body);
 }
@@ -196,7 +199,9 @@ struct http *http_start(struct clients_settings settings, const struct facts *fa
                                         .stopping = do_nothing,
                                         .must_log_in = is_unanswered};
     http->clients = clients_open(&settings, &calls, http->pile, log, err);
-    if (http->clients != NULL && clients_start(http->clients, err))
+    if (http->clients != NULL)
+        http->space = space_start(facts->data_dir, err);
+    if (http->space != NULL && clients_start(http->clients, err))
         return http;
     http_stop(http);
     return NULL;
@@ -209,6 +214,7 @@ void http_stop(struct http *http)
     if (http->clients != NULL)
         clients_stop(http->clients, 0);
     clients_free(http->clients);
+    space_stop(http->space);
     pile_free(http->pile);
     memory_free(http->status);
     memory_free(http);

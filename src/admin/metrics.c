@@ -7,7 +7,6 @@
 
 #include "admin/pages.h"
 #include "base/clock.h"
-#include "base/disk.h"
 
 #define FIRST_BUCKET 6 /* all times up to 64 microseconds share one bucket */
 
@@ -128,14 +127,13 @@ static void put_members(struct mailraft_buffer *out, const struct facts *facts)
 static void put_disk(struct mailraft_buffer *out, const struct facts *facts)
 {
     const struct status *status = facts->status;
-    uint64_t free_bytes = disk_space(facts->data_dir);
     put_histogram(out, "mailraft_sync_duration_seconds", &facts->board->syncs,
                   "Time to write and sync entries or a vote.");
     put_seconds(out, "mailraft_disk_wait_seconds", status->vitals.disk_owes_us,
                 "For how long the disk has owed an answer.");
     put(out, "mailraft_disk_full", status->vitals.room != MAILRAFT_ROOM_ENOUGH, "1 if the log has no room to grow.");
-    if (free_bytes != UINT64_MAX)
-        put(out, "mailraft_disk_available_bytes", free_bytes, "Free space on the disk of data_dir.");
+    if (facts->free_bytes != UINT64_MAX)
+        put(out, "mailraft_disk_available_bytes", facts->free_bytes, "Free space on the disk of data_dir.");
     put(out, "mailraft_log_size_bytes", status->vitals.log_bytes, "Size of the entries in the log's files.");
     put(out, "mailraft_snapshot_size_bytes", status->snapshot.file_bytes, "Size of the newest snapshot.");
     put_seconds(out, "mailraft_snapshot_timestamp_seconds", status->snapshot.saved_us,

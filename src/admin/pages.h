@@ -18,6 +18,7 @@ struct facts {
     /* http.c sets the rest. */
     int64_t started_us;          /* by the wall clock */
     const struct status *status; /* the newest; its role is "STARTING" until the server has published one */
+    uint64_t free_bytes;         /* on the disk of data_dir; UINT64_MAX: unknown */
     bool verbose;                /* the request asks for details */
 };
 

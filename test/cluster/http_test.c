@@ -172,6 +172,21 @@ Test(http, a_starting_node_is_alive_but_not_ready)
     cluster_free(cluster);
 }
 
+Test(http, pages_are_served_while_the_disk_does_not_report_its_space)
+{
+    struct cluster *cluster = new_nodes(1, STEADY);
+    struct bad_machine bad;
+    bad_machine_init(&bad, cluster, "armed", "hang_space");
+    cluster_start_node(cluster, 1, bad.environment);
+    assert_answer_of(cluster, cluster_settle(cluster), "OK", "SET began 1");
+    await_page(cluster, 1, "/metrics", 200, "\nmailraft_disk_available_bytes ");
+    bad_machine_arm(&bad);
+    bad_machine_await(&bad, cluster);
+    await_page(cluster, 1, "/metrics", 200, "\nmailraft_disk_available_bytes ");
+    await_page(cluster, 1, "/livez", 200, "ok");
+    cluster_free(cluster);
+}
+
 /* ---- Bad input ---- */
 
 Test(http, bad_requests_are_refused_and_odd_ones_answered)
@@ -258,6 +273,7 @@ Test(http, metrics_come_over_https_pass_promtool_and_cover_the_alert_rules)
     struct cluster *cluster = new_nodes(1, STEADY "," WITH_TLS(",\"clients\":false,\"client_certificates\":true"));
     cluster_make_certificates(cluster, NULL);
     await_page(cluster, start_nodes(cluster), "/leader", 200, "ok");
+    await_page(cluster, 1, "/metrics", 200, "\nmailraft_disk_available_bytes ");
     shell(cluster,
           "for page in leader livez readyz status metrics; do\n"
           "    curl -qfsS --noproxy '*' --cacert $1/ca.crt https://127.0.0.1:%d/$page >$1/$page\n"

@@ -10,6 +10,7 @@
  *     fail         a sync fails with EIO
  *     fail_once    the same, but then the file is removed, so that the next sync succeeds
  *     full         a write fails with ENOSPC
+ *     hang_space   a question about free space never returns
  *     hang_names   a name is resolved only when the file is gone
  *     old_names    every name has the address 127.0.0.2
  *     short        reads and writes carry fewer bytes than they could, and calls that wait are interrupted */
@@ -25,6 +26,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
+#include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
@@ -95,6 +97,15 @@ int fdatasync(int fd)
 int fsync(int fd)
 {
     return sync_with(SYS_fsync, fd);
+}
+
+int statvfs(const char *restrict path, struct statvfs *restrict space)
+{
+    int (*real)(const char *, struct statvfs *);
+    if (hit("hang_space"))
+        hang();
+    *(void **)&real = dlsym(RTLD_NEXT, "statvfs");
+    return real(path, space);
 }
 
 /* ---- Short and interrupted calls ---- */

@@ -1,0 +1,86 @@
+#include "admin/space.h"
+
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/disk.h"
+#include "base/memory.h"
+#include "base/thread.h"
+
+#define PERIOD_US 1000000
+
+struct space {
+    _Atomic uint64_t bytes;
+    struct thread thread;
+    struct mutex mutex; /* guards the state */
+    struct wake stopped;
+    enum {
+        RESTING,
+        MEASURING,
+        STOPPED,  /* while it rested: space_stop() joins the thread, and frees this struct */
+        ABANDONED /* while it measured: the thread frees this struct, if the disk ever answers */
+    } state;
+    char path[];
+};
+
+static void space_free(struct space *space)
+{
+    wake_fini(&space->stopped);
+    mutex_fini(&space->mutex);
+    memory_free(space);
+}
+
+static void space_main(void *context)
+{
+    struct space *space = context;
+    mutex_lock(&space->mutex);
+    while (space->state == RESTING) {
+        space->state = MEASURING;
+        mutex_unlock(&space->mutex);
+        space->bytes = disk_space(space->path);
+        mutex_lock(&space->mutex);
+        if (space->state == ABANDONED)
+            break;
+        space->state = RESTING;
+        wake_wait_until(&space->stopped, &space->mutex, clock_now_us() + PERIOD_US);
+    }
+    bool is_abandoned = space->state == ABANDONED;
+    mutex_unlock(&space->mutex);
+    if (is_abandoned)
+        space_free(space);
+}
+
+struct space *space_start(const char *path, struct mailraft_error *err)
+{
+    struct space *space = memory_new(sizeof *space + strlen(path) + 1);
+    strcpy(space->path, path);
+    space->bytes = UINT64_MAX;
+    mutex_init(&space->mutex);
+    wake_init(&space->stopped);
+    if (thread_start(&space->thread, "space", space_main, space, err))
+        return space;
+    space_free(space);
+    return NULL;
+}
+
+void space_stop(struct space *space)
+{
+    if (space == NULL)
+        return;
+    mutex_lock(&space->mutex);
+    bool may_hang = space->state == MEASURING;
+    space->state = may_hang ? ABANDONED : STOPPED;
+    if (may_hang)
+        thread_abandon(&space->thread);
+    wake_one(&space->stopped);
+    mutex_unlock(&space->mutex);
+    if (may_hang)
+        return;
+    thread_join(&space->thread);
+    space_free(space);
+}
+
+uint64_t space_bytes(const struct space *space)
+{
+    return space->bytes;
+}
