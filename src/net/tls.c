@@ -27,6 +27,13 @@
 #define NAMES_BYTES_MAX 1024        /* of a list of names in a hello. Parsed, it takes up to 50 times as much */
 #define CHAIN_BYTES_MAX (16 * 1024) /* of a client's certificates */
 
+#define CERTIFICATES_MAX 10 /* in a chain */
+#define KEY_UPDATES_MAX  8  /* in one call of OpenSSL, and so without data between them */
+
+#ifndef SSL_OP_NO_RX_CERTIFICATE_COMPRESSION /* since OpenSSL 3.2 */
+#define SSL_OP_NO_RX_CERTIFICATE_COMPRESSION 0
+#endif
+
 struct tls {
     BIO_METHOD *method; /* send_some() and receive_some() */
     _Atomic int64_t expiry_s;
@@ -37,11 +44,13 @@ struct tls {
 struct tls_socket {
     SSL *ssl;
     int fd;
-    int reads;    /* during the present call of OpenSSL */
-    int flags;    /* for recv(2), during that call */
-    int os_errno; /* of the system call that has failed; 0: none */
-    bool ended;   /* recv(2) has found the end */
-    bool starved; /* the last call waited for bytes */
+    int reads;           /* during the present call of OpenSSL */
+    int key_updates;     /* during that call */
+    int flags;           /* for recv(2), during that call */
+    int os_errno;        /* of the system call that has failed; 0: none */
+    bool ended;          /* recv(2) has found the end */
+    bool starved;        /* the last call waited for bytes */
+    const char *refusal; /* why check_message() has refused a message; NULL: it has not */
 };
 
 /* Returns the first cause of OpenSSL's last error on this thread. */
@@ -87,6 +96,70 @@ static long control(BIO *bio, int command, long number, void *pointer)
     return command == BIO_CTRL_FLUSH || (command == BIO_CTRL_EOF && socket->ended);
 }
 
+/* ---- Messages that would cost too much ---- */
+
+static size_t extension_bytes(SSL *ssl, unsigned type)
+{
+    const unsigned char *bytes;
+    size_t size;
+    return SSL_client_hello_get0_ext(ssl, type, &bytes, &size) ? size : 0;
+}
+
+/* Refuses a large hello before OpenSSL parses its lists. */
+static int check_hello(SSL *ssl, int *alert, void *nothing)
+{
+    (void)nothing;
+    if (BIO_number_read(SSL_get_rbio(ssl)) <= HELLO_BYTES_MAX &&
+        extension_bytes(ssl, TLSEXT_TYPE_certificate_authorities) <= NAMES_BYTES_MAX &&
+        extension_bytes(ssl, TLSEXT_TYPE_status_request) <= NAMES_BYTES_MAX)
+        return SSL_CLIENT_HELLO_SUCCESS;
+    ERR_raise(ERR_LIB_SSL, SSL_R_EXCESSIVE_MESSAGE_SIZE);
+    *alert = SSL_AD_ILLEGAL_PARAMETER;
+    return SSL_CLIENT_HELLO_ERROR;
+}
+
+/* Returns the position behind a field that begins with its length in `width` bytes. It may be beyond `size`. */
+static size_t skip_field(const uint8_t *body, size_t size, size_t at, size_t width)
+{
+    size_t length = 0;
+    for (size_t i = at; i < at + width && i < size; i++)
+        length = length << 8 | body[i];
+    return at + width + length;
+}
+
+/* Returns why OpenSSL must not parse a chain (RFC 8446, 4.4.2), or NULL. It decodes all keys before it checks any
+ * signature. A key may define a curve of its own, although RFC 5480 forbids this, and can then take 0.3 s. */
+static const char *refusal_of_chain(const uint8_t *body, size_t size, bool is_1_3)
+{
+    static const uint8_t FIELD_TYPE[] = {0x2a, 0x86, 0x48, 0xce, 0x3d, 0x01}; /* the OID 1.2.840.10045.1 */
+    if (memmem(body, size, FIELD_TYPE, sizeof FIELD_TYPE) != NULL)
+        return "its certificate defines a curve instead of naming one";
+    size_t at = skip_field(body, size, 0, is_1_3 ? 1 : 0) + 3; /* the request's context, and the list's length */
+    for (int i = 0; i < CERTIFICATES_MAX; i++) {
+        at = skip_field(body, size, at, 3);              /* a certificate */
+        at = skip_field(body, size, at, is_1_3 ? 2 : 0); /* its extensions */
+    }
+    return at < size ? "it sent too many certificates" : NULL;
+}
+
+/* Looks at a message before OpenSSL parses it. No other callback comes that early, but this one cannot return an error.
+ * So it refuses a message by overwriting the body, which OpenSSL then rejects at once. */
+static void check_message(int is_ours, int version, int type, const void *bytes, size_t size, SSL *ssl, void *nothing)
+{
+    (void)nothing;
+    if (is_ours || type != SSL3_RT_HANDSHAKE || size < SSL3_HM_HEADER_LENGTH)
+        return;
+    struct tls_socket *socket = BIO_get_data(SSL_get_rbio(ssl));
+    uint8_t *message = (uint8_t *)bytes, *body = message + SSL3_HM_HEADER_LENGTH;
+    size -= SSL3_HM_HEADER_LENGTH;
+    if (message[0] == SSL3_MT_CERTIFICATE)
+        socket->refusal = refusal_of_chain(body, size, version == TLS1_3_VERSION);
+    else if (message[0] == SSL3_MT_KEY_UPDATE && ++socket->key_updates > KEY_UPDATES_MAX)
+        socket->refusal = "it sent too many key updates";
+    if (socket->refusal != NULL)
+        memset(body, 0xff, size);
+}
+
 /* ---- Certificates ---- */
 
 struct tls *tls_new(void)
@@ -119,26 +192,6 @@ static bool set_groups(SSL_CTX *context)
     return SSL_CTX_set1_groups_list(context, CURVES);
 }
 
-static size_t extension_bytes(SSL *ssl, unsigned type)
-{
-    const unsigned char *bytes;
-    size_t size;
-    return SSL_client_hello_get0_ext(ssl, type, &bytes, &size) ? size : 0;
-}
-
-/* Refuses a large hello before OpenSSL parses its lists. */
-static int check_hello(SSL *ssl, int *alert, void *nothing)
-{
-    (void)nothing;
-    if (BIO_number_read(SSL_get_rbio(ssl)) <= HELLO_BYTES_MAX &&
-        extension_bytes(ssl, TLSEXT_TYPE_certificate_authorities) <= NAMES_BYTES_MAX &&
-        extension_bytes(ssl, TLSEXT_TYPE_status_request) <= NAMES_BYTES_MAX)
-        return SSL_CLIENT_HELLO_SUCCESS;
-    ERR_raise(ERR_LIB_SSL, SSL_R_EXCESSIVE_MESSAGE_SIZE);
-    *alert = SSL_AD_ILLEGAL_PARAMETER;
-    return SSL_CLIENT_HELLO_ERROR;
-}
-
 /* A missing close_notify is no error, because both of our protocols notice a message that was cut off. */
 static bool configure(SSL_CTX *context, struct mailraft_error *err)
 {
@@ -150,6 +203,8 @@ static bool configure(SSL_CTX *context, struct mailraft_error *err)
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_num_tickets(context, 0);
     SSL_CTX_set_client_hello_cb(context, check_hello, NULL);
+    SSL_CTX_set_msg_callback(context, check_message);
+    SSL_CTX_set_options(context, SSL_OP_NO_RX_CERTIFICATE_COMPRESSION); /* check_message() must see the chain */
     SSL_CTX_set_read_ahead(context, 1);
     SSL_CTX_set_default_passwd_cb_userdata(context, ""); /* otherwise OpenSSL asks the terminal for a passphrase */
     return true;
@@ -301,13 +356,15 @@ static SSL *begin_call(struct tls_socket *socket)
 {
     if (ERR_peek_error() != 0) /* SSL_get_error() would report it */
         ERR_clear_error();
-    socket->reads = 0;
+    socket->reads = socket->key_updates = 0;
     socket->flags = MSG_DONTWAIT;
     return socket->ssl;
 }
 
 static bool raise_failure(const struct tls_socket *socket, struct mailraft_error *err)
 {
+    if (socket->refusal != NULL)
+        return error_raise(err, &PROTOCOL_ERROR, "%s", socket->refusal);
     long verdict = SSL_get_verify_result(socket->ssl);
     if (verdict != X509_V_OK)
         return error_raise(err, &PROTOCOL_ERROR, "its certificate is not valid: %s",

@@ -182,9 +182,19 @@ Test(credentials, clients_must_show_a_certificate_of_the_authority_if_the_config
     finish();
 }
 
+/* Checks that the node does not serve a client, and frees the client. */
+static void assert_closed(SSL *client)
+{
+    char byte;
+    signal(SIGPIPE, SIG_IGN); /* the node may close the connection while the client still writes */
+    cr_assert(SSL_write(client, "PING\r\n", 6) <= 0 || SSL_read(client, &byte, 1) <= 0);
+    ERR_clear_error();
+    SSL_free(client);
+}
+
 Test(credentials, a_client_cannot_make_the_node_parse_long_lists_in_its_handshake)
 {
-    enum { AUTHORITIES, RESPONDERS, PROTOCOLS, CHAIN, LIST_COUNT };
+    enum { CHAIN, AUTHORITIES, RESPONDERS, PROTOCOLS, LIST_COUNT };
     static unsigned char protocols[9000];
     memset(protocols, 1, sizeof protocols);
     start(1, PATIENT WITH_TLS(",\"client_certificates\":true"));
@@ -202,15 +212,62 @@ Test(credentials, a_client_cannot_make_the_node_parse_long_lists_in_its_handshak
     SSL_set_tlsext_status_type(clients[RESPONDERS], TLSEXT_STATUSTYPE_ocsp);
     SSL_set_tlsext_status_ids(clients[RESPONDERS], responders);
     cr_assert_eq(SSL_set_alpn_protos(clients[PROTOCOLS], protocols, sizeof protocols), 0);
-    signal(SIGPIPE, SIG_IGN); /* the node may close a connection while its client still writes */
-    for (int i = 0; i < LIST_COUNT; i++) {
-        char byte;
-        cr_assert(SSL_write(clients[i], "PING\r\n", 6) <= 0 || SSL_read(clients[i], &byte, 1) <= 0, "list %d", i);
-        ERR_clear_error();
-        SSL_free(clients[i]);
-    }
+    for (int i = 0; i < LIST_COUNT; i++)
+        assert_closed(clients[i]);
     cluster_expect(cluster, 1, "TLS failed: excessive message size");
+    cluster_assert_never(cluster, 1, "too many certificates"); /* the chain was not even read */
     SSL_free(ask(call_with(1, TLS1_3_VERSION, "client"), "PING\r\n", "+PONG\r\n"));
+    finish();
+}
+
+static SSL *call_with_chain(int version, int length)
+{
+    SSL *client = call_with(1, version, "client");
+    for (int i = 1; i < length; i++)
+        cr_assert(SSL_add1_chain_cert(client, SSL_get_certificate(client)));
+    return client;
+}
+
+Test(credentials, a_chain_that_is_slow_to_decode_is_refused_unparsed)
+{
+    start(1, PATIENT WITH_TLS(",\"client_certificates\":true"));
+    cluster_make_certificates(cluster, "$!d; $c openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 "
+                                       "-pkeyopt ec_param_enc:explicit -subj /CN=odd -keyout odd.key -out odd.crt");
+    for (int version = TLS1_2_VERSION; version <= TLS1_3_VERSION; version++) {
+        SSL_CTX *odd = client_context(version, "odd");
+        SSL *client = call_with_chain(version, 1); /* the node would accept it, because it needs no second one */
+        cr_assert(SSL_add1_chain_cert(client, SSL_CTX_get0_certificate(odd)));
+        SSL_CTX_free(odd);
+        assert_closed(client);
+        assert_closed(call_with_chain(version, 11));
+        SSL_free(ask(call_with_chain(version, 10), "PING\r\n", "+PONG\r\n"));
+    }
+    cluster_expect(cluster, 1, "its certificate defines a curve");
+    finish();
+}
+
+/* Sends key updates in one packet. */
+static SSL *update_keys(SSL *client, int count)
+{
+    BIO *memory = BIO_new(BIO_s_mem());
+    SSL_set0_wbio(client, memory);
+    for (int i = 0; i < count; i++)
+        cr_assert(SSL_key_update(client, SSL_KEY_UPDATE_REQUESTED) && SSL_do_handshake(client) == 1);
+    char *bytes;
+    long size = BIO_get_mem_data(memory, &bytes);
+    plain_write(SSL_get_fd(client), bytes, (size_t)size);
+    cr_assert(SSL_set_wfd(client, SSL_get_fd(client)));
+    return client;
+}
+
+Test(credentials, a_client_may_update_its_keys_but_not_in_a_flood)
+{
+    start(1, PATIENT WITH_TLS(""));
+    SSL *client = ask(call(1), "PING\r\n", "+PONG\r\n");
+    for (int i = 0; i < 20; i++)
+        ask(update_keys(client, 1), "PING\r\n", "+PONG\r\n");
+    assert_closed(update_keys(client, 40));
+    cluster_expect(cluster, 1, "too many key updates");
     finish();
 }
 
