@@ -13,6 +13,10 @@
 #include "redis/subscriptions.h"
 #include "redis/transaction.h"
 
+/* A client must log in within this many requests. An error is up to 30 times as long as its request, so a stranger
+ * could otherwise cheaply fill the kernel's buffers and the thread's time. */
+#define EARLY_REQUESTS_MAX 256
+
 struct session *session_new(struct sessions *sessions, struct connection *connection, const char *peer,
                             const char *local)
 {
@@ -223,9 +227,11 @@ static bool take(struct session *session)
 {
     size_t count;
     const struct text *arguments = resp_arguments(session->reader, &count);
-    if (count == 0)
+    if (session->must_log_in && ++session->early_requests > EARLY_REQUESTS_MAX)
+        break_off(session, "too many requests without authentication");
+    else if (count == 0)
         return true;
-    if (is_browser(arguments[0]))
+    else if (is_browser(arguments[0]))
         break_off_browser(session);
     else if (may_take(session, arguments[0]))
         take_request(session, arguments, count);

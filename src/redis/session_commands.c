@@ -83,6 +83,7 @@ static bool log_in(struct session *session, struct text user, struct text passwo
     if (text_equals_string(user, "default") &&
         (!secret_is_set(secret) || secret_matches(secret, password.bytes, password.size))) {
         session->must_log_in = false;
+        session->early_requests = 0;
         return true;
     }
     struct mailraft_error err;

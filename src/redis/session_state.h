@@ -105,6 +105,7 @@ struct session {
     struct connection *connection;
     struct resp_reader *reader;
     bool must_log_in;
+    int early_requests; /* sent while must_log_in was set; 0 after a login */
 
     /* The command CLIENT reports and sets these. */
     uint64_t id;       /* counts up from 1 in the order of connecting */

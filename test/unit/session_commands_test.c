@@ -214,6 +214,22 @@ Test(session_commands, an_idle_stranger_holds_neither_its_last_request_nor_a_lon
     secret_free(password);
 }
 
+Test(session_commands, a_client_must_log_in_within_256_requests)
+{
+    struct secret *password = require_password();
+    struct client *client = client_open();
+    for (int round = 0; round < 3; round++) {
+        for (int i = 0; i < 255 + (round == 2); i++)
+            client_says(client, i % 2 == 0 ? "RESET\r\n" : "\r\n");
+        client_hears(client);
+        client_says(client, "AUTH sesame\r\nRESET\r\n");
+        cr_assert_str_eq(client_hears(client),
+                         round < 2 ? "+OK\r\n+RESET\r\n" : "-ERR too many requests without authentication\r\n");
+    }
+    cr_assert(client_is_closing(client));
+    secret_free(password);
+}
+
 Test(session_commands, failed_logins_are_counted_and_logged_once_a_second_without_the_password)
 {
     struct secret *password = require_password();
