@@ -204,7 +204,7 @@ static bool may_take(struct session *session, struct text name)
         pause(session);
         return false;
     }
-    bool may = transaction_has_room(session, name);
+    bool may = session->must_log_in || transaction_has_room(session, name); /* a stranger adds nothing */
     if (!may)
         pause(session);
     stand_in(session, may ? NULL : &session->sessions->gathering);

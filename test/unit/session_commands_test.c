@@ -230,6 +230,20 @@ Test(session_commands, a_client_must_log_in_within_256_requests)
     secret_free(password);
 }
 
+Test(session_commands, a_stranger_does_not_take_the_turn_of_a_transaction)
+{
+    struct secret *password = require_password();
+    struct client *client = client_open(), *stranger = client_open();
+    char lines[1100];
+    snprintf(lines, sizeof lines, "AUTH sesame\r\nMULTI\r\nSET a %01000d\r\n", 0);
+    client_says(client, lines);
+    desk_sessions()->settings.flight_bytes_max = 1000; /* so only one session may gather more */
+    client_says(stranger, "WATCH a\r\n");
+    client_says(client, "SET b 1\r\n");
+    cr_assert_str_eq(client_hears(client), "+OK\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n");
+    secret_free(password);
+}
+
 Test(session_commands, failed_logins_are_counted_and_logged_once_a_second_without_the_password)
 {
     struct secret *password = require_password();
