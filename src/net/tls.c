@@ -83,8 +83,9 @@ static int send_some(BIO *bio, const char *bytes, int size)
 static int receive_some(BIO *bio, char *bytes, int size)
 {
     struct tls_socket *socket = BIO_get_data(bio);
+    bool may_read = socket->reads++ < READS_MAX && socket->refusal == NULL;
     errno = EAGAIN;
-    ssize_t got = socket->reads++ < READS_MAX ? recv(socket->fd, bytes, (size_t)size, socket->flags) : -1;
+    ssize_t got = may_read ? recv(socket->fd, bytes, (size_t)size, socket->flags) : -1;
     socket->ended = got == 0;
     return outcome(bio, got, BIO_FLAGS_READ);
 }
@@ -143,7 +144,7 @@ static const char *refusal_of_chain(const uint8_t *body, size_t size, bool is_1_
 }
 
 /* Looks at a message before OpenSSL parses it. No other callback comes that early, but this one cannot return an error.
- * So it refuses a message by overwriting the body, which OpenSSL then rejects at once. */
+ * So it refuses a message by overwriting the body, which leaves OpenSSL nothing to parse. judge() then fails. */
 static void check_message(int is_ours, int version, int type, const void *bytes, size_t size, SSL *ssl, void *nothing)
 {
     (void)nothing;
@@ -156,6 +157,8 @@ static void check_message(int is_ours, int version, int type, const void *bytes,
         socket->refusal = refusal_of_chain(body, size, version == TLS1_3_VERSION);
     else if (message[0] == SSL3_MT_KEY_UPDATE && ++socket->key_updates > KEY_UPDATES_MAX)
         socket->refusal = "it sent too many key updates";
+    else if (message[0] == SSL3_MT_CLIENT_HELLO && SSL_get_peer_finished(ssl, body, 0) > 0)
+        socket->refusal = "it tried to renegotiate"; /* OpenSSL alone would decline, but any number of times */
     if (socket->refusal != NULL)
         memset(body, 0xff, size);
 }
@@ -381,7 +384,7 @@ static bool raise_failure(const struct tls_socket *socket, struct mailraft_error
  * for these unless the other end misbehaves, so a full socket counts as a failure. */
 static enum tls_result judge(struct tls_socket *socket, int returned, struct mailraft_error *err)
 {
-    int error = SSL_get_error(socket->ssl, returned);
+    int error = socket->refusal != NULL ? SSL_ERROR_SSL : SSL_get_error(socket->ssl, returned);
     socket->starved = error == SSL_ERROR_WANT_READ;
     if (error == SSL_ERROR_NONE)
         return TLS_DONE;

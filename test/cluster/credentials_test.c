@@ -271,6 +271,16 @@ Test(credentials, a_client_may_update_its_keys_but_not_in_a_flood)
     finish();
 }
 
+Test(credentials, a_client_that_renegotiates_is_closed)
+{
+    start(1, PATIENT WITH_TLS(""));
+    SSL *client = ask(call_with(1, TLS1_2_VERSION, NULL), "PING\r\n", "+PONG\r\n");
+    cr_assert(SSL_renegotiate(client));
+    assert_closed(client);
+    cluster_expect(cluster, 1, "it tried to renegotiate");
+    finish();
+}
+
 /* Returns a large bulk string, in which a lost or repeated record would show. */
 static const char *large_value(void)
 {
