@@ -31,7 +31,8 @@
  *            soon as an entry's time has reached the expiry. Clients may also name a date. It refers to the wall clock,
  *            which may jump, and which shows the cluster's time plus wall_offset_us.
  * Threads:   one thread calls prepare and needs_trial. Another thread calls all other functions, one at a time. Both
- *            threads may run at the same moment, so prepare and needs_trial must not touch the state.
+ *            threads may run at the same moment, so prepare and needs_trial must not touch the state. With
+ *            leases, a third thread may call read, but only while the second one calls nothing.
  * Ownership: a function may use its arguments until it returns, and must not keep them. The caller frees all buffers.
  * Source:    Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)", section 2;
  *            for snapshots section 7.

@@ -32,6 +32,7 @@ struct applier {
     struct pile *pile;
     struct pile *answers; /* the server's pile */
     struct pile *watcher; /* NULL: none */
+    struct shortcut *shortcut;
     struct log *log;
     struct thread thread;
 
@@ -568,7 +569,9 @@ static struct letter *await_next(struct applier *applier)
     int64_t now_us, due_us = portion_due_us(applier);
     if (due_us == 0)
         return try_next(applier);
+    shortcut_lend(applier->shortcut, applier->applied_index);
     struct letter *letter = pile_take(applier->pile, lane_upto(applier), due_us, &now_us);
+    shortcut_lend(applier->shortcut, 0);
     return letter == NULL || take_control(applier, letter) ? NULL : letter;
 }
 
@@ -646,18 +649,18 @@ static void applier_free(struct applier *applier)
     memory_free(applier);
 }
 
-struct applier *applier_start(const struct mailraft_machine *machine, const char *data_dir,
-                              struct snapshot_keeper *keeper, struct pile *answers, struct pile *watcher,
-                              struct log *log, struct mailraft_error *err)
+struct applier *applier_start(const struct node_settings *settings, struct snapshot_keeper *keeper,
+                              struct pile *answers, struct log *log, struct mailraft_error *err)
 {
     struct applier *applier = memory_new(sizeof *applier);
-    applier->machine = machine;
-    applier->data_dir = data_dir;
+    applier->machine = settings->machine;
+    applier->data_dir = settings->data_dir;
     applier->keeper = keeper;
     applier->pile = pile_new();
     applier->credit = credit_new(UNHANDLED_BYTES_MAX);
     applier->answers = answers;
-    applier->watcher = watcher;
+    applier->watcher = settings->watcher;
+    applier->shortcut = settings->shortcut;
     applier->log = log;
     applier->standing.deadline_us = MAILRAFT_NO_DEADLINE;
     applier->noted_second = -1;

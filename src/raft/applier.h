@@ -1,6 +1,7 @@
 /* applier.h - the thread that owns the state machine (include/mailraft/machine.h) and applies committed entries to it.
  *
- * Threads:   any thread may put letters on the applier's pile. Only the applier's thread calls the state machine.
+ * Threads:   any thread may put letters on the applier's pile. Only the applier's thread calls the state machine,
+ *            unless it has lent it for queries (shortcut.h).
  * Letters:   LETTER_APPLY: it applies the entries, and answers each proposer who waits for one with a LETTER_REPLY.
  *            Then it tells the server how far it is: one LETTER_APPLIED for all that was on its pile. LETTER_QUERY: it
  *            asks the state machine, and answers with a LETTER_REPLY. LETTER_APPLIER_ENDED is its last letter, after
@@ -17,16 +18,16 @@
 #include "base/log.h"
 #include "base/pile.h"
 #include "mailraft/machine.h"
+#include "raft/settings.h"
+#include "raft/shortcut.h"
 #include "storage/snapshot_keeper.h"
 
 struct applier;
 
-/* Starts the thread. machine, keeper, answers (the server's pile) and log: borrowed until applier_join(). machine NULL:
- * there is none, and entries are only counted. data_dir: where the snapshots are. Raises SERVER_ERROR if no thread can
- * be started. watcher: gets each LETTER_NEWS, and is borrowed, too; NULL: none. */
-struct applier *applier_start(const struct mailraft_machine *machine, const char *data_dir,
-                              struct snapshot_keeper *keeper, struct pile *answers, struct pile *watcher,
-                              struct log *log, struct mailraft_error *err);
+/* Starts the thread, or raises SERVER_ERROR. Uses the settings' machine, data_dir, watcher and shortcut. Without a
+ * machine, entries are only counted. answers: the server's pile. All are borrowed until applier_join(). */
+struct applier *applier_start(const struct node_settings *settings, struct snapshot_keeper *keeper,
+                              struct pile *answers, struct log *log, struct mailraft_error *err);
 
 /* Applies entries. waits: the proposers who wait for some of them, in order of the index; NULL: nobody waits. Takes
  * over both. */

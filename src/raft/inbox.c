@@ -373,7 +373,10 @@ static struct letter *take_letter(struct server *server, int64_t deadline_us, in
     }
     if (gathered)
         inbox_flush(server);
-    return pile_take_or_wake(server->pile, upto, deadline_us, wake_us, &server->now_us);
+    shortcut_permit(server->settings.shortcut, reads_permit(server));
+    struct letter *letter = pile_take_or_wake(server->pile, upto, deadline_us, wake_us, &server->now_us);
+    shortcut_permit(server->settings.shortcut, (struct read_permit){0});
+    return letter;
 }
 
 /* Returns the deadline for the next take. A leader that stops keeps its own deadlines until a successor has its whole

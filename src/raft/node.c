@@ -34,7 +34,13 @@ struct node *node_new(const struct node_settings *settings, struct log *log)
     node->settings = *settings;
     node->log = log;
     node->pile = pile_new();
+    node->settings.shortcut = settings->lease_us > 0 ? shortcut_new(settings->machine) : NULL;
     return node;
+}
+
+struct shortcut *node_shortcut(const struct node *node)
+{
+    return node->settings.shortcut;
 }
 
 void node_stop(struct node *node)
@@ -73,8 +79,10 @@ void node_free(struct node *node)
 {
     if (node == NULL)
         return;
-    if (!node->stuck)
-        pile_free(node->pile); /* otherwise an abandoned thread may still put letters on it */
+    if (!node->stuck) { /* otherwise an abandoned thread may still use both */
+        pile_free(node->pile);
+        shortcut_free(node->settings.shortcut);
+    }
     mailbox_free(node->mailbox);
     memory_free(node);
 }
@@ -217,8 +225,7 @@ static bool start_threads(struct node *node, struct mailraft_error *err)
     node->keeper = keeper_start(node->settings.data_dir, node->pile, err);
     if (node->keeper == NULL)
         return false;
-    node->applier = applier_start(node->settings.machine, node->settings.data_dir, node->keeper, node->pile,
-                                  node->settings.watcher, node->log, err);
+    node->applier = applier_start(&node->settings, node->keeper, node->pile, node->log, err);
     return node->applier != NULL && mailbox_start(node->mailbox, err);
 }
 

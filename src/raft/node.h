@@ -38,6 +38,9 @@ void node_propose(struct node *node, const void *request, size_t size, const str
  * hangs still answers it. */
 void node_ask(struct node *node, struct letter_list *letters);
 
+/* Returns the shortcut for queries (shortcut.h), borrowed until node_free(). NULL: this node allows no leases. */
+struct shortcut *node_shortcut(const struct node *node);
+
 /* Stops the node. A leader hands leadership over first. A second call stops it at once. */
 void node_stop(struct node *node);
 

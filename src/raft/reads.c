@@ -1,5 +1,6 @@
 #include "raft/reads.h"
 
+#include "raft/lease.h"
 #include "raft/quorum.h"
 #include "raft/route.h"
 
@@ -8,6 +9,14 @@
 raft_index reads_index(const struct server *server)
 {
     return server->commit_index > server->term_begin_index ? server->commit_index : server->term_begin_index;
+}
+
+struct read_permit reads_permit(const struct server *server)
+{
+    if (server->configuration.lease_us == 0 || !route_may_lead(server) || server->excluded || server_loads(server))
+        return (struct read_permit){0};
+    return (struct read_permit){lease_until_us(server), reads_index(server),
+                                cluster_time_now(&server->time, server->now_us) - server->now_us};
 }
 
 static void gather(struct server *server, struct letter *query, bool behind)

@@ -48,7 +48,8 @@ struct node_settings {
     const struct mailraft_machine *machine; /* borrowed; NULL: none, and proposals are refused */
     struct pile *watcher; /* gets a LETTER_STATUS whenever the route to the leader changes; outlives the node; NULL:
                            * nobody watches */
-    struct board *board;  /* outlives the node; NULL: none */
+    struct shortcut *shortcut; /* node_new() sets this, if this node allows leases */
+    struct board *board;       /* outlives the node; NULL: none */
 
     int32_t pid;                         /* named to another process that finds the data folder locked */
     char about[2 * DISK_PATH_MAX + 256]; /* key=value facts for the first line of the state log */

@@ -1,7 +1,11 @@
 #include "redis/asking.h"
 
+#include <string.h>
+
 #include "base/buffer.h"
 #include "base/clock.h"
+#include "raft/shortcut.h"
+#include "redis/commands.h"
 #include "redis/queue.h"
 
 struct mailraft_buffer *session_reply(struct session *session)
@@ -21,16 +25,33 @@ static void await(struct session *session, enum exchange_needs needs, struct con
     queue_await(exchange, needs);
 }
 
+static void put_request(const struct session *session, enum store_op op, const struct text *arguments, size_t count,
+                        struct mailraft_buffer *bytes)
+{
+    struct store_request request;
+    buffer_clear(bytes);
+    store_request_begin(&request, bytes, session_is_resp3(session) ? STORE_RESP3 : 0);
+    request.database = op == STORE_STATE ? 0 : session->database; /* STORE_STATE is about all databases */
+    store_request_ops(&request);
+    store_request_op(&request, op, arguments, count);
+}
+
+bool session_read_now(struct session *session, const struct command *command, const struct text *arguments,
+                      size_t count)
+{
+    struct sessions *sessions = session->sessions;
+    bool is_next = STAILQ_EMPTY(&session->queue) && queue_may_ask(session);
+    if (sessions->settings.shortcut == NULL || !is_next || strcmp(command->flags, "readonly fast") != 0)
+        return false;
+    put_request(session, command->op, arguments, count, &sessions->query);
+    return shortcut_read(sessions->settings.shortcut, &sessions->query, session_reply(session));
+}
+
 void session_ask_store(struct session *session, enum store_op op, const struct text *arguments, size_t count,
                        finish_function *finish, void (*drop)(void *context), void *context)
 {
     struct exchange *exchange = queue_current(session);
-    struct store_request request;
-    buffer_clear(&exchange->bytes);
-    store_request_begin(&request, &exchange->bytes, session_is_resp3(session) ? STORE_RESP3 : 0);
-    request.database = op == STORE_STATE ? 0 : session->database; /* STORE_STATE is about all databases */
-    store_request_ops(&request);
-    store_request_op(&request, op, arguments, count);
+    put_request(session, op, arguments, count, &exchange->bytes);
     exchange->has_script = store_op_is_script(op);
     await(session, store_op_is_read(op) ? NEEDS_QUERY : NEEDS_COMMAND,
           (struct continuation){.finish = finish, .drop = drop, .context = context});

@@ -23,6 +23,11 @@ bool session_is_resp3(const struct session *session);
 void session_ask_store(struct session *session, enum store_op op, const struct text *arguments, size_t count,
                        finish_function *finish, void (*drop)(void *context), void *context);
 
+/* Answers a query at once, if that is possible (raft/shortcut.h). Otherwise returns false. Only "fast" commands are
+ * answered so, because this thread serves nobody else meanwhile. */
+bool session_read_now(struct session *session, const struct command *command, const struct text *arguments,
+                      size_t count);
+
 /* Asks the store only once, because the command can do without the answer. `finish` gets NULL if there is none. The
  * caller must have checked queue_may_ask(). */
 void session_try_store(struct session *session, enum store_op op, const struct text *arguments, size_t count,

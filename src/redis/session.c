@@ -110,7 +110,8 @@ static void carry_out(struct session *session, const struct text *arguments, siz
     } else if (blocked_takes(command->op, arguments + 1, count - 1)) {
         blocked_begin(session, command->op, arguments + 1, count - 1);
     } else if (command->op != 0) {
-        session_ask_store(session, command->op, arguments + 1, count - 1, NULL, NULL, NULL);
+        if (!session_read_now(session, command, arguments + 1, count - 1))
+            session_ask_store(session, command->op, arguments + 1, count - 1, NULL, NULL, NULL);
         latency_begin(session, arguments, count);
     } else {
         queue_send(session);

@@ -246,6 +246,7 @@ struct sessions {
     struct exchange_queue free_exchanges; /* kept to be used again */
     size_t free_count;
     struct mailraft_buffer reply; /* session_reply() */
+    struct mailraft_buffer query; /* for session_read_now() */
 };
 
 #endif

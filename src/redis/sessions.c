@@ -85,6 +85,7 @@ void sessions_free(struct sessions *sessions)
     latency_free(sessions->latency);
     slots_fini(&sessions->flights);
     buffer_fini(&sessions->reply);
+    buffer_fini(&sessions->query);
     complaints_fini(&sessions->complaints);
     memory_free(sessions);
 }

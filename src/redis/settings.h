@@ -27,6 +27,7 @@ struct sessions_settings {
     bool debug_commands;       /* whether DEBUG is allowed */
     int32_t pid;
     struct board *board;                         /* borrowed; NULL: none */
+    struct shortcut *shortcut;                   /* borrowed; NULL: none */
     struct secret *password;                     /* borrowed; NULL or not set: clients need none */
     const _Atomic int64_t *certificate_expiry_s; /* only reported; NULL: there is no certificate */
 };

@@ -39,8 +39,9 @@ static void live(void *context)
     scene->client = pile_new();
     cr_assert(disk_make_folder(SIM_DATA_DIR "/snapshot", &err));
     scene->keeper = keeper_start(SIM_DATA_DIR, scene->server, &err);
-    scene->applier =
-        applier_start(scene->machine, SIM_DATA_DIR, scene->keeper, scene->server, NULL, sim_log(scene->sim, 1), &err);
+    static struct node_settings settings = {.data_dir = SIM_DATA_DIR};
+    settings.machine = scene->machine;
+    scene->applier = applier_start(&settings, scene->keeper, scene->server, sim_log(scene->sim, 1), &err);
     scene->play(scene);
     keeper_close(scene->keeper);
     await_keeper(scene); /* until then, it may write to the applier */
