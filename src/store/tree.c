@@ -275,12 +275,34 @@ static bool begins_after(const struct tree *tree, uint64_t order, struct text na
     return tree->first_order != order ? tree->first_order > order : text_compare(tree_at(tree, 0).name, name) > 0;
 }
 
+/* Returns the branch in which an order and a name belong. */
+static size_t branch_for(const struct tree *fork, uint64_t order, struct text name)
+{
+    size_t low = 0, high = fork->width;
+    while (high - low > 1) {
+        size_t middle = (low + high) / 2;
+        if (begins_after(&fork->root->branches[middle], order, name))
+            high = middle;
+        else
+            low = middle;
+    }
+    return low;
+}
+
+/* Loads all of a piece at once. Otherwise a search waits for memory at each step. */
+static void prefetch(const struct tree *tree)
+{
+    for (size_t at = 0; at < piece_size(tree) && at < 2 * TREE_LEAF_BYTES; at += 64)
+        __builtin_prefetch((const uint8_t *)tree->root + at);
+}
+
 bool tree_seek(const struct tree *tree, uint64_t order, struct text name, size_t *rank)
 {
     *rank = 0;
     while (tree->height > 0) {
-        const struct tree *last = &tree->root->branches[tree->width - 1];
-        for (tree = tree->root->branches; tree < last && !begins_after(tree + 1, order, name); tree++)
+        const struct tree *branch = &tree->root->branches[branch_for(tree, order, name)];
+        prefetch(branch);
+        for (tree = tree->root->branches; tree < branch; tree++)
             *rank += tree->tally.count;
     }
     const uint8_t *at = tree->root != NULL ? bytes_of(tree).bytes : NULL;
@@ -328,6 +350,16 @@ static inline void add_to_row(struct forest *forest, struct row *row, struct tre
     row->trees[row->count++] = tree;
 }
 
+/* Takes over trees that were neighbours already, so only the first one may need a merge. */
+static void add_all_to_row(struct forest *forest, struct row *row, const struct tree *trees, size_t count)
+{
+    if (count == 0)
+        return;
+    add_to_row(forest, row, trees[0]);
+    memcpy(row->trees + row->count, trees + 1, (count - 1) * sizeof *trees);
+    row->count += count - 1;
+}
+
 /* Returns a leaf with some items of another one. A whole leaf is shared, because its one item may be large. */
 static struct tree slice(struct forest *forest, const struct tree *leaf, size_t from, size_t to)
 {
@@ -359,17 +391,18 @@ static void splice(struct forest *forest, struct tree tree, size_t from, size_t 
     }
     struct tree branches[WIDTH_MAX];
     struct row row;
-    row.count = 0;
+    size_t i = 0, first = 0; /* the rank at which branch i begins */
     take_branches(forest, tree, branches);
-    for (size_t i = 0; i < tree.width; i++) {
+    while (i + 1 < tree.width && first + branches[i].tally.count <= from)
+        first += branches[i++].tally.count;
+    row.count = 0;
+    add_all_to_row(forest, &row, branches, i);
+    do {
         size_t count = branches[i].tally.count;
-        if ((from < count || i + 1 == tree.width) && (from < to || leaf->root != NULL))
-            splice(forest, branches[i], from, at_most(to, count), leaf, &row);
-        else
-            add_to_row(forest, &row, branches[i]);
-        from -= at_most(from, count);
-        to -= at_most(to, count);
-    }
+        splice(forest, branches[i++], from - at_most(from, first), at_most(to - first, count), leaf, &row);
+        first += count;
+    } while (first < to);
+    add_all_to_row(forest, &row, branches + i, tree.width - i);
     size_t half = row.count > WIDTH_MAX ? row.count / 2 : 0;
     add_to_row(forest, out, new_fork(forest, row.trees, half));
     add_to_row(forest, out, new_fork(forest, row.trees + half, row.count - half));
