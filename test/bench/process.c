@@ -62,7 +62,7 @@ long process_thread_changes(pid_t pid)
     return changes;
 }
 
-void process_pin(bool one, int core)
+void process_pin(pid_t pid, bool one, int core)
 {
     long cores = sysconf(_SC_NPROCESSORS_ONLN);
     cpu_set_t set;
@@ -70,9 +70,11 @@ void process_pin(bool one, int core)
     for (long i = 0; i < cores; i++)
         if (!one || i == core % cores)
             CPU_SET((size_t)i, &set);
-    DIR *folder = opendir("/proc/self/task");
+    char path[60];
+    snprintf(path, sizeof path, "/proc/%d/task", pid);
+    DIR *folder = opendir(path);
     if (folder == NULL)
-        bench_die("Couldn't read /proc/self/task");
+        bench_die("Couldn't read %s", path);
     for (struct dirent *thread; (thread = readdir(folder)) != NULL;)
         if (thread->d_name[0] != '.' && sched_setaffinity(atoi(thread->d_name), sizeof set, &set) != 0)
             bench_die("Couldn't choose a core for a thread");

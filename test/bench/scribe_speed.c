@@ -139,11 +139,11 @@ static void measure(struct feeder *feeder, struct floor_file *file, struct scrib
 {
     feeder->entries = feeder->frames = 0;
     for (int i = 0; i < speed->slices; i++) {
-        process_pin(speed->one_core, i);
+        process_pin(getpid(), speed->one_core, i);
         run_floor(file, speed);
         run_ours(feeder, speed);
     }
-    process_pin(false, 0);
+    process_pin(getpid(), false, 0);
     speed->entries_per_frame = (double)feeder->entries / (double)feeder->frames;
 }
 

@@ -1,6 +1,7 @@
 #include "service_load.h"
 
 #include <stdio.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/entry.h"
@@ -31,14 +32,20 @@ static const struct service_row ROWS[SERVICE_ROWS] = {
     {.name = "GET", .load = {false, 256, 1, 150000, NULL}, .etcd_requests = 15000},
     {.name = "GET, pipelined", .load = {false, 50, 16, 800000, NULL}, .etcd_requests = 30000},
     {.name = "GET, through a follower", .load = {false, 50, 1, 80000, NULL}, .through_follower = true},
+    {.name = "GET, by lease", .load = {false, 1, 1, 15000, NULL}, .by_lease = true},
+    {.name = "GET, by lease", .load = {false, 50, 1, 150000, NULL}, .by_lease = true},
+    {.name = "GET, by lease", .load = {false, 256, 1, 150000, NULL}, .by_lease = true},
+    {.name = "SET, pinned", .load = {true, 50, 1, 80000, NULL}, .pinned = true},
+    {.name = "GET, by lease, pinned", .load = {false, 50, 1, 150000, NULL}, .by_lease = true, .pinned = true},
 };
 
 static const struct settings SETTINGS = {"service", 150, 300, 50, true, true, NULL};
+static const struct settings LEASE_SETTINGS = {"lease", 150, 300, 50, true, true, ", \"reads\": \"lease\""};
 
 /* All servers that get load. */
 struct field {
     const struct workplace *workplace;
-    struct nodes nodes;
+    struct nodes clusters[2], *nodes; /* without leases and with them; the one whose turn it is */
     int leader;
     struct redis redis;
     struct etcd etcd;
@@ -54,7 +61,7 @@ static int port_of(const struct field *field, enum side side, bool through_follo
     int id = through_follower ? field->leader % NODES + 1 : field->leader;
     switch (side) {
     case OURS:
-        return field->nodes.list[id - 1].client_port.number;
+        return field->nodes->list[id - 1].client_port.number;
     case REDIS:
         return field->redis.port.number;
     default:
@@ -68,16 +75,16 @@ static double cpu_seconds_of(const struct field *field, enum side side)
     if (side == REDIS)
         return process_cpu_seconds(field->redis.pid);
     for (int i = 0; i < NODES; i++)
-        seconds += process_cpu_seconds(side == OURS ? field->nodes.list[i].pid : field->etcd.nodes[i].pid);
+        seconds += process_cpu_seconds(side == OURS ? field->nodes->list[i].pid : field->etcd.nodes[i].pid);
     return seconds;
 }
 
 /* Also saves the state logs, because they may show the reason. */
 __attribute__((noreturn)) static void die_of_load(struct field *field)
 {
-    nodes_read(&field->nodes, clock_now_us());
-    nodes_save_record(&field->nodes, field->nodes.stuck_path);
-    bench_die("A request failed under load; the nodes' state logs: %s", field->nodes.stuck_path);
+    nodes_read(field->nodes, clock_now_us());
+    nodes_save_record(field->nodes, field->nodes->stuck_path);
+    bench_die("A request failed under load; the nodes' state logs: %s", field->nodes->stuck_path);
 }
 
 static bool put_under_load(struct loaded *loaded, const struct load *load, enum side side, bool through_follower,
@@ -90,7 +97,7 @@ static bool put_under_load(struct loaded *loaded, const struct load *load, enum 
 
 static void find_leaders(struct field *field)
 {
-    field->leader = nodes_settle(&field->nodes);
+    field->leader = nodes_settle(field->nodes);
     field->etcd_leader = etcd_settle(&field->etcd);
 }
 
@@ -149,8 +156,18 @@ static void run_beside_floor(struct service_row *row, const struct load *load, s
     figures_fini(&floor_us);
 }
 
+static void choose_nodes(struct field *field, bool by_lease, bool pinned)
+{
+    int last_core = (int)sysconf(_SC_NPROCESSORS_ONLN) - 1;
+    field->nodes = &field->clusters[by_lease];
+    find_leaders(field);
+    for (int i = 0; i < NODES; i++)
+        process_pin(field->nodes->list[(field->leader - 1 + i) % NODES].pid, pinned, i < last_core ? i : last_core);
+}
+
 static void run_row(struct service_row *row, int share, struct field *field)
 {
+    choose_nodes(field, row->by_lease, row->pinned);
     for (enum side side = OURS; side < SIDE_COUNT; side++) {
         struct load load = row->load;
         if (side == ETCD)
@@ -171,7 +188,10 @@ static void warm_up(struct field *field, int share)
     const struct load writes = {true, 50, WARM_UP_AT_ONCE, WARM_UP_COUNT, NULL},
                       etcd_writes = {true, 50, 1, 2000 / share, NULL};
     double cpu_seconds;
-    load_until_good(&writes, OURS, false, &cpu_seconds, field);
+    for (int i = 0; i < 2; i++) {
+        field->nodes = &field->clusters[i];
+        load_until_good(&writes, OURS, false, &cpu_seconds, field);
+    }
     load_until_good(&writes, REDIS, false, &cpu_seconds, field);
     load_until_good(&etcd_writes, ETCD, false, &cpu_seconds, field);
 }
@@ -182,15 +202,18 @@ static void open_field(struct field *field, const struct workplace *workplace)
     redis_start(&field->redis, workplace);
     etcd_open(&field->etcd, workplace, &ETCD_DEFAULTS);
     etcd_start_all(&field->etcd);
-    nodes_open(&field->nodes, workplace, &SETTINGS, NODES);
-    nodes_start_all(&field->nodes);
+    for (int i = 0; i < 2; i++) {
+        nodes_open(&field->clusters[i], workplace, i == 0 ? &SETTINGS : &LEASE_SETTINGS, NODES);
+        nodes_start_all(&field->clusters[i]);
+    }
     floor_trio_start(&field->floor, workplace, ENTRY_BYTES, (size_t)frame_bytes(ENTRY_BYTES));
 }
 
 static void close_field(struct field *field)
 {
     floor_trio_stop(&field->floor);
-    nodes_close(&field->nodes);
+    nodes_close(&field->clusters[1]);
+    nodes_close(&field->clusters[0]);
     etcd_close(&field->etcd);
     redis_stop(&field->redis);
 }
@@ -211,6 +234,7 @@ void service_load_measure(struct service_load *service, const struct workplace *
             fprintf(stderr, "bench:   %s, %d clients: %.0f a second, %.2f of redis-server's\n", row->name,
                     row->load.clients, last(&row->per_second[OURS]), last(&row->ratio[REDIS]));
         }
+        choose_nodes(&field, false, false);
         double mixed = load_pipeline(true, PIPELINED_COUNT, port_of(&field, OURS, false));
         figures_add(&service->mixed_ratio, mixed / load_pipeline(false, PIPELINED_COUNT, port_of(&field, OURS, false)));
     }
@@ -295,7 +319,8 @@ void service_load_print(struct service_load *service)
               "Keys have 16 bytes, and values %d. Clients are connected to the leader, unless the row says otherwise. "
               "They wait for each reply before they send the next request. Only pipelined clients have 16 requests on "
               "their way. `redis-benchmark` plays the clients of mailraft and redis-server, with %d keys. `h2load` "
-              "plays those of etcd. It sends what a gRPC client would send, but uses only one key.\n\n"
+              "plays those of etcd. It sends what a gRPC client would send, but uses only one key. A *pinned* "
+              "node runs on one core. The followers share one if the machine has only two.\n\n"
               "Each row was measured %d times. The tables show the medians, also of the ratios. If a ratio is above "
               "1, mailraft is faster.\n",
               LOAD_VALUE_BYTES, LOAD_KEYS, service->runs);

@@ -7,7 +7,7 @@
 #include "figures.h"
 #include "load.h"
 
-#define SERVICE_ROWS 10
+#define SERVICE_ROWS 15
 
 enum side { OURS, REDIS, ETCD, SIDE_COUNT };
 
@@ -16,6 +16,8 @@ struct service_row {
     struct load load;      /* for our nodes and for redis-server */
     long etcd_requests;    /* fewer, because etcd is slower; 0: do not measure etcd */
     bool through_follower; /* our clients are connected to a follower */
+    bool by_lease;         /* our nodes have "reads": "lease" */
+    bool pinned;           /* each of our nodes runs on one core, and the leader has its own */
     bool with_floor;       /* also compare with the floor (floor_trio.h) */
     struct figures per_second[SIDE_COUNT], median_ms[SIDE_COUNT]; /* one sample for each run */
     struct figures cpu_seconds[SIDE_COUNT];                       /* of all nodes, for 100,000 requests */
