@@ -59,6 +59,7 @@ struct recovery {
     struct extent unreadable;  /* only valid if there is any: the part in the segment where it begins */
 
     char path[DISK_PATH_MAX]; /* the result of the last path_of() */
+    bool keeps_next;          /* as has_next in struct tail */
 };
 
 static const char *path_of(struct recovery *recovery, uint64_t file)
@@ -609,12 +610,27 @@ static bool remove_earlier_segments(struct recovery *recovery, struct mailraft_e
     return true;
 }
 
+/* Returns whether the segment that was made ahead must stay. On a full disk, it is the room for the next elections. */
+static bool must_keep_next(struct recovery *recovery)
+{
+    char folder[DISK_PATH_MAX];
+    if (recovery->last_segment != recovery->newest.file + 1)
+        return false;
+    const struct segment *next = segment_at(recovery, recovery->last_segment);
+    struct mailraft_error ignored; /* a segment that cannot be read is removed */
+    bool is_unused;
+    return next->damaged < 0 &&
+           disk_space(segment_folder(recovery->settings->data_dir, folder)) < 2 * next->header.size &&
+           segment_is_unused(path_of(recovery, recovery->last_segment), &is_unused, &ignored) && is_unused;
+}
+
 /* Removes the segments after that of the newest frame, the last one first. Syncs the folder after each. Otherwise a
  * power cut could leave a gap in the numbers, and the next start would refuse the log. */
 static bool remove_later_segments(struct recovery *recovery, struct mailraft_error *err)
 {
     close_file(recovery); /* it may be one of them */
-    for (uint64_t number = recovery->last_segment; number > recovery->newest.file; number--)
+    recovery->keeps_next = must_keep_next(recovery);
+    for (uint64_t number = recovery->last_segment; number > recovery->newest.file + recovery->keeps_next; number--)
         if (!disk_unlink(path_of(recovery, number), err) || !sync_folder(recovery, err))
             return false;
     return true;
@@ -692,7 +708,8 @@ static void hand_over(struct recovery *recovery, struct tail *tail)
     *tail = (struct tail){.header = segment_at(recovery, recovery->newest.file)->header,
                           .file = recovery->window.file,
                           .offset = recovery->newest.end,
-                          .frame_number = recovery->frame_number};
+                          .frame_number = recovery->frame_number,
+                          .has_next = recovery->keeps_next};
     terms_copy(&tail->terms, &recovery->opened->terms);
     recovery->window.file = NULL;
 }

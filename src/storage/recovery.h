@@ -21,6 +21,7 @@
  *            newest frame itself is written again, because an earlier process may not have synced it. It can be read,
  *            but a power cut would erase it. Earlier frames need no such care, because each was durable before the next
  *            was written. The snapshot's name is synced for the same reason.
+ *            If the disk is nearly full, the next segment is kept, provided that it is empty and undamaged.
  * Cost:      every byte is read once, and the newest entries a second time. The memory has to hold the largest frame
  *            and the newest entries.
  * Threads:   only the scribe's. */
@@ -36,7 +37,8 @@ struct tail {
     struct disk_file *file;       /* the last segment, open; the caller closes it */
     uint64_t offset;              /* in it, of the next frame */
     uint64_t frame_number;        /* of the newest frame; 0: none */
-    struct terms terms;           /* of the entries in the frames; the caller frees them */
+    bool has_next;      /* the empty segment after it was kept, because the disk is too full to make it again */
+    struct terms terms; /* of the entries in the frames; the caller frees them */
 };
 
 struct recovery_settings {

@@ -245,7 +245,10 @@ static bool open_storage(struct scribe *scribe, struct mailraft_error *err)
         return false;
     }
     answer(scribe, letter);
-    ask_for_next_file(scribe);
+    if (scribe->appender.tail.has_next)
+        scribe->next_file = NEXT_FILE_MADE;
+    else
+        ask_for_next_file(scribe);
     scribe->retry_due_us = CLOCK_NEVER;
     scribe->witness_due_us = clock_now_us() + SCRIBE_WITNESS_US;
     return true;

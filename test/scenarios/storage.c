@@ -241,6 +241,17 @@ Test(storage, full_disks_of_all_nodes_stop_writes_but_neither_queries_nor_electi
         fill_disks_of_all(seed);
 }
 
+Test(storage, a_restart_on_a_full_disk_keeps_the_file_that_was_made_ahead)
+{
+    struct sim *sim = served_cluster(1, 3);
+    sim_run_us(sim, SECOND);
+    raft_id old = sim_leader(sim);
+    fill_all(sim, true);
+    replace_leader(sim);
+    cr_assert_eq(sim_server(sim, old)->room, MAILRAFT_ROOM_ENOUGH);
+    sim_free(sim);
+}
+
 /* Each election takes some of the last room. When it is used up, no leader can serve anybody. But all nodes run on, and
  * the cluster works again when there is room. */
 static void use_up_the_last_room(uint64_t seed)
