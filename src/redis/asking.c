@@ -43,8 +43,14 @@ bool session_read_now(struct session *session, const struct command *command, co
     bool is_next = STAILQ_EMPTY(&session->queue) && queue_may_ask(session);
     if (sessions->settings.shortcut == NULL || !is_next || strcmp(command->flags, "readonly fast") != 0)
         return false;
+    if (session->answer_bytes > ANSWER_SMALL)
+        return false;
     put_request(session, command->op, arguments, count, &sessions->query);
-    return shortcut_read(sessions->settings.shortcut, &sessions->query, session_reply(session));
+    if (!shortcut_read(sessions->settings.shortcut, &sessions->query, &sessions->reply))
+        return false;
+    if (sessions->reply.size > ANSWER_SMALL)
+        session->answer_bytes = sessions->reply.size;
+    return true;
 }
 
 void session_ask_store(struct session *session, enum store_op op, const struct text *arguments, size_t count,

@@ -24,7 +24,7 @@ void session_ask_store(struct session *session, enum store_op op, const struct t
                        finish_function *finish, void (*drop)(void *context), void *context);
 
 /* Answers a query at once, if that is possible (raft/shortcut.h). Otherwise returns false. Only "fast" commands are
- * answered so, because this thread serves nobody else meanwhile. */
+ * answered so, and only while answers are small, because this thread serves nobody else meanwhile. */
 bool session_read_now(struct session *session, const struct command *command, const struct text *arguments,
                       size_t count);
 

@@ -21,9 +21,6 @@
 #define ANSWERS_MAX  ((size_t)4 * 1024 * 1024)
 #define ANSWER_SHARE 8 /* each smaller answer lowers the estimate by this part of it */
 
-/* A larger answer is thrown away if the client does not read, and asked for again later. */
-#define ANSWER_SMALL ((size_t)16 * 1024)
-
 #define LOGGED_REACH 16 /* a query is logged if a command follows within this many requests */
 
 #define FREE_EXCHANGES_MAX 4096 /* how many are kept to be used again */
@@ -237,8 +234,8 @@ static bool command_follows(const struct exchange *exchange)
     return false;
 }
 
-/* Decides whether a query is logged. It is logged only when it is first sent, because a full disk refuses it. Answers
- * must have been small, because a logged one cannot be asked for again. */
+/* Decides whether a query is logged. It is logged only when it is first sent, because a full disk refuses it. The
+ * latest answers must have been small, because the answer to a logged query must be kept until the client reads it. */
 static void choose_path(struct exchange *exchange)
 {
     struct session *session = exchange->session;

@@ -23,8 +23,8 @@
  *            original order. Two rules ensure this. While a session has requests in flight, it sends nothing over
  *            another route. And a request that came back is not sent again while a later one is in flight.
  * Mixed:     a command must not overtake a query, so it waits for the query's answer. In a pipeline, that would cost a
- *            commit for each change of kind. So queries between commands are *logged*: they travel like commands. If the
- *            answer to one is lost, and a later command may have had an effect, the query gets -CLUSTERDOWN.
+ *            commit for each change of kind. So queries between commands are *logged*: they travel like commands. If
+ *            the answer to one is lost, and a later command may have had an effect, the query gets -CLUSTERDOWN.
  * Scripts:   keep their order at the leader, but other requests may overtake them (raft/trials.h). So a session never
  *            has scripts and other requests in flight together.
  * Ownership: exchanges belong to the queue. A pointer is valid until the exchange is answered. */
@@ -32,6 +32,10 @@
 #define REDIS_QUEUE_H
 
 #include "redis/session_state.h"
+
+/* A larger answer to a query is thrown away if the client does not read, and asked for again later. After such an
+ * answer, the next queries are not logged, and take no shortcut. */
+#define ANSWER_SMALL ((size_t)16 * 1024)
 
 /* ---- Asking ---- */
 

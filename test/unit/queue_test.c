@@ -5,6 +5,7 @@
 
 #include "base/memory.h"
 #include "desk.h"
+#include "raft/shortcut.h"
 
 static struct client *client;
 
@@ -71,6 +72,25 @@ Test(queue, a_logged_query_is_still_answered_if_the_disks_are_full)
     desk_reads(4, "$-1\r\n");
     desk_reads(5, "$-1\r\n");
     cr_assert_str_eq(client_hears(client), "$-1\r\n-MISCONF\r\n$-1\r\n");
+}
+
+static void read_much(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)
+{
+    static const uint8_t much[ANSWER_SMALL + 1];
+    (void)context, (void)query, (void)size, (void)time_us;
+    mailraft_buffer_put(reply, much, sizeof much);
+}
+
+Test(queue, a_query_takes_no_shortcut_after_a_large_answer)
+{
+    static const struct mailraft_machine machine = {.read = read_much};
+    struct shortcut *shortcut = shortcut_new(&machine);
+    shortcut_permit(shortcut, (struct read_permit){.until_us = INT64_MAX, .index = 1});
+    shortcut_lend(shortcut, 1);
+    desk_sessions()->settings.shortcut = shortcut;
+    client_says(client, "GET a\r\nGET b\r\nDEL b\r\n");
+    cr_assert_str_eq(desk_asked(), "get b");
+    shortcut_free(shortcut);
 }
 
 Test(queue, answers_leave_in_the_order_of_their_requests)
