@@ -11,7 +11,7 @@
  *        majority has the entry on disk, it is committed: it stays in the log, even if the leader dies.
  *     3. Every node calls apply with the entry. The node that logged the request sends the answer to the client.
  *
- * A request that only reads the state is a query. It is not logged: the leader calls read.
+ * A request that only reads the state is a query. It need not be logged: the leader calls read.
  *
  * Rules:     - apply may use the state and the entry, and nothing else. It must not look at a clock, a file or a random
  *              number, because each node would see another one. prepare may, because it runs on the leader alone: it

@@ -17,7 +17,7 @@
 /* Returns the entry that must be applied before a query that arrives now. */
 raft_index reads_index(const struct server *server);
 
-/* Returns on which terms another thread may answer queries while the server waits. */
+/* Returns the permit with which another thread may answer queries while the server waits (shortcut.h). */
 struct read_permit reads_permit(const struct server *server);
 
 /* Answers the proposer with OUTCOME_READ as soon as a majority has confirmed that we still lead. */

@@ -36,8 +36,8 @@ void timer_round_lost(struct server *server);
 /* Lets us stand within one span after a promise has ended (lease.h). */
 void timer_await_promise(struct server *server, int64_t left_us);
 
-/* Lets a candidate ask again when the promise ends for which a voter has refused its pre-vote. A round that can still
- * be won keeps an earlier deadline. */
+/* Lets a candidate ask again when a voter's promise ends. The voter has refused the pre-vote because of it. A round
+ * that can still be won keeps an earlier deadline. */
 void timer_voter_promised(struct server *server, int64_t left_ms);
 
 /* Ends the hint, because a refused pre-vote has shown that the leader lives. */

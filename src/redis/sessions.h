@@ -9,9 +9,9 @@
  *            client's earlier queries are answered or logged (queue.h), so that it cannot overtake them.
  * Certainty: a request that was certainly not executed is sent again, over the next route to a leader. If it has no
  *            answer client_timeout_us after it came, the client gets -CLUSTERDOWN. Queries have no effect, so this is
- *            true of every query. If a command may have been executed, the client gets -UNCERTAIN instead, as soon as
- *            that is known. While a large request or reply moves between this node and the leader, client_timeout_us
- *            counts from its last progress.
+ *            true of every query, but a logged one may get the error earlier. If a command may have been executed, the
+ *            client gets -UNCERTAIN instead, as soon as that is known. While a large request or reply moves between
+ *            this node and the leader, client_timeout_us counts from its last progress.
  * Bounds:    the leader is asked for no more answers than a client is likely to read soon, judging by the size of the
  *            latest ones, and for none while it does not read. The time of such a wait does not count for
  *            client_timeout_us. */

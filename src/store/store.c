@@ -30,7 +30,7 @@ struct store {
     uint32_t feature_highest; /* the highest feature level that this program knows */
     atomic_bool has_secret;   /* the databases have one. Written by the machine's thread; `prepare` reads it */
 
-    /* Only the machine's thread uses what follows. */
+    /* Only the machine's thread uses what follows, or a query on another thread while that one waits. */
     struct databases *databases;
     struct dump_head last;  /* from the last entry */
     uint64_t random;        /* state of next_random() */
