@@ -21,7 +21,8 @@
 #define ANSWERS_MAX  ((size_t)4 * 1024 * 1024)
 #define ANSWER_SHARE 8 /* each smaller answer lowers the estimate by this part of it */
 
-#define LOGGED_REACH 16 /* a query is logged if a command follows within this many requests */
+#define LOGGED_REACH 16 /* a query is logged if a command follows within this many requests ... */
+#define LOGGED_MAX   64 /* ... and fewer than this many are in flight, because all their answers may be large */
 
 #define FREE_EXCHANGES_MAX 4096 /* how many are kept to be used again */
 #define FREE_BYTES_MAX     2048 /* a larger buffer is not kept with them */
@@ -240,8 +241,8 @@ static void choose_path(struct exchange *exchange)
 {
     struct session *session = exchange->session;
     bool may_log = exchange->needs == NEEDS_QUERY && exchange->flight == 0 && exchange->then.finish == NULL &&
-                   session->queries_in_flight == 0 && session->answer_bytes > 0 &&
-                   session->answer_bytes <= ANSWER_SMALL;
+                   session->queries_in_flight == 0 && session->commands_in_flight < LOGGED_MAX &&
+                   session->answer_bytes > 0 && session->answer_bytes <= ANSWER_SMALL;
     bool ends_mixture = session->commands_in_flight > 0 && session->logged_number > 0 &&
                         exchange->number < session->logged_number + LOGGED_REACH;
     if (may_log && command_follows(exchange))

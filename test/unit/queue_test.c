@@ -64,6 +64,14 @@ Test(queue, a_logged_query_is_not_repeated_after_a_later_command_that_may_have_r
         "$1\r\n1\r\n");
 }
 
+Test(queue, only_few_logged_queries_are_in_flight_because_their_answers_cannot_be_dropped)
+{
+    send_mixed_pipeline();
+    for (int i = 0; i < 50; i++)
+        client_says(client, "GET a\r\nINCR a\r\n");
+    cr_assert_leq(client_session(client)->commands_in_flight, 65u);
+}
+
 Test(queue, a_logged_query_is_still_answered_if_the_disks_are_full)
 {
     send_mixed_pipeline();
