@@ -23,6 +23,7 @@ static const struct {
 
 /* A channel or pattern that has subscribers at this node. */
 struct topic {
+    LIST_ENTRY(topic) in_all;
     LIST_HEAD(, subscription) subscriptions;
     size_t count;
 };
@@ -39,6 +40,7 @@ struct subscriptions {
 };
 
 struct audience {
+    LIST_HEAD(, topic) all;                      /* for leak checkers, which miss the unaligned pointers in trees */
     struct tree topics[SUBSCRIPTION_KIND_COUNT]; /* of struct topic */
     struct forest forest;                        /* also for the trees of the sessions */
     size_t count;                                /* of all subscriptions */
@@ -127,8 +129,10 @@ static void add(struct session *session, enum subscription_kind kind, struct tex
 {
     struct audience *audience = session->sessions->audience;
     struct topic *topic = find(&audience->topics[kind], name);
-    if (topic == NULL)
+    if (topic == NULL) {
         topic = insert(audience, &audience->topics[kind], name, sizeof *topic);
+        LIST_INSERT_HEAD(&audience->all, topic, in_all);
+    }
     if (session->subscriptions == NULL)
         session->subscriptions = memory_new(sizeof *session->subscriptions);
     struct subscription *added = insert(audience, &session->subscriptions->names[kind], name, sizeof *added);
@@ -152,8 +156,10 @@ static void take_out(struct session *session, enum subscription_kind kind, struc
         census_change(session->sessions, kind, name, topic->count, topic->count - 1);
     LIST_REMOVE(subscription, in_topic);
     audience->count--;
-    if (--topic->count == 0)
+    if (--topic->count == 0) {
+        LIST_REMOVE(topic, in_all);
         erase(audience, &audience->topics[kind], name);
+    }
     erase(audience, &session->subscriptions->names[kind], name);
     if (count_with(session, SUBSCRIPTION_CHANNEL) + count_with(session, SUBSCRIPTION_SHARD) > 0)
         return;
