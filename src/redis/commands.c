@@ -92,7 +92,7 @@ bool command_takes(const struct command *command, size_t count)
 /* Returns how many bytes of a text Redis repeats in an error: those before a zero, and at most max. */
 static int shown(struct text text, size_t max)
 {
-    return (int)strnlen((const char *)text.bytes, text.size < max ? text.size : max);
+    return text.size == 0 ? 0 : (int)strnlen((const char *)text.bytes, text.size < max ? text.size : max);
 }
 
 static void put_unknown_command(const struct text *arguments, size_t count, struct mailraft_buffer *error)
