@@ -309,7 +309,9 @@ bool key_is_raw(const struct key *key)
 
 static uint64_t tree_fingerprint(const struct tree *tree, bool anew)
 {
-    struct tally seen = anew ? (struct tally){0} : tree->tally;
+    if (!anew)
+        return tree->tally.fingerprint;
+    struct tally seen = {0};
     while (seen.count < tree->tally.count)
         tree_next_leaf(tree, &seen);
     return seen.fingerprint;
