@@ -65,18 +65,14 @@ static void *find(const struct tree *tree, struct text name)
 static void *insert(struct audience *audience, struct tree *tree, struct text name, size_t size)
 {
     void *pointer = memory_new(size);
-    size_t rank;
-    tree_seek(tree, 0, name, &rank);
-    tree_splice(&audience->forest, tree, rank, 0, &(struct item){0, name, {(const uint8_t *)&pointer, sizeof pointer}});
+    tree_put(&audience->forest, tree, (struct item){0, name, {(const uint8_t *)&pointer, sizeof pointer}});
     return pointer;
 }
 
 static void erase(struct audience *audience, struct tree *tree, struct text name)
 {
-    size_t rank;
-    tree_seek(tree, 0, name, &rank);
-    memory_free(pointer_of(tree_at(tree, rank)));
-    tree_splice(&audience->forest, tree, rank, 1, NULL);
+    memory_free(find(tree, name));
+    tree_remove(&audience->forest, tree, 0, name);
     forest_sweep(&audience->forest, SIZE_MAX);
 }
 

@@ -312,11 +312,8 @@ void store_undo_with(struct store_call *call, enum store_op op, struct text argu
 void store_wake(struct collection *ready, size_t database, struct text name, enum value_type type)
 {
     struct item item = {.order = database * TYPE_COUNT + type, .name = name};
-    size_t rank;
-    if (ready == NULL || tree_seek(&ready->side, item.order, name, &rank))
-        return;
-    tree_splice(ready->forest, &ready->side, rank, 0, &item);
-    collection_splice(ready, SIZE_MAX, 0, &item);
+    if (ready != NULL && tree_put(ready->forest, &ready->side, item))
+        collection_splice(ready, SIZE_MAX, 0, &item);
 }
 
 /* ---- Answers ---- */

@@ -21,12 +21,10 @@ static uint64_t count_of(const struct collection *counts, uint64_t kind, struct 
 
 static void set_count(struct collection *counts, uint64_t kind, struct text name, uint64_t count)
 {
-    size_t rank;
-    bool found = tree_seek(&counts->items, kind, name, &rank);
     if (count > 0)
-        collection_splice(counts, rank, found, &(struct item){kind, name, text_from_u64s(&count, 1)});
-    else if (found)
-        collection_splice(counts, rank, 1, NULL);
+        tree_put(counts->forest, &counts->items, (struct item){kind, name, text_from_u64s(&count, 1)});
+    else
+        tree_remove(counts->forest, &counts->items, kind, name);
 }
 
 static size_t first_of(const struct collection *counts, uint64_t kind)

@@ -80,24 +80,15 @@ bool collection_find(const struct collection *collection, struct text name, size
 
 /* ---- Adding members ---- */
 
-/* Puts an item into a sorted tree. Returns whether it is new. */
-static bool put_sorted(struct forest *forest, struct tree *tree, struct item item)
-{
-    size_t rank;
-    bool found = tree_seek(tree, item.order, item.name, &rank);
-    tree_splice(forest, tree, rank, found, &item);
-    return !found;
-}
-
 static bool put_hashed(struct collection *collection, struct item member)
 {
     uint8_t score[sizeof member.order];
     bytes_put_u64(score, member.order);
     member.order = hash_of(collection, member.name);
     if (collection->type != TYPE_ZSET)
-        return put_sorted(collection->forest, &collection->items, member);
+        return tree_put(collection->forest, &collection->items, member);
     member.value = (struct text){score, sizeof score};
-    return put_sorted(collection->forest, &collection->side, member);
+    return tree_put(collection->forest, &collection->side, member);
 }
 
 static void hash_all(struct collection *collection)
@@ -145,7 +136,7 @@ bool collection_put(struct collection *collection, struct item member)
     }
     if (found)
         collection_splice(collection, rank, 1, NULL);
-    put_sorted(collection->forest, &collection->items, member);
+    tree_put(collection->forest, &collection->items, member);
     if (is_hashed)
         put_hashed(collection, member);
     return !found;
@@ -165,10 +156,9 @@ bool collection_remove(struct collection *collection, struct text name)
 void collection_remove_ranks(struct collection *collection, size_t rank, size_t count)
 {
     bool has_side = collection->side.tally.count > 0, keeps_few = count > collection_count(collection) / 2;
-    for (size_t i = 0, at; has_side && !keeps_few && i < count; i++) {
+    for (size_t i = 0; has_side && !keeps_few && i < count; i++) {
         struct text name = tree_at(&collection->items, rank + i).name;
-        if (tree_seek(&collection->side, hash_of(collection, name), name, &at))
-            tree_splice(collection->forest, &collection->side, at, 1, NULL);
+        tree_remove(collection->forest, &collection->side, hash_of(collection, name), name);
     }
     collection_splice(collection, rank, count, NULL);
     if (has_side && keeps_few)

@@ -429,6 +429,21 @@ void tree_splice(struct forest *forest, struct tree *tree, size_t rank, size_t c
     splice_root(forest, tree, rank, count, leaf);
 }
 
+bool tree_put(struct forest *forest, struct tree *tree, struct item item)
+{
+    size_t rank;
+    bool found = tree_seek(tree, item.order, item.name, &rank);
+    tree_splice(forest, tree, rank, found, &item);
+    return !found;
+}
+
+void tree_remove(struct forest *forest, struct tree *tree, uint64_t order, struct text name)
+{
+    size_t rank;
+    if (tree_seek(tree, order, name, &rank))
+        tree_splice(forest, tree, rank, 1, NULL);
+}
+
 /* ---- Leaves as bytes ---- */
 
 struct text tree_next_leaf(const struct tree *tree, struct tally *seen)

@@ -85,6 +85,12 @@ struct item tree_read(struct tree_reader *reader, size_t rank);
 /* Replaces `count` items from a rank on by one item, or by none if `item` is NULL. A large count takes no longer. */
 void tree_splice(struct forest *forest, struct tree *tree, size_t rank, size_t count, const struct item *item);
 
+/* Puts an item into a sorted tree, in place of the one with the same order and name. Returns whether it is new. */
+bool tree_put(struct forest *forest, struct tree *tree, struct item item);
+
+/* Removes an item from a sorted tree, if it is there. */
+void tree_remove(struct forest *forest, struct tree *tree, uint64_t order, struct text name);
+
 /* ---- Leaves as bytes ---- */
 
 /* Returns the leaf behind the items that *seen has counted, or an empty text at the end. Hashes the leaf anew, and adds

@@ -142,9 +142,10 @@ static void enlist(const struct waiter *waiter, struct text name, bool is_in)
 {
     struct collection list = get(waiter->call, name);
     struct item item = {.order = waiter->fields[TICKET], .name = waiter->id};
-    size_t rank;
-    bool was_in = tree_seek(&list.items, item.order, item.name, &rank);
-    collection_splice(&list, rank, was_in, is_in ? &item : NULL);
+    if (is_in)
+        tree_put(list.forest, &list.items, item);
+    else
+        tree_remove(list.forest, &list.items, item.order, item.name);
     keyspace_put_collection(keyspace_of(waiter->call), name, &list, true, waiter->call->index);
     collection_clear(&list);
 }

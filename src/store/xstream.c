@@ -144,17 +144,13 @@ static struct text side_get(const struct xstream *stream, uint64_t order, struct
 
 static void side_put(struct xstream *stream, uint64_t order, struct text name, struct text value)
 {
-    size_t rank;
-    bool found = tree_seek(&stream->data->side, order, name, &rank);
-    tree_splice(stream->data->forest, &stream->data->side, rank, found, &(struct item){order, name, value});
+    tree_put(stream->data->forest, &stream->data->side, (struct item){order, name, value});
     stream->changed = true;
 }
 
 static void side_remove(struct xstream *stream, uint64_t order, struct text name)
 {
-    size_t rank;
-    if (tree_seek(&stream->data->side, order, name, &rank))
-        tree_splice(stream->data->forest, &stream->data->side, rank, 1, NULL);
+    tree_remove(stream->data->forest, &stream->data->side, order, name);
     stream->changed = true;
 }
 
