@@ -433,7 +433,8 @@ bool tree_put(struct forest *forest, struct tree *tree, struct item item)
 {
     size_t rank;
     bool found = tree_seek(tree, item.order, item.name, &rank);
-    tree_splice(forest, tree, rank, found, &item);
+    if (!found || !text_equals(tree_at(tree, rank).value, item.value))
+        tree_splice(forest, tree, rank, found, &item);
     return !found;
 }
 
