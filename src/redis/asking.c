@@ -25,8 +25,8 @@ static void await(struct session *session, enum exchange_needs needs, struct con
     queue_await(exchange, needs);
 }
 
-static void put_request(const struct session *session, enum store_op op, const struct text *arguments, size_t count,
-                        struct mailraft_buffer *bytes)
+void session_put_request(const struct session *session, enum store_op op, const struct text *arguments, size_t count,
+                         struct mailraft_buffer *bytes)
 {
     struct store_request request;
     buffer_clear(bytes);
@@ -45,7 +45,7 @@ bool session_read_now(struct session *session, const struct command *command, co
         return false;
     if (session->answer_bytes > ANSWER_SMALL)
         return false;
-    put_request(session, command->op, arguments, count, &sessions->query);
+    session_put_request(session, command->op, arguments, count, &sessions->query);
     if (!shortcut_read(sessions->settings.shortcut, &sessions->query, &sessions->reply))
         return false;
     if (sessions->reply.size > ANSWER_SMALL)
@@ -57,7 +57,7 @@ void session_ask_store(struct session *session, enum store_op op, const struct t
                        finish_function *finish, void (*drop)(void *context), void *context)
 {
     struct exchange *exchange = queue_current(session);
-    put_request(session, op, arguments, count, &exchange->bytes);
+    session_put_request(session, op, arguments, count, &exchange->bytes);
     exchange->has_script = store_op_is_script(op);
     await(session, store_op_is_read(op) ? NEEDS_QUERY : NEEDS_COMMAND,
           (struct continuation){.finish = finish, .drop = drop, .context = context});

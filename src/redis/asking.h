@@ -18,6 +18,10 @@
 struct mailraft_buffer *session_reply(struct session *session);
 bool session_is_resp3(const struct session *session);
 
+/* Replaces `bytes` by the request for one operation, with the session's database and protocol. */
+void session_put_request(const struct session *session, enum store_op op, const struct text *arguments, size_t count,
+                         struct mailraft_buffer *bytes);
+
 /* Asks the store for one operation in the session's database, through the leader. `finish` gets the bytes of the
  * answer. If `finish` is NULL, the client gets them. */
 void session_ask_store(struct session *session, enum store_op op, const struct text *arguments, size_t count,

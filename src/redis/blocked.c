@@ -153,13 +153,9 @@ static void put_request(struct blocked *blocked, enum store_op op, const struct 
     uint64_t head[AWAIT_FIELD_COUNT] = {session->sessions->process_id, session->waiter_number, exchange->number, op,
                                         kept_ms};
     struct text *all = memory_new((1 + count) * sizeof *all);
-    struct store_request request;
     all[0] = text_from_u64s(head, AWAIT_FIELD_COUNT);
     memcpy(all + 1, arguments, count * sizeof *all);
-    store_request_begin(&request, &exchange->bytes, session_is_resp3(session) ? STORE_RESP3 : 0);
-    request.database = session->database;
-    store_request_ops(&request);
-    store_request_op(&request, STORE_AWAIT, all, 1 + count);
+    session_put_request(session, STORE_AWAIT, all, 1 + count, &exchange->bytes);
     blocked->head_at = exchange->bytes.size - sizeof head;
     for (size_t i = 0; i < count; i++)
         blocked->head_at -= sizeof(uint32_t) + arguments[i].size;
