@@ -128,7 +128,7 @@ static uint64_t hash_of(const struct keyspace *keyspace, struct text name)
     return text_hash(name, keyspace->databases->secret);
 }
 
-static size_t number_of(const struct keyspace *keyspace)
+size_t keyspace_number(const struct keyspace *keyspace)
 {
     return (size_t)(keyspace - keyspace->databases->keyspaces);
 }
@@ -137,7 +137,7 @@ static void announce(const struct keyspace *keyspace, enum key_event event, cons
 {
     const struct observer *observer = &keyspace->databases->observer;
     if (observer->see != NULL && keyspace->databases->journal == NULL)
-        observer->see(observer->context, event, number_of(keyspace), key);
+        observer->see(observer->context, event, keyspace_number(keyspace), key);
 }
 
 /* Finds the pointer that points to a key: an entry of the Judy array, or the `next` of another key. The pointer stays
@@ -150,7 +150,7 @@ static void **find_link(const struct keyspace *keyspace, uint64_t hash, struct t
     bool found = link != NULL && *link != NULL;
     const struct journal *journal = keyspace->databases->journal;
     if (journal != NULL)
-        journal->looked_up(journal->context, number_of(keyspace), name, hash ^ number_of(keyspace),
+        journal->looked_up(journal->context, keyspace_number(keyspace), name, hash ^ keyspace_number(keyspace),
                            found && !key_is_gone(keyspace, *link));
     return found ? link : NULL;
 }
@@ -223,9 +223,9 @@ static struct key *unlink_key(struct keyspace *keyspace, uint64_t hash, void **l
     keyspace->bytes -= key_memory_bytes(key);
     keyspace->count--;
     if (key->version > databases->versions.forgotten && databases->journal == NULL &&
-        number_of(keyspace) < DATABASE_COUNT)
-        databases_add_removal(databases,
-                              (struct removal){hash ^ number_of(keyspace), key->version, databases->moment.index});
+        keyspace_number(keyspace) < DATABASE_COUNT)
+        databases_add_removal(
+            databases, (struct removal){hash ^ keyspace_number(keyspace), key->version, databases->moment.index});
     if (databases->journal == NULL)
         announce(keyspace, key_is_gone(keyspace, key) ? KEY_EXPIRED : KEY_REMOVED, key);
     *link = key->next;
@@ -283,8 +283,8 @@ static bool keep_if_needed(struct keyspace *keyspace, uint64_t hash, struct key 
         journal->changes++;
     if (journal != NULL && key->version != journal->version)
         add_former(keyspace, (struct former){.key = key, .hash = hash});
-    else if (is_ahead(walk, walk->cursor, number_of(keyspace), hash, key))
-        keep_key(walk, number_of(keyspace), key);
+    else if (is_ahead(walk, walk->cursor, keyspace_number(keyspace), hash, key))
+        keep_key(walk, keyspace_number(keyspace), key);
     else
         return false;
     return true;
@@ -464,11 +464,6 @@ uint64_t databases_digest_anew(const struct databases *databases)
 
 /* ---- Sizes ---- */
 
-size_t keyspace_number(const struct keyspace *keyspace)
-{
-    return number_of(keyspace);
-}
-
 size_t keyspace_count(const struct keyspace *keyspace)
 {
     return keyspace->count;
@@ -550,16 +545,16 @@ static bool was_there(const struct keyspace *keyspace, uint64_t hash, uint64_t s
 {
     struct databases *databases = keyspace->databases;
     const struct versions *versions = &databases->versions;
-    if (number_of(keyspace) >= DATABASE_COUNT)
+    if (keyspace_number(keyspace) >= DATABASE_COUNT)
         return false; /* a hidden key that was added and removed does not count */
-    if (versions->forgotten > since || versions->cleared[number_of(keyspace)] > since)
+    if (versions->forgotten > since || versions->cleared[keyspace_number(keyspace)] > since)
         return true;
     for (size_t i = databases->removal_count, left = databases_removals(databases); left > 0; left--) {
         const struct removal *removal = removal_at(databases, --i);
         if (removal->index <= since)
             return false;
         if (databases->looks++ >= LOOKS_MAX ||
-            (removal->hash == (hash ^ number_of(keyspace)) && removal->version > since))
+            (removal->hash == (hash ^ keyspace_number(keyspace)) && removal->version > since))
             return true;
     }
     return false;
@@ -739,7 +734,7 @@ static void add_waste(const struct keyspace *keyspace)
     struct databases *databases = keyspace->databases;
     struct waste *waste = memory_new(sizeof *waste);
     *waste =
-        (struct waste){databases->waste, keyspace->keys, keyspace->dues, number_of(keyspace),
+        (struct waste){databases->waste, keyspace->keys, keyspace->dues, keyspace_number(keyspace),
                        databases->walk.active ? databases->walk.cursor : (struct cursor){.database = KEYSPACE_COUNT}};
     databases->waste = waste;
     databases->waste_bytes += keyspace->bytes;
@@ -755,8 +750,8 @@ void keyspace_clear(struct keyspace *keyspace)
         add_former(keyspace, (struct former){.cleared = *keyspace});
     else
         add_waste(keyspace);
-    if (number_of(keyspace) < DATABASE_COUNT)
-        databases->versions.cleared[number_of(keyspace)] = databases->versions.newest;
+    if (keyspace_number(keyspace) < DATABASE_COUNT)
+        databases->versions.cleared[keyspace_number(keyspace)] = databases->versions.newest;
     *keyspace = (struct keyspace){.databases = databases};
 }
 
@@ -996,9 +991,9 @@ static bool visit_database(struct databases *databases,
             __builtin_prefetch(*entry);
         for (; key != NULL; key = key->next) {
             if (key->version <= walk->index && more)
-                more = each(context, number_of(keyspace), key);
+                more = each(context, keyspace_number(keyspace), key);
             else if (key->version <= walk->index) /* the cursor cannot stay between keys with the same hash */
-                keep_key(walk, number_of(keyspace), key_copy(key, key_name(key)));
+                keep_key(walk, keyspace_number(keyspace), key_copy(key, key_name(key)));
         }
         more = more && steps < WALK_STEPS_MAX;
     }
