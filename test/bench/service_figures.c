@@ -3,7 +3,7 @@
 void service_figures_measure(struct service_figures *figures, bool quick, const struct workplace *workplace)
 {
     *figures = (struct service_figures){
-        .load = {.runs = quick ? 1 : 9, .share = 4},
+        .load = {.runs = quick ? 1 : 9},
         .failover = {.times = quick ? 10 : 100, .etcd_times = quick ? 3 : 15},
         .start = {.times = quick ? 3 : 20, .etcd_times = quick ? 1 : 5},
         .memory = {.keys = quick ? 100000 : 1000000},

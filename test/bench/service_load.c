@@ -22,21 +22,21 @@
 #define PIPELINED_COUNT 16000
 
 static const struct service_row ROWS[SERVICE_ROWS] = {
-    {.name = "SET", .load = {true, 1, 1, 10000, NULL}, .etcd_requests = 3000, .with_floor = true},
-    {.name = "SET", .load = {true, 50, 1, 100000, NULL}, .etcd_requests = 10000},
-    {.name = "SET", .load = {true, 256, 1, 150000, NULL}, .etcd_requests = 15000},
-    {.name = "SET, pipelined", .load = {true, 50, 16, 400000, NULL}, .etcd_requests = 20000},
-    {.name = "SET, through a follower", .load = {true, 50, 1, 80000, NULL}, .through_follower = true},
-    {.name = "GET", .load = {false, 1, 1, 15000, NULL}, .etcd_requests = 3000},
-    {.name = "GET", .load = {false, 50, 1, 150000, NULL}, .etcd_requests = 15000},
-    {.name = "GET", .load = {false, 256, 1, 150000, NULL}, .etcd_requests = 15000},
-    {.name = "GET, pipelined", .load = {false, 50, 16, 800000, NULL}, .etcd_requests = 30000},
-    {.name = "GET, through a follower", .load = {false, 50, 1, 80000, NULL}, .through_follower = true},
-    {.name = "GET, by lease", .load = {false, 1, 1, 15000, NULL}, .by_lease = true},
-    {.name = "GET, by lease", .load = {false, 50, 1, 150000, NULL}, .by_lease = true},
-    {.name = "GET, by lease", .load = {false, 256, 1, 150000, NULL}, .by_lease = true},
-    {.name = "SET, pinned", .load = {true, 50, 1, 80000, NULL}, .pinned = true},
-    {.name = "GET, by lease, pinned", .load = {false, 50, 1, 150000, NULL}, .by_lease = true, .pinned = true},
+    {.name = "SET", .load = {true, 1, 1, 2500, NULL}, .etcd_requests = 750, .with_floor = true},
+    {.name = "SET", .load = {true, 50, 1, 25000, NULL}, .etcd_requests = 2500},
+    {.name = "SET", .load = {true, 256, 1, 37500, NULL}, .etcd_requests = 3750},
+    {.name = "SET, pipelined", .load = {true, 50, 16, 100000, NULL}, .etcd_requests = 5000},
+    {.name = "SET, through a follower", .load = {true, 50, 1, 20000, NULL}, .through_follower = true},
+    {.name = "GET", .load = {false, 1, 1, 3750, NULL}, .etcd_requests = 750},
+    {.name = "GET", .load = {false, 50, 1, 37500, NULL}, .etcd_requests = 3750},
+    {.name = "GET", .load = {false, 256, 1, 37500, NULL}, .etcd_requests = 3750},
+    {.name = "GET, pipelined", .load = {false, 50, 16, 200000, NULL}, .etcd_requests = 7500},
+    {.name = "GET, through a follower", .load = {false, 50, 1, 20000, NULL}, .through_follower = true},
+    {.name = "GET, by lease", .load = {false, 1, 1, 3750, NULL}, .by_lease = true},
+    {.name = "GET, by lease", .load = {false, 50, 1, 37500, NULL}, .by_lease = true},
+    {.name = "GET, by lease", .load = {false, 256, 1, 37500, NULL}, .by_lease = true},
+    {.name = "SET, pinned", .load = {true, 50, 1, 20000, NULL}, .pinned = true},
+    {.name = "GET, by lease, pinned", .load = {false, 50, 1, 37500, NULL}, .by_lease = true, .pinned = true},
 };
 
 static const struct settings SETTINGS = {"service", 150, 300, 50, true, true, NULL};
@@ -165,14 +165,13 @@ static void choose_nodes(struct field *field, bool by_lease, bool pinned)
         process_pin(field->nodes->list[(field->leader - 1 + i) % NODES].pid, pinned, i < last_core ? i : last_core);
 }
 
-static void run_row(struct service_row *row, int share, struct field *field)
+static void run_row(struct service_row *row, struct field *field)
 {
     choose_nodes(field, row->by_lease, row->pinned);
     for (enum side side = OURS; side < SIDE_COUNT; side++) {
         struct load load = row->load;
         if (side == ETCD)
             load.requests = row->etcd_requests;
-        load.requests /= share;
         if (load.requests == 0)
             continue;
         if (side == OURS && row->with_floor)
@@ -183,10 +182,9 @@ static void run_row(struct service_row *row, int share, struct field *field)
     }
 }
 
-static void warm_up(struct field *field, int share)
+static void warm_up(struct field *field)
 {
-    const struct load writes = {true, 50, WARM_UP_AT_ONCE, WARM_UP_COUNT, NULL},
-                      etcd_writes = {true, 50, 1, 2000 / share, NULL};
+    const struct load writes = {true, 50, WARM_UP_AT_ONCE, WARM_UP_COUNT, NULL}, etcd_writes = {true, 50, 1, 500, NULL};
     double cpu_seconds;
     for (int i = 0; i < 2; i++) {
         field->nodes = &field->clusters[i];
@@ -225,12 +223,12 @@ void service_load_measure(struct service_load *service, const struct workplace *
         service->rows[i] = ROWS[i];
     open_field(&field, workplace);
     fprintf(stderr, "bench: the service under load: warming up\n");
-    warm_up(&field, service->share);
+    warm_up(&field);
     for (int run = 1; run <= service->runs; run++) {
         fprintf(stderr, "bench: the service under load: run %d of %d\n", run, service->runs);
         for (int i = 0; i < SERVICE_ROWS; i++) {
             struct service_row *row = &service->rows[i];
-            run_row(row, service->share, &field);
+            run_row(row, &field);
             fprintf(stderr, "bench:   %s, %d clients: %.0f a second, %.2f of redis-server's\n", row->name,
                     row->load.clients, last(&row->per_second[OURS]), last(&row->ratio[REDIS]));
         }

@@ -27,7 +27,6 @@ struct service_row {
 
 struct service_load {
     int runs;
-    int share; /* a run makes this fraction of the requests: 1 / share */
     struct service_row rows[SERVICE_ROWS];
     struct figures mixed_ratio; /* of a pipeline of GET and SET to one of SET alone */
     int repeated;               /* loads that were repeated because a request had failed */
