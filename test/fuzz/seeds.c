@@ -781,10 +781,10 @@ static void make_waiters(void)
     char lines[1024];
 
     snprintf(lines, sizeof lines,
-             "await =1,1,1,%d,0 a b 0;await =1,2,1,%d,0 c a left right 0;await =2,1,1,%d,0 0 1 z min count 2;"
-             "xgroup|create create x g $ mkstream;await =2,2,1,%d,0 group g c block 0 streams x >;"
-             "await =2,3,1,%d,0 block 0 streams x $;rpush c 1 2;;zadd z 1 m;xadd x * f v;await =1,1,1,%d,1 a b 0;"
-             "attend =1 =1,1,0,2,1,1",
+             "await =1,1,1,%d,9000,0 a b 0;await =1,2,1,%d,9000,0 c a left right 0;"
+             "await =2,1,1,%d,9000,0 0 1 z min count 2;xgroup|create create x g $ mkstream;"
+             "await =2,2,1,%d,9000,0 group g c block 0 streams x >;await =2,3,1,%d,9000,0 block 0 streams x $;"
+             "rpush c 1 2;;zadd z 1 m;xadd x * f v;await =1,1,1,%d,9000,1 a b 0;attend =1 =1,1,0,2,1,1",
              STORE_BLPOP, STORE_BLMOVE, STORE_BZMPOP, STORE_XREADGROUP, STORE_XREAD, STORE_BLPOP);
     save_lines("waiters", lines);
 }
