@@ -177,6 +177,7 @@ static int64_t next_deadline_us(const struct server *server)
     int64_t due_us = heartbeat_quorum_us(server) + server->settings.election_timeout_max_us;
     if (server->unsaved_since_us != CLOCK_NEVER)
         due_us = earlier(due_us, server->unsaved_since_us + server->settings.disk_stall_us);
+    due_us = earlier(due_us, replication_next_us(server));
     return earlier(earlier(due_us, machine_due_us(server)), heartbeat_next_us(server));
 }
 
@@ -187,6 +188,7 @@ static void meet_deadlines(struct server *server)
     if (!check_quorum(server) || !check_disk(server) || !check_machine(server) || !transfer_check(server))
         return;
     append_time(server);
+    replication_send(server);
     if (server->now_us >= heartbeat_next_us(server)) {
         room_decide(server);
         heartbeat_send(server);

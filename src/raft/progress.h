@@ -26,7 +26,9 @@ struct progress {
     } in_flight[PROGRESS_MESSAGES_MAX];
     unsigned first, count; /* of in_flight */
     size_t in_flight_bytes;
-    uint64_t read_number; /* request to the log reader for this follower; 0: none */
+    uint64_t late_answers; /* acknowledgements in a row that came after the commit */
+    int64_t rest_until_us; /* 0: the follower does not rest (see Thrift in replication.h) */
+    uint64_t read_number;  /* request to the log reader for this follower; 0: none */
 };
 
 /* Forgets everything about the follower. Its log may match ours up to last_index. */

@@ -67,6 +67,7 @@ static bool is_gathered(const struct server *server, raft_index first)
 
 static void read_old(struct server *server, struct progress *progress)
 {
+    progress->late_answers = 0; /* a follower that catches up must not rest */
     if (progress->read_number != 0)
         return; /* it asks for one range at a time */
     progress->read_number = ++server->read_number;
@@ -88,6 +89,8 @@ static void send_to(struct server *server, int position, bool answered)
 {
     struct raft_log *log = &server->raft_log;
     struct progress *progress = &server->peers[position].progress;
+    if (server->now_us >= progress->rest_until_us)
+        progress->rest_until_us = 0;
     if (!may_send(server, position))
         return;
     if (progress->next_index <= raft_log_base_index(log)) {
@@ -101,7 +104,8 @@ static void send_to(struct server *server, int position, bool answered)
             read_old(server, progress);
             return;
         }
-        if (progress->count > 0 && !answered && !is_gathered(server, progress->next_index))
+        bool gathers = (progress->count > 0 && !answered) || progress->rest_until_us != 0;
+        if (gathers && !is_gathered(server, progress->next_index))
             return;
         struct batch *entries =
             raft_log_slice(log, progress->next_index, raft_log_last_index(log), REPLICATION_GATHER_BYTES);
@@ -115,6 +119,18 @@ void replication_send(struct server *server)
 {
     for (int i = 0; i < server->peer_count; i++)
         send_to(server, i, false);
+}
+
+int64_t replication_next_us(const struct server *server)
+{
+    int64_t next_us = CLOCK_NEVER;
+    for (int i = 0; i < server->peer_count; i++) {
+        const struct progress *progress = &server->peers[i].progress;
+        if (progress->rest_until_us != 0 && progress->rest_until_us < next_us &&
+            progress->next_index <= server->raft_log.saved_index)
+            next_us = progress->rest_until_us;
+    }
+    return next_us;
 }
 
 void replication_read(struct server *server)
@@ -277,15 +293,30 @@ static void note_pace(const struct server *server, struct peer *peer)
     peer->goal_us = server->now_us;
 }
 
+/* Lets a follower rest if its answers keep coming after the commit. A resting follower writes larger frames, so its
+ * disk fills more slowly. Therefore nobody rests while room is short. Otherwise the majority could still report room
+ * while one disk is already too full for an election (room.h). */
+static void note_need(const struct server *server, struct peer *peer, int64_t sent_us)
+{
+    struct progress *progress = &peer->progress;
+    bool is_late = progress->match_index <= server->commit_index;
+    bool may_rest = peer->id != server->successor_id && server->clients_room == MAILRAFT_ROOM_ENOUGH;
+    progress->late_answers = is_late && may_rest ? progress->late_answers + 1 : 0;
+    progress->rest_until_us = progress->late_answers >= REPLICATION_LATE_ANSWERS ? sent_us + REPLICATION_REST_US : 0;
+}
+
 static void acknowledged(struct server *server, int position)
 {
     struct progress *progress = &server->peers[position].progress;
     const struct message *answer = server->message;
     unsigned on_the_way = progress->count;
+    int64_t sent_us = progress->moved_us;
     bool news = progress_acknowledged(progress, answer->match_index, server->now_us);
     note_pace(server, &server->peers[position]);
-    if (news)
+    if (news) {
+        note_need(server, &server->peers[position], sent_us);
         replication_count(server);
+    }
     if (answer->request_channel == CHANNEL_URGENT)
         resend_lost(server, position);
     send_to(server, position, progress->count < on_the_way);

@@ -4,13 +4,21 @@
  * The leader writes to its own disk and sends to its followers at the same time (dissertation, section 10.2.1). If
  * nothing is on its way to a follower, a new entry leaves at once. Otherwise it leaves when an answer arrives, or when
  * REPLICATION_GATHER_BYTES have gathered. Entries that have left memory are read from disk by the log reader, for that
- * follower alone. */
+ * follower alone.
+ *
+ * Thrift:    a commit needs only a majority. A follower *rests* if its last REPLICATION_LATE_ANSWERS answers came after
+ *            the commit. The leader then sends it entries only every REPLICATION_REST_US, or when a message is full. So
+ *            the follower needs fewer syncs. If a faster member fails or hesitates, a commit waits for the rest to end.
+ *            A hand-over or a WAIT for all members may take that much longer, too.
+ * Source:    Moraru and others, "There Is More Consensus in Egalitarian Parliaments" (2013), on thrifty operation. */
 #ifndef RAFT_REPLICATION_H
 #define RAFT_REPLICATION_H
 
 #include "raft/server.h"
 
 #define REPLICATION_GATHER_BYTES (64 * 1024)
+#define REPLICATION_REST_US      2000
+#define REPLICATION_LATE_ANSWERS 4
 
 /* Begins the replication of a new leader, which knows nothing of the other logs. Appends the first entry of its
  * term. */
@@ -18,6 +26,9 @@ void replication_begin(struct server *server);
 
 /* Sends to every follower what may leave. */
 void replication_send(struct server *server);
+
+/* Returns when replication_send() is due because a follower's rest ends, or CLOCK_NEVER. */
+int64_t replication_next_us(const struct server *server);
 
 /* Returns whether the present RESPONSE_APPEND_ENTRIES must be ignored, because it answers an earlier process or
  * connection of ours, or comes from an earlier process of its sender. */

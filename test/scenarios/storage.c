@@ -194,6 +194,7 @@ static void fill_all(struct sim *sim, bool full)
 /* Sends a command again and again, until it is refused with this answer. Returns how often it was executed. */
 static int repeat_until_refused(struct sim *sim, const char *command, const char *refusal)
 {
+    served_settle(sim);
     struct caller *caller = caller_open(sim, sim_leader(sim) % 3 + 1);
     const char *answer;
     int done = 0;
@@ -206,6 +207,7 @@ static int repeat_until_refused(struct sim *sim, const char *command, const char
 
 static void replace_leader(struct sim *sim)
 {
+    served_settle(sim); /* the leader may be handing over to a member with more room */
     raft_id old = sim_leader(sim);
     sim_kill(sim, old);
     served_settle(sim);

@@ -330,6 +330,35 @@ Test(replication, never_sends_replaced_entries_that_the_files_still_hold)
 
 /* ---- Connections ---- */
 
+/* Commits one entry after the other. Member 3 gets each at once, but always answers after member 2. */
+static void answer_late(struct sim *sim, int count)
+{
+    while (count-- > 0) {
+        propose(sim, 1, 10);
+        for (raft_id peer = 2; peer <= 3; peer++) {
+            expect_append(sim, peer, last_index(sim), last_index(sim));
+            stage_acknowledge(sim, peer, 1, last_index(sim));
+        }
+    }
+}
+
+Test(replication, a_follower_that_keeps_answering_late_rests_until_it_is_needed)
+{
+    struct sim *sim = open_leader(3); /* 3 has answered late once */
+    answer_late(sim, REPLICATION_LATE_ANSWERS - 1);
+    propose(sim, 2, 10);
+    raft_index last = last_index(sim);
+    expect_append(sim, 2, last - 1, last - 1);
+    stage_expect_no_append(sim, 3);
+    sim_run_us(sim, REPLICATION_REST_US);
+    expect_append(sim, 3, last - 1, last);
+    stage_acknowledge(sim, 3, 1, last);
+    cr_assert_eq(commit_index(sim), last);
+    propose(sim, 1, 10);
+    expect_append(sim, 3, last + 1, last + 1);
+    stage_close(sim);
+}
+
 Test(replication, sends_nothing_to_a_member_that_is_not_reached)
 {
     struct sim *sim = open_leader(3);
