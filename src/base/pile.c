@@ -43,19 +43,6 @@ struct pile {
 
 /* ---- Lists ---- */
 
-/* Moves all letters of one list to the end of another. */
-static void move_all(struct letter_list *to, struct letter_list *from)
-{
-    if (from->first == NULL)
-        return;
-    if (to->first == NULL)
-        to->first = from->first;
-    else
-        to->last->next = from->first;
-    to->last = from->last;
-    from->first = NULL;
-}
-
 static void free_all(struct letter_list *list)
 {
     struct letter *letter;
@@ -88,38 +75,37 @@ void pile_free(struct pile *pile)
 
 /* ---- Called by all threads ---- */
 
-/* Wakes the owner, which waits. Returns whether the caller must ring the alarm, after it has released the mutex. Resets
- * lanes_awaited, so that the next letters do not wake the owner again. */
-static bool wake_owner(struct pile *pile)
+/* Releases the mutex, and wakes the owner if it waits for this lane. In the other order, the owner would wake up only to
+ * wait for the mutex. */
+static void unlock_and_wake(struct pile *pile, enum lane lane)
 {
-    bool armed = pile->armed;
-    pile->lanes_awaited = 0;
-    pile->armed = false;
-    if (!armed)
+    bool is_awaited = (int)lane < pile->lanes_awaited, armed = pile->armed;
+    if (is_awaited) { /* the next letters need not wake the owner again */
+        pile->lanes_awaited = 0;
+        pile->armed = false;
+    }
+    mutex_unlock(&pile->mutex);
+    if (is_awaited && armed)
+        pile->ring(pile->ring_context);
+    else if (is_awaited)
         wake_one(&pile->wake);
-    return armed;
 }
 
 void pile_put_all(struct pile *pile, enum lane lane, struct letter_list *letters)
 {
     if (letters->first == NULL)
         return;
-    bool must_ring = false;
     mutex_lock(&pile->mutex);
-    bool closed = pile->closed;
-    if (!closed) {
-        int64_t now_us = clock_now_us(); /* under the mutex, so that put_us never decreases within a lane */
-        for (struct letter *letter = letters->first; letter != NULL; letter = letter->next)
-            letter->put_us = now_us;
-        move_all(&pile->incoming[lane], letters);
-        if ((int)lane < pile->lanes_awaited)
-            must_ring = wake_owner(pile);
-    }
-    mutex_unlock(&pile->mutex);
-    if (closed)
+    if (pile->closed) {
+        mutex_unlock(&pile->mutex);
         free_all(letters);
-    else if (must_ring)
-        pile->ring(pile->ring_context);
+        return;
+    }
+    int64_t now_us = clock_now_us(); /* under the mutex, so that put_us never decreases within a lane */
+    for (struct letter *letter = letters->first; letter != NULL; letter = letter->next)
+        letter->put_us = now_us;
+    letter_list_join(&pile->incoming[lane], letters);
+    unlock_and_wake(pile, lane);
 }
 
 void pile_put(struct pile *pile, enum lane lane, struct letter *letter)
@@ -133,10 +119,7 @@ void pile_close(struct pile *pile)
 {
     mutex_lock(&pile->mutex);
     pile->closed = true;
-    bool must_ring = pile->lanes_awaited > 0 && wake_owner(pile);
-    mutex_unlock(&pile->mutex);
-    if (must_ring)
-        pile->ring(pile->ring_context);
+    unlock_and_wake(pile, LANE_CONTROL);
 }
 
 /* ---- Waiting ---- */
@@ -189,7 +172,7 @@ static void wait_for_news(struct pile *pile, enum lane upto, int64_t deadline_us
     mutex_lock(&pile->mutex);
     if (!wait_awake(pile, upto, deadline_us, now_us)) {
         pile->lanes_awaited = (int)upto + 1;
-        /* wake_owner() sets lanes_awaited to 0. If it is still above 0, the thread woke up for no reason. */
+        /* unlock_and_wake() sets lanes_awaited to 0. If it is still above 0, the thread woke up for no reason. */
         while (pile->lanes_awaited > 0 && wake_wait_until(&pile->wake, &pile->mutex, deadline_us))
             continue;
         pile->lanes_awaited = 0;
@@ -217,7 +200,7 @@ static bool collect(struct pile *pile)
 {
     mutex_lock(&pile->mutex);
     for (int lane = 0; lane < LANE_COUNT; lane++)
-        move_all(&pile->collected[lane], &pile->incoming[lane]);
+        letter_list_join(&pile->collected[lane], &pile->incoming[lane]);
     bool closed = pile->closed;
     mutex_unlock(&pile->mutex);
     pile->clients_in_a_row = 0;
