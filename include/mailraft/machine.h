@@ -81,6 +81,7 @@
 #include "mailraft/error.h"
 
 #define MAILRAFT_RANDOM_BYTES 32
+#define MAILRAFT_PREFETCH_MAX 32
 #define MAILRAFT_NO_DEADLINE  INT64_MAX
 
 /* How much room the disks of the cluster have for the log. */
@@ -220,6 +221,10 @@ struct mailraft_machine {
     /* Puts the state back as it was, and appends the command for the log to `effects`, which is empty. If `effects`
      * stays empty, the trial counts as a query. */
     void (*trial_end)(void *context, struct mailraft_buffer *effects);
+
+    /* Announces the next entries for apply, at most MAILRAFT_PREFETCH_MAX. The machine may load the memory that they
+     * need into the processor's cache. Must not change the state. May be NULL. */
+    void (*prefetch)(void *context, const struct mailraft_entry *const *entries, size_t count);
 };
 
 #endif

@@ -7,9 +7,19 @@
 #define BASE_MEMORY_H
 
 #include <stddef.h>
+#include <stdint.h>
+
+#define CACHE_LINE_BYTES 64
 
 void *memory_new(size_t size);                  /* zeroed */
 void *memory_resize(void *memory, size_t size); /* like realloc: added bytes are not zeroed */
 void memory_free(void *memory);                 /* NULL is fine */
+
+/* Begins to load memory into the processor's cache. The size may reach beyond the end of the allocation. */
+static inline void memory_prefetch(const void *memory, size_t size)
+{
+    for (size_t at = 0; at < size; at += CACHE_LINE_BYTES)
+        __builtin_prefetch((const void *)((uintptr_t)memory + at)); // NOLINT
+}
 
 #endif

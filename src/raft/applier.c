@@ -242,6 +242,15 @@ static bool run(struct applier *applier, size_t from, size_t to)
     return applied;
 }
 
+/* Announces the next entries to the state machine. left: how many the batch has from there on. */
+static void prefetch(const struct applier *applier, size_t from, size_t left)
+{
+    const struct mailraft_machine *machine = applier->machine;
+    if (machine != NULL && machine->size > offsetof(struct mailraft_machine, prefetch) && machine->prefetch != NULL)
+        machine->prefetch(machine->context, applier->entry_list + from,
+                          left < MAILRAFT_PREFETCH_MAX ? left : MAILRAFT_PREFETCH_MAX);
+}
+
 /* Notes the digest after an entry if it is the first of a second. All nodes do so at the same entries. */
 static void note_digest(struct applier *applier, const struct entry *entry)
 {
@@ -260,6 +269,8 @@ static void apply(struct applier *applier, struct letter *letter)
     for (size_t i = 0; i < batch->count; i++)
         show(applier, batch->list[i], &applier->entries[i]);
     for (size_t i = 0; i < batch->count && !applier->ends; i++) {
+        if (i % MAILRAFT_PREFETCH_MAX == 0)
+            prefetch(applier, i, batch->count - i);
         bool awaited = wait < waits_end && wait->index == batch->list[i]->index;
         bool noted = batch->list[i]->time_us / 1000000 > applier->noted_second;
         if (!awaited && !noted && i + 1 < batch->count)

@@ -5,6 +5,8 @@
 
 #include "base/memory.h"
 
+_Static_assert(sizeof(Word_t) == 8, "a hash is an index of a Judy array");
+
 /* Turn a time into an index, and back. Indexes are unsigned, so the sign bit is flipped to sort times before 1970
  * first. */
 static Word_t time_to_index(int64_t time_ms)
@@ -17,7 +19,7 @@ static int64_t index_to_time(Word_t index)
     return (int64_t)(index ^ (Word_t)1 << 63);
 }
 
-/* Memory cannot run out in a Judy array: see JudyMalloc() in keyspace.c. */
+/* Memory cannot run out in a Judy array: see JudyMalloc() below. */
 void dues_add(void **dues, int64_t time_ms, uint64_t hash)
 {
     void **hashes = JudyLIns(dues, time_to_index(time_ms), PJE0);

@@ -3,7 +3,7 @@
  * Keys that expire together are in the order of their hashes, which is the same on every node. It matters, because the
  * nodes must remove the same portion of them.
  *
- * The set is a Judy array (keyspace.c says why). A `void *` that is NULL is an empty one. */
+ * The set is a Judy array (libJudy), a sorted map that grows in small steps. A `void *` that is NULL is empty. */
 #ifndef STORE_DUES_H
 #define STORE_DUES_H
 

@@ -1,6 +1,5 @@
 #include "store/keyspace.h"
 
-#include <Judy.h>
 #include <assert.h>
 #include <string.h>
 
@@ -8,25 +7,7 @@
 #include "mailraft/machine.h"
 #include "store/dues.h"
 #include "store/fingerprint.h"
-
-/* The keys are in a Judy array (libJudy): a sorted map from a 64-bit index to a pointer. The index is the hash of the
- * key's name. A hash table would be faster, but a Judy array has two advantages:
- *
- *   - Its order depends only on the names and the secret. So all nodes have the same order, and a client can continue a
- *     SCAN on any node, at any time. The order of a hash table also depends on its size, which changes.
- *   - It grows in small steps. A hash table moves all of its keys when it grows, and all clients wait for that.
- *
- * The costs, measured with a million keys (names of 16 bytes, values of 256) against two hash tables:
- *
- *                              Judy array     hash tables
- *     longest insertion        0.4 ms         38 and 70 ms
- *     average insertion        0.7 us         0.4 and 0.5 us
- *     average look-up          0.9 us         0.5 and 0.8 us
- *     average removal          1.6 us         0.9 and 1.1 us
- *     memory for each key      332 bytes      330 and 361 bytes
- *
- * The 332 bytes are 24 for struct key, 272 for name and value, 8 for malloc's header, and 28 for the entry in the Judy
- * array. */
+#include "store/table.h"
 
 #define PLACE_SHIFT (64 - KEYSPACE_PLACE_BITS)
 #define US_PER_MS   1000
@@ -35,22 +16,24 @@
  * pile up among the kept ones. */
 #define WALK_BYTES_AHEAD (1024 * 1024)
 
+#define KEY_PREFETCH_BYTES 384 /* a guess, because the size is in the key itself */
+
 #define WALK_STEPS_MAX 4096 /* keys that a walk looks at in one go, even if all of them are too new for it */
 
 /* databases_bytes() counts this if there are no keys. It is the size of struct databases, rounded up. */
 #define EMPTY_BYTES (4 * 1024)
 
-/* How many keys and entries of Judy arrays databases_tidy() frees. Each takes about a microsecond. So databases_tidy()
+/* How many keys and expiries databases_tidy() frees. Each takes about a microsecond. So databases_tidy()
  * needs a quarter of the time at most, and never delays anybody by more than some milliseconds. Still, it frees keys
  * faster than clients can add them. */
 #define TIDY_PER_MS 250
 #define TIDY_LEAST  2
 #define TIDY_MOST   4096
 
-/* The sizes that keyspace_bytes() assumes for a key's entries in the Judy arrays. Measured with a thousand to ten
- * million keys, a hash takes 18 to 28 bytes. An expiry takes 39 to 56 bytes if hardly any other key expires in the same
- * millisecond, and 9 to 21 if all do. So keyspace_bytes() is within 12 % of the truth for values of 8 bytes, and within
- * 3 % for values of 256. It is too high only if many keys expire together: by up to half for values of 8 bytes. */
+/* The sizes that keyspace_bytes() assumes for a key's entries in the tables. With a thousand keys or more, a hash takes
+ * 22 to 33 bytes. An expiry takes 39 to 56 bytes if hardly any other key expires in the same millisecond, and 9 to 21
+ * if all do. So keyspace_bytes() is within 12 % of the truth for values of 8 bytes, and within 3 % for values of 256.
+ * It is too high only if many keys expire together: by up to half for values of 8 bytes. */
 #define HASH_ENTRY_BYTES 26
 #define DUE_ENTRY_BYTES  48
 
@@ -59,7 +42,7 @@
 
 struct keyspace {
     struct databases *databases; /* that it belongs to */
-    void *keys;                  /* Judy array: hash -> first struct key with this hash */
+    struct table keys;           /* hash -> first struct key with this hash */
     void *dues;                  /* when they expire (dues.h) */
     size_t count, expiring, bytes;
     uint64_t digest; /* of the keys (fingerprint.h) */
@@ -74,7 +57,8 @@ struct cursor {
 /* A keyspace held this before it was cleared. */
 struct waste {
     struct waste *next;
-    void *keys, *dues; /* as in struct keyspace */
+    struct table keys; /* these two: as in struct keyspace */
+    void *dues;
     size_t database;
     struct cursor walked; /* how far the walk was then; without a walk: at the end */
 };
@@ -105,7 +89,7 @@ struct databases {
     struct moment moment;
     int64_t soonest_ms; /* no key of any database expires earlier */
     struct waste *waste;
-    size_t waste_bytes; /* of the keys in it */
+    size_t waste_bytes; /* of its keys and tables */
     struct forest forest;
     struct observer observer;
     struct walk walk;
@@ -117,7 +101,6 @@ struct databases {
     uint64_t digest;          /* of the secret and the removals (fingerprint.h) */
 };
 
-_Static_assert(sizeof(Word_t) == 8, "a hash is an index of a Judy array");
 _Static_assert(KEYSPACE_VALUE_MAX < 1u << KEY_SIZE_BITS, "every size fits");
 _Static_assert(sizeof(struct databases) <= EMPTY_BYTES, "databases_bytes() counts at least what is there");
 
@@ -140,11 +123,11 @@ static void announce(const struct keyspace *keyspace, enum key_event event, cons
         observer->see(observer->context, event, keyspace_number(keyspace), key);
 }
 
-/* Finds the pointer that points to a key: an entry of the Judy array, or the `next` of another key. The pointer stays
+/* Finds the pointer that points to a key: a value of the table, or the `next` of another key. The pointer stays
  * where it is until a key is added or removed. Returns NULL if the key is absent. */
 static void **find_link(const struct keyspace *keyspace, uint64_t hash, struct text name)
 {
-    void **link = JudyLGet(keyspace->keys, hash, PJE0);
+    void **link = table_find(&keyspace->keys, hash);
     while (link != NULL && *link != NULL && !text_equals(key_name(*link), name))
         link = &((struct key *)*link)->next;
     bool found = link != NULL && *link != NULL;
@@ -153,12 +136,6 @@ static void **find_link(const struct keyspace *keyspace, uint64_t hash, struct t
         journal->looked_up(journal->context, keyspace_number(keyspace), name, hash ^ keyspace_number(keyspace),
                            found && !key_is_gone(keyspace, *link));
     return found ? link : NULL;
-}
-
-static void judy_delete(void **array, Word_t index)
-{
-    int deleted = JudyLDel(array, index, PJE0);
-    assert(deleted == 1);
 }
 
 /* Notes when a key expires, if it does. hash: of its name. */
@@ -176,7 +153,7 @@ static void link_due(struct keyspace *keyspace, uint64_t hash, const struct key 
 /* Returns whether another key has the same hash, and expires at the same time. This is very rare. */
 static bool has_due_twin(const struct keyspace *keyspace, uint64_t hash, const struct key *key)
 {
-    for (const struct key *twin = *JudyLGet(keyspace->keys, hash, PJE0); twin != NULL; twin = twin->next)
+    for (const struct key *twin = *table_find(&keyspace->keys, hash); twin != NULL; twin = twin->next)
         if (twin != key && key_expiry_ms(twin) == key_expiry_ms(key))
             return true;
     return false;
@@ -197,16 +174,18 @@ static int64_t first_due_ms(const struct keyspace *keyspace)
 {
     int64_t time_ms;
     uint64_t hash;
-    return dues_first(keyspace->dues, &time_ms, &hash) ? time_ms : KEY_STAYS;
+    return keyspace->expiring > 0 && dues_first(keyspace->dues, &time_ms, &hash) ? time_ms : KEY_STAYS;
 }
 
 /* Adds a key to the tables. */
 static void link_key(struct keyspace *keyspace, uint64_t hash, struct key *key)
 {
-    void **first = JudyLIns(&keyspace->keys, hash, PJE0);
-    assert(first != NULL && first != PPJERR); /* memory cannot run out here: see JudyMalloc() in dues.c */
-    key->next = *first;
-    *first = key;
+    void **first = table_find(&keyspace->keys, hash);
+    key->next = first != NULL ? *first : NULL;
+    if (first != NULL)
+        *first = key;
+    else
+        table_add(&keyspace->keys, hash, key);
     keyspace->count++;
     keyspace->bytes += key_memory_bytes(key);
     keyspace->digest += key_fingerprint(key, false);
@@ -228,9 +207,10 @@ static struct key *unlink_key(struct keyspace *keyspace, uint64_t hash, void **l
             databases, (struct removal){hash ^ keyspace_number(keyspace), key->version, databases->moment.index});
     if (databases->journal == NULL)
         announce(keyspace, key_is_gone(keyspace, key) ? KEY_EXPIRED : KEY_REMOVED, key);
-    *link = key->next;
-    if (*JudyLGet(keyspace->keys, hash, PJE0) == NULL)
-        judy_delete(&keyspace->keys, hash);
+    if (key->next == NULL && link == table_find(&keyspace->keys, hash))
+        table_remove(&keyspace->keys, hash);
+    else
+        *link = key->next;
     return key;
 }
 
@@ -268,6 +248,8 @@ static void add_former(struct keyspace *keyspace, struct former former)
     former.bytes = sizeof former + key_memory_bytes(former.key) + former.cleared.bytes;
     if (former.key != NULL) /* its trees share most pieces with the new ones: see databases_tree_bytes() */
         former.bytes -= key_tree_bytes_for(key_trees(former.key));
+    else
+        former.bytes += TABLE_BYTES_LEAST;
     journal->newest = memory_new(sizeof former);
     *journal->newest = former;
     journal->bytes += former.bytes;
@@ -492,6 +474,20 @@ struct key *keyspace_find(const struct keyspace *keyspace, struct text name)
     return link != NULL && !key_is_gone(keyspace, *link) ? *link : NULL;
 }
 
+uint64_t keyspace_prefetch_slot(const struct keyspace *keyspace, struct text name)
+{
+    uint64_t hash = hash_of(keyspace, name);
+    table_prefetch(&keyspace->keys, hash);
+    return hash;
+}
+
+void keyspace_prefetch_key(const struct keyspace *keyspace, uint64_t hash)
+{
+    void **link = table_find(&keyspace->keys, hash);
+    if (link != NULL)
+        memory_prefetch(*link, KEY_PREFETCH_BYTES);
+}
+
 bool key_is_gone(const struct keyspace *keyspace, const struct key *key)
 {
     const struct databases *databases = keyspace->databases;
@@ -513,14 +509,13 @@ uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*e
 {
     if (place >> KEYSPACE_PLACE_BITS != 0)
         return 0; /* a client made this cursor up: no key has such a place */
-    Word_t hash = place << PLACE_SHIFT;
+    uint64_t hash = place << PLACE_SHIFT;
     bool more = true;
-    for (void **entry = JudyLFirst(keyspace->keys, &hash, PJE0); entry != NULL;
-         entry = JudyLNext(keyspace->keys, &hash, PJE0)) {
+    for (struct key *key = table_first(&keyspace->keys, &hash); key != NULL; key = table_next(&keyspace->keys, &hash)) {
         if (!more && hash >> PLACE_SHIFT != place)
             return place + 1;
         place = hash >> PLACE_SHIFT;
-        for (struct key *key = *entry; key != NULL; key = key->next)
+        for (; key != NULL; key = key->next)
             more &= each(context, key);
     }
     return 0;
@@ -737,7 +732,7 @@ static void add_waste(const struct keyspace *keyspace)
         (struct waste){databases->waste, keyspace->keys, keyspace->dues, keyspace_number(keyspace),
                        databases->walk.active ? databases->walk.cursor : (struct cursor){.database = KEYSPACE_COUNT}};
     databases->waste = waste;
-    databases->waste_bytes += keyspace->bytes;
+    databases->waste_bytes += keyspace->bytes + TABLE_BYTES_LEAST;
 }
 
 void keyspace_clear(struct keyspace *keyspace)
@@ -815,7 +810,7 @@ void databases_close_journal(struct databases *databases)
 /* Finds the link to a key of this hash that has expired. */
 static void **find_gone(const struct keyspace *keyspace, uint64_t hash)
 {
-    void **link = JudyLGet(keyspace->keys, hash, PJE0);
+    void **link = table_find(&keyspace->keys, hash);
     while (link != NULL && *link != NULL && !key_is_gone(keyspace, *link))
         link = &((struct key *)*link)->next;
     return link != NULL && *link != NULL ? link : NULL;
@@ -864,12 +859,11 @@ static bool remove_first_due(void **dues)
 /* Frees the keys with the lowest hash, or keeps them for the walk. Returns false if there are none. */
 static bool free_first_keys(struct databases *databases, struct waste *waste)
 {
-    Word_t hash = 0;
-    void **entry = JudyLFirst(waste->keys, &hash, PJE0);
-    if (entry == NULL)
+    uint64_t hash = 0;
+    struct key *key = table_first(&waste->keys, &hash), *next;
+    if (key == NULL)
         return false;
-    struct key *key = *entry, *next;
-    judy_delete(&waste->keys, hash);
+    table_remove(&waste->keys, hash);
     for (; key != NULL; key = next) {
         next = key->next;
         databases->waste_bytes -= key_memory_bytes(key);
@@ -889,6 +883,7 @@ static void free_waste(struct databases *databases, size_t most)
         if (remove_first_due(&waste->dues) || free_first_keys(databases, waste))
             continue;
         databases->waste = waste->next;
+        databases->waste_bytes -= TABLE_BYTES_LEAST;
         memory_free(waste);
     }
 }
@@ -980,15 +975,15 @@ static bool visit_database(struct databases *databases,
 {
     struct walk *walk = &databases->walk;
     const struct keyspace *keyspace = &databases->keyspaces[walk->cursor.database];
-    Word_t hash = walk->cursor.hash;
+    uint64_t hash = walk->cursor.hash;
     bool more = true;
-    void **entry = JudyLFirst(keyspace->keys, &hash, PJE0);
-    for (int steps = 1; entry != NULL && more; steps++) {
-        const struct key *key = *entry;
+    const struct key *next = table_first(&keyspace->keys, &hash);
+    for (int steps = 1; next != NULL && more; steps++) {
+        const struct key *key = next;
         walk->cursor.hash = hash + 1;
-        entry = JudyLNext(keyspace->keys, &hash, PJE0);
-        if (entry != NULL) /* keys lie anywhere in memory, so the walk mostly waits for them */
-            __builtin_prefetch(*entry);
+        next = table_next(&keyspace->keys, &hash);
+        if (next != NULL) /* keys lie anywhere in memory, so the walk mostly waits for them */
+            memory_prefetch(next, KEY_PREFETCH_BYTES);
         for (; key != NULL; key = key->next) {
             if (key->version <= walk->index && more)
                 more = each(context, keyspace_number(keyspace), key);
@@ -997,7 +992,7 @@ static bool visit_database(struct databases *databases,
         }
         more = more && steps < WALK_STEPS_MAX;
     }
-    if (entry == NULL)
+    if (next == NULL)
         walk->cursor = (struct cursor){walk->cursor.database + 1, 0};
     return more;
 }

@@ -143,6 +143,11 @@ size_t keyspace_bytes_of(size_t name_size, size_t value_size, bool expires); /* 
 /* ---- Looking ---- */
 
 struct key *keyspace_find(const struct keyspace *keyspace, struct text name); /* NULL: absent */
+
+/* These two prepare a look-up, in this order. Each begins to load memory into the processor's cache, and returns without
+ * waiting for it. The first one returns the hash for the second. */
+uint64_t keyspace_prefetch_slot(const struct keyspace *keyspace, struct text name);
+void keyspace_prefetch_key(const struct keyspace *keyspace, uint64_t hash);
 size_t key_memory_bytes(const struct key *key); /* its share of keyspace_bytes(); 0 for NULL */
 
 /* Returns what WATCH remembers of a key: whether it is there at the present moment. */

@@ -234,6 +234,20 @@ bool store_contents_read(struct store_contents *contents, const void *bytes, siz
     return (contents->flags & STORE_TRANSACTION) != 0 || (contents->watches == 0 && contents->ops == 1);
 }
 
+bool store_request_peek(const void *bytes, size_t size, size_t *database, struct text *argument)
+{
+    struct cursor cursor = {bytes, size, false};
+    const uint8_t *flags = take(&cursor, 1);
+    take(&cursor, STORE_SETTLED_BYTES + 2 * sizeof(uint32_t)); /* with the counts of watches and operations */
+    const uint8_t *head = take(&cursor, OP_HEAD_BYTES);
+    argument->size = take_u32(&cursor);
+    argument->bytes = take(&cursor, argument->size);
+    if (cursor.invalid || (*flags & STORE_TRANSACTION) != 0)
+        return false;
+    *database = head[2];
+    return *database < DATABASE_COUNT;
+}
+
 /* ---- Taking what was checked ---- */
 
 struct text store_contents_take_watch(struct store_contents *contents, uint64_t *version)

@@ -23,6 +23,8 @@
 #define ANSWER_BYTES_MIN ((size_t)16 * 1024 * 1024)
 #define ANSWER_BYTES_MAX ((size_t)KEYSPACE_VALUE_MAX + 1024)
 
+#define SHORT_NAME_BYTES 256 /* hashing a longer name once more would cost more than prefetching saves */
+
 struct store {
     size_t memory_bytes_max;  /* as given to store_new() */
     struct scripts *scripts;  /* NULL: not enabled */
@@ -357,6 +359,28 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
     return true;
 }
 
+/* Loads the keys that some entries will probably look up. The processor loads them in parallel, so many cache misses
+ * take little longer than one. */
+static void prefetch(void *context, const struct mailraft_entry *const *entries, size_t count)
+{
+    const struct store *store = context;
+    const struct keyspace *keyspaces[MAILRAFT_PREFETCH_MAX];
+    uint64_t hashes[MAILRAFT_PREFETCH_MAX];
+    size_t found = 0;
+    for (size_t i = 0; i < count; i++) {
+        size_t database;
+        struct text name;
+        if (!store_request_peek(entries[i]->command, entries[i]->size, &database, &name) ||
+            name.size > SHORT_NAME_BYTES)
+            continue;
+        keyspaces[found] = databases_at(store->databases, database);
+        hashes[found] = keyspace_prefetch_slot(keyspaces[found], name);
+        found++;
+    }
+    for (size_t i = 0; i < found; i++)
+        keyspace_prefetch_key(keyspaces[i], hashes[i]);
+}
+
 /* ---- Reading ---- */
 
 /* Returns random bits for a query. They may differ between nodes, because a query changes nothing. */
@@ -495,5 +519,6 @@ struct mailraft_machine store_machine(struct store *store)
                                      .needs_trial = needs_trial,
                                      .trial_begin = begin_trial,
                                      .trial_run = try_command,
-                                     .trial_end = end_trial};
+                                     .trial_end = end_trial,
+                                     .prefetch = prefetch};
 }

@@ -11,6 +11,7 @@
 #include "check.h"
 #include "mailraft/machine.h"
 #include "store/fingerprint.h"
+#include "store/table.h"
 #include "unit/bare_store.h"
 
 static const uint8_t SECRET[KEYSPACE_SECRET_BYTES] = "sixteen letters";
@@ -786,7 +787,7 @@ Test(keyspace, an_entry_removes_a_portion_that_grows_with_the_time_since_the_ent
 Test(keyspace, a_cleared_keyspace_is_freed_in_portions_and_counts_as_waste_until_then)
 {
     put_expiring(3000, 50);
-    size_t full = keyspace_bytes(keyspace), left = full;
+    size_t full = keyspace_bytes(keyspace) + TABLE_BYTES_LEAST, left = full;
     keyspace_clear(keyspace);
     put("1", "kept", 2);
     cr_assert_eq(databases_waste(databases), full);
