@@ -1,34 +1,7 @@
 #include "base/bytes.h"
 
-#include <endian.h>
 #include <string.h>
 #include <xxhash.h>
-
-void bytes_put_u32(uint8_t *at, uint32_t value)
-{
-    value = htole32(value);
-    memcpy(at, &value, sizeof value);
-}
-
-void bytes_put_u64(uint8_t *at, uint64_t value)
-{
-    value = htole64(value);
-    memcpy(at, &value, sizeof value);
-}
-
-uint32_t bytes_get_u32(const uint8_t *at)
-{
-    uint32_t value;
-    memcpy(&value, at, sizeof value);
-    return le32toh(value);
-}
-
-uint64_t bytes_get_u64(const uint8_t *at)
-{
-    uint64_t value;
-    memcpy(&value, at, sizeof value);
-    return le64toh(value);
-}
 
 uint64_t bytes_checksum(const void *bytes, size_t size)
 {

@@ -3,14 +3,38 @@
 #ifndef BASE_BYTES_H
 #define BASE_BYTES_H
 
+#include <endian.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
-void bytes_put_u32(uint8_t *at, uint32_t value);
-void bytes_put_u64(uint8_t *at, uint64_t value);
-uint32_t bytes_get_u32(const uint8_t *at);
-uint64_t bytes_get_u64(const uint8_t *at);
+static inline void bytes_put_u32(uint8_t *at, uint32_t value)
+{
+    value = htole32(value);
+    memcpy(at, &value, sizeof value);
+}
+
+static inline void bytes_put_u64(uint8_t *at, uint64_t value)
+{
+    value = htole64(value);
+    memcpy(at, &value, sizeof value);
+}
+
+static inline uint32_t bytes_get_u32(const uint8_t *at)
+{
+    uint32_t value;
+    memcpy(&value, at, sizeof value);
+    return le32toh(value);
+}
+
+static inline uint64_t bytes_get_u64(const uint8_t *at)
+{
+    uint64_t value;
+    memcpy(&value, at, sizeof value);
+    return le64toh(value);
+}
+
 uint64_t bytes_checksum(const void *bytes, size_t size); /* XXH3-64 */
 bool bytes_are_zero(const void *bytes, size_t size);
 

@@ -52,7 +52,7 @@ static uint64_t hash_of(const struct collection *collection, struct text name)
 const struct tree *collection_by_hash(const struct collection *collection)
 {
     const struct tree *tree = collection->type == TYPE_ZSET ? &collection->side : &collection->items;
-    return tree_at(tree, 0).order != 0 ? tree : NULL;
+    return tree->first_order != 0 ? tree : NULL;
 }
 
 static bool search(const struct tree *tree, struct text name, size_t *rank)

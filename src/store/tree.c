@@ -152,15 +152,24 @@ static struct tree new_leaf(struct forest *forest, const struct text *parts, siz
     return leaf;
 }
 
+/* Brings a tree up to date with its branches. */
+static void sum_up(struct tree *fork)
+{
+    struct tally tally = {0};
+    for (size_t i = 0; i < fork->width; i++)
+        add_tally(&tally, fork->root->branches[i].tally);
+    fork->tally = tally;
+    fork->first_order = fork->root->branches->first_order;
+}
+
 /* Makes a tree of some branches, and takes them over. */
 static struct tree new_fork(struct forest *forest, const struct tree *branches, size_t count)
 {
     if (count == 0)
         return (struct tree){.root = NULL};
-    struct tree fork = {.first_order = branches->first_order, .height = branches->height + 1, .width = (uint32_t)count};
+    struct tree fork = {.height = branches->height + 1, .width = (uint32_t)count};
     memcpy(new_piece(forest, &fork), branches, count * sizeof *branches);
-    for (size_t i = 0; i < count; i++)
-        add_tally(&fork.tally, branches[i].tally);
+    sum_up(&fork);
     return fork;
 }
 
@@ -173,6 +182,16 @@ static void take_branches(struct forest *forest, struct tree fork, struct tree *
     else
         for (size_t i = 0; i < fork.width; i++)
             branches[i].root->references++;
+}
+
+/* Returns the branches of a tree, for changing them. Copies its root first if another tree shares it. */
+static struct tree *own_branches(struct forest *forest, struct tree *fork)
+{
+    if (fork->root->references > 1) {
+        struct tree shared = *fork;
+        take_branches(forest, shared, new_piece(forest, fork));
+    }
+    return fork->root->branches;
 }
 
 /* ---- References ---- */
@@ -292,8 +311,7 @@ static size_t branch_for(const struct tree *fork, uint64_t order, struct text na
 /* Loads all of a piece at once. Otherwise a search waits for memory at each step. */
 static void prefetch(const struct tree *tree)
 {
-    for (size_t at = 0; at < piece_size(tree) && at < 2 * TREE_LEAF_BYTES; at += 64)
-        __builtin_prefetch((const uint8_t *)tree->root + at);
+    memory_prefetch(tree->root, tree->height > 0 ? piece_size(tree) : TREE_LEAF_BYTES);
 }
 
 bool tree_seek(const struct tree *tree, uint64_t order, struct text name, size_t *rank)
@@ -377,35 +395,76 @@ static size_t at_most(size_t number, size_t most)
     return number < most ? number : most;
 }
 
+/* Works like splice(), for a tree that is a leaf. */
+static void splice_leaf(struct forest *forest, struct tree tree, size_t from, size_t to, struct tree *leaf,
+                        struct row *out)
+{
+    if (tree.tally.count > 1 && tree.tally.bytes + leaf->tally.bytes <= TREE_LEAF_BYTES) {
+        const uint8_t *begin = bytes_of(&tree).bytes, *gap = skip(begin, from), *rest = skip(gap, to - from);
+        struct text parts[] = {{begin, (size_t)(gap - begin)},
+                               leaf->root != NULL ? bytes_of(leaf) : NO_ITEM.name,
+                               {rest, tree.tally.bytes - (size_t)(rest - begin)}};
+        add_to_row(forest, out, new_leaf(forest, parts, 3, NULL));
+        release(forest, leaf);
+    } else {
+        add_to_row(forest, out, slice(forest, &tree, 0, from));
+        add_to_row(forest, out, *leaf);
+        add_to_row(forest, out, slice(forest, &tree, to, tree.tally.count));
+    }
+    release(forest, &tree);
+    *leaf = (struct tree){.root = NULL};
+}
+
+/* Takes over a tree whose branches [begin, end) have turned into `changed`, and adds the resulting trees to a row.
+ * Usually one branch has turned into one, which needs no merge. Then the root changes in place. */
+static void replace_branches(struct forest *forest, struct tree fork, size_t begin, size_t end,
+                             const struct row *changed, struct row *out)
+{
+    struct tree *branches = fork.root->branches;
+    if (end - begin == 1 && changed->count == 1 &&
+        (begin == 0 || !fit_together(&branches[begin - 1], changed->trees)) &&
+        (end == fork.width || !fit_together(changed->trees, &branches[end]))) {
+        branches[begin] = changed->trees[0];
+        sum_up(&fork);
+        add_to_row(forest, out, fork);
+        return;
+    }
+    struct row row;
+    row.count = 0;
+    add_all_to_row(forest, &row, branches, begin);
+    add_all_to_row(forest, &row, changed->trees, changed->count);
+    add_all_to_row(forest, &row, branches + end, fork.width - end);
+    free_piece(forest, &fork);
+    size_t half = row.count > WIDTH_MAX ? row.count / 2 : 0;
+    add_to_row(forest, out, new_fork(forest, row.trees, half));
+    add_to_row(forest, out, new_fork(forest, row.trees + half, row.count - half));
+}
+
 /* Takes over a tree, replaces its ranks [from, to) by a leaf, and adds the resulting trees to a row. Also takes over
  * the leaf, which may be empty. */
 static void splice(struct forest *forest, struct tree tree, size_t from, size_t to, struct tree *leaf, struct row *out)
 {
-    if (tree.height == 0 || (to - from == tree.tally.count && leaf->root == NULL)) {
-        add_to_row(forest, out, slice(forest, &tree, 0, from));
-        add_to_row(forest, out, *leaf);
-        add_to_row(forest, out, slice(forest, &tree, to, tree.tally.count));
-        tree_drop(forest, &tree);
-        leaf->root = NULL;
+    if (tree.height == 0) {
+        splice_leaf(forest, tree, from, to, leaf, out);
         return;
     }
-    struct tree branches[WIDTH_MAX];
-    struct row row;
-    size_t i = 0, first = 0; /* the rank at which branch i begins */
-    take_branches(forest, tree, branches);
-    while (i + 1 < tree.width && first + branches[i].tally.count <= from)
-        first += branches[i++].tally.count;
-    row.count = 0;
-    add_all_to_row(forest, &row, branches, i);
+    if (to - from == tree.tally.count && leaf->root == NULL) {
+        tree_drop(forest, &tree);
+        return;
+    }
+    const struct tree *branches = own_branches(forest, &tree);
+    size_t begin = 0, first = 0; /* the rank at which the next branch begins */
+    while (begin + 1 < tree.width && first + branches[begin].tally.count <= from)
+        first += branches[begin++].tally.count;
+    struct row changed;
+    size_t end = begin;
+    changed.count = 0;
     do {
-        size_t count = branches[i].tally.count;
-        splice(forest, branches[i++], from - at_most(from, first), at_most(to - first, count), leaf, &row);
+        size_t count = branches[end].tally.count;
+        splice(forest, branches[end++], from - at_most(from, first), at_most(to - first, count), leaf, &changed);
         first += count;
     } while (first < to);
-    add_all_to_row(forest, &row, branches + i, tree.width - i);
-    size_t half = row.count > WIDTH_MAX ? row.count / 2 : 0;
-    add_to_row(forest, out, new_fork(forest, row.trees, half));
-    add_to_row(forest, out, new_fork(forest, row.trees + half, row.count - half));
+    replace_branches(forest, tree, begin, end, &changed, out);
 }
 
 static void splice_root(struct forest *forest, struct tree *tree, size_t rank, size_t count, struct tree leaf)

@@ -3,8 +3,8 @@
  * The structure is a B+ tree that counts the items below each branch. So an item is found by its *rank*, which counts
  * from 0, in logarithmic time. If the caller keeps the items sorted, tree_seek() also finds one by its contents.
  *
- * Pieces:    a leaf holds items of up to TREE_LEAF_BYTES together, or one larger item. A piece never changes. A change
- *            replaces the pieces on the path from the root to one leaf. So copies of a tree share all other pieces.
+ * Pieces:    a leaf holds items of up to TREE_LEAF_BYTES together, or one larger item. A shared piece never changes.
+ *            A change copies the shared pieces on the path from the root to one leaf. Copies of a tree share all others.
  * Shape:     the shape may differ between nodes, because a snapshot does not keep it. The tally does not depend on it.
  * Format:    an item is the same in a leaf and in a snapshot. A varint has 7 bits in each byte, the lowest first.
  *
@@ -39,7 +39,7 @@ struct tally {
     uint64_t weight;      /* the factor that the next item would have in the fingerprint, minus 1 */
 };
 
-/* All zeros: an empty tree. Only tree.c uses the fields behind the tally. */
+/* All zeros: an empty tree. Only tree.c uses the root and its shape. */
 struct tree {
     struct tally tally;
     struct tree_piece *root;
