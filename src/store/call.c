@@ -1,5 +1,6 @@
 #include "store/call.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -18,6 +19,7 @@ struct opened {
     struct opened *earlier;
     size_t count; /* with the earlier ones */
     struct collection collection;
+    struct collection *lender; /* the key's own collection, while its trees are taken out; otherwise NULL */
 };
 
 /* ---- Arguments ---- */
@@ -128,8 +130,9 @@ static const enum event_class CLASSES[TYPE_COUNT] = {EVENT_STRING, EVENT_LIST, E
 
 static struct collection *add_opened(struct store_call *call, struct collection collection)
 {
+    assert(call->opened == NULL || call->opened->lender == NULL);
     struct opened *opened = memory_resize(NULL, sizeof *opened);
-    *opened = (struct opened){call->opened, call->opened != NULL ? call->opened->count + 1 : 1, collection};
+    *opened = (struct opened){call->opened, call->opened != NULL ? call->opened->count + 1 : 1, collection, NULL};
     call->opened = opened;
     return &opened->collection;
 }
@@ -142,6 +145,31 @@ struct collection *store_open(struct store_call *call, struct text name, enum va
     else if (store_find(call, name, type, &key))
         return add_opened(call, databases_collection(call->databases, type, key));
     return NULL;
+}
+
+/* Returns whether there is room for all arguments, even if each becomes a leaf of its own in both trees. */
+static bool has_room_for_arguments(const struct store_call *call)
+{
+    size_t bytes = databases_bytes(call->databases);
+    for (size_t i = 0; i < call->count; i++)
+        bytes += 4 * (call->arguments[i].size + TREE_LEAF_BYTES);
+    return bytes <= call->limit;
+}
+
+struct collection *store_open_in_place(struct store_call *call, enum value_type type)
+{
+    struct key *key;
+    if (!store_find(call, call->arguments[0], type, &key))
+        return NULL;
+    struct collection *lender = key != NULL ? (struct collection *)key_trees(key) : NULL;
+    if (lender == NULL || (type != TYPE_LIST && collection_by_hash(lender) == NULL) ||
+        keyspace_may_keep(call->keyspace, key) || !has_room_for_arguments(call))
+        return add_opened(call, databases_collection(call->databases, type, key));
+    struct collection *collection = add_opened(call, *lender);
+    collection->items = tree_take(&lender->items);
+    collection->side = tree_take(&lender->side);
+    call->opened->lender = lender;
+    return collection;
 }
 
 struct collection *store_open_by_letter(struct store_call *call)
@@ -165,7 +193,12 @@ void store_close(struct store_call *call)
 {
     struct opened *opened = call->opened;
     call->opened = opened->earlier;
-    collection_clear(&opened->collection);
+    if (opened->lender != NULL) {
+        assert(opened->lender->items.tally.fingerprint == opened->collection.items.tally.fingerprint);
+        *opened->lender = opened->collection;
+    } else {
+        collection_clear(&opened->collection);
+    }
     memory_free(opened);
 }
 
@@ -185,6 +218,8 @@ bool store_may_change(struct store_call *call, int64_t growth)
 void store_keep(struct store_call *call, struct text name, const struct collection *collection, const char *event)
 {
     keyspace_put_collection(call->keyspace, name, collection, true, call->index);
+    if (call->opened != NULL)
+        call->opened->lender = NULL;
     store_notify(call, CLASSES[collection->type], event, name);
     if (collection_is_empty(collection))
         store_notify(call, EVENT_GENERIC, "del", name);

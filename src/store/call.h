@@ -99,13 +99,19 @@ bool store_remove(struct store_call *call, struct text name); /* and notifies; f
 /* ---- Collections ----
  *
  * An operation opens a copy of a key's collection, changes the copy, and saves it. Until then nothing has happened, so
- * the operation may still fail. All copies are closed when the operation returns. */
+ * the operation may still fail. All copies are closed when the operation returns. Only store_open_in_place() makes no
+ * copy. */
 
 /* Returns a copy, which is empty if the key is absent. Returns NULL after putting an error, such as -WRONGTYPE. */
 struct collection *store_open(struct store_call *call, struct text name, enum value_type type);
 struct collection *store_open_new(struct store_call *call, enum value_type type);
 struct collection *store_open_copy(struct store_call *call, const struct collection *collection);
 void store_close(struct store_call *call); /* closes the newest copy early */
+
+/* Opens the first argument like store_open(), but may take the trees out of the key, so that a change copies fewer
+ * pieces. The caller must not open another collection, and may add only the command's arguments to this one. After a
+ * change, the caller must save the collection. */
+struct collection *store_open_in_place(struct store_call *call, enum value_type type);
 
 /* Opens the first argument as the type that the command's first letter stands for: L, S, H, Z or X. */
 struct collection *store_open_by_letter(struct store_call *call);

@@ -323,6 +323,15 @@ static bool read_key(struct load *load, struct rest *rest)
     return load->leaves.type == TYPE_STRING ? add_when_complete(load) : load->large_size == 0 && head[1] % 2 == 0;
 }
 
+/* Returns whether an item has a value, from this rank on. The members of a set must have none. */
+static bool has_values(const struct tree *tree, size_t rank)
+{
+    struct tree_reader reader = {.tree = tree};
+    while (rank < tree->tally.count && tree_read(&reader, rank).value.size == 0)
+        rank++;
+    return rank < tree->tally.count;
+}
+
 static bool read_leaf(struct load *load, struct rest *rest)
 {
     const uint8_t *head = take(rest, LEAF_HEAD_BYTES - 1);
@@ -333,7 +342,10 @@ static bool read_leaf(struct load *load, struct rest *rest)
     if (leaf.bytes == NULL || !tree_is_leaf(leaf))
         return false;
     struct collection *leaves = &load->leaves;
+    size_t count = collection_count(leaves);
     tree_append_leaf(leaves->forest, (head[0] & IS_SIDE) != 0 ? &leaves->side : &leaves->items, leaf);
+    if (leaves->type == TYPE_SET && has_values(&leaves->items, count))
+        return false;
     if ((head[0] & IS_LAST) == 0)
         return true;
     struct key *bare = load->large;

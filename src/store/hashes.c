@@ -73,7 +73,7 @@ void store_hset(struct store_call *call)
         store_put_count_error(call, call->name);
         return;
     }
-    struct collection *hash = open_hash(call);
+    struct collection *hash = store_open_in_place(call, TYPE_HASH);
     if (hash == NULL)
         return;
     bool sets = call->op != STORE_HSETNX || !collection_find(hash, call->arguments[1], NULL);

@@ -30,7 +30,7 @@
 #define TIDY_LEAST  2
 #define TIDY_MOST   4096
 
-/* The sizes that keyspace_bytes() assumes for a key's entries in the tables. With a thousand keys or more, a hash takes
+/* The sizes that keyspace_bytes() assumes for a key's entries in the tables. In a large table that grows, a hash takes
  * 22 to 33 bytes. An expiry takes 39 to 56 bytes if hardly any other key expires in the same millisecond, and 9 to 21
  * if all do. So keyspace_bytes() is within 12 % of the truth for values of 8 bytes, and within 3 % for values of 256.
  * It is too high only if many keys expire together: by up to half for values of 8 bytes. */
@@ -270,6 +270,12 @@ static bool keep_if_needed(struct keyspace *keyspace, uint64_t hash, struct key 
     else
         return false;
     return true;
+}
+
+bool keyspace_may_keep(const struct keyspace *keyspace, const struct key *key)
+{
+    const struct databases *databases = keyspace->databases;
+    return databases->journal != NULL || (databases->walk.active && key->version <= databases->walk.index);
 }
 
 /* Frees a key that was taken out of the tables, unless it is still needed. */

@@ -144,10 +144,14 @@ size_t keyspace_bytes_of(size_t name_size, size_t value_size, bool expires); /* 
 
 struct key *keyspace_find(const struct keyspace *keyspace, struct text name); /* NULL: absent */
 
-/* These two prepare a look-up, in this order. Each begins to load memory into the processor's cache, and returns without
- * waiting for it. The first one returns the hash for the second. */
+/* Returns whether a snapshot or a trial may need a key as it is now. */
+bool keyspace_may_keep(const struct keyspace *keyspace, const struct key *key);
+
+/* These two prepare a look-up, in this order. Each begins to load memory into the processor's cache, and returns
+ * without waiting for it. The first one returns the hash for the second. */
 uint64_t keyspace_prefetch_slot(const struct keyspace *keyspace, struct text name);
 void keyspace_prefetch_key(const struct keyspace *keyspace, uint64_t hash);
+
 size_t key_memory_bytes(const struct key *key); /* its share of keyspace_bytes(); 0 for NULL */
 
 /* Returns what WATCH remembers of a key: whether it is there at the present moment. */

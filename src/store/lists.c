@@ -37,7 +37,7 @@ static void push_one(struct collection *list, enum end end, struct text element)
 void store_push(struct store_call *call)
 {
     enum end end = call->op == STORE_LPUSH || call->op == STORE_LPUSHX ? LEFT : RIGHT;
-    struct collection *list = open_list(call);
+    struct collection *list = store_open_in_place(call, TYPE_LIST);
     if (list == NULL)
         return;
     bool pushes = call->op == STORE_LPUSH || call->op == STORE_RPUSH || !collection_is_empty(list);
@@ -78,8 +78,8 @@ void store_pop(struct store_call *call)
     int64_t count = 1;
     struct collection *list;
     if (!store_check_count(call, call->name, 1, 2) ||
-        (call->count == 2 && !store_read_count(call, call->arguments[1], &count)) || (list = open_list(call)) == NULL ||
-        !store_may_work(call, 0))
+        (call->count == 2 && !store_read_count(call, call->arguments[1], &count)) ||
+        (list = store_open_in_place(call, TYPE_LIST)) == NULL || !store_may_work(call, 0))
         return;
     if (!collection_is_empty(list))
         pop(call, call->arguments[0], list, call->op == STORE_LPOP ? LEFT : RIGHT, (size_t)count, call->count == 2);

@@ -39,7 +39,7 @@ static bool add(struct collection *set, struct text member)
 
 void store_sadd(struct store_call *call)
 {
-    struct collection *set = open_set(call);
+    struct collection *set = store_open_in_place(call, TYPE_SET);
     if (set == NULL)
         return;
     int64_t added = 0;

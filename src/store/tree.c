@@ -203,6 +203,13 @@ struct tree tree_hold(const struct tree *tree)
     return *tree;
 }
 
+struct tree tree_take(struct tree *tree)
+{
+    struct tree taken = *tree;
+    tree->root = NULL;
+    return taken;
+}
+
 static void release(struct forest *forest, const struct tree *tree)
 {
     if (tree->root == NULL || --tree->root->references > 0)
@@ -415,8 +422,8 @@ static void splice_leaf(struct forest *forest, struct tree tree, size_t from, si
     *leaf = (struct tree){.root = NULL};
 }
 
-/* Takes over a tree whose branches [begin, end) have turned into `changed`, and adds the resulting trees to a row.
- * Usually one branch has turned into one, which needs no merge. Then the root changes in place. */
+/* Takes over a tree, replaces its branches [begin, end) by `changed`, and adds the resulting trees to `out`. Usually a
+ * single branch is replaced, and cannot be merged with a neighbour. Then the root changes in place. */
 static void replace_branches(struct forest *forest, struct tree fork, size_t begin, size_t end,
                              const struct row *changed, struct row *out)
 {

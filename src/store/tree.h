@@ -3,8 +3,8 @@
  * The structure is a B+ tree that counts the items below each branch. So an item is found by its *rank*, which counts
  * from 0, in logarithmic time. If the caller keeps the items sorted, tree_seek() also finds one by its contents.
  *
- * Pieces:    a leaf holds items of up to TREE_LEAF_BYTES together, or one larger item. A shared piece never changes.
- *            A change copies the shared pieces on the path from the root to one leaf. Copies of a tree share all others.
+ * Pieces:    a leaf holds items of up to TREE_LEAF_BYTES together, or one larger item. A shared piece never
+ *            changes. A change copies the shared pieces on the path from the root to one leaf. All others stay shared.
  * Shape:     the shape may differ between nodes, because a snapshot does not keep it. The tally does not depend on it.
  * Format:    an item is the same in a leaf and in a snapshot. A varint has 7 bits in each byte, the lowest first.
  *
@@ -55,6 +55,9 @@ struct forest {
 };
 
 struct tree tree_hold(const struct tree *tree); /* returns a copy, which shares all pieces */
+
+/* Moves the pieces of a tree to the result. The tree keeps its tally, and can only be dropped or overwritten. */
+struct tree tree_take(struct tree *tree);
 
 /* Empties a tree. Frees a few pieces at once, and leaves the others to forest_sweep(). */
 void tree_drop(struct forest *forest, struct tree *tree);

@@ -93,7 +93,7 @@ void zset_add(struct store_call *call, const struct zset_adding *adding)
     for (size_t i = adding->first; i < call->count; i += adding->width)
         if (!adding->read_score(call, &call->arguments[i], &score))
             return;
-    struct collection *zset = open_zset(call);
+    struct collection *zset = store_open_in_place(call, TYPE_ZSET);
     if (zset == NULL)
         return;
     int64_t counts[OUTCOME_COUNT] = {0};
@@ -421,7 +421,7 @@ void store_zpop(struct store_call *call)
     if (call->count > 2)
         store_put_syntax_error(call);
     else if ((call->count == 1 || store_read_count(call, call->arguments[1], &popping.count)) &&
-             (zset = open_zset(call)) != NULL && store_may_work(call, 0))
+             (zset = store_open_in_place(call, TYPE_ZSET)) != NULL && store_may_work(call, 0))
         pop(call, call->arguments[0], zset, popping, call->count == 1 ? FLAT : layout_of(call, true));
 }
 

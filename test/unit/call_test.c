@@ -1,5 +1,6 @@
 #include "store/call.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/buffer.h"
@@ -121,6 +122,58 @@ Test(call, a_request_that_fills_and_clears_the_databases_again_and_again_stays_w
         cr_assert_leq(databases_bytes(bare.databases) + databases_waste(bare.databases), bare.limit);
         assert_answer("flushall", "+OK");
     }
+}
+
+/* Gives the keys l, s, h and z more items than a small collection has. */
+static void fill_collections(void)
+{
+    static const char *const FORMATS[] = {"rpush l %d %d", "sadd s %d %d", "hset h %d %d", "zadd z %d %d"};
+    char words[40];
+    for (int i = 0; i < 4 * 300; i++) {
+        snprintf(words, sizeof words, FORMATS[i % 4], i / 4, i / 4);
+        bare_ask(words);
+    }
+}
+
+static bool check_unchanged(void *seen, size_t database, const struct key *key)
+{
+    (void)database;
+    cr_assert_eq(key_fingerprint(key, true), key_fingerprint(key, false));
+    cr_assert_eq(collection_count(key_trees(key)) % 300, 0);
+    return ++*(int *)seen > 0;
+}
+
+Test(call, a_change_in_place_leaves_snapshots_and_copies_alone)
+{
+    static const char *const CHANGES[] = {"lpush l a b", "rpop l", "sadd s a", "hset h a 1", "zadd z 7 a", "zpopmin z"};
+    fill_collections();
+    databases_set_moment(bare.databases, (struct moment){bare.index++, bare.time_us});
+    databases_begin_walk(bare.databases);
+    assert_answer("copy l copy", ":1");
+    for (size_t i = 0; i < 3 * 6; i++)
+        cr_assert_neq(bare_ask(CHANGES[i % 6])[0], '-');
+    int seen = 0;
+    while (databases_walk(bare.databases, check_unchanged, &seen))
+        continue;
+    cr_assert_eq(seen, 4);
+    bare_ask("lpop l 9999");
+    bare_ask("zpopmin z 297");
+    assert_answer("exists l z", ":1");
+    assert_answer("lindex copy 0", "$1 0");
+    cr_assert_eq(databases_digest(bare.databases), databases_digest_anew(bare.databases));
+}
+
+Test(call, a_large_collection_stays_as_it_is_if_a_command_does_nothing_or_has_no_room)
+{
+    fill_collections();
+    uint64_t digest = databases_digest(bare.databases);
+    assert_answer("lpop l 0", "*0");
+    assert_answer("sadd s 1", ":0");
+    assert_answer("hsetnx h 1 a", ":0");
+    assert_answer("zadd z nx 5 1", ":0");
+    bare.limit = databases_bytes(bare.databases);
+    assert_answer("zadd z 5 a", "-OOM command not allowed when used memory > 'maxmemory'.");
+    cr_assert_eq(databases_digest_anew(bare.databases), digest);
 }
 
 /* COPY costs nothing, so a short transaction could repeat each of these commands for hours. */

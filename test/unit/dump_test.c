@@ -277,6 +277,18 @@ Test(dump, large_collections_may_change_and_go_while_they_are_written)
     cr_assert_eq(databases_tree_bytes(databases), 0);
 }
 
+Test(dump, a_set_whose_members_have_values_is_refused)
+{
+    databases_set_secret(databases, (const uint8_t *)"sixteen letters!");
+    databases_set_moment(databases, (struct moment){1, 0});
+    struct collection set = databases_collection(databases, TYPE_SET, NULL);
+    collection_put(&set, (struct item){0, text("member"), text("value")});
+    keyspace_put_collection(keyspace, text("set"), &set, true, 1);
+    collection_clear(&set);
+    encode();
+    cr_assert_not(decode());
+}
+
 Test(dump, neither_a_large_value_nor_many_new_keys_make_a_step_long)
 {
     char name[20];

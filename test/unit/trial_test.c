@@ -27,6 +27,13 @@ static void ask(const char *command, const char *beginning)
     cr_assert_eq(strncmp(answer, beginning, strlen(beginning)), 0, "%s: %s", command, answer);
 }
 
+Test(trial, changes_of_a_large_collection_are_undone)
+{
+    ask(EVAL("for i = 1, 999 do redis.call('rpush', 'l', i) end return 1"), ":1");
+    TRY(CALL("lpop|l"));
+    ask("lindex|l|0", "$1 1");
+}
+
 Test(trial, scripts_see_each_other_and_one_that_fails_is_undone)
 {
     const char *answers = TRY(CALL("incr|n"), EVAL("redis.call('incr','n') redis.call('flushall') error()"),
