@@ -57,6 +57,7 @@ uint64_t slots_add(struct slots *slots, const void *item)
     struct slot *slot = slot_at(slots, position);
     slots->first_free = slot->next_free;
     slot->next_free = IN_USE;
+    slots->count++;
     memcpy(slot->item, item, slots->item_size);
     return (uint64_t)slot->generation << 32 | position;
 }
@@ -77,6 +78,7 @@ void slots_remove(struct slots *slots, uint64_t number)
     struct slot *slot = slot_at(slots, position);
     slot->next_free = slots->first_free;
     slot->generation++;
+    slots->count--;
     if (slot->generation != 0) /* otherwise the slot has no number left, and stays empty */
         slots->first_free = position;
 }

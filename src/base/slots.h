@@ -14,6 +14,7 @@ struct slots {
     size_t item_size;
     void *memory;        /* `room` slots, each with an item or free */
     uint32_t room;       /* only grows */
+    uint32_t count;      /* of items */
     uint32_t first_free; /* position of the first free slot, from 1; 0: all slots are in use */
 };
 

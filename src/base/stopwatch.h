@@ -1,5 +1,5 @@
 /* stopwatch.h - measures where the leader spends the time of a request. It travels with the request and its reply.
- * No decision depends on it. The caller passes the time, so that many requests share one look at the clock. */
+ * Raft does not depend on it. The caller passes the time, so that many requests share one look at the clock. */
 #ifndef BASE_STOPWATCH_H
 #define BASE_STOPWATCH_H
 

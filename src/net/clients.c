@@ -230,6 +230,16 @@ static int timeout_of(int64_t deadline_us, int64_t now_us)
     return deadline_us - now_us > INT_MAX ? INT_MAX : (int)((deadline_us - now_us + 999) / 1000);
 }
 
+/* Sleeps until events come, and returns how many. A near deadline needs a finer timeout than epoll_wait(2) has. */
+static int await_events(struct clients *clients, int64_t deadline_us)
+{
+    int timeout_ms = timeout_of(deadline_us, clock_now_us());
+    if (timeout_ms != 1)
+        return poll_events(clients, timeout_ms);
+    poll_until(&(struct pollfd){.fd = clients->connections.epoll, .events = POLLIN}, 1, deadline_us);
+    return poll_events(clients, 0);
+}
+
 /* Looks for events and letters a few times (PASSES_MAX). Returns whether some came. */
 static bool linger(struct clients *clients, int64_t now_us)
 {
@@ -253,7 +263,7 @@ static void await_work(struct clients *clients)
     else if (linger(clients, now_us))
         return;
     else if (pile_arm(clients->pile)) {
-        clients->ready = poll_events(clients, timeout_of(deadline_us, clock_now_us()));
+        clients->ready = await_events(clients, deadline_us);
         pile_disarm(clients->pile);
     } else
         clients->ready = 0;

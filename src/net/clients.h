@@ -50,7 +50,7 @@ struct clients_calls {
     void (*drained)(void *session); /* there is room again, after connection_send() has returned false */
     void (*closed)(void *session);  /* the connection is gone; the last call with this session */
     void (*letter)(void *context, struct letter *letter); /* from the thread's pile; the receiver frees it */
-    void (*gathered)(void *context);       /* the end of the round: everything that was gathered must leave */
+    void (*gathered)(void *context);       /* the end of the round: what was gathered leaves, or gets a deadline */
     int64_t (*deadline_us)(void *context); /* returns when to call `due`; CLOCK_NEVER: not at all */
     void (*due)(void *context, int64_t now_us);
     void (*stopping)(void *context);    /* clients_stop() was called: the last chance to send something */

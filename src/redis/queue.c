@@ -7,6 +7,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/convoy.h"
 #include "redis/latency.h"
 #include "store/reply.h"
 
@@ -276,6 +277,7 @@ static void send_request(struct exchange *exchange)
     struct session *session = exchange->session;
     struct sessions *sessions = session->sessions;
     struct letter *letter = new_request(exchange);
+    convoy_join(session, exchange->needs == NEEDS_COMMAND);
     exchange->state = EXCHANGE_IN_FLIGHT;
     exchange->flight = slots_add(&sessions->flights, &(struct flight){.exchange = exchange});
     session->flight_view = sessions->status.view;
@@ -645,6 +647,8 @@ void queue_reply(struct sessions *sessions, struct letter *letter)
         return;
     struct session *session = exchange->session;
     note_answer(session, letter->reply.bytes.size);
+    if (letter->reply.outcome == OUTCOME_APPLIED)
+        convoy_answered(session, &letter->reply.stopwatch.laps);
     laps_add(&exchange->laps, &letter->reply.stopwatch.laps);
     take_outcome(exchange, letter);
     queue_send(session);

@@ -136,6 +136,8 @@ struct session {
     bool choked;            /* the client does not read its answers, so the leader is asked for nothing until it does */
     size_t answer_bytes;    /* estimate of the next answer's size: the largest of the latest, which fades */
     int64_t answered_us;    /* when the leader answered last */
+    int promptness;         /* see convoy.c */
+    uint64_t awaited_by;    /* the convoy that waits for its next request (convoy.h); 0: none */
 
     struct exchange *current;  /* of the command that is being carried out; NULL: it has not asked for anything yet */
     struct exchange *blocking; /* no request behind this one is read until it is answered or goes on; NULL: none */
@@ -165,6 +167,18 @@ struct session {
 struct flight {
     struct exchange *exchange; /* NULL: the client has its answer, or is gone */
     size_t bytes;              /* its share of sessions->counted, once there is no exchange */
+};
+
+/* The convoy that has not left yet: see convoy.h. */
+struct convoy {
+    bool waits;          /* convoy_send() has held letters back */
+    uint64_t number;     /* how many have left before it */
+    size_t busy;         /* how many of its sessions are busy */
+    size_t awaited;      /* how many busy sessions of the convoy before have not asked again ... */
+    int64_t due_us;      /* ... and until when it waits for them */
+    int64_t began_us;    /* when the convoy before left */
+    int64_t answered_us; /* when the leader last answered any session ... */
+    int64_t patience_us; /* ... and the patience, as it was then */
 };
 
 /* See outage.h. */
@@ -224,12 +238,13 @@ struct sessions {
     struct testimony testimonies[MEMBERS_MAX + 1];
     int64_t diaries_asked_us; /* when the server was last asked for them */
 
-    struct letter_list letters; /* for the server; they leave together at the end of each round */
-    struct slots flights;       /* of struct flight; a request carries its number, and the reply repeats it */
-    size_t counted;             /* bytes of all exchanges and flights; clients are not read from at flight_bytes_max */
-    size_t gathered;            /* bytes of all transactions that were not sent yet, and of all watched keys */
-    struct session *foremost;   /* may gather without room, so that it can complete its transaction; NULL: none */
-    int64_t checked_us;         /* when clients with transactions were last checked for silence */
+    struct letter_list letters; /* for the server; they leave together at the end of a round */
+    struct convoy convoy;
+    struct slots flights;     /* of struct flight; a request carries its number, and the reply repeats it */
+    size_t counted;           /* bytes of all exchanges and flights; clients are not read from at flight_bytes_max */
+    size_t gathered;          /* bytes of all transactions that were not sent yet, and of all watched keys */
+    struct session *foremost; /* may gather without room, so that it can complete its transaction; NULL: none */
+    int64_t checked_us;       /* when clients with transactions were last checked for silence */
 
     /* An exchange that needs something is in one of these two, unless it needs only its turn. */
     struct exchange_list unanswered; /* by arrived_us; answered with an error after client_timeout_us */

@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "redis/blocked.h"
+#include "redis/convoy.h"
 #include "redis/errand.h"
 #include "redis/latency.h"
 #include "redis/local_commands.h"
@@ -167,6 +168,7 @@ static void closed(void *context)
 {
     struct session *session = context;
     struct sessions *sessions = session->sessions;
+    convoy_leave(session);
     session_free(session);
     publish(sessions);
     let_go_on(sessions);
@@ -284,8 +286,7 @@ static void gathered(void *context)
     publish(sessions);
     let_gather(sessions);
     errands_send(sessions);
-    if (sessions->letters.first != NULL && !sessions->ended)
-        sessions->ask(sessions->ask_context, &sessions->letters);
+    convoy_send(sessions);
 }
 
 /* ---- The clock ---- */
@@ -322,7 +323,7 @@ static int64_t deadline_us(void *context)
     const struct sessions *sessions = context;
     const struct exchange *oldest = TAILQ_FIRST(&sessions->unanswered);
     int64_t until_us = earlier(earlier(sessions->timers_us, outage_due_us(sessions)), gathering_due_us(sessions));
-    until_us = earlier(until_us, subscriptions_due_us(sessions));
+    until_us = earlier(earlier(until_us, subscriptions_due_us(sessions)), convoy_due_us(sessions));
     if (oldest != NULL)
         until_us = earlier(until_us, oldest->arrived_us + sessions->settings.client_timeout_us);
     if (sessions->resume_us != 0)
