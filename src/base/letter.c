@@ -128,6 +128,8 @@ static void free_contents(struct letter *letter)
         free_trial(letter);
         break;
     case LETTER_APPLY:
+        for (size_t i = 0; i < letter->wait_count; i++)
+            letter_free(letter->waits[i].request);
         memory_free(letter->waits);
         break;
     case LETTER_REPLY:

@@ -215,6 +215,7 @@ struct proposer {
 struct wait {
     raft_index index; /* of the entry */
     struct proposer proposer;
+    struct letter *request; /* owned; its memory can be used for the reply. May be NULL */
 };
 
 /* The outcome of a request. */

@@ -73,16 +73,17 @@ struct applier {
     size_t gathered_bytes; /* of all letters in the bundles */
 };
 
-static struct letter *reply_new(const struct proposer *proposer, enum outcome outcome, raft_index index,
-                                raft_id leader_id, struct mailraft_buffer *bytes)
+/* Makes a reply in a letter that owns nothing. Takes over the bytes, which may be NULL. */
+static struct letter *reply_in(struct letter *letter, const struct proposer *proposer, enum outcome outcome,
+                               raft_index index, struct mailraft_buffer *bytes)
 {
-    struct letter *letter = letter_new(LETTER_REPLY);
-    letter->number = proposer->number;
-    letter->reply.link = proposer->link;
-    letter->reply.stopwatch = proposer->stopwatch;
-    letter->reply.outcome = outcome;
-    letter->reply.index = index;
-    letter->reply.leader_id = leader_id;
+    *letter = (struct letter){.kind = LETTER_REPLY,
+                              .number = proposer->number,
+                              .reply = {.outcome = outcome,
+                                        .index = index,
+                                        .leader_id = NO_ONE,
+                                        .link = proposer->link,
+                                        .stopwatch = proposer->stopwatch}};
     if (bytes != NULL) {
         letter->reply.bytes = *bytes;
         *bytes = (struct mailraft_buffer){.bytes = NULL};
@@ -90,11 +91,20 @@ static struct letter *reply_new(const struct proposer *proposer, enum outcome ou
     return letter;
 }
 
+static struct letter *reply_new(const struct proposer *proposer, enum outcome outcome, raft_index index,
+                                struct mailraft_buffer *bytes)
+{
+    return reply_in(letter_new(LETTER_REPLY), proposer, outcome, index, bytes);
+}
+
 void applier_reply(const struct proposer *proposer, enum outcome outcome, raft_index index, raft_id leader_id,
                    struct mailraft_buffer *bytes)
 {
-    if (proposer->pile != NULL)
-        pile_put(proposer->pile, LANE_INNER, reply_new(proposer, outcome, index, leader_id, bytes));
+    if (proposer->pile == NULL)
+        return;
+    struct letter *letter = reply_new(proposer, outcome, index, bytes);
+    letter->reply.leader_id = leader_id;
+    pile_put(proposer->pile, LANE_INNER, letter);
 }
 
 void applier_reply_tried(struct letter_list *commands, raft_index index)
@@ -104,7 +114,7 @@ void applier_reply_tried(struct letter_list *commands, raft_index index)
         struct pile *pile = command->proposer.pile;
         if (pile == NULL)
             continue;
-        letter_list_add(&replies, reply_new(&command->proposer, OUTCOME_APPLIED, index, NO_ONE, &command->answer));
+        letter_list_add(&replies, reply_new(&command->proposer, OUTCOME_APPLIED, index, &command->answer));
         if (commands->first == NULL || commands->first->proposer.pile != pile)
             pile_put_all(pile, LANE_INNER, &replies);
     }
@@ -152,16 +162,29 @@ static void charge(struct applier *applier, struct letter *letter, size_t size)
     credit_charge(applier->credit, size);
 }
 
+/* Returns a reply that holds applier->answer. Takes over the request's letter if the answer fits into its buffer. */
+static struct letter *reply_for(struct applier *applier, struct wait *wait, enum outcome outcome)
+{
+    struct letter *letter = wait->request;
+    if (letter == NULL || applier->answer.size > letter->request.room)
+        return reply_new(&wait->proposer, outcome, wait->index, &applier->answer);
+    struct mailraft_buffer bytes = letter->request;
+    buffer_clear(&bytes);
+    mailraft_buffer_put(&bytes, applier->answer.bytes, applier->answer.size);
+    wait->request = NULL;
+    return reply_in(letter, &wait->proposer, outcome, wait->index, &bytes);
+}
+
 /* Sends the answer that was written. Many small questions can have large answers. So after a full bundle the applier
  * waits until most large answers have been handled. Their receivers never wait for the applier, so this always ends. */
-static void send_reply(struct applier *applier, const struct proposer *proposer, enum outcome outcome, raft_index index)
+static void send_reply(struct applier *applier, struct wait *wait, enum outcome outcome)
 {
     applier->gathered_bytes += sizeof(struct letter) + applier->answer.size;
-    if (proposer->pile != NULL) {
-        struct letter *reply = reply_new(proposer, outcome, index, NO_ONE, &applier->answer);
+    if (wait->proposer.pile != NULL) {
+        struct letter *reply = reply_for(applier, wait, outcome);
         if (reply->reply.bytes.size >= LARGE_BYTES)
             charge(applier, reply, reply->reply.bytes.size);
-        send(applier, proposer->pile, reply);
+        send(applier, wait->proposer.pile, reply);
     }
     buffer_clear(&applier->answer);
     if (applier->gathered_bytes < GATHER_BYTES)
@@ -263,7 +286,7 @@ static void note_digest(struct applier *applier, const struct entry *entry)
 static void apply(struct applier *applier, struct letter *letter)
 {
     const struct batch *batch = letter->entries;
-    const struct wait *wait = letter->waits, *waits_end = letter->waits + letter->wait_count;
+    struct wait *wait = letter->waits, *waits_end = letter->waits + letter->wait_count;
     size_t done = 0;
     make_room(applier, batch->count);
     for (size_t i = 0; i < batch->count; i++)
@@ -283,7 +306,7 @@ static void apply(struct applier *applier, struct letter *letter)
         if (noted)
             note_digest(applier, batch->list[i]);
         if (awaited)
-            send_reply(applier, &wait++->proposer, OUTCOME_APPLIED, batch->list[i]->index);
+            send_reply(applier, wait++, OUTCOME_APPLIED);
     }
     for (; wait < waits_end; wait++) /* the state machine has failed */
         applier_reply(&wait->proposer, OUTCOME_UNCERTAIN, wait->index, NO_ONE, NULL);
@@ -301,7 +324,7 @@ static void answer(struct applier *applier, struct letter *query)
     applier->calls++;
     machine->read(machine->context, query->request.bytes, query->request.size, query->time_us, &applier->answer);
     applier->calls++;
-    send_reply(applier, &query->proposer, OUTCOME_READ, 0);
+    send_reply(applier, &(struct wait){.proposer = query->proposer}, OUTCOME_READ);
     letter_free(query);
 }
 

@@ -9,6 +9,8 @@
 #include "raft/quorum.h"
 #include "raft/reads.h"
 
+#define REUSED_BYTES_MAX 512 /* a larger buffer is freed, and not used again */
+
 /* ---- The ring of proposers who wait ---- */
 
 static struct pending *pending_at(const struct server *server, size_t place)
@@ -35,7 +37,7 @@ static void await_outcome(struct server *server, raft_index index, size_t size, 
     if (server->pending_count == server->pending_room)
         grow(server);
     struct pending *pending = pending_at(server, server->pending_count++);
-    *pending = (struct pending){index, server->current_term, bytes, *proposer};
+    *pending = (struct pending){index, server->current_term, bytes, *proposer, NULL};
     pending->proposer.stopwatch.since_us = server->now_us;
     server->pending_bytes += bytes;
 }
@@ -113,7 +115,8 @@ static void keep(const struct server *server, struct letter_list *list, const vo
 
 void proposals_take_forwarded(struct server *server, const void *request, size_t size, const struct proposer *proposer)
 {
-    struct mailraft_buffer command = {.bytes = NULL};
+    struct mailraft_buffer command = server->command;
+    buffer_clear(&command);
     if (!prepare(server, request, size, &command))
         applier_reply(proposer, OUTCOME_REFUSED, 0, NO_ONE, &command);
     else if (command.size > server->settings.entry_bytes_max - ENTRY_HEAD_BYTES)
@@ -124,13 +127,23 @@ void proposals_take_forwarded(struct server *server, const void *request, size_t
         keep(server, &server->trials.held, request, size, proposer);
     else
         proposals_log(server, &command, proposer);
-    buffer_fini(&command);
+    if (command.room > REUSED_BYTES_MAX)
+        buffer_fini(&command);
+    server->command = command;
 }
 
+/* Keeps the letter of a small request, so that the applier can use it for the reply. Otherwise the applier would
+ * allocate replies among the state machine's data, and fragment that memory. */
 void proposals_take(struct server *server)
 {
-    const struct letter *letter = server->letter;
+    struct letter *letter = server->letter;
+    size_t place = server->pending_count;
     proposals_take_forwarded(server, letter->request.bytes, letter->request.size, &letter->proposer);
+    if (server->pending_count == place || letter->request.room > REUSED_BYTES_MAX)
+        return;
+    letter_give_credit(letter);
+    pending_at(server, place)->request = letter;
+    server->letter = NULL;
 }
 
 void proposals_count(struct server *server, raft_index index, const struct proposer *proposer)
@@ -148,6 +161,7 @@ void proposals_count(struct server *server, raft_index index, const struct propo
 static void tell_never_executed(const struct server *server, const struct pending *pending)
 {
     applier_reply(&pending->proposer, OUTCOME_NOT_EXECUTED, pending->index, server->leader_id, NULL);
+    letter_free(pending->request);
 }
 
 /* Terms never fall along a log. So behind a committed entry, no entry of a lower term can ever be committed. */
@@ -173,7 +187,7 @@ struct wait *proposals_settle(struct server *server, const struct batch *entries
         }
         if (waits == NULL)
             waits = memory_new(entries->count * sizeof *waits);
-        waits[(*wait_count)++] = (struct wait){pending.index, pending.proposer};
+        waits[(*wait_count)++] = (struct wait){pending.index, pending.proposer, pending.request};
     }
     refuse_cut_off(server, last->term);
     return waits;
@@ -184,5 +198,6 @@ void proposals_abandon(struct server *server)
     while (server->pending_count > 0) {
         struct pending pending = pending_take(server);
         applier_reply(&pending.proposer, OUTCOME_UNCERTAIN, pending.index, NO_ONE, NULL);
+        letter_free(pending.request);
     }
 }

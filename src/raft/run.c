@@ -122,6 +122,7 @@ void server_fini(struct server *server)
     forward_fini(server);
     refuse_mail(server);
     memory_free(server->pending);
+    buffer_fini(&server->command);
     diary_fini(&server->diary);
     raft_log_fini(&server->raft_log);
     inbox_drop(server);

@@ -133,6 +133,7 @@ struct pending {
     raft_term term; /* of the entry; if another term's entry is committed there, this one was never executed */
     size_t bytes;   /* what it takes of memory and log */
     struct proposer proposer;
+    struct letter *request; /* as in struct wait */
 };
 
 /* The route from this node's clients to the leader (route.h). */
@@ -299,6 +300,7 @@ struct server {
     size_t pending_bytes; /* what they take of memory and log */
     uint8_t random[4096]; /* drawn ahead, for commands; the first random_left bytes are unused */
     size_t random_left;
+    struct mailraft_buffer command; /* room for preparing a command */
     struct trials trials;
 
     /* Follower. */
