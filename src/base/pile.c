@@ -75,8 +75,8 @@ void pile_free(struct pile *pile)
 
 /* ---- Called by all threads ---- */
 
-/* Releases the mutex, and wakes the owner if it waits for this lane. In the other order, the owner would wake up only to
- * wait for the mutex. */
+/* Releases the mutex, and wakes the owner if it waits for this lane. In the other order, the owner would wake up only
+ * to wait for the mutex. */
 static void unlock_and_wake(struct pile *pile, enum lane lane)
 {
     bool is_awaited = (int)lane < pile->lanes_awaited, armed = pile->armed;
@@ -260,6 +260,15 @@ struct letter *pile_try(struct pile *pile, enum lane upto, int64_t *now_us)
         return letter;
     collect(pile);
     return take_collected(pile, upto, CLOCK_NEVER, *now_us);
+}
+
+struct letter *pile_take_another(struct pile *pile, enum letter_kind kind)
+{
+    const struct letter *next = pile->collected[LANE_CLIENTS].first;
+    if (next == NULL || next->kind != kind || pile->clients_in_a_row == CLIENTS_PORTION)
+        return NULL;
+    pile->clients_in_a_row++;
+    return letter_list_take(&pile->collected[LANE_CLIENTS]);
 }
 
 void pile_put_back(struct pile *pile, enum lane lane, struct letter *letter)

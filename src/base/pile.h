@@ -35,7 +35,9 @@ enum lane {
 struct pile;
 
 struct pile *pile_new(void);
-void pile_free(struct pile *pile); /* also frees the letters on it; NULL is fine */
+
+/* Frees a pile and the letters on it; NULL is fine. All calls of other threads must have returned. */
+void pile_free(struct pile *pile);
 
 /* ---- For all threads ---- */
 
@@ -61,6 +63,10 @@ struct letter *pile_take_or_wake(struct pile *pile, enum lane upto, int64_t dead
 
 /* Takes a letter without waiting: returns NULL if there is no letter. */
 struct letter *pile_try(struct pile *pile, enum lane upto, int64_t *now_us);
+
+/* Takes the next letter from the clients' lane if it is of this kind. Returns NULL otherwise, or if it is time to look
+ * for new letters. Call it only right after taking a client's letter. */
+struct letter *pile_take_another(struct pile *pile, enum letter_kind kind);
 
 /* Puts a letter back that was just taken. It is the next one of its lane, and counts as put when it was put first. */
 void pile_put_back(struct pile *pile, enum lane lane, struct letter *letter);

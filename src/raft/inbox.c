@@ -279,7 +279,6 @@ static enum mail open_letter(struct server *server)
     case LETTER_PART_SAVED:
         install_saved_part(server);
         break;
-    case LETTER_PROPOSE:
     case LETTER_READ:
     case LETTER_REPLICAS:
     case LETTER_ADMIN:
@@ -321,7 +320,8 @@ static enum mail open_letter(struct server *server)
 /* ---- Waiting ---- */
 
 /* Proposals that are not committed and entries that are not durable may take this much beside the cache. Above it,
- * clients wait, because the disk or the followers are slower than they are. */
+ * clients wait, because the disk or the followers are slower than they are. The letters that proposals_take() keeps
+ * are not counted, and may take up to three times as much. */
 #define AHEAD_BYTES_MAX (8 * 1024 * 1024)
 
 /* While a ballot is on its way to the disk, only storage and stop requests are heard (see server.h). */
@@ -436,6 +436,16 @@ void inbox_drop(struct server *server)
     server->message = NULL;
 }
 
+/* Takes the present command, and a few that follow it. They share one pass through the checks of inbox_take(). */
+static enum mail take_commands(struct server *server)
+{
+    do {
+        take_request(server);
+        inbox_drop(server);
+    } while (!is_full(server) && (server->letter = pile_take_another(server->pile, LETTER_PROPOSE)) != NULL);
+    return MAIL_CHANGED;
+}
+
 enum mail inbox_take(struct server *server, int64_t deadline_us)
 {
     inbox_drop(server);
@@ -458,5 +468,5 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
     if (server->letter == NULL)
         return publish_us <= server->now_us && server->now_us < until_us ? MAIL_CHANGED : meet_deadline(server);
     publish_letter(server);
-    return open_letter(server);
+    return server->letter->kind == LETTER_PROPOSE ? take_commands(server) : open_letter(server);
 }
