@@ -40,7 +40,7 @@ bool load_redis(struct loaded *loaded, const struct load *load, int port, const 
     snprintf(pipeline, sizeof pipeline, "%d", load->pipeline);
     snprintf(requests, sizeof requests, "%ld", load->requests);
     snprintf(keys, sizeof keys, "%d", LOAD_KEYS);
-    snprintf(bytes, sizeof bytes, "%d", LOAD_VALUE_BYTES);
+    snprintf(bytes, sizeof bytes, "%d", load->value_bytes > 0 ? load->value_bytes : LOAD_VALUE_BYTES);
     const struct program program = {.file = "redis-benchmark",
                                     .folder = workplace->folder,
                                     .output = OUTPUT_NAME,

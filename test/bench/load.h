@@ -17,6 +17,7 @@ struct load {
     int pipeline; /* requests of each client on their way */
     long requests;
     const char *test; /* of redis-benchmark; NULL: SET or GET */
+    int value_bytes;  /* for redis-benchmark; 0: LOAD_VALUE_BYTES */
 };
 
 struct loaded {

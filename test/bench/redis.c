@@ -15,8 +15,7 @@ static void await_service(const struct redis *redis)
     writer_fini(&writer);
 }
 
-/* redis-server must not rewrite its file during the benchmark, because our nodes do not, either. appendonly: "yes" or
- * "no". */
+/* redis-server never rewrites its file here, although our nodes write snapshots. appendonly: "yes" or "no". */
 static void start(struct redis *redis, const char *appendonly)
 {
     char number[12];

@@ -22,21 +22,22 @@
 #define PIPELINED_COUNT 16000
 
 static const struct service_row ROWS[SERVICE_ROWS] = {
-    {.name = "SET", .load = {true, 1, 1, 2500, NULL}, .etcd_requests = 750, .with_floor = true},
-    {.name = "SET", .load = {true, 50, 1, 25000, NULL}, .etcd_requests = 2500},
-    {.name = "SET", .load = {true, 256, 1, 37500, NULL}, .etcd_requests = 3750},
-    {.name = "SET, pipelined", .load = {true, 50, 16, 100000, NULL}, .etcd_requests = 5000},
-    {.name = "SET, through a follower", .load = {true, 50, 1, 20000, NULL}, .through_follower = true},
-    {.name = "GET", .load = {false, 1, 1, 3750, NULL}, .etcd_requests = 750},
-    {.name = "GET", .load = {false, 50, 1, 37500, NULL}, .etcd_requests = 3750},
-    {.name = "GET", .load = {false, 256, 1, 37500, NULL}, .etcd_requests = 3750},
-    {.name = "GET, pipelined", .load = {false, 50, 16, 200000, NULL}, .etcd_requests = 7500},
-    {.name = "GET, through a follower", .load = {false, 50, 1, 20000, NULL}, .through_follower = true},
-    {.name = "GET, by lease", .load = {false, 1, 1, 3750, NULL}, .by_lease = true},
-    {.name = "GET, by lease", .load = {false, 50, 1, 37500, NULL}, .by_lease = true},
-    {.name = "GET, by lease", .load = {false, 256, 1, 37500, NULL}, .by_lease = true},
-    {.name = "SET, pinned", .load = {true, 50, 1, 20000, NULL}, .pinned = true},
-    {.name = "GET, by lease, pinned", .load = {false, 50, 1, 37500, NULL}, .by_lease = true, .pinned = true},
+    {.name = "SET", .load = {true, 1, 1, 2500, NULL, 0}, .etcd_requests = 750, .with_floor = true},
+    {.name = "SET", .load = {true, 8, 1, 7500, NULL, 0}},
+    {.name = "SET", .load = {true, 50, 1, 25000, NULL, 0}, .etcd_requests = 2500},
+    {.name = "SET", .load = {true, 256, 1, 37500, NULL, 0}, .etcd_requests = 3750},
+    {.name = "SET, pipelined", .load = {true, 50, 16, 100000, NULL, 0}, .etcd_requests = 5000},
+    {.name = "SET, through a follower", .load = {true, 50, 1, 20000, NULL, 0}, .through_follower = true},
+    {.name = "GET", .load = {false, 1, 1, 3750, NULL, 0}, .etcd_requests = 750},
+    {.name = "GET", .load = {false, 50, 1, 37500, NULL, 0}, .etcd_requests = 3750},
+    {.name = "GET", .load = {false, 256, 1, 37500, NULL, 0}, .etcd_requests = 3750},
+    {.name = "GET, pipelined", .load = {false, 50, 16, 200000, NULL, 0}, .etcd_requests = 7500},
+    {.name = "GET, through a follower", .load = {false, 50, 1, 20000, NULL, 0}, .through_follower = true},
+    {.name = "GET, by lease", .load = {false, 1, 1, 3750, NULL, 0}, .by_lease = true},
+    {.name = "GET, by lease", .load = {false, 50, 1, 37500, NULL, 0}, .by_lease = true},
+    {.name = "GET, by lease", .load = {false, 256, 1, 37500, NULL, 0}, .by_lease = true},
+    {.name = "SET, pinned", .load = {true, 50, 1, 20000, NULL, 0}, .pinned = true},
+    {.name = "GET, by lease, pinned", .load = {false, 50, 1, 37500, NULL, 0}, .by_lease = true, .pinned = true},
 };
 
 static const struct settings SETTINGS = {"service", 150, 300, 50, true, true, NULL};
@@ -184,7 +185,8 @@ static void run_row(struct service_row *row, struct field *field)
 
 static void warm_up(struct field *field)
 {
-    const struct load writes = {true, 50, WARM_UP_AT_ONCE, WARM_UP_COUNT, NULL}, etcd_writes = {true, 50, 1, 500, NULL};
+    const struct load writes = {true, 50, WARM_UP_AT_ONCE, WARM_UP_COUNT, NULL, 0},
+                      etcd_writes = {true, 50, 1, 500, NULL, 0};
     double cpu_seconds;
     for (int i = 0; i < 2; i++) {
         field->nodes = &field->clusters[i];

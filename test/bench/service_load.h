@@ -7,7 +7,7 @@
 #include "figures.h"
 #include "load.h"
 
-#define SERVICE_ROWS 15
+#define SERVICE_ROWS 16
 
 enum side { OURS, REDIS, ETCD, SIDE_COUNT };
 

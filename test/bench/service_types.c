@@ -9,8 +9,9 @@
 #include "process.h"
 #include "redis.h"
 
-#define NODES   3
-#define REST_US 1000000
+#define NODES        3
+#define MEMBER_BYTES 20 /* of redis-benchmark's "element:000000000000" */
+#define REST_US      1000000
 
 /* Tests of redis-benchmark. Each pop takes what the row before has added. */
 static const char *const TESTS[] = {"SET", "LPUSH", "LPOP", "SADD", "HSET", "ZADD", "ZPOPMIN", "LRANGE_100"};
@@ -48,24 +49,22 @@ static double take_turn(const struct load *load, int port, struct figures *figur
     return loaded.per_second;
 }
 
-static void report_speed(int runs, long requests, const struct workplace *workplace)
+static void report_speed(int runs, long requests, int value_bytes, const struct workplace *workplace)
 {
     struct figures ours[TEST_COUNT] = {0}, redis[TEST_COUNT] = {0}, ratio[TEST_COUNT] = {0};
     struct pair pair;
     open_pair(&pair, workplace);
     for (int run = 1; run <= runs; run++)
         for (size_t i = 0; i < TEST_COUNT; i++) {
-            struct load load = {.clients = 50, .pipeline = 1, .requests = requests, .test = TESTS[i]};
+            struct load load = {
+                .clients = 50, .pipeline = 1, .requests = requests, .test = TESTS[i], .value_bytes = value_bytes};
             double per_second = take_turn(&load, pair.our_port, &ours[i], workplace);
             figures_add(&ratio[i], per_second / take_turn(&load, pair.redis.port.number, &redis[i], workplace));
         }
     close_pair(&pair);
-    bench_say("\n### Collections\n\n"
-              "50 clients of `redis-benchmark` are connected to the leader of three nodes, or to a redis-server that "
-              "syncs before it answers. Values and list elements have %d bytes, and there are %d different members. "
-              "The figures are medians of %d runs with %ld requests for each row.\n",
-              LOAD_VALUE_BYTES, LOAD_KEYS, runs, requests);
-    printf("| requests per second | mailraft | redis-server | mailraft / redis-server |\n|---|---|---|---|\n");
+    printf("\n| requests per second, values of %d bytes | mailraft | redis-server | mailraft / redis-server "
+           "|\n|---|---|---|---|\n",
+           value_bytes);
     for (size_t i = 0; i < TEST_COUNT; i++)
         printf("| %s | %.0f | %.0f | %.2f |\n", TESTS[i], figures_take_median(&ours[i]), figures_take_median(&redis[i]),
                figures_take_median(&ratio[i]));
@@ -90,7 +89,16 @@ static void report_memory(const char *name, const char *command, long count, con
 void service_types_report(bool quick, const struct workplace *workplace)
 {
     long count = quick ? 100000 : 1000000;
-    report_speed(quick ? 2 : 9, quick ? 5000 : 20000, workplace);
+    long requests = quick ? 5000 : 20000;
+    int runs = quick ? 2 : 9;
+    bench_say("\n### Collections\n\n"
+              "50 clients of `redis-benchmark` are connected to the leader of three nodes, or to a redis-server that "
+              "syncs before it answers. Sets and sorted sets have up to %d different members of %d bytes. In the "
+              "second table, values have that size, too. "
+              "The figures are medians of %d runs with %ld requests for each row.",
+              LOAD_KEYS, MEMBER_BYTES, runs, requests);
+    report_speed(runs, requests, LOAD_VALUE_BYTES, workplace);
+    report_speed(runs, requests, MEMBER_BYTES, workplace);
     printf("\n| MiB (VmRSS) | the largest node | redis-server | mailraft / redis-server |\n|---|---|---|---|\n");
     report_memory("hashes of five short fields", "HSET user:%ld name Ada city London role admin age 36 token %ld",
                   count, workplace);
