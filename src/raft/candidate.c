@@ -47,6 +47,7 @@ static void begin_round(struct server *server, enum campaign_phase phase)
     server->granted = quorum_counts(server, server->self) ? 1ULL << server->self : 0;
     server->refused = 0;
     server->round_lost = false;
+    server->false_alarm = false;
     timer_start_round(server);
 }
 

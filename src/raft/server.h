@@ -332,6 +332,7 @@ struct server {
                                 * that an answer to an earlier process of ours never fits */
     peer_set granted, refused; /* members that have answered in this round */
     int64_t campaign_began_us; /* when we stopped being a follower */
+    bool false_alarm;          /* a refusal in this round has ended the hint (timer.h) */
     bool round_lost;           /* this round cannot be won any more */
     int rounds_failed;         /* in a row, since we became a candidate */
     int64_t summary_due_us;    /* when the next line about failed rounds may be logged */

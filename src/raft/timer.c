@@ -106,5 +106,15 @@ void timer_false_alarm(struct server *server)
     if (server->hint_span_us == 0)
         return;
     server->hint_span_us = 0;
+    server->false_alarm = true;
     timer_restart(server);
+}
+
+void timer_rival_is_behind(struct server *server)
+{
+    if (server->role != CANDIDATE || !server->false_alarm)
+        return;
+    server->false_alarm = false;
+    server->hint_span_us = first_span(server);
+    set_deadline(server, random_between(0, server->hint_span_us));
 }

@@ -43,6 +43,10 @@ void timer_voter_promised(struct server *server, int64_t left_ms);
 /* Ends the hint, because a refused pre-vote has shown that the leader lives. */
 void timer_false_alarm(struct server *server);
 
+/* Starts the hint again after a false alarm, because a member with an older log has asked for a pre-vote. That member
+ * has lost the leader, too, but may be unable to win. */
+void timer_rival_is_behind(struct server *server);
+
 /* Delays our own candidacy if there is a hint, because we have granted a pre-vote. Otherwise two candidates would split
  * the votes. */
 void timer_yield(struct server *server);

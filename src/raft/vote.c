@@ -94,6 +94,8 @@ void vote_answer_pre_vote(struct server *server)
     answer(server, &response, "pre-vote", LOG_DEBUG);
     if (response.vote_granted)
         timer_yield(server);
+    else if (response.refusal == REFUSAL_LOG_BEHIND)
+        timer_rival_is_behind(server);
 }
 
 enum refusal vote_disruption(const struct server *server, int64_t *detail)

@@ -235,6 +235,23 @@ Test(timer, starts_a_whole_timeout_after_a_false_alarm)
     stage_close(sim);
 }
 
+Test(timer, takes_up_the_hint_again_if_a_member_with_an_older_log_has_lost_the_leader_too)
+{
+    struct sim *sim = stage_open_with_log(3, 2, 1);
+    sim_connect_peer(sim, 1, 2, 77, 1);
+    hear_leader(sim, 1);
+    sim_disconnect_peer(sim, 1, 2, 77, 1);
+    sim_run_us(sim, 4 * US);
+    refuse_pre_vote(sim, 3, REFUSAL_LEADER_LIVES);
+    cr_assert_geq(wait_us(sim), 150 * US);
+    sim_forget_sent(sim, 1);
+    stage_deliver(sim, REQUEST_PRE_VOTE, 3, 2);
+    cr_assert_eq(stage_expect(sim, 3, RESPONSE_PRE_VOTE).refusal, REFUSAL_LOG_BEHIND);
+    sim_run_us(sim, 4 * US);
+    stage_expect(sim, 3, REQUEST_PRE_VOTE);
+    stage_close(sim);
+}
+
 Test(timer, believes_the_leader_at_once_and_others_only_if_the_round_is_lost)
 {
     struct sim *sim = follower_of_five();
