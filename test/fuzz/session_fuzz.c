@@ -366,6 +366,16 @@ static void forget_client(struct client *client)
 
 /* ---- Running an input ---- */
 
+/* A leader applies an entry before it answers any query. Only then does the store know the feature level. */
+static void apply_no_op(void)
+{
+    struct mailraft_entry entry = {.index = ++desk.index, .time_us = TIME_US, .feature_level = FEATURE_HIGHEST};
+    struct mailraft_standing standing;
+    struct mailraft_error err;
+    bool known = desk.machine.apply(desk.machine.context, &(const struct mailraft_entry *){&entry}, 1, &standing, &err);
+    assert(known);
+}
+
 static void desk_open(void)
 {
     static const struct connection_calls CONNECTION = {on_send, on_pause, on_close};
@@ -388,6 +398,7 @@ static void desk_open(void)
     desk.pile = pile_new();
     desk.store = store_new(MEMORY_MAX, FEATURE_HIGHEST);
     desk.machine = store_machine(desk.store);
+    apply_no_op();
     desk.sessions = sessions_new(&settings, &CONNECTION, desk.pile, on_ask, &desk, desk.log);
     desk.calls = sessions_calls(desk.sessions);
     desk.status = (struct status){.view = 1, .open = true, .role = "FOLLOWER", .leader_id = 2, .member_count = 0};
