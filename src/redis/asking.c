@@ -13,15 +13,22 @@ struct mailraft_buffer *session_reply(struct session *session)
     return &session->sessions->reply;
 }
 
+static int protocol_of(const struct session *session)
+{
+    const struct exchange *exchange = session->current;
+    return exchange != NULL && exchange->protocol != 0 ? exchange->protocol : session->protocol;
+}
+
 bool session_is_resp3(const struct session *session)
 {
-    return session->protocol == 3;
+    return protocol_of(session) == 3;
 }
 
 static void await(struct session *session, enum exchange_needs needs, struct continuation then)
 {
     struct exchange *exchange = queue_current(session);
     exchange->then = then;
+    exchange->protocol = protocol_of(session);
     queue_await(exchange, needs);
 }
 

@@ -260,7 +260,6 @@ static const struct section {
 
 /* Which sections the client wants, by position in SECTIONS. */
 struct wanted_sections {
-    bool resp3; /* as it was when the client asked; a later HELLO or RESET may run before the answer */
     bool is_wanted[SECTION_COUNT];
 };
 
@@ -304,7 +303,7 @@ static void finish_info(struct session *session, void *context, const uint8_t *b
         put(&report, "# %s", SECTIONS[i].title);
         SECTIONS[i].put(&report);
     }
-    reply_put_verbatim(session_reply(session), report.text.bytes, report.text.size, wanted->resp3);
+    reply_put_verbatim(session_reply(session), report.text.bytes, report.text.size, session_is_resp3(session));
     buffer_fini(&report.text);
 }
 
@@ -325,7 +324,6 @@ static void ask_keys(struct session *session, void *context, const uint8_t *byte
 void run_info(struct session *session, const struct text *arguments, size_t count)
 {
     struct wanted_sections *wanted = memory_new(sizeof *wanted);
-    wanted->resp3 = session_is_resp3(session);
     if (count == 1)
         want(wanted, (struct text){(const uint8_t *)"default", 7});
     for (size_t i = 1; i < count; i++)

@@ -469,6 +469,8 @@ void queue_continue(struct session *session, struct continuation then, const uin
         then.finish(session, then.context, bytes, size);
     else
         then.finish_plain(session);
+    if (exchange->state == EXCHANGE_ANSWERED) /* the next command of a transaction may be HELLO */
+        exchange->protocol = 0;
     if (then.drop != NULL && exchange->then.context != then.context)
         then.drop(then.context);
 }

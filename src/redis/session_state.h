@@ -82,6 +82,7 @@ struct exchange {
     int64_t wake_us;    /* in sessions->timers: when `then` is called, whatever has come */
 
     struct continuation then; /* zeros if the client gets the leader's answer as it is */
+    int protocol;             /* the session's when the wait began, because HELLO may follow; 0: its present one */
     bool is_try;              /* the query is not sent again; if it fails, `then` gets NULL */
     bool is_logged;           /* the query was last sent through the log (queue.h) */
     bool is_repeatable;       /* the store executes the command once, however often it is sent (blocked.h) */

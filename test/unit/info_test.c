@@ -230,3 +230,12 @@ Test(info, role_is_that_of_a_master_without_replicas)
     desk_tells(&LED);
     cr_assert_str_eq(client_hears(client), "*3\r\n$6\r\nmaster\r\n:41\r\n*0\r\n");
 }
+
+Test(info, an_answer_that_waits_keeps_the_protocol_of_its_request)
+{
+    desk_status(2, false);
+    client_says(client, "INFO nothing\r\nSENTINEL MASTERS\r\nHELLO 3\r\n");
+    desk_tells(&LED);
+    const char *heard = client_hears(client), *expected = "$0\r\n\r\n*1\r\n*";
+    cr_assert_eq(strncmp(heard, expected, strlen(expected)), 0, "%s", heard);
+}
