@@ -27,4 +27,10 @@ struct holdups {
 
 struct holdups clock_holdups(void);
 
+/* Returns the earlier of two times, or the shorter of two spans. */
+static inline int64_t clock_earlier(int64_t one_us, int64_t other_us)
+{
+    return one_us < other_us ? one_us : other_us;
+}
+
 #endif

@@ -754,11 +754,6 @@ bool connections_busy(const struct connections *connections)
     return !STAILQ_EMPTY(&connections->resumed) || !STAILQ_EMPTY(&connections->changed);
 }
 
-static int64_t earlier(int64_t one_us, int64_t other_us)
-{
-    return one_us < other_us ? one_us : other_us;
-}
-
 int64_t connections_deadline_us(const struct connections *connections)
 {
     const struct connection *blocked = TAILQ_FIRST(&connections->blocked);
@@ -766,11 +761,11 @@ int64_t connections_deadline_us(const struct connections *connections)
     const struct connection *partial = TAILQ_FIRST(&connections->partial);
     int64_t deadline_us = CLOCK_NEVER, stall_us = connections->settings.client_stall_us;
     if (blocked != NULL)
-        deadline_us = earlier(deadline_us, blocked->waiting_us + stall_us);
+        deadline_us = clock_earlier(deadline_us, blocked->waiting_us + stall_us);
     if (leaving != NULL)
-        deadline_us = earlier(deadline_us, leaving->waiting_us + LEAVING_US);
+        deadline_us = clock_earlier(deadline_us, leaving->waiting_us + LEAVING_US);
     if (partial != NULL && is_input_full(connections))
-        deadline_us = earlier(deadline_us, partial->heard_us + stall_us);
+        deadline_us = clock_earlier(deadline_us, partial->heard_us + stall_us);
     return deadline_us;
 }
 

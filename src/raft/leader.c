@@ -143,11 +143,6 @@ static bool check_machine(struct server *server)
     return false;
 }
 
-static int64_t earlier(int64_t left_us, int64_t right_us)
-{
-    return left_us < right_us ? left_us : right_us;
-}
-
 /* Returns when the state machine needs an entry that tells the time, for example because a key expires. While other
  * entries are on their way, it needs none. */
 static int64_t machine_due_us(const struct server *server)
@@ -158,7 +153,7 @@ static int64_t machine_due_us(const struct server *server)
         return CLOCK_NEVER;
     if (due_us < last_us + TIME_LEAST_US)
         due_us = last_us + TIME_LEAST_US;
-    due_us = earlier(due_us, last_us + TIME_MOST_US);
+    due_us = clock_earlier(due_us, last_us + TIME_MOST_US);
     return server->now_us + (due_us - cluster_time_now(&server->time, server->now_us));
 }
 
@@ -176,9 +171,9 @@ static int64_t next_deadline_us(const struct server *server)
 {
     int64_t due_us = heartbeat_quorum_us(server) + server->settings.election_timeout_max_us;
     if (server->unsaved_since_us != CLOCK_NEVER)
-        due_us = earlier(due_us, server->unsaved_since_us + server->settings.disk_stall_us);
-    due_us = earlier(due_us, replication_next_us(server));
-    return earlier(earlier(due_us, machine_due_us(server)), heartbeat_next_us(server));
+        due_us = clock_earlier(due_us, server->unsaved_since_us + server->settings.disk_stall_us);
+    due_us = clock_earlier(due_us, replication_next_us(server));
+    return clock_earlier(clock_earlier(due_us, machine_due_us(server)), heartbeat_next_us(server));
 }
 
 /* Runs only when a deadline has passed and no earlier letter is left, because such a letter may hold the answer that

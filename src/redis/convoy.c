@@ -8,11 +8,6 @@
 #define PROMPTNESS_BUSY 4
 #define PROMPTNESS_MAX  8
 
-static int64_t least(int64_t one, int64_t other)
-{
-    return one < other ? one : other;
-}
-
 static bool is_awaited(const struct session *session)
 {
     return session->awaited_by != 0 && session->awaited_by == session->sessions->convoy.number;
@@ -25,7 +20,10 @@ void convoy_join(struct session *session, bool is_command)
         return; /* it has joined already */
     bool is_prompt = is_command && session->commands_in_flight == 0 && session->active_us >= session->answered_us &&
                      session->active_us - session->answered_us < convoy->patience_us;
-    session->promptness = is_prompt ? (int)least(session->promptness + 1, PROMPTNESS_MAX) : session->promptness / 2;
+    if (!is_prompt)
+        session->promptness /= 2;
+    else if (session->promptness < PROMPTNESS_MAX)
+        session->promptness++;
     bool is_busy = is_command && session->promptness >= PROMPTNESS_BUSY;
     convoy->awaited -= is_awaited(session);
     convoy->busy += is_busy;
@@ -49,10 +47,10 @@ void convoy_answered(struct session *session, const struct laps *laps)
     struct convoy *convoy = &session->sessions->convoy;
     int64_t commit_us = (int64_t)laps->us[LAP_DISK] + laps->us[LAP_MAJORITY] + laps->us[LAP_APPLY];
     int64_t rest_us = convoy->answered_us + convoy->patience_us - session->answered_us;
-    convoy->patience_us = least((rest_us > commit_us / 4 ? rest_us : commit_us / 4) + TURN_US, 2 * commit_us);
+    convoy->patience_us = clock_earlier((rest_us > commit_us / 4 ? rest_us : commit_us / 4) + TURN_US, 2 * commit_us);
     convoy->answered_us = session->answered_us;
     if (is_awaited(session))
-        convoy->due_us = least(convoy->answered_us + convoy->patience_us, convoy->began_us + CONVOY_WAIT_US);
+        convoy->due_us = clock_earlier(convoy->answered_us + convoy->patience_us, convoy->began_us + CONVOY_WAIT_US);
 }
 
 static bool should_wait(const struct sessions *sessions, int64_t now_us)

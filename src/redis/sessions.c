@@ -291,11 +291,6 @@ static void gathered(void *context)
 
 /* ---- The clock ---- */
 
-static int64_t earlier(int64_t a_us, int64_t b_us)
-{
-    return a_us < b_us ? a_us : b_us;
-}
-
 /* Returns when to look for transactions that hold up others. */
 static int64_t gathering_due_us(const struct sessions *sessions)
 {
@@ -322,15 +317,16 @@ static int64_t deadline_us(void *context)
 {
     const struct sessions *sessions = context;
     const struct exchange *oldest = TAILQ_FIRST(&sessions->unanswered);
-    int64_t until_us = earlier(earlier(sessions->timers_us, outage_due_us(sessions)), gathering_due_us(sessions));
-    until_us = earlier(earlier(until_us, subscriptions_due_us(sessions)), convoy_due_us(sessions));
+    int64_t until_us =
+        clock_earlier(clock_earlier(sessions->timers_us, outage_due_us(sessions)), gathering_due_us(sessions));
+    until_us = clock_earlier(clock_earlier(until_us, subscriptions_due_us(sessions)), convoy_due_us(sessions));
     if (oldest != NULL)
-        until_us = earlier(until_us, oldest->arrived_us + sessions->settings.client_timeout_us);
+        until_us = clock_earlier(until_us, oldest->arrived_us + sessions->settings.client_timeout_us);
     if (sessions->resume_us != 0)
-        until_us = earlier(until_us, sessions->resume_us);
+        until_us = clock_earlier(until_us, sessions->resume_us);
     if (sessions->status_asked_us != 0)
-        until_us = earlier(until_us, sessions->status_asked_us + STATUS_WAIT_US);
-    return earlier(until_us, errands_due_us(sessions));
+        until_us = clock_earlier(until_us, sessions->status_asked_us + STATUS_WAIT_US);
+    return clock_earlier(until_us, errands_due_us(sessions));
 }
 
 static void wake_timers(struct sessions *sessions, int64_t now_us)
