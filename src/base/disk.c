@@ -84,12 +84,30 @@ bool disk_read(struct disk_file *file, uint64_t offset, void *bytes, size_t size
     return true;
 }
 
+/* Turns direct I/O on or off. Returns whether that has changed anything. */
+static bool set_direct(const struct disk_file *file, bool is_direct)
+{
+    int cause = errno, flags = fcntl(file->fd, F_GETFL), wanted = is_direct ? flags | O_DIRECT : flags & ~O_DIRECT;
+    bool has_changed = flags >= 0 && wanted != flags && fcntl(file->fd, F_SETFL, wanted) == 0;
+    errno = cause;
+    return has_changed;
+}
+
+void disk_write_directly(struct disk_file *file)
+{
+    set_direct(file, true);
+}
+
+/* The kernel refuses a direct write with EINVAL if the disk has larger sectors, or if an incomplete write has ended
+ * within a sector. From then on, the file is written through the cache. */
 bool disk_write(struct disk_file *file, uint64_t offset, const void *bytes, size_t size, struct mailraft_error *err)
 {
     const uint8_t *at = bytes;
     size_t written = 0;
     while (written < size) {
         ssize_t result = pwrite(file->fd, at + written, size - written, (off_t)(offset + written));
+        if (result < 0 && errno == EINVAL && set_direct(file, false))
+            continue;
         if (result < 0 && errno != EINTR)
             return fail(err, "write", file->path);
         if (result > 0)

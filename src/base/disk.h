@@ -17,6 +17,7 @@
 
 #define DISK_PATH_MAX 4096 /* bytes, with the final zero */
 #define DISK_SECTOR   512  /* bytes; a power cut during a write leaves each sector either old or new, never mixed */
+#define DISK_PAGE     4096 /* bytes; the unit of direct I/O */
 
 struct disk_file;
 
@@ -38,6 +39,23 @@ bool disk_write(struct disk_file *file, uint64_t offset, const void *bytes, size
 bool disk_sync(struct disk_file *file, struct mailraft_error *err);
 bool disk_size(struct disk_file *file, uint64_t *size, struct mailraft_error *err);
 bool disk_truncate(struct disk_file *file, uint64_t size, struct mailraft_error *err); /* may also grow the file */
+
+/* Lets the following writes bypass the kernel's cache, if the file system allows that (O_DIRECT). They still need
+ * disk_sync(). Their offset, size and address must be multiples of DISK_PAGE. The caller must not read through this
+ * struct any more, but may open the file again for that. */
+void disk_write_directly(struct disk_file *file);
+
+/* Rounds a size up to a multiple of DISK_PAGE. */
+static inline uint64_t disk_whole_pages(uint64_t size)
+{
+    return (size + DISK_PAGE - 1) / DISK_PAGE * DISK_PAGE;
+}
+
+/* Returns the first address in some memory that is a multiple of DISK_PAGE. */
+static inline uint8_t *disk_align(uint8_t *memory)
+{
+    return memory + -(uintptr_t)memory % DISK_PAGE;
+}
 
 /* Locks a file until it is closed or the process ends. LOCKED_ERROR if another process has locked it. */
 bool disk_lock(struct disk_file *file, struct mailraft_error *err);

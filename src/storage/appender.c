@@ -2,8 +2,10 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <string.h>
 
 #include "base/bytes.h"
+#include "base/memory.h"
 
 void appender_open(struct appender *appender, const struct tail *tail)
 {
@@ -14,8 +16,9 @@ void appender_close(struct appender *appender)
 {
     disk_close(appender->tail.file);
     terms_fini(&appender->tail.terms);
-    buffer_fini(&appender->buffer);
+    memory_free(appender->memory);
     appender->tail.file = NULL;
+    appender->memory = NULL;
 }
 
 static uint64_t bytes_left(const struct appender *appender)
@@ -41,19 +44,57 @@ bool appender_is_full(const struct appender *appender)
     return bytes_left(appender) < frame_bytes(0);
 }
 
-/* Puts a frame into the buffer: head, entries, and zeros up to the end of the last sector. Leaves room for the head and
- * encodes it last, because it holds the checksum of the entries. */
-static void encode_frame(struct mailraft_buffer *buffer, struct frame_head *head, struct entry *const *entries)
+/* Returns memory for pages of this size together. The first page keeps its bytes. */
+static uint8_t *reserve_pages(struct appender *appender, size_t size)
 {
-    static const uint8_t ZEROS[FRAME_BORDER];
-    buffer_clear(buffer);
-    mailraft_buffer_put(buffer, ZEROS, FRAME_HEAD_BYTES);
+    if (size > appender->room) {
+        appender->room = size + size / 4;
+        uint8_t *memory = memory_new(appender->room + DISK_PAGE);
+        if (appender->has_page)
+            memcpy(disk_align(memory), disk_align(appender->memory), DISK_PAGE);
+        memory_free(appender->memory);
+        appender->memory = memory;
+    }
+    return disk_align(appender->memory);
+}
+
+/* Prepares the first write to a segment, which may begin in the middle of a page. */
+static bool load_page(struct appender *appender, struct mailraft_error *err)
+{
+    const struct tail *tail = &appender->tail;
+    uint8_t *page = reserve_pages(appender, DISK_PAGE);
+    size_t before = tail->offset % DISK_PAGE, got;
+    if (before > 0 && !disk_read(tail->file, tail->offset - before, page, before, &got, err))
+        return false;
+    disk_write_directly(tail->file);
+    appender->has_page = true;
+    return true;
+}
+
+/* Encodes the head last, because it holds the checksum of the entries. */
+static void encode_frame(uint8_t *frame, struct frame_head *head, struct entry *const *entries)
+{
+    uint8_t *at = frame + FRAME_HEAD_BYTES;
     for (uint32_t i = 0; i < head->count; i++)
-        mailraft_buffer_put(buffer, entries[i]->bytes, entries[i]->size);
-    head->length = (uint32_t)(buffer->size - FRAME_HEAD_BYTES);
-    head->body_checksum = bytes_checksum(buffer->bytes + FRAME_HEAD_BYTES, head->length);
-    frame_head_encode(buffer->bytes, head);
-    mailraft_buffer_put(buffer, ZEROS, (size_t)frame_bytes(head->length) - buffer->size);
+        at = mempcpy(at, entries[i]->bytes, entries[i]->size);
+    head->body_checksum = bytes_checksum(frame + FRAME_HEAD_BYTES, head->length);
+    frame_head_encode(frame, head);
+}
+
+/* Writes the pages that a frame lies in, and syncs them. */
+static bool write_pages(struct appender *appender, struct frame_head *head, struct entry *const *entries,
+                        struct mailraft_error *err)
+{
+    const struct tail *tail = &appender->tail;
+    size_t before = tail->offset % DISK_PAGE, used = before + FRAME_HEAD_BYTES + head->length;
+    size_t size = disk_whole_pages(used);
+    uint8_t *pages = reserve_pages(appender, size);
+    encode_frame(pages + before, head, entries);
+    memset(pages + used, 0, size - used);
+    if (!disk_write(tail->file, tail->offset - before, pages, size, err) || !disk_sync(tail->file, err))
+        return false;
+    memmove(pages, pages + size - DISK_PAGE, DISK_PAGE);
+    return true;
 }
 
 /* Returns only after the sync. The order matters: the next frame may only be written when this one is durable. */
@@ -61,19 +102,19 @@ static bool write_frame(struct appender *appender, raft_index first, struct entr
                         struct mailraft_error *err)
 {
     struct tail *tail = &appender->tail;
-    struct mailraft_buffer *buffer = &appender->buffer;
     struct frame_head head = {.salt = tail->header.salt,
                               .number = tail->frame_number + 1,
                               .builds_on = tail->frame_number,
                               .first = first,
                               .term_before = terms_at(&tail->terms, first - 1),
                               .count = (uint32_t)count};
-    encode_frame(buffer, &head, entries);
+    for (size_t i = 0; i < count; i++)
+        head.length += entries[i]->size;
     assert(tail->offset % FRAME_BORDER == 0);
-    assert(buffer->size <= bytes_left(appender));
-    if (!disk_write(tail->file, tail->offset, buffer->bytes, buffer->size, err) || !disk_sync(tail->file, err))
+    assert(frame_bytes(head.length) <= bytes_left(appender));
+    if ((!appender->has_page && !load_page(appender, err)) || !write_pages(appender, &head, entries, err))
         return false;
-    tail->offset += buffer->size;
+    tail->offset += frame_bytes(head.length);
     tail->frame_number = head.number;
     return true;
 }
@@ -136,5 +177,6 @@ bool appender_begin_file(struct appender *appender, const char *data_dir, struct
     tail->file = file;
     tail->header = header;
     tail->offset = SEGMENT_DATA_OFFSET;
+    appender->has_page = false;
     return true;
 }

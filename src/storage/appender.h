@@ -2,6 +2,9 @@
  *
  * Order:     a frame is durable when appender_write() or appender_write_witness() returns. So only one write is in
  *            flight at a time, and each frame builds on a durable one.
+ * Pages:     writes bypass the kernel's cache. Otherwise each new page would first have to be read if the kernel has
+ *            dropped it since the segment was made. A write consists of whole pages, so it repeats the end of the
+ *            frames before it. That does no harm at a power cut, because those sectors get the bytes that they have.
  * Segments:  if an entry does not fit into the current segment, the caller has the next one made (file_maker.h), and
  *            then calls appender_begin_file().
  * Errors:    STORAGE_ERROR or FULL_ERROR if a write or sync failed. Then nobody knows what the segment holds, and the
@@ -10,12 +13,13 @@
 #ifndef STORAGE_APPENDER_H
 #define STORAGE_APPENDER_H
 
-#include "base/buffer.h"
 #include "storage/recovery.h"
 
 struct appender {
-    struct tail tail;              /* where the next frame goes */
-    struct mailraft_buffer buffer; /* the bytes of the last frame; kept so that the next one needs no new memory */
+    struct tail tail; /* where the next frame goes */
+    uint8_t *memory;  /* for the pages of a write, which begin at disk_align(memory) */
+    size_t room;      /* how many bytes of pages fit into it */
+    bool has_page;    /* the first of them holds what the segment has in its present page, before tail.offset */
 };
 
 void appender_open(struct appender *appender, const struct tail *tail); /* takes over the tail's file */

@@ -239,7 +239,7 @@ static bool check_header(struct recovery *recovery, uint64_t number, struct mail
         return error_raise(err, &DAMAGED_ERROR,
                            "%s has the wrong name: it is file %" PRIu64 " of the log; " DATA_DIR_ADVICE, path,
                            header->number);
-    if (header->size <= SEGMENT_DATA_OFFSET || header->size % FRAME_BORDER != 0)
+    if (header->size <= SEGMENT_DATA_OFFSET || header->size % DISK_PAGE != 0)
         return error_raise(err, &DAMAGED_ERROR,
                            "%s is damaged: its header gives a size of %" PRIu64
                            " bytes, which no file of the log can have; " DATA_DIR_ADVICE,

@@ -14,7 +14,6 @@
 #define VERSION      2u
 #define FRAME_MAGIC  0x454d5246u /* "FRME" */
 
-#define SIZE_BORDER       4096          /* the size of a file is a multiple of this */
 #define CHUNK_BYTES       (256 * 1024)  /* written or read at once */
 #define BYTES_BEFORE_SYNC (1024 * 1024) /* while a segment is made; a multiple of CHUNK_BYTES */
 
@@ -66,11 +65,6 @@ bool segment_number(const char *name, uint64_t *number)
     return true;
 }
 
-static uint64_t round_up(uint64_t bytes, uint64_t border)
-{
-    return (bytes + border - 1) / border * border;
-}
-
 uint64_t segment_size(uint64_t number, uint64_t segment_bytes, size_t entry_bytes_max)
 {
     assert(number > 0);
@@ -80,12 +74,12 @@ uint64_t segment_size(uint64_t number, uint64_t segment_bytes, size_t entry_byte
     if (size > segment_bytes)
         size = segment_bytes;
     uint64_t least = SEGMENT_DATA_OFFSET + frame_bytes(entry_bytes_max);
-    return round_up(size > least ? size : least, SIZE_BORDER);
+    return disk_whole_pages(size > least ? size : least);
 }
 
 uint64_t frame_bytes(uint64_t length)
 {
-    return round_up(FRAME_HEAD_BYTES + length, FRAME_BORDER);
+    return (FRAME_HEAD_BYTES + length + FRAME_BORDER - 1) / FRAME_BORDER * FRAME_BORDER;
 }
 
 /* ---- Header of a file ---- */
@@ -127,8 +121,9 @@ bool segment_header_decode(const uint8_t *bytes, struct segment_header *header, 
  * otherwise have to wait until the disk has stored this whole file. The last sync is left to the caller. */
 static bool write_empty(struct disk_file *file, const struct segment_header *header, struct mailraft_error *err)
 {
-    uint8_t *chunk = memory_new(CHUNK_BYTES);
+    uint8_t *memory = memory_new(CHUNK_BYTES + DISK_PAGE), *chunk = disk_align(memory);
     bool written = true;
+    disk_write_directly(file);
     segment_header_encode(chunk, header);
     segment_header_encode(chunk + SEGMENT_HEADER_COPY, header);
     for (uint64_t offset = 0; written && offset < header->size; offset += CHUNK_BYTES) {
@@ -138,7 +133,7 @@ static bool write_empty(struct disk_file *file, const struct segment_header *hea
             written = disk_sync(file, err);
         memset(chunk, 0, SEGMENT_DATA_OFFSET); /* the headers are only in the first chunk */
     }
-    memory_free(chunk);
+    memory_free(memory);
     return written;
 }
 

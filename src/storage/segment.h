@@ -20,7 +20,7 @@
  *                24  u64  number of the segment, as in its name
  *                32  u64  salt: drawn at random for each file. It tells frames of this file from those of any other,
  *                         even of an earlier one with the same number
- *                40  u64  size of the file: a multiple of 512, with room for at least one frame
+ *                40  u64  size of the file: a multiple of 4096, with room for at least one frame
  *                48  u32  0
  *                52  u64  XXH3-64 of the 52 bytes before it
  *

@@ -6,14 +6,17 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/disk.h"
 #include "base/memory.h"
 #include "bench.h"
 
 void floor_file_make(struct floor_file *file, const char *path)
 {
     *file = (struct floor_file){.fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0666),
-                                .bytes = memory_new(FLOOR_WRITE_BYTES)};
+                                .memory = memory_new(FLOOR_WRITE_BYTES + 2 * DISK_PAGE)};
+    file->bytes = disk_align(file->memory);
     bool made = file->fd >= 0;
+    fcntl(file->fd, F_SETFL, O_DIRECT); /* like the scribe, goes on with the cache if this fails */
     for (uint64_t offset = 0; made && offset < FLOOR_FILE_BYTES; offset += FLOOR_WRITE_BYTES)
         made = pwrite(file->fd, file->bytes, FLOOR_WRITE_BYTES, (off_t)offset) == FLOOR_WRITE_BYTES;
     if (!made || fsync(file->fd) != 0)
@@ -24,7 +27,7 @@ void floor_file_make(struct floor_file *file, const char *path)
 void floor_file_close(struct floor_file *file)
 {
     close(file->fd);
-    memory_free(file->bytes);
+    memory_free(file->memory);
 }
 
 bool floor_file_write(struct floor_file *file, size_t size)
@@ -32,7 +35,8 @@ bool floor_file_write(struct floor_file *file, size_t size)
     assert(size <= FLOOR_WRITE_BYTES);
     if (file->offset + size > FLOOR_FILE_BYTES)
         file->offset = 0;
-    bool written = pwrite(file->fd, file->bytes, size, (off_t)file->offset) == (ssize_t)size;
+    size_t before = file->offset % DISK_PAGE, pages_size = disk_whole_pages(before + size);
+    bool written = pwrite(file->fd, file->bytes, pages_size, (off_t)(file->offset - before)) == (ssize_t)pages_size;
     file->offset += size;
     return written && fdatasync(file->fd) == 0;
 }

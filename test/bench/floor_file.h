@@ -1,6 +1,6 @@
 /* floor_file.h - writes a file as the scribe writes the log, but does nothing else. The file is filled with zeros
- * first. Each write is followed by fdatasync(). This is the floor: a durable write cannot be cheaper on this
- * machine. */
+ * first. Each write bypasses the kernel's cache, and is followed by fdatasync(). This is the floor: a durable write
+ * cannot be cheaper on this machine. */
 #ifndef BENCH_FLOOR_FILE_H
 #define BENCH_FLOOR_FILE_H
 
@@ -14,7 +14,7 @@
 struct floor_file {
     int fd;
     uint64_t offset;
-    uint8_t *bytes; /* the bytes to write */
+    uint8_t *memory, *bytes; /* the bytes to write, and the memory that they lie in */
 };
 
 /* Makes the file, fills it with zeros and syncs it. Ends the benchmark if that fails. */

@@ -127,6 +127,11 @@ bool disk_write(struct disk_file *file, uint64_t offset, const void *bytes, size
     return true;
 }
 
+void disk_write_directly(struct disk_file *file)
+{
+    (void)file;
+}
+
 bool disk_sync(struct disk_file *file, struct mailraft_error *err)
 {
     (void)file;

@@ -16,6 +16,7 @@
 
 struct disk_file {
     struct inode *inode;
+    bool is_direct; /* see disk_write_directly() */
     char path[];
 };
 
@@ -189,6 +190,7 @@ bool disk_read(struct disk_file *file, uint64_t offset, void *bytes, size_t size
     size_t left;
 
     (void)err;
+    assert(!file->is_direct);
     call_take_short();
     left = offset < inode->written_size ? inode->written_size - (size_t)offset : 0;
     *got = size < left ? size : left;
@@ -239,12 +241,18 @@ static bool may_end_if_full(const struct machine *machine)
     return name_lookup(disk_self(), path) == NULL;
 }
 
+void disk_write_directly(struct disk_file *file)
+{
+    file->is_direct = true;
+}
+
 bool disk_write(struct disk_file *file, uint64_t offset, const void *bytes, size_t size, struct mailraft_error *err)
 {
     struct write_call call = {{write_do_part}, file->inode, (size_t)offset, bytes, size};
     struct disk *disk = disk_self();
     const struct mailraft_error_class *class;
 
+    assert(!file->is_direct || (offset | size | (uintptr_t)bytes) % DISK_PAGE == 0);
     call_take(&call.call, sim_draw(the_sim, 1, CALL_US_MAX));
     if (lacks_space(disk, &call)) {
         disk->failed = disk->failed || may_end_if_full(machine_self());

@@ -87,6 +87,23 @@ Test(disk, replace_makes_a_file_or_empties_the_existing_one)
     cr_assert_str_eq(text_of("ballot"), "");
 }
 
+/* The reader has the old bytes in the kernel's cache. The second write does not fit the rules for direct I/O. */
+Test(disk, a_reader_sees_direct_writes_and_those_that_have_to_use_the_cache)
+{
+    static uint8_t memory[2 * DISK_PAGE];
+    uint8_t *page = disk_align(memory);
+    make_file("log", "old");
+    cr_assert_str_eq(text_of("log"), "old");
+    struct disk_file *file = opened("log", DISK_OPEN);
+    disk_write_directly(file);
+    strcpy((char *)page, "new");
+    cr_assert(disk_write(file, 0, page, DISK_PAGE, &err), "%s", err.message);
+    cr_assert_str_eq(text_of("log"), "new");
+    cr_assert(disk_write(file, 3, "er", 2, &err), "%s", err.message);
+    cr_assert_str_eq(text_of("log"), "newer");
+    disk_close(file);
+}
+
 Test(disk, a_file_opened_for_reading_cannot_be_written)
 {
     make_file("ballot", "term 3");

@@ -276,7 +276,7 @@ static void expect_disk_calls(struct scene *scene, raft_index index, size_t byte
 /* Appends entries 10 to 15. They are so large that the catalog has a run for each. */
 static void append_large(struct scene *scene, size_t bytes)
 {
-    begin_second_file(scene, 7 * bytes);
+    begin_second_file(scene, disk_whole_pages(7 * bytes));
     for (raft_index index = 10; index < 16; index++)
         append(scene, index, 1, 1, bytes);
 }
