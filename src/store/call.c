@@ -15,6 +15,13 @@
 #define WORK_MAX        10000000
 #define UNDONE_MAX      100000 /* elements that one waiter takes; every node copies each, to be able to give it back */
 
+/* The largest answer to one request has room for the largest value. But while it is sent, it is in memory twice. So its
+ * limit is half of the limit for all data, but at least ANSWER_BYTES_MIN. */
+#define ANSWER_BYTES_MIN ((size_t)16 * 1024 * 1024)
+#define ANSWER_BYTES_MAX ((size_t)KEYSPACE_VALUE_MAX + 1024)
+
+#define ITEM_ANSWER_BYTES 32 /* counted for what an answer has beside the name of an item */
+
 struct opened {
     struct opened *earlier;
     size_t count; /* with the earlier ones */
@@ -268,6 +275,23 @@ bool store_may_work(struct store_call *call, size_t items)
     return true;
 }
 
+/* A blocking command needs no check, because it can give its items back (waiters.c). */
+bool store_may_take(struct store_call *call, const struct collection *collection, size_t rank, size_t count)
+{
+    if (call->blocking != NULL)
+        return true;
+    struct tree_reader reader = {.tree = &collection->items};
+    size_t bytes = call->taken_bytes, bytes_max = store_answer_bytes_max(call->limit);
+    for (size_t i = 0; i < count && bytes <= bytes_max; i++)
+        bytes += ITEM_ANSWER_BYTES + tree_read(&reader, rank + i).name.size;
+    call->must_answer = bytes <= bytes_max;
+    if (call->must_answer)
+        call->taken_bytes = bytes;
+    else
+        reply_put_error(call->out, "ERR the answer would be larger than %zu bytes; nothing was popped", bytes_max);
+    return call->must_answer;
+}
+
 /* ---- Blocking commands ---- */
 
 bool store_read_timeout(struct store_call *call, struct text seconds, int64_t *timeout_ms)
@@ -353,9 +377,15 @@ void store_wake(struct collection *ready, size_t database, struct text name, enu
 
 /* ---- Answers ---- */
 
+size_t store_answer_bytes_max(uint64_t memory_bytes_max)
+{
+    uint64_t half = memory_bytes_max / 2;
+    return half < ANSWER_BYTES_MIN ? ANSWER_BYTES_MIN : half < ANSWER_BYTES_MAX ? (size_t)half : ANSWER_BYTES_MAX;
+}
+
 static bool is_wanted(struct store_call *call, size_t size)
 {
-    if (call->out->size > call->answer_bytes_max || size > call->answer_bytes_max - call->out->size)
+    if (!call->must_answer && call->out->size + size > call->answer_bytes_max)
         call->too_large = true;
     return !call->too_large && call->awaited;
 }
@@ -419,6 +449,11 @@ void store_put_part(struct store_call *call, const struct key *key, size_t offse
 
 void store_bound_answer(struct store_call *call, size_t began)
 {
+    if (call->must_answer) { /* the rest of the request keeps the room that it had */
+        call->answer_bytes_max += call->out->size - began;
+        call->must_answer = false;
+        return;
+    }
     if (!call->too_large && call->out->size <= call->answer_bytes_max)
         return;
     call->too_large = false;

@@ -49,19 +49,25 @@ void store_push(struct store_call *call)
 
 /* ---- Popping ---- */
 
-/* Takes up to `count` elements from a list that is not empty, and puts them. */
+/* Lowers *count to the length of a list, and checks that this many elements may be taken. */
+static bool may_pop(struct store_call *call, const struct collection *list, enum end end, size_t *count)
+{
+    if (*count > collection_count(list))
+        *count = collection_count(list);
+    store_count_work(call, *count);
+    return store_may_take(call, list, end == LEFT ? 0 : collection_count(list) - *count, *count);
+}
+
+/* Takes the elements that may_pop() has allowed, and puts them. */
 static void pop(struct store_call *call, struct text name, struct collection *list, enum end end, size_t count,
                 bool as_array)
 {
     struct tree_reader reader = {.tree = &list->items};
     enum store_op undo = end == LEFT ? STORE_LPUSH : STORE_RPUSH;
-    if (count > collection_count(list))
-        count = collection_count(list);
     if (as_array)
         reply_put_array(call->out, count);
     if (count == 0)
         return;
-    store_count_work(call, count);
     for (size_t i = 0; i < count && call->awaited; i++) {
         struct text element = tree_read(&reader, rank_from(list, end, i)).name;
         store_put_bulk(call, element);
@@ -81,12 +87,14 @@ void store_pop(struct store_call *call)
         (call->count == 2 && !store_read_count(call, call->arguments[1], &count)) ||
         (list = store_open_in_place(call, TYPE_LIST)) == NULL || !store_may_work(call, 0))
         return;
-    if (!collection_is_empty(list))
-        pop(call, call->arguments[0], list, call->op == STORE_LPOP ? LEFT : RIGHT, (size_t)count, call->count == 2);
-    else if (call->count == 2)
+    enum end end = call->op == STORE_LPOP ? LEFT : RIGHT;
+    size_t taken = (size_t)count;
+    if (collection_is_empty(list) && call->count == 2)
         reply_put_null_array(call->out, call->resp3);
-    else
+    else if (collection_is_empty(list))
         reply_put_null(call->out, call->resp3);
+    else if (may_pop(call, list, end, &taken))
+        pop(call, call->arguments[0], list, end, taken, call->count == 2);
 }
 
 /* BLPOP, BRPOP, LMPOP and BLMPOP. */
@@ -106,9 +114,13 @@ void store_pop_first(struct store_call *call)
         reply_put_null_array(call->out, call->resp3);
         return;
     }
+    enum end end = popping.from_end ? RIGHT : LEFT;
+    size_t taken = (size_t)popping.count;
+    if (!may_pop(call, list, end, &taken))
+        return;
     reply_put_array(call->out, 2);
     store_put_bulk(call, name);
-    pop(call, name, list, popping.from_end ? RIGHT : LEFT, (size_t)popping.count, takes_many);
+    pop(call, name, list, end, taken, takes_many);
 }
 
 /* ---- Moving ---- */

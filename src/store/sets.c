@@ -69,19 +69,21 @@ void store_smove(struct store_call *call)
 
 /* ---- Popping ---- */
 
-/* Takes random members from a set that has enough of them, and puts them. */
-static void pop(struct store_call *call, struct collection *set, size_t count)
+/* Moves random members out of a set, and returns them. */
+static struct collection *draw_members(struct store_call *call, struct collection *set, size_t count)
 {
     if (count == collection_count(set)) {
-        store_put_names(call, set);
+        struct collection *all = store_open_copy(call, set);
         collection_clear(set);
-        return;
+        return all;
     }
+    struct collection *drawn = store_open_new(call, TYPE_LIST);
     for (uint64_t state = store_seed(call, set); count > 0; count--) {
         size_t rank = store_next_random(&state) % collection_count(set);
-        store_put_bulk(call, tree_at(&set->items, rank).name);
+        collection_splice(drawn, SIZE_MAX, 0, &(struct item){.name = tree_at(&set->items, rank).name});
         collection_remove_ranks(set, rank, 1);
     }
+    return drawn;
 }
 
 static bool read_pop_count(struct store_call *call, int64_t *count)
@@ -100,11 +102,14 @@ void store_spop(struct store_call *call)
     size_t count = (size_t)wanted < collection_count(set) ? (size_t)wanted : collection_count(set);
     if (!store_may_work(call, count))
         return;
+    const struct collection *drawn = draw_members(call, set, count);
+    if (!store_may_take(call, drawn, 0, count))
+        return;
     if (call->count > 1)
         reply_put_set(call->out, count, call->resp3);
     else if (count == 0)
         reply_put_null(call->out, call->resp3);
-    pop(call, set, count);
+    store_put_names(call, drawn);
     if (count > 0)
         store_keep(call, call->arguments[0], set, "spop");
 }

@@ -18,11 +18,6 @@
 #include "store/scripts.h"
 #include "store/waiters.h"
 
-/* The largest answer to one request has room for the largest value. But while it is sent, it is in memory twice. So its
- * limit is half of the limit for all data, but at least ANSWER_BYTES_MIN. */
-#define ANSWER_BYTES_MIN ((size_t)16 * 1024 * 1024)
-#define ANSWER_BYTES_MAX ((size_t)KEYSPACE_VALUE_MAX + 1024)
-
 #define SHORT_NAME_BYTES 256 /* hashing a longer name once more would cost more than prefetching saves */
 
 struct store {
@@ -126,7 +121,7 @@ static void run_next(struct store *store, struct store_contents *contents, struc
     call->keyspace = databases_at(store->databases, contents->database);
     call->arguments = store->arguments;
     if ((contents->flags & STORE_TRIED) != 0) /* the trial has allowed this work, so it must not be refused now */
-        call->worked = 0;
+        call->worked = call->taken_bytes = 0;
     if (contents->script != 0)
         scripts_run(store->scripts, op, contents->database, call);
     else
@@ -471,17 +466,11 @@ static bool restore(void *context, const void *bytes, size_t size, bool first, b
 
 /* ---- The whole ---- */
 
-static size_t answer_bytes_max(size_t memory_bytes_max)
-{
-    size_t half = memory_bytes_max / 2;
-    return half < ANSWER_BYTES_MIN ? ANSWER_BYTES_MIN : half < ANSWER_BYTES_MAX ? half : ANSWER_BYTES_MAX;
-}
-
 struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest)
 {
     struct store *store = memory_new(sizeof *store);
     store->memory_bytes_max = memory_bytes_max;
-    store->answer_bytes_max = answer_bytes_max(memory_bytes_max);
+    store->answer_bytes_max = store_answer_bytes_max(memory_bytes_max);
     store->feature_highest = feature_highest;
     atomic_init(&store->has_secret, false);
     replace_databases(store, databases_new());

@@ -401,12 +401,19 @@ static void prepare_undo(struct store_call *call, struct text name, const struct
     store_undo_with(call, STORE_ZADD, name);
 }
 
+/* names_key: the answer begins with the name of the key, as that of ZMPOP does. */
 static void pop(struct store_call *call, struct text name, struct collection *zset, struct popping popping,
-                enum layout layout)
+                enum layout layout, bool names_key)
 {
     struct range range = {0, collection_count(zset), popping.from_end};
     narrow(&range, 0, (size_t)popping.count);
     store_count_work(call, range.count);
+    if (!store_may_take(call, zset, range.rank, range.count))
+        return;
+    if (names_key) {
+        reply_put_array(call->out, layout == BARE ? 3 : 2);
+        store_put_bulk(call, name);
+    }
     put_range(call, zset, range, layout);
     if (call->blocking != NULL)
         prepare_undo(call, name, zset, range);
@@ -422,7 +429,7 @@ void store_zpop(struct store_call *call)
         store_put_syntax_error(call);
     else if ((call->count == 1 || store_read_count(call, call->arguments[1], &popping.count)) &&
              (zset = store_open_in_place(call, TYPE_ZSET)) != NULL && store_may_work(call, 0))
-        pop(call, call->arguments[0], zset, popping, call->count == 1 ? FLAT : layout_of(call, true));
+        pop(call, call->arguments[0], zset, popping, call->count == 1 ? FLAT : layout_of(call, true), false);
 }
 
 /* BZPOPMIN, BZPOPMAX, ZMPOP and BZMPOP. */
@@ -442,7 +449,5 @@ void store_zpop_first(struct store_call *call)
         reply_put_null_array(call->out, call->resp3);
         return;
     }
-    reply_put_array(call->out, takes_many ? 2 : 3);
-    store_put_bulk(call, name);
-    pop(call, name, zset, popping, takes_many ? PAIRS : BARE);
+    pop(call, name, zset, popping, takes_many ? PAIRS : BARE, true);
 }
