@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <stdalign.h>
 #include <string.h>
 
 #include "base/bytes.h"
@@ -10,23 +11,52 @@
 /* Offsets in an encoded entry. */
 enum { AT_CHECKSUM = 0, AT_LENGTH = 8, AT_KIND = 12, AT_TERM = 16, AT_INDEX = 24, AT_TIME = 32 };
 
-static struct entry *allocate(uint32_t size)
+#define SHARED_BLOCK_BYTES (32 * 1024)
+#define SHARED_ENTRY_BYTES (4 * 1024) /* a larger entry could leave too much of such a block unused */
+
+/* ---- Blocks ---- */
+
+/* Returns how much of a block an entry of this size takes. */
+static size_t room_for(size_t size)
 {
-    struct entry *entry = memory_new(sizeof *entry + size);
-    entry->references = 1;
-    entry->size = size;
-    return entry;
+    return (sizeof(struct entry) + size + alignof(struct entry) - 1) / alignof(struct entry) * alignof(struct entry);
 }
 
-struct entry *entry_new(enum entry_kind kind, raft_term term, raft_index index, int64_t time_us, const void *payload,
-                        size_t payload_size)
+static struct entry_block *block_new(size_t room)
+{
+    struct entry_block *block = memory_resize(NULL, sizeof *block + room);
+    *block = (struct entry_block){.references = 1, .used = sizeof *block, .room = sizeof *block + room};
+    return block;
+}
+
+void entry_block_drop(struct entry_block *block)
+{
+    if (block != NULL && __atomic_fetch_sub(&block->references, 1, __ATOMIC_ACQ_REL) == 1)
+        memory_free(block);
+}
+
+/* Makes an entry whose other fields are not set yet. shared: has room for it; NULL: it gets a block of its own. */
+static struct entry *allocate(struct entry_block *shared, enum entry_kind kind, uint32_t size)
+{
+    bool is_alone = shared == NULL || kind == ENTRY_CONFIG;
+    struct entry_block *block = is_alone ? block_new(room_for(size)) : shared;
+    struct entry *entry = (void *)((uint8_t *)block + block->used);
+    block->used += room_for(size);
+    assert(block->used <= block->room);
+    *entry = (struct entry){.block = block, .kind = kind, .size = size};
+    return is_alone ? entry : entry_hold(entry);
+}
+
+/* ---- Entries ---- */
+
+static struct entry *encode(struct entry_block *shared, enum entry_kind kind, raft_term term, raft_index index,
+                            int64_t time_us, const void *payload, size_t payload_size)
 {
     assert(payload_size <= ENTRY_BYTES_MAX - ENTRY_HEAD_BYTES);
     /* The limits of check_numbers(): otherwise nobody could decode the entry. */
     assert(term > 0 && term < INT64_MAX && index > 0 && index < INT64_MAX);
     assert(time_us >= 0 && time_us < INT64_MAX);
-    struct entry *entry = allocate((uint32_t)(ENTRY_HEAD_BYTES + payload_size));
-    entry->kind = kind;
+    struct entry *entry = allocate(shared, kind, (uint32_t)(ENTRY_HEAD_BYTES + payload_size));
     entry->term = term;
     entry->index = index;
     entry->time_us = time_us;
@@ -39,6 +69,24 @@ struct entry *entry_new(enum entry_kind kind, raft_term term, raft_index index, 
         memcpy(entry->bytes + ENTRY_HEAD_BYTES, payload, payload_size);
     bytes_put_u64(entry->bytes + AT_CHECKSUM, bytes_checksum(entry->bytes + AT_LENGTH, entry->size - AT_LENGTH));
     return entry;
+}
+
+struct entry *entry_new(enum entry_kind kind, raft_term term, raft_index index, int64_t time_us, const void *payload,
+                        size_t payload_size)
+{
+    return encode(NULL, kind, term, index, time_us, payload, payload_size);
+}
+
+struct entry *entry_new_in(struct entry_block **shared, enum entry_kind kind, raft_term term, raft_index index,
+                           int64_t time_us, const void *payload, size_t payload_size)
+{
+    if (payload_size > SHARED_ENTRY_BYTES)
+        return entry_new(kind, term, index, time_us, payload, payload_size);
+    if (*shared == NULL || (*shared)->room - (*shared)->used < room_for(ENTRY_HEAD_BYTES + payload_size)) {
+        entry_block_drop(*shared);
+        *shared = block_new(SHARED_BLOCK_BYTES);
+    }
+    return encode(*shared, kind, term, index, time_us, payload, payload_size);
 }
 
 /* Checks the numbers in a head whose checksum is right. They can be wrong nevertheless, for example if another version
@@ -73,12 +121,11 @@ static bool check(const uint8_t *bytes, size_t size, size_t bytes_max, struct ma
     return check_numbers(bytes, err);
 }
 
-struct entry *entry_decode(const uint8_t *bytes, size_t size, size_t bytes_max, struct mailraft_error *err)
+/* Copies an entry that has passed check(). */
+static struct entry *decode(struct entry_block *shared, const uint8_t *bytes)
 {
-    if (!check(bytes, size, bytes_max, err))
-        return NULL;
-    struct entry *entry = allocate(bytes_get_u32(bytes + AT_LENGTH));
-    entry->kind = (enum entry_kind)bytes_get_u32(bytes + AT_KIND);
+    enum entry_kind kind = (enum entry_kind)bytes_get_u32(bytes + AT_KIND);
+    struct entry *entry = allocate(shared, kind, bytes_get_u32(bytes + AT_LENGTH));
     entry->term = bytes_get_u64(bytes + AT_TERM);
     entry->index = bytes_get_u64(bytes + AT_INDEX);
     entry->time_us = (int64_t)bytes_get_u64(bytes + AT_TIME);
@@ -86,16 +133,21 @@ struct entry *entry_decode(const uint8_t *bytes, size_t size, size_t bytes_max, 
     return entry;
 }
 
+struct entry *entry_decode(const uint8_t *bytes, size_t size, size_t bytes_max, struct mailraft_error *err)
+{
+    return check(bytes, size, bytes_max, err) ? decode(NULL, bytes) : NULL;
+}
+
 struct entry *entry_hold(struct entry *entry)
 {
-    __atomic_fetch_add(&entry->references, 1, __ATOMIC_RELAXED);
+    __atomic_fetch_add(&entry->block->references, 1, __ATOMIC_RELAXED);
     return entry;
 }
 
 void entry_drop(struct entry *entry)
 {
-    if (entry != NULL && __atomic_fetch_sub(&entry->references, 1, __ATOMIC_ACQ_REL) == 1)
-        memory_free(entry);
+    if (entry != NULL)
+        entry_block_drop(entry->block);
 }
 
 const uint8_t *entry_payload(const struct entry *entry)
@@ -124,6 +176,8 @@ bool entry_wall_offset(const struct entry *entry, int64_t *wall_offset_us)
     *wall_offset_us = offset_us;
     return true;
 }
+
+/* ---- Batches ---- */
 
 struct batch *batch_new(void)
 {
@@ -175,16 +229,24 @@ static bool check_follows(const struct batch *batch, const struct entry *entry, 
 
 struct batch *batch_decode(const uint8_t *bytes, size_t size, size_t entry_bytes_max, struct mailraft_error *err)
 {
+    size_t room = 0;
+    for (size_t at = 0; at < size; at += bytes_get_u32(bytes + at + AT_LENGTH)) {
+        if (!check(bytes + at, size - at, entry_bytes_max, err))
+            return NULL;
+        room += room_for(bytes_get_u32(bytes + at + AT_LENGTH));
+    }
+    struct entry_block *shared = block_new(room);
     struct batch *batch = batch_new();
-    for (size_t at = 0; at < size;) {
-        struct entry *entry = entry_decode(bytes + at, size - at, entry_bytes_max, err);
-        if (entry == NULL || !check_follows(batch, entry, err)) {
+    while (batch->bytes < size) {
+        struct entry *entry = decode(shared, bytes + batch->bytes);
+        if (!check_follows(batch, entry, err)) {
             entry_drop(entry);
             batch_free(batch);
-            return NULL;
+            batch = NULL;
+            break;
         }
-        at += entry->size;
         batch_add(batch, entry);
     }
+    entry_block_drop(shared);
     return batch;
 }

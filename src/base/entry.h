@@ -13,8 +13,12 @@
  *                32  i64  the cluster's time when the entry was proposed, in microseconds since 1970
  *                40       payload
  *
+ * Blocks:    an entry lies in a *block* of memory, which it may share with its neighbours in the log. They are made and
+ *            freed at about the same time, so one allocation serves them all. A CONFIG entry has a block of its own,
+ *            because it is kept for long.
  * Threads:   any thread may read an entry, because it never changes. The number of references is atomic.
- * Ownership: dropping the last reference to an entry frees it. A batch owns one reference to each of its entries. */
+ * Ownership: a reference to an entry counts for its block. Dropping the last one frees the block. A batch owns one
+ *            reference to each of its entries. */
 #ifndef BASE_ENTRY_H
 #define BASE_ENTRY_H
 
@@ -37,12 +41,17 @@ enum entry_kind {
     ENTRY_KIND_LAST = ENTRY_TIME
 };
 
+struct entry_block {
+    size_t references;
+    size_t used, room; /* bytes, including this head; only for the thread that makes the entries */
+};
+
 struct entry {
-    unsigned references; /* only entry_hold() and entry_drop() touch it */
-    enum entry_kind kind;
+    struct entry_block *block;
     raft_term term;
     raft_index index;
     int64_t time_us; /* the cluster's time */
+    enum entry_kind kind;
     uint32_t size;   /* of bytes[] */
     uint8_t bytes[]; /* the encoded entry */
 };
@@ -50,6 +59,12 @@ struct entry {
 /* Encodes a new entry, and returns it with one reference. The payload is copied. */
 struct entry *entry_new(enum entry_kind kind, raft_term term, raft_index index, int64_t time_us, const void *payload,
                         size_t payload_size);
+
+/* Works like entry_new(), but puts a small entry into the block *shared. Begins another block if that one is full or
+ * NULL. *shared owns a reference, which the caller gives up with entry_block_drop() in the end. */
+struct entry *entry_new_in(struct entry_block **shared, enum entry_kind kind, raft_term term, raft_index index,
+                           int64_t time_us, const void *payload, size_t payload_size);
+void entry_block_drop(struct entry_block *block); /* NULL is fine */
 
 /* Decodes the entry that `bytes` begins with, and returns it with one reference. The bytes are copied, and more may
  * follow. Returns NULL and a PROTOCOL_ERROR if there is no valid entry, or if it is larger than bytes_max. If the bytes
@@ -79,8 +94,8 @@ void batch_free(struct batch *batch);                     /* NULL is fine */
 void batch_add(struct batch *batch, struct entry *entry); /* takes over the caller's reference */
 void batch_move(struct batch *to, struct batch *from);    /* moves all entries; `from` is empty afterwards */
 
-/* Decodes entries that lie one behind the other and together fill `size` bytes, which may be 0. Returns NULL and a
- * PROTOCOL_ERROR if one of them is not valid, or does not follow the one before it. */
+/* Decodes entries that lie one behind the other and together fill `size` bytes, which may be 0. They share a block.
+ * Returns NULL and a PROTOCOL_ERROR if one of them is not valid, or does not follow the one before it. */
 struct batch *batch_decode(const uint8_t *bytes, size_t size, size_t entry_bytes_max, struct mailraft_error *err);
 
 #endif

@@ -19,7 +19,7 @@ raft_index entries_append(struct server *server, enum entry_kind kind, const voi
 {
     raft_index index = raft_log_last_index(&server->raft_log) + 1;
     int64_t time_us = cluster_time_now(&server->time, server->now_us);
-    entries_put(server, entry_new(kind, server->current_term, index, time_us, payload, size));
+    entries_put(server, entry_new_in(&server->entry_block, kind, server->current_term, index, time_us, payload, size));
     return index;
 }
 

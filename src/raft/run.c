@@ -123,6 +123,7 @@ void server_fini(struct server *server)
     refuse_mail(server);
     memory_free(server->pending);
     buffer_fini(&server->command);
+    entry_block_drop(server->entry_block);
     diary_fini(&server->diary);
     raft_log_fini(&server->raft_log);
     inbox_drop(server);

@@ -300,7 +300,8 @@ struct server {
     size_t pending_bytes; /* what they take of memory and log */
     uint8_t random[4096]; /* drawn ahead, for commands; the first random_left bytes are unused */
     size_t random_left;
-    struct mailraft_buffer command; /* room for preparing a command */
+    struct mailraft_buffer command;  /* room for preparing a command */
+    struct entry_block *entry_block; /* for the next entries that we propose; NULL: none yet */
     struct trials trials;
 
     /* Follower. */

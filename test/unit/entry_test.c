@@ -330,7 +330,7 @@ Test(batch, entries_move_from_batch_to_batch_with_their_references)
     cr_assert_eq(batch->bytes, bytes);
     for (size_t i = 0; i < 5; i++) {
         cr_assert_eq(batch->list[i], entries[i]);
-        cr_assert_eq(entries[i]->references, 1);
+        cr_assert_eq(entries[i]->block->references, 1);
     }
     batch_free(batch);
 }
@@ -372,6 +372,30 @@ Test(batch, a_row_of_entries_is_decoded_as_a_batch)
     for (size_t i = 0; i < 3; i++)
         cr_assert_eq(batch->list[i]->index, 7 + i);
     cr_assert_eq(batch->list[2]->term, 4);
+    batch_free(batch);
+}
+
+/* The sanitizers check that each block lives as long as its entries, and no longer. */
+Test(entry, neighbours_share_a_block_unless_they_are_large_or_a_config)
+{
+    static const uint8_t ZEROS[5000];
+    struct entry_block *shared = NULL;
+    struct batch *batch = batch_new();
+    size_t blocks = 0;
+    for (raft_index index = 1; index <= 1000; index++) {
+        const struct entry_block *before = shared;
+        bool is_config = index % 100 == 50, is_large = index % 100 == 70;
+        struct entry *entry = entry_new_in(&shared, is_config ? ENTRY_CONFIG : ENTRY_COMMAND, 1, index, 0, ZEROS,
+                                           is_large ? sizeof ZEROS : index % 200);
+        cr_assert_eq(entry->block == shared, !is_config && !is_large);
+        blocks += shared != before;
+        batch_add(batch, entry);
+    }
+    entry_block_drop(shared);
+    cr_assert(blocks > 1 && blocks < 10, "%zu", blocks);
+    for (size_t i = 0; i < batch->count; i++)
+        cr_assert_eq(entry_checksum(batch->list[i]),
+                     bytes_checksum(batch->list[i]->bytes + 8, batch->list[i]->size - 8));
     batch_free(batch);
 }
 

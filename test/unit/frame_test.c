@@ -73,10 +73,10 @@ Test(frame, frames_share_entries_and_keep_them_when_the_batch_is_freed)
     struct entry *first = entries->list[0];
     cr_assert_eq(one->entries->list[0], first); /* the same entry, not a copy */
     cr_assert_eq(two->entries->list[0], first);
-    cr_assert_eq(first->references, 3u);
+    cr_assert_eq(first->block->references, 3u);
     batch_free(entries);
     frame_free(one);
-    cr_assert_eq(first->references, 1u);
+    cr_assert_eq(first->block->references, 1u);
     uint8_t bytes[200];
     cr_assert_eq(gather(two, bytes), two->size);
     frame_free(two);

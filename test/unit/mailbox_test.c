@@ -63,7 +63,7 @@ Test(mailbox, sends_the_same_entries_to_all_peers_and_drops_its_references_after
         for (int id = 2; id <= 3; id++)
             assert_entries_come(id, first);
     post_stop(1);
-    cr_assert_eq(first->references, 1u);
+    cr_assert_eq(first->block->references, 1u);
     entry_drop(first);
 }
 

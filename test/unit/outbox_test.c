@@ -461,7 +461,7 @@ Test(outbox, sends_entries_and_drops_its_references_afterwards)
     cr_assert_eq(got->count, 3u);
     for (size_t i = 0; i < 3; i++)
         cr_assert_arr_eq(got->list[i]->bytes, entries->list[i]->bytes, entries->list[i]->size);
-    cr_assert_eq(entries->list[0]->references, 1u);
+    cr_assert_eq(entries->list[0]->block->references, 1u);
     batch_free(got);
     batch_free(entries);
     close_outbox(stream);
@@ -500,7 +500,7 @@ Test(outbox, goes_on_where_the_socket_took_no_more_of_the_entries)
         outbox_send(outbox, frame_with(entries, i, false));
         assert_arrives(fd, same);
         frame_free(same);
-        cr_assert_eq(entries->list[0]->references, 1u);
+        cr_assert_eq(entries->list[0]->block->references, 1u);
         batch_free(entries);
     }
     close_outbox(stream);
@@ -512,7 +512,7 @@ Test(outbox, counts_entries_towards_its_limit)
     struct batch *entries = some_entries(1, BYTES_MAX / 2 - 1000);
     for (uint64_t number = 1; number <= 5; number++)
         outbox_send(outbox, frame_with(entries, number, true));
-    cr_assert_eq(entries->list[0]->references, 3u); /* one is ours, and two frames are within the limit */
+    cr_assert_eq(entries->list[0]->block->references, 3u); /* one is ours, and two frames are within the limit */
     int fd;
     struct stream *stream = open_outbox(&fd);
     for (uint64_t number = 4; number <= 5; number++) {
@@ -522,7 +522,7 @@ Test(outbox, counts_entries_towards_its_limit)
     }
     close_outbox(stream);
     cr_assert_eq(read_numbered(fd), 0u);
-    cr_assert_eq(entries->list[0]->references, 1u);
+    cr_assert_eq(entries->list[0]->block->references, 1u);
     batch_free(entries);
     close(fd);
 }
@@ -536,11 +536,11 @@ Test(outbox, drops_its_references_when_a_connection_ends)
     outbox_send(outbox, frame_with(entries, 2, false));
     close_outbox(stream);
     close(fd);
-    cr_assert_eq(entries->list[0]->references, 1u);
+    cr_assert_eq(entries->list[0]->block->references, 1u);
     outbox_send(outbox, frame_with(few, 3, true));
-    cr_assert_eq(few->list[0]->references, 2u);
+    cr_assert_eq(few->list[0]->block->references, 2u);
     outbox_free(outbox);
-    cr_assert_eq(few->list[0]->references, 1u);
+    cr_assert_eq(few->list[0]->block->references, 1u);
     outbox = outbox_new(BYTES_MAX, &err);
     batch_free(entries);
     batch_free(few);
