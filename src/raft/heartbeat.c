@@ -1,11 +1,16 @@
 #include "raft/heartbeat.h"
 
+#include "base/clock.h"
 #include "raft/lease.h"
 #include "raft/membership.h"
 #include "raft/quorum.h"
 #include "raft/reads.h"
 
-#define ANNOUNCE_US 1000 /* how long a commit waits for new entries that carry it to the followers */
+/* A commit waits this long for new entries that carry it to the followers. A large one waits longer, because its many
+ * clients need more time to read their answers and to ask again. */
+#define ANNOUNCE_US       1000
+#define ANNOUNCE_ENTRY_US 40 /* more for each entry of the commit */
+#define ANNOUNCE_US_MAX   4000
 
 /* ---- Rounds ---- */
 
@@ -118,12 +123,15 @@ static void send_round(struct server *server)
 int64_t heartbeat_next_us(const struct server *server)
 {
     int64_t due_us = server->heartbeat_due_us;
+    int64_t wait_us = server->committed_count < (ANNOUNCE_US_MAX - ANNOUNCE_US) / ANNOUNCE_ENTRY_US
+                          ? ANNOUNCE_US + ANNOUNCE_ENTRY_US * (int64_t)server->committed_count
+                          : ANNOUNCE_US_MAX;
     for (int i = 0; i < server->peer_count; i++) {
         const struct progress *progress = &server->peers[i].progress;
         int64_t quiet_us = progress->moved_us > server->committed_us ? progress->moved_us : server->committed_us;
         bool is_unaware = progress->told_index < server->commit_index && progress->told_index < progress->match_index;
-        if (is_unaware && progress->count == 0 && server_has_follower(server, i) && quiet_us + ANNOUNCE_US < due_us)
-            due_us = quiet_us + ANNOUNCE_US;
+        if (is_unaware && progress->count == 0 && server_has_follower(server, i))
+            due_us = clock_earlier(due_us, quiet_us + wait_us);
     }
     return due_us;
 }

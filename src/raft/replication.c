@@ -192,6 +192,7 @@ void replication_count(struct server *server)
     if (reached > (int64_t)server->commit_index &&
         raft_log_term_at(&server->raft_log, (raft_index)reached) == server->current_term) {
         server->committed_us = server->now_us;
+        server->committed_count = (raft_index)reached - server->commit_index;
         commit_advance(server, (raft_index)reached);
     }
 }

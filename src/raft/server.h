@@ -340,7 +340,8 @@ struct server {
 
     /* Leader: heartbeats (heartbeat.h). */
     int64_t heartbeat_due_us;
-    int64_t committed_us;     /* when this node, as the leader, last raised commit_index */
+    int64_t committed_us;     /* when this node, as the leader, last raised commit_index ... */
+    uint64_t committed_count; /* ... and by how many entries */
     uint64_t heartbeat_round; /* numbers the rounds. It goes on over all terms that we lead: a member that reads an old
                                * round late echoes it in a refusal of the present term */
     uint64_t earlier_rounds;  /* last round before this term */

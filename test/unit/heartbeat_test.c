@@ -56,6 +56,23 @@ Test(heartbeat, announces_a_commit_once_unless_entries_carry_it)
     stage_close(sim);
 }
 
+Test(heartbeat, a_large_commit_waits_longer_for_entries_that_carry_it)
+{
+    struct sim *sim = stage_open(2);
+    stage_leader(sim);
+    for (uint64_t number = 1; number <= 200; number++)
+        stage_propose_line(sim, number, "add 1");
+    sim_run_us(sim, 3 * US);
+    stage_acknowledge(sim, 2, 1, 2); /* lets the other entries leave */
+    sim_forget_sent(sim, 1);
+    stage_acknowledge(sim, 2, 1, 201);
+    sim_run_us(sim, 3 * US);
+    stage_expect_silence(sim);
+    sim_run_us(sim, 2 * US);
+    cr_assert_eq(stage_expect(sim, 2, REQUEST_APPEND_ENTRIES).commit_index, 201);
+    stage_close(sim);
+}
+
 Test(heartbeat, carries_the_slowest_round_trip)
 {
     struct sim *sim = stage_open(3);
