@@ -61,6 +61,11 @@ struct letter *pile_take(struct pile *pile, enum lane upto, int64_t deadline_us,
 struct letter *pile_take_or_wake(struct pile *pile, enum lane upto, int64_t deadline_us, int64_t wake_us,
                                  int64_t *now_us);
 
+/* Says whether a letter will probably come within a fraction of a millisecond. If so, a take stays awake for longer
+ * before it sleeps. That costs processor time, but a core that has gone idle is slow to wake, above all in a virtual
+ * machine. */
+void pile_expect(struct pile *pile, bool expects);
+
 /* Takes a letter without waiting: returns NULL if there is no letter. */
 struct letter *pile_try(struct pile *pile, enum lane upto, int64_t *now_us);
 

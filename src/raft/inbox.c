@@ -201,6 +201,7 @@ static void take_request(struct server *server)
 static void note_saved(struct server *server)
 {
     const struct letter *letter = server->letter;
+    server->frame_sync_us = letter->took_us;
     proposals_time_disk(server);
     raft_log_saved(&server->raft_log, letter->number, &letter->place);
     compaction_logged(server);
@@ -360,6 +361,14 @@ static bool is_full(const struct server *server)
     return raft_log_unsaved_bytes(&server->raft_log) >= REPLICATION_GATHER_BYTES || forward_is_full(server);
 }
 
+#define FAST_SYNC_US 500
+
+/* Returns whether entries are under way, and the disk is so fast that their next step is due in a moment. */
+static bool expects_letter(const struct server *server)
+{
+    return server->applied_index < raft_log_last_index(&server->raft_log) && server->frame_sync_us < FAST_SYNC_US;
+}
+
 /* Takes the next letter. What has gathered leaves only before we wait, or when there is enough of it. So what many
  * clients ask at once becomes one write and one message. */
 static struct letter *take_letter(struct server *server, int64_t deadline_us, int64_t wake_us)
@@ -373,6 +382,7 @@ static struct letter *take_letter(struct server *server, int64_t deadline_us, in
     }
     if (gathered)
         inbox_flush(server);
+    pile_expect(server->pile, expects_letter(server));
     shortcut_permit(server->settings.shortcut, reads_permit(server));
     struct letter *letter = pile_take_or_wake(server->pile, upto, deadline_us, wake_us, &server->now_us);
     shortcut_permit(server->settings.shortcut, (struct read_permit){0});
