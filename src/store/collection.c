@@ -78,6 +78,17 @@ bool collection_find(const struct collection *collection, struct text name, size
            tree_seek(&collection->items, text_u64(tree_at(hashed, at).value, 0), name, rank);
 }
 
+bool collection_find_score(const struct collection *zset, struct text name, double *score)
+{
+    bool is_hashed = collection_by_hash(zset) != NULL;
+    size_t rank;
+    if (is_hashed ? !tree_seek(&zset->side, hash_of(zset, name), name, &rank) : !search(&zset->items, name, &rank))
+        return false;
+    *score =
+        score_of_order(is_hashed ? text_u64(tree_at(&zset->side, rank).value, 0) : tree_at(&zset->items, rank).order);
+    return true;
+}
+
 /* ---- Adding members ---- */
 
 static bool put_hashed(struct collection *collection, struct item member)
@@ -89,6 +100,20 @@ static bool put_hashed(struct collection *collection, struct item member)
         return tree_put(collection->forest, &collection->items, member);
     member.value = (struct text){score, sizeof score};
     return tree_put(collection->forest, &collection->side, member);
+}
+
+/* Puts a member into both trees of a hashed sorted set. */
+static bool put_scored(struct collection *zset, struct item member)
+{
+    uint64_t order = member.order;
+    struct item hashed = {hash_of(zset, member.name), member.name, text_from_u64s(&order, 1)};
+    size_t rank;
+    bool found = tree_seek(&zset->side, hashed.order, member.name, &rank);
+    if (found)
+        tree_remove(zset->forest, &zset->items, text_u64(tree_at(&zset->side, rank).value, 0), member.name);
+    tree_splice(zset->forest, &zset->side, rank, found, &hashed);
+    tree_put(zset->forest, &zset->items, member);
+    return !found;
 }
 
 static void hash_all(struct collection *collection)
@@ -124,8 +149,8 @@ bool collection_put(struct collection *collection, struct item member)
          is_hashed = was_hashed || !stays_small(collection, member);
     if (is_hashed && !was_hashed)
         hash_all(collection);
-    if (is_hashed && collection->type != TYPE_ZSET)
-        return put_hashed(collection, member);
+    if (is_hashed)
+        return collection->type == TYPE_ZSET ? put_scored(collection, member) : put_hashed(collection, member);
     size_t rank = collection_count(collection);
     bool found = collection_find(collection, member.name, &rank);
     if (collection->type != TYPE_ZSET) {
@@ -137,8 +162,6 @@ bool collection_put(struct collection *collection, struct item member)
     if (found)
         collection_splice(collection, rank, 1, NULL);
     tree_put(collection->forest, &collection->items, member);
-    if (is_hashed)
-        put_hashed(collection, member);
     return !found;
 }
 

@@ -43,6 +43,9 @@ void collection_splice(struct collection *collection, size_t rank, size_t count,
 /* Finds a member, and sets *rank to its rank among the items. rank may be NULL. */
 bool collection_find(const struct collection *collection, struct text name, size_t *rank);
 
+/* Finds the score of a member of a sorted set. That takes half the time of finding its rank. */
+bool collection_find_score(const struct collection *zset, struct text name, double *score);
+
 /* Adds a member, or replaces the one of that name. Returns whether it is new. Its order counts only in a sorted set.
  * Its bytes must not be borrowed from this collection, but may be from a copy. */
 bool collection_put(struct collection *collection, struct item member);

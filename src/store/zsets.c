@@ -16,11 +16,6 @@ static struct collection *open_zset(struct store_call *call)
     return store_open(call, call->arguments[0], TYPE_ZSET);
 }
 
-static double score_at(const struct collection *zset, size_t rank)
-{
-    return score_of_order(tree_at(&zset->items, rank).order);
-}
-
 size_t zset_work_of(struct text name)
 {
     return 1 + name.size / BYTES_PER_WORK;
@@ -71,12 +66,11 @@ enum outcome { SKIPPED, UNCHANGED, UPDATED, ADDED, OUTCOME_COUNT };
 /* Adds or updates one member. With INCR, *score becomes the sum, which may be NaN. */
 static enum outcome add_one(struct collection *zset, const struct zset_adding *adding, struct text name, double *score)
 {
-    size_t rank;
-    bool found = collection_find(zset, name, &rank);
+    double old;
+    bool found = collection_find_score(zset, name, &old);
     if (found ? adding->nx : adding->xx)
         return SKIPPED;
     if (found) {
-        double old = score_at(zset, rank);
         *score += adding->incr ? old : 0;
         if (isnan(*score) || (adding->gt && *score <= old) || (adding->lt && *score >= old))
             return SKIPPED;
@@ -98,7 +92,8 @@ void zset_add(struct store_call *call, const struct zset_adding *adding)
         return;
     int64_t counts[OUTCOME_COUNT] = {0};
     for (size_t i = adding->first; i < call->count; i += adding->width) {
-        adding->read_score(call, &call->arguments[i], &score);
+        if (call->count > adding->first + adding->width) /* a single score is still there from the check */
+            adding->read_score(call, &call->arguments[i], &score);
         counts[add_one(zset, adding, call->arguments[i + adding->width - 1], &score)]++;
     }
     int64_t changed = counts[ADDED] + counts[UPDATED];
@@ -145,9 +140,10 @@ void store_zscore(struct store_call *call)
         return;
     if (call->op == STORE_ZMSCORE)
         reply_put_array(call->out, call->count - 1);
-    for (size_t i = 1, rank; i < call->count; i++)
-        if (collection_find(zset, call->arguments[i], &rank))
-            store_put_double(call, score_at(zset, rank));
+    double score;
+    for (size_t i = 1; i < call->count; i++)
+        if (collection_find_score(zset, call->arguments[i], &score))
+            store_put_double(call, score);
         else
             reply_put_null(call->out, call->resp3);
 }
