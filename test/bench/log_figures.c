@@ -123,7 +123,7 @@ static void print_loads(struct log_figures *figures)
 static void print_frames(const struct log_figures *figures)
 {
     bench_say("\nThis is what the nodes wrote to disk meanwhile. A frame fills whole sectors of 512 bytes, but the "
-              "file system writes whole pages of 4096. In addition, each log file is filled with zeros once, before "
+              "scribe writes whole pages of 4096. In addition, each log file is filled with zeros once, before "
               "it is used.\n");
     printf(
         "| entries at a time | entries per frame: leader | followers | bytes per entry on each node, in sectors | in "
