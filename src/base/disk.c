@@ -84,7 +84,7 @@ bool disk_read(struct disk_file *file, uint64_t offset, void *bytes, size_t size
     return true;
 }
 
-/* Turns direct I/O on or off. Returns whether that has changed anything. */
+/* Turns direct I/O on or off. Returns whether the setting has changed. */
 static bool set_direct(const struct disk_file *file, bool is_direct)
 {
     int cause = errno, flags = fcntl(file->fd, F_GETFL), wanted = is_direct ? flags | O_DIRECT : flags & ~O_DIRECT;

@@ -41,8 +41,8 @@ bool disk_size(struct disk_file *file, uint64_t *size, struct mailraft_error *er
 bool disk_truncate(struct disk_file *file, uint64_t size, struct mailraft_error *err); /* may also grow the file */
 
 /* Lets the following writes bypass the kernel's cache, if the file system allows that (O_DIRECT). They still need
- * disk_sync(). Their offset, size and address must be multiples of DISK_PAGE. The caller must not read through this
- * struct any more, but may open the file again for that. */
+ * disk_sync(). Their offset, size and address must be multiples of DISK_PAGE. Afterwards the caller must not read from
+ * this handle. To read, it opens the file again. */
 void disk_write_directly(struct disk_file *file);
 
 /* Rounds a size up to a multiple of DISK_PAGE. */
@@ -51,7 +51,7 @@ static inline uint64_t disk_whole_pages(uint64_t size)
     return (size + DISK_PAGE - 1) / DISK_PAGE * DISK_PAGE;
 }
 
-/* Returns the first address in some memory that is a multiple of DISK_PAGE. */
+/* Rounds an address up to a multiple of DISK_PAGE. */
 static inline uint8_t *disk_align(uint8_t *memory)
 {
     return memory + -(uintptr_t)memory % DISK_PAGE;

@@ -12,7 +12,7 @@
 enum { AT_CHECKSUM = 0, AT_LENGTH = 8, AT_KIND = 12, AT_TERM = 16, AT_INDEX = 24, AT_TIME = 32 };
 
 #define SHARED_BLOCK_BYTES (32 * 1024)
-#define SHARED_ENTRY_BYTES (4 * 1024) /* a larger entry could leave too much of such a block unused */
+#define SHARED_ENTRY_BYTES (4 * 1024) /* a larger payload gets its own block, because it could waste much of one */
 
 /* ---- Blocks ---- */
 
@@ -35,7 +35,8 @@ void entry_block_drop(struct entry_block *block)
         memory_free(block);
 }
 
-/* Makes an entry whose other fields are not set yet. shared: has room for it; NULL: it gets a block of its own. */
+/* Allocates an entry in `shared`, which must have room, and sets only its kind and size. If `shared` is NULL or the
+ * entry is a CONFIG, the entry gets its own block. */
 static struct entry *allocate(struct entry_block *shared, enum entry_kind kind, uint32_t size)
 {
     bool is_alone = shared == NULL || kind == ENTRY_CONFIG;

@@ -13,12 +13,12 @@
  *                32  i64  the cluster's time when the entry was proposed, in microseconds since 1970
  *                40       payload
  *
- * Blocks:    an entry lies in a *block* of memory, which it may share with its neighbours in the log. They are made and
- *            freed at about the same time, so one allocation serves them all. A CONFIG entry has a block of its own,
- *            because it is kept for long.
+ * Blocks:    an entry lies in a *block* of memory, which it may share with its neighbours in the log. Neighbours are
+ *            made and freed at about the same time, so one allocation serves them all. A CONFIG entry has its own
+ *            block, because it is kept for a long time.
  * Threads:   any thread may read an entry, because it never changes. The number of references is atomic.
- * Ownership: a reference to an entry counts for its block. Dropping the last one frees the block. A batch owns one
- *            reference to each of its entries. */
+ * Ownership: references are counted per block, not per entry. Dropping the last one frees the block. A batch owns
+ *            one reference to each of its entries. */
 #ifndef BASE_ENTRY_H
 #define BASE_ENTRY_H
 
@@ -60,8 +60,8 @@ struct entry {
 struct entry *entry_new(enum entry_kind kind, raft_term term, raft_index index, int64_t time_us, const void *payload,
                         size_t payload_size);
 
-/* Works like entry_new(), but puts a small entry into the block *shared. Begins another block if that one is full or
- * NULL. *shared owns a reference, which the caller gives up with entry_block_drop() in the end. */
+/* Works like entry_new(), but puts a small entry into the block *shared. Starts a new block if *shared is full or NULL.
+ * The caller releases the last block with entry_block_drop(). */
 struct entry *entry_new_in(struct entry_block **shared, enum entry_kind kind, raft_term term, raft_index index,
                            int64_t time_us, const void *payload, size_t payload_size);
 void entry_block_drop(struct entry_block *block); /* NULL is fine */

@@ -61,9 +61,8 @@ struct letter *pile_take(struct pile *pile, enum lane upto, int64_t deadline_us,
 struct letter *pile_take_or_wake(struct pile *pile, enum lane upto, int64_t deadline_us, int64_t wake_us,
                                  int64_t *now_us);
 
-/* Says whether a letter will probably come within a fraction of a millisecond. If so, a take stays awake for longer
- * before it sleeps. That costs processor time, but a core that has gone idle is slow to wake, above all in a virtual
- * machine. */
+/* Sets whether the owner expects a letter within a fraction of a millisecond. If so, the owner stays awake longer,
+ * because an idle core is slow to wake, above all in a virtual machine. This costs processor time. */
 void pile_expect(struct pile *pile, bool expects);
 
 /* Takes a letter without waiting: returns NULL if there is no letter. */

@@ -6,8 +6,8 @@
 #include "raft/quorum.h"
 #include "raft/reads.h"
 
-/* A commit waits this long for new entries that carry it to the followers. A large one waits longer, because its many
- * clients need more time to read their answers and to ask again. */
+/* The leader waits this long before it announces a commit, because new entries may carry the commit index anyway. After
+ * a large commit it waits longer, because many clients need more time to read their answers and to ask again. */
 #define ANNOUNCE_US       1000
 #define ANNOUNCE_ENTRY_US 40 /* more for each entry of the commit */
 #define ANNOUNCE_US_MAX   4000

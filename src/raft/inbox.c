@@ -363,7 +363,7 @@ static bool is_full(const struct server *server)
 
 #define FAST_SYNC_US 500
 
-/* Returns whether entries are under way, and the disk is so fast that their next step is due in a moment. */
+/* Returns whether a letter is likely soon: some entries are not applied yet, and the last sync was fast. */
 static bool expects_letter(const struct server *server)
 {
     return server->applied_index < raft_log_last_index(&server->raft_log) && server->frame_sync_us < FAST_SYNC_US;

@@ -291,7 +291,7 @@ struct server {
     struct cluster_time time;
     int64_t wall_offset_us;   /* wall clock minus cluster time, as the newest no-op or TIME entry says */
     int64_t unsaved_since_us; /* since when the scribe owes an answer about entries; CLOCK_NEVER: it owes none */
-    int64_t frame_sync_us;    /* how long it took to write and sync the last frame */
+    int64_t frame_sync_us;    /* how long the scribe took to write and sync the last frame */
     enum mailraft_room room;  /* of our own disk (room.h) ... */
     int64_t room_since_us;    /* ... and since when */
 

@@ -44,7 +44,7 @@ bool appender_is_full(const struct appender *appender)
     return bytes_left(appender) < frame_bytes(0);
 }
 
-/* Returns memory for pages of this size together. The first page keeps its bytes. */
+/* Returns an aligned buffer of at least `size` bytes. Keeps the contents of its first page. */
 static uint8_t *reserve_pages(struct appender *appender, size_t size)
 {
     if (size > appender->room) {

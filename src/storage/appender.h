@@ -2,9 +2,9 @@
  *
  * Order:     a frame is durable when appender_write() or appender_write_witness() returns. So only one write is in
  *            flight at a time, and each frame builds on a durable one.
- * Pages:     writes bypass the kernel's cache. Otherwise each new page would first have to be read if the kernel has
- *            dropped it since the segment was made. A write consists of whole pages, so it repeats the end of the
- *            frames before it. That does no harm at a power cut, because those sectors get the bytes that they have.
+ * Pages:     writes bypass the kernel's cache. Otherwise the kernel would have to read a page before changing it,
+ *            if the page has left the cache. A write consists of whole pages, so it repeats the end of earlier frames.
+ *            A power cut cannot damage those frames, because their sectors are rewritten with the same bytes.
  * Segments:  if an entry does not fit into the current segment, the caller has the next one made (file_maker.h), and
  *            then calls appender_begin_file().
  * Errors:    STORAGE_ERROR or FULL_ERROR if a write or sync failed. Then nobody knows what the segment holds, and the
@@ -17,9 +17,9 @@
 
 struct appender {
     struct tail tail; /* where the next frame goes */
-    uint8_t *memory;  /* for the pages of a write, which begin at disk_align(memory) */
-    size_t room;      /* how many bytes of pages fit into it */
-    bool has_page;    /* the first of them holds what the segment has in its present page, before tail.offset */
+    uint8_t *memory;  /* holds the buffer for a write, which begins at disk_align(memory) */
+    size_t room;      /* size of that buffer */
+    bool has_page;    /* the buffer begins with a copy of the segment's present page, up to tail.offset */
 };
 
 void appender_open(struct appender *appender, const struct tail *tail); /* takes over the tail's file */

@@ -15,12 +15,12 @@
 #define WORK_MAX        10000000
 #define UNDONE_MAX      100000 /* elements that one waiter takes; every node copies each, to be able to give it back */
 
-/* The largest answer to one request has room for the largest value. But while it is sent, it is in memory twice. So its
- * limit is half of the limit for all data, but at least ANSWER_BYTES_MIN. */
+/* An answer is in memory twice while it is sent. So it may take half of the memory limit, within these bounds. The
+ * upper bound fits the largest value. */
 #define ANSWER_BYTES_MIN ((size_t)16 * 1024 * 1024)
 #define ANSWER_BYTES_MAX ((size_t)KEYSPACE_VALUE_MAX + 1024)
 
-#define ITEM_ANSWER_BYTES 32 /* counted for what an answer has beside the name of an item */
+#define ITEM_ANSWER_BYTES 32 /* counted for each item in an answer, in addition to its name */
 
 struct opened {
     struct opened *earlier;

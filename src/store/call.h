@@ -41,8 +41,8 @@ struct store_call {
     size_t answer_bytes_max;      /* how large `out` may become. If it becomes larger, store.c replaces the reply by an
                                    * error, so the operation may stop putting more */
     bool too_large;               /* the operation has left out a part of its reply for this reason */
-    bool must_answer;             /* the reply may exceed that size, because it holds what the operation has taken */
-    size_t taken_bytes;           /* as store_may_take() has counted them in this request; the same on all nodes */
+    bool must_answer;             /* the reply may exceed answer_bytes_max, because it holds popped items */
+    size_t taken_bytes;           /* popped so far in this request (store_may_take); the same on all nodes */
     bool resp3;                   /* the client speaks RESP3, otherwise RESP2 */
     uint64_t index;               /* of the log entry; 0: a read, which must not change anything */
     int64_t time_us;              /* the cluster's time of the entry or the read */
@@ -142,8 +142,8 @@ size_t store_range(const struct collection *collection, int64_t first, int64_t l
 bool store_may_work(struct store_call *call, size_t items);
 void store_count_work(struct store_call *call, size_t items); /* for work that is not known in advance */
 
-/* Checks that the answer has room for `count` items from a rank on, which the operation is about to pop. If it has, the
- * answer is never replaced by an error, because the items would be lost. All nodes decide alike. */
+/* Checks that the answer has room for the `count` items that begin at `rank`. If so, the answer is never replaced by an
+ * error later, because the popped items would be lost. All nodes decide alike. */
 bool store_may_take(struct store_call *call, const struct collection *collection, size_t rank, size_t count);
 
 /* ---- Blocking commands ----
@@ -181,7 +181,7 @@ void store_wake(struct collection *ready, size_t database, struct text name, enu
 
 /* ---- Answers ---- */
 
-/* Returns how large the answer to one request may be, if the data may take this much memory. */
+/* Returns the size limit of one answer, given the store's memory limit. */
 size_t store_answer_bytes_max(uint64_t memory_bytes_max);
 
 /* Puts a bulk string. Saves the work if the reply will be thrown away or replaced, and then returns false. */

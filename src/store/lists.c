@@ -58,7 +58,7 @@ static bool may_pop(struct store_call *call, const struct collection *list, enum
     return store_may_take(call, list, end == LEFT ? 0 : collection_count(list) - *count, *count);
 }
 
-/* Takes the elements that may_pop() has allowed, and puts them. */
+/* Removes the elements that may_pop() has allowed, and adds them to the reply. */
 static void pop(struct store_call *call, struct text name, struct collection *list, enum end end, size_t count,
                 bool as_array)
 {

@@ -10,7 +10,7 @@
  * Answers:   RESP replies, to be sent to the client as they are. A transaction is answered with an array of its
  *            operations' answers, or with null if a watched key has changed. An invalid request gets an error.
  *            If the answer would become too large (store_new), the operation takes effect, but its answer is an error.
- *            Only a pop is refused instead, because its elements would be lost.
+ *            A pop is the exception: it is refused, because otherwise its elements would be lost.
  *            A node on which nobody waits for the answer does not build it, and runs no reads.
  * Memory:    the leader logs a limit with each request: the smallest of all members. An operation that would grow the
  *            data beyond it is answered with -OOM, on every node alike. If the store is full already, the leader does

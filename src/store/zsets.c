@@ -92,7 +92,7 @@ void zset_add(struct store_call *call, const struct zset_adding *adding)
         return;
     int64_t counts[OUTCOME_COUNT] = {0};
     for (size_t i = adding->first; i < call->count; i += adding->width) {
-        if (call->count > adding->first + adding->width) /* a single score is still there from the check */
+        if (call->count > adding->first + adding->width) /* otherwise the check above has set `score` */
             adding->read_score(call, &call->arguments[i], &score);
         counts[add_one(zset, adding, call->arguments[i + adding->width - 1], &score)]++;
     }
@@ -397,7 +397,7 @@ static void prepare_undo(struct store_call *call, struct text name, const struct
     store_undo_with(call, STORE_ZADD, name);
 }
 
-/* names_key: the answer begins with the name of the key, as that of ZMPOP does. */
+/* Removes members, and adds them to the reply. If names_key is set, the reply begins with the key's name. */
 static void pop(struct store_call *call, struct text name, struct collection *zset, struct popping popping,
                 enum layout layout, bool names_key)
 {

@@ -16,7 +16,7 @@ void floor_file_make(struct floor_file *file, const char *path)
                                 .memory = memory_new(FLOOR_WRITE_BYTES + 2 * DISK_PAGE)};
     file->bytes = disk_align(file->memory);
     bool made = file->fd >= 0;
-    fcntl(file->fd, F_SETFL, O_DIRECT); /* like the scribe, goes on with the cache if this fails */
+    fcntl(file->fd, F_SETFL, O_DIRECT); /* if this fails, we use the cache, as the scribe does */
     for (uint64_t offset = 0; made && offset < FLOOR_FILE_BYTES; offset += FLOOR_WRITE_BYTES)
         made = pwrite(file->fd, file->bytes, FLOOR_WRITE_BYTES, (off_t)offset) == FLOOR_WRITE_BYTES;
     if (!made || fsync(file->fd) != 0)
