@@ -281,15 +281,15 @@ bool store_may_take(struct store_call *call, const struct collection *collection
     if (call->blocking != NULL)
         return true;
     struct tree_reader reader = {.tree = &collection->items};
-    size_t bytes = call->taken_bytes, bytes_max = store_answer_bytes_max(call->limit);
-    for (size_t i = 0; i < count && bytes <= bytes_max; i++)
-        bytes += ITEM_ANSWER_BYTES + tree_read(&reader, rank + i).name.size;
-    call->must_answer = bytes <= bytes_max;
-    if (call->must_answer)
-        call->taken_bytes = bytes;
-    else
-        reply_put_error(call->out, "ERR the answer would be larger than %zu bytes; nothing was popped", bytes_max);
-    return call->must_answer;
+    size_t bytes_max = store_answer_bytes_max(call->limit);
+    for (size_t i = 0; i < count && call->taken_bytes <= bytes_max; i++)
+        call->taken_bytes += ITEM_ANSWER_BYTES + tree_read(&reader, rank + i).name.size;
+    call->must_answer = true;
+    if (call->taken_bytes <= bytes_max)
+        return true;
+    call->out->size = call->answer_began;
+    reply_put_error(call->out, "ERR the answer would be larger than %zu bytes; nothing was popped", bytes_max);
+    return false;
 }
 
 /* ---- Blocking commands ---- */
@@ -449,8 +449,7 @@ void store_put_part(struct store_call *call, const struct key *key, size_t offse
 
 void store_bound_answer(struct store_call *call, size_t began)
 {
-    if (call->must_answer) { /* the rest of the request keeps the room that it had */
-        call->answer_bytes_max += call->out->size - began;
+    if (call->must_answer) {
         call->must_answer = false;
         return;
     }

@@ -41,6 +41,7 @@ struct store_call {
     size_t answer_bytes_max;      /* how large `out` may become. If it becomes larger, store.c replaces the reply by an
                                    * error, so the operation may stop putting more */
     bool too_large;               /* the operation has left out a part of its reply for this reason */
+    size_t answer_began;          /* where the reply of this operation begins in `out` */
     bool must_answer;             /* the reply may exceed answer_bytes_max, because it holds popped items */
     size_t taken_bytes;           /* popped so far in this request (store_may_take); the same on all nodes */
     bool resp3;                   /* the client speaks RESP3, otherwise RESP2 */
@@ -143,7 +144,8 @@ bool store_may_work(struct store_call *call, size_t items);
 void store_count_work(struct store_call *call, size_t items); /* for work that is not known in advance */
 
 /* Checks that the answer has room for the `count` items that begin at `rank`. If so, the answer is never replaced by an
- * error later, because the popped items would be lost. All nodes decide alike. */
+ * error later, because the popped items would be lost. If not, the error replaces what the operation has put so far,
+ * and the request's later pops fail, too. All nodes decide alike. */
 bool store_may_take(struct store_call *call, const struct collection *collection, size_t rank, size_t count);
 
 /* ---- Blocking commands ----

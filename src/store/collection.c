@@ -2,7 +2,6 @@
 
 #include <string.h>
 
-#include "base/bytes.h"
 #include "store/number.h"
 
 /* A collection is hashed before it grows beyond one of these. Both belong to the feature level. */
@@ -91,22 +90,26 @@ bool collection_find_score(const struct collection *zset, struct text name, doub
 
 /* ---- Adding members ---- */
 
+/* Returns a member as an item of the tree that is sorted by hashes. score: memory for that item's value. */
+static struct item hashed_item(const struct collection *collection, struct item member, uint64_t *score)
+{
+    *score = member.order;
+    return (struct item){hash_of(collection, member.name), member.name,
+                         collection->type == TYPE_ZSET ? text_from_u64s(score, 1) : member.value};
+}
+
 static bool put_hashed(struct collection *collection, struct item member)
 {
-    uint8_t score[sizeof member.order];
-    bytes_put_u64(score, member.order);
-    member.order = hash_of(collection, member.name);
-    if (collection->type != TYPE_ZSET)
-        return tree_put(collection->forest, &collection->items, member);
-    member.value = (struct text){score, sizeof score};
-    return tree_put(collection->forest, &collection->side, member);
+    uint64_t score;
+    return tree_put(collection->forest, collection->type == TYPE_ZSET ? &collection->side : &collection->items,
+                    hashed_item(collection, member, &score));
 }
 
 /* Puts a member into both trees of a hashed sorted set. */
 static bool put_scored(struct collection *zset, struct item member)
 {
-    uint64_t order = member.order;
-    struct item hashed = {hash_of(zset, member.name), member.name, text_from_u64s(&order, 1)};
+    uint64_t score;
+    struct item hashed = hashed_item(zset, member, &score);
     size_t rank;
     bool found = tree_seek(&zset->side, hashed.order, member.name, &rank);
     if (found)

@@ -49,32 +49,27 @@ void store_push(struct store_call *call)
 
 /* ---- Popping ---- */
 
-/* Lowers *count to the length of a list, and checks that this many elements may be taken. */
-static bool may_pop(struct store_call *call, const struct collection *list, enum end end, size_t *count)
-{
-    if (*count > collection_count(list))
-        *count = collection_count(list);
-    store_count_work(call, *count);
-    return store_may_take(call, list, end == LEFT ? 0 : collection_count(list) - *count, *count);
-}
-
-/* Removes the elements that may_pop() has allowed, and adds them to the reply. */
+/* Takes up to `count` elements from a list that is not empty, and puts them. */
 static void pop(struct store_call *call, struct text name, struct collection *list, enum end end, size_t count,
                 bool as_array)
 {
     struct tree_reader reader = {.tree = &list->items};
     enum store_op undo = end == LEFT ? STORE_LPUSH : STORE_RPUSH;
+    if (count > collection_count(list))
+        count = collection_count(list);
     if (as_array)
         reply_put_array(call->out, count);
-    if (count == 0)
+    size_t rank = end == LEFT ? 0 : collection_count(list) - count;
+    if (count == 0 || !store_may_take(call, list, rank, count))
         return;
+    store_count_work(call, count);
     for (size_t i = 0; i < count && call->awaited; i++) {
         struct text element = tree_read(&reader, rank_from(list, end, i)).name;
         store_put_bulk(call, element);
         store_undo_with(call, undo, element);
     }
     store_undo_with(call, undo, name);
-    collection_splice(list, end == LEFT ? 0 : collection_count(list) - count, count, NULL);
+    collection_splice(list, rank, count, NULL);
     store_keep(call, name, list, POP_EVENTS[end]);
 }
 
@@ -87,14 +82,12 @@ void store_pop(struct store_call *call)
         (call->count == 2 && !store_read_count(call, call->arguments[1], &count)) ||
         (list = store_open_in_place(call, TYPE_LIST)) == NULL || !store_may_work(call, 0))
         return;
-    enum end end = call->op == STORE_LPOP ? LEFT : RIGHT;
-    size_t taken = (size_t)count;
-    if (collection_is_empty(list) && call->count == 2)
+    if (!collection_is_empty(list))
+        pop(call, call->arguments[0], list, call->op == STORE_LPOP ? LEFT : RIGHT, (size_t)count, call->count == 2);
+    else if (call->count == 2)
         reply_put_null_array(call->out, call->resp3);
-    else if (collection_is_empty(list))
+    else
         reply_put_null(call->out, call->resp3);
-    else if (may_pop(call, list, end, &taken))
-        pop(call, call->arguments[0], list, end, taken, call->count == 2);
 }
 
 /* BLPOP, BRPOP, LMPOP and BLMPOP. */
@@ -114,13 +107,9 @@ void store_pop_first(struct store_call *call)
         reply_put_null_array(call->out, call->resp3);
         return;
     }
-    enum end end = popping.from_end ? RIGHT : LEFT;
-    size_t taken = (size_t)popping.count;
-    if (!may_pop(call, list, end, &taken))
-        return;
     reply_put_array(call->out, 2);
-    store_put_bulk(call, name);
-    pop(call, name, list, end, taken, takes_many);
+    reply_put_bulk(call->out, name.bytes, name.size); /* even beyond answer_bytes_max, like the elements */
+    pop(call, name, list, popping.from_end ? RIGHT : LEFT, (size_t)popping.count, takes_many);
 }
 
 /* ---- Moving ---- */

@@ -39,6 +39,7 @@ void store_run(enum store_op op, struct store_call *call)
     const struct store_operation *operation = &STORE_OPERATIONS[op];
     int words = (int)call->count + 1;
     call->op = op;
+    call->answer_began = call->out->size;
     call->is_read = operation->read;
     call->name = operation->name;
     if (operation->arity < 0 ? words >= -operation->arity : words == operation->arity)

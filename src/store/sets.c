@@ -69,21 +69,24 @@ void store_smove(struct store_call *call)
 
 /* ---- Popping ---- */
 
-/* Moves random members out of a set, and returns them. */
-static struct collection *draw_members(struct store_call *call, struct collection *set, size_t count)
+/* Takes random members from a set that has enough of them, and puts them. Returns false after an error. */
+static bool pop(struct store_call *call, struct collection *set, size_t count)
 {
     if (count == collection_count(set)) {
-        struct collection *all = store_open_copy(call, set);
+        if (!store_may_take(call, set, 0, count))
+            return false;
+        store_put_names(call, set);
         collection_clear(set);
-        return all;
+        return true;
     }
-    struct collection *drawn = store_open_new(call, TYPE_LIST);
     for (uint64_t state = store_seed(call, set); count > 0; count--) {
         size_t rank = store_next_random(&state) % collection_count(set);
-        collection_splice(drawn, SIZE_MAX, 0, &(struct item){.name = tree_at(&set->items, rank).name});
+        if (!store_may_take(call, set, rank, 1))
+            return false;
+        store_put_bulk(call, tree_at(&set->items, rank).name);
         collection_remove_ranks(set, rank, 1);
     }
-    return drawn;
+    return true;
 }
 
 static bool read_pop_count(struct store_call *call, int64_t *count)
@@ -102,14 +105,10 @@ void store_spop(struct store_call *call)
     size_t count = (size_t)wanted < collection_count(set) ? (size_t)wanted : collection_count(set);
     if (!store_may_work(call, count))
         return;
-    const struct collection *drawn = draw_members(call, set, count);
-    if (!store_may_take(call, drawn, 0, count))
-        return;
     if (call->count > 1)
         reply_put_set(call->out, count, call->resp3);
     else if (count == 0)
         reply_put_null(call->out, call->resp3);
-    store_put_names(call, drawn);
-    if (count > 0)
+    if (count > 0 && pop(call, set, count))
         store_keep(call, call->arguments[0], set, "spop");
 }

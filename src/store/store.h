@@ -10,7 +10,7 @@
  * Answers:   RESP replies, to be sent to the client as they are. A transaction is answered with an array of its
  *            operations' answers, or with null if a watched key has changed. An invalid request gets an error.
  *            If the answer would become too large (store_new), the operation takes effect, but its answer is an error.
- *            A pop is the exception: it is refused, because otherwise its elements would be lost.
+ *            Pops have a limit of their own, and are refused beyond it. Otherwise their elements would be lost.
  *            A node on which nobody waits for the answer does not build it, and runs no reads.
  * Memory:    the leader logs a limit with each request: the smallest of all members. An operation that would grow the
  *            data beyond it is answered with -OOM, on every node alike. If the store is full already, the leader does
@@ -67,7 +67,7 @@ bool store_op_blocks(enum store_op op);    /* the operation may wait (waiters.h)
 struct store;
 
 /* memory_bytes_max: how much memory this node has for the data. An answer may take half as much, up to half a gibibyte.
- *                   The limit for the data itself comes from the log.
+ *                   Its pops may take as much again. The limit for the data itself comes from the log.
  * feature_highest:  the highest feature level that this program knows. FEATURE_HIGHEST, except in tests that play an
  *                   older program. */
 struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest);

@@ -397,19 +397,14 @@ static void prepare_undo(struct store_call *call, struct text name, const struct
     store_undo_with(call, STORE_ZADD, name);
 }
 
-/* Removes members, and adds them to the reply. If names_key is set, the reply begins with the key's name. */
 static void pop(struct store_call *call, struct text name, struct collection *zset, struct popping popping,
-                enum layout layout, bool names_key)
+                enum layout layout)
 {
     struct range range = {0, collection_count(zset), popping.from_end};
     narrow(&range, 0, (size_t)popping.count);
-    store_count_work(call, range.count);
     if (!store_may_take(call, zset, range.rank, range.count))
         return;
-    if (names_key) {
-        reply_put_array(call->out, layout == BARE ? 3 : 2);
-        store_put_bulk(call, name);
-    }
+    store_count_work(call, range.count);
     put_range(call, zset, range, layout);
     if (call->blocking != NULL)
         prepare_undo(call, name, zset, range);
@@ -425,7 +420,7 @@ void store_zpop(struct store_call *call)
         store_put_syntax_error(call);
     else if ((call->count == 1 || store_read_count(call, call->arguments[1], &popping.count)) &&
              (zset = store_open_in_place(call, TYPE_ZSET)) != NULL && store_may_work(call, 0))
-        pop(call, call->arguments[0], zset, popping, call->count == 1 ? FLAT : layout_of(call, true), false);
+        pop(call, call->arguments[0], zset, popping, call->count == 1 ? FLAT : layout_of(call, true));
 }
 
 /* BZPOPMIN, BZPOPMAX, ZMPOP and BZMPOP. */
@@ -445,5 +440,7 @@ void store_zpop_first(struct store_call *call)
         reply_put_null_array(call->out, call->resp3);
         return;
     }
-    pop(call, name, zset, popping, takes_many ? PAIRS : BARE, true);
+    reply_put_array(call->out, takes_many ? 2 : 3);
+    reply_put_bulk(call->out, name.bytes, name.size); /* even beyond answer_bytes_max, like the members */
+    pop(call, name, zset, popping, takes_many ? PAIRS : BARE);
 }

@@ -763,21 +763,17 @@ Test(store, an_operation_whose_answer_is_too_large_takes_effect_all_the_same)
     cr_assert_leq(reply.size, LIMIT / 2 + 2048);
 }
 
-static bool has_in_reply(const char *part)
-{
-    return memmem(reply.bytes, reply.size, part, strlen(part)) != NULL;
-}
-
 Test(store, a_pop_delivers_its_elements_or_takes_none)
 {
     static const struct {
         enum store_op push, pop, count;
-        const char *all, *two;
+        const char *five, *two;
     } CASES[] = {{STORE_RPUSH, STORE_LPOP, STORE_LLEN, "q 5", "q 2"},
                  {STORE_RPUSH, STORE_LMPOP, STORE_LLEN, "1 q RIGHT COUNT 5", "1 q RIGHT COUNT 2"},
                  {STORE_SADD, STORE_SPOP, STORE_SCARD, "q 5", "q 2"},
                  {STORE_ZADD, STORE_ZPOPMAX, STORE_ZCARD, "q 5", "q 2"},
                  {STORE_ZADD, STORE_ZMPOP, STORE_ZCARD, "1 q MIN COUNT 5", "1 q MIN COUNT 2"}};
+    static const char REFUSAL[] = "-ERR the answer would be larger than 33554432 bytes; nothing was popped\r\n";
     static uint8_t element[LIMIT / 10];
     for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
         proposal.memory_bytes_max = 4 * LIMIT;
@@ -791,21 +787,17 @@ Test(store, a_pop_delivers_its_elements_or_takes_none)
             apply_prepared();
         }
         proposal.memory_bytes_max = LIMIT;
+        cr_assert_str_eq(ask(CASES[i].pop, CASES[i].five), REFUSAL);
         begin(STORE_TRANSACTION);
         store_request_ops(&building);
-        add_op(CASES[i].pop, CASES[i].all);
-        add_op(CASES[i].count, "q");
         add_op(STORE_SORT_RO, "q BY nosort LIMIT 0 4"); /* leaves no room for two more elements */
         for (int pops = 0; pops < 3; pops++)
             add_op(CASES[i].pop, CASES[i].two);
-        add_op(CASES[i].count, "q");
-        add_op(STORE_DEL, "q");
         apply_prepared();
-        cr_assert(
-            has_in_reply("*8\r\n-ERR the answer would be larger than 33554432 bytes; nothing was popped\r\n:6\r\n"));
-        cr_assert_not(has_in_reply("is larger"));
         cr_assert_gt(reply.size, 8 * sizeof element);
-        assert_ends("nothing was popped\r\n:2\r\n:1\r\n");
+        assert_ends(REFUSAL);
+        cr_assert_str_eq(ask(CASES[i].count, "q"), ":2\r\n");
+        ask(STORE_DEL, "q");
     }
 }
 
