@@ -275,13 +275,12 @@ bool store_may_work(struct store_call *call, size_t items)
     return true;
 }
 
-/* A blocking command needs no check, because it can give its items back (waiters.c). */
 bool store_may_take(struct store_call *call, const struct collection *collection, size_t rank, size_t count)
 {
-    if (call->blocking != NULL)
-        return true;
     struct tree_reader reader = {.tree = &collection->items};
     size_t bytes_max = store_answer_bytes_max(call->limit);
+    if (call->blocking != NULL && bytes_max > call->answer_bytes_max) /* a waiter's limit is the same on all nodes */
+        bytes_max = call->answer_bytes_max;
     for (size_t i = 0; i < count && call->taken_bytes <= bytes_max; i++)
         call->taken_bytes += ITEM_ANSWER_BYTES + tree_read(&reader, rank + i).name.size;
     call->must_answer = true;

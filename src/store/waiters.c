@@ -195,7 +195,7 @@ static void run(struct waiter *waiter, uint64_t op, const struct collection *arg
     call.out = &waiter->answer;
     call.awaited = true;
     call.answer_bytes_max = ANSWER_BYTES_MAX;
-    call.visited = call.worked = 0;
+    call.visited = call.worked = call.taken_bytes = 0;
     call.limit = blocking != NULL ? waiter->fields[LIMIT] : UINT64_MAX;
     call.blocking = blocking;
     if (blocking != NULL ? store_op_blocks((enum store_op)op)
@@ -220,10 +220,6 @@ static bool try_command(struct waiter *waiter, const struct text *ready)
     waiter->arguments = blocking.arguments;
     waiter->undo = blocking.undo;
     waiter->fields[UNDO_OP] = blocking.undo_op;
-    if (blocking.undo_op != 0 && waiter->answer.bytes[0] == '-') {
-        give_back(waiter);
-        reply_put_error(&waiter->answer, "ERR the answer is larger than %zu bytes", ANSWER_BYTES_MAX);
-    }
     if (blocking.key_count == 0)
         return true;
     forget_result(waiter);
@@ -271,6 +267,7 @@ static void put_answer(struct waiter *waiter)
 {
     struct store_call *call = waiter->call;
     set_state(waiter, ANSWERED);
+    call->must_answer = call->answer_began == 0; /* a transaction could repeat the answer without end */
     mailraft_buffer_put(call->out, "A", 1);
     mailraft_buffer_put(call->out, waiter->answer.bytes, waiter->answer.size);
     if (waiter->fields[UNDO_OP] != 0 || has_room(call, waiter->answer.size))
