@@ -27,10 +27,21 @@ static bool machine_prepare(void *context, const struct mailraft_proposal *propo
     return store->prepare(store->context, proposal, command);
 }
 
+/* Checks that a query which takes the shortcut (raft/shortcut.h) sees all committed entries. A client would notice
+ * their lack only in the rare case that an earlier leader has acknowledged them. */
+static void check_shortcut(const struct machine *machine)
+{
+    const struct server *server = sim_server(the_sim, machine->id);
+
+    if (strcmp(the_sim->thread->name, "clients") == 0 && machine->ghost.applied_index < server->commit_index)
+        sim_fail("node %d answers a query by the shortcut, but has not applied all committed entries", machine->id);
+}
+
 static void machine_read(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)
 {
     const struct mailraft_machine *store = model_of(context);
 
+    check_shortcut(((struct life *)context)->machine);
     store->read(store->context, query, size, time_us, reply);
 }
 
