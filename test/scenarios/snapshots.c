@@ -76,6 +76,27 @@ Test(snapshots, a_leader_whose_data_is_wrong_sends_none)
     hands_close(sim);
 }
 
+Test(snapshots, a_follower_discards_a_longer_log_that_conflicts_with_the_snapshot, .timeout = 120)
+{
+    struct sim *sim = hands_open_with(1, 3, write_snapshots_often);
+    raft_id deposed = sim_leader(sim), leader = hands_next(deposed, 1, 3), ids[] = {leader, deposed};
+    sim_isolate(sim, deposed);
+    for (int i = 0; i < 2000; i++) {
+        cr_assert(sim_propose(sim, deposed, "add 2"));
+        sim_machine(sim, deposed)->life->not_answered = 0; /* the proposer would otherwise wait for answers */
+    }
+    sim_run_us(sim, 20 * US);
+    sim_kill(sim, deposed);
+    sim_heal(sim);
+    hands_elect(sim, leader);
+    write_on(sim, leader);
+    sim_restart(sim, deposed);
+    cr_assert(sim_run_until(sim, 5 * SECOND, has_the_same, ids), "%s", sim_log_text(sim, deposed));
+    cr_assert(sim_log_has(sim, deposed, "Got a snapshot of the leader "));
+    cr_assert_lt(hands_last_index(sim, leader), 2000, "the discarded log was longer");
+    hands_close(sim);
+}
+
 static bool is_complete(struct sim *sim, void *context)
 {
     const raft_id *ids = context;
