@@ -1,5 +1,6 @@
 #include "redis/asking.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "base/buffer.h"
@@ -10,7 +11,8 @@
 
 struct mailraft_buffer *session_reply(struct session *session)
 {
-    return &session->sessions->reply;
+    assert(session->is_acting);
+    return &session->reply;
 }
 
 static int protocol_of(const struct session *session)
@@ -53,10 +55,10 @@ bool session_read_now(struct session *session, const struct command *command, co
     if (session->answer_bytes > ANSWER_SMALL)
         return false;
     session_put_request(session, command->op, arguments, count, &sessions->query);
-    if (!shortcut_read(sessions->settings.shortcut, &sessions->query, &sessions->reply))
+    if (!shortcut_read(sessions->settings.shortcut, &sessions->query, &session->reply))
         return false;
-    if (sessions->reply.size > ANSWER_SMALL)
-        session->answer_bytes = sessions->reply.size;
+    if (session->reply.size > ANSWER_SMALL)
+        session->answer_bytes = session->reply.size;
     return true;
 }
 

@@ -1,7 +1,8 @@
 /* asking.h - for commands that a session carries out by itself: how they answer, and how they ask for data that they
  * lack.
  *
- * Answering: the command puts its answer into session_reply(), which is empty when it begins.
+ * Answering: the command puts its answer into session_reply(), which is empty when it begins. Each session has
+ *            its own reply, and only while one of its commands takes a step (queue.h).
  * Asking:    if the command lacks something for its answer, it calls one of the functions below, once. `finish` is
  *            called when that is there. It puts the answer into session_reply(), or asks for something else. `finish`
  *            is not called if the command times out or its client closes the connection.

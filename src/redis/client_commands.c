@@ -273,7 +273,7 @@ static bool passes(const struct session *session, const struct kill_filter *filt
            (filter->local.bytes == NULL || text_equals_string(filter->local, session->local));
 }
 
-/* Closes all clients that pass the filter, and returns how many. Each still gets the answers that it waits for. */
+/* Closes all clients that pass the filter, and returns how many. */
 static int64_t kill_all(struct session *self, const struct kill_filter *filter)
 {
     int64_t killed = 0;
@@ -281,9 +281,7 @@ static int64_t kill_all(struct session *self, const struct kill_filter *filter)
     TAILQ_FOREACH (each, &self->sessions->all, in_all) {
         if (!passes(each, filter) || (filter->spare_self && each == self))
             continue;
-        each->closing = true;
-        if (each != self) /* the answer to CLIENT KILL comes first */
-            queue_flush(each);
+        queue_dismiss(each);
         killed++;
     }
     return killed;

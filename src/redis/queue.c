@@ -380,13 +380,15 @@ static void read_on(struct session *session)
 void queue_flush(struct session *session)
 {
     struct exchange *first;
+    assert(!session->is_acting);
     while ((first = STAILQ_FIRST(&session->queue)) != NULL && first->state == EXCHANGE_ANSWERED) {
         send_answer(session, first->silent, &first->bytes);
         pop(session);
     }
-    if (first != NULL && first->is_repeatable && (session->closing || session->has_hung_up)) {
-        queue_end(session, "the connection is closing"); /* nothing may be taken for a client that is gone */
-        return;
+    if (first != NULL && (session->closing || session->has_hung_up) && (first->is_repeatable || first->has_slept)) {
+        session->closing = true; /* nothing may be taken for a client that may be gone; Redis sends no reply either */
+        queue_clear(session);
+        first = NULL;
     }
     if (first != NULL && first->state == EXCHANGE_WAITING && first->needs == NEEDS_TURN) {
         queue_finish(first, NULL, 0); /* calls queue_flush() again */
@@ -395,6 +397,23 @@ void queue_flush(struct session *session)
     if (first == NULL && session->closing)
         session->sessions->connection.close(session->connection);
     read_on(session);
+}
+
+void queue_dismiss(struct session *session)
+{
+    session->closing = true;
+    session->sessions->has_dismissed = true;
+}
+
+void queue_flush_dismissed(struct sessions *sessions)
+{
+    while (sessions->has_dismissed) {
+        sessions->has_dismissed = false;
+        struct session *session;
+        TAILQ_FOREACH (session, &sessions->all, in_all)
+            if (session->closing)
+                queue_flush(session);
+    }
 }
 
 /* Ends every wait of an exchange. */
@@ -432,12 +451,36 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
     queue_recount(exchange);
 }
 
-void queue_answer_new(struct session *session, struct mailraft_buffer *answer)
+void queue_begin_step(struct session *session, struct exchange *exchange)
 {
-    if (STAILQ_EMPTY(&session->queue))
-        send_answer(session, session->reply_mode != REPLY_ON, answer);
+    assert(!session->is_acting);
+    session->is_acting = true;
+    session->current = exchange;
+    session->reply = session->sessions->spare;
+    session->sessions->spare = (struct mailraft_buffer){.bytes = NULL};
+}
+
+/* The reply leaves the session first, because an answer may let the next command take a step. */
+void queue_end_step(struct session *session)
+{
+    struct exchange *exchange = session->current;
+    struct mailraft_buffer reply = session->reply;
+    assert(session->is_acting);
+    session->is_acting = false;
+    session->current = NULL;
+    session->reply = (struct mailraft_buffer){.bytes = NULL};
+    if (exchange == NULL && STAILQ_EMPTY(&session->queue))
+        send_answer(session, session->reply_mode != REPLY_ON, &reply);
+    else if (exchange == NULL)
+        queue_answer(queue_put(session), &reply);
+    else if (exchange->state == EXCHANGE_ANSWERED)
+        queue_answer(exchange, &reply);
     else
-        queue_answer(queue_put(session), answer);
+        queue_recount(exchange);
+    if (session->sessions->spare.bytes != NULL)
+        buffer_fini(&session->sessions->spare);
+    buffer_clear(&reply);
+    session->sessions->spare = reply;
 }
 
 bool queue_push(struct session *session, struct mailraft_buffer *message)
@@ -464,7 +507,7 @@ void queue_continue(struct session *session, struct continuation then, const uin
     struct exchange *exchange = session->current;
     exchange->then = (struct continuation){.finish = NULL};
     exchange->state = EXCHANGE_ANSWERED;
-    buffer_clear(&session->sessions->reply);
+    buffer_clear(&session->reply);
     if (then.finish != NULL)
         then.finish(session, then.context, bytes, size);
     else
@@ -483,11 +526,9 @@ void queue_finish(struct exchange *exchange, const uint8_t *bytes, size_t size)
     exchange->is_try = false;
     if (session->blocking == exchange)
         session->blocking = NULL;
-    session->current = exchange;
+    queue_begin_step(session, exchange);
     queue_continue(session, exchange->then, bytes, size);
-    session->current = NULL;
-    if (exchange->state == EXCHANGE_ANSWERED)
-        queue_answer(exchange, &session->sessions->reply);
+    queue_end_step(session);
     queue_send(session);
     queue_flush(session);
 }
@@ -525,23 +566,23 @@ static void retry(struct exchange *exchange)
 /* Answers an exchange with an error. is_uncertain: its command may have been executed, or may still be. */
 static void give_up(struct exchange *exchange, bool is_uncertain, const char *reason)
 {
-    struct mailraft_buffer *reply = &exchange->session->sessions->reply;
+    struct mailraft_buffer error = {.bytes = NULL};
     abandon_flight(exchange);
-    buffer_clear(reply);
     if (is_uncertain)
-        reply_put_error(reply, "UNCERTAIN %s: the command may or may not be executed", reason);
+        reply_put_error(&error, "UNCERTAIN %s: the command may or may not be executed", reason);
     else
-        reply_put_error(reply, "CLUSTERDOWN %s; not executed", reason);
-    queue_answer(exchange, reply);
+        reply_put_error(&error, "CLUSTERDOWN %s; not executed", reason);
+    queue_answer(exchange, &error);
+    buffer_fini(&error);
 }
 
 static void refuse_too_large(struct exchange *exchange)
 {
-    struct sessions *sessions = exchange->session->sessions;
-    buffer_clear(&sessions->reply);
-    reply_put_error(&sessions->reply, "ERR the request is too large for an entry of the log; max_request_bytes is %zu",
-                    sessions->settings.request_bytes_max);
-    queue_answer(exchange, &sessions->reply);
+    struct mailraft_buffer error = {.bytes = NULL};
+    reply_put_error(&error, "ERR the request is too large for an entry of the log; max_request_bytes is %zu",
+                    exchange->session->sessions->settings.request_bytes_max);
+    queue_answer(exchange, &error);
+    buffer_fini(&error);
 }
 
 /* Returns whether a query was answered without the effect of an earlier command, which came back unexecuted. */
@@ -710,10 +751,10 @@ void queue_recall(struct sessions *sessions, const struct letter *letter)
 void queue_end(struct session *session, const char *reason)
 {
     struct exchange *first;
-    session->closing = true;
     if (session->sessions->status.excluded && session->blocking != NULL && session->admin.stage != ADMIN_NEW)
         queue_finish(session->blocking, NULL, 0); /* this may be the RAFT REMOVE that has succeeded */
     while ((first = STAILQ_FIRST(&session->queue)) != NULL)
         give_up(first, is_in_doubt(first), reason);
+    session->closing = true; /* only now, so that a blocking command gets its error, too */
     queue_flush(session);
 }

@@ -27,6 +27,9 @@
  *            the answer to one is lost, and a later command may have had an effect, the query gets -CLUSTERDOWN.
  * Scripts:   keep their order at the leader, but other requests may overtake them (raft/trials.h). So a session never
  *            has scripts and other requests in flight together.
+ * Steps:     a command runs in steps: one when it comes, and one each time it has what it asked for. A step writes only
+ *            into the reply of its own session, and changes no other session's queue. So the caller of a step may be
+ *            walking through a list of exchanges or sessions.
  * Ownership: exchanges belong to the queue. A pointer is valid until the exchange is answered. */
 #ifndef REDIS_QUEUE_H
 #define REDIS_QUEUE_H
@@ -66,8 +69,11 @@ bool queue_may_ask(const struct session *session);
 /* Answers an exchange. Afterwards the buffer may hold other bytes. It still belongs to the caller. */
 void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer);
 
-/* Answers a request that has no exchange. */
-void queue_answer_new(struct session *session, struct mailraft_buffer *answer);
+/* Begins a step of a command, with an empty session_reply(). exchange: NULL if the command has none yet. */
+void queue_begin_step(struct session *session, struct exchange *exchange);
+
+/* Ends the step. Answers the command with session_reply(), unless it has asked for more. */
+void queue_end_step(struct session *session);
 
 /* Sends a message to a subscriber, after its pending answers. But a message overtakes a command that may block for
  * long. Returns false, and sends nothing, if too much waits already. */
@@ -83,6 +89,11 @@ void queue_continue(struct session *session, struct continuation then, const uin
 
 /* Sends the answers whose turn has come. Then closes the connection if that is due, or reads on if there is room. */
 void queue_flush(struct session *session);
+
+/* Closes the connection from outside of its session. Nothing more is read, and the client still gets the answers that
+ * are due, but none to a blocking command. The session's queue is not touched before the end of the round. */
+void queue_dismiss(struct session *session);
+void queue_flush_dismissed(struct sessions *sessions); /* at the end of a round */
 
 /* Frees all exchanges, because the client is gone. */
 void queue_clear(struct session *session);

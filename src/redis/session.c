@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "redis/asking.h"
@@ -122,16 +121,9 @@ static void carry_out(struct session *session, const struct text *arguments, siz
 
 static void take_request(struct session *session, const struct text *arguments, size_t count)
 {
-    buffer_clear(session_reply(session));
+    queue_begin_step(session, NULL);
     carry_out(session, arguments, count);
-    struct exchange *exchange = session->current;
-    session->current = NULL;
-    if (exchange == NULL)
-        queue_answer_new(session, session_reply(session));
-    else if (exchange->state == EXCHANGE_ANSWERED)
-        queue_answer(exchange, session_reply(session));
-    else
-        queue_recount(exchange);
+    queue_end_step(session);
     queue_flush(session);
     pass_reply_mode(session);
 }
@@ -139,9 +131,9 @@ static void take_request(struct session *session, const struct text *arguments, 
 /* Answers something that is no request, and closes the connection. */
 static void break_off(struct session *session, const char *why)
 {
-    buffer_clear(session_reply(session));
+    queue_begin_step(session, NULL);
     reply_put_error(session_reply(session), "ERR %s", why);
-    queue_answer_new(session, session_reply(session));
+    queue_end_step(session);
     session->closing = true;
     queue_flush(session);
 }
@@ -214,11 +206,11 @@ static bool may_take(struct session *session, struct text name)
 
 static void refuse_too_large(struct session *session)
 {
-    buffer_clear(session_reply(session));
+    queue_begin_step(session, NULL);
     reply_put_error(session_reply(session), "ERR the request is too large; max_request_bytes is %zu",
                     session->sessions->settings.request_bytes_max);
     transaction_spoil(session);
-    queue_answer_new(session, session_reply(session));
+    queue_end_step(session);
     queue_flush(session);
     pass_reply_mode(session);
 }

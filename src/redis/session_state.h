@@ -88,6 +88,7 @@ struct exchange {
     bool is_repeatable;       /* the store executes the command once, however often it is sent (blocked.h) */
     bool is_begun;            /* such a command may have reached the store */
     bool has_script;          /* the command needs a trial at the leader */
+    bool has_slept;           /* WAIT has found too few replicas, so it may wait for ever */
 
     /* For latency.h. */
     const struct command *command; /* NULL: the exchange is not timed */
@@ -139,6 +140,9 @@ struct session {
     int64_t answered_us;    /* when the leader answered last */
     int promptness;         /* see convoy.c */
     uint64_t awaited_by;    /* the convoy that waits for its next request (convoy.h); 0: none */
+
+    bool is_acting;               /* between queue_begin_step() and queue_end_step(); only then ... */
+    struct mailraft_buffer reply; /* ... is this in use, and has memory: see session_reply() */
 
     struct exchange *current;  /* of the command that is being carried out; NULL: it has not asked for anything yet */
     struct exchange *blocking; /* no request behind this one is read until it is answered or goes on; NULL: none */
@@ -227,6 +231,8 @@ struct sessions {
     bool stopped; /* the node has stopped */
     bool ended;   /* nobody is served: the node has stopped, or its data is wrong */
 
+    bool has_dismissed; /* queue_dismiss() was called in this round */
+
     uint64_t process_id; /* random; the store knows this node's waiters and subscribers by it */
     struct errand errands[ERRAND_COUNT];
     struct blocked_clients *blocked; /* blocked.c */
@@ -261,7 +267,7 @@ struct sessions {
 
     struct exchange_queue free_exchanges; /* kept to be used again */
     size_t free_count;
-    struct mailraft_buffer reply; /* session_reply() */
+    struct mailraft_buffer spare; /* empty; its memory is lent to the reply of the session that acts */
     struct mailraft_buffer query; /* for session_read_now() */
 };
 

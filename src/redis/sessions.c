@@ -85,7 +85,7 @@ void sessions_free(struct sessions *sessions)
     queue_fini(sessions);
     latency_free(sessions->latency);
     slots_fini(&sessions->flights);
-    buffer_fini(&sessions->reply);
+    buffer_fini(&sessions->spare);
     buffer_fini(&sessions->query);
     complaints_fini(&sessions->complaints);
     memory_free(sessions);
@@ -283,6 +283,7 @@ static void take_letter(void *context, struct letter *letter)
 static void gathered(void *context)
 {
     struct sessions *sessions = context;
+    queue_flush_dismissed(sessions);
     publish(sessions);
     let_gather(sessions);
     errands_send(sessions);

@@ -44,6 +44,7 @@ struct audience {
     struct tree topics[SUBSCRIPTION_KIND_COUNT]; /* of struct topic */
     struct forest forest;                        /* also for the trees of the sessions */
     size_t count;                                /* of all subscriptions */
+    struct mailraft_buffer message;              /* for tell() */
 };
 
 /* ---- Who has subscribed to what ---- */
@@ -191,24 +192,25 @@ void subscriptions_fini(struct sessions *sessions)
 {
     census_fini(sessions);
     forest_fini(&sessions->audience->forest);
+    buffer_fini(&sessions->audience->message);
     memory_free(sessions->audience);
 }
 
 /* ---- The commands ---- */
 
 /* Puts the head of a message to a subscriber. RESP3 marks it as different from an answer. */
-static void put_head(struct session *session, int count, const char *word)
+static void put_head(struct mailraft_buffer *out, const struct session *session, int count, const char *word)
 {
     const char head[] = {session_is_resp3(session) ? '>' : '*', (char)('0' + count), '\r', '\n'};
-    mailraft_buffer_put(session_reply(session), head, sizeof head);
-    reply_put_text(session_reply(session), word);
+    mailraft_buffer_put(out, head, sizeof head);
+    reply_put_text(out, word);
 }
 
 /* Confirms that a subscription has begun or ended. name: NULL if there was nothing to unsubscribe from. */
 static void confirm(struct session *session, const char *command, const struct text *name, size_t count)
 {
     struct mailraft_buffer *reply = session_reply(session);
-    put_head(session, 3, command);
+    put_head(reply, session, 3, command);
     if (name != NULL)
         reply_put_bulk(reply, name->bytes, name->size);
     else
@@ -314,14 +316,12 @@ static bool hears_log(const struct subscription *subscription)
     return subscription->ticket != 0 && subscription->ticket <= subscription->session->sessions->census->confirmed;
 }
 
-/* Closes the connection without waiting for answers, because a command may block for ever. */
 static void disconnect(struct session *session, const char *reason)
 {
     struct mailraft_error err;
     error_raise(&err, &SERVER_ERROR, "%s", reason);
     complaints_warn(&session->sessions->complaints, &err, "Closed the connection of client %s", session->peer);
-    session->closing = true;
-    session->sessions->connection.close(session->connection);
+    queue_dismiss(session);
 }
 
 static void disconnect_all(struct sessions *sessions, const char *reason)
@@ -362,9 +362,9 @@ static bool is_for(const struct delivery *delivery, const struct subscription *s
 static void tell(struct session *session, enum subscription_kind kind, struct text name,
                  const struct delivery *delivery)
 {
-    struct mailraft_buffer *out = session_reply(session);
+    struct mailraft_buffer *out = &session->sessions->audience->message;
     buffer_clear(out);
-    put_head(session, kind == SUBSCRIPTION_PATTERN ? 4 : 3, WORDS[kind].message);
+    put_head(out, session, kind == SUBSCRIPTION_PATTERN ? 4 : 3, WORDS[kind].message);
     if (kind == SUBSCRIPTION_PATTERN)
         reply_put_bulk(out, name.bytes, name.size);
     reply_put_bulk(out, delivery->channel.bytes, delivery->channel.size);

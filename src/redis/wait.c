@@ -42,9 +42,12 @@ static void take_count(struct session *session, void *context, const uint8_t *by
     int64_t again_us = clock_now_us() + ASK_AGAIN_US;
     if (bytes != NULL)
         memcpy(&session->replicas_counted, bytes, sizeof session->replicas_counted);
-    if (bytes == NULL || session->replicas_counted >= session->replicas_wanted)
+    if (bytes == NULL || session->replicas_counted >= session->replicas_wanted) {
         answer(session);
-    else if (again_us < session->wait_until_us)
+        return;
+    }
+    session->current->has_slept = true;
+    if (again_us < session->wait_until_us)
         session_await_time(session, again_us, ask);
     else
         session_await_time(session, session->wait_until_us, answer);

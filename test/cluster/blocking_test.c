@@ -1,5 +1,6 @@
 /* Tests of blocking commands with real processes. The simulator checks their promise under all kinds of faults. */
 #include <string.h>
+#include <sys/socket.h>
 
 #include "base/clock.h"
 #include "check.h"
@@ -70,6 +71,27 @@ Test(blocking, each_kind_of_command_is_woken_by_whatever_fills_or_ends_its_key)
     assert_answer(reader, "QUEUED", "BLPOP q 0");
     assert_answer(reader, "[nil]", "EXEC");
     redisFree(reader);
+    redisFree(control);
+    cluster_free(cluster);
+}
+
+Test(blocking, a_blocked_client_that_is_killed_or_stops_sending_is_closed_without_a_reply)
+{
+    struct cluster *cluster = serving_start(3, PATIENT);
+    int follower = cluster_settle(cluster) % 3 + 1;
+    redisContext *control = serving_connect(cluster, follower);
+    for (int is_killed = 0; is_killed <= 1; is_killed++) {
+        redisContext *client = send_to(cluster, follower, "BLPOP q 0");
+        char byte;
+        await_blocked(control, 1);
+        if (is_killed)
+            assert_answer(control, "1", "CLIENT KILL TYPE normal");
+        else
+            cr_assert_eq(shutdown(client->fd, SHUT_WR), 0);
+        cr_assert_eq(recv(client->fd, &byte, 1, 0), 0);
+        assert_answer(control, "PONG", "PING");
+        redisFree(client);
+    }
     redisFree(control);
     cluster_free(cluster);
 }

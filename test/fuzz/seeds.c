@@ -986,6 +986,12 @@ static void make_events(void)
     put_say(1, "SET b 1\r\n");
     put_event(1, 9); /* the node stops */
     save("session", "ends");
+    put_u8(128);
+    put_say(0, "INCR a\r\nBLPOP q 0\r\n");
+    put_say(1, "WAIT 5 0\r\n");
+    put_event(0, 2);
+    put_say(2, "CLIENT KILL ID 1\r\nGET a\r\nMULTI\r\nROLE\r\nCLIENT KILL TYPE normal\r\nEXEC\r\nRPUSH q a\r\n");
+    save("session", "kills");
 }
 
 static void copy_file(const char *path, const char *name)

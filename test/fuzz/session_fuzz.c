@@ -1,7 +1,8 @@
 /* session_fuzz.c - passes the bytes of clients to real sessions, with a real store. The target plays the server. A
  * client must get the same answers whether its bytes come at once or in pieces. Clients must get only complete replies,
- * and the server only valid requests, even if clients disconnect, requests fail or the leader changes. When the last
- * client is gone, nothing may be left of it. If there is a password, nothing may reach the server before a login.
+ * one for each request, and the server only valid requests, even if clients disconnect or kill each other, requests
+ * fail or the leader changes. When the last client is gone, nothing may be left of it. If there is a password, nothing
+ * may reach the server before a login.
  *
  * Input: u8 kind. 0 to 127: the bytes of one client, and u8 a seed for the pieces. Otherwise events: u8 kind, and the
  * arguments of do_next(). If the bit WITH_PASSWORD of the first kind is set, clients must log in. */
@@ -19,12 +20,14 @@
 #include "store/news.h"
 #include "store/request.h"
 #include "redis/commands.h"
+#include "redis/resp.h"
 #include "redis/session_state.h"
 #include "redis/sessions.h"
 
 #define WITH_PASSWORD 64
 #define PASSWORD      "sesame"
 #define CLIENTS_MAX   4
+#define REQUEST_MAX   4096
 #define MEMORY_MAX    (1024 * 1024)
 #define TIME_US       INT64_C(1800000000000000)
 
@@ -35,6 +38,7 @@ FUZZ_MARK(queried, "a query");
 FUZZ_MARK(counted, "a question on how many members something is durable");
 FUZZ_MARK(transacted, "a transaction that is asked for");
 FUZZ_MARK(answered, "a client that hears several replies");
+FUZZ_MARK(killed, "one that is closed by another client while it waits");
 FUZZ_MARK(resp3, "one that speaks RESP3");
 FUZZ_MARK(refused, "one whose connection is closed");
 FUZZ_MARK(unsure, "an answer that is not certain");
@@ -48,6 +52,12 @@ struct client { /* plays the connection of a client */
     struct mailraft_buffer in, out;
     bool open, paused, closing, full;
     bool may_know; /* it has sent something that could be the password */
+
+    struct resp_reader *reader; /* counts the requests that the session has used */
+    struct mailraft_buffer uncounted;
+    long requests;
+    long taken;        /* how many requests there were when the session last was not closing */
+    bool is_irregular; /* it has subscribed or used CLIENT REPLY, so requests and replies do not pair up */
 };
 
 static struct desk {
@@ -263,6 +273,50 @@ static void note_knowledge(struct client *client)
     desk.may_know |= client->may_know;
 }
 
+static bool is_irregular(struct text word)
+{
+    size_t size = strlen("subscribe");
+    return text_is(word, "reply") ||
+           (word.size >= size && text_is((struct text){word.bytes + word.size - size, size}, "subscribe"));
+}
+
+static void count_requests(struct client *client, size_t size)
+{
+    struct mailraft_buffer *rest = &client->uncounted;
+    enum resp_state state = RESP_WHOLE;
+    size_t used, count;
+
+    mailraft_buffer_put(rest, client->in.bytes, size);
+    while (rest->size > 0 && (state == RESP_WHOLE || state == RESP_TOO_LARGE)) {
+        state = resp_read(client->reader, rest->bytes, rest->size, &used);
+        client->requests += state == RESP_TOO_LARGE;
+        if (state == RESP_WHOLE) {
+            const struct text *words = resp_arguments(client->reader, &count);
+            client->requests += count > 0;
+            for (size_t i = 0; i < count && i < 2; i++)
+                client->is_irregular |= is_irregular(words[i]);
+        }
+        if (state != RESP_ERROR) {
+            memmove(rest->bytes, rest->bytes + used, rest->size - used);
+            rest->size -= used;
+        }
+    }
+    if (!((const struct session *)client->session)->closing)
+        client->taken = client->requests;
+}
+
+/* Returns how many clients other than this one are being closed while they wait for something. */
+static int count_killed(const struct client *killer)
+{
+    int count = 0;
+
+    for (const struct client *each = desk.clients; each < desk.clients + CLIENTS_MAX; each++) {
+        const struct session *session = each->session;
+        count += each != killer && each->open && session->closing && session->blocking != NULL;
+    }
+    return count;
+}
+
 static bool give_bytes(struct client *client)
 {
     size_t used, wanted;
@@ -271,9 +325,13 @@ static bool give_bytes(struct client *client)
         return false;
     note_knowledge(client);
     uint8_t *exact = fuzz_copy(client->in.bytes, client->in.size);
+    int killed_before = count_killed(client);
     used = desk.calls.bytes(client->session, exact, client->in.size, &wanted);
+    if (count_killed(client) > killed_before)
+        fuzz_reach(killed);
     memory_free(exact);
     assert(used <= client->in.size);
+    count_requests(client, used);
     memmove(client->in.bytes, client->in.bytes + used, client->in.size - used);
     client->in.size -= used;
     return used > 0;
@@ -317,9 +375,24 @@ static void pass_time(int64_t us)
 
 static void open_client(struct client *client)
 {
-    *client = (struct client){.open = true};
+    *client = (struct client){.open = true, .reader = resp_reader_new(REQUEST_MAX)};
     client->session =
         desk.calls.opened(desk.calls.context, (struct connection *)client, "127.0.0.1:50322", "127.0.0.1:6401");
+}
+
+/* Each request has one reply, or still waits for it. A session that closes ignores the requests that follow, may
+ * complain about the protocol once, and does not answer a blocking command. */
+static void check_paired(const struct client *client)
+{
+    const struct session *session = client->session;
+    long replies = replies_count(client->out.bytes, client->out.size) + (long)session->exchange_count;
+
+    if (client->is_irregular)
+        return;
+    if (session->closing)
+        assert(replies >= client->taken - 1 && replies <= client->requests + 1);
+    else
+        assert(replies == client->requests);
 }
 
 static void close_client(struct client *client)
@@ -328,6 +401,7 @@ static void close_client(struct client *client)
 
     if (!client->open)
         return;
+    check_paired(client);
     if (session->protocol == 3)
         fuzz_reach(resp3);
     desk.calls.closed(client->session);
@@ -362,6 +436,8 @@ static void forget_client(struct client *client)
 {
     buffer_fini(&client->in);
     buffer_fini(&client->out);
+    buffer_fini(&client->uncounted);
+    resp_reader_free(client->reader);
 }
 
 /* ---- Running an input ---- */
@@ -385,7 +461,7 @@ static void desk_open(void)
                                          .client = {"127.0.0.1", 6401},
                                          .client_timeout_us = 5000000,
                                          .leader_timeout_us = 600000,
-                                         .request_bytes_max = 4096,
+                                         .request_bytes_max = REQUEST_MAX,
                                          .memory_bytes_max = MEMORY_MAX,
                                          .connections_max = CLIENTS_MAX,
                                          .flight_bytes_max = 16 * 1024,
@@ -453,9 +529,9 @@ static struct mailraft_buffer hear(const uint8_t *bytes, size_t size, size_t pie
         answer_all();
     }
     check_heard(client);
+    desk_close();
     heard = client->out;
     client->out = (struct mailraft_buffer){.bytes = NULL};
-    desk_close();
     forget_client(client);
     return heard;
 }

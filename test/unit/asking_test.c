@@ -45,12 +45,12 @@ static void finish_plain(struct session *from)
  * after it. */
 static void begin(void)
 {
-    buffer_clear(session_reply(session));
+    queue_begin_step(session, NULL);
 }
 
 static void end(void)
 {
-    session->current = NULL;
+    queue_end_step(session);
     queue_send(session);
 }
 
@@ -139,6 +139,8 @@ Test(asking, a_leader_is_awaited_only_if_there_is_none)
     session_await_leader(session, finish_plain);
     cr_assert_eq(finished, 1);
     cr_assert_null(session->current);
+    end();
+    cr_assert_str_eq(client_hears(client), "+open\r\n");
     desk_status(1, false);
     begin();
     session_await_leader(session, finish_plain);

@@ -145,6 +145,52 @@ Test(client_commands, a_killed_client_still_gets_its_answers)
     cr_assert(client_is_closing(other));
 }
 
+static struct client *open_blocked(const char *requests)
+{
+    struct client *client = client_open();
+    client_says(client, requests);
+    return client;
+}
+
+Test(client_commands, killed_clients_that_block_are_closed_without_a_reply_and_the_killer_gets_one)
+{
+    struct client *self = client_open(), *first = open_blocked("BLPOP q 0\r\n");
+    struct client *second = open_blocked("INCR a\r\nBLPOP q 0\r\n"), *third = open_blocked("WAIT 5 0\r\n");
+    desk_reply(2, OUTCOME_COUNTED, 2, "");
+    client_says(self, "CLIENT KILL TYPE normal\r\nECHO a\r\n");
+    cr_assert_str_eq(client_hears(self), ":3\r\n$1\r\na\r\n");
+    desk_applies(1, ":1\r\n");
+    desk_applies(0, "A+too late\r\n");
+    cr_assert_str_eq(client_hears(first), "");
+    cr_assert_str_eq(client_hears(second), ":1\r\n");
+    cr_assert_str_eq(client_hears(third), "");
+    cr_assert(client_is_closing(first) && client_is_closing(second) && client_is_closing(third));
+    cr_assert_str_eq(client_hears(self), "");
+}
+
+/* The status lets both transactions go on. The blocked client's exchange is between theirs in the list. */
+Test(client_commands, a_transaction_may_kill_a_client_while_the_waiting_commands_are_walked_through)
+{
+    struct client *self = client_open();
+    client_says(self, "MULTI\r\nROLE\r\nCLIENT KILL ID 2\r\nEXEC\r\n");
+    struct client *blocked = open_blocked("BLPOP q 0\r\n"), *last = open_blocked("ROLE\r\n");
+    desk_asked();
+    desk_status(1, true);
+    cr_assert_not_null(strstr(desk_asked(), ", LITERAL :1]"));
+    cr_assert(client_is_closing(blocked));
+    cr_assert_str_eq(client_hears(blocked), "");
+    cr_assert_str_neq(client_hears(last), "");
+}
+
+Test(client_commands, a_transaction_that_kills_its_own_client_is_answered)
+{
+    struct client *self = client_open();
+    client_says(self, "MULTI\r\nCLIENT KILL ID 1 SKIPME no\r\nINCR a\r\nEXEC\r\nPING\r\n");
+    desk_applies(0, "*2\r\n:1\r\n:1\r\n");
+    cr_assert_str_eq(client_hears(self), "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:1\r\n");
+    cr_assert(client_is_closing(self));
+}
+
 Test(client_commands, client_kill_takes_one_address_alone)
 {
     struct client *client = client_open();

@@ -252,10 +252,13 @@ Test(subscriptions, messages_pass_a_blocked_command_and_do_not_pile_up_behind_ot
     lead(2, NO_ONE);
     client_says(waiting, "GET a\r\n");
     for (int i = 0; i < 4; i++) {
-        cr_assert_not(client_is_closing(waiting));
+        cr_assert_not(client_session(waiting)->closing);
         report_message(text_from("a"), (struct text){BODY, sizeof BODY});
         cr_assert_eq(client_hears(blocked)[0], '>');
     }
+    cr_assert(client_session(waiting)->closing);
+    lead(3, 2);
+    cr_assert_eq(strncmp(client_hears(waiting), "_\r\n>", 4), 0, "it still gets its answer");
     cr_assert(client_is_closing(waiting));
 }
 
@@ -268,8 +271,8 @@ Test(subscriptions, a_slow_pattern_disconnects_only_its_own_subscribers)
     serve(FEATURE_TYPES);
     struct client *slow = subscriber(line), *other = subscriber("PSUBSCRIBE 0*\r\n");
     report_message((struct text){channel, sizeof channel}, text_from("x"));
-    cr_assert(client_is_closing(slow));
     cr_assert_not_null(strstr(client_hears(other), "pmessage"));
+    cr_assert(client_is_closing(slow));
 }
 
 Test(subscriptions, news_that_grow_too_large_end_with_a_gap_but_still_wake_waiters)
