@@ -26,7 +26,8 @@
 #define EXIT_RACED 66
 
 static struct check_entry *entries, **entries_end = &entries;
-static bool failed; /* an expectation of the running test has failed */
+static const struct check_entry *current; /* the test that this process runs */
+static bool failed;                       /* an expectation of the running test has failed */
 
 void check_register(struct check_entry *entry)
 {
@@ -67,8 +68,9 @@ void check_skip(const char *format, ...)
 {
     va_list arguments;
 
+    fprintf(stderr, "[SKIP] %s::%s", current->suite, current->name);
     va_start(arguments, format);
-    tell("[SKIP] ", format, arguments);
+    tell(": ", format, arguments);
     va_end(arguments);
     exit(EXIT_SKIPPED);
 }
@@ -112,6 +114,7 @@ static void run_here(const struct check_entry *test, const struct check_options 
         .it_value = {seconds, (suseconds_t)((options->timeout - (double)seconds) * 1e6)},
     };
 
+    current = test;
     setpgid(0, 0);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     dup2(output, STDOUT_FILENO);
@@ -188,7 +191,7 @@ static const char *judge(struct runner *runner, const struct job *job, int statu
         return runner->verbose ? "PASS" : NULL;
     }
     if (WEXITSTATUS(status) == EXIT_SKIPPED)
-        return "SKIP";
+        return NULL; /* check_skip() has printed the line */
     if (WEXITSTATUS(status) == EXIT_RACED)
         *how = ": see the sanitizer's report";
     runner->failing++;

@@ -37,6 +37,18 @@
 #ifndef CHECK_PLAIN_RUNNER
 
 #include <criterion/criterion.h>
+#include <stdio.h>
+
+/* Criterion reports a skipped test only with --verbose. This macro always does, and test/run looks for its line. */
+#undef cr_skip_test
+#define cr_skip_test(...)                                                                                              \
+    do {                                                                                                               \
+        char skip_reason[500];                                                                                         \
+        snprintf(skip_reason, sizeof skip_reason, __VA_ARGS__);                                                        \
+        fprintf(stderr, "[SKIP] %s::%s: %s\n", criterion_current_test->category, criterion_current_test->name,         \
+                skip_reason);                                                                                          \
+        criterion_skip_test("%s", skip_reason);                                                                        \
+    } while (0)
 
 #ifdef CHECK_LEAKS
 #include <sanitizer/lsan_interface.h>
