@@ -50,6 +50,11 @@ SCENARIOS      := $(wildcard test/scenarios/*.c)
 CHAOS_O  := $(patsubst %.c,$(B)/chaos_parts/%.o,$(wildcard test/chaos/*.c) \
               $(addprefix test/,cluster/cluster.c cluster/process.c sim/history.c sim/store_model.c sim/linearizable.c))
 CLUSTER_TESTS  := $(filter-out $(addprefix test/cluster/,preload.c counterd.c wrong_set.c),$(wildcard test/cluster/*.c))
+# release_test.c runs the real program of this commit, the last one with feature level 4. Those tests are left out with
+# sanitizers, because that program has none.
+RELEASE        := 3e199b5
+RELEASE_FOLDER := .build/releases/$(RELEASE)
+CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/release_test.c),$(CLUSTER_TESTS))
 # Criterion does not work with the thread sanitizer. There, test/check.h has the same macros with our own runner.
 CHECK_O  := $(if $(findstring thread,$(SANITIZE)),$(B)/test/check.o)
 CHECK_L  := $(if $(findstring thread,$(SANITIZE)),,-lcriterion)
@@ -86,7 +91,7 @@ JOBS      = $(if $(findstring -j,$(MAKEFLAGS)),,-j$(shell nproc))
 
 .DELETE_ON_ERROR:
 .PHONY: all programs tests run test test-unit test-sim test-cluster test-chaos sim sim-mutants chaos fuzz \
-        fuzz-programs fuzz-corpus fuzz-seeds lint packages bench clean install deb test-package help
+        fuzz-programs fuzz-corpus fuzz-seeds release-program lint packages bench clean install deb test-package help
 
 all: programs
 
@@ -127,10 +132,15 @@ test-sim: $(B)/scenarios $(B)/sim
 test-cluster: programs $(B)/cluster $(B)/counterd $(B)/old/mailraftd $(B)/wrong/mailraftd $(B)/preload.so
 	@test/cluster/clients/install .build/clients
 	@test/cluster/unpack-tools .build/tools
+	@$(if $(SANITIZE)$(filter-out release/%,$(FILTER)),,$(MAKE_ALL) release-program)
 	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay COUNTERD=$(B)/counterd \
 	    MAILRAFTD_OLD=$(B)/old/mailraftd MAILRAFTD_WRONG=$(B)/wrong/mailraftd PRELOAD=$(B)/preload.so \
+	    MAILRAFTD_RELEASE=$(RELEASE_FOLDER)/mailraftd \
 	    CLIENTS=.build/clients test/run "tests with processes" $(B)/cluster.log $(B)/cluster -j$(CLUSTER_JOBS) \
 	    $(if $(FILTER),--filter '$(FILTER)')
+
+release-program:
+	@test/cluster/releases/build $(RELEASE) $(RELEASE_FOLDER)
 
 # TEST_CHAOS_SECONDS limits the time with faults. Start and final checks take some more seconds.
 # TEST_CHAOS_TLS=1 draws only seeds with TLS, and 0 only those without.

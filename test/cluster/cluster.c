@@ -103,12 +103,7 @@ void cluster_make_certificates(const struct cluster *cluster, const char *edit)
 {
     char count[16];
     snprintf(count, sizeof count, "%d", cluster->count);
-    const char *arguments[] = {"test/cluster/certificates", cluster->folder, count, edit, NULL};
-    struct process script = {0};
-    process_start(&script, "certificates", arguments, NULL);
-    int status = process_await_end(&script);
-    cr_assert_eq(status, 0, "%s", script.printed[1].text);
-    process_fini(&script);
+    process_run((const char *[]){"test/cluster/certificates", cluster->folder, count, edit, NULL});
 }
 
 void cluster_reach(struct cluster *cluster, int from, int to, const char *host, int port)

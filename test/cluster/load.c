@@ -35,6 +35,7 @@ struct load {
     struct cluster *cluster;
     int count;
     int strict_id; /* the node at which the clients stay, and accept no error; 0: none */
+    bool has_scripts;
     atomic_bool ending;
     struct client clients[CLIENTS_MAX];
 };
@@ -138,7 +139,10 @@ static void client_add(struct client *client)
 {
     if (client->context == NULL)
         return;
-    redisReply *reply = redisCommand(client->context, "INCR load:%d:count", client->number);
+    redisReply *reply = client->load->has_scripts && client->set % 2 == 0
+                            ? redisCommand(client->context, "EVAL %s 1 load:%d:count",
+                                           "return redis.call('INCR', KEYS[1])", client->number)
+                            : redisCommand(client->context, "INCR load:%d:count", client->number);
     enum answer_kind outcome = outcome_of(client, reply);
     client->uncertain += outcome == UNKNOWN;
     client->late += outcome == BROKEN;
@@ -165,7 +169,7 @@ static void *client_run(void *context)
 
 /* ---- All clients ---- */
 
-static struct load *start(struct cluster *cluster, int clients, int strict_id)
+static struct load *start(struct cluster *cluster, int clients, int strict_id, bool has_scripts)
 {
     static int started; /* clients of all loads, so that each has its own keys */
     struct load *load = calloc(1, sizeof(*load));
@@ -173,6 +177,7 @@ static struct load *start(struct cluster *cluster, int clients, int strict_id)
     load->cluster = cluster;
     load->count = clients;
     load->strict_id = strict_id;
+    load->has_scripts = has_scripts;
     for (int i = 0; i < clients; i++) {
         struct client *client = &load->clients[i];
         client->load = load;
@@ -185,12 +190,17 @@ static struct load *start(struct cluster *cluster, int clients, int strict_id)
 
 struct load *load_start(struct cluster *cluster, int clients)
 {
-    return start(cluster, clients, 0);
+    return start(cluster, clients, 0, false);
+}
+
+struct load *load_start_with_scripts(struct cluster *cluster, int clients)
+{
+    return start(cluster, clients, 0, true);
 }
 
 struct load *load_start_strict(struct cluster *cluster, int clients, int id)
 {
-    return start(cluster, clients, id);
+    return start(cluster, clients, id, false);
 }
 
 struct load_goal {

@@ -16,6 +16,8 @@
 struct load;
 
 struct load *load_start(struct cluster *cluster, int clients); /* each begins at another node */
+/* Works like load_start(), but a script makes every second addition. */
+struct load *load_start_with_scripts(struct cluster *cluster, int clients);
 /* Starts clients that stay at one node. For them, any error or broken connection is a failure. */
 struct load *load_start_strict(struct cluster *cluster, int clients, int id);
 /* Waits until each client has this many more acknowledged additions. */

@@ -160,6 +160,15 @@ int process_await_end(struct process *process)
     return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }
 
+void process_run(const char *const *arguments)
+{
+    struct process process = {0};
+    process_start(&process, arguments[0], arguments, NULL);
+    int status = process_await_end(&process);
+    cr_assert_eq(status, 0, "%s: %s%s", arguments[0], text_of(&process, 0), text_of(&process, 1));
+    process_fini(&process);
+}
+
 /* Finds the complete line with this text behind `seen`, and moves `seen` behind it. Returns NULL if there is none
  * yet. */
 static const char *find_line(struct printed *printed, const char *text)

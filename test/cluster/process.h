@@ -31,6 +31,9 @@ struct process {
 void process_start(struct process *process, const char *name, const char *const *arguments,
                    const char *const *environment);
 
+/* Runs a program to its end. Fails with its output unless the status is 0. */
+void process_run(const char *const *arguments);
+
 void process_signal(struct process *process, int signal);
 void process_write(struct process *process, const char *text); /* to its standard input */
 void process_close_input(struct process *process);

@@ -158,6 +158,28 @@ long serving_number(struct cluster *cluster, int id, const char *key)
     return strtol(text + 1, NULL, 10);
 }
 
+int serving_feature_level(struct cluster *cluster, int id)
+{
+    const char *info = serving_ask_node(cluster, id, "INFO raft");
+    const char *at = strstr(info, "raft_feature_level:");
+    cr_assert_not_null(at, "%s", info);
+    return atoi(at + strlen("raft_feature_level:"));
+}
+
+static bool all_have_level(struct cluster *cluster, void *context)
+{
+    const int *level = context;
+    for (int id = 1; id <= cluster->count; id++)
+        if (cluster_node(cluster, id)->process.pid != 0 && serving_feature_level(cluster, id) != *level)
+            return false;
+    return true;
+}
+
+void serving_await_feature_level(struct cluster *cluster, int level)
+{
+    cluster_wait(cluster, "a feature level at all nodes", all_have_level, &level);
+}
+
 bool is_clusterdown(const char *answer)
 {
     return strncmp(answer, "-CLUSTERDOWN ", 13) == 0;

@@ -45,6 +45,9 @@ __attribute__((format(printf, 3, 4))) const char *serving_ask_node(struct cluste
 /* Returns the number that a key has, by asking this node. 0: there is no such key. */
 long serving_number(struct cluster *cluster, int id, const char *key);
 
+int serving_feature_level(struct cluster *cluster, int id);           /* the level that this node reports */
+void serving_await_feature_level(struct cluster *cluster, int level); /* waits until all running nodes report it */
+
 /* Returns whether an error says that the command was not executed, or that nobody knows. */
 bool is_clusterdown(const char *answer);
 bool is_uncertain(const char *answer);

@@ -11,22 +11,6 @@
 
 #define CLIENTS 3
 
-/* The feature level that a node reports. */
-static int level_of(struct cluster *cluster, int id)
-{
-    const char *info = serving_ask_node(cluster, id, "INFO raft");
-    const char *at = strstr(info, "raft_feature_level:");
-    cr_assert_not_null(at, "%s", info);
-    return atoi(at + strlen("raft_feature_level:"));
-}
-
-static bool has_highest_level(struct cluster *cluster, void *context)
-{
-    (void)context;
-    return level_of(cluster, 1) == FEATURE_HIGHEST && level_of(cluster, 2) == FEATURE_HIGHEST &&
-           level_of(cluster, 3) == FEATURE_HIGHEST;
-}
-
 /* Restarts a node with another program, while clients write. */
 static void replace(struct cluster *cluster, struct load *load, int id, const char *program)
 {
@@ -53,10 +37,10 @@ Test(upgrade, brings_new_commands_when_the_last_node_has_it)
     struct cluster *cluster = start_with("MAILRAFTD_OLD");
     struct load *load = load_start(cluster, CLIENTS);
     for (int id = 1; id <= 3; id++) {
-        cr_assert_eq(level_of(cluster, id), 1);
+        cr_assert_eq(serving_feature_level(cluster, id), 1);
         replace(cluster, load, id, "MAILRAFTD");
     }
-    cluster_wait(cluster, "the highest feature level", has_highest_level, NULL);
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
     assert_answer_of(cluster, 2, "1", "MOVE begun 1");
 
     /* The way back is closed: an older program would skip commands, and its data would part from the others'. */
@@ -82,7 +66,7 @@ Test(upgrade, can_be_taken_back_as_long_as_one_node_allows_only_the_old_level)
     for (int id = 1; id <= 3; id++)
         replace(cluster, load, id, "MAILRAFTD");
     for (int id = 3; id >= 1; id--) {
-        cr_assert_eq(level_of(cluster, id), 1);
+        cr_assert_eq(serving_feature_level(cluster, id), 1);
         replace(cluster, load, id, "MAILRAFTD_OLD");
     }
     load_end(load, 1);
