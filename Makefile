@@ -105,7 +105,7 @@ tests: programs $(TESTS) $(B)/sim $(B)/preload.so $(B)/bench $(B)/proposerd
 
 # Installs all packages that .ci/run needs.
 packages:
-	@bin/install-packages $(sort $(TEST_PACKAGES) $(FUZZ_PACKAGES) $(DEB_PACKAGES) cppcheck patch)
+	@bin/install-packages $(sort $(TEST_PACKAGES) $(FUZZ_PACKAGES) $(DEB_PACKAGES) cppcheck shellcheck patch)
 	@test/cluster/unpack-tools .build/tools
 
 run:
@@ -290,15 +290,14 @@ $(F)/%.o: %.c $(F)/flags | $(F)/generated/raft_message.pb-c.c
 	@mkdir -p $(@D)
 	clang $(FUZZ_FLAGS) $(WARNINGS) -MMD -MP -c -o $@ $<
 
-# Runs cppcheck. The definitions for protobuf-c keep cppcheck out of generated code. ctuuninitvar is suppressed because
-# it reports memory as uninitialized that another function fills.
+# Runs the linters. The definitions for protobuf-c keep cppcheck out of generated code. ctuuninitvar is suppressed
+# because it reports memory as uninitialized that another function fills. With CHECK_PLAIN_RUNNER, cppcheck sees the
+# definitions of the tests' macros.
 lint: $(B)/generated/raft_message.pb-c.c
-	@bin/install-packages cppcheck
-	cppcheck -q -j $(shell nproc) --std=c11 --enable=warning,performance,portability --error-exitcode=1 --inline-suppr \
-	    --suppress=ctuuninitvar $(CPPFLAGS) -Itest -D_GNU_SOURCE \
+	@test/lint cppcheck -q -j $(shell nproc) --std=c11 --enable=warning,performance,portability --error-exitcode=1 \
+	    --inline-suppr --suppress=ctuuninitvar $(CPPFLAGS) -Itest -D_GNU_SOURCE -DCHECK_PLAIN_RUNNER \
 	    $(addprefix --include=,$(firstword $(wildcard /usr/include/*/sys/queue.h /usr/include/sys/queue.h))) \
-	    $(addprefix -DPROTOBUF_C_,VERSION_NUMBER=1004001 MIN_COMPILER_VERSION=1000000 _BEGIN_DECLS= _END_DECLS=) \
-	    src test/fuzz test/sim
+	    $(addprefix -DPROTOBUF_C_,VERSION_NUMBER=1004001 MIN_COMPILER_VERSION=1000000 _BEGIN_DECLS= _END_DECLS=)
 
 bench:
 	@bin/install-packages $(BENCH_PACKAGES)
@@ -393,7 +392,7 @@ help:
 	@echo 'make fuzz-corpus          fuzz each target for 3 seconds'
 	@echo 'make fuzz-seeds           write the initial inputs of all fuzz targets again'
 	@echo 'make test-package         install, upgrade and purge the Debian package in a fresh system. Needs root.'
-	@echo 'make lint                 run cppcheck'
+	@echo 'make lint                 run cppcheck, shellcheck, pyflakes and eslint'
 	@echo 'make bench                run the benchmark. QUICK=1: fewer samples. LOG=1: only the replicated log.'
 	@echo '                          SERVICE=1: only the key-value service, compared with redis-server and etcd.'
 	@echo '                          SNAPSHOTS=1: only snapshots. MEMBERS=1: only changes of the leader and the members.'

@@ -83,6 +83,7 @@ __attribute__((weak)) int __lsan_is_turned_off(void)
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdlib.h>
 #include <string.h>
 
 struct check_options {
@@ -134,8 +135,11 @@ void check_say(const char *format, ...);
 
 #define CHECK_THAT(Fatal, Holds, What, ...)                                                                            \
     do {                                                                                                               \
-        if (!(Holds))                                                                                                  \
-            check_fail(Fatal, __FILE__, __LINE__, What, __VA_ARGS__);                                                  \
+        if (Holds)                                                                                                     \
+            break;                                                                                                     \
+        check_fail(Fatal, __FILE__, __LINE__, What, __VA_ARGS__);                                                      \
+        if (Fatal)                                                                                                     \
+            abort(); /* never reached, but cppcheck cannot know that */                                                \
     } while (0)
 
 #define CHECK_TRUE(Fatal, Value, ...)     CHECK_THAT(Fatal, Value, #Value, __VA_ARGS__)
