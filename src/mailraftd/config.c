@@ -570,6 +570,7 @@ bool config_fit_memory(struct config *config, uint64_t available)
     if (*max == 0)
         *max = usual;
     config->service.sessions.memory_bytes_max = *max;
+    config->service.clients.output_excess_max = *max; /* pops can turn all data into answers, but no more */
     return *max <= at_least(usual, rest / 2) || *max + LARGE_VALUES_BYTES <= rest;
 }
 

@@ -12,9 +12,13 @@
  *            client_stall_us, it is closed. Connections that hold nothing are still read from.
  * Output:    what a client does not read is kept, because many clients write all their requests before they read. When
  *            half of output_bytes_max wait, the connection is full, and no more requests are read from it. It is full
- *            earlier if less than that is left of output_total_max, so slow clients share that fairly. It is closed if
- *            the client neither reads nor sends for client_stall_us, or if there is more to send while more than
- *            output_bytes_max wait. If more than output_total_max wait for all clients, the one with most is closed.
+ *            earlier if less than that is left of output_total_max, so slow clients share that fairly.
+ *            These limits only make clients wait: a client that reads gets all its answers, however large they are.
+ * Stalls:    a connection is closed if the client neither reads nor sends for client_stall_us. Clients that have read
+ *            nothing for a moment are closed earlier, the fullest first, if their output together exceeds
+ *            output_total_max by more than output_excess_max.
+ * Messages:  cannot be put off. A client gets no more if it is more than output_bytes_max behind them. If all clients
+ *            are more than output_total_max behind, the slowest is closed.
  * TLS:       a client's first byte shows whether it uses TLS. Sessions see no difference.
  * Strangers: a new client is a stranger until it has made the TLS handshake and logged in, if these are required.
  *            Strangers must not take room from others. So they are closed if connections or memory for input run out,
@@ -63,8 +67,9 @@ struct clients_settings {
     struct address listen;
     struct tls_port port;
     size_t connections_max;  /* any further client gets "-ERR max number of clients reached" and is closed */
-    size_t output_bytes_max; /* this and the rest: see Input and Output above */
+    size_t output_bytes_max; /* this and the rest: see Input, Output, Stalls and Messages above */
     size_t output_total_max;
+    size_t output_excess_max;
     size_t input_bytes_max;
     int64_t client_stall_us;
     bool (*interrupted)(void *nothing); /* ends the wait for the address, as in struct patience; NULL: none */
@@ -89,6 +94,19 @@ void clients_free(struct clients *clients); /* NULL is fine */
  * false if the connection is full: then the session should send more only after `drained`. Ignored if the connection is
  * closing. */
 bool connection_send(struct connection *connection, struct mailraft_buffer *bytes);
+
+/* (thread) Sends a message that the client has not asked for, like connection_send(). If the client is too slow for its
+ * messages, it is closed at once. But if answers wait for it, too, this returns false and sends nothing. Then the
+ * session has to close the connection. */
+bool connection_push(struct connection *connection, struct mailraft_buffer *message);
+
+struct connection_load {
+    size_t room;         /* how much more output would make the connection full */
+    size_t output_bytes; /* that wait for this client */
+    size_t total_bytes;  /* of the input and output of all clients */
+};
+
+struct connection_load connection_load(const struct connection *connection); /* (thread) */
 
 void connection_pause(struct connection *connection, bool paused); /* (thread) stops reading, or goes on */
 

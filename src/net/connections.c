@@ -18,7 +18,11 @@
 #define SEND_EARLY_BYTES (256 * 1024) /* as much output as this does not wait for the end of the round */
 #define FULL_BYTES_MIN   (256 * 1024) /* no connection is full with less output than this */
 #define TLS_BUFFERED_MAX 256          /* this many clients keep their buffers for TLS while they are idle */
-#define LEAVING_US       1000000      /* how long a client may take to close its end, after its last bytes */
+#define LEAVING_US       1000000      /* how long a client may take to close its end, after it has got its last bytes */
+
+/* While far too much output waits, a client counts as idle if it has read nothing for this long. */
+#define IDLE_US       200000
+#define IDLE_CHECK_US (IDLE_US / 4)
 
 struct connection {
     struct connections *set;
@@ -44,8 +48,10 @@ struct connection {
     int64_t heard_us; /* when its last bytes came, or it became the first of the partial list */
 
     struct output output;
-    int64_t waiting_us; /* when it came to the blocked or leaving list, or made progress there */
-    int unread_bytes;   /* what the other machine had not acknowledged then */
+    size_t message_bytes; /* how far the client is behind its messages: what was pushed, less all that was sent since */
+    int64_t waiting_us;   /* when it came to the blocked or leaving list, or to its end again */
+    int64_t read_us;      /* when it came to such a list, or was found to have read there */
+    int unread_bytes;     /* what the other machine had not acknowledged then */
 
     TAILQ_ENTRY(connection)
     in_all, in_strangers, in_midway, in_partial, in_waiting; /* in_waiting: the blocked or the leaving list */
@@ -185,6 +191,30 @@ static const char *name_of(const struct connection *connection, char text[ENDPOI
     return endpoint_format(&connection->peer, text, ENDPOINT_TEXT_MAX);
 }
 
+/* Returns how many bytes in the socket the other machine has not acknowledged. */
+static int count_unread(const struct connection *connection)
+{
+    int unread = 0;
+    ioctl(connection->socket, SIOCOUTQ, &unread);
+    return unread;
+}
+
+/* Puts the connection on the blocked or the leaving list. */
+static void begin_waiting(struct connection *connection, struct connection_list *list)
+{
+    connection->waiting_us = connection->read_us = connection->set->now_us;
+    connection->unread_bytes = count_unread(connection);
+    TAILQ_INSERT_TAIL(list, connection, in_waiting);
+}
+
+/* Moves the connection to the end of its list. */
+static void wait_anew(struct connection *connection, struct connection_list *list)
+{
+    TAILQ_REMOVE(list, connection, in_waiting);
+    TAILQ_INSERT_TAIL(list, connection, in_waiting);
+    connection->waiting_us = connection->set->now_us;
+}
+
 /* Takes the connection off the blocked or the leaving list. */
 static void stop_waiting(struct connection *connection)
 {
@@ -219,6 +249,15 @@ static void set_midway(struct connection *connection, bool is_midway)
     connection->is_midway = is_midway;
 }
 
+/* Takes bytes out of the sums, because they have left the output. */
+static void uncount_output(struct connection *connection, size_t bytes)
+{
+    size_t messages = bytes < connection->message_bytes ? bytes : connection->message_bytes;
+    connection->set->output_bytes -= bytes;
+    connection->set->message_bytes -= messages;
+    connection->message_bytes -= messages;
+}
+
 /* Marks the connection as broken. Its input stays until the end of the round, because the session may be using it.
  * Without a session, it no longer counts for connections_max, so it must give back its descriptor at once. */
 static void break_off(struct connection *connection)
@@ -229,7 +268,7 @@ static void break_off(struct connection *connection)
     set_stranger(connection, false);
     set_midway(connection, false);
     connection->broken = true;
-    connection->set->output_bytes -= connection->output.bytes;
+    uncount_output(connection, connection->output.bytes);
     output_clear(&connection->output);
     if (connection->session == NULL) {
         close(connection->socket);
@@ -318,8 +357,7 @@ static void leave(struct connection *connection)
     shutdown(connection->socket, SHUT_WR);
     connection->leaving = true;
     set->leaving_count++;
-    connection->waiting_us = set->now_us;
-    TAILQ_INSERT_TAIL(&set->leaving, connection, in_waiting);
+    begin_waiting(connection, &set->leaving);
 }
 
 /* Returns whether a client still lacks a handshake or a login that is required. */
@@ -332,20 +370,10 @@ static bool has_to_prove(const struct connection *connection)
 
 /* ---- Sending ---- */
 
-/* Returns how many bytes in the socket the other machine has not acknowledged. */
-static int count_unread(const struct connection *connection)
-{
-    int unread = 0;
-    ioctl(connection->socket, SIOCOUTQ, &unread);
-    return unread;
-}
-
 static void wait_for_reader(struct connection *connection)
 {
     connection->blocked = true;
-    connection->waiting_us = connection->set->now_us;
-    connection->unread_bytes = count_unread(connection);
-    TAILQ_INSERT_TAIL(&connection->set->blocked, connection, in_waiting);
+    begin_waiting(connection, &connection->set->blocked);
 }
 
 /* Returns how much waiting output makes a connection full: see Output in clients.h. */
@@ -379,7 +407,7 @@ static void send_output(struct connection *connection)
     size_t before = connection->output.bytes;
     struct mailraft_error err;
     bool good = output_send(&connection->output, connection->socket, connection->tls, &err);
-    connection->set->output_bytes -= before - connection->output.bytes;
+    uncount_output(connection, before - connection->output.bytes);
     if (!good)
         lose(connection, err.message);
     else if (connection->output.bytes > 0 && connection->is_stranger && has_to_prove(connection))
@@ -389,40 +417,14 @@ static void send_output(struct connection *connection)
     update_full(connection);
 }
 
-/* Throws out the client with most unread output, because there is too much in all. */
-static void throw_out_fullest(struct connections *set)
+static bool takes_output(const struct connection *connection)
 {
-    struct connection *connection, *fullest = TAILQ_FIRST(&set->blocked);
-    if (fullest == NULL)
-        return; /* nobody is slow; the end of the round sends everything */
-    TAILQ_FOREACH (connection, &set->blocked, in_waiting)
-        if (connection->output.bytes > fullest->output.bytes)
-            fullest = connection;
-    struct mailraft_error err;
-    error_raise(&err, &NETWORK_ERROR,
-                "more than %zu bytes of replies wait for all clients, and the most for this one: %zu",
-                set->settings.output_total_max, fullest->output.bytes);
-    throw_out(fullest, &err);
-}
-
-/* Checks what waits before more is put behind it. So a single reply may have any size. */
-static void check_output(struct connection *connection)
-{
-    struct connections *set = connection->set;
-    if (connection->output.bytes > set->settings.output_bytes_max) {
-        struct mailraft_error err;
-        error_raise(&err, &NETWORK_ERROR, "more than %zu bytes of replies wait for it", set->settings.output_bytes_max);
-        throw_out(connection, &err);
-    } else if (set->output_bytes > set->settings.output_total_max)
-        throw_out_fullest(set);
+    return !connection->broken && !connection->closing;
 }
 
 bool connection_send(struct connection *connection, struct mailraft_buffer *bytes)
 {
-    if (connection->broken || connection->closing || bytes->size == 0)
-        return true;
-    check_output(connection);
-    if (connection->broken)
+    if (!takes_output(connection) || bytes->size == 0)
         return true;
     connection->set->output_bytes += bytes->size;
     output_move(&connection->output, bytes);
@@ -431,6 +433,52 @@ bool connection_send(struct connection *connection, struct mailraft_buffer *byte
         send_output(connection);
     update_full(connection);
     return !connection->full;
+}
+
+/* Throws out the client that is furthest behind its messages, because too many wait in all. */
+static void throw_out_slowest(struct connections *set)
+{
+    struct connection *connection, *slowest = NULL;
+    TAILQ_FOREACH (connection, &set->blocked, in_waiting)
+        if (connection->message_bytes > (slowest != NULL ? slowest->message_bytes : 0))
+            slowest = connection;
+    if (slowest == NULL)
+        return; /* nobody is slow; the end of the round sends everything */
+    struct mailraft_error err;
+    error_raise(&err, &NETWORK_ERROR,
+                "more than %zu bytes of messages wait for all clients, and the most for this one: %zu",
+                set->settings.output_total_max, slowest->message_bytes);
+    throw_out(slowest, &err);
+}
+
+/* Checks what waits before more is put behind it. So a single message may have any size. */
+bool connection_push(struct connection *connection, struct mailraft_buffer *message)
+{
+    struct connections *set = connection->set;
+    if (connection->message_bytes > set->settings.output_bytes_max) {
+        if (connection->output.bytes > connection->message_bytes)
+            return false; /* answers wait, too */
+        struct mailraft_error err;
+        error_raise(&err, &NETWORK_ERROR, "more than %zu bytes of messages wait for it",
+                    set->settings.output_bytes_max);
+        throw_out(connection, &err);
+    } else if (set->message_bytes > set->settings.output_total_max) {
+        throw_out_slowest(set);
+    }
+    if (takes_output(connection)) {
+        connection->message_bytes += message->size;
+        set->message_bytes += message->size;
+        connection_send(connection, message);
+    }
+    return true;
+}
+
+struct connection_load connection_load(const struct connection *connection)
+{
+    size_t full = full_bytes(connection->set), waiting = connection->output.bytes;
+    return (struct connection_load){.room = waiting < full ? full - waiting : 0,
+                                    .output_bytes = waiting,
+                                    .total_bytes = connection->set->input_bytes + connection->set->output_bytes};
 }
 
 void connection_close(struct connection *connection)
@@ -584,13 +632,10 @@ static void discard(struct connection *connection)
     connection->ended = !discard_input(connection);
     if (!connection->leaving)
         return;
-    if (connection->ended) {
+    if (connection->ended)
         break_off(connection);
-        return;
-    }
-    TAILQ_REMOVE(&connection->set->leaving, connection, in_waiting);
-    TAILQ_INSERT_TAIL(&connection->set->leaving, connection, in_waiting);
-    connection->waiting_us = connection->set->now_us;
+    else
+        wait_anew(connection, &connection->set->leaving);
 }
 
 static void watch(struct connection *connection, uint32_t events)
@@ -661,14 +706,15 @@ void connections_handle(struct connection *connection, uint32_t events)
 
 /* ---- The end of a round ---- */
 
-/* Returns whether the client has read or sent anything since the last call. epoll does not report that the client reads
- * until much of the socket's buffer is free again. */
-static bool is_alive(struct connection *connection)
+/* Returns whether the client has read anything after a given time. epoll does not report that the client reads until
+ * much of the socket's buffer is free again. */
+static bool has_read_after(struct connection *connection, int64_t since_us)
 {
     int unread = count_unread(connection);
-    bool read = unread < connection->unread_bytes;
+    if (unread < connection->unread_bytes)
+        connection->read_us = connection->set->now_us;
     connection->unread_bytes = unread;
-    return read || connection->heard_us > connection->waiting_us;
+    return connection->read_us > since_us;
 }
 
 static void check_blocked(struct connections *set)
@@ -676,10 +722,8 @@ static void check_blocked(struct connections *set)
     int64_t since_us = set->now_us - set->settings.client_stall_us;
     struct connection *connection;
     while ((connection = TAILQ_FIRST(&set->blocked)) != NULL && connection->waiting_us <= since_us)
-        if (is_alive(connection)) {
-            TAILQ_REMOVE(&set->blocked, connection, in_waiting);
-            TAILQ_INSERT_TAIL(&set->blocked, connection, in_waiting);
-            connection->waiting_us = set->now_us;
+        if (has_read_after(connection, connection->waiting_us) || connection->heard_us > connection->waiting_us) {
+            wait_anew(connection, &set->blocked);
         } else {
             struct mailraft_error err;
             error_raise(&err, &NETWORK_ERROR, "it has read nothing for %" PRId64 " ms, though %zu bytes wait for it",
@@ -688,11 +732,55 @@ static void check_blocked(struct connections *set)
         }
 }
 
+static size_t idle_bytes_max(const struct connections *set)
+{
+    return set->settings.output_total_max + set->settings.output_excess_max;
+}
+
+/* Returns the idle client with most output. There must be one. */
+static struct connection *find_fullest(const struct connections *set, int64_t since_us)
+{
+    struct connection *connection, *fullest = NULL;
+    TAILQ_FOREACH (connection, &set->blocked, in_waiting)
+        if (connection->read_us <= since_us && (fullest == NULL || connection->output.bytes > fullest->output.bytes))
+            fullest = connection;
+    return fullest;
+}
+
+/* Closes idle clients while too much waits for them. The output of clients that read does not count. Otherwise one
+ * client's large read would cost others their answers. */
+static void check_idle(struct connections *set)
+{
+    if (set->output_bytes <= idle_bytes_max(set) || set->now_us < set->idle_checked_us + IDLE_CHECK_US)
+        return;
+    set->idle_checked_us = set->now_us;
+    int64_t since_us = set->now_us - IDLE_US;
+    size_t idle_bytes = 0;
+    struct connection *connection;
+    TAILQ_FOREACH (connection, &set->blocked, in_waiting)
+        if (!has_read_after(connection, since_us))
+            idle_bytes += connection->output.bytes;
+    while (idle_bytes > idle_bytes_max(set)) {
+        struct mailraft_error err;
+        connection = find_fullest(set, since_us);
+        error_raise(&err, &NETWORK_ERROR,
+                    "more than %zu bytes of replies wait for clients that do not read, and the most for this one: %zu",
+                    idle_bytes_max(set), connection->output.bytes);
+        idle_bytes -= connection->output.bytes;
+        throw_out(connection, &err);
+    }
+}
+
+/* A socket stays open while its client still reads from it. Otherwise the client's next request would cause a reset,
+ * which throws away the replies in the socket. */
 static void check_leaving(struct connections *set)
 {
     struct connection *connection;
     while ((connection = TAILQ_FIRST(&set->leaving)) != NULL && connection->waiting_us <= set->now_us - LEAVING_US)
-        break_off(connection);
+        if (has_read_after(connection, set->now_us - set->settings.client_stall_us) && connection->unread_bytes > 0)
+            wait_anew(connection, &set->leaving);
+        else
+            break_off(connection);
 }
 
 static void check_partial(struct connections *set)
@@ -725,6 +813,7 @@ static void check_strangers(struct connections *set)
 void connections_check(struct connections *connections)
 {
     check_blocked(connections);
+    check_idle(connections);
     check_leaving(connections);
     check_strangers(connections);
     check_partial(connections);
@@ -762,6 +851,8 @@ int64_t connections_deadline_us(const struct connections *connections)
     int64_t deadline_us = CLOCK_NEVER, stall_us = connections->settings.client_stall_us;
     if (blocked != NULL)
         deadline_us = clock_earlier(deadline_us, blocked->waiting_us + stall_us);
+    if (blocked != NULL && connections->output_bytes > idle_bytes_max(connections))
+        deadline_us = clock_earlier(deadline_us, connections->idle_checked_us + IDLE_CHECK_US);
     if (leaving != NULL)
         deadline_us = clock_earlier(deadline_us, leaving->waiting_us + LEAVING_US);
     if (partial != NULL && is_input_full(connections))

@@ -43,8 +43,10 @@ struct connections {
     bool handshakes_wait; /* the last round had too many */
     size_t count;         /* connections with a session: all but those that are leaving */
     size_t midway_count, leaving_count;
-    size_t input_bytes;  /* size of all connections' own input buffers */
-    size_t output_bytes; /* that wait to be sent, on all connections */
+    size_t input_bytes;      /* size of all connections' own input buffers */
+    size_t output_bytes;     /* that wait to be sent, on all connections */
+    size_t message_bytes;    /* the part of them that counts as messages */
+    int64_t idle_checked_us; /* when the output of clients that do not read was last added up */
 
     struct connection_list all;
     struct connection_list strangers; /* the oldest first */

@@ -117,18 +117,20 @@ static const char *or_empty(const char *text)
 static void put_client(struct mailraft_buffer *out, const struct session *session, int64_t now_us)
 {
     char line[LINE_BYTES_MAX], flags[8];
-    int size = snprintf(
-        line, sizeof line,
-        "id=%" PRIu64 " addr=%s laddr=%s fd=-1 name=%s age=%" PRId64 " idle=%" PRId64
-        " flags=%s db=%u sub=%zu psub=%zu ssub=%zu multi=%d watch=%zu qbuf=0 qbuf-free=0 argv-mem=0 "
-        "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=%zu events=r cmd=%s user=default redir=-1 "
-        "resp=%d lib-name=%s lib-ver=%s\n",
-        session->id, session->peer, session->local, or_empty(session->name), (now_us - session->opened_us) / 1000000,
-        (now_us - session->active_us) / 1000000, flags_of(session, flags), session->database,
-        subscriptions_count(session, SUBSCRIPTION_CHANNEL), subscriptions_count(session, SUBSCRIPTION_PATTERN),
-        subscriptions_count(session, SUBSCRIPTION_SHARD), transaction_queue_count(session),
-        transaction_watch_count(session), session->counted, session->command != NULL ? session->command->name : "NULL",
-        session->protocol, or_empty(session->lib_name), or_empty(session->lib_version));
+    size_t output = session->sessions->connection.load(session->connection).output_bytes;
+    int size =
+        snprintf(line, sizeof line,
+                 "id=%" PRIu64 " addr=%s laddr=%s fd=-1 name=%s age=%" PRId64 " idle=%" PRId64
+                 " flags=%s db=%u sub=%zu psub=%zu ssub=%zu multi=%d watch=%zu qbuf=0 qbuf-free=0 argv-mem=0 "
+                 "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%zu tot-mem=%zu events=r cmd=%s user=default redir=-1 "
+                 "resp=%d lib-name=%s lib-ver=%s\n",
+                 session->id, session->peer, session->local, or_empty(session->name),
+                 (now_us - session->opened_us) / 1000000, (now_us - session->active_us) / 1000000,
+                 flags_of(session, flags), session->database, subscriptions_count(session, SUBSCRIPTION_CHANNEL),
+                 subscriptions_count(session, SUBSCRIPTION_PATTERN), subscriptions_count(session, SUBSCRIPTION_SHARD),
+                 transaction_queue_count(session), transaction_watch_count(session), output, session->counted + output,
+                 session->command != NULL ? session->command->name : "NULL", session->protocol,
+                 or_empty(session->lib_name), or_empty(session->lib_version));
     mailraft_buffer_put(out, line, (size_t)size);
 }
 

@@ -17,6 +17,7 @@
 
 struct info_report {
     const struct sessions *sessions;
+    const struct connection *connection; /* of the client that asks */
     struct {
         uint64_t keys, expiring_keys; /* 0 if they are not known */
     } databases[DATABASE_COUNT];
@@ -97,6 +98,9 @@ static void put_memory(struct info_report *report)
     put(report, "maxmemory:%zu", max);
     put(report, "maxmemory_human:%s", human(max, text));
     put(report, "maxmemory_policy:noeviction");
+    const struct sessions *sessions = report->sessions;
+    put(report, "mem_clients_normal:%zu",
+        sessions->counted + sessions->gathered + sessions->connection.load(report->connection).total_bytes);
 }
 
 /* Returns how much room a member's disk has for the log, as far as this node knows. */
@@ -293,7 +297,7 @@ static void take_state(struct info_report *report, const uint8_t *bytes, size_t 
 static void finish_info(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     const struct wanted_sections *wanted = context;
-    struct info_report report = {.sessions = session->sessions};
+    struct info_report report = {.sessions = session->sessions, .connection = session->connection};
     take_state(&report, bytes, size);
     for (size_t i = 0; i < SECTION_COUNT; i++) {
         if (!wanted->is_wanted[i])

@@ -18,9 +18,10 @@
 #define COUNTED_MAX      (4 * 1024 * 1024)
 #define COUNTED_RESUME   (2 * 1024 * 1024)
 
-/* The answers in flight for one session may take this many bytes together, by the estimate in session->answer_bytes. */
-#define ANSWERS_MAX  ((size_t)4 * 1024 * 1024)
-#define ANSWER_SHARE 8 /* each smaller answer lowers the estimate by this part of it */
+#define ANSWER_SHARE 8 /* each smaller answer lowers the estimates of an answer's size by this part */
+
+/* session->unproven_bytes falls to this size, which lets a session with enough room send all its requests. */
+#define UNPROVEN_LEAST (ANSWERS_MAX / EXCHANGES_MAX)
 
 #define LOGGED_REACH 16 /* a query is logged if a command follows within this many requests ... */
 #define LOGGED_MAX   64 /* ... and fewer than this many are in flight, because all their answers may be large */
@@ -110,6 +111,12 @@ static void pop(struct session *session)
     session->exchange_count--;
     session->counted -= exchange->counted;
     session->sessions->counted -= exchange->counted;
+    if (exchange->is_kept)
+        session->kept_bytes -= exchange->counted;
+    if (exchange->is_message) {
+        session->message_bytes -= exchange->counted;
+        session->sessions->message_bytes -= exchange->counted;
+    }
     free_exchange(session->sessions, exchange);
 }
 
@@ -195,6 +202,15 @@ void queue_wake_at(struct exchange *exchange, int64_t wake_us)
 
 /* ---- Sending ---- */
 
+/* Returns whether there is room for the answer to one more request. Once a command is executed, its answer must be kept
+ * whatever its size, so this is the only place to hold answers back. */
+static bool has_room(const struct session *session, size_t in_flight)
+{
+    size_t expected = session->answer_bytes > session->unproven_bytes ? session->answer_bytes : session->unproven_bytes;
+    size_t needed = in_flight * expected + session->kept_bytes;
+    return needed < ANSWERS_MAX && needed < session->sessions->connection.load(session->connection).room;
+}
+
 /* Returns whether a request may be sent now. number: that of its exchange. */
 static bool may_send(const struct session *session, enum exchange_needs needs, bool has_script, uint64_t number)
 {
@@ -202,9 +218,9 @@ static bool may_send(const struct session *session, enum exchange_needs needs, b
     size_t in_flight = session->commands_in_flight + session->queries_in_flight;
     if (!sessions->status.open || sessions->ended || sessions->resume_us != 0 || session->choked)
         return false;
-    if (in_flight == 0)
-        return true;
-    if (in_flight * session->answer_bytes >= ANSWERS_MAX || has_script != session->has_sent_script)
+    if (in_flight == 0) /* the first in the queue needs no room, because all kept answers wait for it */
+        return session->kept_bytes == 0 || STAILQ_FIRST(&session->queue)->number == number || has_room(session, 0);
+    if (!has_room(session, in_flight) || has_script != session->has_sent_script)
         return false;
     if (session->flight_view != sessions->status.view || number < session->sent_number)
         return false;                                                 /* the two rules for the order in queue.h */
@@ -449,6 +465,8 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
     exchange->bytes = *answer;
     *answer = request;
     queue_recount(exchange);
+    exchange->is_kept = true;
+    session->kept_bytes += exchange->counted;
 }
 
 void queue_begin_step(struct session *session, struct exchange *exchange)
@@ -485,20 +503,21 @@ void queue_end_step(struct session *session)
 
 bool queue_push(struct session *session, struct mailraft_buffer *message)
 {
-    const struct sessions *sessions = session->sessions;
+    struct sessions *sessions = session->sessions;
     const struct exchange *first = STAILQ_FIRST(&session->queue);
-    if (first == NULL || (session->exchange_count == 1 && (first->list == &sessions->timers || first->is_repeatable))) {
-        send_answer(session, false, message);
-        return true;
-    }
+    if (first == NULL || (session->exchange_count == 1 && (first->list == &sessions->timers || first->is_repeatable)))
+        return sessions->connection.push(session->connection, message);
     size_t room = sessions->settings.flight_bytes_max;
-    if (session->counted > room / 4 * 3 || sessions->counted > 4 * room)
+    if (session->message_bytes > room / 4 * 3 || sessions->message_bytes > 4 * room)
         return false;
     struct exchange *exchange = queue_put(session);
     exchange->silent = false;
     exchange->state = EXCHANGE_ANSWERED;
     mailraft_buffer_put(&exchange->bytes, message->bytes, message->size);
     queue_recount(exchange);
+    exchange->is_message = true;
+    session->message_bytes += exchange->counted;
+    sessions->message_bytes += exchange->counted;
     return true;
 }
 
@@ -678,6 +697,7 @@ static void note_answer(struct session *session, size_t size)
     if (size == 0)
         return; /* the request was not carried out */
     session->answered_us = clock_now_us();
+    session->unproven_bytes -= (session->unproven_bytes - UNPROVEN_LEAST + ANSWER_SHARE - 1) / ANSWER_SHARE;
     session->answer_bytes -= session->answer_bytes / ANSWER_SHARE;
     if (size > session->answer_bytes)
         session->answer_bytes = size;

@@ -40,6 +40,12 @@
  * answer, the next queries are not logged, and take no shortcut. */
 #define ANSWER_SMALL ((size_t)16 * 1024)
 
+/* The answers that a session expects may take this many bytes together, or less if its connection has less room. */
+#define ANSWERS_MAX ((size_t)4 * 1024 * 1024)
+
+/* A new session expects answers of this size, so it has at most 16 requests in flight. */
+#define UNPROVEN_FIRST (ANSWERS_MAX / 16)
+
 /* ---- Asking ---- */
 
 /* Adds an exchange to the end of the queue. */
@@ -76,7 +82,7 @@ void queue_begin_step(struct session *session, struct exchange *exchange);
 void queue_end_step(struct session *session);
 
 /* Sends a message to a subscriber, after its pending answers. But a message overtakes a command that may block for
- * long. Returns false, and sends nothing, if too much waits already. */
+ * long. Returns false, and sends nothing, if too many messages wait already. */
 bool queue_push(struct session *session, struct mailraft_buffer *message);
 
 /* Lets the command of an exchange go on, because what it needed is there or will not come. Answers the exchange, unless

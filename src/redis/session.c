@@ -26,6 +26,7 @@ struct session *session_new(struct sessions *sessions, struct connection *connec
     session->id = ++sessions->last_id;
     session->must_log_in = secret_is_set(sessions->settings.password);
     session->protocol = 2;
+    session->unproven_bytes = UNPROVEN_FIRST;
     snprintf(session->peer, sizeof session->peer, "%s", peer);
     snprintf(session->local, sizeof session->local, "%s", local);
     session->opened_us = clock_now_us();

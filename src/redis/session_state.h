@@ -88,6 +88,8 @@ struct exchange {
     bool is_repeatable;       /* the store executes the command once, however often it is sent (blocked.h) */
     bool is_begun;            /* such a command may have reached the store */
     bool has_script;          /* the command needs a trial at the leader */
+    bool is_message;          /* it holds a message for a subscriber, and had no request */
+    bool is_kept;             /* it holds an answer that had to wait for earlier ones */
     bool has_slept;           /* WAIT has found too few replicas, so it may wait for ever */
 
     /* For latency.h. */
@@ -126,6 +128,7 @@ struct session {
     uint64_t last_number;    /* of the newest exchange */
     size_t exchange_count;
     size_t counted;                               /* bytes of all its exchanges */
+    size_t kept_bytes, message_bytes;             /* the parts of this that are answers and messages */
     size_t commands_in_flight, queries_in_flight; /* a logged query counts as a command */
     uint64_t logged_number; /* of the last query that was logged because a command followed; 0: none */
     uint64_t effect_number; /* of the last command that is not in flight any more, and may have had an effect */
@@ -137,6 +140,7 @@ struct session {
     raft_index last_index;  /* log index of the last command that was answered; 0: none */
     bool choked;            /* the client does not read its answers, so the leader is asked for nothing until it does */
     size_t answer_bytes;    /* estimate of the next answer's size: the largest of the latest, which fades */
+    size_t unproven_bytes;  /* the least size to expect, because few answers have come so far; fades, too */
     int64_t answered_us;    /* when the leader answered last */
     int promptness;         /* see convoy.c */
     uint64_t awaited_by;    /* the convoy that waits for its next request (convoy.h); 0: none */
@@ -249,6 +253,7 @@ struct sessions {
     struct convoy convoy;
     struct slots flights;     /* of struct flight; a request carries its number, and the reply repeats it */
     size_t counted;           /* bytes of all exchanges and flights; clients are not read from at flight_bytes_max */
+    size_t message_bytes;     /* the part of this that is messages */
     size_t gathered;          /* bytes of all transactions that were not sent yet, and of all watched keys */
     struct session *foremost; /* may gather without room, so that it can complete its transaction; NULL: none */
     int64_t checked_us;       /* when clients with transactions were last checked for silence */

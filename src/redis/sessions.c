@@ -65,6 +65,7 @@ static void check_counted(const struct sessions *sessions)
     for (uint64_t number = 0; (flight = slots_next(&sessions->flights, &number)) != NULL;)
         bytes += flight->bytes;
     assert(sessions->counted == bytes);
+    assert(sessions->message_bytes == 0);
     assert(sessions->gathered == 0 && sessions->foremost == NULL);
     assert(sessions->status_awaited == 0);
     assert(sessions->count == 0);

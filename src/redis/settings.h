@@ -6,8 +6,7 @@
 #include "base/member.h"
 #include "base/secret.h"
 #include "mailraft/buffer.h"
-
-struct connection; /* net/clients.h */
+#include "net/clients.h"
 
 struct sessions_settings {
     raft_id id; /* of this node */
@@ -32,10 +31,12 @@ struct sessions_settings {
     const _Atomic int64_t *certificate_expiry_s; /* only reported; NULL: there is no certificate */
 };
 
-/* The calls by which a session uses its connection. In mailraftd, these are connection_send(), connection_pause() and
- * connection_close() of net/clients.h. Tests bring their own. */
+/* The calls by which a session uses its connection. In mailraftd, these are connection_send() and its
+ * neighbours in net/clients.h. Tests bring their own. */
 struct connection_calls {
     bool (*send)(struct connection *connection, struct mailraft_buffer *bytes);
+    bool (*push)(struct connection *connection, struct mailraft_buffer *message);
+    struct connection_load (*load)(const struct connection *connection);
     void (*pause)(struct connection *connection, bool paused);
     void (*close)(struct connection *connection);
 };

@@ -370,7 +370,7 @@ static void tell(struct session *session, enum subscription_kind kind, struct te
     reply_put_bulk(out, delivery->channel.bytes, delivery->channel.size);
     reply_put_bulk(out, delivery->body.bytes, delivery->body.size);
     if (!queue_push(session, out))
-        disconnect(session, "too many messages wait behind one of its commands");
+        disconnect(session, "too many messages wait behind its commands or answers");
 }
 
 /* Matches a pattern with half of the steps that are left, so that a slow pattern leaves some to the others. */

@@ -110,6 +110,54 @@ Test(crowd, a_client_that_reads_no_replies_is_closed_and_one_that_is_silent_is_n
     cluster_free(cluster);
 }
 
+/* ---- Answers that cannot be asked for again ---- */
+
+static long info_number(struct cluster *cluster, int id, const char *field)
+{
+    redisContext *context = serving_connect(cluster, id);
+    redisReply *reply = redisCommand(context, "INFO clients memory");
+    cr_assert(reply != NULL && reply->type == REDIS_REPLY_STRING);
+    const char *line = strstr(reply->str, field);
+    cr_assert_not_null(line);
+    long number = atol(line + strlen(field) + 1);
+    freeReplyObject(reply);
+    redisFree(context);
+    return number;
+}
+
+#define JOBS      200
+#define JOB_BYTES 100000
+
+static bool holds_answers(struct cluster *cluster, void *id)
+{
+    return info_number(cluster, *(int *)id, "mem_clients_normal") > JOBS * JOB_BYTES / 4;
+}
+
+/* The worker's answers were small so far, so all its pops are executed at once. It reads only afterwards. */
+Test(crowd, a_client_that_reads_late_gets_far_more_than_client_output_bytes)
+{
+    static char job[JOB_BYTES];
+    struct cluster *cluster = serving_start(3, "\"client_output_bytes\":1048576,\"client_timeout_ms\":60000," STEADY);
+    int id = cluster_settle(cluster) % 3 + 1;
+    redisContext *worker = serving_connect(cluster, id);
+    for (int i = 0; i < JOBS; i++)
+        freeReplyObject(redisCommand(worker, "RPUSH q %b", job, sizeof job));
+    for (int i = 0; i < JOBS; i++)
+        redisAppendCommand(worker, "LPOP q");
+    redisAppendCommand(worker, "QUIT");
+    serving_flush(worker);
+    cluster_wait(cluster, "answers that wait", holds_answers, &id);
+    for (int i = 0; i < JOBS; i++) {
+        redisReply *reply;
+        cr_assert_eq(redisGetReply(worker, (void **)&reply), REDIS_OK, "after %d jobs", i);
+        cr_assert_eq(reply->len, sizeof job);
+        freeReplyObject(reply);
+    }
+    cr_assert_eq(count_answers(worker), 1);
+    redisFree(worker);
+    cluster_free(cluster);
+}
+
 Test(crowd, a_client_beyond_max_clients_gets_an_error)
 {
     struct cluster *cluster = serving_start(3, "\"max_clients\":5," STEADY);
@@ -130,15 +178,7 @@ Test(crowd, a_client_beyond_max_clients_gets_an_error)
 
 static int connected_clients(struct cluster *cluster, int id)
 {
-    redisContext *context = serving_connect(cluster, id);
-    redisReply *reply = redisCommand(context, "INFO clients");
-    cr_assert(reply != NULL && reply->type == REDIS_REPLY_STRING);
-    const char *line = strstr(reply->str, "connected_clients:");
-    cr_assert_not_null(line);
-    int count = atoi(line + strlen("connected_clients:"));
-    freeReplyObject(reply);
-    redisFree(context);
-    return count;
+    return (int)info_number(cluster, id, "connected_clients");
 }
 
 static bool have_gone(struct cluster *cluster, void *context)

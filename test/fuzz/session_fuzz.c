@@ -95,6 +95,16 @@ static bool on_send(struct connection *connection, struct mailraft_buffer *bytes
     return !client->full;
 }
 
+static bool on_push(struct connection *connection, struct mailraft_buffer *message)
+{
+    return on_send(connection, message); /* a client that does not read is too slow for messages */
+}
+
+static struct connection_load on_load(const struct connection *connection)
+{
+    return (struct connection_load){.room = ((const struct client *)connection)->full ? 0 : SIZE_MAX};
+}
+
 static void on_pause(struct connection *connection, bool paused)
 {
     ((struct client *)connection)->paused = paused;
@@ -454,7 +464,7 @@ static void apply_no_op(void)
 
 static void desk_open(void)
 {
-    static const struct connection_calls CONNECTION = {on_send, on_pause, on_close};
+    static const struct connection_calls CONNECTION = {on_send, on_push, on_load, on_pause, on_close};
     struct mailraft_error err;
     struct sessions_settings settings = {.id = 1,
                                          .cluster_name = "test",
@@ -540,7 +550,7 @@ static struct mailraft_buffer hear(const uint8_t *bytes, size_t size, size_t pie
  * count them. INFO also leaves out the numbers of keys if it cannot ask for them at once. */
 static bool tells_of_present(const struct mailraft_buffer *heard)
 {
-    static const char *const MARKS[] = {"tot-mem=", "total_commands_processed:", "# Keyspace"};
+    static const char *const MARKS[] = {"tot-mem=", "total_commands_processed:", "# Keyspace", "mem_clients_normal:"};
 
     for (size_t i = 0; i < sizeof MARKS / sizeof *MARKS; i++)
         if (contains(heard, MARKS[i]))

@@ -9,7 +9,8 @@
 #include "base/memory.h"
 #include "sim/cable.h"
 
-#define FULL_BYTES 64 /* a connection that gets more in a round counts as full */
+#define FULL_BYTES 64                /* a connection that gets more in a round counts as full */
+#define ROOM_BYTES (8 * 1024 * 1024) /* of a connection without output */
 
 struct connection {
     struct connection *next;
@@ -109,6 +110,20 @@ bool connection_send(struct connection *connection, struct mailraft_buffer *byte
     mailraft_buffer_put(&connection->output, bytes->bytes, bytes->size);
     connection->full |= connection->output.size >= FULL_BYTES;
     return !connection->full;
+}
+
+bool connection_push(struct connection *connection, struct mailraft_buffer *message)
+{
+    connection_send(connection, message);
+    return true;
+}
+
+/* The room differs from round to round, so that the windows of sessions grow and shrink. */
+struct connection_load connection_load(const struct connection *connection)
+{
+    size_t waiting = connection->output.size;
+
+    return (struct connection_load){.room = ROOM_BYTES / (1 + waiting * waiting), .output_bytes = waiting};
 }
 
 void connection_pause(struct connection *connection, bool paused)

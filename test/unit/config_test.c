@@ -111,6 +111,7 @@ static size_t memory_of(const char *text, size_t available, bool fits)
     struct config *config = read_good(text, 0);
     cr_assert_eq(config_fit_memory(config, available), fits);
     cr_assert_eq(config->service.sessions.memory_bytes_max, config->node.memory_bytes_max);
+    cr_assert_eq(config->service.clients.output_excess_max, config->node.memory_bytes_max);
     return config->node.memory_bytes_max;
 }
 

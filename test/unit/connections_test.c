@@ -122,6 +122,7 @@ static void free_connections(void)
     cr_assert_eq(connections.count, 0u);
     cr_assert_eq(connections.input_bytes, 0u);
     cr_assert_eq(connections.output_bytes, 0u);
+    cr_assert_eq(connections.message_bytes, 0u);
     close(connections.epoll);
     connections_fini(&connections);
     if (state_log != NULL)
@@ -197,6 +198,14 @@ static void send_much(struct session *session, size_t size)
     memset(bytes, 'm', size);
     reply_with(session->connection, bytes, size);
     free(bytes);
+}
+
+static bool push_much(struct session *session, size_t size)
+{
+    struct mailraft_buffer message = {.bytes = memory_new(size), .size = size, .room = size};
+    bool is_taken = connection_push(session->connection, &message);
+    buffer_fini(&message);
+    return is_taken;
 }
 
 /* Reads what has come, up to `most` bytes. Returns how many there were. */
@@ -467,11 +476,13 @@ Test(connections, the_more_waits_for_others_the_less_may_wait_for_a_client)
             open = reply_with(sessions[i]->connection, (uint8_t[64 * KIB]){0}, 64 * KIB);
         run_all();
     }
+    cr_assert_eq(connection_load(sessions[2]->connection).room, 0u);
+    cr_assert_lt(connection_load(come()->connection).room, (size_t)2 * KIB * KIB);
     cr_assert_gt(full[0], (size_t)3 * KIB * KIB);
     cr_assert_gt(full[0], full[1]);
     cr_assert_gt(full[1], full[2]);
     cr_assert_leq(connections.output_bytes, connections.settings.output_total_max);
-    cr_assert_eq(connections.count, 3); /* nobody is closed because of the others */
+    cr_assert_eq(connections.count, 4); /* nobody is closed because of the others */
 }
 
 Test(connections, a_slow_reader_is_not_read_from_until_it_has_read)
@@ -552,33 +563,75 @@ Test(connections, a_client_that_reads_a_little_is_not_closed)
     }
 }
 
-Test(connections, one_that_leaves_more_unread_than_it_may_is_closed)
+Test(connections, a_client_that_reads_gets_answers_beyond_all_limits)
 {
     come();
-    send_much(sessions[0], settings.output_bytes_max + KIB * KIB); /* a single reply may have any size ... */
+    for (int i = 0; i < 4; i++)
+        send_much(sessions[0], settings.output_bytes_max + KIB * KIB);
+    for (size_t left = 4 * (settings.output_bytes_max + KIB * KIB); left > 0; now_us += 10 * STALL_US) {
+        left -= hear(0, left);
+        run_all();
+        cr_assert_not_null(sessions[0]);
+    }
+}
+
+Test(connections, if_far_too_much_waits_for_clients_that_do_not_read_the_fullest_is_closed)
+{
+    static const size_t MIBS[] = {6, 12, 5, 30};
+    connections.settings.client_stall_us = 1000 * STALL_US;
+    connections.settings.output_excess_max = 2 * KIB * KIB;
+    for (int i = 0; i < 4; i++)
+        send_much(come(), MIBS[i] * KIB * KIB);
+    run_all();
+    cr_assert_eq(connections.count, 4u, "each client has a moment to begin");
+    for (int64_t until_us = now_us + 1000 * MS; now_us < until_us;) {
+        cr_assert_gt(hear(3, 80 * KIB), 0u);
+        now_us = connections_deadline_us(&connections);
+        run_all();
+    }
+    cr_assert_null(sessions[1]);
+    cr_assert_eq(connections.count, 3u, "the output of the client that reads is not held against the others");
+    assert_logged("Closed the connection of client 127.0.0.1:50002: more than 18874368 bytes of replies wait for "
+                  "clients that do not read, and the most for this one: ");
+}
+
+Test(connections, a_client_that_is_too_slow_for_its_messages_is_closed)
+{
+    come();
+    push_much(sessions[0], settings.output_bytes_max + KIB * KIB); /* a single message may have any size ... */
     cr_assert_gt(connections.output_bytes, settings.output_bytes_max);
-    reply_with(sessions[0]->connection, "x", 1); /* ... but nothing may follow it */
-    reply_with(sessions[0]->connection, "y", 1);
+    push_much(sessions[0], 1); /* ... but no other may follow it */
+    push_much(sessions[0], 1);
     cr_assert_eq(connections.output_bytes, 0u);
     run_all();
     cr_assert_null(sessions[0]);
-    assert_logged("Closed the connection of client 127.0.0.1:50001: more than 8388608 bytes of replies wait for it\n");
+    assert_logged("Closed the connection of client 127.0.0.1:50001: more than 8388608 bytes of messages wait for it\n");
 }
 
-Test(connections, if_there_is_too_much_output_the_client_with_most_is_closed)
+Test(connections, answers_do_not_count_as_messages_and_are_not_thrown_away_with_them)
 {
-    for (int i = 0; i < 3; i++)
-        come();
-    send_much(sessions[0], 6 * KIB * KIB);
-    send_much(sessions[1], 8 * KIB * KIB);
-    send_much(sessions[2], 5 * KIB * KIB);
-    cr_assert_gt(connections.output_bytes, settings.output_total_max);
-    reply_with(sessions[2]->connection, "x", 1);
+    come();
+    send_much(sessions[0], settings.output_total_max + KIB * KIB);
+    cr_assert(push_much(sessions[0], settings.output_bytes_max));
+    cr_assert(push_much(sessions[0], 1));
+    cr_assert_not(push_much(sessions[0], 1));
     run_all();
-    cr_assert_not_null(sessions[0]);
+    cr_assert_gt(connections.output_bytes, settings.output_total_max);
+}
+
+Test(connections, if_too_many_messages_wait_the_client_with_most_is_closed)
+{
+    for (int i = 0; i < 4; i++)
+        come();
+    push_much(sessions[0], 6 * KIB * KIB);
+    push_much(sessions[1], 8 * KIB * KIB);
+    push_much(sessions[2], 5 * KIB * KIB);
+    send_much(sessions[3], 9 * KIB * KIB);
+    push_much(sessions[2], 1);
+    run_all();
     cr_assert_null(sessions[1]);
-    cr_assert_not_null(sessions[2]);
-    assert_logged("Closed the connection of client 127.0.0.1:50002: more than 16777216 bytes of replies wait for "
+    cr_assert_eq(connections.count, 3u);
+    assert_logged("Closed the connection of client 127.0.0.1:50002: more than 16777216 bytes of messages wait for "
                   "all clients, and the most for this one: ");
 }
 
@@ -655,6 +708,26 @@ Test(connections, a_closed_connection_waits_for_its_client_but_not_for_ever)
     run_all();
     cr_assert(TAILQ_EMPTY(&connections.all));
     assert_logged("Client 127.0.0.1:50001 has gone: its session closed the connection level=debug\n");
+}
+
+Test(connections, a_closed_connection_stays_while_its_client_reads_what_is_in_the_socket)
+{
+    connections.settings.client_stall_us = 100 * STALL_US;
+    come();
+    send_much(sessions[0], 100 * KIB);
+    connection_close(sessions[0]->connection);
+    run_all();
+    cr_assert_eq(closed, 1);
+    for (int i = 0; i < 15; i++) {
+        if (i == 8)
+            cr_assert_eq(hear(0, 70 * KIB), (size_t)70 * KIB);
+        now_us = connections_deadline_us(&connections);
+        run_all();
+        cr_assert_not(TAILQ_EMPTY(&connections.all), "after %d", i);
+    }
+    now_us += connections.settings.client_stall_us;
+    run_all();
+    cr_assert(TAILQ_EMPTY(&connections.all));
 }
 
 Test(connections, a_client_gets_its_last_reply_though_it_first_sends_all_that_it_has)

@@ -18,6 +18,7 @@ struct client {
     void *session;
     struct mailraft_buffer in, out, heard; /* heard: result of client_hears(), with its final zero */
     bool paused, closing, open, full;
+    size_t room;
     bool resumed; /* since its bytes were offered last */
 };
 
@@ -48,6 +49,18 @@ static bool on_send(struct connection *connection, struct mailraft_buffer *bytes
     if (!client->closing)
         mailraft_buffer_put(&client->out, bytes->bytes, bytes->size);
     return !client->full;
+}
+
+static bool on_push(struct connection *connection, struct mailraft_buffer *message)
+{
+    on_send(connection, message);
+    return true;
+}
+
+static struct connection_load on_load(const struct connection *connection)
+{
+    const struct client *client = (const struct client *)connection;
+    return (struct connection_load){.room = client->room};
 }
 
 static void on_pause(struct connection *connection, bool paused)
@@ -283,6 +296,7 @@ struct client *client_open(void)
     cr_assert_lt(desk.client_count, (size_t)CLIENTS_MAX);
     struct client *client = &desk.clients[desk.client_count++];
     client->open = true;
+    client->room = SIZE_MAX;
     client->session =
         desk.calls.opened(desk.calls.context, (struct connection *)client, "127.0.0.1:50322", "127.0.0.1:6401");
     return client;
@@ -326,6 +340,11 @@ void client_reads_nothing(struct client *client)
     client->full = true;
 }
 
+void client_has_room(struct client *client, size_t room)
+{
+    client->room = room;
+}
+
 void client_reads_on(struct client *client)
 {
     client->full = false;
@@ -352,7 +371,7 @@ struct session *client_session(const struct client *client)
 
 void desk_open_unconnected(void)
 {
-    static const struct connection_calls CONNECTION = {on_send, on_pause, on_close};
+    static const struct connection_calls CONNECTION = {on_send, on_push, on_load, on_pause, on_close};
     struct mailraft_error err;
     struct sessions_settings settings = {.id = 1,
                                          .cluster_name = "test",

@@ -32,6 +32,7 @@ const char *client_hears(struct client *client); /* all that was sent to it sinc
 bool client_is_paused(const struct client *client);
 void client_reads_nothing(struct client *client); /* from now on, each answer fills its connection */
 void client_reads_on(struct client *client);
+void client_has_room(struct client *client, size_t room); /* for output; at first, there is no limit */
 bool client_is_closing(const struct client *client);
 size_t client_left(const struct client *client); /* how many of its bytes the session has not used */
 struct session *client_session(const struct client *client);

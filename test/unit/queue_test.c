@@ -328,6 +328,49 @@ Test(queue, after_large_answers_fewer_are_asked_for_at_once)
     cr_assert_str_eq(desk_asked(), "get b; get c; get d", "they have long been small");
 }
 
+static void say_pops(int count)
+{
+    for (int i = 0; i < count; i++)
+        client_says(client, "LPOP q\r\n");
+}
+
+Test(queue, a_new_session_has_few_requests_in_flight_and_more_after_small_answers)
+{
+    say_pops(1000);
+    cr_assert_eq(client_session(client)->commands_in_flight, 16u);
+    desk_applies(0, "$-1\r\n");
+    cr_assert_lt(client_session(client)->commands_in_flight, 32u);
+    for (size_t i = 1; i < 64; i++)
+        desk_applies(i, "$-1\r\n");
+    cr_assert_eq(client_session(client)->commands_in_flight, 1000u - 64);
+}
+
+Test(queue, fewer_requests_are_in_flight_if_there_is_little_room_for_output)
+{
+    client_has_room(client, 3 * UNPROVEN_FIRST);
+    say_pops(10);
+    cr_assert_eq(client_session(client)->commands_in_flight, 3u);
+    client_has_room(client, 0);
+    for (size_t i = 0; i < 5; i++)
+        desk_applies(i, "$-1\r\n");
+    cr_assert_eq(client_session(client)->commands_in_flight, 1u);
+}
+
+Test(queue, answers_that_wait_in_the_queue_hold_back_further_commands)
+{
+    uint8_t *large = memory_new(ANSWERS_MAX);
+    client_says(client, "ROLE\r\n");
+    say_pops(17);
+    desk_asked();
+    desk_reply_bytes(0, OUTCOME_APPLIED, 1, large, ANSWERS_MAX);
+    for (size_t i = 1; i < 16; i++)
+        desk_applies(i, "$-1\r\n");
+    cr_assert_str_eq(desk_asked(), "");
+    desk_status(1, true);
+    cr_assert_str_eq(desk_asked(), "lpop q");
+    memory_free(large);
+}
+
 Test(queue, nothing_is_asked_for_while_the_client_does_not_read)
 {
     client_says(client, "GET a\r\nGET b\r\n");
