@@ -1,5 +1,6 @@
 /* Clusters that change between today's program and the real program of an earlier release, while clients write. The
  * Makefile builds that program from the git history. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -111,4 +112,65 @@ Test(release, comes_back_node_by_node_while_one_node_holds_its_level)
         replace(cluster, load, id, OLD);
     }
     finish(cluster, load, 1);
+}
+
+/* Returns what --verify reports about a data folder, such as the range of its entries. The caller frees the text. */
+static char *verify(const char *folder)
+{
+    struct process process = {0};
+    process_start(&process, "mailraftd", (const char *[]){getenv(NEW), "--verify", folder, NULL}, NULL);
+    int status = process_await_end(&process);
+    cr_assert_eq(status, 0, "%s", process.printed[1].text);
+    const char *text = process.printed[0].text, *files = strstr(text, " files="); /* an empty file may come or go */
+    cr_assert_not_null(files, "%s", text);
+    char *report = strndup(text, (size_t)(files - text));
+    process_fini(&process);
+    return report;
+}
+
+/* Tries the old program on a node's folder, and then starts the new one again. The log is not compared byte by byte,
+ * because every start tidies the end of the log before it reads the level. The lock holds a process id. */
+static void assert_old_program_refuses(struct cluster *cluster, int id)
+{
+    char name[16], folder[CLUSTER_PATH_MAX], copy[CLUSTER_PATH_MAX];
+    snprintf(name, sizeof name, "data%d", id);
+    cluster_path(cluster, name, folder);
+    snprintf(name, sizeof name, "copy%d", id);
+    cluster_path(cluster, name, copy);
+    cluster_stop(cluster, id);
+    process_run((const char *[]){"cp", "-r", folder, copy, NULL});
+    char *before = verify(folder);
+
+    cluster->program = OLD;
+    cluster_start_node(cluster, id, NULL);
+    process_expect_error(&cluster_node(cluster, id)->process, "this version of mailraft knows level 4");
+    cr_assert_eq(cluster_await_end(cluster, id), 3);
+    process_run((const char *[]){"diff", "-r", "-x", "log", "-x", "lock", folder, copy, NULL});
+    char *after = verify(folder);
+    cr_assert_str_eq(after, before);
+    free(after);
+    free(before);
+
+    cluster->program = NEW;
+    cluster_start_node(cluster, id, NULL);
+    cluster_settle(cluster);
+}
+
+Test(release, refuses_a_folder_with_a_higher_level_and_leaves_its_data_as_it_is)
+{
+    struct cluster *cluster = start_old_cluster();
+    cluster->program = NEW;
+    for (int id = 1; id <= NODES; id++) {
+        cluster_stop(cluster, id);
+        cluster_start_node(cluster, id, NULL);
+        cluster_settle(cluster);
+    }
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
+    struct load *load = load_start_with_scripts(cluster, NODES);
+    let_each_lead(cluster);
+    assert_old_program_refuses(cluster, 1); /* the level is only in the log */
+
+    assert_answer_of(cluster, 2, "OK", "SAVE");
+    assert_old_program_refuses(cluster, 2);
+    finish(cluster, load, 2);
 }
