@@ -168,7 +168,18 @@ Test(client_commands, killed_clients_that_block_are_closed_without_a_reply_and_t
     cr_assert_str_eq(client_hears(self), "");
 }
 
-/* The status lets both transactions go on. The blocked client's exchange is between theirs in the list. */
+Test(client_commands, the_queue_of_a_killed_client_is_not_touched_before_the_end_of_the_round)
+{
+    static const char KILL[] = "CLIENT KILL ID 2\r\n";
+    struct client *self = client_open(), *blocked = open_blocked("BLPOP q 0\r\n");
+    size_t wanted;
+    sessions_calls(desk_sessions()).bytes(client_session(self), (const uint8_t *)KILL, strlen(KILL), &wanted);
+    cr_assert_eq(client_session(blocked)->exchange_count, 1u);
+    cr_assert_str_eq(client_hears(self), ":1\r\n");
+    cr_assert_eq(client_session(blocked)->exchange_count, 0u);
+}
+
+/* The status lets EXEC and the last ROLE go on. The blocked client's exchange is between theirs in the list. */
 Test(client_commands, a_transaction_may_kill_a_client_while_the_waiting_commands_are_walked_through)
 {
     struct client *self = client_open();
