@@ -20,6 +20,9 @@ struct blocking {
     const struct text *ready;    /* the command has waited, and must look at this key alone; NULL: it looks at all */
     struct collection arguments; /* for the next run, if the command waits. store_pin() changes them */
 
+    const struct collection *kept; /* XREAD takes the entries of `ready` from here; NULL: from the key */
+    size_t read_first, read_end;   /* the ranks of the entries that XREAD has found at `ready` */
+
     size_t first_key, key_count; /* these four: from store_block(); key_count 0: the command does not wait */
     enum value_type type;
     int64_t timeout_ms;

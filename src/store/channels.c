@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/feature.h"
 #include "store/call.h"
 #include "store/glob.h"
 
@@ -44,7 +45,9 @@ void store_register(struct store_call *call)
     struct text name = text_from_u64s(&process, 1);
     struct collection *counts = store_open_new(call, TYPE_HASH);
     *counts = databases_collection(call->databases, TYPE_HASH, keyspace_find(keyspace, name));
-    if (serial <= count_of(counts, SUBSCRIPTION_KIND_COUNT, text_from("")) || (collection_is_empty(counts) && !anew)) {
+    uint64_t newest = count_of(counts, SUBSCRIPTION_KIND_COUNT, text_from(""));
+    bool only_renews = serial == 0 && call->feature_level >= FEATURE_ANSWERS;
+    if ((serial <= newest && !only_renews) || (collection_is_empty(counts) && !anew)) {
         reply_put_integer(call->out, 0);
         return;
     }
@@ -52,7 +55,7 @@ void store_register(struct store_call *call)
         collection_clear(counts);
     for (size_t i = 1; i + 1 < call->count; i += 2)
         set_count(counts, text_u64(arguments[i + 1], 0), arguments[i], text_u64(arguments[i + 1], 1));
-    set_count(counts, SUBSCRIPTION_KIND_COUNT, text_from(""), serial);
+    set_count(counts, SUBSCRIPTION_KIND_COUNT, text_from(""), only_renews ? newest : serial);
     struct key *key = keyspace_put_collection(keyspace, name, counts, true, call->index);
     keyspace_set_expiry(keyspace, key, call->time_us / 1000 + STORE_LEASE_MS, call->index);
     news_put(call->news, (struct report){.kind = REPORT_SUBSCRIBED, .subject = arguments[0]});
@@ -71,11 +74,13 @@ struct survey {
     struct collection *names;
 };
 
+/* A trial counts every process that the last entry has left. Its own time may lie behind a pause, and the store does not
+ * count a pause against leases. */
 static bool visit_process(void *context, struct key *key)
 {
     struct survey *survey = context;
     struct databases *databases = survey->call->databases;
-    if (key_is_gone(databases_at(databases, KEYSPACE_SUBSCRIPTIONS), key))
+    if (survey->call->scripts == NULL && key_is_gone(databases_at(databases, KEYSPACE_SUBSCRIPTIONS), key))
         return true;
     struct collection counts = databases_collection(databases, TYPE_HASH, key);
     survey->visit(survey, &counts);

@@ -20,6 +20,12 @@
 
 #define SHORT_NAME_BYTES 256 /* hashing a longer name once more would cost more than prefetching saves */
 
+/* While there are leases, even an idle leader logs an entry each second. So a longer time between two entries is a
+ * *pause*: the leader was busy, or there was none. A pause still counts a little against leases, because otherwise a
+ * series of them would keep the leases of a dead node for ever. */
+#define PAUSE_LEAST_US   1250000
+#define PAUSE_COUNTED_US 250000
+
 struct store {
     size_t memory_bytes_max;  /* as given to store_new() */
     struct scripts *scripts;  /* NULL: not enabled */
@@ -255,6 +261,37 @@ static void repeat_trial(struct store *store, struct store_contents *contents, u
     run(store, contents, &call);
 }
 
+/* ---- Leases ---- */
+
+static bool note_lease(void *context, struct key *key)
+{
+    if (key_name(key).size == sizeof(uint64_t)) /* only the name of a lease is a bare process id */
+        mailraft_buffer_put(context, key_name(key).bytes, sizeof(uint64_t));
+    return true;
+}
+
+static void prolong_leases_in(struct keyspace *keyspace, int64_t by_ms, uint64_t index)
+{
+    struct mailraft_buffer names = {.bytes = NULL};
+    keyspace_walk(keyspace, 0, note_lease, &names);
+    for (size_t at = 0; at < names.size; at += sizeof(uint64_t)) {
+        struct key *key = keyspace_find(keyspace, (struct text){names.bytes + at, sizeof(uint64_t)});
+        if (key != NULL && key_expires(key))
+            keyspace_set_expiry(keyspace, key, key_expiry_ms(key) + by_ms, index);
+    }
+    buffer_fini(&names);
+}
+
+/* Prolongs all leases if a pause lies before an entry. The databases must still have the time of the entry before. */
+static void excuse_pause(struct store *store, const struct mailraft_entry *entry, int64_t passed_us)
+{
+    if (entry->feature_level < FEATURE_ANSWERS || passed_us < PAUSE_LEAST_US)
+        return;
+    int64_t by_ms = (passed_us - PAUSE_COUNTED_US) / 1000;
+    prolong_leases_in(databases_at(store->databases, KEYSPACE_WAITERS), by_ms, entry->index);
+    prolong_leases_in(databases_at(store->databases, KEYSPACE_SUBSCRIPTIONS), by_ms, entry->index);
+}
+
 /* ---- Applying ---- */
 
 /* Gives the databases the request's secret, unless they have one. Several leaders may have suggested a secret; the
@@ -325,6 +362,7 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
         return false;
     store->last = (struct dump_head){entry->wall_offset_us, entry->feature_level};
     int64_t passed_us = entry->time_us - databases_moment(store->databases).time_us;
+    excuse_pause(store, entry, passed_us);
     bool is_tried = entry->size > 0 && (*(const uint8_t *)entry->command & STORE_TRIED) != 0;
     if (is_tried && !execute(store, entry, err))
         return false;

@@ -18,6 +18,8 @@
  * Levels:    each operation has a feature level (operations.def), and databases other than 0 need FEATURE_DATABASES.
  *            `prepare` refuses a request that needs a higher level than the one in force. If an entry holds something
  *            that this program does not know, `apply` fails, and the node stops.
+ * Leases:    the store knows the waiters and subscribers of a node for STORE_LEASE_MS after its last renewal. From
+ *            FEATURE_ANSWERS on, a long pause in the log hardly counts, because no node could renew anything then.
  * Scripts:   a request with a script is not logged. The leader runs it in a trial, and logs what it did (trial.h).
  * Threads:   as machine.h says. `prepare` runs beside the other functions, and shares two atomic variables with
  *            them. */

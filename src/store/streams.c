@@ -394,6 +394,13 @@ static bool is_stream(const struct store_call *call, struct text name)
     return key != NULL && key_type(key) == TYPE_STREAM;
 }
 
+/* Opens the entries that were kept for a blocked XREAD, in place of a stream that may have lost them. */
+static void open_kept(struct store_call *call, struct xsource *source, struct text key)
+{
+    source->own = (struct xstream){.call = call, .key = key, .data = store_open_copy(call, call->blocking->kept)};
+    source->stream = &source->own;
+}
+
 static bool open_source(struct xreading *reading, size_t i)
 {
     struct store_call *call = reading->call;
@@ -401,6 +408,10 @@ static bool open_source(struct xreading *reading, size_t i)
     const struct text *key = &call->arguments[reading->first_key + i];
     if (reading->ready != NULL && !text_equals(*key, *reading->ready))
         return true;
+    if (reading->ready != NULL && call->blocking->kept != NULL) {
+        open_kept(call, source, *key);
+        return read_position(reading, source, key[reading->key_count]);
+    }
     if (reading->ready != NULL && !is_stream(call, *key)) {
         if (reading->names != NULL)
             reply_put_error(call->out, "UNBLOCKED the stream key no longer exists");
@@ -456,11 +467,23 @@ static bool deliver_again(const struct xreading *reading, struct xsource *source
     return true;
 }
 
+static void note_read(struct blocking *blocking, struct ranks ranks)
+{
+    if (ranks.count == 0)
+        return;
+    if (blocking->read_end == 0 || ranks.first < blocking->read_first)
+        blocking->read_first = ranks.first;
+    if (ranks.first + ranks.count > blocking->read_end)
+        blocking->read_end = ranks.first + ranks.count;
+}
+
 static bool take_entries(struct xreading *reading, struct xsource *source)
 {
     struct xstream *stream = source->stream;
     if (reading->names == NULL) {
         source->taken = entries_after(reading, stream, source->after);
+        if (reading->ready != NULL)
+            note_read(reading->call->blocking, source->taken);
         return store_may_work(reading->call, 0);
     }
     struct xgroup group = xgroup_find(stream, reading->names[0]);

@@ -1,21 +1,25 @@
-/* KEYSPACE_WAITERS has three kinds of keys. The size of the name tells them apart.
+/* KEYSPACE_WAITERS has four kinds of keys. The size of the name tells the first three apart.
  *
  *              name                                  items                             side
  *     lease    process id                            its WAITING and SERVED waiters    -
  *     waiter   process id, number                    the command's arguments           its fields and answer; the undo
  *     line     kind (store_wake), 9 zeros, the key   its WAITING waiters               -
+ *     excerpt  kind, a log index, 0, the key         entries of that stream            order: how many readers hold it
  *
- * In a lease or a line, a waiter is an item with its ticket as the order, and its id as the name. */
+ * In a lease or a line, a waiter is an item with its ticket as the order, and its id as the name. A reader holds an
+ * excerpt if its name stands in the place of the undo. */
 #include "store/waiters.h"
 
 #include "base/buffer.h"
 #include "base/bytes.h"
+#include "base/feature.h"
 #include "base/memory.h"
 #include "store/operations.h"
 
 #define PROCESS_BYTES 8
 #define ID_BYTES      16
 #define CLOSED_MS     10000
+#define EXCERPT_MS    60000 /* the longest time that an excerpt is kept, because the node of a reader may be dead */
 
 /* Waiters work even if the data have reached their limit, because workers must be able to empty a full store. Their own
  * limit is this constant or a quarter of the data's limit, whichever is less. An element that was taken for a waiter
@@ -179,10 +183,68 @@ static void set_state(struct waiter *waiter, enum state state)
     waiter->fields[STATE] = state;
 }
 
+/* ---- Excerpts ---- */
+
+/* An excerpt that is being gathered, while the waiters of one line are served. */
+struct excerpt {
+    struct mailraft_buffer name;
+    size_t first, end; /* ranks in the stream */
+    uint64_t readers;
+};
+
+static bool is_reader(const struct waiter *waiter)
+{
+    return waiter->fields[OP] == STORE_XREAD && waiter->call->feature_level >= FEATURE_ANSWERS;
+}
+
+static struct text key_in(struct text line_or_excerpt)
+{
+    return (struct text){line_or_excerpt.bytes + ID_BYTES + 1, line_or_excerpt.size - ID_BYTES - 1};
+}
+
+/* Sets *name to that of the waiter's excerpt, and returns a copy. The copy is empty if there is no excerpt (any more). */
+static struct collection get_excerpt(const struct waiter *waiter, struct text *name)
+{
+    const struct store_call *call = waiter->call;
+    *name = tree_at(&waiter->undo.items, 0).name;
+    bool holds = is_reader(waiter) && name->size > ID_BYTES;
+    return databases_collection(call->databases, TYPE_STREAM, holds ? keyspace_find(keyspace_of(call), *name) : NULL);
+}
+
+/* Saves an excerpt, or removes it if it has no readers. Clears the copy. */
+static void put_excerpt(const struct store_call *call, struct text name, struct collection *entries, uint64_t readers)
+{
+    tree_splice(entries->forest, &entries->side, 0, entries->side.tally.count, &(struct item){.order = readers});
+    if (readers == 0)
+        collection_clear(entries);
+    keyspace_put_collection(keyspace_of(call), name, entries, true, call->index);
+    collection_clear(entries);
+}
+
+static void keep_excerpt(const struct store_call *call, struct item ready, const struct excerpt *excerpt)
+{
+    struct text name = {excerpt->name.bytes, excerpt->name.size};
+    const struct key *stream = keyspace_find(databases_at(call->databases, ready.order / TYPE_COUNT), ready.name);
+    struct collection entries = databases_collection(call->databases, TYPE_STREAM, stream);
+    collection_splice(&entries, excerpt->end, collection_count(&entries) - excerpt->end, NULL);
+    collection_splice(&entries, 0, excerpt->first, NULL);
+    put_excerpt(call, name, &entries, excerpt->readers);
+    let_expire(call, name, EXCERPT_MS);
+}
+
+/* Gives up the waiter's share of an excerpt. The caller then forgets the waiter's result. */
+static void release_excerpt(const struct waiter *waiter)
+{
+    struct text name;
+    struct collection entries = get_excerpt(waiter, &name);
+    if (!collection_is_empty(&entries))
+        put_excerpt(waiter->call, name, &entries, tree_at(&entries.side, 0).order - 1);
+}
+
 /* ---- Running commands ---- */
 
 /* Runs an operation in the waiter's database, and puts its reply into waiter->answer. Without `blocking`, the operation
- * is an undo, and must not fail for lack of memory. */
+ * is an undo, and must not fail for lack of memory. A reader's reply is complete only if this node waits for it. */
 static void run(struct waiter *waiter, uint64_t op, const struct collection *arguments, struct blocking *blocking)
 {
     struct store_call call = *waiter->call;
@@ -193,7 +255,7 @@ static void run(struct waiter *waiter, uint64_t op, const struct collection *arg
     call.keyspace = databases_at(call.databases, waiter->fields[DATABASE] % DATABASE_COUNT);
     call.resp3 = waiter->fields[IS_RESP3] != 0;
     call.out = &waiter->answer;
-    call.awaited = true;
+    call.awaited = call.awaited || !is_reader(waiter);
     call.answer_bytes_max = ANSWER_BYTES_MAX;
     call.visited = call.worked = call.taken_bytes = 0;
     call.limit = blocking != NULL ? waiter->fields[LIMIT] : UINT64_MAX;
@@ -230,6 +292,19 @@ static bool try_command(struct waiter *waiter, const struct text *ready)
     return false;
 }
 
+/* Runs the command of a lapsed waiter, on its excerpt if it has one. Returns false if it has to wait. */
+static bool try_again(struct waiter *waiter)
+{
+    struct text name;
+    struct collection entries = get_excerpt(waiter, &name);
+    if (collection_is_empty(&entries))
+        return try_command(waiter, NULL);
+    struct text key = key_in(name);
+    run(waiter, STORE_XREAD, &waiter->arguments, &(struct blocking){&key, .kept = &entries});
+    collection_clear(&entries);
+    return true;
+}
+
 /* ---- Requests of the waiter's node ---- */
 
 /* Begins a new command. A node sends it under the same id only if the client has got the last answer. */
@@ -237,6 +312,7 @@ static void begin(struct waiter *waiter, struct text head)
 {
     const struct store_call *call = waiter->call;
     set_state(waiter, CLOSED);
+    release_excerpt(waiter);
     forget_result(waiter);
     waiter->fields[STATE] = LAPSED;
     waiter->fields[SEQUENCE] = text_u64(head, AWAIT_SEQUENCE);
@@ -253,7 +329,7 @@ static void begin(struct waiter *waiter, struct text head)
 static bool must_wait(struct waiter *waiter, bool is_last)
 {
     bool is_lapsed = waiter->fields[STATE] == LAPSED;
-    if (is_lapsed ? try_command(waiter, NULL) : waiter->fields[STATE] != WAITING)
+    if (is_lapsed ? try_again(waiter) : waiter->fields[STATE] != WAITING)
         return false;
     if (is_last)
         reply_put_null_array(&waiter->answer, waiter->call->resp3);
@@ -263,17 +339,40 @@ static bool must_wait(struct waiter *waiter, bool is_last)
     return waiter->answer.size == 0;
 }
 
+/* Lets a reader run again if its node repeats the request. A reader that has never waited has no room for its
+ * arguments. It goes back to the end of its previous command, because the request brings them again. */
+static void forget_reading(struct waiter *waiter)
+{
+    buffer_fini(&waiter->answer);
+    if (waiter->fields[TICKET] != waiter->call->index)
+        return;
+    set_state(waiter, CLOSED);
+    waiter->fields[SEQUENCE]--;
+}
+
+/* Keeps the answer in case the node repeats the request, or an error in its place. */
+static void keep_answer(struct waiter *waiter)
+{
+    static const char LOST[] = "UNCERTAIN the leader's answer was lost: the command may or may not be executed";
+    const struct store_call *call = waiter->call;
+    bool is_small = call->feature_level >= FEATURE_ANSWERS && waiter->answer.size <= sizeof LOST;
+    set_state(waiter, ANSWERED);
+    if (waiter->fields[UNDO_OP] != 0 || is_small || has_room(call, waiter->answer.size))
+        return;
+    forget_result(waiter);
+    reply_put_error(&waiter->answer, "%s", LOST);
+}
+
 static void put_answer(struct waiter *waiter)
 {
     struct store_call *call = waiter->call;
-    set_state(waiter, ANSWERED);
     call->must_answer = call->answer_began == 0; /* a transaction could repeat the answer without end */
     mailraft_buffer_put(call->out, "A", 1);
     mailraft_buffer_put(call->out, waiter->answer.bytes, waiter->answer.size);
-    if (waiter->fields[UNDO_OP] != 0 || has_room(call, waiter->answer.size))
-        return;
-    forget_result(waiter);
-    reply_put_error(&waiter->answer, "UNCERTAIN the leader's answer was lost: the command may or may not be executed");
+    if (is_reader(waiter) && waiter->fields[STATE] == LAPSED)
+        forget_reading(waiter);
+    else
+        keep_answer(waiter);
 }
 
 void store_await(struct store_call *call)
@@ -309,6 +408,7 @@ static void take_receipt(struct store_call *call, uint64_t process, struct text 
         discard(&waiter);
         return;
     }
+    release_excerpt(&waiter);
     if (sequence == waiter.fields[SEQUENCE] && text_u64(receipt, RECEIPT_IS_DELIVERED) == 0)
         give_back(&waiter);
     forget_result(&waiter);
@@ -369,21 +469,51 @@ static void lapse(struct store_call *call, struct text id)
     save(&waiter);
 }
 
-/* Runs a waiter's command for a key that is ready. If the waiters have no room left, the waiter lapses instead, and its
- * command runs when its node asks again. XREAD always lapses, because otherwise one entry of a stream could be stored
- * as the answer of many waiters. */
-static void serve(struct store_call *call, struct text id, struct text key)
+/* Excerpts leave half of the room to waiters, because these would be refused otherwise. */
+static bool has_room_for_excerpt(const struct waiter *waiter)
+{
+    size_t bytes = 2 * keyspace_bytes(keyspace_of(waiter->call));
+    return bytes <= WAITERS_BYTES_MAX && bytes <= waiter->fields[LIMIT] / 4;
+}
+
+/* Returns whether a reader finds entries at a key. If so, adds them to the excerpt, provided that there is room. */
+static bool find_entries(struct waiter *waiter, struct text key, struct excerpt *excerpt)
+{
+    struct blocking blocking = {&key, collection_copy(&waiter->arguments), .kept = NULL};
+    run(waiter, STORE_XREAD, &waiter->arguments, &blocking);
+    collection_clear(&blocking.arguments);
+    forget_result(waiter);
+    if (blocking.read_end == 0 || !has_room_for_excerpt(waiter))
+        return blocking.read_end > 0;
+    if (excerpt->readers++ == 0 || blocking.read_first < excerpt->first)
+        excerpt->first = blocking.read_first;
+    if (blocking.read_end > excerpt->end)
+        excerpt->end = blocking.read_end;
+    collection_splice(&waiter->undo, 0, 0, &(struct item){.name = {excerpt->name.bytes, excerpt->name.size}});
+    return true;
+}
+
+/* Runs a waiter's command for a key that is ready, and returns the waiter's next state. If the waiters have no room
+ * left, the waiter lapses instead, and its command runs when its node asks again. Below FEATURE_ANSWERS, XREAD always
+ * lapses in this way. */
+static enum state offer(struct waiter *waiter, struct text key, struct excerpt *excerpt)
+{
+    if (is_reader(waiter))
+        return find_entries(waiter, key, excerpt) ? LAPSED : WAITING;
+    if (waiter->fields[OP] == STORE_XREAD || !has_room(waiter->call, 0))
+        return LAPSED;
+    return try_command(waiter, &key) ? SERVED : WAITING;
+}
+
+static void serve(struct store_call *call, struct text id, struct text key, struct excerpt *excerpt)
 {
     struct waiter waiter = load(call, id);
-    bool is_waiting = waiter.fields[STATE] == WAITING;
-    if (is_waiting && (waiter.fields[OP] == STORE_XREAD || !has_room(call, 0))) {
-        set_state(&waiter, LAPSED);
-    } else if (is_waiting && try_command(&waiter, &key)) {
-        set_state(&waiter, SERVED);
-    } else {
+    enum state next = waiter.fields[STATE] == WAITING ? offer(&waiter, key, excerpt) : WAITING;
+    if (next == WAITING) {
         discard(&waiter);
         return;
     }
+    set_state(&waiter, next);
     save(&waiter);
 }
 
@@ -395,12 +525,15 @@ static bool may_serve(const struct store_call *call, struct item ready)
 
 static void serve_line(struct store_call *call, struct item ready)
 {
-    struct mailraft_buffer name = {.bytes = NULL};
-    struct collection line = get(call, name_line(&name, ready.order, ready.name));
+    struct excerpt excerpt = {.readers = 0};
+    struct collection line = get(call, name_line(&excerpt.name, ready.order, ready.name));
+    bytes_put_u64(excerpt.name.bytes + sizeof(uint64_t), call->index); /* the line's name becomes the excerpt's */
     for (size_t i = 0; i < collection_count(&line) && may_serve(call, ready); i++)
-        serve(call, tree_at(&line.items, i).name, ready.name);
+        serve(call, tree_at(&line.items, i).name, ready.name, &excerpt);
     collection_clear(&line);
-    buffer_fini(&name);
+    if (excerpt.readers > 0)
+        keep_excerpt(call, ready, &excerpt);
+    buffer_fini(&excerpt.name);
 }
 
 static bool wake_if_stream(void *context, struct key *key)
@@ -408,8 +541,7 @@ static bool wake_if_stream(void *context, struct key *key)
     struct text name = key_name(key);
     uint64_t kind = text_u64(name, 0);
     if (name.size > ID_BYTES && kind % TYPE_COUNT == TYPE_STREAM && kind / TYPE_COUNT < DATABASE_COUNT)
-        store_wake(context, kind / TYPE_COUNT, (struct text){name.bytes + ID_BYTES + 1, name.size - ID_BYTES - 1},
-                   TYPE_STREAM);
+        store_wake(context, kind / TYPE_COUNT, key_in(name), TYPE_STREAM);
     return true;
 }
 

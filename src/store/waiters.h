@@ -20,6 +20,10 @@
  *            begins in this state. A command that times out also enters it.
  * CLOSED:    a late AWAIT does nothing.
  *
+ * Readers:   from FEATURE_ANSWERS on, the store keeps no answer of an XREAD, because one large entry may go to thousands
+ *            of waiters. The entry that serves such *readers* keeps one *excerpt* of the stream for all of them, and
+ *            they lapse. Each AWAIT then reads the excerpt, whatever has become of the stream.
+ *
  * Format:    numbers are u64, little-endian. The id of a waiter is the process id of its node, and its number there.
  *
  *                STORE_AWAIT    enum await_field; then the command's own arguments

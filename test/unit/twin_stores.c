@@ -127,7 +127,7 @@ static const struct mailraft_buffer *request_of(const char *line)
     return &request;
 }
 
-static const char *answer_as_text(void)
+const char *twins_answer(void)
 {
     static char text[4096];
     size_t size = 0;
@@ -141,7 +141,7 @@ static const char *answer_as_text(void)
 const char *twins_ask(const char *line)
 {
     twins_run(request_of(line));
-    return answer_as_text();
+    return twins_answer();
 }
 
 const char *twins_try(const char *const *commands)
@@ -152,5 +152,5 @@ const char *twins_try(const char *const *commands)
         try_command();
     }
     twins.leader.trial_end(twins.leader.context, &twins.effects);
-    return answer_as_text();
+    return twins_answer();
 }

@@ -29,6 +29,8 @@ void twins_run(const struct mailraft_buffer *request);
  * Returns the answer with spaces for line ends, valid until the next call. */
 const char *twins_ask(const char *line);
 
+const char *twins_answer(void); /* the last one, as twins_ask() returns it */
+
 /* Runs commands in one trial, but does not apply the effects. The list ends with NULL. Returns all their answers. */
 const char *twins_try(const char *const *commands);
 

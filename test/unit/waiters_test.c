@@ -1,22 +1,35 @@
-/* The simulator and cluster/blocking_test.c check what blocking commands promise. This file checks their limits. */
+/* The simulator and cluster/blocking_test.c check what blocking commands promise. This file checks their limits,
+ * their leases, and the readers of streams. */
 #include "store/waiters.h"
 
+#include <string.h>
+
 #include "base/buffer.h"
+#include "base/feature.h"
 #include "check.h"
+#include "store/channels.h"
 #include "unit/twin_stores.h"
+
+#define SECOND 1000000
+
+static const char *run_op(enum store_op op, const struct text *arguments, size_t count)
+{
+    struct mailraft_buffer bytes = {.bytes = NULL};
+    struct store_request request;
+    store_request_begin(&request, &bytes, 0);
+    store_request_ops(&request);
+    store_request_op(&request, op, arguments, count);
+    twins_run(&bytes);
+    buffer_fini(&bytes);
+    return twins_answer();
+}
 
 /* Sends a blocking command. Its first argument is left free for the head. */
 static void await(uint64_t sequence, enum store_op op, struct text *arguments, size_t count)
 {
     uint64_t head[AWAIT_FIELD_COUNT] = {1, 1, sequence, op, 600000};
     arguments[0] = text_from_u64s(head, AWAIT_FIELD_COUNT);
-    struct mailraft_buffer bytes = {.bytes = NULL};
-    struct store_request request;
-    store_request_begin(&request, &bytes, 0);
-    store_request_ops(&request);
-    store_request_op(&request, STORE_AWAIT, arguments, count);
-    twins_run(&bytes);
-    buffer_fini(&bytes);
+    run_op(STORE_AWAIT, arguments, count);
 }
 
 static void await_move(struct text target)
@@ -61,5 +74,213 @@ Test(waiters, a_pop_that_has_waited_takes_nothing_if_its_answer_would_be_too_lar
     await_pop(2, "18");
     cr_assert_gt(twins.answer.size, 18 * 900000);
     cr_assert_str_eq(twins_ask("llen|q"), ":2");
+    twins_close();
+}
+
+/* ---- Readers ---- */
+
+#define FROM_NOW "BLOCK 0 STREAMS s $"
+#define ENTRY(n) " *2 $3 " #n "-0 *2 $1 f $1 v"
+#define FIRST    "A*1 *2 $1 s *1" ENTRY(1)
+
+/* Sends or repeats a blocking command of a waiter of process 1. The words have spaces between them. */
+static const char *ask(uint64_t number, uint64_t sequence, enum store_op op, const char *words)
+{
+    uint64_t head[AWAIT_FIELD_COUNT] = {1, number, sequence, op, 600000};
+    struct text arguments[16] = {text_from_u64s(head, AWAIT_FIELD_COUNT)};
+    size_t count = 1;
+    for (; *words != '\0'; words += strspn(words, " ")) {
+        arguments[count] = (struct text){(const uint8_t *)words, strcspn(words, " ")};
+        words += arguments[count++].size;
+    }
+    return run_op(STORE_AWAIT, arguments, count);
+}
+
+static const char *xread(uint64_t number, const char *words)
+{
+    return ask(number, 1, STORE_XREAD, words);
+}
+
+static void send_receipt(uint64_t number)
+{
+    uint64_t process = 1, receipt[RECEIPT_FIELD_COUNT] = {number, 1, true};
+    run_op(STORE_ATTEND, (struct text[]){text_from_u64s(&process, 1), text_from_u64s(receipt, RECEIPT_FIELD_COUNT)}, 2);
+}
+
+Test(waiters, a_reader_gets_an_entry_whatever_becomes_of_the_stream)
+{
+    static const char *const LATER[] = {"del|s", "xdel|s|1-0", "xadd|s|maxlen|1|2-0|f|v", "set|s|x", "flushall"};
+    for (size_t i = 0; i < sizeof LATER / sizeof *LATER; i++) {
+        twins_open(SECOND);
+        cr_assert_str_eq(xread(1, FROM_NOW), "W");
+        twins_ask("xadd|s|1-0|f|v");
+        twins_ask(LATER[i]);
+        cr_assert_str_eq(xread(1, FROM_NOW), FIRST, "%s", LATER[i]);
+        cr_assert_str_eq(xread(1, FROM_NOW), FIRST, "%s, repeated", LATER[i]);
+        twins_close();
+    }
+}
+
+Test(waiters, a_reader_of_level_4_reads_the_stream_only_when_its_node_asks_again)
+{
+    twins_open(SECOND);
+    twins.proposal.feature_level = FEATURE_TYPES;
+    xread(1, FROM_NOW);
+    twins_ask("xadd|s|1-0|f|v");
+    twins_ask("del|s");
+    cr_assert_str_eq(xread(1, FROM_NOW), "W");
+    twins.proposal.feature_level = FEATURE_ANSWERS;
+    twins_ask("xadd|s|1-0|f|v");
+    twins_ask("del|s");
+    cr_assert_str_eq(xread(1, FROM_NOW), FIRST);
+    twins_close();
+}
+
+Test(waiters, a_reader_goes_on_waiting_until_an_entry_of_the_log_leaves_something_for_it)
+{
+    static const char *const NOTHING[] = {"xadd|s|2-0|f|v\tdel|s", "xadd|s|1-0|f|v", "del|s\trpush|s|x", "flushall"};
+    static const char WORDS[] = "BLOCK 0 STREAMS s t 1 $";
+    twins_open(SECOND);
+    xread(1, WORDS);
+    for (size_t i = 0; i < sizeof NOTHING / sizeof *NOTHING; i++) {
+        twins_ask(NOTHING[i]);
+        cr_assert_str_eq(xread(1, WORDS), "W", "%s", NOTHING[i]);
+    }
+    twins_ask("xadd|t|1-0|f|v\txadd|s|2-0|f|v"); /* as in Redis, only the first key counts */
+    cr_assert_str_eq(xread(1, WORDS), "A*1 *2 $1 t *1" ENTRY(1));
+    twins_close();
+}
+
+Test(waiters, readers_of_one_excerpt_get_their_own_parts)
+{
+    static const char *const WORDS[] = {"COUNT 1 BLOCK 0 STREAMS s 2", "COUNT 2 BLOCK 0 STREAMS s 1",
+                                        "BLOCK 0 STREAMS s 3"};
+    twins_open(SECOND);
+    for (size_t i = 0; i < 3; i++)
+        xread(i, WORDS[i]);
+    twins_ask("xadd|s|1-0|f|v\txadd|s|2-0|f|v\txadd|s|3-0|f|v\txadd|s|4-0|f|v\txadd|s|5-0|f|v");
+    twins_ask("del|s");
+    cr_assert_str_eq(xread(0, WORDS[0]), "A*1 *2 $1 s *1" ENTRY(3));
+    send_receipt(0);
+    cr_assert_str_eq(xread(1, WORDS[1]), "A*1 *2 $1 s *2" ENTRY(2) ENTRY(3));
+    send_receipt(1);
+    cr_assert_str_eq(xread(2, WORDS[2]), "A*1 *2 $1 s *2" ENTRY(4) ENTRY(5));
+    twins_close();
+}
+
+#define LARGE 900000
+
+static void add_large_entry(void)
+{
+    static const uint8_t VALUE[LARGE];
+    run_op(STORE_XADD, (struct text[]){text_from("s"), text_from("*"), text_from("f"), {VALUE, sizeof VALUE}}, 4);
+}
+
+Test(waiters, a_large_entry_is_kept_once_and_only_until_its_last_reader_has_it)
+{
+    twins_open(SECOND);
+    for (uint64_t number = 0; number < 100; number++)
+        xread(number, FROM_NOW);
+    add_large_entry();
+    twins_ask("del|s");
+    for (uint64_t number = 0; number < 100; number++) {
+        xread(number, FROM_NOW);
+        cr_assert_gt(twins.answer.size, (size_t)LARGE);
+        cr_assert_lt(twins.standing.memory_bytes, (size_t)2 * LARGE);
+        if (number % 2 == 0)
+            send_receipt(number);
+        else
+            ask(number, 2, STORE_XREAD, FROM_NOW);
+    }
+    cr_assert_lt(twins.standing.memory_bytes, (size_t)LARGE);
+    twins_close();
+}
+
+Test(waiters, excerpts_leave_room_for_waiters_and_do_not_stay_for_a_dead_node)
+{
+    twins_open(SECOND);
+    for (uint64_t number = 0; number < 100; number++) {
+        cr_assert_str_eq(xread(number, FROM_NOW), "W");
+        add_large_entry();
+        twins_ask("del|s");
+    }
+    cr_assert_lt(twins.standing.memory_bytes, twins.proposal.memory_bytes_max / 4);
+    twins_pass_time(60 * SECOND);
+    cr_assert_lt(twins.standing.memory_bytes, (size_t)LARGE);
+    twins_close();
+}
+
+Test(waiters, a_read_that_did_not_wait_can_be_repeated_although_its_answer_has_no_room)
+{
+    twins_open(SECOND);
+    twins.proposal.memory_bytes_max = 3 * LARGE;
+    add_large_entry();
+    for (int i = 0; i < 2; i++) {
+        xread(1, "BLOCK 0 STREAMS s 0");
+        cr_assert_gt(twins.answer.size, (size_t)LARGE);
+    }
+    send_receipt(1);
+    cr_assert_str_eq(xread(1, FROM_NOW), "-ERR the command has ended already");
+    twins_close();
+}
+
+/* ---- Leases ---- */
+
+/* Registers one subscriber of channel c for process 1. serial 0: only renews that. */
+static const char *subscribe(uint64_t serial)
+{
+    uint64_t head[REGISTER_FIELD_COUNT] = {1, serial, serial > 0}, row[] = {SUBSCRIPTION_CHANNEL, 1};
+    struct text arguments[] = {text_from_u64s(head, REGISTER_FIELD_COUNT), text_from("c"), text_from_u64s(row, 2)};
+    return run_op(STORE_REGISTER, arguments, serial > 0 ? 3 : 1);
+}
+
+/* Returns whether a subscriber and a waiter still count after some entries with this much time before each. */
+static bool leases_last(uint32_t level, int entries, int64_t between_us)
+{
+    twins_open(SECOND);
+    twins.proposal.feature_level = level;
+    subscribe(1);
+    ask(1, 1, STORE_BLPOP, "q 0");
+    for (int i = 0; i < entries; i++)
+        twins_pass_time(between_us);
+    bool is_counted = strcmp(twins_ask("publish|c|x"), ":1") == 0;
+    twins_ask("rpush|q|job");
+    cr_assert_str_eq(twins_ask("llen|q"), is_counted ? ":0" : ":1");
+    twins_close();
+    return is_counted;
+}
+
+Test(waiters, a_pause_in_the_log_hardly_counts_against_leases)
+{
+    cr_assert(leases_last(FEATURE_ANSWERS, 3, 60 * SECOND));
+    cr_assert_not(leases_last(FEATURE_ANSWERS, 8, 60 * SECOND));
+    cr_assert_not(leases_last(FEATURE_ANSWERS, 2, SECOND + SECOND / 10)); /* an idle leader */
+    cr_assert_not(leases_last(FEATURE_TYPES, 1, 3 * SECOND));
+}
+
+Test(waiters, a_script_right_behind_a_pause_counts_subscribers)
+{
+    twins_open(SECOND);
+    subscribe(1);
+    twins.proposal.time_us += 3 * SECOND;
+    cr_assert_str_eq(twins_ask("eval|return redis.call('publish', 'c', 'x')|0"), ":1");
+    cr_assert_str_eq(twins_ask("publish|c|x"), ":1");
+    twins_close();
+}
+
+Test(waiters, a_reminder_renews_subscribers_and_leaves_the_serial_number)
+{
+    twins_open(SECOND);
+    cr_assert_str_eq(subscribe(0), ":0");
+    subscribe(2);
+    for (int i = 0; i < 3; i++) {
+        twins_pass_time(SECOND);
+        cr_assert_str_eq(subscribe(0), ":1");
+    }
+    cr_assert_str_eq(twins_ask("publish|c|x"), ":1");
+    cr_assert_str_eq(subscribe(2), ":0");
+    cr_assert_str_eq(subscribe(3), ":1");
+    twins.proposal.feature_level = FEATURE_TYPES;
+    cr_assert_str_eq(subscribe(0), ":0");
     twins_close();
 }
