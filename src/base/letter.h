@@ -372,6 +372,7 @@ struct letter {
             struct proposer proposer;
             uint64_t view;
             bool behind;      /* must see all earlier commands of the same proposer, even those without a reply */
+            bool overtakes;   /* is small and rare, comes alone, and does not wait behind the requests of clients */
             raft_index index; /* LETTER_REPLICAS: the entry. LETTER_READ: the server notes here which entry must be
                                * applied before the query */
             int64_t time_us;  /* the cluster's time for which the query is answered. LETTER_PROPOSE: after this

@@ -62,7 +62,8 @@ void node_propose(struct node *node, const void *request, size_t size, const str
 void node_ask(struct node *node, struct letter_list *letters)
 {
     bool urgent = letters->first != NULL && letters->first->kind == LETTER_DIARIES_WANTED;
-    pile_put_all(node->pile, urgent ? LANE_CONTROL : LANE_CLIENTS, letters);
+    bool overtakes = letters->first != NULL && letters->first->kind == LETTER_PROPOSE && letters->first->overtakes;
+    pile_put_all(node->pile, urgent ? LANE_CONTROL : overtakes ? LANE_INNER : LANE_CLIENTS, letters);
 }
 
 bool node_is_stuck(const struct node *node)

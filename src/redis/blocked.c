@@ -9,6 +9,7 @@
 #include "base/memory.h"
 #include "redis/asking.h"
 #include "redis/errand.h"
+#include "redis/precedence.h"
 #include "redis/queue.h"
 #include "store/waiters.h"
 
@@ -30,6 +31,8 @@ struct blocked {
     int64_t began_us, until_us;
     bool is_woken; /* a wake-up came after the request was last sent */
     bool is_delivered;
+    bool needs_start; /* the command reads a stream from "$" on, and the store has not answered yet */
+    bool is_straggler;
 };
 
 /* ---- The errand ---- */
@@ -41,6 +44,12 @@ static void put_attend(struct sessions *sessions, struct store_request *request)
     all->sent_bytes = all->receipts.size < RECEIPTS_BYTES_MAX ? all->receipts.size : RECEIPTS_BYTES_MAX;
     const struct text arguments[] = {text_from_u64s(&process, 1), {all->receipts.bytes, all->sent_bytes}};
     store_request_op(request, STORE_ATTEND, arguments, 2);
+}
+
+static void put_reminder(struct sessions *sessions, struct store_request *request)
+{
+    uint64_t process = sessions->process_id;
+    store_request_op(request, STORE_ATTEND, (struct text[]){text_from_u64s(&process, 1), text_from("")}, 2);
 }
 
 static void want_attend(struct sessions *sessions, bool is_urgent)
@@ -63,13 +72,46 @@ static void end_attend(struct sessions *sessions, struct text answer)
 void blocked_init(struct sessions *sessions)
 {
     sessions->blocked = memory_new(sizeof *sessions->blocked);
-    sessions->errands[ERRAND_WAITERS] = (struct errand){.put = put_attend, .done = end_attend};
+    sessions->errands[ERRAND_WAITERS] =
+        (struct errand){.put = put_attend, .put_reminder = put_reminder, .done = end_attend};
 }
 
 void blocked_fini(struct sessions *sessions)
 {
     buffer_fini(&sessions->blocked->receipts);
     memory_free(sessions->blocked);
+}
+
+/* ---- Stragglers ---- */
+
+static bool reads_from_now(enum store_op op, const struct text *arguments, size_t count)
+{
+    for (size_t i = 0; op == STORE_XREAD && i < count; i++)
+        if (store_is_option(arguments[i], "$"))
+            return true;
+    return false;
+}
+
+/* A command is no straggler if it waits for its own client, because other clients must not wait for that one. */
+void blocked_leave_route(struct sessions *sessions)
+{
+    Word_t number = 0;
+    for (void **found; (found = JudyLNext(sessions->blocked->by_number, &number, PJE0)) != NULL;) {
+        struct blocked *blocked = *found;
+        const struct exchange *exchange = blocked->exchange;
+        if (!blocked->needs_start || blocked->is_straggler || exchange->needs == NEEDS_TURN ||
+            exchange->session->choked)
+            continue;
+        blocked->is_straggler = true;
+        precedence_add_straggler(sessions);
+    }
+}
+
+static void stop_straggling(struct blocked *blocked)
+{
+    if (blocked->is_straggler)
+        precedence_remove_straggler(blocked->exchange->session->sessions);
+    blocked->needs_start = blocked->is_straggler = false;
 }
 
 /* ---- One command ---- */
@@ -89,6 +131,7 @@ static void end(void *context)
     JudyLDel(&all->by_number, session->waiter_number, PJE0);
     if (!blocked->is_delivered)
         session->waiter_number = 0;
+    stop_straggling(blocked);
     memory_free(blocked);
 }
 
@@ -103,12 +146,13 @@ static finish_function take_answer;
 
 static void ask(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
-    (void)session, (void)bytes, (void)size;
+    (void)bytes, (void)size;
     struct blocked *blocked = context;
     uint8_t *head = blocked->exchange->bytes.bytes + blocked->head_at;
     bytes_put_u64(head + AWAIT_IS_LAST * sizeof(uint64_t), clock_now_us() >= blocked->until_us);
     blocked->is_woken = false;
     await(blocked, NEEDS_COMMAND, take_answer);
+    want_attend(session->sessions, false); /* the lease begins with the entry, however late the answer is */
 }
 
 static void fall_asleep(struct blocked *blocked, uint64_t timeout_ms)
@@ -117,12 +161,12 @@ static void fall_asleep(struct blocked *blocked, uint64_t timeout_ms)
         blocked->until_us = blocked->began_us + (int64_t)timeout_ms * 1000;
     await(blocked, NEEDS_TIME, ask);
     queue_wake_at(blocked->exchange, blocked->is_woken ? clock_now_us() : blocked->until_us);
-    want_attend(blocked->exchange->session->sessions, false);
 }
 
 static void take_answer(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     struct blocked *blocked = context;
+    stop_straggling(blocked);
     blocked->is_delivered = size > 1 && bytes[0] == 'A';
     if (blocked->is_delivered)
         mailraft_buffer_put(session_reply(session), bytes + 1, size - 1);
@@ -168,6 +212,7 @@ void blocked_begin(struct session *session, enum store_op op, const struct text 
     struct blocked *blocked = memory_new(sizeof *blocked);
     *blocked =
         (struct blocked){.exchange = queue_current(session), .began_us = session->active_us, .until_us = CLOCK_NEVER};
+    blocked->needs_start = reads_from_now(op, arguments, count);
     if (session->waiter_number == 0)
         session->waiter_number = ++all->last_number;
     *JudyLIns(&all->by_number, session->waiter_number, PJE0) = blocked;

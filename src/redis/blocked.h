@@ -18,6 +18,9 @@ void blocked_fini(struct sessions *sessions);
 bool blocked_takes(enum store_op op, const struct text *arguments, size_t count);
 void blocked_begin(struct session *session, enum store_op op, const struct text *arguments, size_t count);
 
+/* Notes that the route to the leader has changed, so that later requests wait for stragglers (precedence.h). */
+void blocked_leave_route(struct sessions *sessions);
+
 void blocked_wake(struct sessions *sessions, struct text id); /* for a REPORT_WAKE */
 void blocked_wake_all(struct sessions *sessions);             /* such reports may have been missed */
 

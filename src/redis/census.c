@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "redis/asking.h"
 #include "redis/errand.h"
+#include "redis/precedence.h"
 #include "redis/queue.h"
 
 #define ERRAND_BYTES_MAX (60 * 1024) /* the store takes this much even if the disks are nearly full */
@@ -54,12 +55,26 @@ void census_await(struct session *session)
     queue_await(exchange, NEEDS_TICKET);
 }
 
+/* Returns how long a confirmation may take without any sign of progress. */
+static int64_t patience_us(const struct sessions_settings *settings)
+{
+    return settings->leader_timeout_us + settings->client_timeout_us + settings->script_timeout_us;
+}
+
+bool census_gives_up(struct sessions *sessions, int64_t now_us)
+{
+    int64_t progress_us = errand_progress_us(sessions, &sessions->errands[ERRAND_SUBSCRIPTIONS]);
+    int64_t overdue_us = progress_us + patience_us(&sessions->settings);
+    bool gives_up = progress_us == 0 || overdue_us <= now_us;
+    sessions->census->overdue_us = gives_up ? CLOCK_NEVER : overdue_us;
+    return gives_up;
+}
+
 static void confirm(struct sessions *sessions, uint64_t ticket)
 {
-    const struct sessions_settings *settings = &sessions->settings;
     struct census *census = sessions->census;
-    census->overdue_us = clock_now_us() + ERRAND_RENEWAL_US + settings->leader_timeout_us +
-                         settings->client_timeout_us + settings->script_timeout_us;
+    errand_note_applied(&sessions->errands[ERRAND_SUBSCRIPTIONS]);
+    census->overdue_us = clock_now_us() + ERRAND_RENEWAL_US + patience_us(&sessions->settings);
     if (ticket > census->confirmed && ticket <= census->issued)
         census->confirmed = ticket;
     const struct confirmation *first;
@@ -94,7 +109,8 @@ uint64_t census_change(struct sessions *sessions, enum subscription_kind kind, s
     census->names += from == 0;
     census->names -= to == 0;
     errand_want(&sessions->errands[ERRAND_SUBSCRIPTIONS], 0);
-    return ++census->issued;
+    precedence_note_change(sessions, kind, name, ++census->issued);
+    return census->issued;
 }
 
 static void put_errand(struct sessions *sessions, struct store_request *request)
@@ -112,13 +128,21 @@ static void put_errand(struct sessions *sessions, struct store_request *request)
         arguments[count++] = change.value;
     }
     uint64_t ticket = census->issued - waiting + census->sent;
+    census->ticket = ticket >= census->whole_at ? ticket : 0;
     uint64_t head[] = {[REGISTER_PROCESS] = sessions->process_id,
                        [REGISTER_SERIAL] = ++census->serial,
                        [REGISTER_ANEW] = !census->has_base,
-                       [REGISTER_TICKET] = ticket >= census->whole_at ? ticket : 0};
+                       [REGISTER_TICKET] = census->ticket};
     arguments[0] = text_from_u64s(head, REGISTER_FIELD_COUNT);
     store_request_op(request, STORE_REGISTER, arguments, count);
     memory_free(arguments);
+}
+
+static void put_reminder(struct sessions *sessions, struct store_request *request)
+{
+    uint64_t head[REGISTER_FIELD_COUNT] = {[REGISTER_PROCESS] = sessions->process_id};
+    struct text argument = text_from_u64s(head, REGISTER_FIELD_COUNT);
+    store_request_op(request, STORE_REGISTER, &argument, 1);
 }
 
 static void start_anew(struct sessions *sessions)
@@ -143,9 +167,12 @@ static void take_answer(struct sessions *sessions, struct text answer)
     if (begins_with(answer, ":1")) {
         tree_splice(&census->forest, &census->changes, 0, census->sent, NULL);
         census->has_base = census->names > 0 || census->changes.tally.count > 0;
+        precedence_settle_changes(sessions, census->ticket);
     } else {
         start_anew(sessions);
     }
+    if (!begins_with(answer, ":")) /* the leader refuses errands, which must not stop the requests that it would take */
+        precedence_settle_changes(sessions, census->issued);
     forest_sweep(&census->forest, SIZE_MAX);
     errand->is_wanted = false;
     if (begins_with(answer, ":0") || (begins_with(answer, ":1") && census->changes.tally.count > 0))
@@ -163,7 +190,8 @@ void census_init(struct sessions *sessions, void (*recount)(struct sessions *ses
     sessions->census = memory_new(sizeof *sessions->census);
     *sessions->census = (struct census){.overdue_us = CLOCK_NEVER, .recount = recount};
     TAILQ_INIT(&sessions->census->awaited);
-    sessions->errands[ERRAND_SUBSCRIPTIONS] = (struct errand){.put = put_errand, .done = take_answer};
+    sessions->errands[ERRAND_SUBSCRIPTIONS] =
+        (struct errand){.put = put_errand, .put_reminder = put_reminder, .done = take_answer};
 }
 
 void census_fini(struct sessions *sessions)

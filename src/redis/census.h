@@ -4,6 +4,7 @@
  *            (errand.h). A ticket is *confirmed* when this node has applied the entry with its change. All later
  *            messages in this node's news are newer than the change, and every node counts it.
  * Renewals:  a renewal is confirmed like a change. So it proves that messages still reach this node.
+ * Order:     requests that could notice a change wait until the store has it (precedence.h).
  * Levels:    below FEATURE_TYPES the leader refuses the errand. The refusal confirms all tickets, because nobody can
  *            publish yet.
  * Threads:   the clients' thread. */
@@ -22,6 +23,7 @@ struct census {
     struct tree changes; /* the store may lack these; oldest first, and the last has the ticket `issued` */
     size_t sent;         /* this many of them are in the newest errand */
     uint64_t serial;     /* of that errand */
+    uint64_t ticket;     /* that this errand confirms; 0: none */
     uint64_t whole_at;   /* after a recount, the store has all counts from this ticket on */
     bool has_base;       /* the changes build on counts that the store has */
     size_t names;        /* how many have subscribers */
@@ -45,5 +47,8 @@ uint64_t census_change(struct sessions *sessions, enum subscription_kind kind, s
 void census_await(struct session *session);
 
 void census_take_report(struct sessions *sessions, struct text subject); /* of a REPORT_SUBSCRIBED */
+
+/* Returns whether messages have stopped reaching this node. Call it at overdue_us, which it moves on. */
+bool census_gives_up(struct sessions *sessions, int64_t now_us);
 
 #endif

@@ -2,8 +2,11 @@
 
 #include "base/clock.h"
 
-#define RETRY_US     20000
-#define FIRST_NUMBER (UINT64_MAX - ERRAND_COUNT) /* no flight has such a number */
+#define RETRY_US 20000 /* the wait before an errand goes over a route again that has failed it */
+
+/* The upper half of a request's number is errand->applied_count. The lower half is FIRST_PLACE plus the errand's kind,
+ * plus ERRAND_COUNT for a reminder. No flight has such a number (base/slots.c). */
+#define FIRST_PLACE (UINT32_MAX - 2 * ERRAND_COUNT)
 
 void errand_want(struct errand *errand, int64_t due_us)
 {
@@ -12,49 +15,114 @@ void errand_want(struct errand *errand, int64_t due_us)
     errand->is_wanted = true;
 }
 
-static bool may_send(const struct sessions *sessions, const struct errand *errand)
+void errand_note_applied(struct errand *errand)
 {
-    return errand->is_wanted && !errand->is_in_flight && sessions->status.open && !sessions->ended;
+    errand->applied_count++;
+    errand->answered_us = 0;
+}
+
+int64_t errand_progress_us(const struct sessions *sessions, const struct errand *errand)
+{
+    return errand->answered_us != 0 ? errand->answered_us : sessions->flowing_us;
+}
+
+/* ---- Sending ---- */
+
+/* Returns when the errand, or a reminder of it, is to be sent. */
+static int64_t due_us_of(const struct sessions *sessions, const struct errand *errand)
+{
+    if (!sessions->status.open || sessions->ended)
+        return CLOCK_NEVER;
+    if (errand->is_in_flight)
+        return errand->sent_us + ERRAND_RENEWAL_US;
+    if (!errand->is_wanted)
+        return CLOCK_NEVER;
+    return errand->view == sessions->status.view && errand->retry_us != 0 ? errand->retry_us : errand->due_us;
 }
 
 int64_t errands_due_us(const struct sessions *sessions)
 {
     int64_t due_us = CLOCK_NEVER;
     for (size_t i = 0; i < ERRAND_COUNT; i++)
-        if (may_send(sessions, &sessions->errands[i]) && sessions->errands[i].due_us < due_us)
-            due_us = sessions->errands[i].due_us;
+        due_us = clock_earlier(due_us, due_us_of(sessions, &sessions->errands[i]));
     return due_us;
+}
+
+static struct letter *new_request(struct sessions *sessions, size_t kind, bool is_reminder)
+{
+    const struct errand *errand = &sessions->errands[kind];
+    struct letter *letter = letter_new(LETTER_PROPOSE);
+    struct store_request request;
+    store_request_begin(&request, &letter->request, 0);
+    store_request_ops(&request);
+    (is_reminder ? errand->put_reminder : errand->put)(sessions, &request);
+    uint64_t place = FIRST_PLACE + kind + (is_reminder ? ERRAND_COUNT : 0);
+    letter->proposer =
+        (struct proposer){.pile = sessions->pile, .number = (uint64_t)errand->applied_count << 32 | place};
+    letter->view = sessions->status.view;
+    letter->overtakes = is_reminder;
+    return letter;
+}
+
+static void send_reminder(struct sessions *sessions, size_t kind)
+{
+    struct letter_list alone = {NULL, NULL};
+    letter_list_add(&alone, new_request(sessions, kind, true));
+    sessions->ask(sessions->ask_context, &alone);
+}
+
+static void send_errand(struct sessions *sessions, size_t kind)
+{
+    struct errand *errand = &sessions->errands[kind];
+    errand->is_wanted = false;
+    errand->is_in_flight = true;
+    errand->view = sessions->status.view;
+    errand->retry_us = 0;
+    letter_list_add(&sessions->letters, new_request(sessions, kind, false));
 }
 
 void errands_send(struct sessions *sessions)
 {
     for (size_t i = 0; i < ERRAND_COUNT; i++) {
         struct errand *errand = &sessions->errands[i];
-        if (!may_send(sessions, errand) || errand->due_us > clock_now_us())
+        int64_t due_us = due_us_of(sessions, errand);
+        if (due_us == CLOCK_NEVER || due_us > clock_now_us())
             continue;
-        struct letter *letter = letter_new(LETTER_PROPOSE);
-        struct store_request request;
-        errand->is_wanted = false;
-        errand->is_in_flight = true;
-        store_request_begin(&request, &letter->request, 0);
-        store_request_ops(&request);
-        errand->put(sessions, &request);
-        letter->view = sessions->status.view;
-        letter->proposer = (struct proposer){.pile = sessions->pile, .number = FIRST_NUMBER + i};
-        letter_list_add(&sessions->letters, letter);
+        errand->sent_us = clock_now_us();
+        if (errand->is_in_flight)
+            send_reminder(sessions, i);
+        else
+            send_errand(sessions, i);
     }
+}
+
+/* ---- Replies ---- */
+
+static void finish(struct sessions *sessions, struct errand *errand, struct text answer)
+{
+    errand->done(sessions, answer);
+    if (errand->is_wanted) /* the lease counts from the request, however late its answer is */
+        errand_want(errand, errand->sent_us + ERRAND_RENEWAL_US);
 }
 
 bool errands_take_reply(struct sessions *sessions, const struct letter *letter)
 {
-    if (letter->number - FIRST_NUMBER >= ERRAND_COUNT)
+    uint32_t place = (uint32_t)letter->number - FIRST_PLACE;
+    if (place >= 2 * ERRAND_COUNT)
         return false;
-    struct errand *errand = &sessions->errands[letter->number - FIRST_NUMBER];
+    struct errand *errand = &sessions->errands[place % ERRAND_COUNT];
     enum outcome outcome = letter->reply.outcome;
+    bool is_answer = outcome == OUTCOME_APPLIED || outcome == OUTCOME_REFUSED || outcome == OUTCOME_TOO_LARGE;
+    if (is_answer && errand->answered_us == 0 && letter->number >> 32 == errand->applied_count)
+        errand->answered_us = clock_now_us();
+    if (place >= ERRAND_COUNT)
+        return true;
     errand->is_in_flight = false;
-    if (outcome == OUTCOME_APPLIED || outcome == OUTCOME_REFUSED)
-        errand->done(sessions, (struct text){letter->reply.bytes.bytes, letter->reply.bytes.size});
-    else
-        errand_want(errand, clock_now_us() + RETRY_US);
+    if (is_answer) {
+        finish(sessions, errand, (struct text){letter->reply.bytes.bytes, letter->reply.bytes.size});
+    } else {
+        errand->retry_us = clock_now_us() + RETRY_US;
+        errand_want(errand, 0);
+    }
     return true;
 }

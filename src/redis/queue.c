@@ -8,7 +8,9 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "redis/convoy.h"
+#include "redis/errand.h"
 #include "redis/latency.h"
+#include "redis/precedence.h"
 #include "store/reply.h"
 
 /* A session is not read from while it has more exchanges, or more bytes in them, than the first limit of each pair. It
@@ -183,6 +185,7 @@ void queue_await(struct exchange *exchange, enum exchange_needs needs)
         move_to(list, exchange);
     }
     set_needs(exchange, needs);
+    precedence_stamp(exchange);
     queue_recount(exchange);
     exchange->wake_us = CLOCK_NEVER;
     exchange->state = EXCHANGE_WAITING;
@@ -314,7 +317,7 @@ void queue_send(struct session *session)
 {
     struct exchange *exchange;
     while ((exchange = session->unsent) != NULL &&
-           may_send(session, exchange->needs, exchange->has_script, exchange->number)) {
+           may_send(session, exchange->needs, exchange->has_script, exchange->number) && precedence_allows(exchange)) {
         release(exchange);
         choose_path(exchange);
         send_request(exchange);
@@ -739,6 +742,8 @@ static bool may_wait_on(const struct exchange *exchange, int64_t now_us)
         return true;
     if (exchange->state == EXCHANGE_IN_FLIGHT)
         return flows;
+    if (exchange->needs == NEEDS_TICKET)
+        return flows && errand_progress_us(sessions, &sessions->errands[ERRAND_SUBSCRIPTIONS]) > since_us;
     return exchange->state == EXCHANGE_HELD && sessions->status.open &&
            (flows || session->choked || session->answered_us > since_us);
 }

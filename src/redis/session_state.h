@@ -90,6 +90,7 @@ struct exchange {
     bool has_script;          /* the command needs a trial at the leader */
     bool is_message;          /* it holds a message for a subscriber, and had no request */
     bool is_kept;             /* it holds an answer that had to wait for earlier ones */
+    uint64_t ticket;          /* of the last change of subscriptions that it must not overtake (precedence.h) */
     bool has_slept;           /* WAIT has found too few replicas, so it may wait for ever */
 
     /* For latency.h. */
@@ -203,9 +204,15 @@ struct outage {
 struct errand {
     /* Adds one operation. If the outcome stays unknown, `put` is called again, so repeating it must do no harm. */
     void (*put)(struct sessions *sessions, struct store_request *request);
-    void (*done)(struct sessions *sessions, struct text answer); /* the answer may be an error */
+    void (*put_reminder)(struct sessions *sessions, struct store_request *request);
+    void (*done)(struct sessions *sessions, struct text answer); /* the answer may be an error, or empty */
     bool is_wanted, is_in_flight;
-    int64_t due_us; /* valid if it is wanted */
+    int64_t due_us;         /* valid if it is wanted */
+    int64_t sent_us;        /* when it was last sent, or a reminder */
+    uint64_t view;          /* over which it was last sent */
+    int64_t retry_us;       /* it has failed, and waits until then unless the view changes; 0: it has not failed */
+    uint32_t applied_count; /* calls of errand_note_applied() ... */
+    int64_t answered_us;    /* ... and the first answer to a request that was sent after the last one; 0: none yet */
 };
 
 enum { ERRAND_WAITERS, ERRAND_SUBSCRIPTIONS, ERRAND_COUNT };
@@ -242,6 +249,7 @@ struct sessions {
     struct blocked_clients *blocked; /* blocked.c */
     struct audience *audience;       /* subscriptions.c */
     struct census *census;           /* census.h */
+    struct precedence *precedence;   /* precedence.c */
 
     int64_t flowing_us; /* when a large request or reply last moved between this node and the leader; 0: not yet */
 

@@ -13,6 +13,7 @@
 #include "redis/latency.h"
 #include "redis/local_commands.h"
 #include "redis/outage.h"
+#include "redis/precedence.h"
 #include "redis/queue.h"
 #include "redis/session.h"
 #include "redis/subscriptions.h"
@@ -51,6 +52,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     TAILQ_INIT(&sessions->unanswered);
     TAILQ_INIT(&sessions->timers);
     STAILQ_INIT(&sessions->free_exchanges);
+    precedence_init(sessions);
     blocked_init(sessions);
     subscriptions_init(sessions);
     return sessions;
@@ -83,6 +85,7 @@ void sessions_free(struct sessions *sessions)
         diary_fini(&sessions->testimonies[i].diary);
     blocked_fini(sessions);
     subscriptions_fini(sessions);
+    precedence_fini(sessions);
     queue_fini(sessions);
     latency_free(sessions->latency);
     slots_fini(&sessions->flights);
@@ -232,6 +235,8 @@ static void take_status(struct sessions *sessions, const struct status *status)
         log_start(sessions);
     if (status->view != sessions->status.view || status->open != sessions->status.open)
         sessions->resume_us = 0;
+    if (status->view != sessions->status.view)
+        blocked_leave_route(sessions);
     outage_take_status(sessions, status);
     bool removed = status->excluded && !sessions->status.excluded && status->configured.count > 0;
     sessions->removed = removed || (sessions->removed && status->excluded);
@@ -287,6 +292,8 @@ static void gathered(void *context)
     queue_flush_dismissed(sessions);
     publish(sessions);
     let_gather(sessions);
+    if (precedence_has_moved(sessions))
+        send_held(sessions);
     errands_send(sessions);
     convoy_send(sessions);
 }
@@ -367,7 +374,7 @@ static void due(void *context, int64_t now_us)
         send_held(sessions);
     }
     if (subscriptions_due_us(sessions) <= now_us)
-        subscriptions_time_out(sessions);
+        subscriptions_time_out(sessions, now_us);
     check_gathering(sessions, now_us);
     let_go_on(sessions);
 }

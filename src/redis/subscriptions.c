@@ -341,10 +341,10 @@ int64_t subscriptions_due_us(const struct sessions *sessions)
     return sessions->census->overdue_us;
 }
 
-void subscriptions_time_out(struct sessions *sessions)
+void subscriptions_time_out(struct sessions *sessions, int64_t now_us)
 {
-    sessions->census->overdue_us = CLOCK_NEVER;
-    disconnect_all(sessions, "it has subscribed, and no messages reach this node");
+    if (census_gives_up(sessions, now_us))
+        disconnect_all(sessions, "it has subscribed, and no messages reach this node");
 }
 
 /* ---- Messages ---- */

@@ -36,7 +36,7 @@ void subscriptions_take_report(struct sessions *sessions, const struct report *r
 
 /* Returns when to call subscriptions_time_out(), which disconnects the subscribers if news has stopped arriving. */
 int64_t subscriptions_due_us(const struct sessions *sessions);
-void subscriptions_time_out(struct sessions *sessions);
+void subscriptions_time_out(struct sessions *sessions, int64_t now_us);
 
 /* Tells all subscribers if sessions->status names another leader than they know of. */
 void subscriptions_publish(struct sessions *sessions);

@@ -129,6 +129,54 @@ Test(messages, a_subscriber_hears_exactly_the_messages_that_count_it)
     finish(sim, publisher, subscriber);
 }
 
+/* Sends two commands that reach their node in this order, around the moment at which its route to the leader fails. */
+static void race_through_a_fault(struct sim *sim, int round, struct caller *first, const char *earlier,
+                                 struct caller *second, const char *later, raft_id node)
+{
+    int moment = (int)(sim_random(sim) % 3);
+    raft_id leader = sim_leader(sim);
+    for (int step = 0; step < 3; step++) {
+        if (step == moment && round % 3 == 1)
+            sim_break_channel(sim, node, leader, CHANNEL_CLIENTS);
+        if (step == moment && round % 3 == 2)
+            sim_kill(sim, leader);
+        if (step < 2)
+            caller_say(step == 0 ? first : second, "%s", step == 0 ? earlier : later);
+        sim_run_us(sim, 300 + sim_draw_us(sim, round % 2 == 0 ? 100 : 20 * MS));
+    }
+}
+
+Test(messages, a_publish_does_not_overtake_a_subscribe_at_the_same_node)
+{
+    for (int round = 0; round < 60; round++) {
+        struct sim *sim = served_cluster_patient((uint64_t)round + 1, 3, 5 * SECOND);
+        raft_id node = a_follower(sim);
+        struct caller *publisher = caller_open(sim, node), *subscriber = caller_open(sim, node);
+        caller_say(subscriber, "SUBSCRIBE other"); /* keeps an errand in flight */
+        race_through_a_fault(sim, round, subscriber, "SUBSCRIBE c", publisher, "PUBLISH c 1", node);
+        const char *count = caller_wait(publisher);
+        bool is_published = !is_uncertain(count);
+        cr_assert(!is_published || strcmp(count, "1") == 0, "round %d: %s", round, count);
+        caller_wait(subscriber);
+        caller_wait(subscriber);
+        cr_assert(!is_published || hear(subscriber) == 1);
+        finish(sim, publisher, subscriber);
+    }
+}
+
+Test(messages, an_xadd_does_not_overtake_a_read_from_now_on_at_the_same_node)
+{
+    for (int round = 0; round < 60; round++) {
+        struct sim *sim = served_cluster_patient((uint64_t)round + 1, 3, 5 * SECOND);
+        raft_id node = a_follower(sim);
+        struct caller *writer = caller_open(sim, node), *reader = caller_open(sim, node);
+        race_through_a_fault(sim, round, reader, "XREAD BLOCK 3000 STREAMS s $", writer, "XADD s 1-0 f v", node);
+        if (!is_uncertain(caller_wait(writer)))
+            cr_assert_str_eq(caller_wait(reader), "[[\"s\", [[\"1-0\", [\"f\", \"v\"]]]]]", "round %d", round);
+        finish(sim, writer, reader);
+    }
+}
+
 Test(messages, a_restarted_node_sends_no_old_messages)
 {
     struct sim *sim = served_cluster_patient(1, 3, 5 * SECOND);
@@ -149,6 +197,43 @@ Test(messages, a_restarted_node_sends_no_old_messages)
     cr_assert_str_eq(caller_wait(subscriber), CONFIRMED);
     cr_assert_str_eq(caller_ask(publisher, "PUBLISH c 1"), "1");
     cr_assert_eq(hear(subscriber), 1);
+    finish(sim, publisher, subscriber);
+}
+
+/* ---- Leases ---- */
+
+Test(messages, subscribers_and_blocked_clients_still_count_after_a_time_without_a_leader)
+{
+    for (uint64_t seed = 1; seed <= 10; seed++) {
+        struct sim *sim = served_cluster_patient(seed, 3, 20 * SECOND);
+        raft_id node = a_follower(sim);
+        struct caller *publisher = caller_open(sim, node % 3 + 1), *subscriber = subscriber_at(sim, node);
+        struct caller *worker = caller_open(sim, node);
+        caller_say(worker, "BLPOP q 0");
+        sim_run_us(sim, SECOND + sim_draw_us(sim, SECOND));
+        for (raft_id id = 1; id <= 3; id++)
+            sim_isolate(sim, id);
+        sim_run_us(sim, 5 * SECOND);
+        caller_say(publisher, "PUBLISH c 1");
+        caller_say(publisher, "RPUSH q job");
+        caller_say(publisher, "LPOP q");
+        sim_heal(sim);
+        cr_assert_str_eq(caller_wait(publisher), "1");
+        cr_assert_str_eq(caller_wait(publisher), "1");
+        cr_assert_str_eq(caller_wait(publisher), "nil");
+        cr_assert_str_eq(caller_wait(worker), "[\"q\", \"job\"]");
+        caller_close(worker);
+        finish(sim, publisher, subscriber);
+    }
+}
+
+Test(messages, the_subscribers_of_a_dead_node_count_for_two_seconds)
+{
+    struct sim *sim = served_cluster(1, 3);
+    struct caller *publisher = caller_open(sim, sim_leader(sim)), *subscriber = subscriber_at(sim, a_follower(sim));
+    sim_kill(sim, a_follower(sim));
+    sim_run_us(sim, 2 * SECOND + 50 * MS);
+    cr_assert_str_eq(caller_ask(publisher, "PUBSUB NUMSUB c"), "[\"c\", 0]");
     finish(sim, publisher, subscriber);
 }
 

@@ -96,6 +96,8 @@ static const char *op_name(enum store_op op)
         return "LITERAL";
     if (op == STORE_VERSIONS)
         return "VERSIONS";
+    if (op == STORE_AWAIT || op == STORE_ATTEND || op == STORE_REGISTER)
+        return op == STORE_AWAIT ? "AWAIT" : op == STORE_ATTEND ? "ATTEND" : "REGISTER";
     for (const struct command *command = COMMANDS; command->name != NULL; command++)
         if (command->op == op)
             return command->name;
@@ -111,6 +113,7 @@ static void put_database(uint8_t number)
 static const uint8_t *put_op(const uint8_t *at)
 {
     enum store_op op = (enum store_op)(at[0] | at[1] << 8);
+    bool is_binary = op == STORE_AWAIT || op == STORE_ATTEND || op == STORE_REGISTER;
     uint32_t count = bytes_get_u32(at + 3);
     put_database(at[2]);
     put("%s", op_name(op));
@@ -119,9 +122,9 @@ static const uint8_t *put_op(const uint8_t *at)
         uint32_t size = bytes_get_u32(at);
         if (op == STORE_LITERAL)
             put(" %.*s", size > 2 && size < 40 ? (int)size - 2 : 0, (const char *)at + 4);
-        else if (size > 40)
+        else if (size > 40 && !is_binary)
             put(" (%u)", (unsigned)size);
-        else
+        else if (!is_binary)
             put(" %.*s", (int)size, (const char *)at + 4);
         at += 4 + size;
     }
@@ -176,7 +179,7 @@ static void on_ask(void *context, struct letter_list *letters)
             note(letter);
         } else {
             put_request(&letter->request);
-            put("%s", letter->behind ? " behind" : "");
+            put("%s", letter->behind ? " behind" : letter->overtakes ? " overtakes" : "");
             note(letter);
         }
         letter_free(letter);
@@ -248,6 +251,11 @@ void desk_applies(size_t question, const char *text)
 void desk_reads(size_t question, const char *text)
 {
     desk_reply(question, OUTCOME_READ, 0, text);
+}
+
+uint64_t desk_number_of(size_t question)
+{
+    return desk.questions[question].number;
 }
 
 uint64_t desk_view_of(size_t question)
@@ -412,6 +420,7 @@ void desk_close(void)
     if (desk.log != NULL)
         log_close(desk.log);
     close(desk.file);
+    memset(&desk, 0, sizeof desk);
 }
 
 struct sessions *desk_sessions(void)

@@ -50,6 +50,7 @@ void desk_applies(size_t question, const char *text); /* as entry 100 + question
 void desk_reads(size_t question, const char *text);
 
 uint64_t desk_view_of(size_t question);
+uint64_t desk_number_of(size_t question);   /* that its reply must have */
 void desk_status(uint64_t view, bool open); /* open: there is a route to a leader */
 void desk_tells(const struct status *status);
 void desk_flows(void); /* a large request or reply moves between this node and the leader */

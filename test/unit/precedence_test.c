@@ -1,0 +1,99 @@
+#include "redis/precedence.h"
+
+#include "unit/desk.h"
+
+TestSuite(precedence, .init = desk_open, .fini = desk_close, .timeout = 60);
+
+static struct client *says(const char *lines)
+{
+    struct client *client = client_open();
+    client_says(client, lines);
+    return client;
+}
+
+/* Returns whether a command waits for the errand that a change of subscriptions has caused. */
+static bool waits_for(const char *change, const char *command)
+{
+    desk_close();
+    desk_open();
+    says(change);
+    cr_assert_str_eq(desk_asked(), "REGISTER");
+    says(command);
+    bool waits = desk_asked()[0] == '\0';
+    desk_applies(0, ":1\r\n");
+    cr_assert_eq(desk_asked()[0] != '\0', waits, "%s", command);
+    return waits;
+}
+
+Test(precedence, only_requests_that_could_notice_a_change_wait_for_it)
+{
+    cr_assert(waits_for("SUBSCRIBE a\r\n", "PUBLISH a x\r\n"));
+    cr_assert(waits_for("SSUBSCRIBE a\r\n", "SPUBLISH a x\r\n"));
+    cr_assert(waits_for("PSUBSCRIBE a*\r\n", "PUBLISH ab x\r\n"));
+    cr_assert(waits_for("SUBSCRIBE a\r\n", "MULTI\r\nSET k v\r\nPUBLISH a x\r\nEXEC\r\n"));
+    cr_assert(waits_for("SUBSCRIBE a\r\n", "EVAL return 0\r\n"));
+    cr_assert(waits_for("SUBSCRIBE a\r\n", "PUBSUB NUMSUB a\r\n"));
+    cr_assert(waits_for("SUBSCRIBE __keyspace@0__:k\r\n", "SET k v\r\n"));
+    cr_assert(waits_for("PSUBSCRIBE *\r\n", "SET k v\r\n"));
+    cr_assert(waits_for("PSUBSCRIBE __[k]*\r\n", "BLPOP k 0\r\n"));
+    cr_assert_not(waits_for("SUBSCRIBE a\r\n", "PUBLISH b x\r\n"));
+    cr_assert_not(waits_for("PSUBSCRIBE a*\r\n", "SET k v\r\n"));
+    cr_assert_not(waits_for("PSUBSCRIBE *\r\n", "GET k\r\n"));
+}
+
+Test(precedence, a_request_waits_for_the_errand_with_its_change_and_for_no_later_one)
+{
+    struct client *first = says("SUBSCRIBE a\r\n");
+    says("SUBSCRIBE b\r\n");
+    says("PUBLISH b x\r\n");
+    desk_applies(0, ":1\r\n");
+    cr_assert_str_eq(desk_asked(), "REGISTER; REGISTER");
+    client_close(first);
+    says("PUBLISH a x\r\n");
+    says("SUBSCRIBE b\r\n");
+    desk_applies(1, ":1\r\n");
+    cr_assert_str_eq(desk_asked(), "publish b x; REGISTER");
+}
+
+Test(precedence, a_request_waits_while_the_errand_is_repeated)
+{
+    says("SUBSCRIBE a\r\n");
+    says("PUBLISH a x\r\n");
+    desk_status(2, true);
+    desk_reply(0, OUTCOME_NOT_EXECUTED, 0, "");
+    desk_applies(1, ":0\r\n");
+    cr_assert_str_eq(desk_asked(), "REGISTER; REGISTER; REGISTER");
+    desk_applies(2, ":1\r\n");
+    cr_assert_str_eq(desk_asked(), "publish a x");
+}
+
+Test(precedence, a_refused_errand_holds_nothing_up)
+{
+    says("PSUBSCRIBE *\r\n");
+    says("DEL k\r\n");
+    desk_reply(0, OUTCOME_REFUSED, 0, "-MISCONF the disks are full\r\n");
+    cr_assert_str_eq(desk_asked(), "REGISTER; del k");
+}
+
+Test(precedence, an_xadd_waits_for_a_read_from_now_on_only_after_a_change_of_the_route)
+{
+    says("XREAD BLOCK 0 STREAMS s $\r\n");
+    says("XADD s 1 f v\r\n");
+    cr_assert_str_eq(desk_asked(), "AWAIT; xadd s 1 f v");
+    desk_status(2, true);
+    says("XADD s 2 f v\r\n");
+    says("SET k v\r\n");
+    desk_reply(0, OUTCOME_NOT_EXECUTED, 0, "");
+    cr_assert_str_eq(desk_asked(), "set k v; AWAIT");
+    desk_reply_bytes(3, OUTCOME_APPLIED, 1, "W\0\0\0\0\0\0\0", 9);
+    cr_assert_str_eq(desk_asked(), "xadd s 2 f v");
+}
+
+Test(precedence, a_reader_that_is_gone_holds_nothing_up)
+{
+    struct client *reader = says("XREAD BLOCK 0 STREAMS s $\r\n");
+    desk_status(2, true);
+    says("XADD s 1 f v\r\n");
+    client_close(reader);
+    cr_assert_str_eq(desk_asked(), "AWAIT; xadd s 1 f v; ATTEND");
+}
