@@ -231,6 +231,23 @@ uint64_t cable_life(const struct cable *cable)
     return cable->life;
 }
 
+/* ---- Replies that a client has gathered as text ---- */
+
+bool cable_begins(const char *text, const char *begin)
+{
+    return strncmp(text, begin, strlen(begin)) == 0;
+}
+
+size_t cable_replies_size(const char *text, int count)
+{
+    const char *line = text;
+
+    for (const char *end; count > 0 && (end = strchr(line, '\n')) != NULL; line = end + 1, count--)
+        if (line[1] != '-')
+            count += line[0] == '*' ? atoi(line + 1) : line[0] == '$';
+    return count == 0 ? (size_t)(line - text) : 0;
+}
+
 /* ---- The node's end ---- */
 
 void cable_answer(struct cable *cable, struct connection *connection)

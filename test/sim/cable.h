@@ -28,6 +28,14 @@ void cable_leave(struct cable *cable, bool resets);
 void cable_keep_alive(struct cable *cable);     /* a power cut closes this cable, too */
 uint64_t cable_life(const struct cable *cable); /* the number of the life that has accepted it; 0: none */
 
+/* ---- Replies that a client has gathered as text ---- */
+
+#define CABLE_QUEUED "+OK\r\n+QUEUED\r\n+QUEUED\r\n" /* the replies to MULTI and two commands */
+
+bool cable_begins(const char *text, const char *begin);
+/* Returns the size of the first `count` replies, or 0 if they are not complete. No string may contain a line's end. */
+size_t cable_replies_size(const char *text, int count);
+
 /* ---- The node's end ---- */
 
 struct connection;

@@ -10,11 +10,12 @@
 #include "store/request.h"
 #include "store/waiters.h"
 
-#define CALLS_MAX  4096
-#define LENGTH_MAX 4096
-#define ANSWER_MAX 80
-#define BULK       "$40\r\n" QUEUES_ELEMENT "\r\n"
-#define BULK_BYTES 47
+#define CALLS_MAX     4096
+#define LENGTH_MAX    4096
+#define ANSWER_MAX    80
+#define ARGUMENTS_MAX 256 /* a registration of subscriptions has the most */
+#define BULK          "$40\r\n" QUEUES_ELEMENT "\r\n"
+#define BULK_BYTES    47
 
 enum stage { UNLOGGED, WAITING, SERVED, LAPSED, FETCHED, CLOSED }; /* as in store/waiters.h */
 
@@ -62,6 +63,8 @@ struct queues {
     struct waiter_id given_up[CALLS_MAX]; /* a receipt may overtake its call */
     int call_count, pop_count, given_up_count, fillings;
     bool is_pushed[CALLS_MAX * QUEUES_PUSH_MAX], is_delivered[CALLS_MAX * QUEUES_PUSH_MAX];
+    void (*follow)(void *context, struct text news); /* NULL: no other checker follows the log */
+    void *follow_context;
 };
 
 struct queues *queues_new(struct sim *sim)
@@ -290,9 +293,9 @@ static void follow_attend(struct queues *queues, uint64_t process, struct text r
 
 static void follow_request(struct queues *queues, struct store_contents *request)
 {
-    struct text arguments[1 + QUEUES_PUSH_MAX];
+    struct text arguments[ARGUMENTS_MAX];
 
-    assert(request->arguments_max <= 1 + QUEUES_PUSH_MAX);
+    assert(request->arguments_max <= ARGUMENTS_MAX);
     for (size_t i = 0, count; i < request->ops; i++) {
         enum store_op op = store_contents_take_op(request, arguments, &count);
 
@@ -320,6 +323,14 @@ static void follow_entry(struct queues *queues, struct store_contents *request, 
     lapse(queues, news);
     while (filling < queues->fillings)
         serve_line(queues, ++filling);
+    if (queues->follow != NULL)
+        queues->follow(queues->follow_context, news);
+}
+
+void queues_share_news(struct queues *queues, void (*follow)(void *context, struct text news), void *context)
+{
+    queues->follow = follow;
+    queues->follow_context = context;
 }
 
 static void compare_list(struct list *list, const struct mailraft_machine *store, const struct mailraft_entry *entry)

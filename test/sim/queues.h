@@ -14,6 +14,7 @@
 #define SIM_QUEUES_H
 
 #include "sim/world.h"
+#include "store/text.h"
 
 #define QUEUES_LISTS     3
 #define QUEUES_KEY       "queue:%d"
@@ -42,6 +43,8 @@ void queues_end(struct queues *queues, int number, enum queue_result result, uin
 /* Lets a store apply an entry. If no other store has applied it before, the model does so, too. */
 bool queues_apply(struct queues *queues, const struct mailraft_machine *store, const struct mailraft_entry *entry,
                   struct mailraft_standing *standing, struct mailraft_error *err);
+/* Lets another checker follow the log: it is called once with the news of each entry. */
+void queues_share_news(struct queues *queues, void (*follow)(void *context, struct text news), void *context);
 
 int queues_length(const struct queues *queues, int list);
 bool queues_is_waiting(const struct queues *queues, int number); /* the call is in line, so its lists are empty */

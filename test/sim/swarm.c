@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/feature.h"
+#include "sim/broadcast.h"
 #include "sim/damage.h"
 #include "sim/faults.h"
 #include "sim/operators.h"
@@ -44,12 +45,13 @@ struct swarm {
     const struct plan *plan;
     struct swarm_result *result;
     struct faults *faults;
-    struct users *users;     /* NULL: the state machine is a counter, and the test proposes directly */
-    struct workers *workers; /* NULL: no client uses lists */
-    int count;               /* of machines */
-    int founders;            /* the first machines; the others wait to be added */
-    int64_t timeout_us;      /* longest election timeout; durations are multiples of it */
-    uint64_t changes;        /* sim->changes after the last step */
+    struct users *users;         /* NULL: the state machine is a counter, and the test proposes directly */
+    struct workers *workers;     /* NULL: no client uses lists */
+    struct broadcast *broadcast; /* NULL: no client publishes or subscribes */
+    int count;                   /* of machines */
+    int founders;                /* the first machines; the others wait to be added */
+    int64_t timeout_us;          /* longest election timeout; durations are multiples of it */
+    uint64_t changes;            /* sim->changes after the last step */
     int64_t delay_mended_us;
     int64_t propose_every_us;
     int64_t sync_max_us[MEMBERS_MAX];
@@ -156,6 +158,8 @@ static void proposal_fire(struct event *event)
                  (users_see_two_leaders(swarm->users) || (sim->slow_scripts && is_trial_repeated(swarm)));
 
     if (sim->now_us >= swarm->proposal_due_us || hurry) {
+        if (swarm->broadcast != NULL && sim->now_us >= swarm->proposal_due_us && sim_flip_coin())
+            broadcast_call(swarm->broadcast);
         if (swarm->workers != NULL && sim->now_us >= swarm->proposal_due_us && sim_flip_coin())
             workers_call(swarm->workers);
         else if (swarm->users != NULL)
@@ -252,8 +256,10 @@ static void draw_clients(struct swarm *swarm)
     sim->slow_scripts = has_scripts(sim);
     if (sim->slow_scripts)
         users_use_scripts(swarm->users);
-    if (sim->seed % 8 == 2)
-        swarm->workers = workers_new(sim, 4 * swarm->timeout_us);
+    if (sim->seed % 8 != 2)
+        return;
+    swarm->workers = workers_new(sim, 4 * swarm->timeout_us);
+    swarm->broadcast = broadcast_new(sim);
 }
 
 /* In a quarter of the runs without workers, each life of a node has another memory limit, and clients reach them. */
@@ -626,6 +632,8 @@ static bool run_until_idle(struct swarm *swarm, int64_t us, bool (*holds)(struct
 static void end_calls(struct swarm *swarm)
 {
     event_cancel(swarm->sim, &swarm->next_proposal);
+    if (swarm->broadcast != NULL)
+        broadcast_check(swarm->broadcast, agreement_us(swarm));
     if (swarm->workers != NULL)
         workers_check(swarm->workers, swarm->left_out, agreement_us(swarm));
 }
@@ -858,6 +866,8 @@ static void check_after_faults(struct swarm *swarm)
     check_liveness(swarm);
     if (swarm->users != NULL)
         check_reads(swarm);
+    if (swarm->broadcast != NULL)
+        broadcast_check_calm(swarm->broadcast, 20 * swarm->timeout_us);
     check_all_end(swarm);
 }
 
@@ -880,6 +890,7 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
     note_result(swarm->sim, swarm);
     if (swarm->users != NULL)
         users_free(swarm->users);
+    broadcast_free(swarm->broadcast);
     workers_free(swarm->workers);
     sim_free(swarm->sim);
     faults_free(swarm->faults);

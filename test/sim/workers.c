@@ -13,7 +13,6 @@
 #define WORKERS     8
 #define PRODUCERS   2  /* the first workers never block, so that somebody can push */
 #define LONG_LENGTH 40 /* a flood ends when a list has this many elements */
-#define QUEUED      "+OK\r\n+QUEUED\r\n+QUEUED\r\n"
 
 struct worker {
     struct workers *workers;
@@ -36,20 +35,6 @@ struct workers {
 
 /* ---- Answers ---- */
 
-static bool begins(const char *text, const char *begin)
-{
-    return strncmp(text, begin, strlen(begin)) == 0;
-}
-
-/* Returns whether a text holds this many whole replies. No element contains the end of a line. */
-static bool has_replies(const char *text, int count)
-{
-    for (const char *end; count > 0 && (end = strchr(text, '\n')) != NULL; text = end + 1, count--)
-        if (text[1] != '-')
-            count += text[0] == '*' ? atoi(text + 1) : text[0] == '$';
-    return count == 0;
-}
-
 /* Returns whether the call has taken this long by the fastest clock that a node may have. */
 static bool has_taken(const struct worker *worker, int64_t us)
 {
@@ -62,7 +47,7 @@ static bool is_error_allowed(const struct worker *worker, const char *error)
 {
     if (strstr(error, "MISCONF ") != NULL || strstr(error, "needs feature level") != NULL)
         return true;
-    if (!begins(error, "-UNCERTAIN ") && !begins(error, "-CLUSTERDOWN "))
+    if (!cable_begins(error, "-UNCERTAIN ") && !cable_begins(error, "-CLUSTERDOWN "))
         return false;
     if (!worker->blocks || worker->has_left)
         return true;
@@ -84,12 +69,12 @@ static void take_answer(struct worker *worker, const char *answer)
     int size = (int)strcspn(answer, "\r");
 
     sim_trace(worker->workers->sim, "call %d is answered with %.*s", worker->number, size, answer);
-    if (begins(answer, "*-1") && (worker->timeout_ms == 0 || !has_taken(worker, worker->timeout_ms * 1000)))
+    if (cable_begins(answer, "*-1") && (worker->timeout_ms == 0 || !has_taken(worker, worker->timeout_ms * 1000)))
         sim_fail("call %d times out early", worker->number);
     if (answer[0] != '-')
         end_call(worker, QUEUE_ANSWERED, worker->is_transaction ? answer + size + 2 : answer);
     else if (is_error_allowed(worker, answer))
-        end_call(worker, begins(answer, "-UNCERTAIN ") ? QUEUE_UNKNOWN : QUEUE_REFUSED, NULL);
+        end_call(worker, cable_begins(answer, "-UNCERTAIN ") ? QUEUE_UNKNOWN : QUEUE_REFUSED, NULL);
     else
         sim_fail("call %d gets an error without a reason: %.*s", worker->number, size, answer);
 }
@@ -101,8 +86,8 @@ static void hear(void *client, const uint8_t *bytes, size_t size)
     if (worker->number == 0 || strlen(worker->input) + size >= sizeof worker->input)
         sim_fail("a worker got more than it asked for");
     strncat(worker->input, (const char *)bytes, size);
-    if (has_replies(worker->input, worker->is_transaction ? 4 : 1))
-        take_answer(worker, worker->input + (begins(worker->input, QUEUED) ? strlen(QUEUED) : 0));
+    if (cable_replies_size(worker->input, worker->is_transaction ? 4 : 1) > 0)
+        take_answer(worker, worker->input + (cable_begins(worker->input, CABLE_QUEUED) ? strlen(CABLE_QUEUED) : 0));
 }
 
 /* ---- Cables ---- */
@@ -155,7 +140,7 @@ static void put_pushes(struct worker *worker, struct queue_call call, struct mai
 
     buffer_print(out, "%s", head);
     put_push(worker->workers, call.list, worker->number * QUEUES_PUSH_MAX, out);
-    worker->is_transaction = begins(head, "MULTI");
+    worker->is_transaction = cable_begins(head, "MULTI");
     if (!worker->is_transaction)
         return;
     buffer_print(out, "RPUSH");
