@@ -34,8 +34,9 @@ struct call {
     char answer[ANSWER_MAX];
     int element, from; /* the element that BLPOP holds, and its list; 0: none */
     struct waiter_id id;
-    int64_t heard_ms; /* when its node last renewed the lease */
-    bool must_lapse;  /* in the present entry */
+    int64_t heard_ms;       /* when its node last renewed the lease */
+    raft_index woken_index; /* the entry that has served it in line, or let it lapse; 0: its node has asked since */
+    bool must_lapse;        /* in the present entry */
     TAILQ_ENTRY(call) in_line;
 };
 
@@ -141,8 +142,8 @@ static void serve_line(struct queues *queues, int filling)
 
     for (int i = 0; i < QUEUES_LISTS; i++)
         TAILQ_FOREACH (call, &queues->line, in_line)
-            if (queues->lists[i].filling == filling && call->stage == WAITING)
-                serve(queues, call, i);
+            if (queues->lists[i].filling == filling && call->stage == WAITING && serve(queues, call, i))
+                call->woken_index = queues->index;
 }
 
 static void give_back(struct queues *queues, struct call *call)
@@ -179,6 +180,7 @@ static void lapse(struct queues *queues, struct text news)
                 call->id.number == text_u64(report.subject, AWAIT_NUMBER)) {
                 give_back(queues, call);
                 call->stage = LAPSED;
+                call->woken_index = queues->index;
             }
     TAILQ_FOREACH (call, &queues->line, in_line)
         if (call->must_lapse && is_leased(call))
@@ -188,6 +190,11 @@ static void lapse(struct queues *queues, struct text news)
 bool queues_is_waiting(const struct queues *queues, int number)
 {
     return queues->calls[number].stage == WAITING;
+}
+
+raft_index queues_woken_index(const struct queues *queues, int number)
+{
+    return queues->calls[number].woken_index;
 }
 
 /* ---- Following the log ---- */
@@ -246,6 +253,7 @@ static void follow_await(struct queues *queues, struct text head, struct text ti
     struct call *call = &queues->calls[read_digits(timeout.bytes + timeout.size - QUEUES_TAG_WIDTH, QUEUES_TAG_WIDTH)];
     struct waiter_id id = {text_u64(head, AWAIT_PROCESS), text_u64(head, AWAIT_NUMBER), text_u64(head, AWAIT_SEQUENCE)};
 
+    call->woken_index = 0;
     if (call->stage == UNLOGGED && !is_given_up(queues, id)) {
         call->id = id;
         call->stage = LAPSED;

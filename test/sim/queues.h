@@ -48,6 +48,8 @@ void queues_share_news(struct queues *queues, void (*follow)(void *context, stru
 
 int queues_length(const struct queues *queues, int list);
 bool queues_is_waiting(const struct queues *queues, int number); /* the call is in line, so its lists are empty */
+/* Returns the entry that should wake a blocked call. Returns 0 if there is none, or its node has asked again since. */
+raft_index queues_woken_index(const struct queues *queues, int number);
 
 /* Returns an element that is in no list and was not delivered, without an excuse. Returns 0 if there is none. All calls
  * must have ended. left_out: the nodes that cannot reach the leader. */

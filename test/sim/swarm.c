@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/feature.h"
+#include "sim/ambush.h"
 #include "sim/broadcast.h"
 #include "sim/damage.h"
 #include "sim/faults.h"
@@ -22,6 +23,9 @@
 #define HASTE 10 /* while there are two leaders, clients are at least this many times faster */
 
 #define HAND_OVER_DELAYS 8 /* how many messages follow one another at most until a leader's successor leads */
+#define LAG_ATTEMPTS     20
+
+#define RUSH_CALLS 40 /* around a planned stop under load */
 
 #define PROTECTED_US                                                                                                   \
     100000 /* how long a node may wait before it protects its data from damage; much more than needed */
@@ -45,6 +49,7 @@ struct swarm {
     const struct plan *plan;
     struct swarm_result *result;
     struct faults *faults;
+    struct ambush *ambush;       /* NULL: there are no users */
     struct users *users;         /* NULL: the state machine is a counter, and the test proposes directly */
     struct workers *workers;     /* NULL: no client uses lists */
     struct broadcast *broadcast; /* NULL: no client publishes or subscribes */
@@ -52,6 +57,7 @@ struct swarm {
     int founders;                /* the first machines; the others wait to be added */
     int64_t timeout_us;          /* longest election timeout; durations are multiples of it */
     uint64_t changes;            /* sim->changes after the last step */
+    bool is_mended;              /* the faults have ended */
     int64_t delay_mended_us;
     int64_t propose_every_us;
     int64_t sync_max_us[MEMBERS_MAX];
@@ -147,8 +153,15 @@ static bool is_trial_repeated(const struct swarm *swarm)
     return false;
 }
 
+static void call_with_news(struct swarm *swarm) /* of the clients that wait for news: subscribers and workers */
+{
+    broadcast_call(swarm->broadcast);
+    workers_call(swarm->workers);
+}
+
 /* While there are two leaders, the old one must be careful with its answers. This time is short, so clients hurry, and
- * do not wait until the next proposal is due. They also hurry after a conflict, so that trials become exclusive. */
+ * do not wait until the next proposal is due. They also hurry after a conflict, so that trials become exclusive.
+ * While a follower lags, workers and publishers hurry, so that its snapshot skips news. */
 static void proposal_fire(struct event *event)
 {
     struct swarm *swarm = (struct swarm *)event;
@@ -158,15 +171,17 @@ static void proposal_fire(struct event *event)
                  (users_see_two_leaders(swarm->users) || (sim->slow_scripts && is_trial_repeated(swarm)));
 
     if (sim->now_us >= swarm->proposal_due_us || hurry) {
-        if (swarm->broadcast != NULL && sim->now_us >= swarm->proposal_due_us && sim_flip_coin())
-            broadcast_call(swarm->broadcast);
         if (swarm->workers != NULL && sim->now_us >= swarm->proposal_due_us && sim_flip_coin())
-            workers_call(swarm->workers);
+            call_with_news(swarm);
         else if (swarm->users != NULL)
             users_call(swarm->users);
         else
             propose_some(swarm);
         swarm->proposal_due_us = next_proposal_us(swarm);
+        if (swarm->ambush != NULL && !swarm->is_mended)
+            ambush_prepare(swarm->ambush);
+    } else if (ambush_lags(swarm->ambush) && sim_chance(sim, 0.3)) {
+        call_with_news(swarm);
     }
     event_schedule(sim, event, least(soon_us, swarm->proposal_due_us));
 }
@@ -294,6 +309,8 @@ static void begin_faults(struct swarm *swarm)
 
     memcpy(settings.sync_max_us, swarm->sync_max_us, sizeof settings.sync_max_us);
     faults_begin(swarm->faults, &settings);
+    if (swarm->users != NULL)
+        swarm->ambush = ambush_new(swarm->sim, swarm->faults, swarm->workers, swarm->timeout_us);
 }
 
 static void draw_members(struct swarm *swarm)
@@ -433,6 +450,8 @@ static void mend(struct swarm *swarm)
     struct sim *sim = swarm->sim;
 
     sim_trace(sim, "the faults end");
+    ambush_end(swarm->ambush);
+    swarm->is_mended = true;
     faults_end(swarm->faults);
     sim->network = (struct sim_network){.delay_min_us = 50, .delay_max_us = swarm->delay_mended_us};
     sim->slow_scripts = false;
@@ -554,6 +573,18 @@ static void check_return(struct swarm *swarm)
         sim_fail("a node that came back deposed the leader");
     if (!sim_run_until(sim, 20 * swarm->timeout_us, settings_are_known, swarm))
         sim_fail("the leader does not raise the feature level, or does not note a node's memory or lease");
+}
+
+/* Lets blocked clients and subscribers sleep through a snapshot. During the faults, this seldom runs its course. */
+static void let_sleepers_lag(struct swarm *swarm)
+{
+    for (int i = 0; i < LAG_ATTEMPTS && !ambush_lags(swarm->ambush); i++) {
+        call_with_news(swarm);
+        sim_run_us(swarm->sim, swarm->timeout_us / 10);
+        ambush_begin_lag(swarm->ambush);
+    }
+    while (ambush_lags(swarm->ambush))
+        sim_run_us(swarm->sim, swarm->timeout_us);
 }
 
 /* ---- Agreement ---- */
@@ -711,6 +742,12 @@ struct hand_over {
     raft_term term; /* of the leader that stops */
 };
 
+struct rush {
+    struct event event;
+    struct swarm *swarm;
+    int calls; /* that are still to come */
+};
+
 static bool has_successor(struct sim *sim, void *context)
 {
     const struct hand_over *hand_over = context;
@@ -727,19 +764,51 @@ static bool has_ended(struct sim *sim, void *context)
     return ((const struct machine *)context)->life == NULL;
 }
 
-/* Stops the leader while clients go on. Its successor must lead before any election timeout could have passed. */
-static void check_hand_over(struct swarm *swarm)
+static void rush_fire(struct event *event)
+{
+    struct rush *rush = (struct rush *)event;
+    struct swarm *swarm = rush->swarm;
+
+    if (swarm->users != NULL)
+        users_call(swarm->users);
+    else
+        propose_some(swarm);
+    if (--rush->calls > 0)
+        event_schedule(swarm->sim, event, swarm->sim->now_us + sim_draw(swarm->sim, 0, swarm->delay_mended_us));
+}
+
+/* Returns whether a leader has entries that are not committed yet. In a run with scripts, it must also have a trial. */
+static bool is_busy(struct sim *sim, void *leader)
+{
+    const struct server *server = sim_server(sim, ((const struct machine *)leader)->id);
+
+    return server->commit_index < raft_log_last_index(&server->raft_log) &&
+           (!has_scripts(sim) || server->trials.term != 0);
+}
+
+/* Stops the leader while clients go on. Its successor must lead before any election timeout could have passed.
+ * rush_calls: this many more calls come in quick succession, and the leader is stopped when they keep it busy. */
+static void check_hand_over(struct swarm *swarm, int rush_calls)
 {
     struct sim *sim = swarm->sim;
     struct machine *leader = sim_machine(sim, sim_leader(sim));
     struct hand_over hand_over = {leader->ghost.term};
+    struct rush rush = {{.fire = rush_fire}, swarm, rush_calls};
     int64_t within_us = leader->settings.election_timeout_min_us / 2;
 
     if (ids_count(sim->lineup.voters) == 1 || HAND_OVER_DELAYS * swarm->delay_mended_us > within_us)
         return;
+    if (rush_calls > 0) {
+        rush_fire(&rush.event);
+        sim_run_us(sim, sim_draw(sim, 0, 3 * swarm->delay_mended_us));
+        sim_run_until(sim, rush_calls * swarm->delay_mended_us / 4, is_busy, leader);
+    }
+    sim_trace(sim, "the leader is told to stop, and is %s", is_busy(sim, leader) ? "busy" : "not busy");
     sim_stop(sim, leader->id);
     if (!sim_run_until(sim, within_us, has_successor, &hand_over))
-        sim_fail("node %d was told to stop, and has no successor after half an election timeout", leader->id);
+        sim_fail("node %d was told to stop%s, and has no successor after half an election timeout", leader->id,
+                 rush_calls > 0 ? " under load" : "");
+    event_cancel(sim, &rush.event);
     if (!sim_run_until(sim, 20 * swarm->timeout_us, has_ended, leader))
         sim_fail("node %d was told to stop, and still runs after 20 timeouts", leader->id);
     sim_restart(sim, leader->id);
@@ -757,11 +826,15 @@ static void check_liveness(struct swarm *swarm)
     check_agreement(swarm);
     check_serves(swarm);
     check_return(swarm);
+    if (swarm->workers != NULL)
+        let_sleepers_lag(swarm);
     check_leader_stays(swarm);
     check_agreement(swarm);
     check_all_count(swarm);
     check_serves(swarm);
-    check_hand_over(swarm);
+    check_hand_over(swarm, 0);
+    check_agreement(swarm);
+    check_hand_over(swarm, RUSH_CALLS);
     check_agreement(swarm);
     check_serves(swarm);
 }
@@ -890,6 +963,7 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
     note_result(swarm->sim, swarm);
     if (swarm->users != NULL)
         users_free(swarm->users);
+    ambush_free(swarm->ambush);
     broadcast_free(swarm->broadcast);
     workers_free(swarm->workers);
     sim_free(swarm->sim);

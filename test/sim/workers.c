@@ -11,8 +11,10 @@
 #include "store/store.h"
 
 #define WORKERS     8
-#define PRODUCERS   2  /* the first workers never block, so that somebody can push */
-#define LONG_LENGTH 40 /* a flood ends when a list has this many elements */
+#define PRODUCERS   2    /* the first workers never block, so that somebody can push */
+#define LONG_LENGTH 40   /* a flood ends when a list has this many elements */
+#define LOOK_US     2000 /* between two looks for calls that oversleep */
+#define LOOKS_MAX   15   /* in a row; a node waits less long before it repeats a refused request */
 
 struct worker {
     struct workers *workers;
@@ -22,10 +24,12 @@ struct worker {
     int number;    /* of its call; 0: it has none */
     bool blocks, is_transaction;
     int64_t began_us, timeout_ms;
+    int overslept; /* how many looks in a row have found it asleep, although it should be awake */
     char input[400];
 };
 
 struct workers {
+    struct event look;
     struct sim *sim;
     int64_t timeout_us;
     bool is_flood;        /* pushes are large. Otherwise the lists run empty */
@@ -223,6 +227,55 @@ void workers_call(struct workers *workers)
         if (sim_chance(workers->sim, 0.1))
             hang_up(worker);
     }
+    if (workers->look.place == 0)
+        event_schedule(workers->sim, &workers->look, workers->sim->now_us + LOOK_US);
+}
+
+/* ---- Sleep ---- */
+
+raft_id workers_find_sleeper(const struct workers *workers)
+{
+    int64_t first = sim_draw(workers->sim, 0, WORKERS);
+
+    for (int i = 0; i < WORKERS; i++) {
+        const struct worker *worker = &workers->list[(first + i) % WORKERS];
+
+        if (worker->number != 0 && !worker->has_left && queues_is_waiting(workers->sim->queues, worker->number))
+            return worker->node;
+    }
+    return NO_ONE;
+}
+
+/* Returns whether the node knows that a call is woken, and has a route to the leader, but asks for nothing. */
+static bool oversleeps(const struct worker *worker)
+{
+    struct sim *sim = worker->workers->sim;
+    raft_index index = worker->number != 0 && !worker->has_left ? queues_woken_index(sim->queues, worker->number) : 0;
+
+    if (index == 0)
+        return false;
+    const struct machine *machine = sim_machine(sim, worker->node);
+    const struct server *server = sim_server(sim, worker->node);
+
+    return server != NULL && machine->life->number == cable_life(worker->cable) && !machine->life->paused &&
+           machine->ghost.applied_index >= index && server->route.open && !server->waiting &&
+           server->forwarded_bytes == 0 && server->pending_count == 0 && server->trials.held.first == NULL;
+}
+
+static void look_fire(struct event *event)
+{
+    struct workers *workers = (struct workers *)event;
+    bool is_needed = false;
+
+    for (struct worker *worker = workers->list; worker < workers->list + WORKERS; worker++) {
+        worker->overslept = oversleeps(worker) ? worker->overslept + 1 : 0;
+        if (worker->overslept > LOOKS_MAX)
+            sim_fail("node %d lets call %d sleep on, although entry %" PRIu64 " has woken it", worker->node,
+                     worker->number, queues_woken_index(workers->sim->queues, worker->number));
+        is_needed = is_needed || worker->number != 0;
+    }
+    if (is_needed)
+        event_schedule(workers->sim, event, workers->sim->now_us + LOOK_US);
 }
 
 /* ---- After the faults ---- */
@@ -275,7 +328,8 @@ struct workers *workers_new(struct sim *sim, int64_t timeout_us)
     struct workers *workers = calloc(1, sizeof *workers);
 
     assert(workers != NULL);
-    *workers = (struct workers){.sim = sim, .timeout_us = timeout_us, .is_flood = sim_chance(sim, 0.3)};
+    *workers = (struct workers){
+        .look.fire = look_fire, .sim = sim, .timeout_us = timeout_us, .is_flood = sim_chance(sim, 0.3)};
     for (int i = 0; i < WORKERS; i++)
         workers->list[i].workers = workers;
     sim->queues = queues_new(sim);
@@ -289,6 +343,7 @@ void workers_free(struct workers *workers)
     for (int i = 0; i < WORKERS; i++)
         if (workers->list[i].cable != NULL)
             cable_close(workers->list[i].cable);
+    event_cancel(workers->sim, &workers->look);
     free(workers->sim->queues);
     workers->sim->queues = NULL;
     free(workers);
