@@ -8,13 +8,16 @@
  * - Within 20 more timeouts after the last call, all their logs must be equal and applied, and all clients must have an
  *   answer. Then new calls must succeed.
  * - The other nodes come back. They must not depose the leader, and the same conditions must hold for all nodes.
- * - The leader is told to stop. Its successor must lead before an election timeout could have passed.
+ * - In runs with queues, a follower with blocked clients falls behind until it needs a snapshot (ambush.h).
+ * - The leader is told to stop, and later its successor under load. Each time, another node must lead before an
+ *   election timeout could have passed.
  * - At last, all nodes are told to stop. They must end in time, and leave nothing behind.
  *
  * Odd seeds:  the state machine is a counter, and the test proposes requests directly (proposer.c).
  * Even seeds: the state machine is the key-value service, and clients use it over cables (users.h). At the end, every
  *             key is read at every node, and all results must be linearizable.
- * Queues:     in the seeds 2, 10, 18 and so on, more clients push to lists, pop and block (workers.h).
+ * Queues:     in the seeds 2, 10, 18 and so on, more clients push to lists, pop and block (workers.h). Others publish
+ *             and subscribe (broadcast.h).
  * Members:    seeds that end in 3, 4, 8 or 9 have spare machines, and operators who change members during the faults
  *             (operators.h). Afterwards, each change must end, and each node must learn whether it is a member.
  * Recovery:   the seeds 19, 39, 59 and so on end with a recovery right after the faults (survivor.h). */
