@@ -7,6 +7,7 @@
 #include <sys/queue.h>
 
 #include "base/buffer.h"
+#include "base/feature.h"
 #include "store/request.h"
 #include "store/waiters.h"
 
@@ -16,6 +17,10 @@
 #define ARGUMENTS_MAX 256 /* a registration of subscriptions has the most */
 #define BULK          "$40\r\n" QUEUES_ELEMENT "\r\n"
 #define BULK_BYTES    47
+
+/* A pause between two entries is at least this long, and only this much of it counts against leases (store/store.h). */
+#define PAUSE_LEAST_US   1250000
+#define PAUSE_COUNTED_US 250000
 
 enum stage { UNLOGGED, WAITING, SERVED, LAPSED, FETCHED, CLOSED }; /* as in store/waiters.h */
 
@@ -56,7 +61,7 @@ struct list {
 struct queues {
     struct sim *sim;
     raft_index index; /* of the model's last entry */
-    int64_t time_ms;
+    int64_t time_us;
     struct list lists[QUEUES_LISTS];
     TAILQ_HEAD(, call) line; /* blocking calls, from their first entry to their receipt */
     struct call calls[CALLS_MAX];
@@ -161,7 +166,7 @@ static void renew_lease(struct queues *queues, uint64_t process)
 
     TAILQ_FOREACH (call, &queues->line, in_line)
         if (call->id.process == process)
-            call->heard_ms = queues->time_ms;
+            call->heard_ms = queues->time_us / 1000;
 }
 
 static bool is_leased(const struct call *call)
@@ -318,6 +323,17 @@ static void follow_request(struct queues *queues, struct store_contents *request
     }
 }
 
+static void follow_time(struct queues *queues, const struct mailraft_entry *entry)
+{
+    int64_t passed_us = entry->time_us - queues->time_us;
+    struct call *call;
+
+    queues->time_us = entry->time_us;
+    if (entry->feature_level >= FEATURE_ANSWERS && passed_us >= PAUSE_LEAST_US)
+        TAILQ_FOREACH (call, &queues->line, in_line)
+            call->heard_ms += (passed_us - PAUSE_COUNTED_US) / 1000;
+}
+
 /* request: NULL if the entry has none that takes effect. */
 static void follow_entry(struct queues *queues, struct store_contents *request, struct text news)
 {
@@ -325,7 +341,7 @@ static void follow_entry(struct queues *queues, struct store_contents *request, 
     struct call *call;
 
     TAILQ_FOREACH (call, &queues->line, in_line)
-        call->must_lapse = is_leased(call) && call->heard_ms + STORE_LEASE_MS <= queues->time_ms;
+        call->must_lapse = is_leased(call) && call->heard_ms + STORE_LEASE_MS <= queues->time_us / 1000;
     if (request != NULL)
         follow_request(queues, request);
     lapse(queues, news);
@@ -383,7 +399,7 @@ bool queues_apply(struct queues *queues, const struct mailraft_machine *store, c
 
     buffer_fini(&reply);
     queues->index = entry->index;
-    queues->time_ms = entry->time_us / 1000;
+    follow_time(queues, entry);
     follow_entry(queues, has_effect ? &request : NULL,
                  (struct text){news > 0 ? entry->news->bytes + old_news : NULL, news});
     for (int i = 0; i < QUEUES_LISTS; i++)
