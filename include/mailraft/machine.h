@@ -9,7 +9,8 @@
  *     1. The leader calls prepare, which turns the request into a command, or refuses the request.
  *     2. The leader writes the command into the log, as an entry, and sends it to the other nodes. As soon as a
  *        majority has the entry on disk, it is committed: it stays in the log, even if the leader dies.
- *     3. Every node calls apply with the entry. The node that logged the request sends the answer to the client.
+ *     3. Every node calls apply with the entry. The node that logged the request sends the answer to the client. If the
+ *        client is connected to another node, that one may answer as well, so a change of the leader loses no answer.
  *
  * A request that only reads the state is a query. It need not be logged: the leader calls read.
  *
@@ -206,7 +207,8 @@ struct mailraft_machine {
      * Other entries may come between the trial and its effects. So apply must check that the trial still *holds*: the
      * data that it has read must be unchanged. If the trial holds, apply carries out the effects and gives no answer.
      * Otherwise apply changes nothing and gives an answer that is not empty, and the leader tries the commands again. A
-     * trial must hold if no entry has come between. */
+     * trial must hold if apply has got no entry between. Large answers take entries of their own, which apply does not
+     * get, so the index of the effects does not tell this. */
 
     /* Returns whether a prepared command needs a trial. */
     bool (*needs_trial)(void *context, const void *command, size_t size);

@@ -39,6 +39,12 @@ struct letter *letter_list_take(struct letter_list *list)
     return letter;
 }
 
+void letter_list_free(struct letter_list *list)
+{
+    while (list->first != NULL)
+        letter_free(letter_list_take(list));
+}
+
 struct letter *letter_new(enum letter_kind kind)
 {
     struct letter *letter = memory_new(sizeof *letter);
@@ -128,8 +134,10 @@ static void free_contents(struct letter *letter)
         free_trial(letter);
         break;
     case LETTER_APPLY:
-        for (size_t i = 0; i < letter->wait_count; i++)
+        for (size_t i = 0; i < letter->wait_count; i++) {
             letter_free(letter->waits[i].request);
+            letter_list_free(&letter->waits[i].replies);
+        }
         memory_free(letter->waits);
         break;
     case LETTER_REPLY:

@@ -76,15 +76,16 @@ enum letter_kind {
     LETTER_ROOM,           /* the disk has more or less room for the log than before [room, error: why; or NULL] */
 
     /* To the server, in the clients' lane. */
-    LETTER_PROPOSE,       /* a client's request that changes the state [request, proposer, view] */
+    LETTER_PROPOSE,       /* a client's request that changes the state [request, proposer, view, is_once] */
     LETTER_READ,          /* a client's query [request, proposer, view, behind] */
     LETTER_REPLICAS,      /* on how many other members is the entry at this index durable? [index, proposer, view] */
     LETTER_ADMIN,         /* an operator's request about the members (admin.h) [request, proposer, view] */
     LETTER_STATUS_WANTED, /* the watcher wants a LETTER_STATUS */
     LETTER_SAVE_WANTED,   /* a client wants a snapshot of this node's state [index: its last write] */
 
-    /* Among the queries that wait in the server. */
+    /* Among the requests that wait in the server. */
     LETTER_CONFIRM, /* does this node still lead? [proposer] */
+    LETTER_FENCE,   /* a REQUEST_FENCE (requests.h) that waits for trials [number, proposer] */
 
     /* To the scribe, in the inner lane. */
     LETTER_SAVE_BALLOT,  /* make a term and a vote durable [number, ballot] */
@@ -124,7 +125,7 @@ enum letter_kind {
     /* To the watcher (struct node_settings, raft/settings.h), in the inner lane. */
     LETTER_STATUS, /* the route to the leader has changed, or the watcher has asked [status] */
     LETTER_NEWS,   /* from the state machine (struct mailraft_entry). Empty: a snapshot has skipped some [news] */
-    /* LETTER_FLOWING: the same, for the connections between this node and the leader */
+    /* LETTER_FLOWING: the requests of this node take long, but the work that delays them moves (raft/backlog.h) */
     /* LETTER_MESSAGE: a RESPONSE_DIARY of this node or another one */
 };
 
@@ -193,9 +194,15 @@ struct introduction {
     uint64_t memory_bytes_max;        /* how much memory it has for the state machine's state; 0: no limit */
     uint32_t version_highest;         /* of the protocol (mail/hello.h) */
     uint32_t lease_us;                /* the longest lease that it allows (raft/lease.h); 0: none */
+    uint32_t format_allowed;          /* the highest format that it lets the cluster use (raft/configuration.h) */
 };
 
 #define VERSION_DIARIES 2 /* this version of the protocol adds REQUEST_DIARY, RESPONSE_DIARY, and laps in replies */
+
+/* Letters that go to the same pile, the oldest first. All zeros: an empty list. */
+struct letter_list {
+    struct letter *first, *last; /* last is valid only if first is not NULL */
+};
 
 /* Who made a request, and gets the LETTER_REPLY. */
 struct proposer {
@@ -203,12 +210,16 @@ struct proposer {
     uint64_t number;   /* chosen by the proposer; the reply repeats it */
     struct link link;  /* if another member has forwarded the request: over which connection. Otherwise peer is 0 */
     struct stopwatch stopwatch;
+    bool is_impatient; /* it has named VIEW_HERE */
+    bool is_tagged; /* that member looks for the command in its own log, by its tag (tag.h) */
+    bool must_log;  /* if the command is forwarded, its trial must leave an entry (raft/tags.h) */
 };
 
 /* A view is the number of the present route from this node to the leader (raft/route.h). A new leader, term or
  * connection makes a new view. Each request names the view that its writer knows, and is refused if there is a newer
  * one. Otherwise the requests of one client could reach two leaders, and be executed in the wrong order.
- * VIEW_HERE: this node executes the request if it is the leader, and never sends it to another one. */
+ * VIEW_HERE: this node executes the request if it is the leader, and never sends it to another one. Such a proposer does
+ * not watch the route, so it is *impatient*: its outcome is uncertain as soon as this node is left without a leader. */
 #define VIEW_HERE 0
 
 /* A request that was logged, and whose answer a proposer waits for. */
@@ -216,6 +227,8 @@ struct wait {
     raft_index index; /* of the entry */
     struct proposer proposer;
     struct letter *request; /* owned; its memory can be used for the reply. May be NULL */
+    /* Owned. If there are any, the entry is another leader's trial. They go to the proposer only if it holds. */
+    struct letter_list replies;
 };
 
 /* The outcome of a request. */
@@ -226,9 +239,10 @@ enum outcome {
     OUTCOME_UNCERTAIN,    /* it may have been logged, and this node cannot find out what became of it */
     OUTCOME_TOO_LARGE,    /* it does not fit into an entry, and was not executed */
     OUTCOME_READ,         /* the answer to a query; bytes: the state machine's answer */
-    OUTCOME_COUNTED,      /* the answer to LETTER_REPLICAS; index: the number of members */
+    OUTCOME_COUNTED,      /* the answer to LETTER_REPLICAS; index: the number of members. Also to a REQUEST_FENCE */
     OUTCOME_ADMIN,        /* the answer to LETTER_ADMIN; bytes: see admin.h */
-    OUTCOME_LAST = OUTCOME_ADMIN
+    OUTCOME_DROPPED,      /* it was not executed, and should not be sent again, because too many wait for a trial */
+    OUTCOME_LAST = OUTCOME_DROPPED
 };
 
 /* How far a node is with its snapshots. */
@@ -273,6 +287,7 @@ struct vitals {
 struct status {
     uint64_t view;    /* see VIEW_HERE; counts from 1 */
     bool open;        /* requests can reach the leader: it is this node, or one that this node is connected to */
+    bool has_tags;    /* commands go to another node, and this one finds their outcome in its log (raft/tags.h) */
     const char *role; /* "FOLLOWER", "CANDIDATE" or "LEADER"; a constant */
     raft_term term;
     raft_id leader_id;   /* NO_ONE: not known */
@@ -294,11 +309,6 @@ struct status {
     struct member_status members[MEMBERS_MAX]; /* sorted by id */
 };
 
-/* Letters that go to the same pile, the oldest first. All zeros: an empty list. */
-struct letter_list {
-    struct letter *first, *last; /* last is valid only if first is not NULL */
-};
-
 struct letter {
     struct letter *next; /* in the list that the letter is in */
     int64_t put_us;      /* when it was put on the pile (clock_now_us); set by the pile */
@@ -310,7 +320,8 @@ struct letter {
     /* Chosen by the writer; an answer repeats it. In particular:
      * LETTER_SAVE_BALLOT, LETTER_SAVE_ENTRIES: the server numbers each of the two kinds from 1.
      * LETTER_ENTRIES_SAVED: the number of the last LETTER_SAVE_ENTRIES that has entries in the frame.
-     * LETTER_READ: the server notes here which round of heartbeats the query waits for. */
+     * LETTER_READ: the server notes here which round of heartbeats the query waits for.
+     * LETTER_PROPOSE, LETTER_FENCE: the server numbers those that wait for trials, in the order of their arrival. */
     uint64_t number;
     struct batch *entries; /* NULL: none */
     union {
@@ -373,6 +384,7 @@ struct letter {
             uint64_t view;
             bool behind;      /* must see all earlier commands of the same proposer, even those without a reply */
             bool overtakes;   /* is small and rare, comes alone, and does not wait behind the requests of clients */
+            bool is_once;     /* `prepare` acts on this request, so the log cannot show that nothing has happened */
             raft_index index; /* LETTER_REPLICAS: the entry. LETTER_READ: the server notes here which entry must be
                                * applied before the query */
             int64_t time_us;  /* the cluster's time for which the query is answered. LETTER_PROPOSE: after this
@@ -394,7 +406,8 @@ struct letter {
             enum outcome outcome;
             raft_index index;  /* of the entry; 0: the request was not logged */
             raft_id leader_id; /* OUTCOME_NOT_EXECUTED: who may be the leader; otherwise, or if not known, NO_ONE */
-            struct link link;  /* as in struct proposer */
+            bool is_tagged;    /* these two: as in struct proposer */
+            struct link link;
             struct stopwatch stopwatch;
             struct mailraft_buffer bytes;
         } reply;
@@ -404,6 +417,7 @@ struct letter {
 void letter_list_add(struct letter_list *list, struct letter *letter);     /* at the end */
 void letter_list_join(struct letter_list *list, struct letter_list *more); /* moves `more` to the end */
 struct letter *letter_list_take(struct letter_list *list); /* removes and returns the oldest; NULL: the list is empty */
+void letter_list_free(struct letter_list *list);           /* frees all letters; the list is empty afterwards */
 
 struct letter *letter_new(enum letter_kind kind); /* all other fields are zero */
 void letter_free(struct letter *letter);          /* also frees what the letter owns; NULL is fine */

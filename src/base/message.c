@@ -132,6 +132,9 @@ const char *message_describe(const struct message *message, char *text, size_t s
         add(&description, " large_bytes=%" PRIu64, message->large_bytes);
         break;
     case FORWARD:
+        add(&description, " large_bytes=%" PRIu64 " request_connection=%" PRIu64, message->large_bytes,
+            message->request_connection);
+        break;
     case RESPONSE_DIARY:
         add(&description, " large_bytes=%" PRIu64, message->large_bytes);
         break;

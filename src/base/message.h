@@ -133,7 +133,8 @@ struct message {
     struct cluster_uuid cluster_uuid;
 
     /* All RESPONSE_ types but the votes, FORWARDED: which connection the request came over (struct link, letter.h). If
-     * the receiver has restarted or reconnected since it sent the request, it ignores the answer. */
+     * the receiver has restarted or reconnected since it sent the request, it ignores the answer.
+     * FORWARD: request_connection is the connection that the message is meant for; 0: any. */
     uint64_t request_incarnation;
     uint64_t request_connection;
     uint32_t request_channel; /* enum channel (letter.h) */

@@ -31,6 +31,7 @@
 #define REPLY_HEAD_BYTES     32
 #define BODY_BYTES_MAX       (128 * 1024)
 #define REQUESTS_LARGE_BYTES (64 * 1024)
+#define REQUESTS_GATHER_BYTES (48 * 1024) /* a body of this size leaves at once */
 
 enum request_kind {
     REQUEST_COMMAND = 1,      /* LETTER_PROPOSE */
@@ -38,8 +39,16 @@ enum request_kind {
     REQUEST_QUERY_BEHIND = 3, /* LETTER_READ with `behind` */
     REQUEST_REPLICAS = 4,     /* LETTER_REPLICAS */
     REQUEST_ADMIN = 5,        /* LETTER_ADMIN */
-    REQUEST_KIND_LAST = REQUEST_ADMIN
+    /* The next ones need FORMAT_TAGS (raft/configuration.h). */
+    REQUEST_TAGGED = 6,        /* LETTER_PROPOSE; the leader logs the command with a tag (tag.h) */
+    REQUEST_TAGGED_LOGGED = 7, /* likewise, and its trial must leave an entry, even if it only reads */
+    REQUEST_FENCE = 8,         /* asks for an index, behind which no earlier request of the sender can be logged */
+    REQUEST_KIND_LAST = REQUEST_FENCE
 };
+
+/* A reply with this number answers no request. It says that the leader makes progress, and has not forgotten the
+ * receiver's requests (raft/backlog.h). */
+#define REPLY_PROGRESS 0
 
 struct request {
     enum request_kind kind;

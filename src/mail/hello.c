@@ -16,6 +16,7 @@ void speaker_init(struct speaker *self, const struct mailbox_settings *settings)
     self->feature_highest = settings->feature_highest;
     self->feature_allowed = settings->feature_allowed;
     self->memory_bytes_max = settings->memory_bytes_max;
+    self->format_allowed = settings->format_allowed;
     self->lease_us = settings->lease_us;
     self->addresses = settings->members.list[members_find(&settings->members, settings->id)];
     self->port = settings->port;
@@ -104,6 +105,7 @@ void hello_make(struct hello *hello, struct speaker *self, raft_id receiver, enu
         .rejoin_empty = self->rejoin_empty,
         .feature_highest = self->feature_highest,
         .feature_allowed = self->feature_allowed,
+        .format_allowed = self->format_allowed,
         .feature_level = get_feature_level(self),
         .memory_bytes_max = self->memory_bytes_max,
         .lease_us = self->lease_us,
@@ -128,6 +130,7 @@ struct introduction hello_introduction(const struct hello *hello)
         .memory_bytes_max = hello->memory_bytes_max,
         .lease_us = hello->lease_us,
         .version_highest = hello->version_highest,
+        .format_allowed = hello->format_allowed,
     };
 }
 

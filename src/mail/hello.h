@@ -42,6 +42,7 @@ struct hello { /* as its sender wrote it: do not trust a field before hello_chec
     uint32_t feature_highest;  /* the highest feature level that the sender's program understands (base/feature.h) */
     uint32_t feature_allowed;  /* the highest level that the sender lets the cluster use; at most feature_highest */
     uint32_t feature_level;    /* the level in force, as the sender's log says; 0: it does not know */
+    uint32_t format_allowed;   /* the highest format that the sender lets the cluster use (raft/configuration.h) */
     uint64_t memory_bytes_max; /* how much memory the sender has for the state machine's state; 0: no limit */
     uint32_t lease_us;         /* the longest lease that the sender allows (raft/lease.h); 0: none */
     struct address peer, client, admin; /* the sender's, as its own config has them */
@@ -60,7 +61,7 @@ struct speaker {
     struct member addresses;
     uint64_t members_checksum;
 
-    uint32_t feature_highest, feature_allowed;
+    uint32_t feature_highest, feature_allowed, format_allowed;
     uint64_t memory_bytes_max;
     uint32_t lease_us;
     struct tls_port port;

@@ -53,6 +53,7 @@ struct mailbox_settings {
     struct cluster_uuid cluster_uuid;          /* zeros: not known yet */
     bool rejoin_empty;                         /* this node was started with --rejoin-empty; every hello says so */
     uint32_t feature_highest, feature_allowed; /* as in struct hello */
+    uint32_t format_allowed;                   /* as in struct hello */
     uint64_t memory_bytes_max;                 /* as in struct hello */
     uint32_t lease_us;                         /* as in struct hello */
     size_t entry_bytes_max;                    /* a received entry may not be larger */

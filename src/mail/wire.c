@@ -180,6 +180,7 @@ struct frame *wire_write_hello(const struct hello *hello)
     hello_packet.rejoin_empty = said.rejoin_empty;
     hello_packet.feature_highest = said.feature_highest;
     hello_packet.feature_allowed = said.feature_allowed;
+    hello_packet.format_allowed = said.format_allowed;
     hello_packet.feature_level = said.feature_level;
     hello_packet.memory_bytes_max = said.memory_bytes_max;
     hello_packet.lease_us = said.lease_us;
@@ -461,6 +462,7 @@ bool wire_read_hello(const uint8_t *rest, size_t size, struct hello *hello, stru
         .rejoin_empty = said->rejoin_empty,
         .feature_highest = said->feature_highest,
         .feature_allowed = said->feature_allowed,
+        .format_allowed = said->format_allowed,
         .feature_level = said->feature_level,
         .memory_bytes_max = said->memory_bytes_max,
         .lease_us = said->lease_us,

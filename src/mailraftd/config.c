@@ -15,6 +15,7 @@
 #include "base/memory.h"
 #include "mailraftd/address.h"
 #include "mailraftd/json_strict.h"
+#include "raft/configuration.h"
 #include "storage/segment.h"
 #include "store/keyspace.h"
 
@@ -149,7 +150,7 @@ static const struct config_key TOP[] = {
     {"disk_stall_ms", MILLISECONDS, TO(node.disk_stall_us), 10, CONFIG_TIMEOUT_MS_MAX, 1000},
     {"machine_stall_ms", MILLISECONDS, TO(node.machine_stall_us), 10, CONFIG_TIMEOUT_MS_MAX, 10000},
     {"script_timeout_ms", MILLISECONDS, TO(service.sessions.script_timeout_us), 1, CONFIG_TIMEOUT_MS_MAX / 2},
-    {"feature_level_max", WHOLE, TO(node.feature_allowed), FEATURE_BASIS, FEATURE_HIGHEST, FEATURE_HIGHEST},
+    {"feature_level_max", WHOLE, TO(node.feature_allowed), FEATURE_BASIS, FEATURE_HIGHEST},
     {"client_timeout_ms", MILLISECONDS, TO(service.sessions.client_timeout_us), 1, CONFIG_CLIENT_MS_MAX, 5000},
     {"client_stall_ms", MILLISECONDS, TO(service.clients.client_stall_us), 1, CONFIG_CLIENT_MS_MAX, 30000},
     {"client_output_bytes", WHOLE, TO(service.clients.output_bytes_max), MIB, CONFIG_CACHE_BYTES_MAX, 64 * MIB},
@@ -522,6 +523,10 @@ static void complete(struct config *config)
     struct clients_settings *clients = &config->service.clients;
     const struct member *self = &node->members.list[members_find(&node->members, node->id)];
     node->feature_highest = FEATURE_HIGHEST;
+    /* An operator who names an older level keeps the way back to a program that knows no tags. */
+    node->format_allowed = node->feature_allowed == 0 || node->feature_allowed >= FEATURE_ANSWERS ? FORMAT_TAGS : 0;
+    if (node->feature_allowed == 0)
+        node->feature_allowed = FEATURE_HIGHEST;
     if (node->listen.port == 0)
         node->listen = self->peer;
     if (clients->listen.port == 0)

@@ -8,11 +8,13 @@
 #include "base/clock.h"
 #include "base/credit.h"
 #include "base/memory.h"
+#include "base/tag.h"
 #include "base/thread.h"
 #include "raft/configuration.h"
 #include "storage/snapshot.h"
 
 #define GATHER_BYTES        (64 * 1024)        /* answers that leave together; a larger one leaves at once */
+#define GATHER_US           1000               /* answers leave after this time, if more work is left */
 #define UNHANDLED_BYTES_MAX (16 * 1024 * 1024) /* large answers that have left, and that nobody has handled yet */
 #define LARGE_BYTES         1024               /* smaller answers are not counted: the questions are bounded */
 #define TRIAL_US            5000               /* a trial takes no more commands after this time ... */
@@ -37,6 +39,7 @@ struct applier {
     struct thread thread;
 
     _Atomic uint64_t calls; /* of the state machine: how many have begun and how many have ended, together */
+    _Atomic uint64_t rests; /* waits for a letter, counted in the same way */
     _Atomic bool cancelled; /* the present trial should end; written by the server's thread */
 
     /* Only for the applier's thread. */
@@ -71,6 +74,7 @@ struct applier {
     size_t bundle_count;
     struct credit *credit; /* for large answers */
     size_t gathered_bytes; /* of all letters in the bundles */
+    int64_t gathered_us;   /* when the first answer in them was ready */
 };
 
 /* Makes a reply in a letter that owns nothing. Takes over the bytes, which may be NULL. */
@@ -82,6 +86,7 @@ static struct letter *reply_in(struct letter *letter, const struct proposer *pro
                               .reply = {.outcome = outcome,
                                         .index = index,
                                         .leader_id = NO_ONE,
+                                        .is_tagged = proposer->is_tagged,
                                         .link = proposer->link,
                                         .stopwatch = proposer->stopwatch}};
     if (bytes != NULL) {
@@ -179,6 +184,9 @@ static struct letter *reply_for(struct applier *applier, struct wait *wait, enum
  * waits until most large answers have been handled. Their receivers never wait for the applier, so this always ends. */
 static void send_reply(struct applier *applier, struct wait *wait, enum outcome outcome)
 {
+    int64_t now_us = clock_now_us();
+    if (applier->gathered_bytes == 0)
+        applier->gathered_us = now_us;
     applier->gathered_bytes += sizeof(struct letter) + applier->answer.size;
     if (wait->proposer.pile != NULL) {
         struct letter *reply = reply_for(applier, wait, outcome);
@@ -187,10 +195,18 @@ static void send_reply(struct applier *applier, struct wait *wait, enum outcome 
         send(applier, wait->proposer.pile, reply);
     }
     buffer_clear(&applier->answer);
-    if (applier->gathered_bytes < GATHER_BYTES)
+    if (applier->gathered_bytes < GATHER_BYTES && now_us - applier->gathered_us < GATHER_US)
         return;
     send_off(applier);
     credit_await(applier->credit);
+}
+
+/* Sends the answers that another leader's trial has logged, if it holds. Otherwise that leader tries again. */
+static void send_tried(struct applier *applier, struct wait *wait)
+{
+    if (applier->answer.size == 0)
+        letter_list_join(bundle_for(applier, wait->proposer.pile), &wait->replies);
+    buffer_clear(&applier->answer);
 }
 
 static void send_news(struct applier *applier)
@@ -230,10 +246,7 @@ static void show(struct applier *applier, const struct entry *entry, struct mail
                                      .wall_offset_us = applier->wall_offset_us,
                                      .feature_level = applier->feature_level,
                                      .news = applier->watcher != NULL ? &applier->news : NULL};
-    if (entry->kind == ENTRY_COMMAND) {
-        shown->command = entry_payload(entry);
-        shown->size = entry_payload_size(entry);
-    }
+    shown->command = entry_command(entry, &shown->size);
     if (log_enabled(applier->log, LOG_TRACE))
         log_trace(applier->log, "Applied index=%" PRIu64 " term=%" PRIu64 " checksum=%016" PRIx64, entry->index,
                   entry->term, entry_checksum(entry));
@@ -282,7 +295,8 @@ static void note_digest(struct applier *applier, const struct entry *entry)
 }
 
 /* Applies a batch in parts. A part ends with an entry for which a proposer waits, so that at most one large answer is
- * written at a time, or with one at which the digest is noted. */
+ * written at a time, or with one at which the digest is noted. An ENTRY_ANSWERS is left out, because a trial must hold
+ * if only its own answers come between it and its effects. */
 static void apply(struct applier *applier, struct letter *letter)
 {
     const struct batch *batch = letter->entries;
@@ -294,18 +308,25 @@ static void apply(struct applier *applier, struct letter *letter)
     for (size_t i = 0; i < batch->count && !applier->ends; i++) {
         if (i % MAILRAFT_PREFETCH_MAX == 0)
             prefetch(applier, i, batch->count - i);
+        if (batch->list[i]->kind == ENTRY_ANSWERS) {
+            run(applier, done, i);
+            done = i + 1;
+            continue;
+        }
         bool awaited = wait < waits_end && wait->index == batch->list[i]->index;
         bool noted = batch->list[i]->time_us / 1000000 > applier->noted_second;
         if (!awaited && !noted && i + 1 < batch->count)
             continue;
-        if (awaited)
+        if (awaited && applier->entries[i].command != NULL)
             applier->entries[i].reply = &applier->answer;
         if (!run(applier, done, i + 1))
             break;
         done = i + 1;
         if (noted)
             note_digest(applier, batch->list[i]);
-        if (awaited)
+        if (awaited && wait->replies.first != NULL)
+            send_tried(applier, wait++);
+        else if (awaited)
             send_reply(applier, wait++, OUTCOME_APPLIED);
     }
     for (; wait < waits_end; wait++) /* the state machine has failed */
@@ -330,11 +351,14 @@ static void answer(struct applier *applier, struct letter *query)
 
 /* ---- Trials ---- */
 
-/* Gives up the commands that have waited too long (trials.h). With OUTCOME_NOT_EXECUTED they would be sent again. */
+/* Gives up the commands that have waited too long (trials.h). An impatient proposer, or a member that sends no
+ * tags, may not know OUTCOME_DROPPED. With OUTCOME_NOT_EXECUTED it would send the command again. */
 static void drop_backlog(struct letter_list *commands, int64_t time_us)
 {
     while (commands->first != NULL && commands->first->time_us < time_us) {
-        applier_reply(&commands->first->proposer, OUTCOME_UNCERTAIN, 0, NO_ONE, NULL);
+        const struct proposer *proposer = &commands->first->proposer;
+        bool may_be_old = proposer->is_impatient || (proposer->link.peer != 0 && !proposer->is_tagged);
+        applier_reply(proposer, may_be_old ? OUTCOME_UNCERTAIN : OUTCOME_DROPPED, 0, NO_ONE, NULL);
         letter_free(letter_list_take(commands));
     }
 }
@@ -604,7 +628,9 @@ static struct letter *await_next(struct applier *applier)
     if (due_us == 0)
         return try_next(applier);
     shortcut_lend(applier->shortcut, applier->applied_index);
+    applier->rests++;
     struct letter *letter = pile_take(applier->pile, lane_upto(applier), due_us, &now_us);
+    applier->rests++;
     shortcut_lend(applier->shortcut, 0);
     return letter == NULL || take_control(applier, letter) ? NULL : letter;
 }
@@ -750,6 +776,11 @@ void applier_cancel_trial(struct applier *applier)
 uint64_t applier_calls(const struct applier *applier)
 {
     return applier->calls;
+}
+
+uint64_t applier_rests(const struct applier *applier)
+{
+    return applier->rests;
 }
 
 void applier_close(struct applier *applier)

@@ -57,6 +57,10 @@ void applier_load(struct applier *applier, struct snapshot *snapshot);
  * While it stays the same, that call goes on. */
 uint64_t applier_calls(const struct applier *applier);
 
+/* Returns how many waits for a letter have begun and how many have ended, together. While this number is even and stays
+ * the same, the applier works without a break. */
+uint64_t applier_rests(const struct applier *applier);
+
 /* Ends the thread after the batch that it applies. Proposers of later entries learn that their outcome is uncertain. */
 void applier_close(struct applier *applier);
 void applier_join(struct applier *applier);    /* after LETTER_APPLIER_ENDED; frees the applier */

@@ -21,11 +21,9 @@ static bool is_logged(const struct server *server)
 
 /* ---- Begin and end ---- */
 
-/* Tells the proposers that their outcome is uncertain. Only the next leader's log could say more, and there may never
- * be a next leader. */
 static void begin(struct server *server)
 {
-    proposals_abandon(server);
+    proposals_release_impatient(server);
     server->phase = ENTERING;
     server->campaign_began_us = server->now_us;
     server->rounds_failed = 0;

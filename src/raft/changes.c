@@ -69,6 +69,10 @@ static bool check_new_node(const struct server *server, struct inquiry *inquiry)
         return object(inquiry, NEVER,
                       "the cluster uses feature level %" PRIu32 ": upgrade node %d, or raise its feature_level_max",
                       level, id);
+    if (server->peers[position].hello.format_allowed < server->configuration.format)
+        return object(inquiry, NEVER,
+                      "the cluster's log has format %" PRIu32 ": upgrade node %d, or remove its feature_level_max",
+                      server->configuration.format, id);
     uint64_t memory_bytes = server->peers[position].hello.memory_bytes_max;
     if (memory_bytes != 0 && memory_bytes < server->machine_bytes)
         return object(inquiry, NEVER, "the data takes %zu bytes, but max_memory_bytes of node %d is %" PRIu64,

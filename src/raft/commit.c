@@ -2,11 +2,29 @@
 
 #include <assert.h>
 
+#include "base/memory.h"
 #include "raft/digest.h"
 #include "raft/joining.h"
 #include "raft/membership.h"
 #include "raft/proposals.h"
 #include "raft/reads.h"
+#include "raft/tags.h"
+
+/* Returns the proposers who wait for entries of a batch, in order of the index. NULL: nobody waits. */
+static struct wait *find_waits(struct server *server, const struct batch *entries, size_t *count)
+{
+    struct wait *waits = NULL, wait;
+    *count = 0;
+    for (size_t i = 0; i < entries->count; i++) {
+        bool is_forwarded = tags_find(server, entries->list[i], &wait);
+        if (!proposals_settle(server, entries->list[i], &wait) && !is_forwarded)
+            continue;
+        if (waits == NULL)
+            waits = memory_resize(NULL, (entries->count - i) * sizeof *waits);
+        waits[(*count)++] = wait;
+    }
+    return waits;
+}
 
 /* Gives a batch to the applier, and the proposers who wait for its entries with it. */
 static void hand_over(struct server *server, struct batch *entries)
@@ -15,7 +33,7 @@ static void hand_over(struct server *server, struct batch *entries)
     assert(entries->list[0]->index == server->handed_index + 1);
     server->handed_index = entries->list[entries->count - 1]->index;
     server->applying_bytes += entries->bytes;
-    struct wait *waits = proposals_settle(server, entries, &wait_count);
+    struct wait *waits = find_waits(server, entries, &wait_count);
     if (wait_count > 0)
         server->awaited_index = waits[wait_count - 1].index;
     applier_apply(server->applier, entries, waits, wait_count);
@@ -44,6 +62,19 @@ static void hand_over_all(struct server *server)
         reads_hand_over(server);
 }
 
+/* Notes the format of the newest committed CONFIG entry. */
+static void note_format(struct server *server)
+{
+    const struct raft_log *log = &server->raft_log;
+    if (server->format == server->configuration.format)
+        return;
+    size_t count = log->config_count;
+    while (count > 0 && log->configs[count - 1]->index > server->commit_index)
+        count--;
+    if (count > 0)
+        server->format = configuration_format(log->configs[count - 1]);
+}
+
 void commit_advance(struct server *server, raft_index index)
 {
     if (index <= server->commit_index)
@@ -51,6 +82,7 @@ void commit_advance(struct server *server, raft_index index)
     assert(index <= raft_log_last_index(&server->raft_log));
     bool was_settled = server_is_settled(server) && server->commit_index >= server->term_begin_index;
     server->commit_index = index;
+    note_format(server);
     membership_save_uuid(server);
     if (!was_settled && server_is_settled(server)) {
         membership_settled(server);
@@ -74,8 +106,10 @@ void commit_read(struct server *server)
 void commit_load(struct server *server, struct snapshot *snapshot)
 {
     proposals_abandon(server);
+    tags_skip(server);
     if (snapshot->index > server->commit_index)
         server->commit_index = snapshot->index;
+    note_format(server);
     server->handed_index = snapshot->index;
     server->applied_index = 0;
     server->apply_read_number = 0;
@@ -96,5 +130,6 @@ void commit_applied(struct server *server)
     server->machine_deadline_us = letter->applied.deadline_us;
     server->machine_bytes = letter->applied.memory_bytes;
     digest_applied(server);
+    tags_fence(server);
     hand_over_all(server);
 }

@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/feature.h"
+#include "base/memory.h"
 
 /* ---- Members ---- */
 
@@ -102,8 +103,10 @@ void configuration_encode(const struct configuration *configuration, struct mail
     }
     put_u32(payload, (uint32_t)configuration->joining_id);
     put_u32(payload, (uint32_t)configuration->leaving_id);
-    if (configuration->lease_us > 0)
+    if (configuration->lease_us > 0 || configuration->format > 0)
         put_u32(payload, configuration->lease_us);
+    if (configuration->format > 0)
+        put_u32(payload, configuration->format);
 }
 
 /* ---- Decoding ---- */
@@ -207,11 +210,17 @@ static bool take_listed(struct payload *payload, const struct configuration *con
     return *id == 0 || configuration_has(configuration, *id);
 }
 
-static bool take_lease(struct payload *payload, struct configuration *configuration)
+/* Takes the lease and the format. Either is left out if it is 0 and nothing follows. */
+static bool take_options(struct payload *payload, struct configuration *configuration)
 {
-    if (payload->left == 0 || configuration->feature_level < FEATURE_TYPES)
+    if (payload->left == 0)
         return true;
-    return take_u32(payload, &configuration->lease_us) && configuration->lease_us > 0;
+    if (!take_u32(payload, &configuration->lease_us) ||
+        (configuration->lease_us > 0 && configuration->feature_level < FEATURE_TYPES))
+        return false;
+    if (payload->left == 0)
+        return configuration->lease_us > 0;
+    return take_u32(payload, &configuration->format) && configuration->format > 0;
 }
 
 static bool take_all(struct payload *payload, struct configuration *configuration)
@@ -228,7 +237,7 @@ static bool take_all(struct payload *payload, struct configuration *configuratio
     configuration->members.count = (int)count;
     return take_suffrages(payload, configuration) && take_listed(payload, configuration, &configuration->joining_id) &&
            !configuration_has_voter(configuration, configuration->joining_id) &&
-           take_listed(payload, configuration, &configuration->leaving_id) && take_lease(payload, configuration) &&
+           take_listed(payload, configuration, &configuration->leaving_id) && take_options(payload, configuration) &&
            payload->left == 0;
 }
 
@@ -251,6 +260,15 @@ uint64_t configuration_memory(const struct configuration *configuration)
         if (configuration->memory_bytes_max[i] != 0 && configuration->memory_bytes_max[i] < least)
             least = configuration->memory_bytes_max[i];
     return least;
+}
+
+uint32_t configuration_format(const struct entry *entry)
+{
+    struct configuration *configuration = memory_new(sizeof *configuration);
+    take_all(&(struct payload){entry_payload(entry), entry_payload_size(entry)}, configuration);
+    uint32_t format = configuration->format;
+    memory_free(configuration);
+    return format;
 }
 
 uint32_t configuration_level(const struct entry *entry)

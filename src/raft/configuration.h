@@ -16,7 +16,8 @@
  *                    u8   for each member: enum suffrage
  *                    u32  joining_id
  *                    u32  leaving_id
- *                    u32  lease_us; left out if it is 0, as it always is below FEATURE_TYPES */
+ *                    u32  lease_us; 0 below FEATURE_TYPES. Left out if it and the format are both 0
+ *                    u32  format; left out if it is 0 */
 #ifndef RAFT_CONFIGURATION_H
 #define RAFT_CONFIGURATION_H
 
@@ -25,6 +26,11 @@
 #include "base/member.h"
 
 #define CONFIGURATION_VERSION_MAX 32 /* bytes, with the final zero */
+
+/* The formats of Raft's own entries and requests. They are apart from the feature level, because that one belongs to
+ * the state machine, and may stay at 1 for ever. A format is used only when its CONFIG entry is committed. */
+#define FORMAT_TAGS    1 /* a forwarded command is logged with a tag (base/tag.h) */
+#define FORMAT_HIGHEST FORMAT_TAGS
 
 enum suffrage {
     VOTER = 0,
@@ -37,7 +43,8 @@ struct configuration {
     raft_term term;   /* of the entry */
     struct cluster_uuid uuid;
     uint32_t feature_level;                  /* what all members understand; only grows */
-    char version[CONFIGURATION_VERSION_MAX]; /* of the program that raised it, for errors of older ones */
+    uint32_t format;                         /* the highest one that all members know, or 0; only grows */
+    char version[CONFIGURATION_VERSION_MAX]; /* of the program that raised either, for errors of older ones */
     uint32_t lease_us;                       /* how long a promise lasts (lease.h); 0: there are no leases */
     struct members members;
     struct data_id data_ids[MEMBERS_MAX]; /* by position in members, like the next ones */
@@ -65,6 +72,9 @@ bool configuration_decode(const struct entry *entry, struct configuration *confi
 /* Returns how much memory the state machine's state may take: as much as the member with the least memory has for it,
  * even if that member is down. UINT64_MAX: no limit is known. */
 uint64_t configuration_memory(const struct configuration *configuration);
+
+/* Returns the format that a CONFIG entry puts in force. The entry must be valid. */
+uint32_t configuration_format(const struct entry *entry);
 
 /* The feature level that a CONFIG entry puts in force; 0: the entry is too short. */
 uint32_t configuration_level(const struct entry *entry);

@@ -120,6 +120,7 @@ static void send_round(struct server *server)
     membership_tell_others(server);
 }
 
+/* The first commit of a term is announced at once, because the followers' clients wait for it (tags.h). */
 int64_t heartbeat_next_us(const struct server *server)
 {
     int64_t due_us = server->heartbeat_due_us;
@@ -130,8 +131,9 @@ int64_t heartbeat_next_us(const struct server *server)
         const struct progress *progress = &server->peers[i].progress;
         int64_t quiet_us = progress->moved_us > server->committed_us ? progress->moved_us : server->committed_us;
         bool is_unaware = progress->told_index < server->commit_index && progress->told_index < progress->match_index;
+        bool awaits_fence = progress->told_index < server->term_begin_index && server->format >= FORMAT_TAGS;
         if (is_unaware && progress->count == 0 && server_has_follower(server, i))
-            due_us = clock_earlier(due_us, quiet_us + wait_us);
+            due_us = clock_earlier(due_us, awaits_fence ? quiet_us : quiet_us + wait_us);
     }
     return due_us;
 }

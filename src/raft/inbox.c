@@ -4,9 +4,11 @@
 
 #include "base/clock.h"
 #include "raft/append.h"
+#include "raft/backlog.h"
 #include "raft/changes.h"
 #include "raft/commit.h"
 #include "raft/compaction.h"
+#include "raft/dispatch.h"
 #include "raft/evidence.h"
 #include "raft/forward.h"
 #include "raft/heartbeat.h"
@@ -21,6 +23,7 @@
 #include "raft/room.h"
 #include "raft/roster.h"
 #include "raft/route.h"
+#include "raft/tags.h"
 #include "raft/transfer.h"
 #include "raft/trials.h"
 #include "raft/vote.h"
@@ -86,7 +89,7 @@ static void refuse_stale(struct server *server)
     } else if (message->type_of_message == REQUEST_APPEND_ENTRIES) {
         append_refuse(server);
     } else if (message->type_of_message == FORWARD) {
-        forward_refuse(server);
+        dispatch_refuse(server);
     } else {
         log_debug(server->log, "Dropped stale %s of %d curr_term=%" PRIu64, message_type_name(message->type_of_message),
                   message->server_id, message->curr_term);
@@ -164,12 +167,13 @@ static enum mail open_message(struct server *server)
     }
     if (message->type_of_message == FORWARDED && message->curr_term <= server->current_term) {
         forward_answered(server); /* a deposed leader still knows what became of the requests that it took */
+        tags_fence(server);
         return MAIL_CHANGED;
     }
     enum mail mail = sort_by_term(server);
     if (mail != MAIL_MESSAGE || message->type_of_message != FORWARD)
         return mail;
-    forward_take(server);
+    dispatch_take(server);
     return MAIL_CHANGED;
 }
 
@@ -290,7 +294,9 @@ static enum mail open_letter(struct server *server)
         break;
     case LETTER_REPLY:
         if (letter->reply.link.peer != 0)
-            forward_reply(server);
+            dispatch_reply(server);
+        else if (letter->number != 0)
+            tags_answered(server);
         else
             trials_settle(server);
         break;
@@ -333,7 +339,7 @@ static enum lane lanes_open(const struct server *server)
         return LANE_CONTROL;
     bool full = server->pending_bytes > AHEAD_BYTES_MAX || log->window_bytes > log->cache_bytes + AHEAD_BYTES_MAX;
     if (server->role != LEADER)
-        full = server->forwarded_bytes > FORWARD_WINDOW_BYTES;
+        full = server->route.open && server->forwarded_bytes > FORWARD_WINDOW_BYTES;
     return full ? LANE_INNER : LANE_CLIENTS;
 }
 
@@ -348,12 +354,13 @@ void inbox_flush(struct server *server)
         heartbeat_confirm_reads(server);
     }
     forward_flush(server);
+    dispatch_flush(server);
 }
 
 static bool has_gathered(const struct server *server)
 {
     return raft_log_unsaved_bytes(&server->raft_log) > 0 || reads_want_round(server) || forward_has_gathered(server) ||
-           trials_are_due(server);
+           dispatch_has_gathered(server) || trials_are_due(server);
 }
 
 static bool is_full(const struct server *server)
@@ -464,6 +471,7 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
     if (!server->waiting) /* otherwise nothing is known of the new term, so the route stays as it is */
         look_at_route(server);
     trials_check(server);
+    backlog_report(server);
     compaction_go_on(server);
     roster_sweep(server);
     if (has_finished(server)) {

@@ -25,6 +25,19 @@ static uint32_t allowed_level(const struct server *server, uint32_t least)
     return level > least ? level : least;
 }
 
+/* Returns the highest format that all members allow now, by the same rule. */
+static uint32_t allowed_format(const struct server *server, uint32_t least)
+{
+    uint32_t format = server->settings.format_allowed;
+    for (int i = 0; i < server->peer_count; i++) {
+        const struct peer *peer = &server->peers[i];
+        uint32_t allowed = peer->connected[CHANNEL_URGENT] ? peer->hello.format_allowed : least;
+        if (server_has_follower(server, i) && allowed < format)
+            format = allowed;
+    }
+    return format > least ? format : least;
+}
+
 /* Notes how much memory a member has, as it said when it last connected. Returns whether that is news. */
 static bool update_memory(const struct server *server, int position, uint64_t *listed)
 {
@@ -72,9 +85,10 @@ void joining_append(struct server *server, struct configuration *next)
     reads_count(server); /* fewer answers may be a majority now */
 }
 
-static void set_level(struct configuration *configuration, uint32_t level)
+static void set_level(struct configuration *configuration, uint32_t level, uint32_t format)
 {
     configuration->feature_level = level;
+    configuration->format = format;
     snprintf(configuration->version, sizeof configuration->version, "%s", MAILRAFT_VERSION);
 }
 
@@ -82,7 +96,7 @@ void joining_give_birth(struct server *server)
 {
     struct configuration *configuration = memory_new(sizeof *configuration);
     configuration->members = server->settings.members;
-    set_level(configuration, allowed_level(server, FEATURE_BASIS));
+    set_level(configuration, allowed_level(server, FEATURE_BASIS), allowed_format(server, 0));
     random_bytes(configuration->uuid.bytes, sizeof configuration->uuid.bytes);
     for (int i = 0; i < configuration->members.count; i++)
         configuration->data_ids[i] =
@@ -182,11 +196,14 @@ static bool dismiss(const struct server *server, struct configuration *next)
 
 static bool raise_level(const struct server *server, struct configuration *next)
 {
-    uint32_t level = allowed_level(server, next->feature_level);
-    if (level == next->feature_level)
+    uint32_t level = allowed_level(server, next->feature_level), format = allowed_format(server, next->format);
+    if (level == next->feature_level && format == next->format)
         return false;
-    log_info(server->log, "Raising the feature level level=%" PRIu32 " from=%" PRIu32, level, next->feature_level);
-    set_level(next, level);
+    if (level > next->feature_level)
+        log_info(server->log, "Raising the feature level level=%" PRIu32 " from=%" PRIu32, level, next->feature_level);
+    if (format > next->format)
+        log_info(server->log, "Raising the format of the log format=%" PRIu32 " from=%" PRIu32, format, next->format);
+    set_level(next, level, format);
     return true;
 }
 

@@ -119,15 +119,14 @@ static bool check_quorum(struct server *server)
     return false;
 }
 
-/* Steps down if our disk hangs, because others can make progress without it. Proposers learn that their outcome is
- * uncertain, because this node may not learn it for a long time. */
+/* Steps down if our disk hangs, because others can make progress without it. */
 static bool check_disk(struct server *server)
 {
     if (!server_disk_hangs(server))
         return true;
     server_transition(server, FOLLOWER, "the disk has not answered for %" PRId64 " ms",
                       (server->now_us - server->unsaved_since_us) / 1000);
-    proposals_abandon(server);
+    proposals_release_impatient(server);
     return false;
 }
 
@@ -139,7 +138,7 @@ static bool check_machine(struct server *server)
         return true;
     server_transition(server, FOLLOWER, "the state machine has not answered for %" PRId64 " ms",
                       (server->now_us - server->machine_call_us) / 1000);
-    proposals_abandon(server);
+    proposals_release_impatient(server);
     return false;
 }
 

@@ -175,6 +175,7 @@ static bool open_mailbox(struct node *node, const struct storage_opened *opened,
     settings->feature_highest = node->settings.feature_highest;
     settings->feature_allowed = node->settings.feature_allowed;
     settings->memory_bytes_max = node->settings.memory_bytes_max;
+    settings->format_allowed = node->settings.format_allowed;
     settings->lease_us = node->settings.lease_us;
     /* Entries of other members may be larger than ours, because they may have, or have had, another limit. */
     settings->entry_bytes_max = MAILBOX_ENTRY_BYTES_MAX;

@@ -5,6 +5,7 @@
 
 #include "base/memory.h"
 #include "base/random.h"
+#include "base/tag.h"
 #include "raft/entries.h"
 #include "raft/quorum.h"
 #include "raft/reads.h"
@@ -33,7 +34,8 @@ static void grow(struct server *server)
 static void await_outcome(struct server *server, raft_index index, size_t size, const struct proposer *proposer)
 {
     size_t bytes = ENTRY_HEAD_BYTES + size + sizeof(struct pending);
-    assert(server->pending_count == 0 || pending_at(server, server->pending_count - 1)->index < index);
+    const struct pending *last = server->pending_count > 0 ? pending_at(server, server->pending_count - 1) : NULL;
+    assert(last == NULL || last->term < server->current_term || last->index < index);
     if (server->pending_count == server->pending_room)
         grow(server);
     struct pending *pending = pending_at(server, server->pending_count++);
@@ -88,10 +90,18 @@ static bool prepare(struct server *server, const void *request, size_t size, str
     return machine->prepare(machine->context, &proposal, command);
 }
 
-void proposals_log(struct server *server, const struct mailraft_buffer *command, const struct proposer *proposer)
+void proposals_log(struct server *server, enum entry_kind kind, const struct mailraft_buffer *payload,
+                   const struct proposer *proposer)
 {
-    raft_index index = entries_append(server, ENTRY_COMMAND, command->bytes, command->size);
-    await_outcome(server, index, command->size, proposer);
+    raft_index index = entries_append(server, kind, payload->bytes, payload->size);
+    await_outcome(server, index, payload->size, proposer);
+}
+
+static void log_command(struct server *server, struct mailraft_buffer *command, const struct proposer *proposer)
+{
+    if (proposer->is_tagged)
+        tag_put(command, (struct tag){proposer->link.incarnation, proposer->number});
+    proposals_log(server, proposer->is_tagged ? ENTRY_TAGGED : ENTRY_COMMAND, command, proposer);
 }
 
 static bool needs_trial(const struct server *server, const struct mailraft_buffer *command)
@@ -102,11 +112,12 @@ static bool needs_trial(const struct server *server, const struct mailraft_buffe
 }
 
 /* Keeps a request or command for later. A trial must see all that is committed now, because it may end as a query. */
-static void keep(const struct server *server, struct letter_list *list, const void *bytes, size_t size,
+static void keep(struct server *server, struct letter_list *list, const void *bytes, size_t size,
                  const struct proposer *proposer)
 {
     struct letter *letter = letter_new(LETTER_PROPOSE);
     mailraft_buffer_put(&letter->request, bytes, size);
+    letter->number = ++server->trials.last_number;
     letter->proposer = *proposer;
     letter->index = reads_index(server);
     letter->time_us = cluster_time_now(&server->time, server->now_us) + server->settings.machine_stall_us;
@@ -119,14 +130,14 @@ void proposals_take_forwarded(struct server *server, const void *request, size_t
     buffer_clear(&command);
     if (!prepare(server, request, size, &command))
         applier_reply(proposer, OUTCOME_REFUSED, 0, NO_ONE, &command);
-    else if (command.size > server->settings.entry_bytes_max - ENTRY_HEAD_BYTES)
+    else if (command.size + (proposer->is_tagged ? TAG_BYTES : 0) > server->settings.entry_bytes_max - ENTRY_HEAD_BYTES)
         applier_reply(proposer, OUTCOME_TOO_LARGE, 0, NO_ONE, NULL);
     else if (needs_trial(server, &command))
         keep(server, &server->trials.waiting, command.bytes, command.size, proposer);
     else if (server->trials.exclusive) /* the request is prepared again when its turn has come */
         keep(server, &server->trials.held, request, size, proposer);
     else
-        proposals_log(server, &command, proposer);
+        log_command(server, &command, proposer);
     if (command.room > REUSED_BYTES_MAX)
         buffer_fini(&command);
     server->command = command;
@@ -138,6 +149,7 @@ void proposals_take(struct server *server)
 {
     struct letter *letter = server->letter;
     size_t place = server->pending_count;
+    letter->proposer.is_impatient = letter->view == VIEW_HERE;
     proposals_take_forwarded(server, letter->request.bytes, letter->request.size, &letter->proposer);
     if (server->pending_count == place || letter->request.room > REUSED_BYTES_MAX)
         return;
@@ -165,32 +177,39 @@ static void tell_never_executed(const struct server *server, const struct pendin
 }
 
 /* Terms never fall along a log. So behind a committed entry, no entry of a lower term can ever be committed. */
-static void refuse_cut_off(struct server *server, raft_term committed_term)
+static bool is_cut_off(const struct pending *pending, const struct entry *committed)
 {
-    while (server->pending_count > 0 && pending_at(server, 0)->term < committed_term) {
+    return pending->term < committed->term || pending->index < committed->index ||
+           (pending->index == committed->index && pending->term != committed->term);
+}
+
+bool proposals_settle(struct server *server, const struct entry *entry, struct wait *wait)
+{
+    while (server->pending_count > 0 && is_cut_off(pending_at(server, 0), entry)) {
         struct pending pending = pending_take(server);
         tell_never_executed(server, &pending);
     }
+    if (server->pending_count == 0 || pending_at(server, 0)->index != entry->index)
+        return false;
+    struct pending pending = pending_take(server);
+    *wait = (struct wait){.index = pending.index, .proposer = pending.proposer, .request = pending.request};
+    return true;
 }
 
-struct wait *proposals_settle(struct server *server, const struct batch *entries, size_t *wait_count)
+static void release_if_impatient(struct proposer *proposer, raft_index index)
 {
-    const struct entry *first = entries->list[0], *last = entries->list[entries->count - 1];
-    struct wait *waits = NULL;
-    *wait_count = 0;
-    while (server->pending_count > 0 && pending_at(server, 0)->index <= last->index) {
-        struct pending pending = pending_take(server);
-        assert(pending.index >= first->index);
-        if (entries->list[pending.index - first->index]->term != pending.term) {
-            tell_never_executed(server, &pending);
-            continue;
-        }
-        if (waits == NULL)
-            waits = memory_new(entries->count * sizeof *waits);
-        waits[(*wait_count)++] = (struct wait){pending.index, pending.proposer, pending.request};
-    }
-    refuse_cut_off(server, last->term);
-    return waits;
+    if (!proposer->is_impatient)
+        return;
+    applier_reply(proposer, OUTCOME_UNCERTAIN, index, NO_ONE, NULL);
+    proposer->pile = NULL;
+}
+
+void proposals_release_impatient(struct server *server)
+{
+    for (size_t i = 0; i < server->pending_count; i++)
+        release_if_impatient(&pending_at(server, i)->proposer, pending_at(server, i)->index);
+    for (struct letter *command = server->trials.tried.first; command != NULL; command = command->next)
+        release_if_impatient(&command->proposer, 0);
 }
 
 void proposals_abandon(struct server *server)

@@ -2,9 +2,9 @@
  *
  * Only a leader logs proposals. The outcome is decided when the entry's index is committed. If its own entry is there,
  * the command is applied. If another leader's entry is there, or an entry of a later term is committed before it, the
- * command was never executed. A leader that steps down keeps its proposers waiting, because its successor's log tells
- * the outcome. It gives them up only when it stands for election again, or when its disk hangs: then the outcome is
- * uncertain. */
+ * command was never executed. A leader that steps down keeps its proposers waiting, also while it stands or leads
+ * again, because the committed log will tell the outcome. The outcome is uncertain only if the node stops, is removed,
+ * or skips entries by loading a snapshot. */
 #ifndef RAFT_PROPOSALS_H
 #define RAFT_PROPOSALS_H
 
@@ -16,8 +16,9 @@ void proposals_take(struct server *server);
 /* Does the same with a command that another member has forwarded. proposals_take() calls it, too. */
 void proposals_take_forwarded(struct server *server, const void *request, size_t size, const struct proposer *proposer);
 
-/* Logs a command that is prepared, and fits into an entry. */
-void proposals_log(struct server *server, const struct mailraft_buffer *command, const struct proposer *proposer);
+/* Logs a payload that fits into an entry, and lets the proposer wait for it. */
+void proposals_log(struct server *server, enum entry_kind kind, const struct mailraft_buffer *payload,
+                   const struct proposer *proposer);
 
 /* Adds the time until now to LAP_DISK of each proposal that is not durable. Call it before durable_index grows. */
 void proposals_time_disk(struct server *server);
@@ -25,10 +26,12 @@ void proposals_time_disk(struct server *server);
 /* Answers on how many other members an entry is durable (Redis's WAIT). */
 void proposals_count(struct server *server, raft_index index, const struct proposer *proposer);
 
-/* Decides the outcome of all proposals up to the end of a committed batch. Answers those that were never executed.
- * Returns the proposers who wait for entries of the batch, in order of the index; the caller frees them. NULL: nobody
- * waits. */
-struct wait *proposals_settle(struct server *server, const struct batch *entries, size_t *wait_count);
+/* Takes the next committed entry, and answers the proposals that it shows were never executed. Returns whether a
+ * proposer waits for this entry, and then fills in *wait. */
+bool proposals_settle(struct server *server, const struct entry *entry, struct wait *wait);
+
+/* Tells the impatient proposers (base/letter.h) that their outcome is uncertain, because it may stay so for long. */
+void proposals_release_impatient(struct server *server);
 
 /* Tells all proposers that their outcome is uncertain. */
 void proposals_abandon(struct server *server);

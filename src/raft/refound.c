@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "base/tag.h"
 #include "raft/applier.h"
 #include "storage/folder.h"
 #include "storage/log_reader.h"
@@ -100,12 +101,15 @@ static bool apply(struct refounding *work, struct entry *entry, struct mailraft_
     }
     if (head->config == NULL)
         return error_raise(err, &DAMAGED_ERROR, "The log in %s does not begin with its members", work->folder.path);
-    bool is_command = entry->kind == ENTRY_COMMAND;
+    if (entry->kind == ENTRY_ANSWERS)
+        return true;
+    size_t size;
+    const uint8_t *command = entry_command(entry, &size);
     const struct mailraft_entry *shown = &(struct mailraft_entry){.index = entry->index,
                                                                   .time_us = entry->time_us,
                                                                   .wall_offset_us = head->wall_offset_us,
-                                                                  .command = is_command ? entry_payload(entry) : NULL,
-                                                                  .size = is_command ? entry_payload_size(entry) : 0,
+                                                                  .command = command,
+                                                                  .size = size,
                                                                   .feature_level = configuration_level(head->config)};
     const struct mailraft_machine *machine = work->settings->machine;
     struct mailraft_standing standing = {.deadline_us = MAILRAFT_NO_DEADLINE};

@@ -38,6 +38,7 @@ static struct route look(const struct server *server)
     route.incarnation = peer->incarnation;
     route.reached = peer->reached[CHANNEL_CLIENTS];
     route.connection = peer->connected[CHANNEL_CLIENTS] ? peer->connection[CHANNEL_CLIENTS] : 0;
+    route.has_tags = server->format >= FORMAT_TAGS;
     route.open = route.reached != 0 && route.connection != 0 && !server->leader_silent &&
                  server->stop_phase == RUNNING && server->refused_term != server->current_term && !server->parted &&
                  membership_is_born(server);
@@ -48,7 +49,7 @@ bool route_is_same(const struct route *left, const struct route *right)
 {
     return left->open == right->open && left->term == right->term && left->leader_id == right->leader_id &&
            left->incarnation == right->incarnation && left->reached == right->reached &&
-           left->connection == right->connection;
+           left->connection == right->connection && left->has_tags == right->has_tags;
 }
 
 /* Returns the word for a member's state that RAFT MEMBERS shows. Only a leader knows more than its connections. */
@@ -107,6 +108,7 @@ struct status *route_status(const struct server *server)
     struct status *status = memory_new(sizeof *status);
     *status = (struct status){.view = server->view,
                               .open = server->route.open,
+                              .has_tags = server->route.has_tags,
                               .role = ROLE_NAMES[server->role],
                               .term = server->current_term,
                               .leader_id = server->leader_id,
@@ -145,14 +147,16 @@ void route_tell(struct server *server)
     pile_put(server->settings.watcher, LANE_INNER, letter);
 }
 
-void route_flows(struct server *server)
+void route_tell_progress(const struct server *server)
 {
-    struct letter *letter = server->letter;
-    if (server->settings.watcher == NULL || server->role == LEADER || letter->link.peer != server->route.leader_id)
-        return;
-    letter_give_credit(letter);
-    pile_put(server->settings.watcher, LANE_INNER, letter);
-    server->letter = NULL;
+    if (server->settings.watcher != NULL)
+        pile_put(server->settings.watcher, LANE_INNER, letter_new(LETTER_FLOWING));
+}
+
+void route_flows(const struct server *server)
+{
+    if (server->role != LEADER && server->letter->link.peer == server->route.leader_id)
+        route_tell_progress(server);
 }
 
 bool route_update(struct server *server)

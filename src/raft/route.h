@@ -19,8 +19,11 @@ struct status *route_status(const struct server *server);
 /* Sends the watcher a LETTER_STATUS. */
 void route_tell(struct server *server);
 
-/* Passes the present LETTER_FLOWING on to the watcher, if it is about the route. */
-void route_flows(struct server *server);
+/* Sends the watcher a LETTER_FLOWING, so that its clients go on waiting. */
+void route_tell_progress(const struct server *server);
+
+/* Does so if the present letter, which shows progress, comes from the leader. */
+void route_flows(const struct server *server);
 
 bool route_is_same(const struct route *left, const struct route *right);
 

@@ -5,6 +5,7 @@
 #include "base/random.h"
 #include "raft/commit.h"
 #include "raft/compaction.h"
+#include "raft/dispatch.h"
 #include "raft/forward.h"
 #include "raft/inbox.h"
 #include "raft/lease.h"
@@ -14,6 +15,7 @@
 #include "raft/roles.h"
 #include "raft/roster.h"
 #include "raft/route.h"
+#include "raft/tags.h"
 #include "raft/timer.h"
 #include "raft/trials.h"
 
@@ -21,6 +23,11 @@
 static bool check_features(const struct server *server, struct mailraft_error *err)
 {
     const struct configuration *configuration = &server->configuration;
+    if (configuration->format > FORMAT_HIGHEST)
+        return error_raise(err, &DAMAGED_ERROR,
+                           "data_dir %s: the log has format %" PRIu32
+                           ", and this version of mailraft knows format %d; start version %s or a later one",
+                           server->settings.data_dir, configuration->format, FORMAT_HIGHEST, configuration->version);
     if (configuration->feature_level <= server->settings.feature_highest)
         return true;
     return error_raise(err, &DAMAGED_ERROR,
@@ -120,6 +127,8 @@ void server_fini(struct server *server)
     reads_abandon(server);
     trials_fini(server);
     forward_fini(server);
+    dispatch_fini(server);
+    tags_fini(server);
     refuse_mail(server);
     memory_free(server->pending);
     buffer_fini(&server->command);

@@ -189,6 +189,14 @@ void server_forward(struct server *server, raft_id to, struct message *message, 
     buffer_clear(body);
 }
 
+void server_discard(const struct server *server, struct mailraft_buffer *bytes)
+{
+    const struct proposer nobody = {.pile = server->settings.watcher};
+    if (bytes->size >= REQUESTS_LARGE_BYTES)
+        applier_reply(&nobody, OUTCOME_UNCERTAIN, 0, NO_ONE, bytes);
+    buffer_fini(bytes);
+}
+
 void server_answer(struct server *server, struct message *answer)
 {
     answer->round = server->message->round;

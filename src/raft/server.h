@@ -122,9 +122,11 @@ struct peer {
     struct digest digest;    /* the newest that it has reported */
     bool parted;             /* the last one that could be compared differed from that of the majority */
 
-    struct letter_list answers; /* to what it forwarded; they leave with the next forward_flush() ... */
+    /* About the requests that it has forwarded over one connection (dispatch.h). */
+    struct link answers_link;
+    size_t owed;                /* how many have no answer yet */
+    struct letter_list answers; /* they leave with the next dispatch_flush() */
     size_t answers_bytes;
-    struct link answers_link; /* ... for the connection over which it asked */
 };
 
 /* A proposal that was logged, and whose proposer waits for the outcome. */
@@ -138,7 +140,8 @@ struct pending {
 
 /* The route from this node's clients to the leader (route.h). */
 struct route {
-    bool open; /* clients may use it */
+    bool open;     /* clients may use it */
+    bool has_tags; /* another node leads, and logs our commands with tags (tags.h) */
     raft_term term;
     raft_id leader_id; /* ours if we lead; NO_ONE: no leader is known */
     /* If another node leads: its process, our clients connection to it, and its own to us. 0: there is none. */
@@ -149,10 +152,27 @@ struct route {
 
 /* A request of one of our clients that went on to the leader, and waits for the answer (forward.h). */
 struct forwarded {
-    bool is_command; /* otherwise it changes nothing */
+    enum request_kind kind; /* REQUEST_TAGGED also stands for REQUEST_TAGGED_LOGGED */
+    bool awaits_log;        /* it is tagged, and the leader's answer will probably not come */
     struct proposer proposer;
     size_t bytes;
-    struct route route; /* over which it left */
+    struct route route; /* over which it left ... */
+    uint64_t view;      /* ... and the number of that route */
+};
+
+/* A leader's promise that requests of its term, which left us before this view, are logged up to this index or never
+ * (tags.h). */
+struct fence {
+    raft_term term;
+    uint64_t view;
+    raft_index index; /* 0: there is no promise, or it has been used */
+};
+
+/* The state of this node's work at the last look (backlog.h). */
+struct backlog {
+    int64_t due_us; /* of the next look */
+    raft_index applied_index;
+    uint64_t rests, trials;
 };
 
 enum outsider_kind { OUTSIDER_NOT, OUTSIDER_NEW, OUTSIDER_LOST };
@@ -194,6 +214,10 @@ struct trials {
     int conflicts;              /* how many trials in a row did not hold */
     bool exclusive;             /* no other command is logged until the next trial has run */
     struct letter_list held;    /* these other commands, and the queries behind them */
+    struct letter_list fences;  /* a LETTER_FENCE for each member that waits until earlier commands are settled */
+    uint64_t last_number;       /* of the newest letter in `waiting` or `fences` */
+    uint64_t first_number;      /* of the first command of the present trial */
+    uint64_t ended;             /* how many trials the applier has run */
 };
 
 /* This node's observations since the last known leader began (evidence.h). */
@@ -236,6 +260,7 @@ struct server {
     struct configuration configuration;
     raft_index voter_index; /* the newest known CONFIG entry that lists our folder as a voter's; 0: none */
     bool was_voter;         /* the CONFIG entry before the newest one lists our folder as a voter's */
+    uint32_t format;        /* of the newest CONFIG entry that is known to be committed */
 
     /* Whether this node belongs to the cluster (membership.h). */
     raft_index excluded_index; /* the newest committed entry at which we are known not to be a member; 0: none */
@@ -296,7 +321,7 @@ struct server {
     int64_t room_since_us;    /* ... and since when */
 
     /* Proposals that wait for their outcome (proposals.h). */
-    struct pending *pending; /* a ring, by index */
+    struct pending *pending; /* a ring, by term and then by index */
     size_t pending_first, pending_count, pending_room;
     size_t pending_bytes; /* what they take of memory and log */
     uint8_t random[4096]; /* drawn ahead, for commands; the first random_left bytes are unused */
@@ -370,9 +395,17 @@ struct server {
     struct slots forwarded;            /* requests that wait for an answer (struct forwarded) */
     size_t forwarded_bytes;            /* of all of them */
     int64_t forwarded_due_us;          /* when requests over earlier routes are given up; CLOCK_NEVER: there are none */
+    size_t awaiting_log;               /* how many of them have awaits_log */
     struct mailraft_buffer forwarding; /* requests that leave with the next forward_flush() ... */
     struct route forwarding_route;     /* ... over this route */
     struct mailraft_buffer answering;  /* empty: memory for the body of a FORWARDED */
+
+    struct backlog backlog;
+
+    /* What our log says about these requests (tags.h). */
+    raft_term applied_term; /* of the entry at applied_index */
+    struct fence fence;
+    struct letter_list tried_replies; /* from the ENTRY_ANSWERS that were handed to the applier last */
 
     /* For the board (publish.h). */
     int64_t publish_us;         /* when the next status is due */
@@ -455,6 +488,10 @@ bool server_loads(const struct server *server);
  * with its bytes. */
 void server_forward(struct server *server, raft_id to, struct message *message, struct mailraft_buffer *body,
                     struct mailraft_buffer *large);
+
+/* Throws away the bytes of an answer. Freeing many can take 100 ms, so the clients' thread has to do it. For this, it
+ * gets them as a reply to nobody. */
+void server_discard(const struct server *server, struct mailraft_buffer *bytes);
 
 /* Starts FINISHING, for least_us at least. A second call changes nothing. */
 void server_finish(struct server *server, int64_t least_us);

@@ -39,6 +39,7 @@ struct node_settings {
 
     uint32_t feature_highest; /* the highest feature level that this program understands (base/feature.h) */
     uint32_t feature_allowed; /* the highest level that the operator allows; at most feature_highest */
+    uint32_t format_allowed;  /* the highest format that the operator allows (configuration.h) */
     size_t memory_bytes_max;  /* of the state machine's state; the smallest of all members counts; 0: no limit */
     int64_t machine_stall_us; /* a leader whose state machine takes this long for one call steps down */
 

@@ -2,6 +2,8 @@
 
 #include <assert.h>
 
+#include "base/tag.h"
+#include "raft/entries.h"
 #include "raft/proposals.h"
 #include "raft/reads.h"
 #include "raft/route.h"
@@ -32,13 +34,43 @@ void trials_begin(struct server *server)
         (struct mailraft_trial){.time_us = cluster_time_now(&server->time, server->now_us),
                                 .wall_offset_us = server->wall_offset_us,
                                 .room = server->clients_room,
-                                .effects_bytes_max = server->settings.entry_bytes_max - ENTRY_HEAD_BYTES};
+                                .effects_bytes_max = server->settings.entry_bytes_max - ENTRY_HEAD_BYTES - TRIAL_TAIL_BYTES};
+    server->trials.first_number = server->trials.waiting.first->number;
     while (is_next_ready(server)) {
         server->trials.waiting.first->proposer.stopwatch.since_us = server->now_us;
         letter_list_add(&letter->trial.untried, letter_list_take(&server->trials.waiting));
     }
     server->trials.term = server->current_term;
     applier_try(server->applier, letter);
+}
+
+/* ---- Fences ---- */
+
+/* Returns the number of the oldest command that may still be logged; UINT64_MAX: there is none. A held command is never
+ * the oldest, because it is logged before the trial that holds it back is settled. */
+static uint64_t oldest_number(const struct trials *trials)
+{
+    if (trials->term != 0)
+        return trials->first_number;
+    return trials->waiting.first != NULL ? trials->waiting.first->number : UINT64_MAX;
+}
+
+static void answer_fences(struct server *server)
+{
+    struct letter_list *fences = &server->trials.fences;
+    while (fences->first != NULL && fences->first->number < oldest_number(&server->trials)) {
+        applier_reply(&fences->first->proposer, OUTCOME_COUNTED, raft_log_last_index(&server->raft_log), NO_ONE, NULL);
+        letter_free(letter_list_take(fences));
+    }
+}
+
+void trials_fence(struct server *server, const struct proposer *proposer)
+{
+    struct letter *fence = letter_new(LETTER_FENCE);
+    fence->number = ++server->trials.last_number;
+    fence->proposer = *proposer;
+    letter_list_add(&server->trials.fences, fence);
+    answer_fences(server);
 }
 
 /* ---- After the trial ---- */
@@ -65,23 +97,75 @@ static void release_held(struct server *server)
             reads_take_forwarded(server, held->request.bytes, held->request.size, &held->proposer, true);
 }
 
+/* Returns whether a trial that has only read must be logged all the same. If the disks are short of room, it is not,
+ * because reads must go on. */
+static bool must_log(const struct server *server)
+{
+    for (const struct letter *command = server->trials.tried.first; command != NULL; command = command->next)
+        if (command->proposer.is_tagged && command->proposer.must_log)
+            return server->clients_room == MAILRAFT_ROOM_ENOUGH;
+    return false;
+}
+
+static void log_answers(struct server *server, struct mailraft_buffer *answers)
+{
+    entries_append(server, ENTRY_ANSWERS, answers->bytes, answers->size);
+    buffer_clear(answers);
+}
+
+/* Adds a command's answer to `answers`. Logs them whenever they fill an entry. */
+static void add_answer(struct server *server, const struct letter *command, struct mailraft_buffer *answers)
+{
+    size_t most = server->settings.entry_bytes_max - ENTRY_HEAD_BYTES, done = 0;
+    struct tagged_answer part = {.tag = {command->proposer.link.incarnation, command->proposer.number}};
+    do {
+        if (answers->size + TAGGED_ANSWER_HEAD_BYTES >= most)
+            log_answers(server, answers);
+        size_t left = command->answer.size - done, room = most - answers->size - TAGGED_ANSWER_HEAD_BYTES;
+        part.bytes = left > 0 ? command->answer.bytes + done : NULL;
+        part.size = left < room ? left : room;
+        tagged_answer_put(answers, &part);
+        done += part.size;
+    } while (done < command->answer.size);
+}
+
+/* Logs the effects of a trial, and the answers to its tagged commands. */
+static void log_trial(struct server *server, struct mailraft_buffer *effects, const struct proposer *self)
+{
+    struct mailraft_buffer answers = {.bytes = NULL};
+    for (const struct letter *command = server->trials.tried.first; command != NULL; command = command->next)
+        if (command->proposer.is_tagged)
+            add_answer(server, command, &answers);
+    if (answers.size == 0) {
+        proposals_log(server, ENTRY_COMMAND, effects, self);
+        return;
+    }
+    if (ENTRY_HEAD_BYTES + effects->size + answers.size + TRIAL_TAIL_BYTES > server->settings.entry_bytes_max)
+        log_answers(server, &answers);
+    tagged_answers_append(effects, &answers);
+    proposals_log(server, ENTRY_TRIAL, effects, self);
+    buffer_fini(&answers);
+}
+
 void trials_tried(struct server *server)
 {
     struct letter *letter = server->letter;
     const struct proposer self = {.pile = server->pile};
     assert(letter->trial.effects.size <= letter->trial.given.effects_bytes_max);
+    server->trials.ended++;
     if (!still_leads(server)) {
         route_refuse_all(server, &letter->trial.tried);
         route_refuse_all(server, &letter->trial.untried);
         server->trials.term = 0;
+        answer_fences(server);
         return;
     }
     for (struct letter *command = letter->trial.tried.first; command != NULL; command = command->next)
         stopwatch_lap(&command->proposer.stopwatch, LAP_APPLY, server->now_us);
     letter_list_join(&server->trials.tried, &letter->trial.tried);
     put_back(&server->trials, &letter->trial.untried);
-    if (letter->trial.effects.size > 0)
-        proposals_log(server, &letter->trial.effects, &self);
+    if (letter->trial.effects.size > 0 || must_log(server))
+        log_trial(server, &letter->trial.effects, &self);
     else
         reads_confirm(server, &self);
     release_held(server);
@@ -120,6 +204,7 @@ void trials_settle(struct server *server)
     else
         route_refuse_all(server, &trials->tried);
     trials->term = 0;
+    answer_fences(server);
 }
 
 /* ---- The end of leadership ---- */
@@ -128,6 +213,7 @@ static void refuse_waiting(struct server *server)
 {
     route_refuse_all(server, &server->trials.waiting);
     route_refuse_all(server, &server->trials.held);
+    route_refuse_all(server, &server->trials.fences);
     server->trials.exclusive = false;
 }
 

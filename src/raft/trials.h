@@ -15,6 +15,8 @@
  * Backlog:   when the state machine refuses a command, those that had waited for machine_stall_us before the trial are
  *            given up. Otherwise a burst of endless scripts would block all others for hours, one timeout at a time.
  * Outcomes:  the server itself is the proposer of the effects. Their outcome becomes that of all tried commands.
+ * Answers:   other nodes run no trials. So the answers to tagged commands are logged with the effects, and before them
+ *            if they do not fit (base/tag.h). A trial without effects is logged only if a command demands that.
  * Source:    Kung and Robinson, "On Optimistic Methods for Concurrency Control" (1981). */
 #ifndef RAFT_TRIALS_H
 #define RAFT_TRIALS_H
@@ -30,6 +32,9 @@ void trials_tried(struct server *server);
 
 /* Takes the LETTER_REPLY that says whether the trial holds. */
 void trials_settle(struct server *server);
+
+/* Answers a REQUEST_FENCE with our last index, as soon as no command that came before it can be logged any more. */
+void trials_fence(struct server *server, const struct proposer *proposer);
 
 /* Checks whether this node still takes commands. If not, refuses the waiting ones, and cancels the running trial. */
 void trials_check(struct server *server);

@@ -225,6 +225,8 @@ static bool may_send(const struct session *session, enum exchange_needs needs, b
         return session->kept_bytes == 0 || STAILQ_FIRST(&session->queue)->number == number || has_room(session, 0);
     if (!has_room(session, in_flight) || has_script != session->has_sent_script)
         return false;
+    if (session->is_script_alone)
+        return false;
     if (session->flight_view != sessions->status.view || number < session->sent_number)
         return false;                                                 /* the two rules for the order in queue.h */
     return needs != NEEDS_COMMAND || session->queries_in_flight == 0; /* a command must not overtake a query */
@@ -291,11 +293,20 @@ static struct letter *new_request(const struct exchange *exchange)
     return letter;
 }
 
+/* Returns whether the script that is sent next belongs to a pipeline of scripts. */
+static bool is_pipelined(const struct session *session)
+{
+    return session->commands_in_flight > 0 || (session->unsent != NULL && session->unsent->has_script);
+}
+
 static void send_request(struct exchange *exchange)
 {
     struct session *session = exchange->session;
     struct sessions *sessions = session->sessions;
     struct letter *letter = new_request(exchange);
+    bool needs_order = exchange->has_script && sessions->status.has_tags;
+    bool must_log = needs_order && is_pipelined(session);
+    session->is_script_alone = needs_order && !must_log;
     convoy_join(session, exchange->needs == NEEDS_COMMAND);
     exchange->state = EXCHANGE_IN_FLIGHT;
     exchange->flight = slots_add(&sessions->flights, &(struct flight){.exchange = exchange});
@@ -309,8 +320,18 @@ static void send_request(struct exchange *exchange)
     else
         session->queries_in_flight++;
     letter->view = sessions->status.view;
-    letter->proposer = (struct proposer){.pile = sessions->pile, .number = exchange->flight};
+    letter->proposer = (struct proposer){.pile = sessions->pile, .number = exchange->flight, .must_log = must_log};
+    letter->is_once = exchange->is_once;
     letter_list_add(&sessions->letters, letter);
+}
+
+static void give_up(struct exchange *exchange, bool is_uncertain, const char *reason);
+
+/* Returns whether a command has come back unexecuted although a later one may have had an effect. */
+static bool is_overtaken(const struct exchange *exchange)
+{
+    return exchange->needs == NEEDS_COMMAND && exchange->flight != 0 &&
+           exchange->number < exchange->session->effect_number;
 }
 
 void queue_send(struct session *session)
@@ -318,6 +339,10 @@ void queue_send(struct session *session)
     struct exchange *exchange;
     while ((exchange = session->unsent) != NULL &&
            may_send(session, exchange->needs, exchange->has_script, exchange->number) && precedence_allows(exchange)) {
+        if (is_overtaken(exchange)) {
+            give_up(exchange, false, "the leader's refusal was lost, and a later command may have been executed");
+            continue;
+        }
         release(exchange);
         choose_path(exchange);
         send_request(exchange);
@@ -644,7 +669,7 @@ static void take_read(struct exchange *exchange, struct mailraft_buffer *answer)
  * come from other members, so they are not trusted. */
 static enum outcome outcome_of(const struct exchange *exchange, const struct letter *letter)
 {
-    static const enum exchange_needs NEEDS[] = {[OUTCOME_APPLIED] = NEEDS_COMMAND,
+    static const enum exchange_needs NEEDS[OUTCOME_LAST + 1] = {[OUTCOME_APPLIED] = NEEDS_COMMAND,
                                                 [OUTCOME_REFUSED] = NEEDS_COMMAND,
                                                 [OUTCOME_READ] = NEEDS_QUERY,
                                                 [OUTCOME_COUNTED] = NEEDS_REPLICAS,
@@ -691,6 +716,9 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
     case OUTCOME_TOO_LARGE:
         refuse_too_large(exchange);
         break;
+    case OUTCOME_DROPPED:
+        give_up(exchange, false, "scripts that took too long have held this one up");
+        break;
     }
 }
 
@@ -701,6 +729,7 @@ static void note_answer(struct session *session, size_t size)
         return; /* the request was not carried out */
     session->answered_us = clock_now_us();
     session->unproven_bytes -= (session->unproven_bytes - UNPROVEN_LEAST + ANSWER_SHARE - 1) / ANSWER_SHARE;
+    session->sessions->has_new_route = false;
     session->answer_bytes -= session->answer_bytes / ANSWER_SHARE;
     if (size > session->answer_bytes)
         session->answer_bytes = size;
@@ -727,25 +756,19 @@ static bool is_in_doubt(const struct exchange *exchange)
            exchange->session->admin.stage != ADMIN_NEW;
 }
 
-/* Returns whether a request may wait longer than client_timeout_us. It may while a large request or reply moves between
- * this node and the leader, because this may be its own, or may delay it. It also may if there is a leader, and the
- * request only waits until the client reads, or until earlier answers have come, as long as they do come. The time that
- * a script of this session may take does not count. */
+/* Returns whether a request may wait longer than client_timeout_us. It may if there is a leader, and the request only
+ * waits until the client reads, or until earlier answers have come, as long as they do come. The time that a script of
+ * this session may take does not count, because a leader of an older version reports no progress. */
 static bool may_wait_on(const struct exchange *exchange, int64_t now_us)
 {
     const struct session *session = exchange->session;
     const struct sessions *sessions = session->sessions;
     int64_t since_us = now_us - sessions->settings.client_timeout_us;
-    bool flows = sessions->flowing_us != 0 && sessions->flowing_us > since_us;
     if (session->has_sent_script && session->commands_in_flight > 0 && sessions->status.open &&
         session->script_due_us > since_us)
         return true;
-    if (exchange->state == EXCHANGE_IN_FLIGHT)
-        return flows;
-    if (exchange->needs == NEEDS_TICKET)
-        return flows && errand_progress_us(sessions, &sessions->errands[ERRAND_SUBSCRIPTIONS]) > since_us;
     return exchange->state == EXCHANGE_HELD && sessions->status.open &&
-           (flows || session->choked || session->answered_us > since_us);
+           (session->choked || session->answered_us > since_us);
 }
 
 void queue_time_out(struct exchange *exchange, int64_t now_us)

@@ -92,6 +92,7 @@ struct exchange {
     bool is_kept;             /* it holds an answer that had to wait for earlier ones */
     uint64_t ticket;          /* of the last change of subscriptions that it must not overtake (precedence.h) */
     bool has_slept;           /* WAIT has found too few replicas, so it may wait for ever */
+    bool is_once;             /* the command acts without an entry in the log, so it must never be repeated */
 
     /* For latency.h. */
     const struct command *command; /* NULL: the exchange is not timed */
@@ -135,6 +136,7 @@ struct session {
     uint64_t effect_number; /* of the last command that is not in flight any more, and may have had an effect */
     bool has_sent_script;   /* the exchange that was sent last has a script ... */
     int64_t script_due_us;  /* ... which may run until this time */
+    bool is_script_alone;   /* it may leave no entry, so nothing is sent behind it (queue.h) */
     uint64_t flight_view;   /* over which these were sent; see queue.h */
     uint64_t sent_number;   /* number of the exchange that was sent last */
     bool is_query_behind;   /* the last query in flight was sent with letter->behind, so it sees all earlier commands */
@@ -251,7 +253,8 @@ struct sessions {
     struct census *census;           /* census.h */
     struct precedence *precedence;   /* precedence.c */
 
-    int64_t flowing_us; /* when a large request or reply last moved between this node and the leader; 0: not yet */
+    int64_t flowing_us;  /* the last sign of progress, from which client_timeout_us counts (sessions.h); 0: none yet */
+    bool has_new_route; /* a new route was such a sign, and nothing has been executed since */
 
     /* For RAFT WHY: the newest diary of each other member, at its place in the settings. This node's is the last. */
     struct testimony testimonies[MEMBERS_MAX + 1];

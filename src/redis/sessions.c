@@ -229,6 +229,16 @@ static void disconnect_all(struct sessions *sessions, const char *reason)
         queue_end(session, reason);
 }
 
+/* Counts a new route as progress. A second one does not count until something was executed. Otherwise clients would wait
+ * for ever while leaders come and go. */
+static void note_route(struct sessions *sessions, const struct status *status)
+{
+    if (!status->open || status->view == sessions->status.view || sessions->has_new_route)
+        return;
+    sessions->has_new_route = true;
+    sessions->flowing_us = clock_now_us();
+}
+
 static void take_status(struct sessions *sessions, const struct status *status)
 {
     if (sessions->status.view == 0)
@@ -237,6 +247,7 @@ static void take_status(struct sessions *sessions, const struct status *status)
         sessions->resume_us = 0;
     if (status->view != sessions->status.view)
         blocked_leave_route(sessions);
+    note_route(sessions, status);
     outage_take_status(sessions, status);
     bool removed = status->excluded && !sessions->status.excluded && status->configured.count > 0;
     sessions->removed = removed || (sessions->removed && status->excluded);
@@ -322,15 +333,26 @@ static void check_gathering(struct sessions *sessions, int64_t now_us)
     sessions->checked_us = now_us;
 }
 
+/* Returns when the oldest request without an answer times out. */
+static int64_t time_out_us(const struct sessions *sessions)
+{
+    const struct exchange *oldest = TAILQ_FIRST(&sessions->unanswered);
+    if (oldest == NULL)
+        return CLOCK_NEVER;
+    int64_t progress_us = oldest->needs == NEEDS_TICKET
+                              ? errand_progress_us(sessions, &sessions->errands[ERRAND_SUBSCRIPTIONS])
+                              : sessions->flowing_us;
+    int64_t since_us = oldest->arrived_us > progress_us ? oldest->arrived_us : progress_us;
+    return since_us + sessions->settings.client_timeout_us;
+}
+
 static int64_t deadline_us(void *context)
 {
     const struct sessions *sessions = context;
-    const struct exchange *oldest = TAILQ_FIRST(&sessions->unanswered);
     int64_t until_us =
         clock_earlier(clock_earlier(sessions->timers_us, outage_due_us(sessions)), gathering_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, subscriptions_due_us(sessions)), convoy_due_us(sessions));
-    if (oldest != NULL)
-        until_us = clock_earlier(until_us, oldest->arrived_us + sessions->settings.client_timeout_us);
+    until_us = clock_earlier(until_us, time_out_us(sessions));
     if (sessions->resume_us != 0)
         until_us = clock_earlier(until_us, sessions->resume_us);
     if (sessions->status_asked_us != 0)
@@ -356,10 +378,8 @@ static void wake_timers(struct sessions *sessions, int64_t now_us)
 static void due(void *context, int64_t now_us)
 {
     struct sessions *sessions = context;
-    struct exchange *oldest;
-    while ((oldest = TAILQ_FIRST(&sessions->unanswered)) != NULL &&
-           oldest->arrived_us + sessions->settings.client_timeout_us <= now_us)
-        queue_time_out(oldest, now_us);
+    while (time_out_us(sessions) <= now_us)
+        queue_time_out(TAILQ_FIRST(&sessions->unanswered), now_us);
     wake_timers(sessions, now_us);
     if (sessions->status_asked_us != 0 && sessions->status_asked_us + STATUS_WAIT_US <= now_us) {
         sessions->status_asked_us = 0;

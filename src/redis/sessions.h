@@ -8,10 +8,11 @@
  *            requests in flight for one client take the same route to the leader. And a command waits until the
  *            client's earlier queries are answered or logged (queue.h), so that it cannot overtake them.
  * Certainty: a request that was certainly not executed is sent again, over the next route to a leader. If it has no
- *            answer client_timeout_us after it came, the client gets -CLUSTERDOWN. Queries have no effect, so this is
- *            true of every query, but a logged one may get the error earlier. If a command may have been executed, the
- *            client gets -UNCERTAIN instead, as soon as that is known. While a large request or reply moves between
- *            this node and the leader, client_timeout_us counts from its last progress.
+ *            answer after client_timeout_us, the client gets -CLUSTERDOWN. Queries have no effect, so this is true of
+ *            every query. If a command may have been executed, the client gets -UNCERTAIN instead. It gets that earlier
+ *            if the server cannot find the outcome in the log (raft/tags.h).
+ * Time:      client_timeout_us counts from the request's arrival, or from the last sign of progress if that is later.
+ *            Such a sign is a LETTER_FLOWING, or the first new route since something was executed.
  * Bounds:    the leader is asked for no more answers than a client is likely to read soon, judging by the size of the
  *            latest ones, and for none while it does not read. The time of such a wait does not count for
  *            client_timeout_us. */

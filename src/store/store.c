@@ -237,7 +237,7 @@ static bool still_holds(const struct store *store, struct store_contents *conten
 {
     const struct store_tried *tried = &contents->tried;
     int64_t time_us = databases_moment(store->databases).time_us;
-    if (tried->moment.index + 1 == index)
+    if (tried->moment.index == databases_moment(store->databases).index)
         return true;
     if (tried->watches_all || databases_bytes(store->databases) > contents->settled.limit)
         return false;

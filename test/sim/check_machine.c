@@ -57,7 +57,7 @@ uint64_t check_proposed(struct sim *sim)
         sim->proposals = realloc(sim->proposals, sim->proposal_room * sizeof *sim->proposals);
         assert(sim->proposals != NULL);
     }
-    sim->proposals[sim->proposal_count] = (struct proposal){.outcome = OUTCOME_UNCERTAIN};
+    sim->proposals[sim->proposal_count] = (struct proposal){.made_us = sim->now_us, .outcome = OUTCOME_UNCERTAIN};
     return ++sim->proposal_count;
 }
 
@@ -144,6 +144,8 @@ void check_answer(struct machine *machine, const struct letter *letter)
     sim->outcomes[letter->reply.outcome]++;
     if (letter->reply.outcome == OUTCOME_APPLIED)
         check_applied_answer(sim, machine, letter);
+    else if (letter->reply.outcome == OUTCOME_UNCERTAIN && proposal->names_route)
+        check_no_answer(machine->id, proposal->made_us, "UNCERTAIN");
     else if (is_never_executed(letter->reply.outcome) && proposal->index != 0)
         sim_fail("node %d says that a proposal was never executed, but it is committed as entry %" PRIu64, machine->id,
                  proposal->index);
@@ -183,11 +185,19 @@ void check_digests(const struct machine *machine, const struct server *server)
         sim_fail("node %d finds that the nodes hold different data, but they do not", machine->id);
 }
 
+/* Returns the last entry before the next one that a state machine gets. It gets none that holds only answers. */
+static raft_index skip_answers(raft_index index)
+{
+    while (check_chosen(the_sim, index + 1) != NULL && check_chosen(the_sim, index + 1)->entry->kind == ENTRY_ANSWERS)
+        index++;
+    return index;
+}
+
 void check_applying(struct machine *machine, const struct mailraft_entry *entry)
 {
     const struct chosen *chosen = check_chosen(the_sim, entry->index);
 
-    if (entry->index != machine->ghost.applied_index + 1)
+    if (entry->index != skip_answers(machine->ghost.applied_index) + 1)
         sim_fail("the state machine of node %d gets entry %" PRIu64 " after entry %" PRIu64, machine->id, entry->index,
                  machine->ghost.applied_index);
     machine->ghost.applied_index = entry->index;
@@ -214,7 +224,7 @@ void check_applied(struct machine *machine, const struct counter *counter)
 
 void check_restored(struct machine *machine, raft_index index)
 {
-    if (index <= machine->ghost.applied_index)
+    if (skip_answers(index) <= machine->ghost.applied_index)
         sim_fail("node %d loads a snapshot up to entry %" PRIu64 ", but has applied entries up to %" PRIu64,
                  machine->id, index, machine->ghost.applied_index);
     machine->ghost.applied_index = index;

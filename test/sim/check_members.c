@@ -54,7 +54,7 @@ static const uint8_t *skip_text(const uint8_t *at)
     return at + 2 + (at[0] | at[1] << 8);
 }
 
-static struct lineup decode(raft_index index, raft_term term, const uint8_t *payload)
+static struct lineup decode(raft_index index, raft_term term, const uint8_t *payload, size_t size)
 {
     struct lineup lineup = {.index = index, .term = term, .feature_level = bytes_get_u32(payload + 16)};
     const uint8_t *at = skip_text(payload + 20);
@@ -72,6 +72,7 @@ static struct lineup decode(raft_index index, raft_term term, const uint8_t *pay
             lineup.voters |= ids_of(id);
     lineup.joining_id = (raft_id)bytes_get_u32(at);
     lineup.leaving_id = (raft_id)bytes_get_u32(at + 4);
+    lineup.format = at + 16 <= payload + size ? bytes_get_u32(at + 12) : 0;
     return lineup;
 }
 
@@ -79,7 +80,7 @@ struct lineup lineup_at(const struct known *entry)
 {
     if (entry == NULL || entry->config == NULL)
         return (struct lineup){.index = 0};
-    return decode(entry->config->index, entry->config->term, (const uint8_t *)entry->config->payload);
+    return decode(entry->config->index, entry->config->term, (const uint8_t *)entry->config->payload, entry->config->payload_size);
 }
 
 struct lineup lineup_in_log(const struct machine *machine, size_t age)
@@ -90,7 +91,7 @@ struct lineup lineup_in_log(const struct machine *machine, size_t age)
         return (struct lineup){.members = ids_in_config(machine), .voters = ids_in_config(machine)};
     const struct entry *entry = server->raft_log.configs[server->raft_log.config_count - 1 - age];
 
-    return decode(entry->index, entry->term, entry_payload(entry));
+    return decode(entry->index, entry->term, entry_payload(entry), entry_payload_size(entry));
 }
 
 /* ---- Invariants ---- */

@@ -60,6 +60,18 @@ static uint64_t hash_on(const struct known *before, raft_term term, uint64_t che
     return bytes_checksum(bytes, sizeof bytes);
 }
 
+/* Cuts tags and answers off a payload. This is a second implementation of the format in base/tag.h. */
+static void keep_command(struct known *known, const uint8_t *end)
+{
+    if (known->kind == ENTRY_TAGGED) {
+        known->kind = ENTRY_COMMAND;
+        known->payload_size -= 16;
+    } else if (known->kind == ENTRY_TRIAL) {
+        known->payload_size -= 4 + bytes_get_u32(end - 4);
+        known->kind = known->payload_size > 0 ? ENTRY_COMMAND : ENTRY_TIME;
+    }
+}
+
 static struct known *known_new(struct sim *sim, const uint8_t *bytes, uint32_t length)
 {
     struct known *known = calloc(1, sizeof *known + length - ENTRY_HEAD + 1);
@@ -71,6 +83,7 @@ static struct known *known_new(struct sim *sim, const uint8_t *bytes, uint32_t l
     known->index = bytes_get_u64(bytes + 24);
     known->time_us = (int64_t)bytes_get_u64(bytes + 32);
     known->payload_size = length - ENTRY_HEAD;
+    keep_command(known, bytes + length);
     memcpy(known->payload, bytes + ENTRY_HEAD, known->payload_size);
     known_reserve(sim, known->index);
     known->next = sim->known[known->index];

@@ -142,6 +142,7 @@ void sim_configure(struct node_settings *settings, raft_id id, int count)
         .machine_stall_us = 10000000,
         .feature_highest = FEATURE_HIGHEST,
         .feature_allowed = FEATURE_HIGHEST,
+        .format_allowed = FORMAT_HIGHEST,
         .segment_bytes = 32 * 1024,
         .log_cache_bytes = 8 * 1024,
         .entry_bytes_max = 4 * 1024,
@@ -224,6 +225,8 @@ static void install(struct sim *sim, struct node_settings *settings)
     settings->feature_highest = (uint32_t)sim_draw(sim, oldest, FEATURE_HIGHEST + 1);
     settings->feature_allowed =
         settings->feature_highest < sim->feature_level_max ? settings->feature_highest : sim->feature_level_max;
+    /* In most runs, even the oldest program knows tags, like one whose own state machine stays at a low level. */
+    settings->format_allowed = sim->seed % 11 >= 2 || settings->feature_allowed >= FEATURE_ANSWERS ? FORMAT_TAGS : 0;
 }
 
 void sim_restart(struct sim *sim, raft_id id)
@@ -393,6 +396,7 @@ static void check_server(const struct life *life)
     check_digests(life->machine, server);
     check_log_step(life->machine, server);
     check_members_step(life->machine, server);
+    check_answers_step(life->machine, server);
     check_lease_step(life->machine, server);
     if (the_sim->life_bytes_max > 0 && life->bytes > the_sim->life_bytes_max)
         sim_fail("node %d uses %zu bytes of memory", life->machine->id, life->bytes);

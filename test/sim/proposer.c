@@ -150,6 +150,7 @@ static bool propose(struct sim *sim, raft_id id, const char *request, uint64_t v
     letter = letter_new(LETTER_PROPOSE);
     letter->view = view;
     letter->proposer = (struct proposer){.pile = life->client_pile, .number = check_proposed(sim)};
+    sim->proposals[letter->proposer.number - 1].names_route = view != VIEW_HERE;
     mailraft_buffer_put(&letter->request, request, strlen(request));
     sim_trace(sim, "proposal %llu at %d: %s", (unsigned long long)letter->proposer.number, id, request);
     letter_list_add(&letters, letter);

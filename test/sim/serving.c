@@ -24,7 +24,10 @@ static bool machine_prepare(void *context, const struct mailraft_proposal *propo
 {
     const struct mailraft_machine *store = model_of(context);
 
-    return store->prepare(store->context, proposal, command);
+    if (store->prepare(store->context, proposal, command))
+        return true;
+    the_sim->refused_us = the_sim->now_us;
+    return false;
 }
 
 /* Checks that a query which takes the shortcut (raft/shortcut.h) sees all committed entries. A client would notice
@@ -156,6 +159,8 @@ static void machine_trial_begin(void *context, const struct mailraft_trial *tria
 {
     const struct mailraft_machine *store = model_of(context);
 
+    if (trial->room != MAILRAFT_ROOM_ENOUGH)
+        the_sim->refused_us = the_sim->now_us;
     store->trial_begin(store->context, trial);
 }
 

@@ -550,11 +550,16 @@ static void lose_call(struct users *users, const struct history_record *record)
 
 /* Handles CLUSTERDOWN, MISCONF, UNCERTAIN, OOM for a whole call, and the refusal of a database that the cluster's
  * feature level does not allow yet. Returns false for all other replies. */
-static bool take_no_answer(struct users *users, struct history_record *record, const struct heard *reply)
+static bool take_no_answer(const struct user *user, struct history_record *record, const struct heard *reply)
 {
+    struct users *users = user->users;
+    char error[MODEL_TEXT_MAX + 1];
     bool served = (users->little_memory && says(reply, '-', "OOM ")) || says(reply, '-', LEVEL_ERROR);
     bool is_read = record->call.kind == MODEL_PLAIN && record->call.deeds[0].verb < MODEL_CHANGING;
 
+    snprintf(error, sizeof error, "%.*s", (int)reply->text.size, reply->text.bytes);
+    if (reply->kind == '-')
+        check_no_answer(user->node, record->call.called_us, error);
     if (served || says(reply, '-', "CLUSTERDOWN ") || (says(reply, '-', "MISCONF ") && !is_read)) {
         users->served += served;
         users->unanswered.refused += !served;
@@ -580,15 +585,15 @@ static void return_now(struct users *users, struct history_record *record)
         note_length(users, record, i);
 }
 
-static void take_answer(struct users *users, struct history_record *record, const struct heard *reply)
+static void take_answer(const struct user *user, struct history_record *record, const struct heard *reply)
 {
-    if (take_no_answer(users, record, reply))
+    if (take_no_answer(user, record, reply))
         return;
     if (record->call.kind == MODEL_WATCH && !says(reply, '+', "OK"))
         sim_fail("WATCH is answered with %c%.*s", reply->kind, (int)reply->text.size, reply->text.bytes);
     if (record->call.kind == MODEL_PLAIN)
         record->call.answers[0] = answer_of(reply);
-    return_now(users, record);
+    return_now(user->users, record);
 }
 
 static void take_loaded(struct users *users, const struct heard *reply)
@@ -612,7 +617,7 @@ static bool take_end(struct user *user, const struct awaited *awaited, size_t *a
     struct model_call *call = &awaited->record->call;
 
     call->watch_failed = awaited->watch != NULL && awaited->watch->refused;
-    if (take_no_answer(user->users, awaited->record, head))
+    if (take_no_answer(user, awaited->record, head))
         return true;
     call->aborted = head->kind == '_';
     if (!call->aborted && (head->kind != '*' || head->number != (int64_t)call->deed_count))
@@ -642,7 +647,7 @@ static bool take_next(struct user *user, size_t *at)
         sim_fail("a client got a reply without a request");
     switch (awaited->kind) {
     case AWAITED_ANSWER:
-        take_answer(user->users, awaited->record, &reply);
+        take_answer(user, awaited->record, &reply);
         break;
     case AWAITED_LOADED:
         take_loaded(user->users, &reply);

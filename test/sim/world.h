@@ -179,7 +179,7 @@ typedef uint32_t id_set; /* bit n stands for node n */
 struct lineup {
     raft_index index; /* 0: there is no such entry */
     raft_term term;
-    uint32_t feature_level;
+    uint32_t feature_level, format;
     id_set members, voters;
     raft_id joining_id, leaving_id;
     struct data_id data_ids[MEMBERS_MAX + 1]; /* by id */
@@ -194,9 +194,9 @@ struct known {
     const struct known *config; /* the newest CONFIG entry up to this one */
     uint64_t hash;              /* of this entry and all entries before it */
     uint32_t held;              /* machines whose disks have ever held it; one bit each */
-    enum entry_kind kind;
+    enum entry_kind kind;       /* a tagged entry counts as ENTRY_COMMAND, or as ENTRY_TIME if it has no command */
     int64_t time_us;
-    size_t payload_size;
+    size_t payload_size; /* without tags and answers */
     char payload[]; /* ends with a zero */
 };
 
@@ -233,6 +233,8 @@ struct ghost {
     uint64_t leader_last_checksum; /* ... likewise; 0: the entry is not in memory */
     raft_id *votes;                /* whom it voted for, by term, once synced; 0: nobody */
     size_t votes_room;             /* number of terms that fit into votes */
+    bool is_excused;               /* it may be unable to learn the outcome of commands (check_answers.c), ... */
+    int64_t excused_us;            /* ... and was so last at this time */
     bool stop_asked;               /* told to stop in this life, so it may be handing over */
     bool leads;                    /* whether it is a leader */
     raft_term leads_term;
@@ -259,6 +261,8 @@ struct chosen {
 
 struct proposal {
     raft_index index; /* the committed entry with this proposal; 0: none yet */
+    int64_t made_us;
+    bool names_route; /* otherwise it is impatient (base/letter.h), and may be answered as uncertain */
     bool answered;
     enum outcome outcome; /* valid if answered */
 };
@@ -339,6 +343,7 @@ struct sim {
     bool counting;             /* new lives have a counter machine and a client */
     bool serving;              /* new lives have the key-value service */
     int64_t client_timeout_us; /* for that service */
+    int64_t refused_us;        /* when a leader last had a reason to leave no entry for a command */
     bool slow_scripts;         /* a trial may take longer than an election */
     bool leases;               /* each life of a node draws the lease that it allows */
     bool suspends;             /* a pause stops the monotonic clock */
@@ -436,6 +441,11 @@ void check_standing(const struct machine *machine);                            /
 
 void check_lease_step(struct machine *machine, const struct server *server);            /* after a step of the server */
 void check_free_to_elect(const struct machine *machine, const struct message *message); /* it asks or grants */
+
+void check_answers_step(struct machine *machine, const struct server *server); /* after a step of the server */
+/* Checks that a node has a reason for -UNCERTAIN or -CLUSTERDOWN. error: without the minus. asked_us: when the client
+ * sent the request. */
+void check_no_answer(raft_id node, int64_t asked_us, const char *error);
 
 uint64_t check_proposed(struct sim *sim); /* counts a new proposal, and returns its number, from 1 */
 void check_answer(struct machine *machine, const struct letter *letter);

@@ -94,7 +94,7 @@ static struct wait *wait_for(struct scene *scene, raft_index first, size_t count
 {
     struct wait *waits = memory_new(count * sizeof *waits);
     for (size_t i = 0; i < count; i++)
-        waits[i] = (struct wait){first + i, {.pile = scene->client, .number = 100 + first + i}, NULL};
+        waits[i] = (struct wait){.index = first + i, .proposer = {.pile = scene->client, .number = 100 + first + i}};
     return waits;
 }
 

@@ -270,6 +270,19 @@ Test(proposals, are_uncertain_when_their_node_stands_again)
     stage_close(sim);
 }
 
+Test(proposals, of_a_client_that_watches_the_route_wait_while_their_node_stands_again)
+{
+    struct sim *sim = open_leader();
+    stage_ask_command(sim, 1, "add 5");
+    sim_run_us(sim, 301 * US); /* no majority answers */
+    stage_pre_candidate(sim);
+    stage_elect(sim);
+    cr_assert_str_eq(stage_reply(sim), "");
+    stage_acknowledge(sim, 2, 2, 3);
+    cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 5");
+    stage_close(sim);
+}
+
 Test(proposals, are_uncertain_when_they_are_abandoned)
 {
     struct sim *sim = open_leader();

@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "stage.h"
+#include "forwarding.h"
 
 /* ---- A machine that holds one number. "+" adds 1. "*" doubles it in a trial, and "?" reads it in a trial ---- */
 
@@ -142,7 +142,7 @@ Test(trials, give_up_old_commands_only_behind_a_refused_one)
     stage_acknowledge(sim, 2, 1, 3);
     cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 2");
     cr_assert_str_eq(stage_reply(sim), "3 REFUSED 0 4");
-    cr_assert_str_eq(stage_reply(sim), "4 UNCERTAIN 0");
+    cr_assert_str_eq(stage_reply(sim), "4 DROPPED 0");
     cr_assert_str_eq(stage_reply(sim), "2 APPLIED 3 4");
     cr_assert_str_eq(stage_reply(sim), "5 APPLIED 3 8");
     stage_close(sim);
@@ -183,6 +183,21 @@ Test(trials, are_exclusive_after_two_conflicts_and_keep_held_requests_in_order)
     stage_acknowledge(sim, 2, 1, 8);
     cr_assert_str_eq(stage_reply(sim), "5 APPLIED 8 9");
     cr_assert_str_eq(stage_reply(sim), "6 READ 0 9");
+    stage_close(sim);
+}
+
+/* ---- Fences ---- */
+
+Test(trials, delay_a_fence_until_earlier_commands_cannot_be_logged_again)
+{
+    struct sim *sim = open_leader();
+    stage_ask_command(sim, 1, "+");
+    forward(sim, 3, 1, REQUEST_TAGGED, 7, "*");
+    forward(sim, 3, 1, REQUEST_FENCE, 8, "");
+    stage_acknowledge(sim, 2, 1, 3);
+    cr_assert_str_eq(answered_to(sim, 3), "", "the trial has had a conflict");
+    stage_acknowledge(sim, 2, 1, 4);
+    cr_assert_str_eq(answered_to(sim, 3), "T1 7 APPLIED 4 4 8 COUNTED 4 ");
     stage_close(sim);
 }
 

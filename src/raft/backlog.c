@@ -1,0 +1,36 @@
+#include "raft/backlog.h"
+
+#include "raft/dispatch.h"
+#include "raft/route.h"
+
+/* Returns whether the applier has worked without a break since the last look. It says nothing to the server meanwhile. */
+static bool is_applier_busy(const struct server *server, const struct backlog *before)
+{
+    return before->rests == server->backlog.rests && before->rests % 2 == 0 && !server_machine_hangs(server);
+}
+
+static bool do_own_clients_wait(const struct server *server, bool is_busy)
+{
+    if (server->role != LEADER)
+        return server->route.open && (server->awaiting_log > 0 || server->applied_index < server->awaited_index);
+    return is_busy || server->pending_count > 0 || server->applied_index < server->awaited_index ||
+           server->trials.term != 0 || server->trials.waiting.first != NULL;
+}
+
+void backlog_report(struct server *server)
+{
+    if (server->now_us < server->backlog.due_us)
+        return;
+    struct backlog before = server->backlog;
+    server->backlog = (struct backlog){.due_us = server->now_us + server->settings.heartbeat_us / 2,
+                                       .applied_index = server->applied_index,
+                                       .rests = applier_rests(server->applier),
+                                       .trials = server->trials.ended};
+    bool is_busy = is_applier_busy(server, &before);
+    if (!is_busy && before.applied_index == server->applied_index && before.trials == server->trials.ended)
+        return;
+    if (do_own_clients_wait(server, is_busy))
+        route_tell_progress(server);
+    if (server->role == LEADER)
+        dispatch_tell_progress(server);
+}

@@ -1,0 +1,263 @@
+/* Scenarios in which a client's own node lives, so that the client must see a fault only as a pause (raft/tags.h). */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "check.h"
+#include "scenarios/caller.h"
+#include "scenarios/served.h"
+
+#define SEEDS       40
+#define ROUNDS      6
+#define LARGE_BYTES 10000 /* more than two entries of the simulator */
+
+#define COUNT_SCRIPT "EVAL \"return redis.call('INCR', 'n')\" 0"
+#define READ_SCRIPT  "EVAL \"return redis.call('GET', 'n') + 0\" 0"
+
+struct scene {
+    struct sim *sim;
+    raft_id leader, node;
+};
+
+typedef void fault_function(const struct scene *scene);
+
+/* ---- Faults ---- */
+
+static void kill_leader(const struct scene *scene)
+{
+    sim_kill(scene->sim, scene->leader);
+}
+
+static void pause_leader(const struct scene *scene)
+{
+    sim_pause(scene->sim, scene->leader);
+}
+
+static void cut_leader_off(const struct scene *scene)
+{
+    sim_isolate(scene->sim, scene->leader);
+    sim_run_us(scene->sim, SECOND);
+    sim_heal(scene->sim);
+}
+
+static void break_requests(const struct scene *scene)
+{
+    sim_break_channel(scene->sim, scene->node, scene->leader, CHANNEL_CLIENTS);
+}
+
+static void break_answers(const struct scene *scene)
+{
+    sim_break_channel(scene->sim, scene->leader, scene->node, CHANNEL_CLIENTS);
+}
+
+static void delay_requests(const struct scene *scene)
+{
+    sim_straggle(scene->sim, scene->node, scene->leader, CHANNEL_CLIENTS, 200 * MS);
+}
+
+static void lose_answers_and_leader(const struct scene *scene)
+{
+    sim_cut(scene->sim, scene->leader, scene->node);
+    sim_run_us(scene->sim, 50 * MS);
+    sim_kill(scene->sim, scene->leader);
+    sim_heal(scene->sim);
+}
+
+/* ---- Clients ---- */
+
+static struct scene scene_open(uint64_t seed, bool is_at_leader)
+{
+    struct sim *sim = served_cluster_patient(seed, 3, 5 * SECOND);
+    raft_id leader = sim_leader(sim);
+    return (struct scene){sim, leader, is_at_leader ? leader : leader % 3 + 1};
+}
+
+static void assert_number(struct caller *caller, long expected)
+{
+    char text[24];
+    snprintf(text, sizeof text, "%ld", expected);
+    cr_assert_str_eq(caller_wait(caller), text);
+}
+
+/* Sends a pipeline of every kind of request. Each answer shows how many increments came before it. */
+static void say_round(struct caller *caller)
+{
+    static const char *const LINES[] = {"INCR n",    "INCR n",     "GET n", "INCR n", READ_SCRIPT, COUNT_SCRIPT,
+                                        READ_SCRIPT, COUNT_SCRIPT, "MULTI", "INCR n", "EXEC"};
+    for (size_t i = 0; i < sizeof LINES / sizeof *LINES; i++)
+        caller_say(caller, "%s", LINES[i]);
+}
+
+static void hear_round(struct caller *caller, long before)
+{
+    char text[24];
+    assert_number(caller, before + 1);
+    assert_number(caller, before + 2);
+    snprintf(text, sizeof text, "\"%ld\"", before + 2);
+    cr_assert_str_eq(caller_wait(caller), text);
+    for (long i = 0; i < 5; i++)
+        assert_number(caller, before + 3 + i / 2);
+    cr_assert_str_eq(caller_wait(caller), "OK");
+    cr_assert_str_eq(caller_wait(caller), "QUEUED");
+    snprintf(text, sizeof text, "[%ld]", before + 6);
+    cr_assert_str_eq(caller_wait(caller), text);
+}
+
+static void count_through(fault_function *fault, bool is_at_leader)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct scene scene = scene_open(seed, is_at_leader);
+        struct caller *caller = caller_open(scene.sim, scene.node);
+        for (int round = 0; round < ROUNDS; round++)
+            say_round(caller);
+        sim_run_us(scene.sim, sim_draw_us(scene.sim, 20 * MS));
+        fault(&scene);
+        for (long round = 0; round < ROUNDS; round++)
+            hear_round(caller, 6 * round);
+        sim_run_us(scene.sim, 300 * MS);
+        cr_assert_str_eq(caller_ask(caller, "INCR n"), "37", "nothing is executed later");
+        caller_close(caller);
+        sim_free(scene.sim);
+    }
+}
+
+Test(failovers, a_pipeline_gets_its_true_answers_if_the_leader_dies)
+{
+    count_through(kill_leader, false);
+}
+
+Test(failovers, a_pipeline_gets_its_true_answers_if_the_leader_is_paused)
+{
+    count_through(pause_leader, false);
+}
+
+Test(failovers, a_pipeline_gets_its_true_answers_if_the_leader_is_cut_off)
+{
+    count_through(cut_leader_off, false);
+}
+
+Test(failovers, a_pipeline_gets_its_true_answers_if_its_own_node_is_deposed)
+{
+    count_through(cut_leader_off, true);
+}
+
+Test(failovers, a_pipeline_gets_its_true_answers_if_the_connection_for_requests_breaks)
+{
+    count_through(break_requests, false);
+}
+
+Test(failovers, a_pipeline_gets_its_true_answers_if_the_connection_for_answers_breaks)
+{
+    count_through(break_answers, false);
+}
+
+Test(failovers, a_pipeline_gets_its_true_answers_if_requests_arrive_after_their_connection_was_replaced)
+{
+    count_through(delay_requests, false);
+}
+
+/* ---- Requests that leave no entry ---- */
+
+/* The second script comes so late that the first one has had a trial of its own. */
+Test(failovers, a_script_that_only_reads_never_sees_a_later_script)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct scene scene = scene_open(seed, false);
+        struct caller *caller = caller_open(scene.sim, scene.node);
+        cr_assert_str_eq(caller_ask(caller, "INCR n"), "1");
+        sim_cut(scene.sim, scene.leader, scene.node);
+        for (int i = 0; i < (int)(seed % 3); i++)
+            caller_say(caller, COUNT_SCRIPT);
+        sim_run_us(scene.sim, 10 * MS);
+        caller_say(caller, READ_SCRIPT);
+        sim_run_us(scene.sim, 10 * MS);
+        caller_say(caller, COUNT_SCRIPT);
+        lose_answers_and_leader(&scene);
+        long count = 1;
+        while (count <= (long)(seed % 3))
+            assert_number(caller, ++count);
+        assert_number(caller, count);
+        assert_number(caller, count + 1);
+        caller_close(caller);
+        sim_free(scene.sim);
+    }
+}
+
+/* The first leader has little memory left. Its successor has enough, because the second command has freed some. */
+Test(failovers, a_refused_command_is_not_executed_behind_a_later_one)
+{
+    struct scene scene = scene_open(1, false);
+    struct caller *caller = caller_open(scene.sim, scene.node);
+    cr_assert_str_eq(caller_ask(caller, "SET n old"), "OK");
+    served_settle(scene.sim);
+    sim_server(scene.sim, scene.leader)->configuration.memory_bytes_max[0] = 1;
+    caller_say(caller, "SET n new");
+    caller_say(caller, "DEL n");
+    lose_answers_and_leader(&scene);
+    cr_assert(is_clusterdown(caller_wait(caller)));
+    cr_assert_str_eq(caller_wait(caller), "1");
+    cr_assert_str_eq(caller_ask(caller, "GET n"), "nil");
+    caller_close(caller);
+    sim_free(scene.sim);
+}
+
+Test(failovers, script_kill_is_not_repeated_at_the_next_leader)
+{
+    struct scene scene = scene_open(1, false);
+    struct caller *caller = caller_open(scene.sim, scene.node);
+    caller_say(caller, "SCRIPT KILL");
+    lose_answers_and_leader(&scene);
+    cr_assert(is_uncertain(caller_wait(caller)));
+    caller_close(caller);
+    sim_free(scene.sim);
+}
+
+/* ---- Large answers ---- */
+
+/* DBSIZE makes the trial conflict with any entry that the store gets in between. */
+Test(failovers, a_scripts_answer_that_fills_several_entries_survives_the_leader)
+{
+    static fault_function *const FAULTS[] = {kill_leader, break_answers, lose_answers_and_leader};
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct scene scene = scene_open(seed, false);
+        struct caller *caller = caller_open(scene.sim, scene.node);
+        for (int i = 0; i < 3; i++)
+            caller_say(caller, "EVAL \"redis.call('DBSIZE') return string.rep(redis.call('INCR', 'n'), %d)\" 0",
+                       LARGE_BYTES);
+        sim_run_us(scene.sim, sim_draw_us(scene.sim, 5 * MS));
+        FAULTS[seed % 3](&scene);
+        for (char digit[] = "1"; digit[0] <= '3'; digit[0]++) {
+            const char *answer = caller_wait(caller);
+            cr_assert_eq(strspn(answer + 1, digit), LARGE_BYTES, "%.100s", answer);
+            cr_assert_eq(strlen(answer), LARGE_BYTES + 2);
+        }
+        caller_close(caller);
+        cr_assert_eq(served_count(scene.sim, "n"), 3);
+        sim_free(scene.sim);
+    }
+}
+
+/* ---- Busy is not dead ---- */
+
+/* Each script takes about a millisecond. Those of the first client keep the leader busy for ten timeouts. */
+Test(failovers, clients_behind_a_long_pipeline_wait_as_long_as_the_leader_works)
+{
+    for (raft_id step = 0; step < 3; step++) {
+        struct sim *sim = served_cluster_patient(1, 3, 150 * MS);
+        struct caller *busy[16], *waiting = caller_open(sim, (sim_leader(sim) + step - 1) % 3 + 1);
+        for (int i = 0; i < 16; i++) {
+            busy[i] = caller_open(sim, (sim_leader(sim) + i % 3 - 1) % 3 + 1);
+            for (int j = 0; j < 100; j++)
+                caller_say(busy[i], COUNT_SCRIPT);
+        }
+        sim_run_us(sim, 50 * MS);
+        cr_assert_gt(atol(caller_ask(waiting, COUNT_SCRIPT)), 0);
+        for (int i = 0; i < 16; i++) {
+            while (caller_waits(busy[i]) > 0)
+                cr_assert_gt(atol(caller_wait(busy[i])), 0);
+            caller_close(busy[i]);
+        }
+        caller_close(waiting);
+        sim_free(sim);
+    }
+}
