@@ -324,14 +324,14 @@ static void disconnect(struct session *session, const char *reason)
     queue_dismiss(session);
 }
 
-static void disconnect_all(struct sessions *sessions, const char *reason)
+static void disconnect_all(struct sessions *sessions, uint64_t last_ticket, const char *reason)
 {
     for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
         for (size_t i = 0; i < subscriptions_topic_count(sessions, kind); i++) {
             const struct topic *topic = pointer_of(tree_at(&sessions->audience->topics[kind], i));
             const struct subscription *each;
             LIST_FOREACH (each, &topic->subscriptions, in_topic)
-                if (hears_log(each) && !each->session->closing)
+                if (each->ticket != 0 && each->ticket <= last_ticket && !each->session->closing)
                     disconnect(each->session, reason);
         }
 }
@@ -344,7 +344,7 @@ int64_t subscriptions_due_us(const struct sessions *sessions)
 void subscriptions_time_out(struct sessions *sessions, int64_t now_us)
 {
     if (census_gives_up(sessions, now_us))
-        disconnect_all(sessions, "it has subscribed, and no messages reach this node");
+        disconnect_all(sessions, sessions->census->confirmed, "it has subscribed, and no messages reach this node");
 }
 
 /* ---- Messages ---- */
@@ -418,7 +418,7 @@ void subscriptions_take_report(struct sessions *sessions, const struct report *r
     else if (report->kind == REPORT_SUBSCRIBED)
         census_take_report(sessions, report->subject);
     else if (report->kind == REPORT_GAP)
-        disconnect_all(sessions, "it has subscribed, and this node has skipped messages");
+        disconnect_all(sessions, sessions->census->issued, "it has subscribed, and this node has skipped messages");
 }
 
 /* ---- Sentinel's messages ---- */
