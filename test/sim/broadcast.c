@@ -24,6 +24,7 @@ enum verb { SUBSCRIBE, UNSUBSCRIBE, PUBLISH, TRANSACT, EVALUATE, EVALUATE_AND_FA
 struct asked {
     enum verb verb;
     int topic, count_before; /* of a subscriber: what it names, and messages_count() when it was sent */
+    int chaser;              /* of SUBSCRIBE: a message that follows it at once; 0: none */
     int first, count;        /* of a publisher: the numbers of its messages */
 };
 
@@ -87,7 +88,8 @@ static bool take_confirmation(struct client *client, const struct asked *request
     int count = 0;
 
     if (request->verb == SUBSCRIBE) {
-        messages_subscribed(client->broadcast->messages, &client->hearer, request->topic, request->count_before);
+        messages_subscribed(client->broadcast->messages, &client->hearer, request->topic, request->count_before,
+                            request->chaser);
     } else {
         topics[request->topic].is_confirmed = false;
         topics[request->topic].leaving--;
@@ -210,10 +212,10 @@ static void lose(void *context)
     *client = (struct client){.broadcast = client->broadcast};
 }
 
+static const struct cable_calls CALLS = {hear, lose};
+
 static void open_cable(struct client *client, raft_id node)
 {
-    static const struct cable_calls CALLS = {hear, lose};
-
     client->node = node;
     client->cable = cable_open(client->broadcast->sim, node, &CALLS, client);
     cable_keep_alive(client->cable);
@@ -309,12 +311,39 @@ static void send_some(struct client *client)
     send_out(client, &out);
 }
 
+/* Lets an idle subscriber subscribe, and a publisher send a chaser to the same node. The publisher opens a new cable,
+ * because a node reads its older connections first. */
+static void chase(struct client *subscriber, struct client *publisher)
+{
+    struct messages *messages = subscriber->broadcast->messages;
+    struct mailraft_buffer out = {.bytes = NULL};
+    int topic = (int)sim_draw(the_sim, 0, MESSAGES_TOPICS), channel = topic < MESSAGES_CHANNELS ? topic : 0;
+
+    if (subscriber->cable == NULL || subscriber->request_count > 0 || publisher->request_count > 0 ||
+        !has_level(subscriber->node, FEATURE_TYPES) || !messages_have_room(messages, 1))
+        return;
+    int number = messages_begin(messages, channel);
+
+    subscriber->requests[subscriber->request_count++] = put_change(subscriber, SUBSCRIBE, topic, &out);
+    subscriber->requests[0].chaser = number;
+    send_out(subscriber, &out);
+    hang_up(publisher);
+    publisher->node = subscriber->node;
+    publisher->cable = cable_open_behind(subscriber->cable, &CALLS, publisher);
+    cable_keep_alive(publisher->cable);
+    publisher->requests[publisher->request_count++] = (struct asked){.verb = PUBLISH, .first = number, .count = 1};
+    buffer_print(&out, "PUBLISH " MESSAGES_CHANNEL " %d\r\n", channel, number);
+    send_out(publisher, &out);
+}
+
 /* Several clients act at once, so that messages often meet each other and the changes of subscriptions. Subscribers act
  * less often than publishers, so that subscriptions live through faults. */
 void broadcast_call(struct broadcast *broadcast)
 {
     struct sim *sim = broadcast->sim;
 
+    if (sim_chance(sim, 0.2))
+        chase(&broadcast->list[sim_draw(sim, 0, SUBSCRIBERS)], &broadcast->list[CLIENTS - 1]);
     for (struct client *client = broadcast->list; client < broadcast->list + CLIENTS; client++) {
         if (!sim_chance(sim, number_of(client) < SUBSCRIBERS && client->cable != NULL ? 0.1 : 0.3))
             continue;

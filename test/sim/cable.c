@@ -189,7 +189,8 @@ static void strand_fire(struct event *event)
 
 /* ---- The client's end ---- */
 
-struct cable *cable_open(struct sim *sim, raft_id to, const struct cable_calls *calls, void *client)
+static struct cable *open_after(struct sim *sim, raft_id to, int64_t after_us, const struct cable_calls *calls,
+                                void *client)
 {
     struct cable *cable = calloc(1, sizeof *cable);
 
@@ -201,8 +202,19 @@ struct cable *cable_open(struct sim *sim, raft_id to, const struct cable_calls *
     cable->up.event.fire = cable->down.event.fire = strand_fire;
     cable->next = sim->cables;
     sim->cables = cable;
+    cable->up.latest_us = after_us;
     strand_add(&cable->up, LOAD_OPEN, NULL, 0, draw_delay());
     return cable;
+}
+
+struct cable *cable_open(struct sim *sim, raft_id to, const struct cable_calls *calls, void *client)
+{
+    return open_after(sim, to, 0, calls, client);
+}
+
+struct cable *cable_open_behind(const struct cable *other, const struct cable_calls *calls, void *client)
+{
+    return open_after(the_sim, other->to, other->up.latest_us + 1, calls, client);
 }
 
 void cable_send(struct cable *cable, const void *bytes, size_t size)

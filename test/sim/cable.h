@@ -20,6 +20,8 @@ struct cable_calls {
 };
 
 struct cable *cable_open(struct sim *sim, raft_id to, const struct cable_calls *calls, void *client);
+/* Opens a cable to the same node as another one. It arrives after all that was sent over the other one so far. */
+struct cable *cable_open_behind(const struct cable *other, const struct cable_calls *calls, void *client);
 void cable_send(struct cable *cable, const void *bytes, size_t size);
 void cable_close(struct cable *cable); /* by the client; its functions are not called any more */
 /* Hangs up, but lets the client see all that the node still writes. resets: the node's connection breaks. Otherwise the

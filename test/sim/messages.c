@@ -104,14 +104,15 @@ static bool matches(const struct messages *messages, int topic, int number)
     return (CHANNELS_OF[topic] >> messages->sent[number].channel & 1) != 0;
 }
 
-void messages_subscribed(const struct messages *messages, struct hearer *hearer, int topic, int count_before)
+void messages_subscribed(const struct messages *messages, struct hearer *hearer, int topic, int count_before,
+                         int chaser)
 {
     struct hearing *hearing = &hearer->topics[topic];
 
     if (hearing->is_confirmed)
         return;
     hearing->is_confirmed = true;
-    hearing->due_place = messages->count + 1;
+    hearing->due_place = messages->sent[chaser].place != 0 ? messages->sent[chaser].place : messages->count + 1;
     if (hearing->first_place <= count_before)
         hearing->first_place = count_before + 1;
 }
