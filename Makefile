@@ -91,7 +91,8 @@ JOBS      = $(if $(findstring -j,$(MAKEFLAGS)),,-j$(shell nproc))
 
 .DELETE_ON_ERROR:
 .PHONY: all programs tests run test test-unit test-sim test-cluster test-chaos sim sim-mutants chaos fuzz \
-        fuzz-programs fuzz-corpus fuzz-seeds release-program lint packages bench clean install deb test-package help
+        fuzz-programs fuzz-corpus fuzz-seeds release-program lint packages bench clean install deb test-package \
+        test-failovers help
 
 all: programs
 
@@ -138,6 +139,12 @@ test-cluster: programs $(B)/cluster $(B)/counterd $(B)/old/mailraftd $(B)/wrong/
 	    MAILRAFTD_RELEASE=$(RELEASE_FOLDER)/mailraftd \
 	    CLIENTS=.build/clients test/run "tests with processes" $(B)/cluster.log $(B)/cluster -j$(CLUSTER_JOBS) \
 	    $(if $(FILTER),--filter '$(FILTER)')
+
+test-failovers:
+	@bin/install-packages $(TEST_PACKAGES)
+	@$(MAKE_ALL) $(JOBS) programs $(B)/cluster
+	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay KILLS=$(or $(KILLS),1000) \
+	    test/run "failovers" $(B)/failovers.log $(B)/cluster --filter 'failovers/of_every_kind*'
 
 release-program:
 	@test/cluster/releases/build $(RELEASE) $(RELEASE_FOLDER)
@@ -387,6 +394,8 @@ help:
 	@echo '                          MUTANTS="name name" selects some.'
 	@echo 'make chaos SECONDS=n      break real nodes and their network for n seconds (default: $(CHAOS_SECONDS)).'
 	@echo '                          SEED=s repeats the faults of an earlier run.'
+	@echo 'make test-failovers       kill KILLS=n leaders (default: 1000), with pauses, partitions and broken connections'
+	@echo '                          in between. The clients of a living node must get every answer.'
 	@echo 'make fuzz SECONDS=n       fuzz each target for n seconds (default: $(FUZZ_SECONDS)). TARGET=x selects one of:'
 	@echo '                          $(FUZZ_TARGETS)'
 	@echo 'make fuzz-corpus          fuzz each target for 3 seconds'

@@ -242,13 +242,17 @@ static void read_lines(struct cluster *cluster, int wait_ms)
     }
 }
 
-static void print_logs(const struct cluster *cluster)
+#define LOG_SHOWN_MAX 100000 /* bytes at the end of each output */
+
+void cluster_print_logs(const struct cluster *cluster)
 {
     for (int i = 0; i < cluster->count; i++)
-        for (int which = 0; which < 2; which++)
-            if (cluster->nodes[i].process.printed[which].text != NULL)
+        for (int which = 0; which < 2; which++) {
+            const struct printed *printed = &cluster->nodes[i].process.printed[which];
+            if (printed->text != NULL)
                 fprintf(stderr, "---- node %d%s\n%s", i + 1, which == 1 ? ", standard error" : "",
-                        cluster->nodes[i].process.printed[which].text);
+                        printed->text + (printed->size > LOG_SHOWN_MAX ? printed->size - LOG_SHOWN_MAX : 0));
+        }
 }
 
 void cluster_wait(struct cluster *cluster, const char *what, bool (*holds)(struct cluster *cluster, void *context),
@@ -258,7 +262,7 @@ void cluster_wait(struct cluster *cluster, const char *what, bool (*holds)(struc
     read_lines(cluster, 0);
     while (!holds(cluster, context)) {
         if (process_now_ms() >= deadline_ms) {
-            print_logs(cluster);
+            cluster_print_logs(cluster);
             cr_assert_fail("timed out waiting for %s", what);
         }
         read_lines(cluster, 50);

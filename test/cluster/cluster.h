@@ -112,6 +112,8 @@ __attribute__((format(printf, 3, 4))) void cluster_assert_never(struct cluster *
 void cluster_wait(struct cluster *cluster, const char *what, bool (*holds)(struct cluster *cluster, void *context),
                   void *context);
 
+void cluster_print_logs(const struct cluster *cluster); /* for a test that is about to fail */
+
 /* Returns the number behind "key=" in a line. Fails if there is none. */
 uint64_t line_number(const char *line, const char *key);
 

@@ -1,6 +1,6 @@
 /* serving.h - connects clients (hiredis) to the key-value service of real nodes.
  *
- * Threads:   call these functions only from the test's thread.
+ * Threads:   call these functions only from the test's thread. Any thread may call answer_text().
  * Deadlines: the test fails if an answer takes longer than PROCESS_WAIT_MS. */
 #ifndef CLUSTER_SERVING_H
 #define CLUSTER_SERVING_H
