@@ -1,4 +1,4 @@
-// jobs.js LIBRARY PORT ROLE - sends or does jobs with a library for Node.js, as ../libraries_test.c describes.
+// jobs.js LIBRARY PORT ROLE NODES - sends or does jobs with a library for Node.js, as ../libraries_test.c describes.
 'use strict';
 
 const assert = require('assert');
@@ -7,36 +7,79 @@ const readline = require('readline');
 const { setTimeout: pause } = require('timers/promises');
 
 const CONCURRENCY = 20;
+const FLOW_SIZE = 4; // a parent and its children
+const RETRY_MS = 100;
 const STALL_MS = 1000; // the libraries would wait up to 30 seconds until they hand out an abandoned job again
 const STALLS = { lockDuration: 2 * STALL_MS, stalledInterval: STALL_MS, maxStalledCount: 1000 };
-const RETRY_MS = 100;
 
-const [library, port, role] = process.argv.slice(2);
+const [library, port, role, nodes] = process.argv.slice(2);
 const isWorker = role === 'worker';
+const nodeDies = nodes === 'die';
 const load = (name) => require('module').createRequire(path.resolve(process.env.CLIENTS, 'package.json'))(name);
 const address = { host: '127.0.0.1', port: Number(port) };
 const report = (error) => console.error(error.message);
-const connect = () => new (load('ioredis-5'))(address).on('error', report);
+const connect = () => new (load('ioredis'))(address).on('error', report);
 const work = async ({ data }) => console.log(`done ${data.number}`);
+
+// A library keeps its default settings, unless the client's own node dies.
+const ifNodeDies = (settings) => (nodeDies ? settings : {});
+
+let finish = async () => {}; // runs when the input has ended
+
+// Of every five jobs, the first is the parent of a flow, the next three are its children, and the last stands alone.
+function bullmqWithFlows({ FlowProducer, Queue, Worker }) {
+    const options = { connection: address };
+    const queue = new Queue('jobs', options).on('error', report);
+    const place = (number) => number % (FLOW_SIZE + 1);
+    const childrenOf = (number) => Array.from({ length: FLOW_SIZE - 1 }, (_, i) => number + 1 + i);
+    if (!isWorker) {
+        const flows = new FlowProducer(options).on('error', report);
+        const job = (number) => ({ name: 'job', queueName: 'jobs', data: { number } });
+        return async (number) => {
+            if (place(number) === 0)
+                await flows.add({ ...job(number), children: childrenOf(number).map(job) });
+            else if (place(number) === FLOW_SIZE)
+                await queue.add('job', { number });
+        };
+    }
+    let jobs = 0;
+    const worker = new Worker('jobs', async (job) => {
+        const { number } = job.data;
+        if (place(number) === 0)
+            assert.deepStrictEqual(new Set(Object.values(await job.getChildrenValues())), new Set(childrenOf(number)));
+        jobs++;
+        await work(job);
+        return number;
+    }, { ...options, concurrency: CONCURRENCY });
+    worker.on('error', report).on('failed', (_, error) => report(error));
+    finish = async () => {
+        await worker.close();
+        const counts = Object.entries(await queue.getJobCounts()).filter(([, count]) => count > 0);
+        assert.deepStrictEqual(counts, [['completed', jobs]]);
+    };
+}
 
 // Each function prepares a library, starts the work if this is the worker, and returns a function that sends one job.
 const LIBRARIES = {
-    'bullmq': ({ Queue, Worker }) => {
+    'bullmq': (bullmq) => {
+        if (!nodeDies)
+            return bullmqWithFlows(bullmq);
+        const { Queue, Worker } = bullmq;
         const options = { connection: address, concurrency: CONCURRENCY, runRetryDelay: RETRY_MS, ...STALLS };
         const queue = isWorker ? new Worker('jobs', work, options) : new Queue('jobs', { connection: address });
         queue.on('error', report);
         return (number) => queue.add('job', { number }, { jobId: `job${number}` });
     },
     'bull': (Queue) => {
-        const queue = new Queue('jobs', { redis: address, settings: { retryProcessDelay: RETRY_MS, ...STALLS } });
-        queue.on('error', report);
+        const settings = ifNodeDies({ retryProcessDelay: RETRY_MS, ...STALLS });
+        const queue = new Queue('jobs', { redis: address, settings }).on('error', report);
         if (isWorker)
             queue.process(CONCURRENCY, work);
-        return (number) => queue.add({ number }, { jobId: `job${number}` });
+        return (number) => queue.add({ number }, ifNodeDies({ jobId: `job${number}` }));
     },
     'bee-queue': async (Queue) => {
-        const redis = { ...address, retry_strategy: () => RETRY_MS };
-        const options = { redis, isWorker, getEvents: !isWorker, stallInterval: STALL_MS };
+        const redis = { ...address, ...ifNodeDies({ retry_strategy: () => RETRY_MS }) };
+        const options = { redis, isWorker, getEvents: !isWorker, ...ifNodeDies({ stallInterval: STALL_MS }) };
         const open = () => new Queue('jobs', options).on('error', report).ready();
         for (let i = 0; isWorker && i < CONCURRENCY; i++) // one queue fetches only one job at a time
             (await open()).process(work).checkStalledJobs(STALL_MS).catch(report);
@@ -44,25 +87,18 @@ const LIBRARIES = {
         return (number) => queue.createJob({ number }).setId(`job${number}`).save();
     },
     '@socket.io/redis-adapter': async ({ createAdapter }) => {
-        // The adapter ignores the result of PUBLISH, so an error would end the process as an unhandled rejection.
-        let published;
-        const publisher = connect();
-        publisher.publish = (...words) => (published = publisher.call('publish', ...words));
         const subscriber = connect();
-        const adapter = createAdapter(publisher, subscriber, { requestsTimeout: 60000 });
+        const adapter = createAdapter(connect(), subscriber);
         const io = new (load('socket.io').Server)({ adapter });
         io.on('job', work).on('role', (answer) => answer(role));
         await subscriber.ping();
         if (!isWorker) // the adapter waits for as many answers as PUBSUB NUMSUB has counted
             assert.deepStrictEqual(await io.serverSideEmitWithAck('role'), ['worker']);
-        return (number) => {
-            io.serverSideEmit('job', { data: { number } });
-            return published;
-        };
+        return (number) => io.serverSideEmit('job', { data: { number } });
     },
     // Imitates the indexed sessions of Spring Session, which Debian does not have. A job is a session. It is done when
     // the worker has heard of the expiry of its marker, and has read its hash.
-    'ioredis-5': async () => {
+    'ioredis': async () => {
         const client = connect();
         if (isWorker) {
             await client.config('SET', 'notify-keyspace-events', 'Egx');
@@ -80,9 +116,9 @@ const LIBRARIES = {
     },
 };
 
+// Sends a job again after an error, which the death of the client's own node can cause.
 async function insist(send, number) {
     for (;; await pause(RETRY_MS)) {
-        console.log(`sending ${number}`);
         try {
             return await send(number);
         } catch (error) {
@@ -95,7 +131,8 @@ async function main() {
     const send = await LIBRARIES[library](load(library));
     console.log('ready');
     for await (const line of readline.createInterface(process.stdin))
-        await Promise.all(line.split(' ').map((number) => insist(send, number)));
+        await Promise.all(line.split(' ').map(Number).map((n) => (nodeDies ? insist(send, n) : send(n))));
+    await finish();
     process.stdout.write('', () => process.exit());
 }
 

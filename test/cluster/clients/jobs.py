@@ -1,18 +1,16 @@
-"""jobs.py LIBRARY PORT ROLE - sends or does jobs with a library for Python, as ../libraries_test.c describes."""
+"""jobs.py LIBRARY PORT ROLE NODES - sends or does jobs with a Python library, as ../libraries_test.c describes."""
 
 import asyncio
-import functools
 import os
 import sys
 import threading
-import time
+import warnings
 
-import redis.asyncio
-import redis.backoff
+import redis
 
 CONCURRENCY = 20
 
-library, port, role = sys.argv[1:]
+library, port, role = sys.argv[1:4]
 url = f"redis://127.0.0.1:{port}/0"
 
 
@@ -24,26 +22,14 @@ def work(number):
     say(f"done {number}")
 
 
-def repeat_commands():
-    """The README recommends this. Otherwise a worker drops the job that it has just popped if its next write fails."""
-
-    class Failover(redis.ConnectionError, redis.TimeoutError):
-        pass
-
-    for api in redis, redis.asyncio:
-        api.connection.BaseParser.EXCEPTION_CLASSES.update(UNCERTAIN=Failover, CLUSTERDOWN=Failover)
-        retry = api.retry.Retry(redis.backoff.ConstantBackoff(0.1), 100)
-        api.Connection.__init__ = functools.partialmethod(api.Connection.__init__, retry=retry, retry_on_timeout=True)
-
-
 # Each of the next functions prepares a library. It returns a function that works for ever, and one that sends jobs.
 
 
 def celery():
     from celery import Celery
 
+    warnings.filterwarnings("ignore", message="You're running the worker with superuser")
     app = Celery(broker=url)
-    app.conf.update(task_publish_retry=False, broker_transport_options={"retry_on_timeout": role == "worker"})
     task = app.task(work, ignore_result=True)
     arguments = ["--quiet", "worker", "--pool=solo"]
     return lambda: app.worker_main(arguments), lambda numbers: [task.delay(number) for number in numbers]
@@ -67,16 +53,20 @@ def rq():
         for _ in range(CONCURRENCY):
             worker = Worker([queue], connection=queue.connection)
             threading.Thread(target=worker.work, kwargs={"logging_level": "ERROR"}, daemon=True).start()
-        sys.stdin.read()
+        threading.Event().wait()
 
     queue = Queue(connection=redis.Redis.from_url(url))
     return serve, lambda numbers: queue.enqueue_many([Queue.prepare_data("__main__.work", [n]) for n in numbers])
 
 
+def run_all(loop, function, items):
+    return loop.run_until_complete(asyncio.gather(*[loop.create_task(function(item)) for item in items]))
+
+
 def channels_redis():
     from channels_redis.core import RedisChannelLayer
 
-    layer = RedisChannelLayer([url], expiry=3600, capacity=100000)
+    layer = RedisChannelLayer([url])
     loop = asyncio.new_event_loop()
 
     async def receive(channel):
@@ -86,27 +76,67 @@ def channels_redis():
     async def send(number):
         await layer.send(f"jobs{int(number) % CONCURRENCY}", {"number": number})
 
-    def run(function, items):
-        loop.run_until_complete(asyncio.gather(*[loop.create_task(function(item)) for item in items]))
-
-    return lambda: run(receive, range(CONCURRENCY)), lambda numbers: run(send, numbers)
+    return lambda: run_all(loop, receive, range(CONCURRENCY)), lambda numbers: run_all(loop, send, numbers)
 
 
-def insist(send, numbers):
-    while True:
-        say("\n".join(f"sending {number}" for number in numbers))
-        try:
-            return send(numbers)
-        except Exception as error:  # Celery wraps the errors of redis-py
-            print(repr(error), file=sys.stderr)
-            time.sleep(0.1)
+def channels_groups(layer_name):
+    """Each consumer gets its jobs through a group. For a job, a guest joins a new group and sends a greeting there, as
+    in a chat. The job is done when the guest hears its own greeting.
+
+    The pub/sub layer does not await the answer to SUBSCRIBE, and sends PUBLISH over another connection. Even Redis may
+    read the two in the wrong order if they arrive together. So there is one guest at a time, and a PING makes sure that
+    the node has read the SUBSCRIBE."""
+    from django.utils.module_loading import import_string
+
+    layer = import_string(layer_name)(hosts=[url])
+    node = redis.Redis.from_url(url)
+    loop = asyncio.new_event_loop()
+    turn = asyncio.Lock()
+
+    async def join(group):
+        channel = await layer.new_channel()
+        await layer.group_add(f"jobs{group}", channel)
+        return channel
+
+    async def greet(guest, message):
+        room = f"room{message['number']}"
+        await layer.group_add(room, guest)
+        node.ping()
+        await layer.group_send(room, message)
+        work((await layer.receive(guest))["number"])
+        await layer.group_discard(room, guest)
+
+    async def receive(channel):
+        guest = await layer.new_channel()
+        while True:
+            message = await layer.receive(channel)
+            async with turn:
+                await greet(guest, message)
+
+    async def send(number):
+        await layer.group_send(f"jobs{int(number) % CONCURRENCY}", {"number": number})
+
+    channels = run_all(loop, join, range(CONCURRENCY)) if role == "worker" else []
+    return lambda: run_all(loop, receive, channels), lambda numbers: run_all(loop, send, numbers)
 
 
-serve, send = {"celery": celery, "rq": rq, "channels_redis": channels_redis}[library]()
+def end_with_input():
+    sys.stdin.read()
+    os._exit(0)
+
+
+serve, send = {
+    "celery": celery,
+    "rq": rq,
+    "channels_redis": channels_redis,
+    "channels_redis/core.py": lambda: channels_groups("channels_redis.core.RedisChannelLayer"),
+    "channels_redis/pubsub.py": lambda: channels_groups("channels_redis.pubsub.RedisPubSubChannelLayer"),
+}[library]()
 say("ready")
 if role == "worker":
-    repeat_commands()
+    threading.Thread(target=end_with_input, daemon=True).start()
     serve()
 else:
     for line in sys.stdin:
-        insist(send, line.split())
+        send(line.split())
+    os._exit(0)  # Channels would complain about connections that are still open

@@ -15,19 +15,16 @@ const load = (name) => require('module').createRequire(path.resolve(process.env.
 const Redis = load('ioredis-5');
 const guard = { password: process.env.REDISCLI_AUTH, tls: { ca: fs.readFileSync(process.env.SSL_CERT_FILE) } };
 
-// The client must not send a command again, because it might count twice.
-const client = new Redis({ host: '127.0.0.1', port: Number(port), maxRetriesPerRequest: 0, ...guard });
-client.on('error', () => {}); // commands report the same errors
-
-// Ends the program unless a failover or the other holder explains the error.
+// Ends the program unless the other holder, or a lock that has expired, explains the error.
 function report(error) {
-    if (error.message.startsWith('UNCERTAIN') || error.name === 'MaxRetriesPerRequestError') {
-        console.log('uncertain');
-    } else if (!error.message.startsWith('CLUSTERDOWN') && !/^(Lock|ResourceLocked|Execution)Error$/.test(error.name)) {
+    if (!/^(Lock|ResourceLocked|Execution)Error$/.test(error.name)) {
         console.error(error);
         process.exit(1);
     }
 }
+
+const client = new Redis({ host: '127.0.0.1', port: Number(port), ...guard });
+client.on('error', report).on('reconnecting', () => report(new Error('the connection broke')));
 
 async function hold(began, work) {
     const token = await client.incr('token');
@@ -76,15 +73,10 @@ const LIBRARIES = {
 };
 
 async function main() {
-    let attempt;
+    const attempt = await LIBRARIES[library](load(library));
     process.stdin.resume();
     while (!process.stdin.readableEnded) {
-        try {
-            attempt ??= await LIBRARIES[library](load(library));
-            await attempt();
-        } catch (error) {
-            report(error);
-        }
+        await attempt().catch(report);
         await pause(Math.random() * 4);
     }
     client.disconnect();

@@ -39,17 +39,9 @@ ini_set('redis.session.locking_enabled', 1);
 ini_set('redis.session.lock_expire', LEASE_SECONDS);
 ini_set('redis.session.lock_retries', 1);
 stream_set_blocking(STDIN, false);
+$client = connect($port);
 while (fgetc(STDIN) === false && !feof(STDIN)) {
-    try {
-        try {
-            attempt($client ??= connect($port), $witness);
-        } finally {
-            @session_abort();
-        }
-    } catch (RedisException $error) {
-        if (!preg_match('/^UNCERTAIN|^CLUSTERDOWN|connection|went away/i', $error->getMessage()))
-            throw $error;
-        $client = null;
-    }
+    attempt($client, $witness);
+    @session_abort();
     usleep(random_int(0, 4000));
 }

@@ -1,6 +1,4 @@
-"""worker.py LIBRARY PORT WITNESS - takes a lock or counts with a library for Python, as ../libraries_test.c describes.
-
-The libraries are Debian's, so Debian's own Python must run this file."""
+"""worker.py LIBRARY PORT WITNESS - takes a lock or counts with a Python library, as ../libraries_test.c describes."""
 
 import os
 import random
@@ -85,9 +83,6 @@ def django_redis():
     from django.conf import settings
     from django.core.cache import cache
 
-    # The README recommends this. Otherwise incr() falls back on GET and SET after these errors, and loses increments.
-    for code in "UNCERTAIN", "CLUSTERDOWN":
-        redis.connection.DefaultParser.EXCEPTION_CLASSES[code] = redis.ConnectionError
     settings.configure(CACHES={"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": url}})
 
     def attempt(_):
@@ -101,10 +96,5 @@ attempt = {"redis": redis_py, "dogpile": dogpile, "tooz": tooz, "django_redis": 
 while not select.select([sys.stdin], [], [], random.uniform(0, 0.004))[0]:
     try:
         attempt(time.monotonic())
-    except (redis.exceptions.LockError, redis.exceptions.ClusterDownError):
+    except redis.exceptions.LockError:  # the other worker has the lock, or it has expired
         pass
-    except redis.RedisError as error:
-        if isinstance(error, redis.ConnectionError) or str(error).startswith("UNCERTAIN"):
-            print("uncertain", flush=True)
-        elif not str(error).startswith("CLUSTERDOWN"):
-            raise

@@ -1,0 +1,33 @@
+"""readme_incr.py README PORT - runs the README's lines for django-redis, and then calls incr() for each line of input.
+
+For each call it prints "incr returned N", "incr raised at once: ERROR", or "incr raised after falling back". The last
+means that django-redis has taken an error reply as a reason to try GET and SET."""
+
+import re
+import sys
+import textwrap
+import traceback
+from pathlib import Path
+
+import redis
+from django.conf import settings
+from django.core.cache import cache
+
+
+def has_fallen_back(error):
+    """incr() begins with EVAL. So an error of any other command comes from the fallback."""
+    return all(frame.name != "eval" for frame in traceback.extract_tb(error.__traceback__))
+
+
+readme, port = sys.argv[1:]
+(lines,) = re.findall(r"^    import redis\n(?:    .*\n)+", Path(readme).read_text(encoding="utf-8"), re.MULTILINE)
+exec(textwrap.dedent(lines), {})
+
+url = f"redis://127.0.0.1:{port}/0"
+settings.configure(CACHES={"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": url}})
+cache.set("hits", 0, timeout=None)
+for _ in sys.stdin:
+    try:
+        print("incr returned", cache.incr("hits"), flush=True)
+    except redis.RedisError as error:
+        print("incr raised", "after falling back" if has_fallen_back(error) else f"at once: {error}", flush=True)
