@@ -211,8 +211,8 @@ struct proposer {
     struct link link;  /* if another member has forwarded the request: over which connection. Otherwise peer is 0 */
     struct stopwatch stopwatch;
     bool is_impatient; /* it has named VIEW_HERE */
-    bool is_tagged; /* that member looks for the command in its own log, by its tag (tag.h) */
-    bool must_log;  /* if the command is forwarded, its trial must leave an entry (raft/tags.h) */
+    bool is_tagged;    /* that member looks for the command in its own log, by its tag (tag.h) */
+    bool must_log;     /* if the command is forwarded, its trial must leave an entry (raft/tags.h) */
 };
 
 /* A view is the number of the present route from this node to the leader (raft/route.h). A new leader, term or

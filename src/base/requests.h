@@ -27,10 +27,10 @@
 
 #include "base/letter.h"
 
-#define REQUEST_HEAD_BYTES   24
-#define REPLY_HEAD_BYTES     32
-#define BODY_BYTES_MAX       (128 * 1024)
-#define REQUESTS_LARGE_BYTES (64 * 1024)
+#define REQUEST_HEAD_BYTES    24
+#define REPLY_HEAD_BYTES      32
+#define BODY_BYTES_MAX        (128 * 1024)
+#define REQUESTS_LARGE_BYTES  (64 * 1024)
 #define REQUESTS_GATHER_BYTES (48 * 1024) /* a body of this size leaves at once */
 
 enum request_kind {

@@ -150,7 +150,7 @@ static void become_candidate(struct server *server)
     if (!may_stand(server)) {
         server->leader_silent = true; /* clients must not wait for this leader */
         proposals_release_impatient(server);
-        if (server->excluded)         /* no log will tell us their outcome */
+        if (server->excluded) /* no log will tell us their outcome */
             proposals_abandon(server);
         timer_restart(server);
         return;

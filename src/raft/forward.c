@@ -7,7 +7,7 @@
 /* ---- Requests that wait for an answer ---- */
 
 void forward_settle(struct server *server, uint64_t number, enum outcome outcome, raft_index index, raft_id leader_id,
-                   struct mailraft_buffer *answer)
+                    struct mailraft_buffer *answer)
 {
     const struct forwarded *forwarded = slots_find(&server->forwarded, number);
     applier_reply(&forwarded->proposer, outcome, index, leader_id, answer);
@@ -46,7 +46,8 @@ static void lose_answer(struct server *server, uint64_t number)
 static void send_requests(struct server *server, struct mailraft_buffer *large)
 {
     const struct route *route = &server->forwarding_route;
-    struct message message = {.type_of_message = FORWARD, .curr_term = route->term, .request_connection = route->reached};
+    struct message message = {
+        .type_of_message = FORWARD, .curr_term = route->term, .request_connection = route->reached};
     server_forward(server, route->leader_id, &message, &server->forwarding, large);
 }
 

@@ -30,11 +30,11 @@ void trials_begin(struct server *server)
     if (!trials_are_due(server))
         return;
     struct letter *letter = letter_new(LETTER_TRY);
-    letter->trial.given =
-        (struct mailraft_trial){.time_us = cluster_time_now(&server->time, server->now_us),
-                                .wall_offset_us = server->wall_offset_us,
-                                .room = server->clients_room,
-                                .effects_bytes_max = server->settings.entry_bytes_max - ENTRY_HEAD_BYTES - TRIAL_TAIL_BYTES};
+    letter->trial.given = (struct mailraft_trial){.time_us = cluster_time_now(&server->time, server->now_us),
+                                                  .wall_offset_us = server->wall_offset_us,
+                                                  .room = server->clients_room,
+                                                  .effects_bytes_max = server->settings.entry_bytes_max -
+                                                                       ENTRY_HEAD_BYTES - TRIAL_TAIL_BYTES};
     server->trials.first_number = server->trials.waiting.first->number;
     while (is_next_ready(server)) {
         server->trials.waiting.first->proposer.stopwatch.since_us = server->now_us;

@@ -670,10 +670,10 @@ static void take_read(struct exchange *exchange, struct mailraft_buffer *answer)
 static enum outcome outcome_of(const struct exchange *exchange, const struct letter *letter)
 {
     static const enum exchange_needs NEEDS[OUTCOME_LAST + 1] = {[OUTCOME_APPLIED] = NEEDS_COMMAND,
-                                                [OUTCOME_REFUSED] = NEEDS_COMMAND,
-                                                [OUTCOME_READ] = NEEDS_QUERY,
-                                                [OUTCOME_COUNTED] = NEEDS_REPLICAS,
-                                                [OUTCOME_ADMIN] = NEEDS_ADMIN};
+                                                                [OUTCOME_REFUSED] = NEEDS_COMMAND,
+                                                                [OUTCOME_READ] = NEEDS_QUERY,
+                                                                [OUTCOME_COUNTED] = NEEDS_REPLICAS,
+                                                                [OUTCOME_ADMIN] = NEEDS_ADMIN};
     enum outcome outcome = letter->reply.outcome;
     bool is_empty = letter->reply.bytes.size == 0 && exchange->then.finish == NULL;
     if (exchange->is_logged)

@@ -253,7 +253,7 @@ struct sessions {
     struct census *census;           /* census.h */
     struct precedence *precedence;   /* precedence.c */
 
-    int64_t flowing_us;  /* the last sign of progress, from which client_timeout_us counts (sessions.h); 0: none yet */
+    int64_t flowing_us; /* the last sign of progress, from which client_timeout_us counts (sessions.h); 0: none yet */
     bool has_new_route; /* a new route was such a sign, and nothing has been executed since */
 
     /* For RAFT WHY: the newest diary of each other member, at its place in the settings. This node's is the last. */

@@ -155,11 +155,10 @@ Test(messages, a_publish_does_not_overtake_a_subscribe_at_the_same_node)
         caller_say(subscriber, "SUBSCRIBE other"); /* keeps an errand in flight */
         race_through_a_fault(sim, round, subscriber, "SUBSCRIBE c", publisher, "PUBLISH c 1", node);
         const char *count = caller_wait(publisher);
-        bool is_published = !is_uncertain(count);
-        cr_assert(!is_published || strcmp(count, "1") == 0, "round %d: %s", round, count);
+        cr_assert_str_eq(count, "1", "round %d: %s", round, count);
         caller_wait(subscriber);
         caller_wait(subscriber);
-        cr_assert(!is_published || hear(subscriber) == 1);
+        cr_assert_eq(hear(subscriber), 1);
         finish(sim, publisher, subscriber);
     }
 }
@@ -171,8 +170,8 @@ Test(messages, an_xadd_does_not_overtake_a_read_from_now_on_at_the_same_node)
         raft_id node = a_follower(sim);
         struct caller *writer = caller_open(sim, node), *reader = caller_open(sim, node);
         race_through_a_fault(sim, round, reader, "XREAD BLOCK 3000 STREAMS s $", writer, "XADD s 1-0 f v", node);
-        if (!is_uncertain(caller_wait(writer)))
-            cr_assert_str_eq(caller_wait(reader), "[[\"s\", [[\"1-0\", [\"f\", \"v\"]]]]]", "round %d", round);
+        cr_assert_str_eq(caller_wait(writer), "\"1-0\"", "round %d", round);
+        cr_assert_str_eq(caller_wait(reader), "[[\"s\", [[\"1-0\", [\"f\", \"v\"]]]]]", "round %d", round);
         finish(sim, writer, reader);
     }
 }

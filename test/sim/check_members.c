@@ -80,7 +80,8 @@ struct lineup lineup_at(const struct known *entry)
 {
     if (entry == NULL || entry->config == NULL)
         return (struct lineup){.index = 0};
-    return decode(entry->config->index, entry->config->term, (const uint8_t *)entry->config->payload, entry->config->payload_size);
+    return decode(entry->config->index, entry->config->term, (const uint8_t *)entry->config->payload,
+                  entry->config->payload_size);
 }
 
 struct lineup lineup_in_log(const struct machine *machine, size_t age)

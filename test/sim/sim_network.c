@@ -553,7 +553,7 @@ static struct introduction introduce(const struct mailbox *mailbox)
 
     return (struct introduction){settings->data_id,         settings->cluster_uuid,     settings->rejoin_empty,
                                  settings->feature_allowed, settings->memory_bytes_max, VERSION_DIARIES,
-                                 settings->lease_us, settings->format_allowed};
+                                 settings->lease_us,        settings->format_allowed};
 }
 
 static void path_connect(struct sim *sim, struct path *path)

@@ -75,6 +75,8 @@ static void take_answer(struct worker *worker, const char *answer)
     sim_trace(worker->workers->sim, "call %d is answered with %.*s", worker->number, size, answer);
     if (cable_begins(answer, "*-1") && (worker->timeout_ms == 0 || !has_taken(worker, worker->timeout_ms * 1000)))
         sim_fail("call %d times out early", worker->number);
+    if (answer[0] == '-' && !worker->has_left)
+        check_no_answer(worker->node, worker->began_us, answer + 1);
     if (answer[0] != '-')
         end_call(worker, QUEUE_ANSWERED, worker->is_transaction ? answer + size + 2 : answer);
     else if (is_error_allowed(worker, answer))

@@ -197,7 +197,7 @@ struct known {
     enum entry_kind kind;       /* a tagged entry counts as ENTRY_COMMAND, or as ENTRY_TIME if it has no command */
     int64_t time_us;
     size_t payload_size; /* without tags and answers */
-    char payload[]; /* ends with a zero */
+    char payload[];      /* ends with a zero */
 };
 
 /* The log on one disk, and how far the checker has read it. */

@@ -29,7 +29,8 @@ static uint64_t numbers[16];
 /* Takes the next FORWARD to a peer, as text: "T1 command add 1, query get". "": there is none. */
 static inline const char *forwarded_to(struct sim *sim, raft_id peer)
 {
-    static const char *const KINDS[] = {"", "command", "query", "query behind", "count", "admin", "tagged", "tagged logged", "fence"};
+    static const char *const KINDS[] = {"",      "command", "query",         "query behind", "count",
+                                        "admin", "tagged",  "tagged logged", "fence"};
     static char text[400];
     struct message message = {0};
     struct mailraft_buffer body = {0};
@@ -62,7 +63,7 @@ static inline void answer_with(struct sim *sim, raft_id peer, raft_term term, co
 
 /* A peer answers the request of this number. */
 static inline void answer(struct sim *sim, raft_id peer, raft_term term, uint64_t number, enum outcome outcome,
-                   raft_index index, const char *bytes)
+                          raft_index index, const char *bytes)
 {
     struct mailraft_buffer body = {0};
     replies_put(&body, &(struct reply){.outcome = outcome,
@@ -77,7 +78,7 @@ static inline void answer(struct sim *sim, raft_id peer, raft_term term, uint64_
 
 /* A peer forwards a request. */
 static inline void forward(struct sim *sim, raft_id peer, raft_term term, enum request_kind kind, uint64_t number,
-                    const char *request)
+                           const char *request)
 {
     struct message message = stage_message(FORWARD, peer, term);
     struct mailraft_buffer body = {0};
@@ -94,8 +95,8 @@ static inline void forward(struct sim *sim, raft_id peer, raft_term term, enum r
 /* Takes the next FORWARDED to a peer, as text: "T1 7 APPLIED 2 5". "": there is none. */
 static inline const char *answered_to(struct sim *sim, raft_id peer)
 {
-    static const char *const OUTCOMES[] = {"APPLIED",   "REFUSED", "NOT_EXECUTED", "UNCERTAIN",
-                                           "TOO_LARGE", "READ", "COUNTED", "ADMIN", "DROPPED"};
+    static const char *const OUTCOMES[] = {"APPLIED", "REFUSED", "NOT_EXECUTED", "UNCERTAIN", "TOO_LARGE",
+                                           "READ",    "COUNTED", "ADMIN",        "DROPPED"};
     static char text[400];
     struct message message = {0};
     struct mailraft_buffer body = {0};
