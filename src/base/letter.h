@@ -241,7 +241,7 @@ enum outcome {
     OUTCOME_READ,         /* the answer to a query; bytes: the state machine's answer */
     OUTCOME_COUNTED,      /* the answer to LETTER_REPLICAS; index: the number of members. Also to a REQUEST_FENCE */
     OUTCOME_ADMIN,        /* the answer to LETTER_ADMIN; bytes: see admin.h */
-    OUTCOME_DROPPED,      /* it was not executed, and should not be sent again, because too many wait for a trial */
+    OUTCOME_DROPPED,      /* it was not executed, and should not be sent again (raft/trials.h) */
     OUTCOME_LAST = OUTCOME_DROPPED
 };
 

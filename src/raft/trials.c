@@ -8,7 +8,8 @@
 #include "raft/reads.h"
 #include "raft/route.h"
 
-#define CONFLICTS_MAX 2
+#define CONFLICTS_MAX          2
+#define SHORT_ANSWER_BYTES_MAX (64 * 1024) /* no larger answer is logged while the disks are short of room */
 
 /* ---- Beginning ---- */
 
@@ -147,6 +148,43 @@ static void log_trial(struct server *server, struct mailraft_buffer *effects, co
     buffer_fini(&answers);
 }
 
+static bool is_too_large(const struct letter *command)
+{
+    return command->proposer.is_tagged && command->answer.size > SHORT_ANSWER_BYTES_MAX;
+}
+
+/* Returns whether the log has room for the answers of a trial with effects. */
+static bool answers_fit(const struct server *server, const struct letter *trial)
+{
+    if (server->clients_room == MAILRAFT_ROOM_ENOUGH || trial->trial.effects.size == 0)
+        return true;
+    for (const struct letter *command = trial->trial.tried.first; command != NULL; command = command->next)
+        if (is_too_large(command))
+            return false;
+    return true;
+}
+
+/* Ends a trial without an entry, so that it has no effect. Drops the commands whose answers are too large, and lets the
+ * others run again. */
+static void drop_too_large(struct server *server, struct letter *trial)
+{
+    struct letter_list again = {0};
+    for (struct letter *command; (command = letter_list_take(&trial->trial.tried)) != NULL;) {
+        if (is_too_large(command)) {
+            applier_reply(&command->proposer, OUTCOME_DROPPED, 0, NO_ONE, NULL);
+            letter_free(command);
+        } else {
+            buffer_fini(&command->answer);
+            letter_list_add(&again, command);
+        }
+    }
+    letter_list_join(&again, &trial->trial.untried);
+    put_back(&server->trials, &again);
+    release_held(server);
+    server->trials.term = 0;
+    answer_fences(server);
+}
+
 void trials_tried(struct server *server)
 {
     struct letter *letter = server->letter;
@@ -158,6 +196,10 @@ void trials_tried(struct server *server)
         route_refuse_all(server, &letter->trial.untried);
         server->trials.term = 0;
         answer_fences(server);
+        return;
+    }
+    if (!answers_fit(server, letter)) {
+        drop_too_large(server, letter);
         return;
     }
     for (struct letter *command = letter->trial.tried.first; command != NULL; command = command->next)

@@ -17,6 +17,7 @@
  * Outcomes:  the server itself is the proposer of the effects. Their outcome becomes that of all tried commands.
  * Answers:   other nodes run no trials. So the answers to tagged commands are logged with the effects, and before them
  *            if they do not fit (base/tag.h). A trial without effects is logged only if a command demands that.
+ *            While the disks are short of room, a command is dropped if its answer is too large to be logged.
  * Source:    Kung and Robinson, "On Optimistic Methods for Concurrency Control" (1981). */
 #ifndef RAFT_TRIALS_H
 #define RAFT_TRIALS_H

@@ -339,6 +339,8 @@ void queue_send(struct session *session)
     struct exchange *exchange;
     while ((exchange = session->unsent) != NULL &&
            may_send(session, exchange->needs, exchange->has_script, exchange->number) && precedence_allows(exchange)) {
+        if (is_overtaken(exchange) && session->is_acting)
+            return; /* no answer may leave during a step; the session sends again after it */
         if (is_overtaken(exchange)) {
             give_up(exchange, false, "the leader's refusal was lost, and a later command may have been executed");
             continue;
@@ -717,7 +719,8 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
         refuse_too_large(exchange);
         break;
     case OUTCOME_DROPPED:
-        give_up(exchange, false, "scripts that took too long have held this one up");
+        give_up(exchange, false,
+                "the leader has dropped the script, because others took too long or the disks are full");
         break;
     }
 }

@@ -51,10 +51,12 @@ static void begin(void *context, const struct mailraft_trial *trial)
 
 static enum mailraft_verdict run(void *context, const void *command, size_t size, struct mailraft_buffer *answer)
 {
-    (void)context, (void)size;
+    (void)context;
     if (*(const char *)command == '*')
         value *= 2;
     put_value(answer);
+    while (size > 1 && answer->size <= 64 * 1024) /* a second letter asks for a large answer */
+        mailraft_buffer_put(answer, "large", 5);
     return *(const char *)command == '!' ? MAILRAFT_REFUSED : MAILRAFT_TRIED;
 }
 
@@ -183,6 +185,19 @@ Test(trials, are_exclusive_after_two_conflicts_and_keep_held_requests_in_order)
     stage_acknowledge(sim, 2, 1, 8);
     cr_assert_str_eq(stage_reply(sim), "5 APPLIED 8 9");
     cr_assert_str_eq(stage_reply(sim), "6 READ 0 9");
+    stage_close(sim);
+}
+
+Test(trials, log_no_large_answer_while_the_disks_are_short_of_room)
+{
+    struct sim *sim = open_leader();
+    stage_server(sim)->clients_room = MAILRAFT_ROOM_SHORT;
+    forward(sim, 3, 1, REQUEST_TAGGED, 7, "*L");
+    cr_assert_str_eq(answered_to(sim, 3), "T1 7 DROPPED 0 ");
+    cr_assert_str_eq(stage_log(sim), "1");
+    forward(sim, 3, 1, REQUEST_TAGGED, 8, "*");
+    stage_acknowledge(sim, 2, 1, 2);
+    cr_assert_str_eq(answered_to(sim, 3), "T1 8 APPLIED 2 2");
     stage_close(sim);
 }
 
