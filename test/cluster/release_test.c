@@ -143,7 +143,11 @@ static void assert_old_program_refuses(struct cluster *cluster, int id)
 
     cluster->program = OLD;
     cluster_start_node(cluster, id, NULL);
-    process_expect_error(&cluster_node(cluster, id)->process, "this version of mailraft knows level 4");
+    const char *reason = process_expect_error(&cluster_node(cluster, id)->process, "mailraftd: ");
+    /* The old program stops at the first entry with a tag, or else at the CONFIG entry that names their format. */
+    cr_assert(strstr(reason, "an entry has the unknown kind") != NULL ||
+                  strstr(reason, "of kind CONFIG does not say who belongs to the cluster") != NULL,
+              "%s", reason);
     cr_assert_eq(cluster_await_end(cluster, id), 3);
     process_run((const char *[]){"diff", "-r", "-x", "log", "-x", "lock", folder, copy, NULL});
     char *after = verify(folder);
