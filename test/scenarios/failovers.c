@@ -6,6 +6,7 @@
 #include "check.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
+#include "sim/world.h"
 
 #define SEEDS       40
 #define ROUNDS      6
@@ -55,12 +56,18 @@ static void delay_requests(const struct scene *scene)
     sim_straggle(scene->sim, scene->node, scene->leader, CHANNEL_CLIENTS, 200 * MS);
 }
 
+static bool is_no_answer(struct sim *sim, const struct machine *from, const struct parcel *parcel)
+{
+    (void)sim, (void)from;
+    return parcel->message.type_of_message != FORWARDED;
+}
+
 static void lose_answers_and_leader(const struct scene *scene)
 {
-    sim_cut(scene->sim, scene->leader, scene->node);
+    scene->sim->lets_pass = is_no_answer;
     sim_run_us(scene->sim, 50 * MS);
     sim_kill(scene->sim, scene->leader);
-    sim_heal(scene->sim);
+    scene->sim->lets_pass = NULL;
 }
 
 /* ---- Clients ---- */
@@ -165,11 +172,13 @@ Test(failovers, a_script_that_only_reads_never_sees_a_later_script)
         struct scene scene = scene_open(seed, false);
         struct caller *caller = caller_open(scene.sim, scene.node);
         cr_assert_str_eq(caller_ask(caller, "INCR n"), "1");
-        sim_cut(scene.sim, scene.leader, scene.node);
+        cr_assert_str_eq(caller_ask(caller, READ_SCRIPT), "1", "the first EVAL saves the script, and so is a write");
+        scene.sim->lets_pass = is_no_answer;
         for (int i = 0; i < (int)(seed % 3); i++)
             caller_say(caller, COUNT_SCRIPT);
-        sim_run_us(scene.sim, 10 * MS);
         caller_say(caller, READ_SCRIPT);
+        if (seed % 2 == 0) /* then both are part of a pipeline */
+            caller_say(caller, READ_SCRIPT);
         sim_run_us(scene.sim, 10 * MS);
         caller_say(caller, COUNT_SCRIPT);
         lose_answers_and_leader(&scene);
@@ -177,6 +186,8 @@ Test(failovers, a_script_that_only_reads_never_sees_a_later_script)
         while (count <= (long)(seed % 3))
             assert_number(caller, ++count);
         assert_number(caller, count);
+        if (seed % 2 == 0)
+            assert_number(caller, count);
         assert_number(caller, count + 1);
         caller_close(caller);
         sim_free(scene.sim);
@@ -239,15 +250,16 @@ Test(failovers, a_scripts_answer_that_fills_several_entries_survives_the_leader)
 
 /* ---- Busy is not dead ---- */
 
-/* Each script takes about a millisecond. Those of the first client keep the leader busy for ten timeouts. */
+/* Some scripts take longer than the clients' timeout, and all others wait behind them. */
 Test(failovers, clients_behind_a_long_pipeline_wait_as_long_as_the_leader_works)
 {
     for (raft_id step = 0; step < 3; step++) {
         struct sim *sim = served_cluster_patient(1, 3, 150 * MS);
         struct caller *busy[16], *waiting = caller_open(sim, (sim_leader(sim) + step - 1) % 3 + 1);
+        sim->slow_scripts = true;
         for (int i = 0; i < 16; i++) {
             busy[i] = caller_open(sim, (sim_leader(sim) + i % 3 - 1) % 3 + 1);
-            for (int j = 0; j < 100; j++)
+            for (int j = 0; j < 10; j++)
                 caller_say(busy[i], COUNT_SCRIPT);
         }
         sim_run_us(sim, 50 * MS);
