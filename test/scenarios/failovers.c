@@ -223,6 +223,30 @@ Test(failovers, script_kill_is_not_repeated_at_the_next_leader)
     sim_free(scene.sim);
 }
 
+/* ---- Conflicts ---- */
+
+/* Each client reads the key that the other one writes. One of them comes first, so the other must see its write. */
+Test(failovers, a_script_runs_again_if_a_key_that_it_has_only_read_changes)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct scene scene = scene_open(seed, false);
+        struct caller *writer = caller_open(scene.sim, scene.node), *script = caller_open(scene.sim, scene.node);
+        cr_assert_str_eq(caller_ask(writer, "INCR n"), "1");
+        caller_say(script, "EVAL \"redis.call('SET', 'b', 1) return redis.call('EXISTS', 'a')\" 0");
+        caller_say(writer, "MULTI");
+        caller_say(writer, "SET a 1");
+        caller_say(writer, "EXISTS b");
+        caller_say(writer, "EXEC");
+        for (int i = 0; i < 3; i++)
+            caller_wait(writer);
+        bool is_script_first = strcmp(caller_wait(writer), "[OK, 1]") == 0;
+        cr_assert_str_eq(caller_wait(script), is_script_first ? "0" : "1");
+        caller_close(writer);
+        caller_close(script);
+        sim_free(scene.sim);
+    }
+}
+
 /* ---- Large answers ---- */
 
 /* DBSIZE makes the trial conflict with any entry that the store gets in between. */
