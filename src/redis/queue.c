@@ -770,6 +770,8 @@ static bool may_wait_on(const struct exchange *exchange, int64_t now_us)
     if (session->has_sent_script && session->commands_in_flight > 0 && sessions->status.open &&
         session->script_due_us > since_us)
         return true;
+    if (exchange->state == EXCHANGE_IN_FLIGHT) /* it may have left only a moment ago */
+        return sessions->status.open && session->answered_us > since_us;
     return exchange->state == EXCHANGE_HELD && sessions->status.open &&
            (session->choked || session->answered_us > since_us);
 }

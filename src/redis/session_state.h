@@ -144,7 +144,7 @@ struct session {
     bool choked;            /* the client does not read its answers, so the leader is asked for nothing until it does */
     size_t answer_bytes;    /* estimate of the next answer's size: the largest of the latest, which fades */
     size_t unproven_bytes;  /* the least size to expect, because few answers have come so far; fades, too */
-    int64_t answered_us;    /* when the leader answered last */
+    int64_t answered_us;    /* when the leader answered last, or the client began to read again */
     int promptness;         /* see convoy.c */
     uint64_t awaited_by;    /* the convoy that waits for its next request (convoy.h); 0: none */
 

@@ -461,6 +461,20 @@ Test(queue, a_command_in_flight_does_not_time_out_while_a_large_value_moves)
     cr_assert_str_eq(client_hears(client), NO_ANSWER);
 }
 
+Test(queue, a_command_that_has_waited_for_its_client_to_read_gets_its_own_time_in_flight)
+{
+    client_reads_nothing(client);
+    client_says(client, "PING\r\nLPOP a\r\n");
+    client_hears(client);
+    cr_assert_str_eq(desk_asked(), "");
+    TAILQ_FIRST(&desk_sessions()->unanswered)->arrived_us -= DESK_TIMEOUT_US / 2;
+    desk_sessions()->flowing_us -= DESK_TIMEOUT_US / 2;
+    client_reads_on(client);
+    cr_assert_str_eq(desk_asked(), "lpop a");
+    desk_pass(DESK_TIMEOUT_US * 3 / 4);
+    cr_assert_str_eq(client_hears(client), "");
+}
+
 Test(queue, a_late_reply_is_ignored)
 {
     client_says(client, "INCR a\r\n");
