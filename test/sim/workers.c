@@ -261,7 +261,8 @@ static bool oversleeps(const struct worker *worker)
 
     return server != NULL && machine->life->number == cable_life(worker->cable) && !machine->life->paused &&
            machine->ghost.applied_index >= index && server->route.open && !server->waiting &&
-           server->forwarded_bytes == 0 && server->pending_count == 0 && server->trials.held.first == NULL;
+           server->forwarded_bytes == 0 && server->pending_count == 0 && server->trials.held.first == NULL &&
+           machine->ghost.applied_index >= server->awaited_index; /* its request may wait behind a slow script */
 }
 
 static void look_fire(struct event *event)
