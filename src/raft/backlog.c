@@ -9,6 +9,13 @@ static bool is_applier_busy(const struct server *server, const struct backlog *b
     return before->rests == server->backlog.rests && before->rests % 2 == 0 && !server_machine_hangs(server);
 }
 
+/* Returns whether large entries may still be on their way to disks and followers, which shows no progress until it ends.
+ * They get a microsecond for each byte. */
+static bool is_committing(const struct server *server)
+{
+    return server->role == LEADER && server->now_us - server->backlog.moved_us < (int64_t)server->pending_bytes;
+}
+
 static bool do_own_clients_wait(const struct server *server, bool is_busy)
 {
     if (server->role != LEADER)
@@ -26,8 +33,9 @@ void backlog_report(struct server *server)
                                        .applied_index = server->applied_index,
                                        .rests = applier_rests(server->applier),
                                        .trials = server->trials.ended};
-    bool is_busy = is_applier_busy(server, &before);
-    if (!is_busy && before.applied_index == server->applied_index && before.trials == server->trials.ended)
+    bool is_busy = is_applier_busy(server, &before), has_applied = before.applied_index != server->applied_index;
+    server->backlog.moved_us = has_applied || server->pending_count == 0 ? server->now_us : before.moved_us;
+    if (!is_busy && !has_applied && before.trials == server->trials.ended && !is_committing(server))
         return;
     if (do_own_clients_wait(server, is_busy))
         route_tell_progress(server);

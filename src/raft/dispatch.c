@@ -68,7 +68,34 @@ static bool is_stuffed(const struct server *server, const struct peer *peer)
            DISPATCH_WAITING_MAX;
 }
 
+/* Makes the answers that wait for a member those of its present connection. */
+static void answer_over(const struct server *server, struct peer *peer, const struct link *link)
+{
+    if (!is_present(peer, &peer->answers_link))
+        drop_answers(server, peer); /* they were for an earlier connection */
+    peer->answers_link = *link;
+}
+
+static void tell_progress(struct peer *peer)
+{
+    if (peer->reached[CHANNEL_CLIENTS] == 0)
+        return;
+    struct letter *letter = letter_new(LETTER_REPLY);
+    letter->number = REPLY_PROGRESS;
+    letter_list_add(&peer->answers, letter);
+}
+
 /* ---- Requests ---- */
+
+void dispatch_flows(struct server *server)
+{
+    const struct link *link = &server->letter->link;
+    int position = server_find(server, link->peer);
+    if (server->role != LEADER || position < 0 || !is_present(&server->peers[position], link))
+        return;
+    answer_over(server, &server->peers[position], link);
+    tell_progress(&server->peers[position]);
+}
 
 /* Takes one request from a member. stuffed: the answer to a query could not leave. Then the member has to ask again
  * later, and the applier does not see the query. */
@@ -118,9 +145,7 @@ static void take_all(struct server *server, bool refuse)
     struct peer *peer = &server->peers[server_find(server, letter->link.peer)];
     if (!is_in_order(server, peer))
         return; /* the sender waits for no answer over that connection */
-    if (!is_present(peer, &peer->answers_link))
-        drop_answers(server, peer); /* they were for an earlier connection */
-    peer->answers_link = letter->link;
+    answer_over(server, peer, &letter->link);
     struct proposer proposer = {.pile = server->pile, .link = letter->link};
     bool stuffed = is_stuffed(server, peer);
     struct request request;
@@ -198,14 +223,9 @@ void dispatch_reply(struct server *server)
 
 void dispatch_tell_progress(struct server *server)
 {
-    for (int i = 0; i < server->peer_count; i++) {
-        struct peer *peer = &server->peers[i];
-        if (peer->owed == 0 || peer->reached[CHANNEL_CLIENTS] == 0)
-            continue;
-        struct letter *letter = letter_new(LETTER_REPLY);
-        letter->number = REPLY_PROGRESS;
-        letter_list_add(&peer->answers, letter);
-    }
+    for (int i = 0; i < server->peer_count; i++)
+        if (server->peers[i].owed > 0)
+            tell_progress(&server->peers[i]);
 }
 
 bool dispatch_has_gathered(const struct server *server)

@@ -15,6 +15,10 @@
 #define DISPATCH_WAITING_MAX (64 * 1024 * 1024)
 #define DISPATCH_SMALL_BYTES 256
 
+/* Takes a LETTER_FLOWING. If a member's large request is still arriving, sends it a REPLY_PROGRESS. The member cannot
+ * see this progress itself once the request is in the buffers of the network. */
+void dispatch_flows(struct server *server);
+
 /* Takes the requests of a FORWARD of our term if we lead, and refuses them otherwise. */
 void dispatch_take(struct server *server);
 

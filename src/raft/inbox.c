@@ -255,6 +255,7 @@ static enum mail open_letter(struct server *server)
         break;
     case LETTER_FLOWING:
         route_flows(server);
+        dispatch_flows(server);
         break;
     case LETTER_BALLOT_SAVED:
         adopt_ballot(server);

@@ -170,7 +170,8 @@ struct fence {
 
 /* The state of this node's work at the last look (backlog.h). */
 struct backlog {
-    int64_t due_us; /* of the next look */
+    int64_t due_us;   /* of the next look */
+    int64_t moved_us; /* the last look at which entries had been applied, or none waited for their commit */
     raft_index applied_index;
     uint64_t rests, trials;
 };

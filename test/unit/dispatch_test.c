@@ -68,6 +68,19 @@ Test(dispatch, takes_no_request_that_was_meant_for_another_connection)
     stage_close(sim);
 }
 
+Test(dispatch, reports_progress_while_a_large_request_arrives)
+{
+    struct sim *sim = open_leader();
+    const struct peer *peer = &stage_server(sim)->peers[2];
+    struct letter *letter = letter_new(LETTER_FLOWING);
+    letter->link = (struct link){peer->id, CHANNEL_CLIENTS, peer->incarnation, peer->connection[CHANNEL_CLIENTS]};
+    pile_put(stage_server(sim)->pile, LANE_INNER, letter);
+    sim_settle(sim);
+    cr_assert_str_eq(answered_to(sim, 3), "T1 0 APPLIED 0 ");
+    cr_assert_str_eq(answered_to(sim, 2), "");
+    stage_close(sim);
+}
+
 Test(dispatch, logs_a_large_command_of_another_member)
 {
     struct sim *sim = open_leader();
