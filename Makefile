@@ -60,7 +60,6 @@ CHECK_O  := $(if $(findstring thread,$(SANITIZE)),$(B)/test/check.o)
 CHECK_L  := $(if $(findstring thread,$(SANITIZE)),,-lcriterion)
 
 PROGRAMS := $(B)/mailraftd $(B)/mailraft-relay
-TESTS    := $(B)/unit $(B)/unit_sim $(B)/scenarios $(B)/cluster $(B)/counterd $(B)/old/mailraftd $(B)/wrong/mailraftd $(B)/chaos
 
 # Debian packages for building and running, and the larger sets for tests, fuzzing, packaging and benchmarks.
 RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev libjson-c-dev libprotobuf-c-dev \
@@ -92,7 +91,7 @@ JOBS      = $(if $(findstring -j,$(MAKEFLAGS)),,-j$(shell nproc))
 .DELETE_ON_ERROR:
 .PHONY: all programs tests run test test-unit test-sim test-cluster test-chaos sim sim-mutants chaos fuzz \
         fuzz-programs fuzz-corpus fuzz-seeds release-program lint packages bench clean install deb test-package \
-        test-failovers help
+        test-failovers test-threads tests-with-threads help
 
 all: programs
 
@@ -102,7 +101,10 @@ ifeq ($(VARIANT),plain)
 	    cmp -s $(B)/$$program bin/$$program || install -m 755 $(B)/$$program bin/$$program; done
 endif
 
-tests: programs $(TESTS) $(B)/sim $(B)/preload.so $(B)/bench $(B)/proposerd
+# The thread sanitizer can find races only in these programs, because the simulator has a single thread.
+tests-with-threads: programs $(addprefix $(B)/,unit cluster counterd old/mailraftd wrong/mailraftd chaos preload.so)
+
+tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim bench proposerd)
 
 # Installs all packages that .ci/run needs.
 packages:
@@ -122,8 +124,10 @@ test:
 	@$(MAKE_ALL) test-cluster
 	@$(MAKE_ALL) test-chaos
 
-test-unit: $(B)/unit $(B)/unit_sim
+test-threads: $(B)/unit
 	@test/run "unit tests" $(B)/unit.log $(B)/unit
+
+test-unit: test-threads $(B)/unit_sim
 	@test/run "unit tests on the simulator" $(B)/unit_sim.log $(B)/unit_sim
 
 test-sim: $(B)/scenarios $(B)/sim
@@ -328,6 +332,9 @@ $(B)/flags: FORCE
 	@mkdir -p $(@D); echo '$(CC) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS)' | cmp -s - $@ || \
 	    echo '$(CC) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS)' > $@
 FORCE:
+
+# With a sanitizer, a higher level would cost the tests' own code more time in the compiler than it saves.
+$(B)/test/unit/%.o $(B)/test/scenarios/%.o $(B)/test/cluster/%.o: private override CFLAGS += $(if $(SANITIZE),-O1)
 
 $(B)/%.o: %.c $(B)/flags
 	@mkdir -p $(@D)

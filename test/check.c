@@ -102,6 +102,7 @@ static struct check_options options_of(const struct check_entry *test)
     }
     if (options.timeout <= 0)
         options.timeout = TIMEOUT_SECONDS;
+    options.timeout *= CHECK_PATIENCE;
     return options;
 }
 

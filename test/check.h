@@ -8,31 +8,7 @@
 #ifndef TEST_CHECK_H
 #define TEST_CHECK_H
 
-#if defined(__has_feature)
-#if __has_feature(thread_sanitizer)
-#define CHECK_PLAIN_RUNNER 1
-#endif
-#if __has_feature(address_sanitizer)
-#define CHECK_LEAKS 1
-#endif
-#endif
-#if defined(__SANITIZE_THREAD__) && !defined(CHECK_PLAIN_RUNNER)
-#define CHECK_PLAIN_RUNNER 1
-#endif
-#if defined(__SANITIZE_ADDRESS__) && !defined(CHECK_LEAKS)
-#define CHECK_LEAKS 1
-#endif
-
-/* For tests with very many cases of one kind: how many to try, and the distance from one case to the next. With the
- * thread sanitizer, which makes tests about ten times slower, only a fifth of them is tried. The sanitizer finds little
- * in the simulator anyway, because that has only one thread. */
-#ifdef CHECK_PLAIN_RUNNER
-#define CHECK_MANY(Count) ((Count) / 5)
-#define CHECK_STRIDE      5
-#else
-#define CHECK_MANY(Count) (Count)
-#define CHECK_STRIDE      1
-#endif
+#include "sanitizers.h"
 
 #ifndef CHECK_PLAIN_RUNNER
 

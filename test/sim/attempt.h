@@ -6,11 +6,13 @@
 #include <stdbool.h>
 #include <time.h>
 
+#include "sanitizers.h"
 #include "sim/swarm.h"
 
 #define INVARIANT_TEXT_MAX 1000
 
-#define SEED_SECONDS 60 /* processor time for one seed; a run that needs more is in an endless loop */
+/* The processor time for one seed. A run that needs more is in an endless loop. */
+#define SEED_SECONDS (60 * CHECK_PATIENCE)
 
 struct attempt {
     bool failed;
