@@ -16,6 +16,7 @@
 #define KEPT_MS_LEAST      (10 * 60 * 1000)
 #define RECEIPT_BYTES      (RECEIPT_FIELD_COUNT * sizeof(uint64_t))
 #define RECEIPTS_BYTES_MAX (160 * RECEIPT_BYTES) /* in one errand; this fits into the smallest entry */
+#define LARGE_ANSWER_BYTES (64 * 1024) /* its receipt leaves at once, because the store keeps the answer until then */
 
 struct blocked_clients {
     void *by_number; /* Judy array: a waiter's number -> struct blocked */
@@ -29,10 +30,11 @@ struct blocked {
     struct exchange *exchange;
     size_t head_at; /* where enum await_field is in the request */
     int64_t began_us, until_us;
-    bool is_woken; /* a wake-up came after the request was last sent */
-    bool is_delivered;
-    bool needs_start; /* the command reads a stream from "$" on, and the store has not answered yet */
+    bool is_woken;               /* a wake-up came after the request was last sent */
+    bool is_delivered, is_large; /* the answer */
+    bool needs_start;            /* the command reads a stream from "$" on, and the store has not answered yet */
     bool is_straggler;
+    struct mailraft_buffer request, refusal; /* while exchange->bytes holds a STORE_PEEK; otherwise empty */
 };
 
 /* ---- The errand ---- */
@@ -126,12 +128,15 @@ static void end(void *context)
     uint64_t receipt[RECEIPT_FIELD_COUNT] = {session->waiter_number, blocked->exchange->number, blocked->is_delivered};
     if (blocked->exchange->is_begun) {
         mailraft_buffer_put(&all->receipts, text_from_u64s(receipt, RECEIPT_FIELD_COUNT).bytes, sizeof receipt);
-        want_attend(session->sessions, !blocked->is_delivered || all->receipts.size >= RECEIPTS_BYTES_MAX);
+        want_attend(session->sessions,
+                    !blocked->is_delivered || blocked->is_large || all->receipts.size >= RECEIPTS_BYTES_MAX);
     }
     JudyLDel(&all->by_number, session->waiter_number, PJE0);
     if (!blocked->is_delivered)
         session->waiter_number = 0;
     stop_straggling(blocked);
+    buffer_fini(&blocked->request);
+    buffer_fini(&blocked->refusal);
     memory_free(blocked);
 }
 
@@ -163,20 +168,70 @@ static void fall_asleep(struct blocked *blocked, uint64_t timeout_ms)
     queue_wake_at(blocked->exchange, blocked->is_woken ? clock_now_us() : blocked->until_us);
 }
 
+static void deliver(struct blocked *blocked, const uint8_t *answer, size_t size)
+{
+    blocked->is_delivered = true;
+    blocked->is_large = size >= LARGE_ANSWER_BYTES;
+    mailraft_buffer_put(session_reply(blocked->exchange->session), answer, size);
+}
+
+/* Answers with the leader's refusal, and says that the command may have run before. */
+static void put_uncertain(struct session *session, const uint8_t *refusal, size_t size)
+{
+    reply_put_error(session_reply(session), "UNCERTAIN %.*s: the command may or may not be executed",
+                    size > 3 ? (int)size - 3 : 0, size > 3 ? (const char *)refusal + 1 : "");
+}
+
+/* Sends the command again after a while, or earlier if the store wakes it. */
+static void ask_later(struct blocked *blocked)
+{
+    buffer_fini(&blocked->exchange->bytes);
+    blocked->exchange->bytes = blocked->request;
+    blocked->request = (struct mailraft_buffer){.bytes = NULL};
+    buffer_fini(&blocked->refusal);
+    await(blocked, NEEDS_TIME, ask);
+    queue_wake_at(blocked->exchange, clock_now_us() + (blocked->is_woken ? 0 : ERRAND_RENEWAL_US));
+}
+
+static void take_peek(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    struct blocked *blocked = context;
+    if (size > 1 && bytes[0] == 'A')
+        deliver(blocked, bytes + 1, size - 1);
+    else if (size == 1 && bytes[0] == 'W')
+        ask_later(blocked);
+    else if (size == 1 && bytes[0] == 'N')
+        mailraft_buffer_put(session_reply(session), blocked->refusal.bytes, blocked->refusal.size);
+    else /* the feature level is too low for the query */
+        put_uncertain(session, blocked->refusal.bytes, blocked->refusal.size);
+}
+
+/* Asks the store what has become of a command that the leader refuses to repeat. */
+static void peek(struct blocked *blocked, const uint8_t *refusal, size_t size)
+{
+    struct exchange *exchange = blocked->exchange;
+    mailraft_buffer_put(&blocked->refusal, refusal, size);
+    blocked->request = exchange->bytes;
+    exchange->bytes = (struct mailraft_buffer){.bytes = NULL};
+    struct text head = {blocked->request.bytes + blocked->head_at, AWAIT_FIELD_COUNT * sizeof(uint64_t)};
+    session_put_request(exchange->session, STORE_PEEK, &head, 1, &exchange->bytes);
+    await(blocked, NEEDS_QUERY, take_peek);
+}
+
 static void take_answer(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     struct blocked *blocked = context;
     stop_straggling(blocked);
-    blocked->is_delivered = size > 1 && bytes[0] == 'A';
-    if (blocked->is_delivered)
-        mailraft_buffer_put(session_reply(session), bytes + 1, size - 1);
+    if (size > 1 && bytes[0] == 'A')
+        deliver(blocked, bytes + 1, size - 1);
     else if (size > 1 && bytes[0] == 'W')
         fall_asleep(blocked, text_u64((struct text){bytes + 1, size - 1}, 0));
     else if (size > 0 && !blocked->exchange->is_begun)
         mailraft_buffer_put(session_reply(session), bytes, size);
-    else /* an error, such as a full disk, but the command may have run before */
-        reply_put_error(session_reply(session), "UNCERTAIN %.*s: the command may or may not be executed",
-                        size > 3 ? (int)size - 3 : 0, size > 3 ? (const char *)bytes + 1 : "");
+    else if (text_begins((struct text){bytes, size}, "-MISCONF"))
+        peek(blocked, bytes, size);
+    else
+        put_uncertain(session, bytes, size);
 }
 
 bool blocked_takes(enum store_op op, const struct text *arguments, size_t count)

@@ -5,6 +5,8 @@
  * client notices no change of leader. In the end a *receipt* tells the store whether the client got the answer.
  *
  * Order:     the command begins when all earlier ones of its client are answered, so its answer never has to wait.
+ * Disks:     if the leader refuses to repeat a command because the disks are full, the command may have run already.
+ *            The session then finds that out by queries. The store settles it when this node's lease ends.
  * Threads:   the clients' thread. */
 #ifndef REDIS_BLOCKED_H
 #define REDIS_BLOCKED_H

@@ -1,7 +1,5 @@
 #include "redis/census.h"
 
-#include <string.h>
-
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
@@ -155,31 +153,26 @@ static void start_anew(struct sessions *sessions)
     census->whole_at = census->issued;
 }
 
-static bool begins_with(struct text text, const char *begin)
-{
-    return text.size >= strlen(begin) && memcmp(text.bytes, begin, strlen(begin)) == 0;
-}
-
 static void take_answer(struct sessions *sessions, struct text answer)
 {
     struct census *census = sessions->census;
     struct errand *errand = &sessions->errands[ERRAND_SUBSCRIPTIONS];
-    if (begins_with(answer, ":1")) {
+    if (text_begins(answer, ":1")) {
         tree_splice(&census->forest, &census->changes, 0, census->sent, NULL);
         census->has_base = census->names > 0 || census->changes.tally.count > 0;
         precedence_settle_changes(sessions, census->ticket);
     } else {
         start_anew(sessions);
     }
-    if (!begins_with(answer, ":")) /* the leader refuses errands, which must not stop the requests that it would take */
+    if (!text_begins(answer, ":")) /* the leader refuses errands, which must not stop the requests that it would take */
         precedence_settle_changes(sessions, census->issued);
     forest_sweep(&census->forest, SIZE_MAX);
     errand->is_wanted = false;
-    if (begins_with(answer, ":0") || (begins_with(answer, ":1") && census->changes.tally.count > 0))
+    if (text_begins(answer, ":0") || (text_begins(answer, ":1") && census->changes.tally.count > 0))
         errand_want(errand, 0);
     else if (census->names > 0 || !TAILQ_EMPTY(&census->awaited)) /* a snapshot may skip the awaited report */
         errand_want(errand, clock_now_us() + ERRAND_RENEWAL_US);
-    if (begins_with(answer, "-ERR")) /* the feature level is too low */
+    if (text_begins(answer, "-ERR")) /* the feature level is too low */
         confirm(sessions, census->issued);
 }
 

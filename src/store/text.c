@@ -15,6 +15,11 @@ bool text_equals(struct text a, struct text b)
     return a.size == b.size && (a.size == 0 || memcmp(a.bytes, b.bytes, a.size) == 0);
 }
 
+bool text_begins(struct text text, const char *begin)
+{
+    return text.size >= strlen(begin) && text_equals((struct text){text.bytes, strlen(begin)}, text_from(begin));
+}
+
 int text_compare(struct text a, struct text b)
 {
     size_t size = a.size < b.size ? a.size : b.size;

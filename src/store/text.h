@@ -13,6 +13,7 @@ struct text {
 
 struct text text_from(const char *string);
 bool text_equals(struct text a, struct text b);
+bool text_begins(struct text text, const char *begin);
 int text_compare(struct text a, struct text b); /* as memcmp(3); a text comes before those that begin with it */
 
 uint64_t text_hash(struct text text, const uint8_t *secret); /* SipHash-2-4; the secret has 16 bytes */

@@ -27,6 +27,7 @@
 #define WAITERS_BYTES_MAX ((size_t)64 * 1024 * 1024)
 #define LINE_BYTES        128                         /* counted for each key that a command waits for */
 #define ANSWER_BYTES_MAX  ((size_t)128 * 1024 * 1024) /* the same on all nodes, unlike call->answer_bytes_max */
+#define NO_ROOM           "OOM blocked clients take too much memory"
 
 /* Two more kinds of items in `ready`, beside those of store_wake(). */
 #define READY_LAPSE   UINT64_MAX       /* the name is the id of a waiter */
@@ -325,17 +326,33 @@ static void begin(struct waiter *waiter, struct text head)
         collection_splice(&waiter->arguments, SIZE_MAX, 0, &(struct item){.name = call->arguments[i]});
 }
 
+/* Returns whether there is room for the answer to a command that is about to run. The answers of these three commands
+ * are copies, so they would add up without a bound. A pop only moves its element, and a reader keeps no answer. */
+static bool has_room_for_answer(const struct waiter *waiter)
+{
+    const struct store_call *call = waiter->call;
+    uint64_t op = waiter->fields[OP];
+    if (call->feature_level < FEATURE_ANSWERS ||
+        (op != STORE_BLMOVE && op != STORE_BRPOPLPUSH && op != STORE_XREADGROUP))
+        return true;
+    return has_room(call, 0) || databases_bytes(call->databases) <= call->limit;
+}
+
 /* Returns whether the waiter goes on waiting. Otherwise it has its answer. */
 static bool must_wait(struct waiter *waiter, bool is_last)
 {
     bool is_lapsed = waiter->fields[STATE] == LAPSED;
+    if (is_lapsed && !has_room_for_answer(waiter)) {
+        reply_put_error(&waiter->answer, NO_ROOM);
+        return false;
+    }
     if (is_lapsed ? try_again(waiter) : waiter->fields[STATE] != WAITING)
         return false;
     if (is_last)
         reply_put_null_array(&waiter->answer, waiter->call->resp3);
     else if (is_lapsed &&
              !has_room(waiter->call, 2 * waiter->arguments.items.tally.bytes + LINE_BYTES * waiter->fields[KEY_COUNT]))
-        reply_put_error(&waiter->answer, "OOM blocked clients take too much memory");
+        reply_put_error(&waiter->answer, NO_ROOM);
     return waiter->answer.size == 0;
 }
 
@@ -350,14 +367,14 @@ static void forget_reading(struct waiter *waiter)
     waiter->fields[SEQUENCE]--;
 }
 
-/* Keeps the answer in case the node repeats the request, or an error in its place. */
+/* Keeps the answer in case the node repeats the request. Below FEATURE_ANSWERS, an error takes the place of an answer
+ * that has no room. */
 static void keep_answer(struct waiter *waiter)
 {
     static const char LOST[] = "UNCERTAIN the leader's answer was lost: the command may or may not be executed";
     const struct store_call *call = waiter->call;
-    bool is_small = call->feature_level >= FEATURE_ANSWERS && waiter->answer.size <= sizeof LOST;
     set_state(waiter, ANSWERED);
-    if (waiter->fields[UNDO_OP] != 0 || is_small || has_room(call, waiter->answer.size))
+    if (call->feature_level >= FEATURE_ANSWERS || waiter->fields[UNDO_OP] != 0 || has_room(call, waiter->answer.size))
         return;
     forget_result(waiter);
     reply_put_error(&waiter->answer, "%s", LOST);
@@ -398,6 +415,24 @@ void store_await(struct store_call *call)
         put_answer(&waiter);
     }
     save(&waiter);
+}
+
+void store_peek(struct store_call *call)
+{
+    struct text head = call->arguments[0];
+    if (head.size < ID_BYTES) {
+        store_put_syntax_error(call);
+        return;
+    }
+    struct collection stored = get(call, (struct text){head.bytes, ID_BYTES});
+    struct item kept = tree_at(&stored.side, 0);
+    bool is_known = text_u64(kept.name, SEQUENCE) == text_u64(head, AWAIT_SEQUENCE);
+    uint64_t state = is_known ? text_u64(kept.name, STATE) : CLOSED;
+    mailraft_buffer_put(call->out, state == ANSWERED ? "A" : state == WAITING || state == SERVED ? "W" : "N", 1);
+    if (state == ANSWERED)
+        mailraft_buffer_put(call->out, kept.value.bytes, kept.value.size);
+    call->must_answer = call->answer_began == 0;
+    collection_clear(&stored);
 }
 
 static void take_receipt(struct store_call *call, uint64_t process, struct text receipt)

@@ -24,11 +24,17 @@
  *            of waiters. The entry that serves such *readers* keeps one *excerpt* of the stream for all of them, and
  *            they lapse. Each AWAIT then reads the excerpt, whatever has become of the stream.
  *
+ * Memory:    from FEATURE_ANSWERS on, every other answer is kept until its receipt comes. So a command that cannot be
+ *            given back is refused before it runs, if neither the waiters nor the data have any room.
+ *
  * Format:    numbers are u64, little-endian. The id of a waiter is the process id of its node, and its number there.
  *
  *                STORE_AWAIT    enum await_field; then the command's own arguments
  *                its answer     'A' and the command's answer; or 'W' and the timeout in ms; or an error
  *                STORE_ATTEND   the process id; then enum receipt_field, for any number of waiters. Renews the lease
+ *                STORE_PEEK     enum await_field. A query, for the time in which the leader refuses STORE_AWAIT
+ *                its answer     'A' and the command's answer; 'W' if the command may still run or holds an element; or
+ *                               'N' if it has had no effect, and will have none without another STORE_AWAIT
  *
  * Source:    Ongaro's dissertation, section 6.3, for commands that take effect once. */
 #ifndef STORE_WAITERS_H

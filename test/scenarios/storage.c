@@ -243,6 +243,38 @@ Test(storage, full_disks_of_all_nodes_stop_writes_but_neither_queries_nor_electi
         fill_disks_of_all(seed);
 }
 
+static struct caller *block_at(struct sim *sim, raft_id node, const char *command)
+{
+    struct caller *caller = caller_open(sim, node);
+    caller_say(caller, "%s", command);
+    sim_run_us(sim, 100 * MS);
+    return caller;
+}
+
+/* Node `late` gets no entries while its clients are served, so it fetches their answers only when the disks are full. */
+Test(storage, a_blocked_client_learns_its_outcome_although_the_disks_fill_under_it)
+{
+    static const char FULL[] = "-MISCONF the disks are full, so data can only be read";
+    struct sim *sim = served_cluster_patient(1, 3, 30 * SECOND);
+    raft_id late = (sim_leader(sim) + 1) % 3 + 1;
+    struct caller *mover = block_at(sim, late, "BRPOPLPUSH q taken 0"), *popper = block_at(sim, late, "BLPOP q 0");
+    struct caller *idler = block_at(sim, late, "BLPOP other 0"), *pusher = caller_open(sim, sim_leader(sim));
+    sim_isolate(sim, late);
+    cr_assert_str_eq(caller_ask(pusher, "RPUSH q first second"), "2");
+    fill_all(sim, true);
+    for (int i = 0; strcmp(caller_ask(pusher, "DEL b"), FULL) != 0; i++)
+        cr_assert_lt(i, 400);
+    sim_heal(sim);
+    cr_assert_str_eq(caller_wait(mover), "\"second\"");
+    cr_assert_str_eq(caller_wait(popper), FULL);
+    cr_assert_str_eq(caller_wait(idler), FULL);
+    cr_assert_str_eq(caller_ask(pusher, "LRANGE q 0 -1"), "[\"first\"]");
+    struct caller *callers[] = {mover, popper, idler, pusher};
+    for (size_t i = 0; i < sizeof callers / sizeof *callers; i++)
+        caller_close(callers[i]);
+    sim_free(sim);
+}
+
 Test(storage, a_restart_on_a_full_disk_keeps_the_file_that_was_made_ahead)
 {
     struct sim *sim = served_cluster(1, 3);

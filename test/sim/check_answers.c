@@ -34,7 +34,7 @@ static bool has_reason(const struct machine *machine, int64_t asked_us, const ch
         return true;
     if (strstr(error, "no answer from a leader within") != NULL)
         return has_timed_out(asked_us);
-    if (strstr(error, "a later command may have") != NULL || strstr(error, "MISCONF") != NULL)
+    if (strstr(error, "a later command may have") != NULL)
         return the_sim->refused_us >= asked_us;
     return strstr(error, "no leader answers this node") != NULL; /* redis/outage.h */
 }

@@ -224,6 +224,85 @@ Test(waiters, a_read_that_did_not_wait_can_be_repeated_although_its_answer_has_n
     twins_close();
 }
 
+/* ---- Answers that cannot be given back ---- */
+
+#define MOVE       "q q 0"
+#define READ_GROUP "GROUP g c BLOCK 0 STREAMS s >"
+
+/* Opens stores in which one large value fits twice, but not into the waiters' memory. */
+static void open_tight(uint32_t level)
+{
+    twins_open(SECOND);
+    twins.proposal.feature_level = level;
+    twins.proposal.memory_bytes_max = 5 * LARGE / 2;
+}
+
+static void push_large_element(void)
+{
+    static const uint8_t VALUE[LARGE];
+    run_op(STORE_RPUSH, (struct text[]){text_from("q"), {VALUE, sizeof VALUE}}, 2);
+}
+
+Test(waiters, the_answer_of_a_move_is_kept_although_the_waiters_have_no_room)
+{
+    for (uint32_t level = FEATURE_TYPES; level <= FEATURE_ANSWERS; level++) {
+        open_tight(level);
+        push_large_element();
+        ask(1, 1, STORE_BRPOPLPUSH, MOVE);
+        cr_assert_gt(twins.answer.size, (size_t)LARGE);
+        bool is_lost = strncmp(ask(1, 1, STORE_BRPOPLPUSH, MOVE), "A-UNCERTAIN", 11) == 0;
+        cr_assert_eq(is_lost, level < FEATURE_ANSWERS);
+        cr_assert_eq(twins.answer.size > LARGE, !is_lost);
+        twins_close();
+    }
+}
+
+Test(waiters, a_command_is_refused_before_its_effect_if_there_is_no_room_at_all_for_its_answer)
+{
+    open_tight(FEATURE_ANSWERS);
+    twins_ask("xgroup|create|s|g|0|mkstream\txadd|s|1-0|f|v\trpush|small|job");
+    push_large_element();
+    for (uint64_t number = 1; number <= 2; number++) {
+        ask(number, 1, STORE_BRPOPLPUSH, MOVE);
+        cr_assert_gt(twins.answer.size, (size_t)LARGE);
+    }
+    static const char REFUSAL[] = "A-OOM blocked clients take too much memory";
+    cr_assert_str_eq(ask(3, 1, STORE_BRPOPLPUSH, MOVE), REFUSAL);
+    cr_assert_str_eq(ask(4, 1, STORE_XREADGROUP, READ_GROUP), REFUSAL);
+    cr_assert_str_eq(ask(5, 1, STORE_BLPOP, "small 0"), "A*2 $5 small $3 job");
+    send_receipt(1);
+    cr_assert_str_eq(ask(4, 2, STORE_XREADGROUP, READ_GROUP), FIRST);
+    twins_close();
+}
+
+static const char *peek(uint64_t number, uint64_t sequence)
+{
+    struct text head = text_from_u64s((uint64_t[AWAIT_FIELD_COUNT]){1, number, sequence}, AWAIT_FIELD_COUNT);
+    run_op(STORE_PEEK, &head, 1);
+    if (twins.answer.size == 1)
+        mailraft_buffer_put(&twins.answer, "\r\n", 2); /* for twins_answer() */
+    return twins_answer();
+}
+
+Test(waiters, a_peek_shows_the_outcome_once_the_lease_has_ended)
+{
+    twins_open(SECOND);
+    ask(1, 1, STORE_BRPOPLPUSH, "q taken 0");
+    ask(2, 1, STORE_BLPOP, "q 0");
+    ask(3, 1, STORE_BLPOP, "other 0");
+    twins_ask("rpush|q|first|second");
+    for (uint64_t number = 1; number <= 3; number++)
+        cr_assert_str_eq(peek(number, 1), "W");
+    for (int i = 0; i < 3; i++)
+        twins_pass_time(SECOND);
+    cr_assert_str_eq(peek(1, 1), "A$6 second");
+    cr_assert_str_eq(peek(1, 2), "N");
+    for (uint64_t number = 2; number <= 4; number++)
+        cr_assert_str_eq(peek(number, 1), "N");
+    cr_assert_str_eq(twins_ask("lrange|q|0|-1"), "*1 $5 first");
+    twins_close();
+}
+
 /* ---- Leases ---- */
 
 /* Registers one subscriber of channel c for process 1. serial 0: only renews that. */
