@@ -111,7 +111,7 @@ uint64_t census_change(struct sessions *sessions, enum subscription_kind kind, s
     return census->issued;
 }
 
-static void put_errand(struct sessions *sessions, struct store_request *request)
+static void put_changes(struct sessions *sessions, struct store_request *request)
 {
     struct census *census = sessions->census;
     struct tree_reader reader = {.tree = &census->changes};
@@ -136,6 +136,18 @@ static void put_errand(struct sessions *sessions, struct store_request *request)
     memory_free(arguments);
 }
 
+static void put_probe(struct sessions *sessions, struct store_request *request)
+{
+    struct text subcommand = text_from("numpat");
+    sessions->census->ticket = sessions->census->issued;
+    store_request_op(request, STORE_PUBSUB_NUMPAT, &subcommand, 1);
+}
+
+static void put_errand(struct sessions *sessions, struct store_request *request)
+{
+    (sessions->errands[ERRAND_SUBSCRIPTIONS].is_query ? put_probe : put_changes)(sessions, request);
+}
+
 static void put_reminder(struct sessions *sessions, struct store_request *request)
 {
     uint64_t head[REGISTER_FIELD_COUNT] = {[REGISTER_PROCESS] = sessions->process_id};
@@ -153,10 +165,26 @@ static void start_anew(struct sessions *sessions)
     census->whole_at = census->issued;
 }
 
-static void take_answer(struct sessions *sessions, struct text answer)
+static bool is_level_too_low(struct text answer)
+{
+    return text_begins(answer, "-ERR");
+}
+
+/* Takes the answer to a probe. Returns whether the next errand is urgent. */
+static bool take_probe(struct sessions *sessions, struct text answer)
 {
     struct census *census = sessions->census;
-    struct errand *errand = &sessions->errands[ERRAND_SUBSCRIPTIONS];
+    if (!is_level_too_low(answer))
+        return true;
+    precedence_settle_changes(sessions, census->ticket);
+    confirm(sessions, census->ticket);
+    return census->issued > census->ticket;
+}
+
+/* Takes the answer to changes or a renewal. Returns whether the next errand is urgent. */
+static bool take_changes(struct sessions *sessions, struct text answer)
+{
+    struct census *census = sessions->census;
     if (text_begins(answer, ":1")) {
         tree_splice(&census->forest, &census->changes, 0, census->sent, NULL);
         census->has_base = census->names > 0 || census->changes.tally.count > 0;
@@ -164,16 +192,26 @@ static void take_answer(struct sessions *sessions, struct text answer)
     } else {
         start_anew(sessions);
     }
-    if (!text_begins(answer, ":")) /* the leader refuses errands, which must not stop the requests that it would take */
-        precedence_settle_changes(sessions, census->issued);
     forest_sweep(&census->forest, SIZE_MAX);
+    if (text_begins(answer, ":1"))
+        return census->changes.tally.count > 0;
+    if (text_begins(answer, ":0") || is_level_too_low(answer))
+        return true;
+    precedence_settle_changes(sessions, census->issued); /* a full disk must not stop the requests that it allows */
+    return false;
+}
+
+static void take_answer(struct sessions *sessions, struct text answer)
+{
+    struct census *census = sessions->census;
+    struct errand *errand = &sessions->errands[ERRAND_SUBSCRIPTIONS];
+    bool is_urgent = errand->is_query ? take_probe(sessions, answer) : take_changes(sessions, answer);
+    errand->is_query = !errand->is_query && is_level_too_low(answer);
     errand->is_wanted = false;
-    if (text_begins(answer, ":0") || (text_begins(answer, ":1") && census->changes.tally.count > 0))
+    if (is_urgent)
         errand_want(errand, 0);
     else if (census->names > 0 || !TAILQ_EMPTY(&census->awaited)) /* a snapshot may skip the awaited report */
         errand_want(errand, clock_now_us() + ERRAND_RENEWAL_US);
-    if (text_begins(answer, "-ERR")) /* the feature level is too low */
-        confirm(sessions, census->issued);
 }
 
 /* ---- The whole ---- */

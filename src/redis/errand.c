@@ -51,7 +51,7 @@ int64_t errands_due_us(const struct sessions *sessions)
 static struct letter *new_request(struct sessions *sessions, size_t kind, bool is_reminder)
 {
     const struct errand *errand = &sessions->errands[kind];
-    struct letter *letter = letter_new(LETTER_PROPOSE);
+    struct letter *letter = letter_new(errand->is_query && !is_reminder ? LETTER_READ : LETTER_PROPOSE);
     struct store_request request;
     store_request_begin(&request, &letter->request, 0);
     store_request_ops(&request);
@@ -112,7 +112,8 @@ bool errands_take_reply(struct sessions *sessions, const struct letter *letter)
         return false;
     struct errand *errand = &sessions->errands[place % ERRAND_COUNT];
     enum outcome outcome = letter->reply.outcome;
-    bool is_answer = outcome == OUTCOME_APPLIED || outcome == OUTCOME_REFUSED || outcome == OUTCOME_TOO_LARGE;
+    bool is_answer = outcome == OUTCOME_APPLIED || outcome == OUTCOME_READ || outcome == OUTCOME_REFUSED ||
+                     outcome == OUTCOME_TOO_LARGE;
     if (is_answer && errand->answered_us == 0 && letter->number >> 32 == errand->applied_count)
         errand->answered_us = clock_now_us();
     if (place >= ERRAND_COUNT)

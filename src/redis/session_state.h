@@ -209,6 +209,7 @@ struct errand {
     void (*put_reminder)(struct sessions *sessions, struct store_request *request);
     void (*done)(struct sessions *sessions, struct text answer); /* the answer may be an error, or empty */
     bool is_wanted, is_in_flight;
+    bool is_query;          /* `put` adds a read, which needs no entry */
     int64_t due_us;         /* valid if it is wanted */
     int64_t sent_us;        /* when it was last sent, or a reminder */
     uint64_t view;          /* over which it was last sent */

@@ -239,17 +239,12 @@ static bool has_level(raft_id node, uint32_t level)
     return index > 0 && lineup_at(check_chosen(the_sim, index)->entry).feature_level >= level;
 }
 
-/* A node that does not know of messages yet confirms a subscription without the log (redis/census.h). So only at other
- * nodes, old messages must stay unheard. */
 static struct asked put_change(struct client *client, enum verb verb, int topic, struct mailraft_buffer *out)
 {
     buffer_print(out, "%s%ssubscribe %s\r\n", prefix_of(topic), verb == SUBSCRIBE ? "" : "un",
                  MESSAGES_TOPIC_NAMES[topic]);
     client->hearer.topics[topic].leaving += verb == UNSUBSCRIBE;
-    return (struct asked){.verb = verb,
-                          .topic = topic,
-                          .count_before =
-                              has_level(client->node, FEATURE_TYPES) ? messages_count(client->broadcast->messages) : 0};
+    return (struct asked){.verb = verb, .topic = topic, .count_before = messages_count(client->broadcast->messages)};
 }
 
 /* Puts the channel and the text of a request's next message. */
