@@ -33,7 +33,6 @@ struct blocked {
     bool is_woken;               /* a wake-up came after the request was last sent */
     bool is_delivered, is_large; /* the answer */
     bool needs_start;            /* the command reads a stream from "$" on, and the store has not answered yet */
-    bool is_straggler;
     struct mailraft_buffer request, refusal; /* while exchange->bytes holds a STORE_PEEK; otherwise empty */
 };
 
@@ -94,26 +93,20 @@ static bool reads_from_now(enum store_op op, const struct text *arguments, size_
     return false;
 }
 
-/* A command is no straggler if it waits for its own client, because other clients must not wait for that one. */
 void blocked_leave_route(struct sessions *sessions)
 {
     Word_t number = 0;
     for (void **found; (found = JudyLNext(sessions->blocked->by_number, &number, PJE0)) != NULL;) {
-        struct blocked *blocked = *found;
-        const struct exchange *exchange = blocked->exchange;
-        if (!blocked->needs_start || blocked->is_straggler || exchange->needs == NEEDS_TURN ||
-            exchange->session->choked)
-            continue;
-        blocked->is_straggler = true;
-        precedence_add_straggler(sessions);
+        const struct blocked *blocked = *found;
+        if (blocked->needs_start)
+            precedence_add_straggler(blocked->exchange);
     }
 }
 
 static void stop_straggling(struct blocked *blocked)
 {
-    if (blocked->is_straggler)
-        precedence_remove_straggler(blocked->exchange->session->sessions);
-    blocked->needs_start = blocked->is_straggler = false;
+    precedence_remove_straggler(blocked->exchange);
+    blocked->needs_start = false;
 }
 
 /* ---- One command ---- */
@@ -268,6 +261,8 @@ void blocked_begin(struct session *session, enum store_op op, const struct text 
     *blocked =
         (struct blocked){.exchange = queue_current(session), .began_us = session->active_us, .until_us = CLOCK_NEVER};
     blocked->needs_start = reads_from_now(op, arguments, count);
+    if (blocked->needs_start && blocked->exchange != STAILQ_FIRST(&session->queue))
+        precedence_add_straggler(blocked->exchange);
     if (session->waiter_number == 0)
         session->waiter_number = ++all->last_number;
     *JudyLIns(&all->by_number, session->waiter_number, PJE0) = blocked;

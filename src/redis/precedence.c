@@ -1,5 +1,6 @@
 #include "redis/precedence.h"
 
+#include <Judy.h>
 #include <assert.h>
 #include <string.h>
 
@@ -14,11 +15,11 @@ struct precedence {
     uint64_t channels[BUCKET_COUNT];
 
     uint64_t settled; /* nothing waits for tickets up to this one */
-    size_t stragglers;
+    void *stragglers; /* Judy1 array of their arrivals */
     bool has_moved;
 };
 
-/* What a request has to wait for. */
+/* The changes and stragglers that a request could notice. */
 struct dependence {
     uint64_t ticket;
     bool on_stragglers;
@@ -31,11 +32,11 @@ void precedence_init(struct sessions *sessions)
 
 void precedence_fini(struct sessions *sessions)
 {
-    assert(sessions->precedence->stragglers == 0);
+    assert(sessions->precedence->stragglers == NULL);
     memory_free(sessions->precedence);
 }
 
-/* ---- What is under way ---- */
+/* ---- Changes and stragglers ---- */
 
 static size_t bucket_of(struct text channel)
 {
@@ -76,14 +77,23 @@ void precedence_settle_changes(struct sessions *sessions, uint64_t ticket)
     precedence->has_moved = true;
 }
 
-void precedence_add_straggler(struct sessions *sessions)
+void precedence_add_straggler(const struct exchange *exchange)
 {
-    sessions->precedence->stragglers++;
+    if (!exchange->session->choked)
+        Judy1Set(&exchange->session->sessions->precedence->stragglers, exchange->arrival, PJE0);
 }
 
-void precedence_remove_straggler(struct sessions *sessions)
+void precedence_remove_straggler(const struct exchange *exchange)
 {
-    sessions->precedence->has_moved |= --sessions->precedence->stragglers == 0;
+    struct precedence *precedence = exchange->session->sessions->precedence;
+    precedence->has_moved |= Judy1Unset(&precedence->stragglers, exchange->arrival, PJE0) == 1;
+}
+
+void precedence_note_answer(const struct session *session)
+{
+    struct sessions *sessions = session->sessions;
+    if (session->blocking != NULL && Judy1Test(sessions->precedence->stragglers, session->blocking->arrival, PJE0) == 1)
+        sessions->flowing_us = session->answered_us;
 }
 
 bool precedence_has_moved(struct sessions *sessions)
@@ -144,9 +154,15 @@ void precedence_stamp(struct exchange *exchange)
     exchange->ticket = precedence->any > precedence->settled ? dependence_of(exchange).ticket : 0;
 }
 
+static bool follows_straggler(const struct precedence *precedence, const struct exchange *exchange)
+{
+    Word_t arrival = exchange->arrival;
+    return precedence->stragglers != NULL && Judy1Prev(precedence->stragglers, &arrival, PJE0) == 1;
+}
+
 bool precedence_allows(const struct exchange *exchange)
 {
     const struct precedence *precedence = exchange->session->sessions->precedence;
     return exchange->ticket <= precedence->settled &&
-           (precedence->stragglers == 0 || !dependence_of(exchange).on_stragglers);
+           (!follows_straggler(precedence, exchange) || !dependence_of(exchange).on_stragglers);
 }

@@ -89,6 +89,7 @@ struct exchange *queue_put(struct session *session)
     buffer_clear(&words);
     *exchange = (struct exchange){.session = session,
                                   .number = ++session->last_number,
+                                  .arrival = ++session->sessions->last_arrival,
                                   .silent = session->reply_mode != REPLY_ON,
                                   .bytes = room,
                                   .words = words,
@@ -404,8 +405,11 @@ static struct exchange *end_flight(struct sessions *sessions, uint64_t number)
 
 static void send_answer(struct session *session, bool silent, struct mailraft_buffer *answer)
 {
-    if (!silent && answer->size > 0 && !session->sessions->connection.send(session->connection, answer))
-        session->choked = true;
+    if (silent || answer->size == 0 || session->sessions->connection.send(session->connection, answer))
+        return;
+    session->choked = true;
+    if (session->blocking != NULL)
+        precedence_remove_straggler(session->blocking);
 }
 
 bool queue_is_full(const struct session *session)
@@ -731,6 +735,7 @@ static void note_answer(struct session *session, size_t size)
     if (size == 0)
         return; /* the request was not carried out */
     session->answered_us = clock_now_us();
+    precedence_note_answer(session);
     session->unproven_bytes -= (session->unproven_bytes - UNPROVEN_LEAST + ANSWER_SHARE - 1) / ANSWER_SHARE;
     session->sessions->has_new_route = false;
     session->answer_bytes -= session->answer_bytes / ANSWER_SHARE;

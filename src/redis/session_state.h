@@ -68,7 +68,8 @@ struct continuation {
 struct exchange {
     STAILQ_ENTRY(exchange) in_queue; /* session->queue, or sessions->free_exchanges */
     struct session *session;
-    uint64_t number; /* counts up from 1 in each session */
+    uint64_t number;  /* counts up from 1 in each session */
+    uint64_t arrival; /* likewise, but across all sessions */
     enum exchange_state state;
     enum exchange_needs needs;
     bool silent;                  /* the answer is not sent, because of CLIENT REPLY */
@@ -247,7 +248,8 @@ struct sessions {
 
     bool has_dismissed; /* queue_dismiss() was called in this round */
 
-    uint64_t process_id; /* random; the store knows this node's waiters and subscribers by it */
+    uint64_t last_arrival; /* of the newest exchange */
+    uint64_t process_id;   /* random; the store knows this node's waiters and subscribers by it */
     struct errand errands[ERRAND_COUNT];
     struct blocked_clients *blocked; /* blocked.c */
     struct audience *audience;       /* subscriptions.c */

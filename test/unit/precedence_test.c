@@ -104,7 +104,7 @@ Test(precedence, a_refused_probe_confirms_only_the_subscriptions_before_it)
     cr_assert_str_neq(client_hears(second), "");
 }
 
-Test(precedence, an_xadd_waits_for_a_read_from_now_on_only_after_a_change_of_the_route)
+Test(precedence, an_xadd_waits_for_a_read_from_now_on_after_a_change_of_the_route)
 {
     says("XREAD BLOCK 0 STREAMS s $\r\n");
     says("XADD s 1 f v\r\n");
@@ -125,4 +125,42 @@ Test(precedence, a_reader_that_is_gone_holds_nothing_up)
     says("XADD s 1 f v\r\n");
     client_close(reader);
     cr_assert_str_eq(desk_asked(), "AWAIT; xadd s 1 f v; ATTEND");
+}
+
+#define WAITS "W\0\0\0\0\0\0\0", 9
+
+Test(precedence, an_xadd_waits_for_an_earlier_read_from_now_on_that_stands_in_a_pipeline)
+{
+    says("SET k v\r\nXREAD BLOCK 0 STREAMS s $\r\n");
+    says("XADD s 1 f v\r\n");
+    desk_applies(0, "+OK\r\n");
+    cr_assert_str_eq(desk_asked(), "set k v; AWAIT");
+    desk_reply_bytes(1, OUTCOME_APPLIED, 1, WAITS);
+    cr_assert_str_eq(desk_asked(), "xadd s 1 f v");
+}
+
+Test(precedence, pipelines_that_add_and_read_do_not_wait_for_each_other)
+{
+    says("XADD s 1 f v\r\nXREAD BLOCK 0 STREAMS s $\r\n");
+    says("XADD s 2 f v\r\nXREAD BLOCK 0 STREAMS s $\r\n");
+    desk_applies(0, "$3\r\n1-0\r\n");
+    desk_reply_bytes(1, OUTCOME_APPLIED, 1, WAITS);
+    cr_assert_str_eq(desk_asked(), "xadd s 1 f v; AWAIT; xadd s 2 f v");
+}
+
+Test(precedence, a_reader_that_does_not_read_its_answers_holds_nothing_up)
+{
+    client_reads_nothing(says("SET k v\r\nXREAD BLOCK 0 STREAMS s $\r\n"));
+    says("XADD s 1 f v\r\n");
+    desk_applies(0, "+OK\r\n");
+    cr_assert_str_eq(desk_asked(), "set k v; xadd s 1 f v");
+}
+
+Test(precedence, an_xadd_does_not_time_out_while_the_pipeline_before_the_reader_gets_answers)
+{
+    struct client *reader = says("SET k 1\r\nSET k 2\r\nXREAD BLOCK 0 STREAMS s $\r\n");
+    says("XADD s 1 f v\r\n");
+    desk_sessions()->flowing_us = 0;
+    desk_applies(0, "+OK\r\n");
+    cr_assert_eq(desk_sessions()->flowing_us, client_session(reader)->answered_us);
 }
