@@ -23,9 +23,10 @@ enum verb { SUBSCRIBE, UNSUBSCRIBE, PUBLISH, TRANSACT, EVALUATE, EVALUATE_AND_FA
 
 struct asked {
     enum verb verb;
-    int topic, count_before; /* of a subscriber: what it names, and messages_count() when it was sent */
-    int chaser;              /* of SUBSCRIBE: a message that follows it at once; 0: none */
-    int first, count;        /* of a publisher: the numbers of its messages */
+    int64_t sent_us;
+    int topic, count_before; /* a subscriber's topic, and messages_count() when the request was sent */
+    int chaser;              /* a message that follows a SUBSCRIBE at once; 0: none */
+    int first, count;        /* the numbers of a publisher's messages */
 };
 
 struct client {
@@ -52,12 +53,13 @@ static int number_of(const struct client *client)
     return (int)(client - client->broadcast->list);
 }
 
-static const char *prefix_of(int topic) /* of the words for a topic, such as "psubscribe" */
+/* Returns the prefix of a topic's commands, as in "psubscribe". */
+static const char *prefix_of(int topic)
 {
     return topic < MESSAGES_CHANNELS ? "" : "p";
 }
 
-/* ---- What subscribers hear ---- */
+/* ---- Messages and confirmations ---- */
 
 /* Judges a reply if it is a message. Returns false if it is none. */
 static bool take_message(struct client *client, const char *reply)
@@ -102,7 +104,7 @@ static bool take_confirmation(struct client *client, const struct asked *request
     return cable_begins(reply, expected);
 }
 
-/* ---- What publishers hear ---- */
+/* ---- Answers to publishers ---- */
 
 static void check_receivers(const struct broadcast *broadcast, int number, int receivers)
 {
@@ -140,6 +142,7 @@ static bool take_error(struct client *client, const struct asked *request, const
     const struct broadcast *broadcast = client->broadcast;
     bool is_uncertain = cable_begins(error, "-UNCERTAIN "), is_down = cable_begins(error, "-CLUSTERDOWN ");
 
+    check_no_answer(client->node, request->sent_us, error + 1);
     if (request->verb <= UNSUBSCRIBE) {
         client->has_failed = true;
         return is_down && !broadcast->is_calm;
@@ -244,7 +247,10 @@ static struct asked put_change(struct client *client, enum verb verb, int topic,
     buffer_print(out, "%s%ssubscribe %s\r\n", prefix_of(topic), verb == SUBSCRIBE ? "" : "un",
                  MESSAGES_TOPIC_NAMES[topic]);
     client->hearer.topics[topic].leaving += verb == UNSUBSCRIBE;
-    return (struct asked){.verb = verb, .topic = topic, .count_before = messages_count(client->broadcast->messages)};
+    return (struct asked){.verb = verb,
+                          .sent_us = the_sim->now_us,
+                          .topic = topic,
+                          .count_before = messages_count(client->broadcast->messages)};
 }
 
 /* Puts the channel and the text of a request's next message. */
@@ -264,7 +270,7 @@ static struct asked put_publishing(struct client *client, enum verb verb, struct
                                         [EVALUATE] = "EVAL \"" SCRIPT "return n\" 0",
                                         [EVALUATE_AND_FAIL] =
                                             "EVAL \"" SCRIPT "error({err = 'UNDONE on purpose'})\" 0"};
-    struct asked request = {.verb = verb};
+    struct asked request = {.verb = verb, .sent_us = the_sim->now_us};
 
     put_message(client, &request, HEADS[verb], out);
     if (verb != PUBLISH)
@@ -326,7 +332,8 @@ static void chase(struct client *subscriber, struct client *publisher)
     publisher->node = subscriber->node;
     publisher->cable = cable_open_behind(subscriber->cable, &CALLS, publisher);
     cable_keep_alive(publisher->cable);
-    publisher->requests[publisher->request_count++] = (struct asked){.verb = PUBLISH, .first = number, .count = 1};
+    publisher->requests[publisher->request_count++] =
+        (struct asked){.verb = PUBLISH, .sent_us = the_sim->now_us, .first = number, .count = 1};
     buffer_print(&out, "PUBLISH " MESSAGES_CHANNEL " %d\r\n", channel, number);
     send_out(publisher, &out);
 }

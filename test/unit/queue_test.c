@@ -224,6 +224,25 @@ Test(queue, nothing_overtakes_a_request_that_will_be_sent_again)
     cr_assert_str_eq(desk_asked(), "set a 1; set b 2; set c 3");
 }
 
+/* The reader's answer ends the wait of the XADD. In the same round, a local command makes the session send. */
+Test(queue, an_overtaken_command_is_not_given_up_during_the_step_of_another)
+{
+    client_says(client_open(), "XREAD BLOCK 0 STREAMS s $\r\n");
+    client_says(client, "XADD s 1 f v\r\nSET b 2\r\n");
+    desk_applies(2, "+OK\r\n");
+    desk_status(2, true);
+    desk_reply(1, NOT_EXECUTED);
+    cr_assert_str_eq(client_hears(client), "");
+    struct letter *letter = letter_new(LETTER_REPLY);
+    letter->number = desk_number_of(0);
+    letter->reply.outcome = OUTCOME_APPLIED;
+    mailraft_buffer_put(&letter->reply.bytes, "W\0\0\0\0\0\0\0", 9);
+    sessions_calls(desk_sessions()).letter(desk_sessions(), letter);
+    client_says(client, "ECHO x\r\n");
+    cr_assert_str_eq(client_hears(client), "-CLUSTERDOWN the leader's refusal was lost, and a later command may have "
+                                           "been executed; not executed\r\n+OK\r\n$1\r\nx\r\n");
+}
+
 Test(queue, nothing_is_sent_for_a_while_after_a_refusal)
 {
     client_says(client, "SET a 1\r\n");
