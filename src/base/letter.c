@@ -119,6 +119,7 @@ static void free_contents(struct letter *letter)
         memory_free(letter->error);
         break;
     case LETTER_MESSAGE:
+    case LETTER_OWN_ANSWERS:
         buffer_fini(&letter->body);
         buffer_fini(&letter->large);
         break;

@@ -72,6 +72,7 @@ enum letter_kind {
     LETTER_PART_SAVED,     /* the answer to LETTER_SAVE_PART [part: its offset is where the next part begins] */
     LETTER_SNAPSHOT_SAVED, /* a snapshot is durable, or was given up [saved] */
     LETTER_APPLIED,        /* the applier has applied entries [applied] */
+    LETTER_OWN_ANSWERS,    /* the applier's small answers to commands that this node has forwarded [body] */
     LETTER_TRIED,          /* the answer to LETTER_TRY [trial] */
     LETTER_ROOM,           /* the disk has more or less room for the log than before [room, error: why; or NULL] */
 
@@ -227,6 +228,7 @@ struct wait {
     raft_index index; /* of the entry */
     struct proposer proposer;
     struct letter *request; /* owned; its memory can be used for the reply. May be NULL */
+    bool is_own;            /* this node has forwarded the command, and the proposer is its server (raft/tags.h) */
     /* Owned. If there are any, the entry is another leader's trial. They go to the proposer only if it holds. */
     struct letter_list replies;
 };

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/credit.h"
 #include "base/memory.h"
+#include "base/requests.h"
 #include "base/tag.h"
 #include "base/thread.h"
 #include "raft/configuration.h"
@@ -180,6 +181,21 @@ static struct letter *reply_for(struct applier *applier, struct wait *wait, enum
     return reply_in(letter, &wait->proposer, outcome, wait->index, &bytes);
 }
 
+/* Adds applier->answer to a LETTER_OWN_ANSWERS. A letter for each answer would cost half as much as applying a small
+ * command, because memory is slow to allocate among the state machine's data. */
+static void pack_answer(struct applier *applier, const struct wait *wait)
+{
+    struct letter_list *letters = bundle_for(applier, wait->proposer.pile);
+    if (letters->first == NULL || letters->last->kind != LETTER_OWN_ANSWERS)
+        letter_list_add(letters, letter_new(LETTER_OWN_ANSWERS));
+    replies_put(&letters->last->body, &(struct reply){.outcome = OUTCOME_APPLIED,
+                                                      .number = wait->proposer.number,
+                                                      .index = wait->index,
+                                                      .leader_id = NO_ONE,
+                                                      .bytes = applier->answer.bytes,
+                                                      .size = applier->answer.size});
+}
+
 /* Sends the answer that was written. Many small questions can have large answers. So after a full bundle the applier
  * waits until most large answers have been handled. Their receivers never wait for the applier, so this always ends. */
 static void send_reply(struct applier *applier, struct wait *wait, enum outcome outcome)
@@ -188,7 +204,9 @@ static void send_reply(struct applier *applier, struct wait *wait, enum outcome 
     if (applier->gathered_bytes == 0)
         applier->gathered_us = now_us;
     applier->gathered_bytes += sizeof(struct letter) + applier->answer.size;
-    if (wait->proposer.pile != NULL) {
+    if (wait->is_own && applier->answer.size < LARGE_BYTES) {
+        pack_answer(applier, wait);
+    } else if (wait->proposer.pile != NULL) {
         struct letter *reply = reply_for(applier, wait, outcome);
         if (reply->reply.bytes.size >= LARGE_BYTES)
             charge(applier, reply, reply->reply.bytes.size);

@@ -3,9 +3,9 @@
  * Threads:   any thread may put letters on the applier's pile. Only the applier's thread calls the state machine,
  *            unless it has lent it for queries (shortcut.h).
  * Letters:   LETTER_APPLY: it applies the entries, and answers each proposer who waits for one with a LETTER_REPLY.
- *            Then it tells the server how far it is: one LETTER_APPLIED for all that was on its pile. LETTER_QUERY: it
- *            asks the state machine, and answers with a LETTER_REPLY. LETTER_APPLIER_ENDED is its last letter, after
- *            applier_close().
+ *            Small answers to this node's own forwarded commands share a LETTER_OWN_ANSWERS instead. Then it tells the
+ *            server how far it is: one LETTER_APPLIED for all that was on its pile. LETTER_QUERY: it asks the state
+ *            machine, and answers with a LETTER_REPLY. LETTER_APPLIER_ENDED is its last letter, after applier_close().
  * Snapshots: applier_save() begins a snapshot. The applier writes it in portions, with pauses while there are entries
  *            to apply. The portions go to the keeper (storage/snapshot_keeper.h), which tells the server when the
  *            snapshot is durable. If the disk is slow, so that the state machine has to keep too much for the snapshot,

@@ -293,6 +293,9 @@ static enum mail open_letter(struct server *server)
     case LETTER_TRIED:
         trials_tried(server);
         break;
+    case LETTER_OWN_ANSWERS:
+        tags_answered_many(server);
+        break;
     case LETTER_REPLY:
         if (letter->reply.link.peer != 0)
             dispatch_reply(server);

@@ -57,18 +57,38 @@ bool tags_find(struct server *server, const struct entry *entry, struct wait *wa
     if (entry->kind != ENTRY_TAGGED || !is_waiting(server, tag_of(entry)))
         return false;
     *wait = (struct wait){.index = entry->index, .proposer = {.pile = server->pile, .number = tag_of(entry).number}};
+    wait->is_own = true;
     return true;
+}
+
+/* Returns whether our own answer to a command is needed, and can be trusted. */
+static bool own_answer_counts(struct server *server, uint64_t number)
+{
+    if (server->parted)
+        forward_distrust_log(server);
+    return !server->parted && slots_find(&server->forwarded, number) != NULL;
 }
 
 void tags_answered(struct server *server)
 {
     struct letter *letter = server->letter;
-    if (server->parted)
-        forward_distrust_log(server);
-    if (!server->parted && slots_find(&server->forwarded, letter->number) != NULL)
+    if (own_answer_counts(server, letter->number))
         forward_settle(server, letter->number, letter->reply.outcome, letter->reply.index, NO_ONE,
                        &letter->reply.bytes);
     server_discard(server, &letter->reply.bytes);
+}
+
+void tags_answered_many(struct server *server)
+{
+    struct reply reply;
+    for (size_t at = 0; replies_next(&server->letter->body, &at, &reply);) {
+        if (!own_answer_counts(server, reply.number))
+            continue;
+        struct mailraft_buffer answer = {.bytes = NULL};
+        mailraft_buffer_put(&answer, reply.bytes, reply.size);
+        forward_settle(server, reply.number, reply.outcome, reply.index, NO_ONE, &answer);
+        buffer_fini(&answer);
+    }
 }
 
 /* ---- Fences ---- */

@@ -26,6 +26,9 @@ bool tags_find(struct server *server, const struct entry *entry, struct wait *wa
 /* Takes the LETTER_REPLY with which our applier answers such a command. */
 void tags_answered(struct server *server);
 
+/* Takes a LETTER_OWN_ANSWERS, which holds the answers to many such commands. */
+void tags_answered_many(struct server *server);
+
 /* Tells the commands whose fence is applied that they were not executed. To be called after entries were applied, and
  * after the leader has answered. */
 void tags_fence(struct server *server);
