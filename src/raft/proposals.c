@@ -11,6 +11,7 @@
 #include "raft/reads.h"
 
 #define REUSED_BYTES_MAX 512 /* a larger buffer is freed, and not used again */
+#define SPARE_BYTES      64  /* the answers to most commands are smaller */
 
 /* ---- The ring of proposers who wait ---- */
 
@@ -97,11 +98,22 @@ void proposals_log(struct server *server, enum entry_kind kind, const struct mai
     await_outcome(server, index, payload->size, proposer);
 }
 
+/* Returns a letter with room for a small answer, which the applier can use for a reply. */
+static struct letter *spare_letter(void)
+{
+    struct letter *letter = letter_new(LETTER_PROPOSE);
+    letter->request = (struct mailraft_buffer){.bytes = memory_resize(NULL, SPARE_BYTES), .room = SPARE_BYTES};
+    return letter;
+}
+
+/* A forwarded command has no letter of its own, so it gets a spare one, for the reason given at proposals_take(). */
 static void log_command(struct server *server, struct mailraft_buffer *command, const struct proposer *proposer)
 {
     if (proposer->is_tagged)
         tag_put(command, (struct tag){proposer->link.incarnation, proposer->number});
     proposals_log(server, proposer->is_tagged ? ENTRY_TAGGED : ENTRY_COMMAND, command, proposer);
+    if (proposer->link.peer != 0)
+        pending_at(server, server->pending_count - 1)->request = spare_letter();
 }
 
 static bool needs_trial(const struct server *server, const struct mailraft_buffer *command)
