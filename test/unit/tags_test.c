@@ -71,6 +71,35 @@ Test(tags, our_own_applier_answers_a_command_whose_answer_has_not_come)
     stage_close(sim);
 }
 
+Test(tags, commands_that_are_committed_together_get_their_own_answers_unless_the_leader_was_first)
+{
+    struct tag tag;
+    struct sim *sim = open_waiting(&tag);
+    struct message message = stage_message(REQUEST_APPEND_ENTRIES, 2, 1);
+    struct batch *batch = batch_new();
+    uint64_t tagged[3] = {tag.number};
+    for (size_t i = 1; i < 3; i++) {
+        stage_ask_command(sim, i + 1, "add 5");
+        cr_assert_str_eq(forwarded_to(sim, 2), "T1 tagged add 5");
+        tagged[i] = numbers[0];
+    }
+    for (size_t i = 0; i < 3; i++) {
+        struct mailraft_buffer payload = {0};
+        mailraft_buffer_put(&payload, "add 5", strlen("add 5"));
+        tag_put(&payload, (struct tag){tag.incarnation, tagged[i]});
+        batch_add(batch, entry_new(ENTRY_TAGGED, 1, ++message.commit_index, 0, payload.bytes, payload.size));
+        buffer_fini(&payload);
+    }
+    answer(sim, 2, 1, tagged[1], OUTCOME_APPLIED, 2, "10");
+    cr_assert_str_eq(stage_reply(sim), "2 APPLIED 2 10");
+    stage_server(sim)->configuration.format = FORMAT_TAGS; /* this log has no CONFIG entry */
+    stage_append(sim, message, batch);
+    cr_assert_str_eq(stage_reply(sim), "1 APPLIED 1 5");
+    cr_assert_str_eq(stage_reply(sim), "3 APPLIED 3 15");
+    cr_assert_str_eq(stage_reply(sim), "");
+    stage_close(sim);
+}
+
 Test(tags, the_same_number_of_another_process_is_not_our_command)
 {
     struct tag tag;
