@@ -16,6 +16,7 @@
 #define PUT_BYTES_LEAST 5 /* size of gRPC's head; errors have no body, not even this */
 #define OUTPUT_NAME     "load.out"
 #define BODY_NAME       "load.body"
+#define EVAL_ARGUMENTS  "return redis.call('incr', KEYS[1])", "1", "counter:__rand_int__"
 
 /* ---- redis-benchmark ---- */
 
@@ -35,6 +36,7 @@ bool load_redis(struct loaded *loaded, const struct load *load, int port, const 
 {
     char number[12], clients[12], pipeline[12], requests[24], keys[12], bytes[12];
     const char *test = load->test != NULL ? load->test : load->writes ? "set" : "get";
+    const char *command = strcmp(test, "eval") == 0 ? "EVAL" : NULL; /* replaces the test; NULL ends the arguments */
     snprintf(number, sizeof number, "%d", port);
     snprintf(clients, sizeof clients, "%d", load->clients);
     snprintf(pipeline, sizeof pipeline, "%d", load->pipeline);
@@ -45,7 +47,8 @@ bool load_redis(struct loaded *loaded, const struct load *load, int port, const 
                                     .folder = workplace->folder,
                                     .output = OUTPUT_NAME,
                                     .arguments = {"redis-benchmark", "-p", number, "-t", test, "-c", clients, "-P",
-                                                  pipeline, "-n", requests, "-r", keys, "-d", bytes, "--csv"}};
+                                                  pipeline, "-n", requests, "-r", keys, "-d", bytes, "--csv", command,
+                                                  EVAL_ARGUMENTS}};
     char *text = child_run(&program);
     if (text == NULL)
         return false;

@@ -16,7 +16,7 @@ struct load {
     int clients;
     int pipeline; /* requests of each client on their way */
     long requests;
-    const char *test; /* of redis-benchmark; NULL: SET or GET */
+    const char *test; /* of redis-benchmark, or "eval": a script that adds to a random counter; NULL: SET or GET */
     int value_bytes;  /* for redis-benchmark; 0: LOAD_VALUE_BYTES */
 };
 

@@ -9,6 +9,7 @@
 #include "idle.h"
 #include "log_figures.h"
 #include "machine.h"
+#include "released.h"
 #include "service_figures.h"
 #include "service_members.h"
 #include "service_scripts.h"
@@ -19,6 +20,7 @@
 
 static const char USAGE[] = "usage: bench [--quick] [--log] [--service] [--snapshots] [--members] [--scripts] [--tls] "
                             "[--types] MAILRAFTD PROPOSERD FOLDER\n"
+                            "       bench [--quick] --released=PROGRAM MAILRAFTD PROPOSERD FOLDER\n"
                             "\n"
                             "Measures mailraftd and prints Markdown tables. MAILRAFTD and PROPOSERD are the paths of "
                             "the programs. FOLDER gets\n"
@@ -33,7 +35,11 @@ static const char USAGE[] = "usage: bench [--quick] [--log] [--service] [--snaps
                             "  --members    measure only a planned hand-over and the addition of a member\n"
                             "  --scripts    measure only scripts, compared with redis-server\n"
                             "  --tls        measure only what TLS costs, compared with redis-server\n"
-                            "  --types      measure only collections, compared with redis-server\n";
+                            "  --types      measure only collections, compared with redis-server\n"
+                            "  --released=PROGRAM\n"
+                            "               only compare MAILRAFTD with PROGRAM, the mailraftd of a release\n";
+
+#define RELEASED_OPTION "--released="
 
 /* One row of the failover table. */
 struct row {
@@ -56,6 +62,7 @@ static const struct row ROWS[] = {
 
 struct bench {
     bool quick, log_only, service_only, snapshots_only, members_only, scripts_only, tls_only, types_only;
+    const char *released; /* the path of a release's mailraftd; NULL: none */
     struct workplace workplace;
     struct figures sync_ms, start_ms;
     struct failover failovers[ROW_COUNT];
@@ -226,7 +233,10 @@ static bool read_option(struct bench *bench, const char *argument)
         return bench->tls_only = true;
     if (strcmp(argument, "--types") == 0)
         return bench->types_only = true;
-    return false;
+    if (strncmp(argument, RELEASED_OPTION, strlen(RELEASED_OPTION)) != 0)
+        return false;
+    bench->released = argument + strlen(RELEASED_OPTION);
+    return true;
 }
 
 static void elections(struct bench *bench)
@@ -273,7 +283,9 @@ int main(int count, char **arguments)
     workplace_make(&bench.workplace, arguments[at + 2], arguments[at], arguments[at + 1]);
     machine_sample_syncs(&bench.sync_ms, 100, &bench.workplace);
     bool all = !bench.log_only && !bench.service_only && !bench.snapshots_only && !bench.members_only &&
-               !bench.scripts_only && !bench.tls_only && !bench.types_only;
+               !bench.scripts_only && !bench.tls_only && !bench.types_only && bench.released == NULL;
+    if (bench.released != NULL)
+        released_report(bench.released, bench.quick, &bench.workplace);
     if (all)
         elections(&bench);
     if (all || bench.service_only)

@@ -6,7 +6,6 @@
 #include "base/clock.h"
 #include "base/random.h"
 #include "etcd.h"
-#include "nodes.h"
 #include "writer.h"
 
 #define NODES          3
@@ -106,6 +105,11 @@ double service_failover_median_ms(int times, const char *tls, const struct workp
     struct figures ms = {0};
     measure_with(tls, tls != NULL, times, &ms, workplace);
     return figures_take_median(&ms);
+}
+
+double service_failover_once_ms(struct nodes *nodes)
+{
+    return fail_over(nodes, false, false);
 }
 
 /* ---- etcd ---- */

@@ -6,6 +6,7 @@
 
 #include "bench.h"
 #include "figures.h"
+#include "nodes.h"
 
 struct service_failover {
     int times, etcd_times;
@@ -23,6 +24,9 @@ void service_failover_print(struct service_failover *failover);
 /* Measures only our nodes, with a client at a node that survives. tls: that part of their config, as `more` in nodes.h.
  * If it is NULL, nodes and client use plain connections. */
 double service_failover_median_ms(int times, const char *tls, const struct workplace *workplace);
+
+/* Measures one failover of three running nodes, with a client at a node that survives. Starts the killed node again. */
+double service_failover_once_ms(struct nodes *nodes);
 
 /* Measures the time from the start of three nodes with empty folders to the first acknowledged write. The client knows
  * all three addresses, and tries again and again. */

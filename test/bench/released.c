@@ -1,0 +1,148 @@
+#include "released.h"
+
+#include <stdio.h>
+
+#include "load.h"
+#include "nodes.h"
+#include "service_failover.h"
+
+#define NODES        3
+#define TURN_MS      300 /* roughly */
+#define TRIAL_ROUNDS 200 /* requests of each client in the turn that finds out how many fit into TURN_MS */
+
+enum side { RELEASE, PRESENT, SIDE_COUNT };
+
+static const struct {
+    const char *name;
+    struct load load;
+} ROWS[] = {
+    {"`SET`, 1 client", {.writes = true, .clients = 1, .pipeline = 1}},
+    {"`SET`, 50 clients", {.writes = true, .clients = 50, .pipeline = 1}},
+    {"`SET`, 50 clients, 16 at once", {.writes = true, .clients = 50, .pipeline = 16}},
+    {"`EVAL`, 1 client", {.test = "eval", .clients = 1, .pipeline = 1}},
+    {"`EVAL`, 50 clients", {.test = "eval", .clients = 50, .pipeline = 1}},
+    {"`EVAL`, 50 clients, 16 at once", {.test = "eval", .clients = 50, .pipeline = 16}},
+};
+#define ROW_COUNT (int)(sizeof ROWS / sizeof ROWS[0])
+
+/* The timeouts under load are long, because an election would spoil a turn. */
+static const struct settings LOADED[SIDE_COUNT] = {{"release", 1000, 2000, 50, true, true, NULL},
+                                                   {"present", 1000, 2000, 50, true, true, NULL}};
+static const struct settings KILLED[SIDE_COUNT] = {{"release-failover", 150, 300, 50, true, true, NULL},
+                                                   {"present-failover", 150, 300, 50, true, true, NULL}};
+
+struct contest {
+    const struct workplace *workplace;
+    const char *programs[SIDE_COUNT];
+    struct nodes clusters[SIDE_COUNT];
+    struct load load; /* of the present row, like the next one */
+    bool at_leader;
+};
+
+static void start_clusters(struct contest *contest, const struct settings settings[SIDE_COUNT])
+{
+    for (int side = 0; side < SIDE_COUNT; side++) {
+        nodes_open(&contest->clusters[side], contest->workplace, &settings[side], NODES);
+        contest->clusters[side].program = contest->programs[side];
+        nodes_start_all(&contest->clusters[side]);
+    }
+}
+
+static void close_clusters(struct contest *contest)
+{
+    for (int side = SIDE_COUNT - 1; side >= 0; side--)
+        nodes_close(&contest->clusters[side]);
+}
+
+/* ---- Turns ---- */
+
+/* Returns requests per second. */
+static double load_turn(struct contest *contest, enum side side)
+{
+    struct nodes *nodes = &contest->clusters[side];
+    struct loaded loaded;
+    int leader = nodes_settle(nodes), id = contest->at_leader ? leader : leader % NODES + 1;
+    if (!load_redis(&loaded, &contest->load, nodes->list[id - 1].client_port.number, contest->workplace))
+        bench_die("%s gave a wrong answer", contest->programs[side]);
+    return loaded.per_second;
+}
+
+/* Returns milliseconds. */
+static double failover_turn(struct contest *contest, enum side side)
+{
+    return service_failover_once_ms(&contest->clusters[side]);
+}
+
+/* Takes pairs of turns, and prints the rest of a row. The sides alternate in going first, because a turn may leave
+ * work behind, such as a snapshot. */
+static void compare(struct contest *contest, double (*turn)(struct contest *, enum side), int pairs, int decimals)
+{
+    struct figures figures[SIDE_COUNT] = {0}, ratios = {0};
+    for (int pair = 0; pair < pairs; pair++) {
+        double figure[SIDE_COUNT];
+        for (int i = 0; i < SIDE_COUNT; i++) {
+            enum side side = (enum side)((pair + i) % SIDE_COUNT);
+            figure[side] = turn(contest, side);
+            figures_add(&figures[side], figure[side]);
+        }
+        figures_add(&ratios, figure[PRESENT] / figure[RELEASE]);
+    }
+    for (int side = 0; side < SIDE_COUNT; side++)
+        printf(" %.*f |", decimals, figures_take_median(&figures[side]));
+    printf(" %.2f | %.2f to %.2f |\n", figures_rank(&ratios, 500), figures_rank(&ratios, 250),
+           figures_rank(&ratios, 750));
+    figures_fini(&ratios);
+}
+
+/* ---- Rows ---- */
+
+/* Sets the number of requests, so that a turn takes about TURN_MS. Both sides take this turn, to stay alike. */
+static void size_turns(struct contest *contest)
+{
+    struct load *load = &contest->load;
+    long at_once = (long)load->clients * load->pipeline;
+    load->requests = (long)TRIAL_ROUNDS * load->clients;
+    load_turn(contest, PRESENT);
+    load->requests = ((long)load_turn(contest, RELEASE) * TURN_MS / 1000 / at_once + 1) * at_once;
+}
+
+static void compare_loads(struct contest *contest, int pairs)
+{
+    start_clusters(contest, LOADED);
+    for (int side = 0; side < SIDE_COUNT; side++) {
+        struct nodes *nodes = &contest->clusters[side];
+        load_fill(LOAD_KEYS, nodes->list[nodes_settle(nodes) - 1].client_port.number);
+    }
+    for (int i = 0; i < 2 * ROW_COUNT; i++) {
+        contest->load = ROWS[i % ROW_COUNT].load;
+        contest->at_leader = i < ROW_COUNT;
+        size_turns(contest);
+        printf("| %s, %s: per second |", ROWS[i % ROW_COUNT].name,
+               contest->at_leader ? "at the leader" : "through a follower");
+        compare(contest, load_turn, pairs, 0);
+        fflush(stdout);
+    }
+    close_clusters(contest);
+}
+
+static void compare_failovers(struct contest *contest, int pairs)
+{
+    start_clusters(contest, KILLED);
+    printf("| failover under writes through a follower: ms |");
+    compare(contest, failover_turn, pairs, 1);
+    close_clusters(contest);
+}
+
+void released_report(const char *program, bool quick, const struct workplace *workplace)
+{
+    int load_pairs = quick ? 3 : 19, failover_pairs = quick ? 5 : 61; /* odd, so that one is in the middle */
+    struct contest contest = {.workplace = workplace, .programs = {program, workplace->program}};
+    bench_say("## Compared with the last release\n\n"
+              "Three nodes of the release and three of the present program take turns. Each load has %d pairs of turns "
+              "of about %d ms, and the failover has %d pairs. The figures are medians. The ratio is the median of the "
+              "pairs' ratios, and half of those lie in the range beside it.\n",
+              load_pairs, TURN_MS, failover_pairs);
+    printf("| | release | present | present / release | middle half |\n|---|---|---|---|---|\n");
+    compare_loads(&contest, load_pairs);
+    compare_failovers(&contest, failover_pairs);
+}
