@@ -566,7 +566,9 @@ static uint64_t buffer_bytes(const struct config *config)
 }
 
 /* By default, the data may take two fifths of what the buffers leave. If clients keep setting and deleting values of
- * different sizes, the gaps between values take as much memory again. The last fifth is for large answers. */
+ * different sizes, the gaps between values take as much memory again. The last fifth is for large answers: it
+ * is half of output_excess_max, beyond which reads wait (net/clients.h). The other half is for pops, which free as much
+ * of the data as they add to the output. */
 bool config_fit_memory(struct config *config, uint64_t available)
 {
     size_t *max = &config->node.memory_bytes_max;
@@ -575,7 +577,7 @@ bool config_fit_memory(struct config *config, uint64_t available)
     if (*max == 0)
         *max = usual;
     config->service.sessions.memory_bytes_max = *max;
-    config->service.clients.output_excess_max = *max; /* pops can turn all data into answers, but no more */
+    config->service.clients.output_excess_max = *max;
     return *max <= at_least(usual, rest / 2) || *max + LARGE_VALUES_BYTES <= rest;
 }
 

@@ -14,9 +14,12 @@
  *            half of output_bytes_max wait, the connection is full, and no more requests are read from it. It is full
  *            earlier if less than that is left of output_total_max, so slow clients share that fairly.
  *            These limits only make clients wait: a client that reads gets all its answers, however large they are.
+ * Reads:     a large answer that the session can ask for again is *put off* while the output of all clients exceeds
+ *            output_total_max by half of output_excess_max. Such connections get their turn in order.
  * Stalls:    a connection is closed if the client neither reads nor sends for client_stall_us. Clients that have read
  *            nothing for a moment are closed earlier, the fullest first, if their output together exceeds
- *            output_total_max by more than output_excess_max.
+ *            output_total_max by more than output_excess_max. While answers are put off, output_total_max itself is
+ *            the limit for those of them that have got such answers.
  * Messages:  cannot be put off. A client gets no more if it is more than output_bytes_max behind them. If all clients
  *            are more than output_total_max behind, the slowest is closed.
  * TLS:       a client's first byte shows whether it uses TLS. Sessions see no difference.
@@ -51,7 +54,7 @@ struct clients_calls {
     /* The client will send nothing more, but may still read. The session must close the connection after its last
      * reply. */
     void (*ended)(void *session);
-    void (*drained)(void *session); /* there is room again, after connection_send() has returned false */
+    void (*drained)(void *session); /* there is room again, after connection_send() or connection_admit() has failed */
     void (*closed)(void *session);  /* the connection is gone; the last call with this session */
     void (*letter)(void *context, struct letter *letter); /* from the thread's pile; the receiver frees it */
     void (*gathered)(void *context);       /* the end of the round: what was gathered leaves, or gets a deadline */
@@ -94,6 +97,10 @@ void clients_free(struct clients *clients); /* NULL is fine */
  * false if the connection is full: then the session should send more only after `drained`. Ignored if the connection is
  * closing. */
 bool connection_send(struct connection *connection, struct mailraft_buffer *bytes);
+
+/* (thread) Returns whether there is room for a large answer that the session can ask for again. If not, the session
+ * should throw the answer away, and send more only after `drained`. */
+bool connection_admit(struct connection *connection, size_t size);
 
 /* (thread) Sends a message that the client has not asked for, like connection_send(). If the client is too slow for its
  * messages, it is closed at once. But if answers wait for it, too, this returns false and sends nothing. Then the

@@ -49,12 +49,15 @@ struct connection {
 
     struct output output;
     size_t message_bytes; /* how far the client is behind its messages: what was pushed, less all that was sent since */
+    size_t put_off_bytes; /* size of the answer that connection_admit() has refused; 0: not in the put_off list */
+    bool has_reads;       /* the output holds an answer that connection_admit() has allowed */
     int64_t waiting_us;   /* when it came to the blocked or leaving list, or to its end again */
     int64_t read_us;      /* when it came to such a list, or was found to have read there */
     int unread_bytes;     /* what the other machine had not acknowledged then */
 
     TAILQ_ENTRY(connection)
-    in_all, in_strangers, in_midway, in_partial, in_waiting; /* in_waiting: the blocked or the leaving list */
+    in_all, in_strangers, in_midway, in_partial, in_put_off,
+        in_waiting; /* in_waiting: the blocked or the leaving list */
     STAILQ_ENTRY(connection) in_changed, in_resumed;
 };
 
@@ -73,6 +76,7 @@ void connections_init(struct connections *connections, const struct clients_sett
     TAILQ_INIT(&connections->partial);
     TAILQ_INIT(&connections->blocked);
     TAILQ_INIT(&connections->leaving);
+    TAILQ_INIT(&connections->put_off);
     STAILQ_INIT(&connections->changed);
     STAILQ_INIT(&connections->resumed);
 }
@@ -249,6 +253,16 @@ static void set_midway(struct connection *connection, bool is_midway)
     connection->is_midway = is_midway;
 }
 
+/* Puts the connection into the put_off list, or takes it out if bytes is 0. */
+static void set_put_off(struct connection *connection, size_t bytes)
+{
+    if (bytes > 0 && connection->put_off_bytes == 0)
+        TAILQ_INSERT_TAIL(&connection->set->put_off, connection, in_put_off);
+    else if (bytes == 0 && connection->put_off_bytes > 0)
+        TAILQ_REMOVE(&connection->set->put_off, connection, in_put_off);
+    connection->put_off_bytes = bytes;
+}
+
 /* Takes bytes out of the sums, because they have left the output. */
 static void uncount_output(struct connection *connection, size_t bytes)
 {
@@ -267,6 +281,7 @@ static void break_off(struct connection *connection)
     stop_waiting(connection);
     set_stranger(connection, false);
     set_midway(connection, false);
+    set_put_off(connection, 0);
     connection->broken = true;
     uncount_output(connection, connection->output.bytes);
     output_clear(&connection->output);
@@ -408,6 +423,7 @@ static void send_output(struct connection *connection)
     struct mailraft_error err;
     bool good = output_send(&connection->output, connection->socket, connection->tls, &err);
     uncount_output(connection, before - connection->output.bytes);
+    connection->has_reads &= connection->output.bytes > 0;
     if (!good)
         lose(connection, err.message);
     else if (connection->output.bytes > 0 && connection->is_stranger && has_to_prove(connection))
@@ -433,6 +449,21 @@ bool connection_send(struct connection *connection, struct mailraft_buffer *byte
         send_output(connection);
     update_full(connection);
     return !connection->full;
+}
+
+static size_t reads_bytes_max(const struct connections *set)
+{
+    return set->settings.output_total_max + set->settings.output_excess_max / 2;
+}
+
+bool connection_admit(struct connection *connection, size_t size)
+{
+    if (!takes_output(connection))
+        return true;
+    bool has_room = connection->set->output_bytes <= reads_bytes_max(connection->set);
+    connection->has_reads |= has_room;
+    set_put_off(connection, has_room ? 0 : size);
+    return has_room;
 }
 
 /* Throws out the client that is furthest behind its messages, because too many wait in all. */
@@ -737,38 +768,74 @@ static size_t idle_bytes_max(const struct connections *set)
     return set->settings.output_total_max + set->settings.output_excess_max;
 }
 
-/* Returns the idle client with most output. There must be one. */
-static struct connection *find_fullest(const struct connections *set, int64_t since_us)
+/* Returns how much waits for clients that have read nothing since a given time. */
+static size_t count_idle_bytes(struct connections *set, int64_t since_us)
+{
+    size_t bytes = 0;
+    struct connection *connection;
+    TAILQ_FOREACH (connection, &set->blocked, in_waiting)
+        if (!has_read_after(connection, since_us))
+            bytes += connection->output.bytes;
+    return bytes;
+}
+
+/* Returns the idle client with most output, or NULL. only_reads: among those that have got large answers to reads. */
+static struct connection *find_fullest(const struct connections *set, int64_t since_us, bool only_reads)
 {
     struct connection *connection, *fullest = NULL;
     TAILQ_FOREACH (connection, &set->blocked, in_waiting)
-        if (connection->read_us <= since_us && (fullest == NULL || connection->output.bytes > fullest->output.bytes))
+        if (connection->read_us <= since_us && (connection->has_reads || !only_reads) &&
+            (fullest == NULL || connection->output.bytes > fullest->output.bytes))
             fullest = connection;
     return fullest;
 }
 
 /* Closes idle clients while too much waits for them. The output of clients that read does not count. Otherwise one
  * client's large read would cost others their answers. */
-static void check_idle(struct connections *set)
+static void close_idle(struct connections *set, size_t bytes_max, bool only_reads)
 {
-    if (set->output_bytes <= idle_bytes_max(set) || set->now_us < set->idle_checked_us + IDLE_CHECK_US)
-        return;
-    set->idle_checked_us = set->now_us;
     int64_t since_us = set->now_us - IDLE_US;
-    size_t idle_bytes = 0;
+    size_t idle_bytes = count_idle_bytes(set, since_us);
     struct connection *connection;
-    TAILQ_FOREACH (connection, &set->blocked, in_waiting)
-        if (!has_read_after(connection, since_us))
-            idle_bytes += connection->output.bytes;
-    while (idle_bytes > idle_bytes_max(set)) {
+    while (idle_bytes > bytes_max && (connection = find_fullest(set, since_us, only_reads)) != NULL) {
         struct mailraft_error err;
-        connection = find_fullest(set, since_us);
         error_raise(&err, &NETWORK_ERROR,
                     "more than %zu bytes of replies wait for clients that do not read, and the most for this one: %zu",
-                    idle_bytes_max(set), connection->output.bytes);
+                    bytes_max, connection->output.bytes);
         idle_bytes -= connection->output.bytes;
         throw_out(connection, &err);
     }
+}
+
+/* Lets as many sessions ask for their answers again as there is room for. */
+static void resume_put_off(struct connections *set)
+{
+    size_t expected = set->output_bytes;
+    struct connection *connection;
+    while (expected <= reads_bytes_max(set) && (connection = TAILQ_FIRST(&set->put_off)) != NULL) {
+        expected += connection->put_off_bytes;
+        set_put_off(connection, 0);
+        connection->drained = true;
+        mark_resumed(connection);
+    }
+}
+
+/* Returns when check_crowding() has work. */
+static int64_t crowding_due_us(const struct connections *set)
+{
+    bool is_crowded = set->output_bytes > idle_bytes_max(set) || !TAILQ_EMPTY(&set->put_off);
+    return is_crowded ? set->idle_checked_us + IDLE_CHECK_US : CLOCK_NEVER;
+}
+
+static void check_crowding(struct connections *set)
+{
+    if (set->now_us < crowding_due_us(set))
+        return;
+    set->idle_checked_us = set->now_us;
+    if (!TAILQ_EMPTY(&set->put_off))
+        close_idle(set, set->settings.output_total_max, true);
+    close_idle(set, idle_bytes_max(set), false);
+    resume_put_off(set);
 }
 
 /* A socket stays open while its client still reads from it. Otherwise the client's next request would cause a reset,
@@ -813,7 +880,7 @@ static void check_strangers(struct connections *set)
 void connections_check(struct connections *connections)
 {
     check_blocked(connections);
-    check_idle(connections);
+    check_crowding(connections);
     check_leaving(connections);
     check_strangers(connections);
     check_partial(connections);
@@ -848,11 +915,9 @@ int64_t connections_deadline_us(const struct connections *connections)
     const struct connection *blocked = TAILQ_FIRST(&connections->blocked);
     const struct connection *leaving = TAILQ_FIRST(&connections->leaving);
     const struct connection *partial = TAILQ_FIRST(&connections->partial);
-    int64_t deadline_us = CLOCK_NEVER, stall_us = connections->settings.client_stall_us;
+    int64_t deadline_us = crowding_due_us(connections), stall_us = connections->settings.client_stall_us;
     if (blocked != NULL)
         deadline_us = clock_earlier(deadline_us, blocked->waiting_us + stall_us);
-    if (blocked != NULL && connections->output_bytes > idle_bytes_max(connections))
-        deadline_us = clock_earlier(deadline_us, connections->idle_checked_us + IDLE_CHECK_US);
     if (leaving != NULL)
         deadline_us = clock_earlier(deadline_us, leaving->waiting_us + LEAVING_US);
     if (partial != NULL && is_input_full(connections))

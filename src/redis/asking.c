@@ -59,7 +59,10 @@ bool session_read_now(struct session *session, const struct command *command, co
         return false;
     if (session->reply.size > ANSWER_SMALL)
         session->answer_bytes = session->reply.size;
-    return true;
+    if (queue_admit(session, session->reply.size))
+        return true;
+    buffer_clear(&session->reply);
+    return false;
 }
 
 void session_ask_store(struct session *session, enum store_op op, const struct text *arguments, size_t count,

@@ -403,13 +403,27 @@ static struct exchange *end_flight(struct sessions *sessions, uint64_t number)
 
 /* ---- Answers ---- */
 
-static void send_answer(struct session *session, bool silent, struct mailraft_buffer *answer)
+/* Stops sending requests until the connection has drained. */
+static void choke(struct session *session)
 {
-    if (silent || answer->size == 0 || session->sessions->connection.send(session->connection, answer))
-        return;
     session->choked = true;
     if (session->blocking != NULL)
         precedence_remove_straggler(session->blocking);
+}
+
+bool queue_admit(struct session *session, size_t answer_bytes)
+{
+    if (answer_bytes <= ANSWER_SMALL)
+        return true;
+    if (!session->choked && !session->sessions->connection.admit(session->connection, answer_bytes))
+        choke(session);
+    return !session->choked;
+}
+
+static void send_answer(struct session *session, bool silent, struct mailraft_buffer *answer)
+{
+    if (!silent && answer->size > 0 && !session->sessions->connection.send(session->connection, answer))
+        choke(session);
 }
 
 bool queue_is_full(const struct session *session)
@@ -645,11 +659,10 @@ static bool has_overtaken(const struct exchange *exchange)
     return unsent != NULL && unsent->number < exchange->number;
 }
 
-/* Returns whether a query's answer is large and the client would not read it now. Asking again later saves memory. */
+/* Returns whether a query's answer is large, and there is no room for it now. Asking again later saves memory. */
 static bool is_too_early(const struct exchange *exchange, size_t answer_bytes)
 {
-    return exchange->session->choked && !exchange->is_logged && exchange->then.finish == NULL &&
-           answer_bytes > ANSWER_SMALL;
+    return !exchange->is_logged && exchange->then.finish == NULL && !queue_admit(exchange->session, answer_bytes);
 }
 
 /* Hands the leader's answer to the command, or to the client if the command does not want it. */

@@ -40,7 +40,7 @@
 
 #include "redis/session_state.h"
 
-/* A larger answer to a query is thrown away if the client does not read, and asked for again later. After such an
+/* A larger answer to a query is thrown away if there is no room for it, and asked for again later. After such an
  * answer, the next queries are not logged, and take no shortcut. */
 #define ANSWER_SMALL ((size_t)16 * 1024)
 
@@ -75,6 +75,9 @@ void queue_send(struct session *session);
 bool queue_may_ask(const struct session *session);
 
 /* ---- Answering ---- */
+
+/* Returns whether the answer to a query may be sent now. If not, the session sends nothing until there is room. */
+bool queue_admit(struct session *session, size_t answer_bytes);
 
 /* Answers an exchange. Afterwards the buffer may hold other bytes. It still belongs to the caller. */
 void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer);

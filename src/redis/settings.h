@@ -35,6 +35,7 @@ struct sessions_settings {
  * neighbours in net/clients.h. Tests bring their own. */
 struct connection_calls {
     bool (*send)(struct connection *connection, struct mailraft_buffer *bytes);
+    bool (*admit)(struct connection *connection, size_t size);
     bool (*push)(struct connection *connection, struct mailraft_buffer *message);
     struct connection_load (*load)(const struct connection *connection);
     void (*pause)(struct connection *connection, bool paused);

@@ -100,6 +100,12 @@ static bool on_push(struct connection *connection, struct mailraft_buffer *messa
     return on_send(connection, message); /* a client that does not read is too slow for messages */
 }
 
+static bool on_admit(struct connection *connection, size_t size)
+{
+    (void)connection, (void)size; /* on_send() already makes sessions wait */
+    return true;
+}
+
 static struct connection_load on_load(const struct connection *connection)
 {
     return (struct connection_load){.room = ((const struct client *)connection)->full ? 0 : SIZE_MAX};
@@ -464,7 +470,7 @@ static void apply_no_op(void)
 
 static void desk_open(void)
 {
-    static const struct connection_calls CONNECTION = {on_send, on_push, on_load, on_pause, on_close};
+    static const struct connection_calls CONNECTION = {on_send, on_admit, on_push, on_load, on_pause, on_close};
     struct mailraft_error err;
     struct sessions_settings settings = {.id = 1,
                                          .cluster_name = "test",

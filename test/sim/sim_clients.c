@@ -118,6 +118,12 @@ bool connection_push(struct connection *connection, struct mailraft_buffer *mess
     return true;
 }
 
+bool connection_admit(struct connection *connection, size_t size)
+{
+    (void)connection, (void)size; /* a cable takes everything at the end of the round */
+    return true;
+}
+
 /* The room differs from round to round, so that the windows of sessions grow and shrink. */
 struct connection_load connection_load(const struct connection *connection)
 {

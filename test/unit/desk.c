@@ -51,6 +51,11 @@ static bool on_send(struct connection *connection, struct mailraft_buffer *bytes
     return !client->full;
 }
 
+static bool on_admit(struct connection *connection, size_t size)
+{
+    return size <= ((struct client *)connection)->room;
+}
+
 static bool on_push(struct connection *connection, struct mailraft_buffer *message)
 {
     on_send(connection, message);
@@ -379,7 +384,7 @@ struct session *client_session(const struct client *client)
 
 void desk_open_unconnected(void)
 {
-    static const struct connection_calls CONNECTION = {on_send, on_push, on_load, on_pause, on_close};
+    static const struct connection_calls CONNECTION = {on_send, on_admit, on_push, on_load, on_pause, on_close};
     struct mailraft_error err;
     struct sessions_settings settings = {.id = 1,
                                          .cluster_name = "test",

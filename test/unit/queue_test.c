@@ -101,6 +101,26 @@ Test(queue, a_query_takes_no_shortcut_after_a_large_answer)
     shortcut_free(shortcut);
 }
 
+Test(queue, a_large_answer_to_a_query_is_asked_for_again_if_the_node_has_no_room_for_it)
+{
+    static const struct mailraft_machine machine = {.read = read_much};
+    static const uint8_t much[ANSWER_SMALL + 1];
+    struct shortcut *shortcut = shortcut_new(&machine);
+    shortcut_permit(shortcut, (struct read_permit){.until_us = INT64_MAX, .index = 1});
+    shortcut_lend(shortcut, 1);
+    desk_sessions()->settings.shortcut = shortcut;
+    client_has_room(client, ANSWER_SMALL);
+    client_says(client, "GET a\r\n");
+    cr_assert_str_eq(desk_asked(), "");
+    client_reads_on(client);
+    desk_reply_bytes(0, OUTCOME_READ, 0, much, sizeof much);
+    cr_assert_str_eq(desk_asked(), "get a");
+    client_reads_on(client);
+    desk_reads(1, "$-1\r\n");
+    cr_assert_str_eq(client_hears(client), "$-1\r\n");
+    shortcut_free(shortcut);
+}
+
 Test(queue, answers_leave_in_the_order_of_their_requests)
 {
     client_says(client, "SET a 1\r\nINCR b\r\nINCR c\r\n");
