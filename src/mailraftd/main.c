@@ -369,7 +369,7 @@ static bool run_node(const struct config *config, struct node *node, struct log 
     return good;
 }
 
-/* Returns whether a signal to stop has come. Only valid before the thread "signals" takes the signals. */
+/* Returns whether a signal to stop has come. Only valid while the thread "signals" does not run. */
 static bool told_to_stop(void *nothing)
 {
     (void)nothing;

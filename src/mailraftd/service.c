@@ -11,7 +11,7 @@
 #include "redis/commands.h"
 #include "store/store.h"
 
-#define LAST_WORDS_US 200000 /* how long the last replies to clients may take */
+#define LAST_WORDS_US 200000 /* how long the last replies may take, unless clients are still reading */
 
 /* File descriptors that clients may not use. The node needs some for its files, and some for each member. */
 #define NODE_FILES   32

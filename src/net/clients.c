@@ -31,6 +31,10 @@
 #define PASSES_MAX    15
 #define PASSES_US_MAX 50
 
+/* A stop waits in steps of wait_us while clients read. */
+#define STOP_STEPS_MAX      50
+#define STOP_IDLE_STEPS_MAX 5 /* in a row without progress */
+
 struct clients {
     struct connections connections;
     struct door door;
@@ -39,7 +43,8 @@ struct clients {
     struct thread thread;
     bool runs;
 
-    _Atomic int64_t stop_us; /* when the thread must have stopped; CLOCK_NEVER: it goes on */
+    _Atomic int64_t stop_us; /* when the present step of a stop ends; CLOCK_NEVER: the thread goes on */
+    int64_t step_us;         /* written before stop_us is first set */
 
     /* The fields below belong to the thread. */
     struct epoll_event events[EVENTS_MAX];
@@ -48,6 +53,8 @@ struct clients {
     int64_t accept_us;           /* when to accept clients again; 0: now, CLOCK_NEVER: no more */
     size_t count_at_pause;       /* how many connections there were when accepting failed */
     bool stopping;
+    int steps, idle_steps; /* of the stop so far */
+    size_t unsent_bytes;   /* at the end of the last step */
 };
 
 /* ---- Opening ---- */
@@ -330,11 +337,25 @@ static void begin_stop(struct clients *clients)
     connections->calls.stopping(connections->calls.context);
 }
 
+/* Begins another step of a stop. Returns whether it is worth waiting for, because clients are still reading. */
+static bool prolong_stop(struct clients *clients)
+{
+    bool (*interrupted)(void *nothing) = clients->connections.settings.interrupted;
+    size_t unsent_bytes = connections_count_unsent(&clients->connections);
+    clients->idle_steps = unsent_bytes < clients->unsent_bytes ? 0 : clients->idle_steps + 1;
+    clients->unsent_bytes = unsent_bytes;
+    clients->stop_us = clock_now_us() + clients->step_us;
+    return clients->step_us > 0 && unsent_bytes > 0 && clients->idle_steps < STOP_IDLE_STEPS_MAX &&
+           ++clients->steps < STOP_STEPS_MAX && (interrupted == NULL || !interrupted(NULL));
+}
+
 /* Returns whether all clients have closed their ends, or there is no more time. Closing a socket earlier could reset
  * the connection, and a client that reads slowly would lose its last replies. */
-static bool has_stopped(const struct clients *clients)
+static bool has_stopped(struct clients *clients)
 {
-    return clients->stopping && (TAILQ_EMPTY(&clients->connections.all) || clock_now_us() >= clients->stop_us);
+    if (!clients->stopping)
+        return false;
+    return TAILQ_EMPTY(&clients->connections.all) || (clock_now_us() >= clients->stop_us && !prolong_stop(clients));
 }
 
 static void clients_main(void *context)
@@ -364,6 +385,7 @@ void clients_stop(struct clients *clients, int64_t wait_us)
 {
     if (!clients->runs)
         return;
+    clients->step_us = wait_us;
     clients->stop_us = clock_now_us() + wait_us;
     bell_ring(&clients->bell);
     thread_join(&clients->thread);

@@ -75,7 +75,7 @@ struct clients_settings {
     size_t output_excess_max;
     size_t input_bytes_max;
     int64_t client_stall_us;
-    bool (*interrupted)(void *nothing); /* ends the wait for the address, as in struct patience; NULL: none */
+    bool (*interrupted)(void *nothing); /* ends the waits for the address and in a stop (struct patience); or NULL */
     char *bound; /* DOOR_TEXT_MAX bytes, which get the addresses that clients_open() has bound; NULL: not wanted */
 };
 
@@ -87,8 +87,10 @@ struct clients *clients_open(const struct clients_settings *settings, const stru
 bool clients_start(struct clients *clients, struct mailraft_error *err); /* raises SERVER_ERROR */
 
 /* Stops the thread, if it was started. The thread accepts and reads nothing more, hands out the letters that are on the
- * pile, and calls `stopping`. Then it waits, for at most wait_us, until all clients have read their replies and closed
- * their ends. At last it closes the connections that are left. */
+ * pile, and calls `stopping`. Then it waits for at most wait_us, until all clients have read their replies and closed
+ * their ends. If replies are left, it waits on while any client reads: until 5 times wait_us after the last progress,
+ * but at most 50 times wait_us in all, and not if it is `interrupted`. At last it closes the connections that are
+ * left. */
 void clients_stop(struct clients *clients, int64_t wait_us);
 
 void clients_free(struct clients *clients); /* NULL is fine */

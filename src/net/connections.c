@@ -1001,6 +1001,15 @@ void connections_end_leaving(struct connections *connections)
         break_off(connection);
 }
 
+size_t connections_count_unsent(const struct connections *connections)
+{
+    size_t bytes = connections->output_bytes;
+    const struct connection *connection;
+    TAILQ_FOREACH (connection, &connections->all, in_all)
+        bytes += (size_t)count_unread(connection);
+    return bytes;
+}
+
 void connections_stop_reading(struct connections *connections)
 {
     connections->reading_ended = true;

@@ -81,6 +81,9 @@ void connections_flush(struct connections *connections); /* sends output, and fr
 bool connections_busy(const struct connections *connections);
 int64_t connections_deadline_us(const struct connections *connections); /* when connections_check() has work */
 
+/* Returns how many bytes have not reached their clients yet, including those in the sockets. */
+size_t connections_count_unsent(const struct connections *connections);
+
 void connections_stop_reading(struct connections *connections); /* for good */
 void connections_close(struct connections *connections);        /* closes all, even if replies still wait */
 

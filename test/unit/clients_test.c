@@ -640,6 +640,27 @@ Test(clients, a_stop_waits_until_a_client_that_goes_on_sending_has_read_its_repl
     cr_assert_eq(reader.heard, 2000000 + strlen("stopping\n"));
 }
 
+static void read_slowly(void *context)
+{
+    static char bytes[256 * 1024];
+    struct late_reader *reader = context;
+    for (ssize_t got; (got = recv(reader->fd, bytes, sizeof bytes, MSG_WAITALL)) > 0; reader->heard += (size_t)got)
+        poll(NULL, 0, 10);
+    close(reader->fd);
+}
+
+Test(clients, a_stop_waits_longer_for_a_client_that_goes_on_reading)
+{
+    start();
+    struct late_reader reader = {.fd = client()};
+    say(reader.fd, "fill 20971520\n"); /* takes at least 800 ms */
+    await_readable(reader.fd);
+    cr_assert(thread_start(&reader.thread, "reader", read_slowly, &reader, &err));
+    clients_stop(clients, 200 * 1000);
+    thread_join(&reader.thread);
+    cr_assert_eq(reader.heard, 20971520 + strlen("stopping\n"));
+}
+
 Test(clients, a_stop_handles_the_letters_that_were_put_before_it)
 {
     enum { LETTERS = 20000 };
