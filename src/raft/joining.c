@@ -1,6 +1,7 @@
 #include "raft/joining.h"
 
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "base/buffer.h"
 #include "base/feature.h"
@@ -11,31 +12,25 @@
 #include "raft/quorum.h"
 #include "raft/reads.h"
 
-/* The highest feature level that this node and all other members allow now. A member that is not connected counts as
- * one that allows no more than `least`: its program may be an old one. */
-static uint32_t allowed_level(const struct server *server, uint32_t least)
-{
-    uint32_t level = server->settings.feature_allowed;
-    for (int i = 0; i < server->peer_count; i++) {
-        const struct peer *peer = &server->peers[i];
-        uint32_t theirs = peer->connected[CHANNEL_URGENT] ? peer->hello.feature_allowed : least;
-        if (server_has_follower(server, i) && theirs < level)
-            level = theirs;
-    }
-    return level > least ? level : least;
-}
+struct allowance {
+    uint32_t level, format;
+};
 
-/* Returns the highest format that all members allow now, by the same rule. */
-static uint32_t allowed_format(const struct server *server, uint32_t least)
+/* Returns the highest feature level and format that this node and all other members allow now. A member that is not
+ * connected counts as one that allows no more than `least`, because its program may be an old one. */
+static struct allowance allowed_by_all(const struct server *server, struct allowance least)
 {
-    uint32_t format = server->settings.format_allowed;
+    struct allowance all = {server->settings.feature_allowed, server->settings.format_allowed};
     for (int i = 0; i < server->peer_count; i++) {
         const struct peer *peer = &server->peers[i];
-        uint32_t allowed = peer->connected[CHANNEL_URGENT] ? peer->hello.format_allowed : least;
-        if (server_has_follower(server, i) && allowed < format)
-            format = allowed;
+        if (!server_has_follower(server, i))
+            continue;
+        if (!peer->connected[CHANNEL_URGENT])
+            return least;
+        all.level = MIN(all.level, peer->hello.feature_allowed);
+        all.format = MIN(all.format, peer->hello.format_allowed);
     }
-    return format > least ? format : least;
+    return (struct allowance){MAX(all.level, least.level), MAX(all.format, least.format)};
 }
 
 /* Notes how much memory a member has, as it said when it last connected. Returns whether that is news. */
@@ -96,7 +91,8 @@ void joining_give_birth(struct server *server)
 {
     struct configuration *configuration = memory_new(sizeof *configuration);
     configuration->members = server->settings.members;
-    set_level(configuration, allowed_level(server, FEATURE_BASIS), allowed_format(server, 0));
+    struct allowance allowed = allowed_by_all(server, (struct allowance){FEATURE_BASIS, 0});
+    set_level(configuration, allowed.level, allowed.format);
     random_bytes(configuration->uuid.bytes, sizeof configuration->uuid.bytes);
     for (int i = 0; i < configuration->members.count; i++)
         configuration->data_ids[i] =
@@ -196,7 +192,8 @@ static bool dismiss(const struct server *server, struct configuration *next)
 
 static bool raise_level(const struct server *server, struct configuration *next)
 {
-    uint32_t level = allowed_level(server, next->feature_level), format = allowed_format(server, next->format);
+    struct allowance allowed = allowed_by_all(server, (struct allowance){next->feature_level, next->format});
+    uint32_t level = allowed.level, format = allowed.format;
     if (level == next->feature_level && format == next->format)
         return false;
     if (level > next->feature_level)

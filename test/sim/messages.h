@@ -21,8 +21,8 @@
 
 extern const char *const MESSAGES_TOPIC_NAMES[MESSAGES_TOPICS];
 
-/* What one connection has subscribed to, and heard. A new connection begins with zeros. Places in the order count
- * from 1. */
+/* The subscriptions of one connection, and the messages that it has heard. A new connection begins with zeros. Places
+ * in the order count from 1. */
 struct hearer {
     struct hearing {
         bool is_confirmed; /* SUBSCRIBE was confirmed, and UNSUBSCRIBE not yet */

@@ -26,7 +26,7 @@ const ifNodeDies = (settings) => (nodeDies ? settings : {});
 
 let finish = async () => {}; // runs when the input has ended
 
-// Of every five jobs, the first is the parent of a flow, the next three are its children, and the last stands alone.
+// Jobs come in fives: the parent of a flow, its three children, and one job that stands alone.
 function bullmqWithFlows({ FlowProducer, Queue, Worker }) {
     const options = { connection: address };
     const queue = new Queue('jobs', options).on('error', report);
