@@ -1,5 +1,5 @@
 /* connections.h - the clients' connections, and the limits that they share. clients.h describes these limits. clients.c
- * accepts clients and waits for events.
+ * accepts clients and waits for events. connection_state.h says how the work is divided.
  *
  * Life:      a connection is open until its session closes it. It is then `closing` until everything has been sent, and
  *            the session has ended. After that it is `leaving`: shut for writing, it waits until the client closes its

@@ -1,0 +1,111 @@
+/* connection_state.h - one client's connection, for the three files that work on it. connections.c leads it through its
+ * life and through each round, reading.c fills its input, and sending.c empties its output.
+ *
+ * Threads:   the clients' thread. */
+#ifndef NET_CONNECTION_STATE_H
+#define NET_CONNECTION_STATE_H
+
+#include "net/connections.h"
+#include "net/output.h"
+
+#define SCRATCH_BYTES (64 * 1024) /* of connections->scratch */
+
+struct connection {
+    struct connections *set;
+    int socket;             /* -1: closed */
+    struct tls_socket *tls; /* NULL: the connection is plain ... */
+    bool undecided;         /* ... or its first byte has not come */
+    bool is_stranger, is_midway;
+    struct endpoint peer;
+    void *session;    /* NULL: ended */
+    uint32_t watched; /* the events that epoll reports */
+
+    bool closing, leaving, broken; /* see Life in connections.h */
+    bool paused;                   /* by the session */
+    bool ended;                    /* the client sends nothing more */
+    bool full;                     /* too much output waits, so the connection is not read from */
+    bool drained;                  /* no longer full, but the session has not been told */
+    bool blocked;                  /* the socket takes no more output until epoll reports it */
+    bool in_partial_list, in_changed_queue, in_resumed_queue;
+
+    uint8_t *input; /* what the session has not used yet; NULL: nothing */
+    size_t input_size, input_room;
+    size_t wanted;    /* how many bytes the session needs before it can use any; 0: unknown */
+    int64_t heard_us; /* when its last bytes came, or it became the first of the partial list */
+
+    struct output output;
+    size_t message_bytes; /* how far the client is behind its messages: what was pushed, less all that was sent since */
+    size_t put_off_bytes; /* size of the answer that connection_admit() has refused; 0: not in the put_off list */
+    bool has_reads;       /* the output holds an answer that connection_admit() has allowed */
+    int64_t waiting_us;   /* when it came to the blocked or leaving list, or to its end again */
+    int64_t read_us;      /* when it came to such a list, or was found to have read there */
+    int unread_bytes;     /* what the other machine had not acknowledged then */
+
+    TAILQ_ENTRY(connection) in_all, in_strangers, in_midway, in_partial, in_put_off;
+    TAILQ_ENTRY(connection) in_waiting; /* the blocked or the leaving list */
+    STAILQ_ENTRY(connection) in_changed, in_resumed;
+};
+
+/* ---- connections.c ---- */
+
+/* Makes connections_flush() look at the connection before the round ends. */
+void connection_mark_changed(struct connection *connection);
+
+/* Makes connections_resume() look at the connection, in this round or, without waiting for events, in the next. */
+void connection_mark_resumed(struct connection *connection);
+
+void connection_set_midway(struct connection *connection, bool is_midway);
+
+/* Gives up a connection that has failed. */
+void connection_lose(struct connection *connection, const char *reason);
+
+/* Closes a connection because of its client's behaviour. */
+void connection_throw_out(struct connection *connection, const struct mailraft_error *err);
+
+void connection_throw_out_stranger(struct connection *connection);
+
+/* Returns whether a client still lacks a handshake or a login that is required. */
+bool connection_has_to_prove(const struct connection *connection);
+
+/* Throws away what the client has sent. Unread bytes would make the kernel reset the connection when it is closed.
+ * Returns false if nothing more can come. */
+bool connection_discard_input(const struct connection *connection);
+
+/* Puts the connection on the blocked or the leaving list. */
+void connection_begin_waiting(struct connection *connection, struct connection_list *list);
+
+/* Moves the connection to the end of its list. */
+void connection_wait_anew(struct connection *connection, struct connection_list *list);
+
+/* Returns whether the client has read anything after a given time. epoll does not report that the client reads until
+ * much of the socket's buffer is free again. */
+bool connection_has_read_after(struct connection *connection, int64_t since_us);
+
+/* ---- reading.c ---- */
+
+/* Puts the connection into the partial list, or takes it out. */
+void reading_update(struct connection *connection);
+
+bool reading_is_allowed(const struct connection *connection);
+
+/* Returns whether TLS holds input, which epoll does not report. */
+bool reading_is_pending(const struct connection *connection);
+
+void reading_read(struct connection *connection);
+void reading_resume(struct connection *connection); /* hands out the input that a pause has held back */
+void reading_drop(struct connection *connection);   /* throws its input away */
+
+void reading_check(struct connections *set);                /* closes clients that hold up the input of others */
+int64_t reading_deadline_us(const struct connections *set); /* when reading_check() has work */
+
+/* ---- sending.c ---- */
+
+/* Sends as much as the socket takes now. */
+void sending_send(struct connection *connection);
+
+void sending_drop(struct connection *connection); /* throws its output away */
+
+void sending_check(struct connections *set); /* closes clients that do not read, and resumes reads that were put off */
+int64_t sending_deadline_us(const struct connections *set); /* when sending_check() has work */
+
+#endif

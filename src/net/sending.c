@@ -1,0 +1,274 @@
+/* sending.c - sends the output of connections, and bounds it. See Output, Reads, Stalls and Messages in clients.h. */
+#include <inttypes.h>
+
+#include "base/clock.h"
+#include "net/connection_state.h"
+
+#define SEND_EARLY_BYTES (256 * 1024) /* as much output as this does not wait for the end of the round */
+#define FULL_BYTES_MIN   (256 * 1024) /* no connection is full with less output than this */
+
+/* While far too much output waits, a client counts as idle if it has read nothing for this long. */
+#define IDLE_US       200000
+#define IDLE_CHECK_US (IDLE_US / 4)
+
+/* ---- Counting ---- */
+
+/* Puts the connection into the put_off list, or takes it out if bytes is 0. */
+static void set_put_off(struct connection *connection, size_t bytes)
+{
+    if (bytes > 0 && connection->put_off_bytes == 0)
+        TAILQ_INSERT_TAIL(&connection->set->put_off, connection, in_put_off);
+    else if (bytes == 0 && connection->put_off_bytes > 0)
+        TAILQ_REMOVE(&connection->set->put_off, connection, in_put_off);
+    connection->put_off_bytes = bytes;
+}
+
+/* Takes bytes out of the sums, because they have left the output. */
+static void uncount_output(struct connection *connection, size_t bytes)
+{
+    size_t messages = bytes < connection->message_bytes ? bytes : connection->message_bytes;
+    connection->set->output_bytes -= bytes;
+    connection->set->message_bytes -= messages;
+    connection->message_bytes -= messages;
+}
+
+void sending_drop(struct connection *connection)
+{
+    set_put_off(connection, 0);
+    uncount_output(connection, connection->output.bytes);
+    output_clear(&connection->output);
+}
+
+/* ---- Sending ---- */
+
+static void wait_for_reader(struct connection *connection)
+{
+    connection->blocked = true;
+    connection_begin_waiting(connection, &connection->set->blocked);
+}
+
+/* Returns how much waiting output makes a connection full: see Output in clients.h. */
+static size_t full_bytes(const struct connections *set)
+{
+    size_t full = set->settings.output_bytes_max / 2, total = set->settings.output_total_max;
+    size_t left = set->output_bytes < total ? total - set->output_bytes : 0;
+    if (left < full)
+        full = left;
+    return full > FULL_BYTES_MIN ? full : FULL_BYTES_MIN;
+}
+
+/* Decides whether the connection is full. It stops being full at half the limit, so that it does not change with every
+ * read of the client. */
+static void update_full(struct connection *connection)
+{
+    bool was_full = connection->full;
+    if (connection->output.bytes >= full_bytes(connection->set))
+        connection->full = true;
+    else if (connection->output.bytes <= full_bytes(connection->set) / 2)
+        connection->full = false;
+    if (!was_full || connection->full || connection->broken)
+        return;
+    connection->drained = true;
+    connection_mark_resumed(connection);
+}
+
+void sending_send(struct connection *connection)
+{
+    size_t before = connection->output.bytes;
+    struct mailraft_error err;
+    bool good = output_send(&connection->output, connection->socket, connection->tls, &err);
+    uncount_output(connection, before - connection->output.bytes);
+    connection->has_reads &= connection->output.bytes > 0;
+    if (!good)
+        connection_lose(connection, err.message);
+    else if (connection->output.bytes > 0 && connection->is_stranger && connection_has_to_prove(connection))
+        connection_throw_out_stranger(connection);
+    else if (connection->output.bytes > 0)
+        wait_for_reader(connection);
+    update_full(connection);
+}
+
+static bool takes_output(const struct connection *connection)
+{
+    return !connection->broken && !connection->closing;
+}
+
+bool connection_send(struct connection *connection, struct mailraft_buffer *bytes)
+{
+    if (!takes_output(connection) || bytes->size == 0)
+        return true;
+    connection->set->output_bytes += bytes->size;
+    output_move(&connection->output, bytes);
+    connection_mark_changed(connection);
+    if (connection->output.bytes >= SEND_EARLY_BYTES && !connection->blocked)
+        sending_send(connection);
+    update_full(connection);
+    return !connection->full;
+}
+
+static size_t reads_bytes_max(const struct connections *set)
+{
+    return set->settings.output_total_max + set->settings.output_excess_max / 2;
+}
+
+bool connection_admit(struct connection *connection, size_t size)
+{
+    if (!takes_output(connection))
+        return true;
+    bool has_room = connection->set->output_bytes <= reads_bytes_max(connection->set);
+    connection->has_reads |= has_room;
+    set_put_off(connection, has_room ? 0 : size);
+    return has_room;
+}
+
+/* Throws out the client that is furthest behind its messages, because too many wait in all. */
+static void throw_out_slowest(struct connections *set)
+{
+    struct connection *connection, *slowest = NULL;
+    TAILQ_FOREACH (connection, &set->blocked, in_waiting)
+        if (connection->message_bytes > (slowest != NULL ? slowest->message_bytes : 0))
+            slowest = connection;
+    if (slowest == NULL)
+        return; /* nobody is slow; the end of the round sends everything */
+    struct mailraft_error err;
+    error_raise(&err, &NETWORK_ERROR,
+                "more than %zu bytes of messages wait for all clients, and the most for this one: %zu",
+                set->settings.output_total_max, slowest->message_bytes);
+    connection_throw_out(slowest, &err);
+}
+
+/* Checks what waits before more is put behind it. So a single message may have any size. */
+bool connection_push(struct connection *connection, struct mailraft_buffer *message)
+{
+    struct connections *set = connection->set;
+    if (connection->message_bytes > set->settings.output_bytes_max) {
+        if (connection->output.bytes > connection->message_bytes)
+            return false; /* answers wait, too */
+        struct mailraft_error err;
+        error_raise(&err, &NETWORK_ERROR, "more than %zu bytes of messages wait for it",
+                    set->settings.output_bytes_max);
+        connection_throw_out(connection, &err);
+    } else if (set->message_bytes > set->settings.output_total_max) {
+        throw_out_slowest(set);
+    }
+    if (takes_output(connection)) {
+        connection->message_bytes += message->size;
+        set->message_bytes += message->size;
+        connection_send(connection, message);
+    }
+    return true;
+}
+
+struct connection_load connection_load(const struct connection *connection)
+{
+    size_t full = full_bytes(connection->set), waiting = connection->output.bytes;
+    return (struct connection_load){.room = waiting < full ? full - waiting : 0,
+                                    .output_bytes = waiting,
+                                    .total_bytes = connection->set->input_bytes + connection->set->output_bytes};
+}
+
+/* ---- Clients that do not read ---- */
+
+static void check_blocked(struct connections *set)
+{
+    int64_t since_us = set->now_us - set->settings.client_stall_us;
+    struct connection *connection;
+    while ((connection = TAILQ_FIRST(&set->blocked)) != NULL && connection->waiting_us <= since_us)
+        if (connection_has_read_after(connection, connection->waiting_us) ||
+            connection->heard_us > connection->waiting_us) {
+            connection_wait_anew(connection, &set->blocked);
+        } else {
+            struct mailraft_error err;
+            error_raise(&err, &NETWORK_ERROR, "it has read nothing for %" PRId64 " ms, though %zu bytes wait for it",
+                        set->settings.client_stall_us / 1000, connection->output.bytes);
+            connection_throw_out(connection, &err);
+        }
+}
+
+static size_t idle_bytes_max(const struct connections *set)
+{
+    return set->settings.output_total_max + set->settings.output_excess_max;
+}
+
+/* Returns how much waits for clients that have read nothing since a given time. */
+static size_t count_idle_bytes(struct connections *set, int64_t since_us)
+{
+    size_t bytes = 0;
+    struct connection *connection;
+    TAILQ_FOREACH (connection, &set->blocked, in_waiting)
+        if (!connection_has_read_after(connection, since_us))
+            bytes += connection->output.bytes;
+    return bytes;
+}
+
+/* Returns the idle client with most output, or NULL. only_reads: among those that have got large answers to reads. */
+static struct connection *find_fullest(const struct connections *set, int64_t since_us, bool only_reads)
+{
+    struct connection *connection, *fullest = NULL;
+    TAILQ_FOREACH (connection, &set->blocked, in_waiting)
+        if (connection->read_us <= since_us && (connection->has_reads || !only_reads) &&
+            (fullest == NULL || connection->output.bytes > fullest->output.bytes))
+            fullest = connection;
+    return fullest;
+}
+
+/* Closes idle clients while too much waits for them. The output of clients that read does not count. Otherwise one
+ * client's large read would cost others their answers. */
+static void close_idle(struct connections *set, size_t bytes_max, bool only_reads)
+{
+    int64_t since_us = set->now_us - IDLE_US;
+    size_t idle_bytes = count_idle_bytes(set, since_us);
+    struct connection *connection;
+    while (idle_bytes > bytes_max && (connection = find_fullest(set, since_us, only_reads)) != NULL) {
+        struct mailraft_error err;
+        error_raise(&err, &NETWORK_ERROR,
+                    "more than %zu bytes of replies wait for clients that do not read, and the most for this one: %zu",
+                    bytes_max, connection->output.bytes);
+        idle_bytes -= connection->output.bytes;
+        connection_throw_out(connection, &err);
+    }
+}
+
+/* Lets as many sessions ask for their answers again as there is room for. */
+static void resume_put_off(struct connections *set)
+{
+    size_t expected = set->output_bytes;
+    struct connection *connection;
+    while (expected <= reads_bytes_max(set) && (connection = TAILQ_FIRST(&set->put_off)) != NULL) {
+        expected += connection->put_off_bytes;
+        set_put_off(connection, 0);
+        connection->drained = true;
+        connection_mark_resumed(connection);
+    }
+}
+
+/* Returns when check_crowding() has work. */
+static int64_t crowding_due_us(const struct connections *set)
+{
+    bool is_crowded = set->output_bytes > idle_bytes_max(set) || !TAILQ_EMPTY(&set->put_off);
+    return is_crowded ? set->idle_checked_us + IDLE_CHECK_US : CLOCK_NEVER;
+}
+
+static void check_crowding(struct connections *set)
+{
+    if (set->now_us < crowding_due_us(set))
+        return;
+    set->idle_checked_us = set->now_us;
+    if (!TAILQ_EMPTY(&set->put_off))
+        close_idle(set, set->settings.output_total_max, true);
+    close_idle(set, idle_bytes_max(set), false);
+    resume_put_off(set);
+}
+
+void sending_check(struct connections *set)
+{
+    check_blocked(set);
+    check_crowding(set);
+}
+
+int64_t sending_deadline_us(const struct connections *set)
+{
+    const struct connection *first = TAILQ_FIRST(&set->blocked);
+    return clock_earlier(crowding_due_us(set),
+                         first != NULL ? first->waiting_us + set->settings.client_stall_us : CLOCK_NEVER);
+}
