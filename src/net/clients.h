@@ -15,7 +15,7 @@
  *            earlier if less than that is left of output_total_max, so slow clients share that fairly.
  *            These limits only make clients wait: a client that reads gets all its answers, however large they are.
  * Reads:     a large answer that the session can ask for again is *put off* while the output of all clients exceeds
- *            output_total_max by half of output_excess_max. Such connections get their turn in order.
+ *            output_total_max by half of output_excess_max. The smallest answers get room first.
  * Stalls:    a connection is closed if the client neither reads nor sends for client_stall_us. Clients that have read
  *            nothing for a moment are closed earlier, the fullest first, if their output together exceeds
  *            output_total_max by more than output_excess_max. While answers are put off, output_total_max itself is

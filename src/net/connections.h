@@ -54,7 +54,7 @@ struct connections {
     struct connection_list partial;   /* hold a part of a request; longest wait first */
     struct connection_list blocked;   /* their sockets take no more output; longest without progress first */
     struct connection_list leaving;   /* longest wait first */
-    struct connection_list put_off;   /* connection_admit() has refused them; longest wait first */
+    struct connection_list put_off;   /* connection_admit() has refused them; smallest answer first */
     struct connection_queue changed;  /* connections_flush() looks at them before the round ends */
     struct connection_queue resumed; /* connections_resume() hands out their input, or reports that they have drained */
 };

@@ -13,14 +13,23 @@
 
 /* ---- Counting ---- */
 
-/* Puts the connection into the put_off list, or takes it out if bytes is 0. */
+/* Puts the connection into the put_off list, or takes it out if bytes is 0. Small answers go first. Otherwise an
+ * ordinary client would wait behind all those that have caused the shortage. */
 static void set_put_off(struct connection *connection, size_t bytes)
 {
-    if (bytes > 0 && connection->put_off_bytes == 0)
-        TAILQ_INSERT_TAIL(&connection->set->put_off, connection, in_put_off);
-    else if (bytes == 0 && connection->put_off_bytes > 0)
-        TAILQ_REMOVE(&connection->set->put_off, connection, in_put_off);
+    struct connection_list *list = &connection->set->put_off;
+    if (connection->put_off_bytes > 0)
+        TAILQ_REMOVE(list, connection, in_put_off);
     connection->put_off_bytes = bytes;
+    if (bytes == 0)
+        return;
+    struct connection *before = TAILQ_LAST(list, connection_list);
+    while (before != NULL && before->put_off_bytes > bytes)
+        before = TAILQ_PREV(before, connection_list, in_put_off);
+    if (before != NULL)
+        TAILQ_INSERT_AFTER(list, before, connection, in_put_off);
+    else
+        TAILQ_INSERT_HEAD(list, connection, in_put_off);
 }
 
 /* Takes bytes out of the sums, because they have left the output. */

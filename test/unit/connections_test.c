@@ -603,18 +603,18 @@ Test(connections, large_reads_wait_for_room_and_only_idle_clients_with_such_read
     send_much(come(), size); /* as for pops */
     cr_assert(connection_admit(come()->connection, size));
     send_much(sessions[1], size);
-    cr_assert_not(connection_admit(come()->connection, size));
+    cr_assert_not(connection_admit(come()->connection, size + 1));
     cr_assert_not(connection_admit(come()->connection, size));
     run_all();
     cr_assert_eq(connections.count, 4u, "each client has a moment to begin");
-    while (sessions[2]->drained == 0) {
+    while (sessions[3]->drained == 0) {
         now_us = connections_deadline_us(&connections);
         run_all();
     }
     cr_assert_not_null(sessions[0]);
     cr_assert_null(sessions[1]);
-    cr_assert_eq(sessions[3]->drained, 0, "there is room for only one");
-    cr_assert(connection_admit(sessions[2]->connection, size));
+    cr_assert_eq(sessions[2]->drained, 0, "there is room for only one, and the smaller goes first");
+    cr_assert(connection_admit(sessions[3]->connection, size));
 }
 
 Test(connections, a_client_that_is_too_slow_for_its_messages_is_closed)
