@@ -6,8 +6,8 @@
  * Renewals:  a renewal is confirmed like a change. So it proves that messages still reach this node.
  * Order:     requests that could notice a change wait until the store has it (precedence.h).
  * Levels:    below FEATURE_TYPES the leader refuses the errand. That proves nothing, because a deposed leader may
- *            refuse it, too. So the next errand is a *probe*: a query of that level, which only the true leader answers.
- *            Its refusal confirms all earlier tickets, because nobody can publish yet.
+ *            refuse it, too. So the next errand is a *probe*: a query of that level, which only the true leader
+ *            answers. Its refusal confirms all earlier tickets, because nobody can publish yet.
  * Threads:   the clients' thread. */
 #ifndef REDIS_CENSUS_H
 #define REDIS_CENSUS_H
