@@ -16,13 +16,24 @@ void catalog_fini(struct catalog *catalog)
     catalog_init(catalog);
 }
 
-/* Removes the entry `first` and all later ones. */
-static void truncate_at(struct catalog *catalog, raft_index first)
+void catalog_copy(struct catalog *to, const struct catalog *from)
 {
-    while (catalog->count > 0 && catalog->list[catalog->count - 1].first >= first)
+    *to = *from;
+    to->room = from->count + 1;
+    to->list = memory_resize(NULL, to->room * sizeof *to->list);
+    if (from->count > 0)
+        memcpy(to->list, from->list, from->count * sizeof *to->list);
+}
+
+/* The last run may still hold replaced or damaged frames behind its valid entries. A frame that joined it would come
+ * after these. */
+void catalog_cut(struct catalog *catalog, raft_index last)
+{
+    while (catalog->count > 0 && catalog->list[catalog->count - 1].first > last)
         catalog->count--;
-    if (catalog->count > 0 && catalog->list[catalog->count - 1].last >= first)
-        catalog->list[catalog->count - 1].last = first - 1;
+    if (catalog->count > 0 && catalog->list[catalog->count - 1].last > last)
+        catalog->list[catalog->count - 1].last = last;
+    catalog->is_sealed = true;
 }
 
 /* Returns whether a frame can become part of the run before it. There may be a gap between the two. It holds only
@@ -38,12 +49,10 @@ void catalog_add(struct catalog *catalog, const struct run *frame)
     assert(frame->first > 0 && frame->last >= frame->first);
     raft_index next = catalog->count > 0 ? catalog->list[catalog->count - 1].last + 1 : frame->first;
     assert(frame->first <= next); /* no gaps */
-    bool truncates = frame->first < next;
-    truncate_at(catalog, frame->first);
+    if (frame->first < next)
+        catalog_cut(catalog, frame->first - 1);
     struct run *last = catalog->count > 0 ? &catalog->list[catalog->count - 1] : NULL;
-    /* After a truncation, the last run may still hold replaced entries behind its valid ones. A frame that joined it
-     * would come after these, so the frame starts a run of its own. */
-    if (last != NULL && !truncates && fits_into(last, frame)) {
+    if (last != NULL && !catalog->is_sealed && fits_into(last, frame)) {
         last->last = frame->last;
         last->bytes = frame->offset + frame->bytes - last->offset;
         return;
@@ -53,6 +62,7 @@ void catalog_add(struct catalog *catalog, const struct run *frame)
         catalog->list = memory_resize(catalog->list, catalog->room * sizeof *catalog->list);
     }
     catalog->list[catalog->count++] = *frame;
+    catalog->is_sealed = false;
 }
 
 void catalog_drop(struct catalog *catalog, raft_index first)

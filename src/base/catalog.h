@@ -19,20 +19,25 @@ struct run {
     raft_index first, last; /* the valid entries; the frames may also hold later ones, which have been replaced */
     uint64_t file;          /* the file's running number */
     uint64_t offset;        /* of the first frame in the file */
-    uint64_t bytes;         /* from there to the end of the last frame, including the padding of its last sector */
+    uint64_t bytes;         /* from there to the end of the last frame, including its padding */
 };
 
 struct catalog {
     size_t count, room;
     struct run *list; /* sorted by index, without gaps */
+    bool is_sealed;   /* the next frame begins a run of its own */
 };
 
 void catalog_init(struct catalog *catalog);
 void catalog_fini(struct catalog *catalog);
+void catalog_copy(struct catalog *to, const struct catalog *from); /* `to` is not in use */
 
 /* Adds a frame that has become durable. It holds at least one entry, and its first index is at most the last known one
  * plus one. */
 void catalog_add(struct catalog *catalog, const struct run *frame);
+
+/* Forgets all entries behind `last`, and lets the next frame begin a run of its own. */
+void catalog_cut(struct catalog *catalog, raft_index last);
 
 /* Forgets all entries before `first`. */
 void catalog_drop(struct catalog *catalog, raft_index first);

@@ -98,6 +98,11 @@ void disk_write_directly(struct disk_file *file)
     set_direct(file, true);
 }
 
+void disk_evict(struct disk_file *file, uint64_t offset, uint64_t size)
+{
+    posix_fadvise(file->fd, (off_t)offset, (off_t)size, POSIX_FADV_DONTNEED);
+}
+
 /* The kernel refuses a direct write with EINVAL if the disk has larger sectors, or if an incomplete write has ended
  * within a sector. From then on, the file is written through the cache. */
 bool disk_write(struct disk_file *file, uint64_t offset, const void *bytes, size_t size, struct mailraft_error *err)

@@ -16,8 +16,8 @@
 #include "base/error.h"
 
 #define DISK_PATH_MAX 4096 /* bytes, with the final zero */
-#define DISK_SECTOR   512  /* bytes; a power cut during a write leaves each sector either old or new, never mixed */
-#define DISK_PAGE     4096 /* bytes; the unit of direct I/O */
+#define DISK_SECTOR   512  /* bytes; the smallest unit that a disk writes */
+#define DISK_PAGE     4096 /* bytes; the unit of direct I/O, and of damage: a block */
 
 struct disk_file;
 
@@ -44,6 +44,10 @@ bool disk_truncate(struct disk_file *file, uint64_t size, struct mailraft_error 
  * disk_sync(). Their offset, size and address must be multiples of DISK_PAGE. Afterwards the caller must not read from
  * this handle. To read, it opens the file again. */
 void disk_write_directly(struct disk_file *file);
+
+/* Drops the kernel's copy of what is durable or failed to sync, so that the next read shows what the disk has. size 0:
+ * up to the end of the file. */
+void disk_evict(struct disk_file *file, uint64_t offset, uint64_t size);
 
 /* Rounds a size up to a multiple of DISK_PAGE. */
 static inline uint64_t disk_whole_pages(uint64_t size)

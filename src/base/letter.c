@@ -64,6 +64,7 @@ void storage_opened_free(struct storage_opened *opened)
         return;
     terms_fini(&opened->terms);
     catalog_fini(&opened->catalog);
+    remnant_fini(&opened->remnant);
     batch_free(opened->tail);
     for (size_t i = 0; i < opened->config_count; i++)
         entry_drop(opened->configs[i]);
@@ -117,6 +118,9 @@ static void free_contents(struct letter *letter)
     case LETTER_FAILED:
     case LETTER_FILE_MADE:
         memory_free(letter->error);
+        break;
+    case LETTER_ENTRIES_READ:
+        memory_free(letter->range.damage);
         break;
     case LETTER_MESSAGE:
     case LETTER_OWN_ANSWERS:

@@ -19,11 +19,10 @@
 #define BASE_LETTER_H
 
 #include "base/buffer.h"
-#include "base/catalog.h"
 #include "base/entry.h"
 #include "base/member.h"
+#include "base/remnant.h"
 #include "base/stopwatch.h"
-#include "base/terms.h"
 
 struct credit;
 struct pile;
@@ -67,7 +66,7 @@ enum letter_kind {
     LETTER_REACHED,        /* this node has opened a connection to another member [link, hello] */
     LETTER_LOST,           /* such a connection has closed [link] */
     LETTER_FLOWING,        /* a large request or reply takes long over this connection, but it moves [link] */
-    LETTER_ENTRIES_READ,   /* the answer to LETTER_READ_ENTRIES [number, entries] */
+    LETTER_ENTRIES_READ,   /* the answer to LETTER_READ_ENTRIES [number, entries, range] */
     LETTER_PART_READ,      /* the answer to LETTER_READ_PART [number, part: index 0: that snapshot is gone] */
     LETTER_PART_SAVED,     /* the answer to LETTER_SAVE_PART [part: its offset is where the next part begins] */
     LETTER_SNAPSHOT_SAVED, /* a snapshot is durable, or was given up [saved] */
@@ -90,14 +89,17 @@ enum letter_kind {
 
     /* To the scribe, in the inner lane. */
     LETTER_SAVE_BALLOT,  /* make a term and a vote durable [number, ballot] */
-    LETTER_SAVE_ENTRIES, /* make entries durable. They replace all from their first index on [number, entries] */
+    LETTER_SAVE_ENTRIES, /* make entries durable. They replace all from their first index on [number, entries,
+                          * standing: only its commit_index] */
+    LETTER_STANDING,     /* write this into the next frames, or into a witness [standing] */
     LETTER_SPARE,        /* leave this much of the disk to the next snapshot [spare_bytes] */
     LETTER_SAVE_UUID,    /* write the cluster's uuid into the data folder [cluster_uuid] */
     LETTER_BEGIN_ANEW,   /* the next entry follows one that only a snapshot holds [part: index, term] */
     LETTER_NO_MORE,      /* the last letter: finish your work and end. The applier gets one, too, in the control lane */
 
     /* Between the scribe and the file maker, in the control lane. */
-    LETTER_MAKE_FILE,        /* make a file of the log [number: the file's, data_id, entry_bytes, spare_bytes] */
+    LETTER_MAKE_FILE,        /* make a file of the log [number: the file's, data_id, entry_bytes, spare_bytes,
+                              * is_aligned] */
     LETTER_FILE_MADE,        /* the answer [number, error: NULL if the file has been made] */
     LETTER_FILE_MAKER_ENDED, /* the file maker's last letter */
 
@@ -160,6 +162,16 @@ struct part {
     struct mailraft_buffer bytes;
 };
 
+/* The debt of a node that does not know how long its log was: it may have had any entry of the debt's term. */
+#define DEBT_UNBOUNDED ((raft_index)INT64_MAX - 1)
+
+/* Facts about the whole log, which each aligned frame repeats (storage/segment.h). */
+struct log_standing {
+    bool is_aligned;         /* all members know aligned frames, and can heal one another; stays true */
+    raft_index commit_index; /* the entries up to here are committed; a later one may be, too */
+    struct entry_id debt;    /* the last entry before the log was damaged (raft/healing.h); zeros: none */
+};
+
 /* The contents of the data folder, as the scribe has found them. */
 struct storage_opened {
     struct ballot ballot;
@@ -176,6 +188,13 @@ struct storage_opened {
     size_t config_count;
     struct entry **configs;   /* all entries of kind ENTRY_CONFIG, in order, and the newest one before the log begins */
     struct snapshot snapshot; /* the newest one; the log reaches back to it */
+
+    struct log_standing standing;
+
+    /* Damage that the node can heal. */
+    struct mailraft_error damage;      /* the first that was found; class NULL: none */
+    struct remnant remnant;            /* only with a debt */
+    raft_index damaged_snapshot_index; /* the newest snapshot was left out, because it is damaged; 0: it was not */
 
     /* How the log was read, for the state log. */
     uint64_t frames, files;
@@ -347,12 +366,17 @@ struct letter {
         struct {
             struct run place; /* which entries to read, and the run that they are in */
             size_t bytes_max; /* the answer has no more bytes of entries, but at least one entry */
+            bool salvages;    /* damage is no failure */
+            /* In an answer: the damage in the run; NULL: none. The entries are NULL if the first one is lost. */
+            struct mailraft_error *damage;
         } range;
+        struct log_standing standing;
         struct cluster_uuid cluster_uuid;
         struct {
             struct data_id data_id; /* of the folder that the file is for */
             size_t entry_bytes;     /* an entry of this size must fit into the file */
             uint64_t spare_bytes;   /* of the disk, for the next snapshot; also in a LETTER_SPARE */
+            bool is_aligned;        /* the file is for aligned frames */
         };
         struct {
             struct snapshot *snapshot;

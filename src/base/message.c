@@ -20,6 +20,8 @@ static const char *const TYPE_NAMES[MESSAGE_TYPE_LAST + 1] = {
     [NOT_A_MEMBER] = "NOT_A_MEMBER",
     [REQUEST_DIARY] = "REQUEST_DIARY",
     [RESPONSE_DIARY] = "RESPONSE_DIARY",
+    [REQUEST_ENTRIES] = "REQUEST_ENTRIES",
+    [RESPONSE_ENTRIES] = "RESPONSE_ENTRIES",
 };
 
 static const char *const REFUSAL_NAMES[REFUSAL_LAST + 1] = {
@@ -62,6 +64,8 @@ static void add_vote_request(struct description *description, const struct messa
     char id[ID_TEXT_MAX];
     add(description, " last_log_index=%" PRIu64 " last_log_term=%" PRIu64 " transfer=%d data_id=%s",
         message->last_log_index, message->last_log_term, message->transfer, id_format(message->data_id.bytes, id));
+    if (message->has_all)
+        add(description, " has_all=1");
 }
 
 static void add_vote(struct description *description, const struct message *message)
@@ -85,6 +89,8 @@ static void add_append_result(struct description *description, const struct mess
         message->wants_snapshot, message->entries_appended, message->match_index);
     if (message->loading)
         add(description, " loading=1");
+    if (message->is_damaged)
+        add(description, " is_damaged=1");
     if (!message->entries_appended)
         add(description, " rejected_index=%" PRIu64 " conflict_term=%" PRIu64 " conflict_index=%" PRIu64,
             message->rejected_index, message->conflict_term, message->conflict_index);
@@ -118,6 +124,7 @@ const char *message_describe(const struct message *message, char *text, size_t s
         add_vote(&description, message);
         break;
     case REQUEST_APPEND_ENTRIES:
+    case RESPONSE_ENTRIES:
         add_append(&description, message);
         break;
     case RESPONSE_APPEND_ENTRIES:
@@ -125,6 +132,7 @@ const char *message_describe(const struct message *message, char *text, size_t s
         add_request_link(&description, message);
         break;
     case NOT_A_MEMBER:
+    case REQUEST_ENTRIES:
         add(&description, " prev_index=%" PRIu64 " prev_term=%" PRIu64, message->prev_index, message->prev_term);
         break;
     case FORWARDED:

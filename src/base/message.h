@@ -38,10 +38,12 @@ enum message_type {
     /* From the leader: a part of a snapshot's file follows the message (the paper, section 7). */
     REQUEST_INSTALL_SNAPSHOT = 11,
     RESPONSE_INSTALL_SNAPSHOT = 12,
-    NOT_A_MEMBER = 13,   /* at the committed entry that prev_index and prev_term name, the receiver is not a member */
-    REQUEST_DIARY = 14,  /* for RAFT WHY. `round` is the time by the sender's clock */
-    RESPONSE_DIARY = 15, /* large_bytes of a diary (diary.h) follow. time_us is the time by the sender's wall clock */
-    MESSAGE_TYPE_LAST = RESPONSE_DIARY
+    NOT_A_MEMBER = 13,     /* at the committed entry that prev_index and prev_term name, the receiver is not a member */
+    REQUEST_DIARY = 14,    /* for RAFT WHY. `round` is the time by the sender's clock */
+    RESPONSE_DIARY = 15,   /* large_bytes of a diary (diary.h) follow. time_us is the time by the sender's wall clock */
+    REQUEST_ENTRIES = 16,  /* asks any member for the entries behind prev_index and prev_term (raft/rescue.h) */
+    RESPONSE_ENTRIES = 17, /* brings some of them, like a REQUEST_APPEND_ENTRIES */
+    MESSAGE_TYPE_LAST = RESPONSE_ENTRIES
 };
 
 /* Why a voter refuses a vote or a pre-vote. */
@@ -88,10 +90,12 @@ struct message {
     raft_term curr_term;
     raft_id server_id; /* the sender */
 
-    /* REQUEST_PRE_VOTE, REQUEST_VOTE. */
+    /* REQUEST_PRE_VOTE, REQUEST_VOTE. A heartbeat to a damaged follower has the first two, too, and names that
+     * follower's process in request_incarnation. */
     raft_index last_log_index;
     raft_term last_log_term;
     bool transfer;          /* the leader has told the sender to stand, so a living leader is no reason to refuse */
+    bool has_all;           /* every committed entry is certainly in the sender's log (raft/healing.h) */
     struct data_id data_id; /* the receiver's, as the sender's newest CONFIG entry lists it; zeros: it lists none */
 
     /* RESPONSE_PRE_VOTE, RESPONSE_VOTE. */
@@ -121,6 +125,7 @@ struct message {
     raft_index conflict_index; /* ... and the first entry of that term; without such an entry the last index plus 1 */
     enum mailraft_room room;   /* if entries_appended is true: how much room the sender's disk has for the log */
     bool loading;              /* the sender's state machine is loading a snapshot */
+    bool is_damaged;           /* the sender has not healed damage to its files yet (raft/healing.h) */
     bool wants_snapshot;       /* the sender's data is wrong. In a RESPONSE_INSTALL_SNAPSHOT: it needs another one */
 
     /* REQUEST_INSTALL_SNAPSHOT, RESPONSE_INSTALL_SNAPSHOT: prev_index and prev_term name the snapshot by its last
@@ -147,6 +152,12 @@ struct message {
      * heartbeats. An answer repeats the number of its request, so that the receiver recognizes late answers. */
     uint64_t round;
 };
+
+/* Returns whether a message of this type may be followed by entries. */
+static inline bool message_type_has_entries(enum message_type type)
+{
+    return type == REQUEST_APPEND_ENTRIES || type == RESPONSE_ENTRIES;
+}
 
 /* Returns the name of the constant, such as "REQUEST_VOTE", or "UNKNOWN" for a number that is not a type. */
 const char *message_type_name(enum message_type type);

@@ -39,6 +39,14 @@ void terms_add(struct terms *terms, raft_index index, raft_term term)
     terms->list[terms->count++] = (struct term_start){term, index};
 }
 
+void terms_extend(struct terms *terms, struct entry_id last)
+{
+    assert(last.index >= terms->last_index);
+    if (last.index > terms->last_index)
+        terms_add(terms, terms->last_index + 1, last.term);
+    terms->last_index = last.index;
+}
+
 void terms_begin(struct terms *terms, raft_index base_index, raft_term base_term)
 {
     terms->count = 0;
@@ -98,6 +106,16 @@ raft_term terms_at(const struct terms *terms, raft_index index)
 raft_term terms_last(const struct terms *terms)
 {
     return terms->count == 0 ? terms->base_term : terms->list[terms->count - 1].term;
+}
+
+struct entry_id terms_end(const struct terms *terms)
+{
+    return (struct entry_id){terms->last_index, terms_last(terms)};
+}
+
+bool terms_have(const struct terms *terms, struct entry_id id)
+{
+    return id.index >= terms->base_index && id.index <= terms->last_index && terms_at(terms, id.index) == id.term;
 }
 
 raft_index terms_first_of(const struct terms *terms, raft_index index)

@@ -9,6 +9,18 @@
 
 #include "base/message.h"
 
+/* Names an entry, and with it the whole log up to there (the paper, section 5.3, "Log Matching"). */
+struct entry_id {
+    raft_index index; /* 0: the empty log */
+    raft_term term;
+};
+
+/* Returns whether a log that ends with `left` is less up to date than one that ends with `right` (section 5.4.1). */
+static inline bool entry_id_is_behind(struct entry_id left, struct entry_id right)
+{
+    return left.term != right.term ? left.term < right.term : left.index < right.index;
+}
+
 struct term_start {
     raft_term term;
     raft_index first; /* the first entry of this term */
@@ -29,6 +41,9 @@ void terms_copy(struct terms *to, const struct terms *from); /* `to` is not in u
 /* Adds the entry behind the last one. Its term must not be lower than that of the last entry. */
 void terms_add(struct terms *terms, raft_index index, raft_term term);
 
+/* Adds entries of one term, up to `last`. Does nothing if the log ends with that index already. */
+void terms_extend(struct terms *terms, struct entry_id last);
+
 /* Removes all entries. The log goes on behind an entry of this index and term. */
 void terms_begin(struct terms *terms, raft_index base_index, raft_term base_term);
 
@@ -43,6 +58,11 @@ raft_term terms_at(const struct terms *terms, raft_index index);
 
 /* Returns the term of the last entry, or of the base if the log is empty. */
 raft_term terms_last(const struct terms *terms);
+
+struct entry_id terms_end(const struct terms *terms); /* the last entry, or the base */
+
+/* Returns whether the log has this entry, or begins right behind it. */
+bool terms_have(const struct terms *terms, struct entry_id id);
 
 /* Returns the first entry that has the same term as the entry at `index`, which the log must have. */
 raft_index terms_first_of(const struct terms *terms, raft_index index);

@@ -73,7 +73,7 @@ static void assert_entries_fit(const struct message *message, const struct batch
 {
     size_t count = entries != NULL ? entries->count : 0;
     assert(count == message->entry_count);
-    assert(count == 0 || message->type_of_message == REQUEST_APPEND_ENTRIES);
+    assert(count == 0 || message_type_has_entries(message->type_of_message));
     assert(count == 0 || entries->list[0]->index == message->prev_index + 1);
 }
 
@@ -119,6 +119,8 @@ static struct frame *write_packet(const struct message *message, size_t body_siz
     packet.file_bytes = message->file_bytes;
     packet.wants_snapshot = message->wants_snapshot;
     packet.loading = message->loading;
+    packet.is_damaged = message->is_damaged;
+    packet.has_all = message->has_all;
     packet.resignation = message->resignation;
     return frame_pack(&packet, body_size, entries, droppable);
 }
@@ -337,6 +339,8 @@ static void copy_message(struct message *message, const Mailraft__RaftMessage *p
         .part_offset = packet->part_offset,
         .file_bytes = packet->file_bytes,
         .wants_snapshot = packet->wants_snapshot,
+        .is_damaged = packet->is_damaged,
+        .has_all = packet->has_all,
         .loading = packet->loading,
     };
     if (packet->data_id.len == DATA_ID_SIZE)
@@ -351,7 +355,7 @@ static void copy_message(struct message *message, const Mailraft__RaftMessage *p
 static bool check_entries(const struct message *message, const struct batch *entries, struct mailraft_error *err)
 {
     const struct entry *first = entries->list[0], *last = entries->list[entries->count - 1];
-    if (message->type_of_message != REQUEST_APPEND_ENTRIES)
+    if (!message_type_has_entries(message->type_of_message))
         return error_raise(err, &PROTOCOL_ERROR, "a %s has entries", message_type_name(message->type_of_message));
     if (entries->count != message->entry_count)
         return error_raise(err, &PROTOCOL_ERROR, "a message announces %" PRIu32 " entries but has %zu",

@@ -524,7 +524,7 @@ static void complete(struct config *config)
     const struct member *self = &node->members.list[members_find(&node->members, node->id)];
     node->feature_highest = FEATURE_HIGHEST;
     /* An operator who names an older level keeps the way back to a program that knows no tags. */
-    node->format_allowed = node->feature_allowed == 0 || node->feature_allowed >= FEATURE_ANSWERS ? FORMAT_TAGS : 0;
+    node->format_allowed = node->feature_allowed == 0 || node->feature_allowed >= FEATURE_ANSWERS ? FORMAT_HIGHEST : 0;
     if (node->feature_allowed == 0)
         node->feature_allowed = FEATURE_HIGHEST;
     if (node->listen.port == 0)

@@ -17,6 +17,8 @@ static void print_old_data(const char *path, const struct refound_report *report
            "Its last entry has last_term=%" PRIu64 " last_index=%" PRIu64 " and was logged at %s.\n"
            "The new cluster gets all entries up to this one. Later writes are lost, even if they were acknowledged.\n",
            path, id_format(report->former.uuid.bytes, uuid), report->last_term, report->last_index, logged);
+    if (report->is_cut)
+        printf("This folder had later entries, but it is damaged behind this one. Prefer another survivor.\n");
 }
 
 static void print_old_members(const struct members *members, raft_id own_id)

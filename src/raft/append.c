@@ -3,6 +3,7 @@
 #include "raft/commit.h"
 #include "raft/digest.h"
 #include "raft/entries.h"
+#include "raft/healing.h"
 
 /* ---- Answers ---- */
 
@@ -35,6 +36,7 @@ static void reject(struct server *server)
     raft_index prev_index = server->message->prev_index;
     struct message answer = {.curr_term = server->current_term,
                              .match_index = acknowledgeable(server),
+                             .is_damaged = healing_is_due(server),
                              .rejected_index = prev_index,
                              .conflict_term = raft_log_term_at(log, prev_index),
                              .conflict_index = raft_log_last_index(log) + 1};
@@ -51,6 +53,7 @@ static void acknowledge(struct server *server, raft_id to, const struct link *li
                              .match_index = acknowledgeable(server),
                              .room = server->room,
                              .loading = server_loads(server),
+                             .is_damaged = healing_is_due(server),
                              .wants_snapshot = server->parted,
                              .round = round,
                              .digest = digest_newest(server)};
@@ -90,8 +93,7 @@ static bool is_valid(const struct entry *entry)
     return entry->kind != ENTRY_CONFIG || configuration_decode(entry, &configuration, &err);
 }
 
-/* Checks all entries of a message before the first of them counts, because the rest of the server relies on them. */
-static bool are_valid(struct server *server, const struct batch *entries)
+bool append_are_valid(struct server *server, const struct batch *entries)
 {
     const struct message *request = server->message;
     raft_index expected = request->prev_index;
@@ -100,8 +102,8 @@ static bool are_valid(struct server *server, const struct batch *entries)
         const struct entry *entry = entries->list[i];
         if (entry->index != ++expected || entry->term < term || entry->term > request->curr_term || !is_valid(entry)) {
             if (server_may_warn(server, &server->nonsense_due_us))
-                log_error(server->log, "Refused REQUEST_APPEND_ENTRIES of %d: its entry %" PRIu64 " is not valid",
-                          request->server_id, entry->index);
+                log_error(server->log, "Refused %s of %d: its entry %" PRIu64 " is not valid",
+                          message_type_name(request->type_of_message), request->server_id, entry->index);
             return false;
         }
         term = entry->term;
@@ -143,7 +145,7 @@ void append_take(struct server *server)
         reject(server);
         return;
     }
-    if (entries != NULL && (!are_valid(server, entries) || !add_missing(server, entries)))
+    if (entries != NULL && (!append_are_valid(server, entries) || !add_missing(server, entries)))
         return;
     raft_index proven = request->prev_index + (entries == NULL ? 0 : entries->count);
     if (proven > server->proven_index)

@@ -14,6 +14,10 @@ void append_take(struct server *server);
 /* Refuses a REQUEST_APPEND_ENTRIES of an earlier term, or of a second leader in our term. */
 void append_refuse(struct server *server);
 
+/* Checks all entries of the present message before the first of them counts, because the rest of the server relies on
+ * them. Logs an error if one is not valid. */
+bool append_are_valid(struct server *server, const struct batch *entries);
+
 /* Acknowledges what is owed. To be called when more of the log is durable. */
 void append_saved(struct server *server);
 

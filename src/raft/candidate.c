@@ -2,6 +2,7 @@
  * grants them (Figure 2, "Rules for Servers", Candidates; the pre-vote: dissertation, section 9.6). */
 #include <stdio.h>
 
+#include "raft/healing.h"
 #include "raft/inbox.h"
 #include "raft/membership.h"
 #include "raft/proposals.h"
@@ -59,6 +60,7 @@ static void ask(struct server *server, enum message_type type, raft_term term)
                                   .last_log_index = raft_log_last_index(&server->raft_log),
                                   .last_log_term = raft_log_last_term(&server->raft_log),
                                   .transfer = server->transfer,
+                                  .has_all = healing_has_all(server),
                                   .data_id = quorum_data_id(server, i),
                                   .round = server->campaign_round};
         if (i != server->self && quorum_is_voter(server, i))
@@ -230,6 +232,8 @@ static void handle_message(struct server *server)
     case NOT_A_MEMBER:
     case REQUEST_DIARY:
     case RESPONSE_DIARY:
+    case REQUEST_ENTRIES:
+    case RESPONSE_ENTRIES:
         break;
     }
 }

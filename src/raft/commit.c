@@ -42,8 +42,7 @@ static void hand_over(struct server *server, struct batch *entries)
 static void read_old(struct server *server)
 {
     struct run place = raft_log_place(&server->raft_log, server->handed_index + 1, server->commit_index);
-    server->apply_read_number = ++server->read_number;
-    log_reader_read(server->log_reader, server->apply_read_number, &place, COMMIT_BATCH_BYTES);
+    server->apply_read_number = server_read_entries(server, &place, COMMIT_BATCH_BYTES);
 }
 
 static void hand_over_all(struct server *server)
@@ -98,8 +97,10 @@ void commit_read(struct server *server)
     server->apply_read_number = 0;
     struct batch *entries = server->letter->entries;
     server->letter->entries = NULL;
-    hand_over(server, entries);
-    reads_hand_over(server);
+    if (entries != NULL) {
+        hand_over(server, entries);
+        reads_hand_over(server);
+    }
     hand_over_all(server);
 }
 

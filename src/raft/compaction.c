@@ -209,8 +209,9 @@ static void cut_log(struct server *server)
 {
     struct compaction *compaction = &server->compaction;
     uint64_t file = first_needed_file(server, unneeded(server, compaction->status.index));
+    bool keeps_remnant = server->healing.remnant.exists && server->room == MAILRAFT_ROOM_ENOUGH;
     compaction->cut_us = server->now_us + CUT_US;
-    if (file <= compaction->first_file)
+    if (file <= compaction->first_file || keeps_remnant)
         return;
     compaction->first_file = file;
     raft_log_drop(&server->raft_log, file);
@@ -226,6 +227,7 @@ void compaction_take(struct server *server, const struct snapshot *snapshot, uin
     compaction->state_bytes = state_bytes;
     compaction->log_bytes = compaction_bytes_after(server, snapshot->index);
     compaction->due_index = 0;
+    server->healing.snapshot_index = 0; /* it has replaced all others */
     cut_log(server);
 }
 

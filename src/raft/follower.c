@@ -2,11 +2,13 @@
  * Servers", Followers). */
 #include "raft/append.h"
 #include "raft/digest.h"
+#include "raft/healing.h"
 #include "raft/inbox.h"
 #include "raft/install.h"
 #include "raft/lease.h"
 #include "raft/membership.h"
 #include "raft/proposals.h"
+#include "raft/rescue.h"
 #include "raft/roles.h"
 #include "raft/timer.h"
 #include "raft/vote.h"
@@ -38,6 +40,7 @@ static void hear_leader(struct server *server)
     if (is_heartbeat) {
         lease_promise(server);
         digest_heard(server);
+        healing_heard(server);
         server->leader_round_trip_us = server->message->round_trip_max_us;
     }
     if (is_heartbeat || !server->leader_silent)
@@ -79,6 +82,8 @@ static bool may_stand(struct server *server)
                  (server->now_us - server->machine_call_us) / 1000);
     else if (server_loads(server))
         log_info(server->log, "Not standing cause=\"the state machine loads a snapshot\"");
+    else if (healing_has_debt(server))
+        log_info(server->log, "Not standing cause=\"our log lacks entries that it had\"");
     else if (must_stand_back(server))
         log_info(server->log, "Not standing cause=\"our data is wrong\"");
     else
@@ -123,6 +128,8 @@ static void handle_message(struct server *server)
     case NOT_A_MEMBER:
     case REQUEST_DIARY:
     case RESPONSE_DIARY:
+    case REQUEST_ENTRIES:
+    case RESPONSE_ENTRIES:
         break;
     }
 }
@@ -150,6 +157,7 @@ static void become_candidate(struct server *server)
     if (!may_stand(server)) {
         server->leader_silent = true; /* clients must not wait for this leader */
         proposals_release_impatient(server);
+        rescue_ask(server);
         if (server->excluded) /* no log will tell us their outcome */
             proposals_abandon(server);
         timer_restart(server);

@@ -1,6 +1,7 @@
 #include "raft/heartbeat.h"
 
 #include "base/clock.h"
+#include "raft/healing.h"
 #include "raft/lease.h"
 #include "raft/membership.h"
 #include "raft/quorum.h"
@@ -108,6 +109,7 @@ static void send_heartbeat(struct server *server, int position)
                               .time_us = cluster_time_now(&server->time, server->now_us),
                               .round = server->heartbeat_round,
                               .digest = server->agreed_digest};
+    healing_bound_debt(server, position, &request);
     server_send(server, server->peers[position].id, &request);
 }
 

@@ -11,6 +11,7 @@
 #include "raft/dispatch.h"
 #include "raft/evidence.h"
 #include "raft/forward.h"
+#include "raft/healing.h"
 #include "raft/heartbeat.h"
 #include "raft/install.h"
 #include "raft/invariants.h"
@@ -20,6 +21,7 @@
 #include "raft/publish.h"
 #include "raft/reads.h"
 #include "raft/replication.h"
+#include "raft/rescue.h"
 #include "raft/room.h"
 #include "raft/roster.h"
 #include "raft/route.h"
@@ -170,6 +172,11 @@ static enum mail open_message(struct server *server)
         tags_fence(server);
         return MAIL_CHANGED;
     }
+    bool rescues = message->type_of_message == REQUEST_ENTRIES || message->type_of_message == RESPONSE_ENTRIES;
+    if (rescues && message->curr_term <= server->current_term) { /* an entry is the same in every term */
+        rescue_take(server);
+        return MAIL_CHANGED;
+    }
     enum mail mail = sort_by_term(server);
     if (mail != MAIL_MESSAGE || message->type_of_message != FORWARD)
         return mail;
@@ -212,6 +219,7 @@ static void note_saved(struct server *server)
     server->unsaved_since_us = raft_log_is_saved(&server->raft_log, letter) ? CLOCK_NEVER : server->now_us;
     if (server->role != LEADER) {
         append_saved(server);
+        rescue_saved(server);
         return;
     }
     replication_count(server);
@@ -267,6 +275,8 @@ static enum mail open_letter(struct server *server)
         note_uuid(server);
         break;
     case LETTER_ENTRIES_READ:
+        healing_read(server);
+        rescue_read(server);
         replication_read(server);
         commit_read(server);
         break;
@@ -476,6 +486,7 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
         look_at_route(server);
     trials_check(server);
     backlog_report(server);
+    healing_go_on(server);
     compaction_go_on(server);
     roster_sweep(server);
     if (has_finished(server)) {

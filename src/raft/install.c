@@ -9,7 +9,8 @@
 #include "raft/membership.h"
 #include "raft/replication.h"
 
-#define READ_US 10000000 /* how long a follower may read a complete file before it is asked again */
+#define READ_US           10000000 /* how long a follower may read a complete file before it is asked again */
+#define PARTS_UNSAVED_MAX 2        /* a new leader's first part need not wait for the last part of the old one */
 
 /* ---- Leader ---- */
 
@@ -210,12 +211,16 @@ void install_take(struct server *server)
         answer(server, &part, 0, true);
         return;
     }
+    if (server->parts_unsaved >= PARTS_UNSAVED_MAX) /* our disk hangs, and the leader sends the part again and again */
+        return;
+    server->parts_unsaved++;
     server->letter->large = (struct mailraft_buffer){.bytes = NULL};
     keeper_save_part(server->keeper, &part);
 }
 
 void install_saved_part(struct server *server)
 {
+    server->parts_unsaved--;
     answer(server, &server->letter->part, 0, false);
 }
 
@@ -252,6 +257,8 @@ void install_saved(struct server *server)
     const struct letter *letter = server->letter;
     struct snapshot *snapshot = letter->saved.snapshot;
     struct part part = {snapshot->index, snapshot->term, snapshot->file_bytes, snapshot->file_bytes, {.bytes = NULL}};
+    if (snapshot->file_bytes == 0) /* this letter comes in place of a LETTER_PART_SAVED */
+        server->parts_unsaved--;
     if (letter->saved.failure != NULL) {
         log_warn(server->log, "Gave up a snapshot of the leader: %s", letter->saved.failure->message);
         if (letter->saved.failure->os_errno == 0) /* our disk is not to blame */

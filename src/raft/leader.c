@@ -99,6 +99,8 @@ static void handle_message(struct server *server)
     case NOT_A_MEMBER:
     case REQUEST_DIARY:
     case RESPONSE_DIARY:
+    case REQUEST_ENTRIES:
+    case RESPONSE_ENTRIES:
         break;
     }
 }

@@ -16,6 +16,14 @@ void lease_promise(struct server *server)
         server->promised_us = until_us;
 }
 
+/* No config allows a lease that is longer than its shortest election timeout. */
+void lease_promise_longest(struct server *server)
+{
+    int64_t until_us = clock_now_us() + server->settings.election_timeout_min_us;
+    if (until_us > server->promised_us)
+        server->promised_us = until_us;
+}
+
 int64_t lease_promise_left_us(const struct server *server)
 {
     return server->promised_us > server->now_us ? server->promised_us - server->now_us : 0;

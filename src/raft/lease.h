@@ -21,6 +21,9 @@
 /* Promises to elect nobody for the length of a lease, from now on. */
 void lease_promise(struct server *server);
 
+/* Promises for the longest lease that this node can have allowed, because a lost CONFIG entry may have set it. */
+void lease_promise_longest(struct server *server);
+
 /* Returns how much longer our promise binds us; 0: we are free. */
 int64_t lease_promise_left_us(const struct server *server);
 

@@ -243,7 +243,7 @@ void membership_warn(struct server *server)
     struct data_id listed = quorum_data_id(server, server->self);
     enum outsider_kind news = data_id_is_none(&listed) ? OUTSIDER_NEW : OUTSIDER_LOST;
     if (server->excluded || server->peers[server->self].place < 0 || !membership_is_outsider(server) ||
-        news <= server->outsider_logged)
+        news <= server->outsider_logged || server->healing.standing.debt.index > 0)
         return;
     server->outsider_logged = news;
     char ours[ID_TEXT_MAX], known[ID_TEXT_MAX];

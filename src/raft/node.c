@@ -88,13 +88,26 @@ void node_free(struct node *node)
     memory_free(node);
 }
 
+/* Returns whether this node has other members, as far as a damaged log can tell (struct healers). */
+static bool has_other_members(const void *context, const struct entry *config)
+{
+    const struct node_settings *settings = context;
+    struct configuration *configuration = memory_new(sizeof *configuration);
+    struct mailraft_error ignored;
+    bool is_known = config != NULL && configuration_decode(config, configuration, &ignored);
+    int count = is_known ? configuration->members.count : settings->members.count;
+    memory_free(configuration);
+    return count > 1;
+}
+
 static bool start_scribe(struct node *node, struct mailraft_error *err)
 {
     struct scribe_settings settings = {.id = node->settings.id,
                                        .pid = node->settings.pid,
                                        .segment_bytes = node->settings.segment_bytes,
                                        .entry_bytes_max = node->settings.entry_bytes_max,
-                                       .cache_bytes = node->settings.log_cache_bytes};
+                                       .cache_bytes = node->settings.log_cache_bytes,
+                                       .healers = {has_other_members, &node->settings}};
     snprintf(settings.data_dir, sizeof settings.data_dir, "%s", node->settings.data_dir);
     snprintf(settings.cluster_name, sizeof settings.cluster_name, "%s", node->settings.cluster_name);
     node->scribe = scribe_start(&settings, node->pile, err);

@@ -27,6 +27,11 @@ raft_term raft_log_last_term(const struct raft_log *log)
     return terms_last(&log->terms);
 }
 
+struct entry_id raft_log_end(const struct raft_log *log)
+{
+    return terms_end(&log->terms);
+}
+
 raft_term raft_log_term_at(const struct raft_log *log, raft_index index)
 {
     return terms_at(&log->terms, index);
@@ -198,6 +203,17 @@ void raft_log_begin_anew(struct raft_log *log, const struct snapshot *snapshot)
     note_config(log, snapshot->config);
 }
 
+void raft_log_cut(struct raft_log *log, raft_index last)
+{
+    assert(last < log->window_first && last <= log->durable_index);
+    forget(log, last + 1);
+    catalog_cut(&log->catalog, last);
+    batch_free(log->unsaved);
+    log->unsaved = NULL;
+    log->cut_unsaved = false;
+    log->gone_number = log->saved_number;
+}
+
 /* Drops the CONFIG entries at or before the base, except for the newest of them. */
 static void drop_configs(struct raft_log *log)
 {
@@ -215,10 +231,13 @@ void raft_log_drop(struct raft_log *log, uint64_t first_file)
     size_t i = 0;
     while (i < catalog->count && catalog->list[i].file < first_file)
         i++;
-    if (i == 0)
-        return;
-    raft_index base_index = catalog->list[i - 1].last;
-    for (; log->window_first <= base_index && log->window_first < log->terms.last_index; log->window_first++) {
+    if (i > 0)
+        raft_log_drop_upto(log, catalog->list[i - 1].last);
+}
+
+void raft_log_drop_upto(struct raft_log *log, raft_index base_index)
+{
+    for (; log->window_first <= base_index; log->window_first++) {
         struct entry *oldest = *slot(log, log->window_first);
         log->window_bytes -= oldest->size;
         entry_drop(oldest);
@@ -298,13 +317,12 @@ void raft_log_check(const struct raft_log *log)
     raft_index base = log->terms.base_index;
     assert(log->durable_index >= base);
     assert(log->window_first > base && log->window_first <= last + 1);
-    assert(last == base || log->window_first <= last);   /* the last entry is always in memory */
-    assert(log->window_first <= log->durable_index + 1); /* and so are all that are not durable */
+    assert(log->window_first <= log->durable_index + 1); /* entries that are not durable are in memory */
     assert(window_count(log) <= log->window_room);
     assert(log->unsaved == NULL || log->unsaved->count > 0);
     if (log->unsaved != NULL)
         assert(log->unsaved->list[log->unsaved->count - 1]->index == last);
-    if (last > base) {
+    if (raft_log_has(log, last)) {
         assert((*slot(log, last))->index == last);
         assert((*slot(log, last))->term == raft_log_last_term(log));
     }

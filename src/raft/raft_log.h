@@ -29,7 +29,7 @@ struct raft_log {
     uint64_t saved_number;  /* of the last request to the scribe ... */
     raft_index saved_index; /* ... and its last entry */
     uint64_t cut_number;    /* of the last request that cuts entries off; 0: none */
-    uint64_t gone_number;   /* of the last request before the log began anew: answers up to it say nothing */
+    uint64_t gone_number;   /* of the last request before the log began anew or was cut: answers up to it say nothing */
     bool cut_unsaved;       /* `unsaved` cuts entries off */
     raft_index durable_index;
 
@@ -43,6 +43,7 @@ void raft_log_fini(struct raft_log *log);
 
 raft_index raft_log_last_index(const struct raft_log *log);
 raft_term raft_log_last_term(const struct raft_log *log);
+struct entry_id raft_log_end(const struct raft_log *log);   /* both of them */
 raft_index raft_log_base_index(const struct raft_log *log); /* the entry before the first one; 0: none is missing */
 /* Returns the term of an entry or of the base, or 0 if it is not known. */
 raft_term raft_log_term_at(const struct raft_log *log, raft_index index);
@@ -56,6 +57,13 @@ void raft_log_begin_anew(struct raft_log *log, const struct snapshot *snapshot);
 
 /* Forgets the oldest entries, which are in the files before `first_file`. They must be durable and committed. */
 void raft_log_drop(struct raft_log *log, uint64_t first_file);
+
+/* Forgets the entries up to base_index. They must be durable, and in a durable snapshot. */
+void raft_log_drop_upto(struct raft_log *log, raft_index base_index);
+
+/* Forgets the entries behind `last`, which is durable and has left memory. The files keep them until the next entries
+ * replace them. */
+void raft_log_cut(struct raft_log *log, raft_index last);
 
 /* Returns the entries that the scribe has not got yet, or NULL if there are none. *number: the number of the request
  * that takes them to the scribe. */

@@ -34,6 +34,13 @@ static bool was_interrupted(const struct refounding *work)
     return !cluster_uuid_is_none(marked) && memcmp(marked, &work->opened->snapshot.cluster_uuid, sizeof *marked) == 0;
 }
 
+/* A log that ends at damage is all that is left of a cluster. The report says so before anything is changed. */
+static bool accepts_loss(const void *context, const struct entry *config)
+{
+    (void)context, (void)config;
+    return true;
+}
+
 static bool open_folder(struct refounding *work, struct mailraft_error *err)
 {
     const struct node_settings *node = work->settings;
@@ -43,17 +50,17 @@ static bool open_folder(struct refounding *work, struct mailraft_error *err)
                                        .segment_bytes = node->segment_bytes,
                                        .refounds = true};
     snprintf(settings.owner.cluster_name, sizeof settings.owner.cluster_name, "%s", node->cluster_name);
-    struct snapshot *snapshot = &work->opened->snapshot;
-    if (!folder_open(&work->folder, &settings, err) || !snapshot_find(node->data_dir, snapshot, err))
+    if (!folder_open(&work->folder, &settings, err))
         return false;
-    if (was_interrupted(work))
-        return true; /* a part of the old log may be gone */
+    work->opened->ballot = work->folder.ballot.ballot;
     struct recovery_settings log = {.data_dir = node->data_dir,
                                     .data_id = work->folder.identity.data_id,
                                     .cluster_uuid = work->folder.identity.cluster_uuid,
-                                    .snapshot = snapshot->index > 0 ? snapshot : NULL,
-                                    .changes_nothing = true};
-    return recovery_run(&log, work->opened, NULL, err);
+                                    .changes_nothing = true,
+                                    .healers = {.exist = accepts_loss}};
+    if (!recovery_find_snapshot(&log, work->opened, err))
+        return false;
+    return was_interrupted(work) /* a part of the old log may be gone */ || recovery_run(&log, work->opened, NULL, err);
 }
 
 static bool open_folder_if_made(struct refounding *work, struct mailraft_error *err)
@@ -66,7 +73,8 @@ static bool open_folder_if_made(struct refounding *work, struct mailraft_error *
 
 static bool has_data(const struct refounding *work)
 {
-    return work->opened->snapshot.index > 0 || work->opened->terms.last_index > 0;
+    return work->opened->snapshot.index > 0 || work->opened->terms.last_index > 0 ||
+           work->opened->standing.debt.index > 0;
 }
 
 /* ---- Step 1: loading ---- */
@@ -280,6 +288,11 @@ static bool run(struct refounding *work, const char *backup, bool only_plans, st
     if (!has_data(work))
         return error_raise(err, &LOCKED_ERROR, "data_dir %s has no data; choose another survivor, or restore a backup",
                            work->settings->data_dir);
+    if (work->opened->terms.last_index == 0) { /* the damage is at the very beginning */
+        *err = work->opened->damage;
+        return false;
+    }
+    work->report->is_cut = work->opened->standing.debt.index > 0;
     return load_folder(work, err) && report_old_data(work, err) && (only_plans || found(work, err));
 }
 

@@ -40,6 +40,7 @@ struct refound_report {
     raft_index last_index;       /* of the old data's last entry, like the next two */
     raft_term last_term;
     int64_t last_wall_us;
+    bool is_cut; /* the survivor had later entries, but its files are damaged there */
 };
 
 /* Both functions need an empty settings->machine, and leave the state in it. */

@@ -70,9 +70,10 @@ static void read_old(struct server *server, struct progress *progress)
     progress->late_answers = 0; /* a follower that catches up must not rest */
     if (progress->read_number != 0)
         return; /* it asks for one range at a time */
-    progress->read_number = ++server->read_number;
+    if (progress->next_index <= server->healing.unreadable_index)
+        return; /* the follower will get the snapshot that replaces these entries */
     struct run place = raft_log_place(&server->raft_log, progress->next_index, raft_log_last_index(&server->raft_log));
-    log_reader_read(server->log_reader, progress->read_number, &place, REPLICATION_GATHER_BYTES);
+    progress->read_number = server_read_entries(server, &place, REPLICATION_GATHER_BYTES);
 }
 
 /* Learners get nothing until an entry of our term is committed. Otherwise a learner could be left with the newest log,
@@ -142,7 +143,7 @@ void replication_read(struct server *server)
             continue;
         progress->read_number = 0;
         /* The entries are of use only if they are still the next ones. */
-        if (entries->list[0]->index == progress->next_index &&
+        if (entries != NULL && entries->list[0]->index == progress->next_index &&
             progress->next_index > raft_log_base_index(&server->raft_log) && progress_has_room(progress) &&
             server->peers[i].reached[CHANNEL_BULK] != 0)
             send_batch(server, i, entries);
@@ -245,7 +246,8 @@ static void rejected(struct server *server, int position)
     if (answer->rejected_index >= progress->next_index || answer->rejected_index == 0)
         return;      /* a later answer has already said more */
     if (heartbeat) { /* a heartbeat names an entry that the follower had acknowledged */
-        complain(server, "has lost entries that it had acknowledged");
+        if (!answer->is_damaged)
+            complain(server, "has lost entries that it had acknowledged");
         progress_begin(progress, 0, server->now_us);
     } else if (answer->rejected_index <= progress->match_index) {
         return; /* late */
@@ -337,6 +339,7 @@ void replication_answered(struct server *server)
 {
     const struct message *answer = server->message;
     int position = server_find(server, answer->server_id);
+    server->peers[position].is_damaged = answer->is_damaged;
     if (answer->match_index > raft_log_last_index(&server->raft_log))
         complain(server, "acknowledges entries that we do not have");
     else if (answer->entries_appended)

@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "raft/digest.h"
 #include "raft/lease.h"
+#include "raft/healing.h"
 #include "raft/membership.h"
 #include "raft/quorum.h"
 
@@ -58,6 +59,8 @@ static const char *state_of(const struct server *server, int position, bool conn
     const struct peer *peer = &server->peers[position];
     if (!connected)
         return "down";
+    if (position == server->self ? healing_is_due(server) : server->role == LEADER && peer->is_damaged)
+        return "damaged";
     if (server->role != LEADER)
         return "connected";
     if (position == server->self)

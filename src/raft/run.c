@@ -7,6 +7,7 @@
 #include "raft/compaction.h"
 #include "raft/dispatch.h"
 #include "raft/forward.h"
+#include "raft/healing.h"
 #include "raft/inbox.h"
 #include "raft/lease.h"
 #include "raft/membership.h"
@@ -101,6 +102,7 @@ bool server_init(struct server *server, const struct node_settings *settings, co
     log_set_state(server->log, server->current_term, ROLE_NAMES[FOLLOWER]);
     log_info(server->log, "Follower! cause=\"started\"");
     diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "has started");
+    healing_begin(server, opened);
     lease_promise(server);
     timer_restart(server);
     membership_compare(server);
@@ -134,6 +136,7 @@ void server_fini(struct server *server)
     buffer_fini(&server->command);
     entry_block_drop(server->entry_block);
     diary_fini(&server->diary);
+    remnant_fini(&server->healing.remnant);
     raft_log_fini(&server->raft_log);
     inbox_drop(server);
 }

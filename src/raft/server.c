@@ -59,7 +59,7 @@ void server_save_entries(struct server *server)
     struct batch *unsaved = raft_log_take_unsaved(&server->raft_log, &number);
     if (unsaved == NULL)
         return;
-    scribe_save_entries(server->scribe, number, unsaved);
+    scribe_save_entries(server->scribe, number, unsaved, server_known_commit(server));
     if (server->unsaved_since_us == CLOCK_NEVER)
         server->unsaved_since_us = server->now_us;
 }
@@ -80,6 +80,18 @@ void server_save_ballot(struct server *server, raft_term term, raft_id voted_for
     server->ballot_due_us = server->now_us + server->settings.disk_stall_us;
     server_save_entries(server); /* they are durable before the new term is, unless the disk has no room for them */
     scribe_save_ballot(server->scribe, ++server->ballot_number, server->wanted);
+}
+
+uint64_t server_read_entries(struct server *server, const struct run *place, size_t bytes_max)
+{
+    log_reader_read(server->log_reader, ++server->read_number, place, bytes_max, server->healing.standing.is_aligned);
+    return server->read_number;
+}
+
+raft_index server_known_commit(const struct server *server)
+{
+    raft_index stored = server->healing.standing.commit_index;
+    return stored > server->commit_index ? stored : server->commit_index;
 }
 
 bool server_disk_hangs(const struct server *server)

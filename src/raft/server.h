@@ -107,6 +107,8 @@ struct peer {
     int64_t spoke_us;                   /* when its last message arrived ... */
     raft_term spoke_term;               /* ... and evidence.term then, if it or we led that term; otherwise 0 */
 
+    uint64_t rescue_read_number; /* request to the log reader for entries that it lacks (rescue.h); 0: none */
+
     /* Only for a leader. */
     uint64_t answered_round;  /* newest round of heartbeats that it answered; earlier_rounds: none in this term */
     int64_t answered_sent_us; /* when that round left us; none answered: when we began to lead */
@@ -118,6 +120,7 @@ struct peer {
     int64_t goal_us;         /* ... at this time */
     int64_t keeps_up_us;     /* until when it counts as one that has caught up (server_keeps_up) */
     bool loading;            /* it loads a snapshot, as it said when it last answered */
+    bool is_damaged;         /* it has not healed damage to its files yet, as it said when it last answered */
     enum mailraft_room room; /* of its disk, as it said when it last answered */
     struct digest digest;    /* the newest that it has reported */
     bool parted;             /* the last one that could be compared differed from that of the majority */
@@ -207,6 +210,18 @@ struct compaction {
     uint64_t last_file;            /* the file with the newest frame; 0: not known */
 };
 
+/* Damage to this node's files, and how far it is healed (healing.h). */
+struct healing {
+    struct log_standing standing; /* as the scribe was last told, or has found it */
+    struct remnant remnant;       /* only with a debt */
+    raft_id source_id;    /* the member whose entries we took last, and ask again when they are durable; 0: none */
+    raft_index log_index; /* the files have damage up to this entry, which a snapshot will replace; 0: none */
+    raft_index unreadable_index; /* entries up to here may be lost to it, but are applied; 0: none */
+    raft_index snapshot_index;   /* the snapshot with this last entry is damaged; 0: none */
+    int64_t since_us;            /* when the present damage was found; 0: there is none */
+    uint64_t found;              /* how often damage was found since the start */
+};
+
 /* Commands that need a trial (trials.h). The lists hold a LETTER_PROPOSE for each, in the order of arrival. */
 struct trials {
     struct letter_list waiting; /* for the next trial */
@@ -281,7 +296,8 @@ struct server {
     /* Volatile state of every role. */
     enum role role;
     raft_id leader_id;            /* leader of current_term; NO_ONE: not known */
-    raft_index commit_index;      /* highest entry known to be on a majority; only grows; lost at restart */
+    raft_index commit_index;      /* highest entry known to be on a majority; only grows, unless the log is cut at
+ * damage; lost at restart */
     int64_t now_us;               /* when the last letter was taken; only leases need a fresher time */
     int64_t heard_us;             /* when leader_id last spoke to us */
     int64_t promised_us;          /* until when we neither stand nor vote (lease.h) */
@@ -304,6 +320,7 @@ struct server {
     size_t machine_bytes;        /* memory of the state machine's state */
 
     struct compaction compaction;
+    struct healing healing;
     unsigned loads; /* how many snapshots the applier must still load. Meanwhile applied_index does not move */
 
     /* Digests of the state machine's state (digest.h). */
@@ -335,6 +352,7 @@ struct server {
     raft_index proven_index;            /* last entry that leader_id has proven to match its log; 0 with each term */
     bool answer_owed;                   /* entries came that are not acknowledged yet ... */
     struct link append_link;            /* ... over this connection */
+    unsigned parts_unsaved;             /* parts of a snapshot that wait for the keeper */
     struct link install_link;           /* the leader's last part of a snapshot came over this connection */
     enum outsider_kind outsider_logged; /* what we have logged about our data folder */
     peer_set founders_missing;          /* those for whom we last waited (membership_obstacle) */
@@ -440,6 +458,12 @@ void server_save_ballot(struct server *server, raft_term term, raft_id voted_for
 
 /* Sends appended entries to the disk. */
 void server_save_entries(struct server *server);
+
+/* Asks the log reader for entries, and returns the number of the request. */
+uint64_t server_read_entries(struct server *server, const struct run *place, size_t bytes_max);
+
+/* Returns the highest entry that is known to be committed, in this life or from the log's frames. */
+raft_index server_known_commit(const struct server *server);
 
 /* Returns whether our disk has owed an answer for longer than disk_stall_us. */
 bool server_disk_hangs(const struct server *server);

@@ -1,9 +1,11 @@
 #include "raft/vote.h"
 
 #include "raft/evidence.h"
+#include "raft/healing.h"
 #include "raft/heartbeat.h"
 #include "raft/lease.h"
 #include "raft/membership.h"
+#include "raft/rescue.h"
 #include "raft/timer.h"
 
 bool vote_leader_lives(const struct server *server)
@@ -15,9 +17,12 @@ bool vote_leader_lives(const struct server *server)
 }
 
 /* Section 5.4.1: "If the logs have last entries with different terms, then the log with the later term is more
- * up-to-date. If the logs end with the same term, then whichever log is longer is more up-to-date." */
+ * up-to-date. If the logs end with the same term, then whichever log is longer is more up-to-date." A damaged node also
+ * speaks for the log that it had. */
 static bool log_is_behind(const struct server *server, const struct message *request)
 {
+    if (healing_objects(server, request))
+        return true;
     raft_term last_term = raft_log_last_term(&server->raft_log);
     if (request->last_log_term != last_term)
         return request->last_log_term < last_term;
@@ -92,6 +97,8 @@ void vote_answer_pre_vote(struct server *server)
     /* A granted answer names the term that was asked about, because it promises nothing in ours. */
     response.curr_term = response.vote_granted ? server->message->curr_term : server->current_term;
     answer(server, &response, "pre-vote", LOG_DEBUG);
+    if (response.refusal == REFUSAL_LOG_BEHIND)
+        rescue_offer(server);
     if (response.vote_granted)
         timer_yield(server);
     else if (response.refusal == REFUSAL_LOG_BEHIND)

@@ -26,13 +26,24 @@ static uint64_t bytes_left(const struct appender *appender)
     return appender->tail.header.size - appender->tail.offset;
 }
 
+void appender_set_standing(struct appender *appender, struct log_standing standing)
+{
+    struct tail *tail = &appender->tail;
+    standing.is_aligned = standing.is_aligned || tail->standing.is_aligned;
+    tail->standing = standing;
+    if (standing.is_aligned)
+        tail->offset = disk_whole_pages(tail->offset);
+}
+
 size_t appender_count_fitting(const struct appender *appender, struct entry *const *entries, size_t count)
 {
+    struct frame_head head = {.is_aligned = appender->tail.standing.is_aligned};
     uint64_t length = 0;
     size_t fitting = 0;
-    while (fitting < count) {
-        length += entries[fitting]->size;
-        if (length > UINT32_MAX || frame_bytes(length) > bytes_left(appender)) /* a head has 32 bits for the length */
+    while (fitting < count && (!head.is_aligned || entries[fitting]->term == entries[0]->term)) {
+        length += frame_mark_bytes(&head) + entries[fitting]->size;
+        head.length = (uint32_t)length;
+        if (length > UINT32_MAX || frame_size(&head) > bytes_left(appender)) /* a head has 32 bits for the length */
             break;
         fitting++;
     }
@@ -74,10 +85,14 @@ static bool load_page(struct appender *appender, struct mailraft_error *err)
 /* Encodes the head last, because it holds the checksum of the entries. */
 static void encode_frame(uint8_t *frame, struct frame_head *head, struct entry *const *entries)
 {
-    uint8_t *at = frame + FRAME_HEAD_BYTES;
-    for (uint32_t i = 0; i < head->count; i++)
-        at = mempcpy(at, entries[i]->bytes, entries[i]->size);
-    head->body_checksum = bytes_checksum(frame + FRAME_HEAD_BYTES, head->length);
+    uint8_t *body = frame + frame_head_bytes(head), *at = body;
+    size_t mark = frame_mark_bytes(head);
+    for (uint32_t i = 0; i < head->count; i++) {
+        if (mark > 0)
+            bytes_put_u64(at, head->salt);
+        at = mempcpy(at + mark, entries[i]->bytes, entries[i]->size);
+    }
+    head->body_checksum = bytes_checksum(body, head->length);
     frame_head_encode(frame, head);
 }
 
@@ -86,15 +101,37 @@ static bool write_pages(struct appender *appender, struct frame_head *head, stru
                         struct mailraft_error *err)
 {
     const struct tail *tail = &appender->tail;
-    size_t before = tail->offset % DISK_PAGE, used = before + FRAME_HEAD_BYTES + head->length;
+    size_t before = tail->offset % DISK_PAGE, used = before + frame_head_bytes(head) + head->length;
     size_t size = disk_whole_pages(used);
     uint8_t *pages = reserve_pages(appender, size);
     encode_frame(pages + before, head, entries);
     memset(pages + used, 0, size - used);
     if (!disk_write(tail->file, tail->offset - before, pages, size, err) || !disk_sync(tail->file, err))
         return false;
-    memmove(pages, pages + size - DISK_PAGE, DISK_PAGE);
+    if (!head->is_aligned)
+        memmove(pages, pages + size - DISK_PAGE, DISK_PAGE);
     return true;
+}
+
+/* Gives the segment version 3. Both copies of the header must have it before the first aligned frame is written.
+ * Otherwise an older program would take that frame for the remains of a torn write, and erase it. */
+static bool promote(struct tail *tail, struct mailraft_error *err)
+{
+    tail->header.is_aligned = true;
+    return segment_header_write(tail->file, &tail->header, 0, err) &&
+           segment_header_write(tail->file, &tail->header, 1, err);
+}
+
+/* Fills in what only an aligned frame says. */
+static void describe_log(const struct tail *tail, struct frame_head *head)
+{
+    const struct terms *terms = &tail->terms;
+    raft_index before = head->first - 1, last = before + head->count;
+    raft_index earlier = before > terms->base_index ? terms_first_of(terms, before) - 1 : before;
+    head->is_aligned = true;
+    head->commit_index = tail->standing.commit_index < last ? tail->standing.commit_index : last;
+    head->debt = tail->standing.debt;
+    head->earlier = (struct entry_id){earlier, terms_at(terms, earlier)};
 }
 
 /* Returns only after the sync. The order matters: the next frame may only be written when this one is durable. */
@@ -108,13 +145,17 @@ static bool write_frame(struct appender *appender, raft_index first, struct entr
                               .first = first,
                               .term_before = terms_at(&tail->terms, first - 1),
                               .count = (uint32_t)count};
+    if (tail->standing.is_aligned)
+        describe_log(tail, &head);
     for (size_t i = 0; i < count; i++)
-        head.length += entries[i]->size;
+        head.length += (uint32_t)frame_mark_bytes(&head) + entries[i]->size;
     assert(tail->offset % FRAME_BORDER == 0);
-    assert(frame_bytes(head.length) <= bytes_left(appender));
+    assert(frame_size(&head) <= bytes_left(appender));
+    if (head.is_aligned && !tail->header.is_aligned && !promote(tail, err))
+        return false;
     if ((!appender->has_page && !load_page(appender, err)) || !write_pages(appender, &head, entries, err))
         return false;
-    tail->offset += frame_bytes(head.length);
+    tail->offset += frame_size(&head);
     tail->frame_number = head.number;
     return true;
 }
@@ -151,9 +192,7 @@ bool appender_write_witness(struct appender *appender, struct mailraft_error *er
 static bool read_header(struct disk_file *file, const struct tail *tail, struct segment_header *header,
                         struct mailraft_error *err)
 {
-    uint8_t bytes[SEGMENT_HEADER_BYTES] = {0};
-    size_t got;
-    if (!disk_read(file, 0, bytes, sizeof bytes, &got, err) || !segment_header_decode(bytes, header, err))
+    if (!segment_header_find(file, header, err))
         return false;
     if (header->number == tail->header.number + 1 && data_id_equal(&header->data_id, &tail->header.data_id))
         return true;

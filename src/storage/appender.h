@@ -3,8 +3,8 @@
  * Order:     a frame is durable when appender_write() or appender_write_witness() returns. So only one write is in
  *            flight at a time, and each frame builds on a durable one.
  * Pages:     writes bypass the kernel's cache. Otherwise the kernel would have to read a page before changing it,
- *            if the page has left the cache. A write consists of whole pages, so it repeats the end of earlier frames.
- *            A power cut cannot damage those frames, because their sectors are rewritten with the same bytes.
+ *            if the page has left the cache. A write consists of whole pages, so that of a packed frame repeats the end
+ *            of earlier frames. That of an aligned frame does not.
  * Segments:  if an entry does not fit into the current segment, the caller has the next one made (file_maker.h), and
  *            then calls appender_begin_file().
  * Errors:    STORAGE_ERROR or FULL_ERROR if a write or sync failed. Then nobody knows what the segment holds, and the
@@ -24,6 +24,9 @@ struct appender {
 
 void appender_open(struct appender *appender, const struct tail *tail); /* takes over the tail's file */
 void appender_close(struct appender *appender); /* harmless if it is closed already, or all zeros */
+
+/* Sets what the next frames say about the whole log. Nothing is written. */
+void appender_set_standing(struct appender *appender, struct log_standing standing);
 
 /* Returns how many of the entries, from the first one on, fit into the current segment as one frame. An empty segment
  * has room for one entry of the size that segment_size() was given. */

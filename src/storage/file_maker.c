@@ -6,7 +6,6 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/thread.h"
-#include "storage/segment.h"
 #include "storage/snapshot.h"
 
 struct file_maker {
@@ -34,6 +33,7 @@ static struct mailraft_error *make(const struct file_maker *maker, const struct 
     struct mailraft_error *err = memory_new(sizeof *err);
     struct segment_header header = {.data_id = request->data_id,
                                     .number = request->number,
+                                    .is_aligned = request->is_aligned,
                                     .size = segment_size(request->number, maker->segment_bytes, request->entry_bytes)};
     if (!check_space(maker, header.size, request->spare_bytes, err) || !segment_make(maker->data_dir, &header, err))
         return err;
@@ -76,12 +76,13 @@ struct file_maker *file_maker_start(const char *data_dir, uint64_t segment_bytes
     return NULL;
 }
 
-void file_maker_make(struct file_maker *maker, uint64_t number, const struct data_id *data_id, size_t entry_bytes,
+void file_maker_make(struct file_maker *maker, const struct segment_header *header, size_t entry_bytes,
                      uint64_t spare_bytes)
 {
     struct letter *letter = letter_new(LETTER_MAKE_FILE);
-    letter->number = number;
-    letter->data_id = *data_id;
+    letter->number = header->number;
+    letter->data_id = header->data_id;
+    letter->is_aligned = header->is_aligned;
     letter->entry_bytes = entry_bytes;
     letter->spare_bytes = spare_bytes;
     pile_put(maker->pile, LANE_CONTROL, letter);

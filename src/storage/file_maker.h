@@ -10,8 +10,8 @@
 #ifndef STORAGE_FILE_MAKER_H
 #define STORAGE_FILE_MAKER_H
 
-#include "base/disk.h"
 #include "base/pile.h"
+#include "storage/segment.h"
 
 struct file_maker;
 
@@ -21,9 +21,9 @@ struct file_maker;
 struct file_maker *file_maker_start(const char *data_dir, uint64_t segment_bytes, struct pile *answers,
                                     struct mailraft_error *err);
 
-/* Asks for the segment with this number. It gets room for at least one entry of entry_bytes bytes. spare_bytes: how
- * much of the disk must be left beside the log. */
-void file_maker_make(struct file_maker *maker, uint64_t number, const struct data_id *data_id, size_t entry_bytes,
+/* Asks for a segment with the number, data id and version of this header. It gets room for at least one entry of
+ * entry_bytes bytes. spare_bytes: how much of the disk must be left beside the log. */
+void file_maker_make(struct file_maker *maker, const struct segment_header *header, size_t entry_bytes,
                      uint64_t spare_bytes);
 
 void file_maker_close(struct file_maker *maker);   /* ends the thread after all that was asked for; twice is harmless */

@@ -38,11 +38,11 @@ static bool add_entries(struct batch *entries, const struct frame_head *head, co
 {
     if (head->body_checksum != bytes_checksum(body, head->length))
         return error_raise(err, &DAMAGED_ERROR, "the checksum of frame %" PRIu64 " does not match", head->number);
-    struct batch *added = batch_decode(body, head->length, ENTRY_BYTES_MAX, err);
+    struct batch *added = frame_decode(head, body, err);
     if (added == NULL)
         return false;
     raft_index expected = entries->count > 0 ? entries->list[entries->count - 1]->index + 1 : head->first;
-    bool follows = added->count == head->count && (added->count == 0 || added->list[0]->index == expected);
+    bool follows = added->count == 0 || head->first == expected;
     if (follows)
         batch_move(entries, added);
     batch_free(added);
@@ -50,16 +50,34 @@ static bool add_entries(struct batch *entries, const struct frame_head *head, co
            error_raise(err, &DAMAGED_ERROR, "the entries of frame %" PRIu64 " do not match its head", head->number);
 }
 
-/* Adds the entries of all frames in these bytes to a batch. After a failure, *at is the offset of the bad frame. */
-static bool parse_frames(struct batch *entries, const uint8_t *bytes, uint64_t size, uint64_t *at,
+/* Returns whether the bytes of a run have a valid head at `at`, and room for its frame. */
+static bool has_frame(const uint8_t *bytes, const struct run *place, uint64_t at, struct frame_head *head)
+{
+    return at + FRAME_BORDER <= place->bytes && frame_head_decode(bytes + at, head) &&
+           frame_size(head) <= place->bytes - at;
+}
+
+/* Moves *at to the next frame. Only the first aligned frame may have a gap before it. */
+static bool find_frame(const uint8_t *bytes, const struct run *place, uint64_t *at, struct frame_head *head)
+{
+    uint64_t border = disk_whole_pages(place->offset + *at) - place->offset;
+    if (has_frame(bytes, place, *at, head))
+        return true;
+    if (!has_frame(bytes, place, border, head) || !head->is_aligned || !bytes_are_zero(bytes + *at, border - *at))
+        return false;
+    *at = border;
+    return true;
+}
+
+/* Adds the entries of all frames of a run to a batch. After a failure, *at is the offset of the bad frame. */
+static bool parse_frames(struct batch *entries, const uint8_t *bytes, const struct run *place, uint64_t *at,
                          struct mailraft_error *err)
 {
     struct frame_head head;
-    for (*at = 0; *at < size; *at += frame_bytes(head.length)) {
-        uint64_t left = size - *at;
-        if (left < FRAME_HEAD_BYTES || !frame_head_decode(bytes + *at, &head) || left < frame_bytes(head.length))
+    for (*at = 0; *at < place->bytes; *at += frame_size(&head)) {
+        if (!find_frame(bytes, place, at, &head))
             return error_raise(err, &DAMAGED_ERROR, "there is no whole frame");
-        if (!add_entries(entries, &head, bytes + *at + FRAME_HEAD_BYTES, err))
+        if (!add_entries(entries, &head, bytes + *at + frame_head_bytes(&head), err))
             return false;
     }
     return true;
@@ -146,7 +164,7 @@ static struct batch *read_run(struct log_reader *reader, const struct run *place
     size_t got;
     bool good = disk_read(reader->file, place->offset, bytes, (size_t)place->bytes, &got, err) ||
                 error_prefix(err, "At offset %" PRIu64, place->offset);
-    if (good && !parse_frames(entries, bytes, place->bytes, &at, &cause))
+    if (good && !parse_frames(entries, bytes, place, &at, &cause))
         good = error_raise(err, &DAMAGED_ERROR, "%s is damaged at offset %" PRIu64 ": %s; " DATA_DIR_ADVICE, path,
                            place->offset + at, cause.message);
     memory_free(bytes);
@@ -181,6 +199,63 @@ static const struct batch *find_entries(struct log_reader *reader, const struct 
     return NULL;
 }
 
+/* ---- Salvaging ---- */
+
+/* Takes over an entry that was found in a damaged run. It replaces those from its index on, as in the log. */
+static void keep(struct batch *entries, const struct run *wanted, struct entry *entry)
+{
+    while (entries->count > 0 && entries->list[entries->count - 1]->index >= entry->index) {
+        entries->bytes -= entries->list[entries->count - 1]->size;
+        entry_drop(entries->list[--entries->count]);
+    }
+    if (entry->index == wanted->first + entries->count && entry->index <= wanted->last)
+        batch_add(entries, entry);
+    else
+        entry_drop(entry);
+}
+
+/* Keeps the entries of a whole frame at `at`, or the entry behind a mark. Returns how many bytes that has used. */
+static uint64_t salvage_at(struct batch *entries, const uint8_t *bytes, const struct run *wanted, uint64_t at,
+                           uint64_t salt)
+{
+    struct mailraft_error ignored;
+    struct frame_head head;
+    if (at % FRAME_BORDER == 0 && has_frame(bytes, wanted, at, &head) && head.salt == salt && !head.is_aligned) {
+        struct batch *found = frame_decode(&head, bytes + at + FRAME_HEAD_BYTES, &ignored);
+        for (size_t i = 0; found != NULL && i < found->count; i++)
+            keep(entries, wanted, entry_hold(found->list[i]));
+        batch_free(found);
+        return frame_size(&head);
+    }
+    if (bytes_get_u64(bytes + at) != salt)
+        return 1;
+    at += FRAME_MARK_BYTES;
+    struct entry *entry = entry_decode(bytes + at, wanted->bytes - at, ENTRY_BYTES_MAX, &ignored);
+    if (entry == NULL)
+        return 1;
+    uint64_t used = FRAME_MARK_BYTES + entry->size;
+    keep(entries, wanted, entry);
+    return used;
+}
+
+/* Returns the wanted entries of a damaged run, up to the first one that is lost. The batch may be empty. */
+static struct batch *salvage(struct log_reader *reader, const struct run *wanted)
+{
+    struct batch *entries = batch_new();
+    struct segment_header header;
+    struct bad_blocks bad = {{0}};
+    struct mailraft_error ignored;
+    size_t got;
+    if (reader->file == NULL || !segment_header_find(reader->file, &header, &ignored))
+        return entries;
+    uint8_t *bytes = memory_new((size_t)wanted->bytes);
+    if (segment_read(reader->file, wanted->offset, bytes, (size_t)wanted->bytes, &got, &bad, &ignored))
+        for (uint64_t at = 0; at + FRAME_MARK_BYTES < got;)
+            at += salvage_at(entries, bytes, wanted, at, header.salt);
+    memory_free(bytes);
+    return entries;
+}
+
 /* ---- Removing ---- */
 
 /* Removes old files, the newest of them first. If the node dies meanwhile, recovery finds a gap in the numbers, and
@@ -202,21 +277,37 @@ static struct batch *take_portion(const struct batch *entries, const struct run 
     struct batch *batch = batch_new();
     size_t at = (size_t)(wanted->first - entries->list[0]->index);
     size_t end = (size_t)(wanted->last - entries->list[0]->index) + 1;
+    end = end < entries->count ? end : entries->count;
     do
         batch_add(batch, entry_hold(entries->list[at++]));
     while (at < end && batch->bytes + entries->list[at]->size <= bytes_max);
     return batch;
 }
 
+/* Puts the damage into an answer, and the entries that are left. */
+static void answer_damage(struct log_reader *reader, struct letter *answer, const struct mailraft_error *damage)
+{
+    struct batch *entries = salvage(reader, &answer->range.place);
+    if (entries->count > 0)
+        answer->entries = take_portion(entries, &answer->range.place, answer->range.bytes_max);
+    batch_free(entries);
+    answer->range.damage = memory_new(sizeof *damage);
+    *answer->range.damage = *damage;
+}
+
 static bool answer(struct log_reader *reader, const struct letter *request, struct mailraft_error *err)
 {
     const struct run *wanted = &request->range.place;
     const struct batch *entries = find_entries(reader, wanted, err);
-    if (entries == NULL)
+    if (entries == NULL && !(request->range.salvages && (error_is(err, &DAMAGED_ERROR) || err->os_errno == EIO)))
         return false;
     struct letter *letter = letter_new(LETTER_ENTRIES_READ);
     letter->number = request->number;
-    letter->entries = take_portion(entries, wanted, request->range.bytes_max);
+    letter->range = request->range;
+    if (entries != NULL)
+        letter->entries = take_portion(entries, wanted, request->range.bytes_max);
+    else
+        answer_damage(reader, letter, err);
     pile_put(reader->answers, LANE_INNER, letter);
     return true;
 }
@@ -272,12 +363,14 @@ struct log_reader *log_reader_start(const char *data_dir, struct pile *answers, 
     return NULL;
 }
 
-void log_reader_read(struct log_reader *reader, uint64_t number, const struct run *place, size_t bytes_max)
+void log_reader_read(struct log_reader *reader, uint64_t number, const struct run *place, size_t bytes_max,
+                     bool salvages)
 {
     struct letter *letter = letter_new(LETTER_READ_ENTRIES);
     letter->number = number;
     letter->range.place = *place;
     letter->range.bytes_max = bytes_max;
+    letter->range.salvages = salvages;
     pile_put(reader->pile, LANE_CONTROL, letter);
 }
 

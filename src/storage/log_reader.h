@@ -7,6 +7,8 @@
  *            is not as it was written, STORAGE_ERROR if a read failed). After that, nothing is answered. After
  *            log_reader_close() the last letter is LETTER_LOG_READER_ENDED, in the control lane. It may therefore be
  *            taken before the last answers.
+ * Salvage:   for a request that allows it, damage is no failure. The answer reports it, and has the wanted entries as
+ *            far as they are whole, even if their frame is not.
  * Cache:     the runs of frames that were read last stay in memory: at most LOG_READER_RUNS_MAX of them, with at most
  *            LOG_READER_BYTES_MAX of entries. The last one always stays, however large it is. So several followers, who
  *            each get a run in small portions, do not cause a read for each portion.
@@ -29,7 +31,8 @@ struct log_reader *log_reader_start(const char *data_dir, struct pile *answers, 
 
 /* Asks for the entries place->first to place->last. The rest of *place is the run from the catalog that holds them. The
  * answer contains the first of them, and as many of the next ones as fit into bytes_max bytes together with it. */
-void log_reader_read(struct log_reader *reader, uint64_t number, const struct run *place, size_t bytes_max);
+void log_reader_read(struct log_reader *reader, uint64_t number, const struct run *place, size_t bytes_max,
+                     bool salvages);
 
 /* Removes all segments before this one, after all reads that were asked for earlier. A segment that cannot be removed
  * stays, and the next start of the node removes it. */

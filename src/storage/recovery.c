@@ -1,6 +1,7 @@
 #include "storage/recovery.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -14,7 +15,9 @@
 
 struct segment {
     struct segment_header header;
-    int damaged; /* the copy of the header that is damaged, 0 or 1; -1: none */
+    int damaged;          /* the copy of the header that is damaged or older, 0 or 1; -1: none */
+    uint64_t size;        /* of the file; less than the header says if it was cut short */
+    bool may_lack_frames; /* nothing shows that its last readable frame was its last one */
 };
 
 /* The part of the open segment that is in memory. It moves through the file while the file is read. */
@@ -26,6 +29,7 @@ struct window {
     size_t size;                   /* how many bytes are in memory */
     size_t room;                   /* how many bytes fit into the allocated memory */
     uint8_t *bytes;
+    struct bad_blocks bad;
 };
 
 /* A part of a segment. */
@@ -49,6 +53,8 @@ struct recovery {
     uint64_t last_segment;
     struct segment *segments; /* segment n is at n - first_segment */
     struct window window;
+    bool heals;                   /* a segment is aligned, so damage is no reason to refuse the log */
+    struct entry *remnant_config; /* the newest CONFIG entry behind a hole; NULL: none */
 
     uint64_t frame_number; /* of the newest frame read so far; 0: none */
     struct extent newest;  /* where that frame is; without one, the empty extent where the first frame belongs */
@@ -59,6 +65,7 @@ struct recovery {
     struct extent unreadable;  /* only valid if there is any: the part in the segment where it begins */
 
     char path[DISK_PATH_MAX]; /* the result of the last path_of() */
+    uint64_t last_kept;       /* the last segment with a frame, or a later one that may have lost its frames */
     bool keeps_next;          /* as has_next in struct tail */
 };
 
@@ -75,6 +82,14 @@ static struct segment *segment_at(const struct recovery *recovery, uint64_t numb
 static raft_index last_index(const struct recovery *recovery)
 {
     return recovery->opened->terms.last_index;
+}
+
+/* Decides about damage that was raised in *err. Returns true, and notes it, if the log can heal. */
+static bool tolerate(struct recovery *recovery, const struct mailraft_error *err)
+{
+    if (recovery->heals && recovery->opened->damage.class == NULL)
+        recovery->opened->damage = *err;
+    return recovery->heals;
 }
 
 /* ---- Names ---- */
@@ -145,6 +160,7 @@ static bool open_file(struct recovery *recovery, uint64_t number, struct mailraf
     window->segment = segment;
     window->offset = 0;
     window->size = 0;
+    window->bad = (struct bad_blocks){{0}};
     window->file = disk_open(path_of(recovery, number), DISK_OPEN, err);
     return window->file != NULL;
 }
@@ -166,7 +182,9 @@ static bool move_window(struct recovery *recovery, uint64_t offset, size_t size,
     window->size = kept;
     uint64_t left = window->end - offset;
     size_t wanted = left < window->room ? (size_t)left : window->room, got;
-    if (!disk_read(window->file, offset + kept, window->bytes + kept, wanted - kept, &got, err))
+    uint8_t *bytes = window->bytes + kept;
+    if (recovery->heals ? !segment_read(window->file, offset + kept, bytes, wanted - kept, &got, &window->bad, err)
+                        : !disk_read(window->file, offset + kept, bytes, wanted - kept, &got, err))
         return false;
     window->size += got;
     recovery->opened->bytes_read += got;
@@ -195,14 +213,14 @@ static bool read_frame(struct recovery *recovery, uint64_t offset, struct log_fr
     if (bytes == NULL)
         return false;
     *found = frame_head_decode(bytes, &frame->head) && frame->head.salt == segment->salt &&
-             frame_bytes(frame->head.length) <= recovery->window.end - offset;
+             frame_size(&frame->head) <= recovery->window.end - offset;
     if (!*found)
         return true;
-    size_t size = (size_t)frame_bytes(frame->head.length);
+    size_t size = (size_t)frame_size(&frame->head);
     bytes = bytes_at(recovery, offset, size, err);
     if (bytes == NULL)
         return false;
-    frame->entries = bytes + FRAME_HEAD_BYTES;
+    frame->entries = bytes + frame_head_bytes(&frame->head);
     frame->extent = (struct extent){.file = segment->number, .begin = offset, .end = offset + size};
     *found = frame->head.body_checksum == bytes_checksum(frame->entries, frame->head.length);
     return true;
@@ -210,7 +228,18 @@ static bool read_frame(struct recovery *recovery, uint64_t offset, struct log_fr
 
 /* ---- The header of a segment ---- */
 
-/* Reads both copies. One valid copy is enough. The first one is read last, so that it counts if both are valid. */
+/* Sets recovery->heals. A segment that cannot be read is left to the scan. */
+static void look_for_aligned(struct recovery *recovery)
+{
+    struct mailraft_error ignored;
+    struct segment_header header;
+    for (uint64_t number = recovery->last_segment; number >= recovery->first_segment && !recovery->heals; number--)
+        recovery->heals = open_file(recovery, number, &ignored) &&
+                          segment_header_find(recovery->window.file, &header, &ignored) && header.is_aligned;
+}
+
+/* Reads both copies. One valid copy is enough. The first one is read last, so that it counts if both are valid: it is
+ * promoted first. */
 static bool read_header(struct recovery *recovery, uint64_t number, struct mailraft_error *err)
 {
     struct segment *segment = segment_at(recovery, number);
@@ -218,13 +247,19 @@ static bool read_header(struct recovery *recovery, uint64_t number, struct mailr
     segment->damaged = -1;
     for (int copy = 1; copy >= 0; copy--) {
         uint8_t bytes[SEGMENT_HEADER_BYTES] = {0}; /* if the file is too short, the rest stays zero: damaged */
+        bool was_aligned = segment->header.is_aligned;
         size_t got;
-        if (!disk_read(recovery->window.file, (uint64_t)copy * SEGMENT_HEADER_COPY, bytes, sizeof bytes, &got, err))
+        bool is_read =
+            disk_read(recovery->window.file, (uint64_t)copy * SEGMENT_HEADER_COPY, bytes, sizeof bytes, &got, err);
+        if (!is_read && !(recovery->heals && err->os_errno == EIO))
             return false;
-        if (segment_header_decode(bytes, &segment->header, err))
-            found = true;
-        else
+        if (!is_read || !segment_header_decode(bytes, &segment->header, err)) {
             segment->damaged = copy;
+            continue;
+        }
+        if (found && segment->header.is_aligned != was_aligned)
+            segment->damaged = 1;
+        found = true;
     }
     return found || error_prefix(err, "%s", path_of(recovery, number));
 }
@@ -244,12 +279,34 @@ static bool check_header(struct recovery *recovery, uint64_t number, struct mail
                            "%s is damaged: its header gives a size of %" PRIu64
                            " bytes, which no file of the log can have; " DATA_DIR_ADVICE,
                            path, header->size);
-    uint64_t size;
-    if (!disk_size(recovery->window.file, &size, err))
+    uint64_t size = segment_at(recovery, number)->size;
+    if (size == header->size)
+        return true;
+    error_raise(err, &DAMAGED_ERROR, "%s has %" PRIu64 " bytes instead of %" PRIu64 "; " DATA_DIR_ADVICE, path, size,
+                header->size);
+    return size < header->size && tolerate(recovery, err);
+}
+
+/* Opens a segment, and reads its size and header. One that was cut within its header gets a header without room. */
+static bool open_segment(struct recovery *recovery, uint64_t number, struct mailraft_error *err)
+{
+    struct segment *segment = segment_at(recovery, number);
+    if (!open_file(recovery, number, err) || (recovery->heals && !disk_sync(recovery->window.file, err)))
         return false;
-    return size == header->size ||
-           error_raise(err, &DAMAGED_ERROR, "%s has %" PRIu64 " bytes instead of %" PRIu64 "; " DATA_DIR_ADVICE, path,
-                       size, header->size);
+    if (recovery->heals)
+        disk_evict(recovery->window.file, 0, 0);
+    if (!disk_size(recovery->window.file, &segment->size, err))
+        return false;
+    if (read_header(recovery, number, err))
+        return check_header(recovery, number, err);
+    segment->header = (struct segment_header){
+        .data_id = recovery->settings->data_id, .number = number, .size = SEGMENT_DATA_OFFSET, .is_aligned = true};
+    return segment->size < SEGMENT_HEADER_BYTES && tolerate(recovery, err);
+}
+
+static bool is_short(const struct segment *segment)
+{
+    return segment->size < segment->header.size;
 }
 
 /* ---- Checking a frame, and adding it to the log ---- */
@@ -260,21 +317,21 @@ static uint64_t next_offset(const struct recovery *recovery, uint64_t file)
     return file == recovery->newest.file ? recovery->newest.end : SEGMENT_DATA_OFFSET;
 }
 
-/* Refuses the log because a durable frame is lost: the one on which this frame builds. It was after the newest frame
+/* Raises the error for a durable frame that is lost: the one on which this frame builds. It was after the newest frame
  * read so far. */
-static bool refuse_lost(struct recovery *recovery, const struct log_frame *frame, struct mailraft_error *err)
+static void raise_lost(struct recovery *recovery, const struct log_frame *frame, struct mailraft_error *err)
 {
     struct extent lost = recovery->unreadable;
     if (recovery->unreadable_bytes == 0) { /* there are only zeros where it was */
         lost.file = frame->extent.begin == SEGMENT_DATA_OFFSET ? recovery->newest.file : frame->extent.file;
         lost.begin = next_offset(recovery, lost.file);
     }
-    return error_raise(err, &DAMAGED_ERROR,
-                       "%s is damaged at offset %" PRIu64 ", after entry %" PRIu64 ": frame %" PRIu64
-                       ", at offset %" PRIu64 " of file %" PRIu64 ", builds on frame %" PRIu64
-                       ", but the last readable one before it is frame %" PRIu64 "; " DATA_DIR_ADVICE,
-                       path_of(recovery, lost.file), lost.begin, last_index(recovery), frame->head.number,
-                       frame->extent.begin, frame->extent.file, frame->head.builds_on, recovery->frame_number);
+    error_raise(err, &DAMAGED_ERROR,
+                "%s is damaged at offset %" PRIu64 ", after entry %" PRIu64 ": frame %" PRIu64 ", at offset %" PRIu64
+                " of file %" PRIu64 ", builds on frame %" PRIu64
+                ", but the last readable one before it is frame %" PRIu64 "; " DATA_DIR_ADVICE,
+                path_of(recovery, lost.file), lost.begin, last_index(recovery), frame->head.number, frame->extent.begin,
+                frame->extent.file, frame->head.builds_on, recovery->frame_number);
 }
 
 /* Refuses the log because of a frame that no scribe writes, although its checksums match. */
@@ -287,29 +344,50 @@ static bool refuse_content(struct recovery *recovery, const struct log_frame *fr
                        path_of(recovery, frame->extent.file), frame->extent.begin, frame->head.first, why);
 }
 
-/* Checks that this frame was written right after the newest one so far. If old segments were removed, nobody knows the
- * frame before the first one. */
+/* Returns whether this frame was written right after the newest one so far. If old segments were removed, nobody knows
+ * the frame before the first one. */
+static bool follows_newest(const struct recovery *recovery, const struct log_frame *frame)
+{
+    uint64_t expected = next_offset(recovery, frame->extent.file);
+    if (frame->extent.begin != (frame->head.is_aligned ? disk_whole_pages(expected) : expected))
+        return false;
+    if (recovery->frame_number == 0 && recovery->first_segment > 1)
+        return frame->extent.file == recovery->first_segment;
+    return frame->head.builds_on <= recovery->frame_number;
+}
+
+/* Returns whether a log can end with `earlier`, and later with `last`. */
+static bool is_prefix(struct entry_id earlier, struct entry_id last)
+{
+    return (earlier.index == 0) == (earlier.term == 0) && earlier.index <= last.index && earlier.term <= last.term &&
+           (earlier.index < last.index || earlier.term == last.term);
+}
+
 static bool check_order(struct recovery *recovery, const struct log_frame *frame, struct mailraft_error *err)
 {
     const struct frame_head *head = &frame->head;
-    bool is_first = recovery->frame_number == 0 && recovery->first_segment > 1;
-    uint64_t before = is_first ? head->builds_on : recovery->frame_number;
-    if (head->builds_on > before || frame->extent.begin != next_offset(recovery, frame->extent.file) ||
-        (is_first && frame->extent.file != recovery->first_segment))
-        return refuse_lost(recovery, frame, err);
-    if (head->builds_on < before || head->number <= before)
+    if (!follows_newest(recovery, frame)) {
+        raise_lost(recovery, frame, err);
+        if (!tolerate(recovery, err))
+            return false;
+        catalog_cut(&recovery->opened->catalog, last_index(recovery)); /* no run may reach across the damage */
+    }
+    if (head->builds_on < recovery->frame_number || head->number <= head->builds_on)
         return refuse_content(recovery, frame, "it does not follow the frame before it", err);
-    if (head->number >= INT64_MAX || head->first >= INT64_MAX || head->term_before >= INT64_MAX)
+    if (head->number >= INT64_MAX || head->first >= INT64_MAX || head->term_before >= INT64_MAX ||
+        head->debt.index >= INT64_MAX || head->debt.term >= INT64_MAX)
         return refuse_content(recovery, frame, "its numbers are out of range", err);
-    if (head->first == 0 || (head->first == 1) != (head->term_before == 0))
+    if (head->first == 0 || (head->first == 1) != (head->term_before == 0) ||
+        !is_prefix(head->earlier, (struct entry_id){head->first - 1, head->term_before}))
         return refuse_content(recovery, frame, "it follows no entry", err);
     return true;
 }
 
-/* Removes the entry with index first and all after it, because the next frame replaces them. The catalog does the same
- * by itself when that frame is added. */
+/* Removes the entry with index first and all after it, because the next frame replaces them. */
 static void cut_log(struct storage_opened *opened, raft_index first)
 {
+    if (first <= opened->terms.last_index)
+        catalog_cut(&opened->catalog, first - 1);
     terms_cut(&opened->terms, first - 1);
     while (opened->config_count > 0 && opened->configs[opened->config_count - 1]->index >= first)
         entry_drop(opened->configs[--opened->config_count]);
@@ -324,76 +402,151 @@ static void begin_anew(struct storage_opened *opened, raft_index index, raft_ter
     terms_begin(&opened->terms, index, term);
 }
 
-/* Returns whether the log has an entry of this index and term, or begins behind it. */
-static bool has_entry(const struct storage_opened *opened, raft_index index, raft_term term)
-{
-    return index >= opened->terms.base_index && index <= opened->terms.last_index &&
-           terms_at(&opened->terms, index) == term;
-}
-
-/* Takes over the caller's reference. */
 static void add_entry(struct storage_opened *opened, struct entry *entry)
 {
     terms_add(&opened->terms, entry->index, entry->term);
-    if (entry->kind != ENTRY_CONFIG) {
-        entry_drop(entry);
+    if (entry->kind != ENTRY_CONFIG)
         return;
-    }
     opened->configs = memory_resize(opened->configs, (opened->config_count + 1) * sizeof *opened->configs);
-    opened->configs[opened->config_count++] = entry;
+    opened->configs[opened->config_count++] = entry_hold(entry);
 }
 
-static bool add_entries(struct recovery *recovery, const struct log_frame *frame, struct mailraft_error *err)
+static struct entry_id entry_before(const struct log_frame *frame)
 {
-    const struct frame_head *head = &frame->head;
-    size_t at = 0;
-    for (uint32_t i = 0; i < head->count; i++) {
-        struct mailraft_error cause;
-        struct entry *entry = entry_decode(frame->entries + at, head->length - at, ENTRY_BYTES_MAX, &cause);
-        if (entry == NULL)
-            return refuse_content(recovery, frame, cause.message, err);
-        const char *why = NULL;
-        if (entry->index != head->first + i)
-            why = "its entries do not follow one another";
-        else if (entry->term < terms_last(&recovery->opened->terms))
-            why = "an entry has a lower term than the one before it";
-        if (why != NULL) {
-            entry_drop(entry);
-            return refuse_content(recovery, frame, why, err);
-        }
-        at += entry->size;
-        add_entry(recovery->opened, entry);
-    }
-    return at == head->length || refuse_content(recovery, frame, "it is longer than its entries", err);
+    return (struct entry_id){frame->head.first - 1, frame->head.term_before};
 }
 
-static bool add_frame(struct recovery *recovery, const struct log_frame *frame, struct mailraft_error *err)
+/* Returns the entry that the log ended with after a frame was written. */
+static struct entry_id end_of(const struct log_frame *frame, const struct batch *entries)
 {
-    const struct frame_head *head = &frame->head;
-    if (!check_order(recovery, frame, err))
-        return false;
-    if (!has_entry(recovery->opened, head->first - 1, head->term_before))
-        begin_anew(recovery->opened, head->first - 1, head->term_before);
-    else if (head->count == 0 && head->first != last_index(recovery) + 1)
-        return refuse_content(recovery, frame, "it replaces entries, but has none", err);
-    cut_log(recovery->opened, head->first);
-    if (!add_entries(recovery, frame, err))
-        return false;
+    const struct entry *last = entries->count > 0 ? entries->list[entries->count - 1] : NULL;
+    return last != NULL ? (struct entry_id){last->index, last->term} : entry_before(frame);
+}
+
+static void add_run(struct catalog *catalog, const struct log_frame *frame)
+{
     const struct extent *extent = &frame->extent;
     if (frame->head.count > 0)
-        catalog_add(&recovery->opened->catalog, &(struct run){.first = frame->head.first,
-                                                              .last = last_index(recovery),
-                                                              .file = extent->file,
-                                                              .offset = extent->begin,
-                                                              .bytes = extent->end - extent->begin});
-    recovery->opened->frames++;
-    recovery->frame_number = frame->head.number;
-    recovery->newest = *extent;
-    recovery->unreadable_bytes = 0;
+        catalog_add(catalog, &(struct run){.first = frame->head.first,
+                                           .last = frame->head.first + frame->head.count - 1,
+                                           .file = extent->file,
+                                           .offset = extent->begin,
+                                           .bytes = extent->end - extent->begin});
+}
+
+/* Adds a frame that follows an entry of the log, or with which the log begins anew. A node with a debt writes entries
+ * again that the remnant has. */
+static bool add_to_log(struct recovery *recovery, const struct log_frame *frame, const struct batch *entries,
+                       struct mailraft_error *err)
+{
+    struct storage_opened *opened = recovery->opened;
+    const struct frame_head *head = &frame->head;
+    bool has_debt = head->debt.index > 0, has_previous = terms_have(&opened->terms, entry_before(frame));
+    if (has_debt && (!has_previous || head->first <= last_index(recovery)))
+        remnant_begin(&opened->remnant, &opened->terms, &opened->catalog);
+    if (!has_previous)
+        begin_anew(opened, head->first - 1, head->term_before);
+    else if (head->count == 0 && head->first != last_index(recovery) + 1 && !head->is_aligned)
+        return refuse_content(recovery, frame, "it replaces entries, but has none", err);
+    cut_log(opened, head->first);
+    for (size_t i = 0; i < entries->count; i++)
+        add_entry(opened, entries->list[i]);
+    add_run(&opened->catalog, frame);
+    if (!has_debt || !entry_id_is_behind(terms_end(&opened->terms), terms_end(&opened->remnant.terms)))
+        remnant_fini(&opened->remnant);
+    opened->standing.commit_index = head->commit_index;
+    opened->standing.debt = head->debt;
     return true;
 }
 
+/* ---- Frames behind a hole ---- */
+
+static void raise_debt(struct storage_opened *opened, struct entry_id last)
+{
+    if (entry_id_is_behind(opened->standing.debt, last))
+        opened->standing.debt = last;
+}
+
+/* Returns where the frames are that are missing before this one. */
+static struct run hole_before(const struct recovery *recovery, const struct log_frame *frame)
+{
+    bool is_in_same_file = frame->extent.begin > SEGMENT_DATA_OFFSET;
+    uint64_t file = is_in_same_file ? frame->extent.file : recovery->newest.file, begin = next_offset(recovery, file);
+    uint64_t end = is_in_same_file ? frame->extent.begin : segment_at(recovery, file)->size;
+    return (struct run){.file = file, .offset = begin, .bytes = end > begin ? end - begin : 0};
+}
+
+/* Removes the entries of the log that the frames in a hole have replaced. */
+static void cut_replaced(struct storage_opened *opened)
+{
+    const struct terms *right = &opened->remnant.terms;
+    raft_index last = opened->terms.last_index;
+    while (last > opened->terms.base_index && last >= right->base_index &&
+           terms_at(&opened->terms, last) != terms_at(right, last))
+        last--;
+    cut_log(opened, last + 1);
+    catalog_cut(&opened->catalog, last);
+}
+
+static void note_config(struct recovery *recovery, struct entry *entry)
+{
+    if (entry->kind != ENTRY_CONFIG)
+        return;
+    entry_drop(recovery->remnant_config);
+    recovery->remnant_config = entry_hold(entry);
+}
+
+/* Adds a frame that follows a missing entry. If it was written to pay an earlier debt, the remnant may reach further
+ * already, and stays as it is. */
+static void add_to_remnant(struct recovery *recovery, const struct log_frame *frame, const struct batch *entries)
+{
+    struct storage_opened *opened = recovery->opened;
+    struct remnant *remnant = &opened->remnant;
+    opened->standing.debt = frame->head.debt;
+    raise_debt(opened, end_of(frame, entries));
+    remnant_begin(remnant, &opened->terms, &opened->catalog);
+    if (frame->head.debt.index > 0 && entry_id_is_behind(end_of(frame, entries), terms_end(&remnant->terms)))
+        return;
+    remnant_bridge(remnant, entry_before(frame), frame->head.earlier, hole_before(recovery, frame));
+    for (size_t i = 0; i < entries->count; i++) {
+        terms_add(&remnant->terms, entries->list[i]->index, entries->list[i]->term);
+        note_config(recovery, entries->list[i]);
+    }
+    add_run(&remnant->catalog, frame);
+    cut_replaced(opened);
+}
+
+/* Returns whether a frame follows an entry that neither the log nor the snapshot has. Without healing, join_snapshot()
+ * refuses such a log. */
+static bool is_behind_hole(const struct recovery *recovery, const struct log_frame *frame)
+{
+    const struct snapshot *snapshot = recovery->settings->snapshot;
+    return recovery->heals && !terms_have(&recovery->opened->terms, entry_before(frame)) &&
+           frame->head.first - 1 > (snapshot != NULL ? snapshot->index : 0);
+}
+
 /* ---- Reading all segments ---- */
+
+static bool add_frame(struct recovery *recovery, const struct log_frame *frame, struct mailraft_error *err)
+{
+    struct mailraft_error cause;
+    if (!check_order(recovery, frame, err))
+        return false;
+    struct batch *entries = frame_decode(&frame->head, frame->entries, &cause);
+    if (entries == NULL)
+        return refuse_content(recovery, frame, cause.message, err);
+    bool is_added = true;
+    if (is_behind_hole(recovery, frame))
+        add_to_remnant(recovery, frame, entries);
+    else
+        is_added = add_to_log(recovery, frame, entries, err);
+    batch_free(entries);
+    recovery->opened->frames++;
+    recovery->frame_number = frame->head.number;
+    recovery->newest = frame->extent;
+    recovery->unreadable_bytes = 0;
+    return is_added;
+}
 
 /* Skips a sector without a valid frame. Remembers it unless it is zero, because then nothing was written there. */
 static bool skip_sector(struct recovery *recovery, uint64_t offset, struct mailraft_error *err)
@@ -413,7 +566,7 @@ static bool skip_sector(struct recovery *recovery, uint64_t offset, struct mailr
 static bool scan_file(struct recovery *recovery, uint64_t number, struct mailraft_error *err)
 {
     uint64_t offset = SEGMENT_DATA_OFFSET;
-    recovery->window.end = segment_at(recovery, number)->header.size;
+    recovery->window.end = segment_at(recovery, number)->size / FRAME_BORDER * FRAME_BORDER;
     while (offset < recovery->window.end) {
         struct log_frame frame;
         bool found;
@@ -426,13 +579,45 @@ static bool scan_file(struct recovery *recovery, uint64_t number, struct mailraf
     return true;
 }
 
+/* Notes whether frames may be lost behind the last one of the open segment. They are not if a file that was cut short
+ * still has an unused block there. One unreadable block may be a torn frame, but two may be a frame and its witness. */
+static bool check_end(struct recovery *recovery, uint64_t number, struct mailraft_error *err)
+{
+    struct segment *segment = segment_at(recovery, number);
+    uint64_t end = disk_whole_pages(next_offset(recovery, number));
+    if (recovery->window.bad.ends[1] > end) {
+        segment->may_lack_frames = true;
+        error_raise(err, &DAMAGED_ERROR, "%s has unreadable blocks behind offset %" PRIu64 "; " DATA_DIR_ADVICE,
+                    path_of(recovery, number), end);
+        return tolerate(recovery, err);
+    }
+    segment->may_lack_frames = is_short(segment);
+    if (!is_short(segment) || end + DISK_PAGE > recovery->window.end)
+        return true;
+    const uint8_t *block = bytes_at(recovery, end, DISK_PAGE, err);
+    segment->may_lack_frames = block == NULL || !bytes_are_zero(block, DISK_PAGE);
+    return block != NULL;
+}
+
+/* Refuses a damaged snapshot unless the log can heal. The snapshot's error is in opened->damage already. */
+static bool check_snapshot(const struct recovery *recovery, struct mailraft_error *err)
+{
+    if (recovery->settings->damaged_snapshot.index == 0 || recovery->heals)
+        return true;
+    *err = recovery->opened->damage;
+    return false;
+}
+
 static bool scan(struct recovery *recovery, struct mailraft_error *err)
 {
+    look_for_aligned(recovery);
+    if (!check_snapshot(recovery, err))
+        return false;
     recovery->newest =
         (struct extent){.file = recovery->first_segment, .begin = SEGMENT_DATA_OFFSET, .end = SEGMENT_DATA_OFFSET};
     for (uint64_t number = recovery->first_segment; number <= recovery->last_segment; number++)
-        if (!open_file(recovery, number, err) || !read_header(recovery, number, err) ||
-            !check_header(recovery, number, err) || !scan_file(recovery, number, err))
+        if (!open_segment(recovery, number, err) || !scan_file(recovery, number, err) ||
+            !check_end(recovery, number, err))
             return false;
     recovery->opened->files = recovery->last_segment - recovery->first_segment + 1;
     recovery->opened->bytes_cut = recovery->unreadable_bytes;
@@ -453,11 +638,11 @@ static void add_config(struct storage_opened *opened, struct entry *config)
 
 /* Checks that no entries are missing between the snapshot and the log. Removing old segments always leaves a segment
  * with a frame. So if segment 1 is gone and no frame is left, a segment has been lost. */
-static bool join_snapshot(struct recovery *recovery, struct mailraft_error *err)
+static bool check_beginning(struct recovery *recovery, struct mailraft_error *err)
 {
-    struct storage_opened *opened = recovery->opened;
+    const struct storage_opened *opened = recovery->opened;
     const struct snapshot *snapshot = recovery->settings->snapshot;
-    raft_index base_index = opened->terms.base_index;
+    const struct terms *terms = opened->remnant.exists ? &opened->remnant.terms : &opened->terms;
     if (recovery->first_segment > 1 && snapshot == NULL)
         return error_raise(err, &DAMAGED_ERROR,
                            "%s is missing, and so is a snapshot that could take its place; " DATA_DIR_ADVICE,
@@ -465,17 +650,75 @@ static bool join_snapshot(struct recovery *recovery, struct mailraft_error *err)
     if (recovery->first_segment > 1 && recovery->frame_number == 0)
         return error_raise(err, &DAMAGED_ERROR, "%s is missing; " DATA_DIR_ADVICE,
                            path_of(recovery, recovery->first_segment - 1));
-    if (base_index > (snapshot == NULL ? 0 : snapshot->index))
+    if (terms->base_index > (snapshot == NULL ? 0 : snapshot->index))
         return error_raise(err, &DAMAGED_ERROR,
                            "%s/snapshot has no snapshot with the entries up to %" PRIu64 ", behind which the log "
                            "begins; " DATA_DIR_ADVICE,
-                           recovery->settings->data_dir, base_index);
+                           recovery->settings->data_dir, terms->base_index);
+    return true;
+}
+
+static bool join_snapshot(struct recovery *recovery, struct mailraft_error *err)
+{
+    struct storage_opened *opened = recovery->opened;
+    const struct snapshot *snapshot = recovery->settings->snapshot;
+    if (!check_beginning(recovery, err) && !tolerate(recovery, err))
+        return false;
     if (snapshot == NULL)
         return true;
-    if (!has_entry(opened, snapshot->index, snapshot->term))
+    if (!terms_have(&opened->terms, (struct entry_id){snapshot->index, snapshot->term}))
         begin_anew(opened, snapshot->index, snapshot->term);
     add_config(opened, snapshot->config);
     return true;
+}
+
+/* ---- The debt ---- */
+
+/* Sets recovery->last_kept, and returns whether frames may be lost behind the newest one. */
+static bool may_lack_end(struct recovery *recovery)
+{
+    bool may_lack = recovery->first_segment > 1 && recovery->frame_number == 0;
+    recovery->last_kept = recovery->newest.file;
+    for (uint64_t number = recovery->newest.file; number <= recovery->last_segment; number++)
+        if (segment_at(recovery, number)->may_lack_frames) {
+            recovery->last_kept = number;
+            may_lack = true;
+        }
+    return may_lack;
+}
+
+static bool has_healers(const struct recovery *recovery)
+{
+    const struct storage_opened *opened = recovery->opened;
+    const struct healers *healers = &recovery->settings->healers;
+    const struct entry *config = opened->config_count > 0 ? opened->configs[opened->config_count - 1] : NULL;
+    if (recovery->remnant_config != NULL && (config == NULL || recovery->remnant_config->index > config->index))
+        config = recovery->remnant_config;
+    return healers->exist != NULL && healers->exist(healers->context, config);
+}
+
+/* Completes the debt that the newest frame shows. No entry had a higher term than the ballot has. */
+static bool settle_debt(struct recovery *recovery, struct mailraft_error *err)
+{
+    struct storage_opened *opened = recovery->opened;
+    struct log_standing *standing = &opened->standing;
+    standing->is_aligned = recovery->heals;
+    if (standing->commit_index > last_index(recovery))
+        standing->commit_index = last_index(recovery);
+    raise_debt(opened, recovery->settings->damaged_snapshot);
+    if (may_lack_end(recovery) && opened->ballot.term > 0)
+        raise_debt(opened, (struct entry_id){DEBT_UNBOUNDED, opened->ballot.term});
+    if (!entry_id_is_behind(terms_end(&opened->terms), standing->debt)) {
+        standing->debt = (struct entry_id){0};
+        remnant_fini(&opened->remnant);
+        return true;
+    }
+    if (opened->damage.class == NULL)
+        error_raise(&opened->damage, &DAMAGED_ERROR,
+                    "The log in %s lacks entries behind entry %" PRIu64 "; " DATA_DIR_ADVICE,
+                    recovery->settings->data_dir, last_index(recovery));
+    *err = opened->damage;
+    return has_healers(recovery);
 }
 
 /* ---- Loading the newest entries ---- */
@@ -491,17 +734,12 @@ static bool refuse_changed(struct recovery *recovery, uint64_t offset, struct ma
 static bool load_frame(const struct log_frame *frame, const struct run *run, struct batch *batch,
                        struct mailraft_error *err)
 {
-    for (size_t at = 0; at < frame->head.length;) {
-        struct entry *entry = entry_decode(frame->entries + at, frame->head.length - at, ENTRY_BYTES_MAX, err);
-        if (entry == NULL)
-            return false;
-        at += entry->size;
-        if (entry->index == run->first + batch->count && entry->index <= run->last)
-            batch_add(batch, entry);
-        else
-            entry_drop(entry);
-    }
-    return true;
+    struct batch *entries = frame_decode(&frame->head, frame->entries, err);
+    for (size_t i = 0; entries != NULL && i < entries->count; i++)
+        if (entries->list[i]->index == run->first + batch->count && entries->list[i]->index <= run->last)
+            batch_add(batch, entry_hold(entries->list[i]));
+    batch_free(entries);
+    return entries != NULL;
 }
 
 static bool load_run(struct recovery *recovery, const struct run *run, struct batch *batch, struct mailraft_error *err)
@@ -515,9 +753,9 @@ static bool load_run(struct recovery *recovery, const struct run *run, struct ba
         bool found;
         if (!read_frame(recovery, offset, &frame, &found, err))
             return false;
-        if (!found || !load_frame(&frame, run, batch, err))
+        if (found ? !load_frame(&frame, run, batch, err) : offset % DISK_PAGE == 0)
             return refuse_changed(recovery, offset, err);
-        offset = frame.extent.end;
+        offset = found ? frame.extent.end : disk_whole_pages(offset); /* the first aligned frame may leave a gap */
     }
     return batch->count == run->last - run->first + 1 || refuse_changed(recovery, run->offset, err);
 }
@@ -614,23 +852,23 @@ static bool remove_earlier_segments(struct recovery *recovery, struct mailraft_e
 static bool must_keep_next(struct recovery *recovery)
 {
     char folder[DISK_PATH_MAX];
-    if (recovery->last_segment != recovery->newest.file + 1)
+    if (recovery->last_segment != recovery->last_kept + 1)
         return false;
     const struct segment *next = segment_at(recovery, recovery->last_segment);
     struct mailraft_error ignored; /* a segment that cannot be read is removed */
     bool is_unused;
-    return next->damaged < 0 &&
+    return next->damaged < 0 && !is_short(next) &&
            disk_space(segment_folder(recovery->settings->data_dir, folder)) < 2 * next->header.size &&
            segment_is_unused(path_of(recovery, recovery->last_segment), &is_unused, &ignored) && is_unused;
 }
 
-/* Removes the segments after that of the newest frame, the last one first. Syncs the folder after each. Otherwise a
+/* Removes the segments after last_kept, the last one first. Syncs the folder after each. Otherwise a
  * power cut could leave a gap in the numbers, and the next start would refuse the log. */
 static bool remove_later_segments(struct recovery *recovery, struct mailraft_error *err)
 {
     close_file(recovery); /* it may be one of them */
     recovery->keeps_next = must_keep_next(recovery);
-    for (uint64_t number = recovery->last_segment; number > recovery->newest.file + recovery->keeps_next; number--)
+    for (uint64_t number = recovery->last_segment; number > recovery->last_kept + recovery->keeps_next; number--)
         if (!disk_unlink(path_of(recovery, number), err) || !sync_folder(recovery, err))
             return false;
     return true;
@@ -638,18 +876,21 @@ static bool remove_later_segments(struct recovery *recovery, struct mailraft_err
 
 static bool repair_headers(struct recovery *recovery, struct mailraft_error *err)
 {
-    for (uint64_t number = recovery->first_segment; number <= recovery->newest.file; number++) {
+    for (uint64_t number = recovery->first_segment; number <= recovery->last_kept; number++) {
         const struct segment *segment = segment_at(recovery, number);
-        if (segment->damaged < 0)
-            continue;
-        uint8_t bytes[SEGMENT_HEADER_BYTES];
-        segment_header_encode(bytes, &segment->header);
-        uint64_t offset = (uint64_t)segment->damaged * SEGMENT_HEADER_COPY;
-        if (!open_file(recovery, number, err) || !disk_write(recovery->window.file, offset, bytes, sizeof bytes, err) ||
-            !disk_sync(recovery->window.file, err))
+        if (segment->damaged >= 0 && segment->size >= SEGMENT_DATA_OFFSET &&
+            (!open_file(recovery, number, err) ||
+             !segment_header_write(recovery->window.file, &segment->header, segment->damaged, err)))
             return false;
     }
     return true;
+}
+
+/* Returns whether the log goes on in a new segment, because the last one must stay as it is. */
+static bool leaves_segment(const struct recovery *recovery)
+{
+    const struct segment *last = segment_at(recovery, recovery->last_kept);
+    return is_short(last) || last->may_lack_frames;
 }
 
 /* Overwrites the remains of an interrupted write with zeros, because the next frame goes there, and may be torn as
@@ -658,7 +899,7 @@ static bool erase_remains(struct recovery *recovery, struct mailraft_error *err)
 {
     static const uint8_t ZEROS[64 * 1024];
     const struct extent *remains = &recovery->unreadable;
-    if (recovery->unreadable_bytes == 0 || remains->file != recovery->newest.file)
+    if (recovery->unreadable_bytes == 0 || remains->file != recovery->newest.file || leaves_segment(recovery))
         return true;
     for (uint64_t offset = remains->begin; offset < remains->end; offset += sizeof ZEROS) {
         uint64_t left = remains->end - offset;
@@ -674,7 +915,7 @@ static bool erase_remains(struct recovery *recovery, struct mailraft_error *err)
 static bool rewrite_newest_frame(struct recovery *recovery, struct mailraft_error *err)
 {
     const struct extent *newest = &recovery->newest;
-    if (recovery->frame_number == 0)
+    if (recovery->frame_number == 0 || recovery->heals)
         return true;
     struct log_frame frame;
     bool found;
@@ -695,7 +936,7 @@ static bool make_durable(struct recovery *recovery, struct mailraft_error *err)
 {
     return sync_name_of_snapshot(recovery, err) && remove_half_made(recovery, err) &&
            remove_earlier_segments(recovery, err) && remove_later_segments(recovery, err) &&
-           repair_headers(recovery, err) && open_file(recovery, recovery->newest.file, err) &&
+           repair_headers(recovery, err) && open_file(recovery, recovery->last_kept, err) &&
            erase_remains(recovery, err) && rewrite_newest_frame(recovery, err) &&
            disk_sync(recovery->window.file, err) && sync_folder(recovery, err);
 }
@@ -705,13 +946,30 @@ static bool make_durable(struct recovery *recovery, struct mailraft_error *err)
 /* Fills in *tail, which takes over the open file. */
 static void hand_over(struct recovery *recovery, struct tail *tail)
 {
-    *tail = (struct tail){.header = segment_at(recovery, recovery->newest.file)->header,
+    *tail = (struct tail){.header = segment_at(recovery, recovery->last_kept)->header,
                           .file = recovery->window.file,
                           .offset = recovery->newest.end,
                           .frame_number = recovery->frame_number,
-                          .has_next = recovery->keeps_next};
+                          .has_next = recovery->keeps_next,
+                          .standing = recovery->opened->standing};
+    if (leaves_segment(recovery))
+        tail->offset = tail->header.size;
+    else if (recovery->heals)
+        tail->offset = disk_whole_pages(tail->offset);
     terms_copy(&tail->terms, &recovery->opened->terms);
     recovery->window.file = NULL;
+}
+
+bool recovery_find_snapshot(struct recovery_settings *settings, struct storage_opened *opened,
+                            struct mailraft_error *err)
+{
+    if (snapshot_find_whole(settings->data_dir, &opened->snapshot, &settings->damaged_snapshot, err)) {
+        settings->snapshot = opened->snapshot.index > 0 ? &opened->snapshot : NULL;
+        return true;
+    }
+    opened->damage = *err;
+    opened->damaged_snapshot_index = settings->damaged_snapshot.index;
+    return settings->damaged_snapshot.index > 0;
 }
 
 bool recovery_run(const struct recovery_settings *settings, struct storage_opened *opened, struct tail *tail,
@@ -727,12 +985,14 @@ bool recovery_run(const struct recovery_settings *settings, struct storage_opene
     recovery->settings = settings;
     recovery->opened = opened;
     bool done = list_files(recovery, err) && scan(recovery, err) && join_snapshot(recovery, err) &&
-                load_newest(recovery, err) && (settings->changes_nothing || make_durable(recovery, err));
+                settle_debt(recovery, err) && load_newest(recovery, err) &&
+                (settings->changes_nothing || make_durable(recovery, err));
     if (done && !settings->changes_nothing)
         hand_over(recovery, tail);
     opened->read_us = clock_now_us() - began_us;
     close_file(recovery);
     disk_names_free(&recovery->names);
+    entry_drop(recovery->remnant_config);
     memory_free(recovery->segments);
     memory_free(recovery->window.bytes);
     memory_free(recovery);

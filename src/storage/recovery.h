@@ -9,19 +9,26 @@
  *            snapshot (segment.h, "Beginning").
  * Remains:   everything unreadable after the newest frame counts as the remains of an interrupted write. Its entries
  *            were never reported as durable, so they are removed.
- * Damage:    if something is unreadable and a later frame builds on it, the log is damaged. Then it is refused with
- *            DAMAGED_ERROR, and nothing on the disk is changed. The same happens if a segment is missing whose entries
- *            no snapshot holds, if one has the wrong size, if both copies of its header are damaged, or if it is from
- *            another data folder or a newer version. It also happens if there are other files in the folder, and if
- *            frame numbers, indexes or terms are out of order. The message names the file, and says what the operator
+ * Damage:    if something is unreadable and a later frame builds on it, the log has a *hole*. A segment that is too
+ *            short, or a snapshot that is not whole, is damaged, too. A log of packed frames is refused then, with
+ *            DAMAGED_ERROR, and nothing on the disk is changed. The message names the file, and says what the operator
  *            can do.
+ * Healing:   a log with an aligned segment is opened in spite of such damage. If the snapshot holds the entries of a
+ *            hole, or a later frame has replaced them, nothing is lost. Otherwise the log ends before the hole. The
+ *            frames behind it are the remnant (base/remnant.h), and the last entry that the node had is its debt
+ *            (raft/healing.h). The debt is unbounded if the end of the log may be missing. A node that has a debt but no
+ *            other member is refused. Damage is never overwritten, so the next start finds the same debt.
+ * Refused:   every log is refused if both copies of a header are damaged, or if a segment is from another data folder
+ *            or a newer version. So it is if there are other files in the folder, and if frame numbers, indexes or terms
+ *            are out of order.
  * Changes:   nothing is changed before all segments have been read and accepted. Segments after that of the newest
  *            frame are removed, and so are files that were still being made, and old ones before a gap. Damaged copies
- *            of headers are written again. In the last segment, everything after the newest frame becomes zero. The
- *            newest frame itself is written again, because an earlier process may not have synced it. It can be read,
- *            but a power cut would erase it. Earlier frames need no such care, because each was durable before the next
- *            was written. The snapshot's name is synced for the same reason.
- *            If the disk is nearly full, the next segment is kept, provided that it is empty and undamaged.
+ *            of headers are written again. In the last segment, everything after the newest frame becomes zero. If the
+ *            disk is nearly full, the next segment is kept, provided that it is empty and undamaged.
+ * Durable:   an earlier process may not have synced the newest frame, or its sync may have failed. Such a frame can be
+ *            read, but a power cut would erase it. So a packed one is written again. An aligned one is not, because a
+ *            power cut may garble it then. Instead, each segment is synced and evicted from the kernel's cache before it
+ *            is read. The snapshot's name is synced, too.
  * Cost:      every byte is read once, and the newest entries a second time. The memory has to hold the largest frame
  *            and the newest entries.
  * Threads:   only the scribe's. */
@@ -39,6 +46,14 @@ struct tail {
     uint64_t frame_number;        /* of the newest frame; 0: none */
     bool has_next;      /* the empty segment after it was kept, because the disk is too full to make it again */
     struct terms terms; /* of the entries in the frames; the caller frees them */
+    struct log_standing standing;
+};
+
+/* Knows whether other members could heal this node. All zeros: none could. */
+struct healers {
+    /* config: the newest CONFIG entry that is readable; NULL: there is none. */
+    bool (*exist)(const void *context, const struct entry *config);
+    const void *context;
 };
 
 struct recovery_settings {
@@ -46,12 +61,18 @@ struct recovery_settings {
     struct data_id data_id;           /* all segments must have the same */
     struct cluster_uuid cluster_uuid; /* the snapshot must be of this cluster; zeros: not known */
     size_t cache_bytes; /* how many bytes of the newest entries opened->tail may have; at least one entry is there */
-    const struct snapshot *snapshot; /* the newest one; NULL: there is none */
-    bool changes_nothing;            /* only reads the log, and leaves *tail alone */
+    const struct snapshot *snapshot;  /* the newest one; NULL: there is none */
+    bool changes_nothing;             /* only reads the log, and leaves *tail alone */
+    struct entry_id damaged_snapshot; /* the newest one is left out, and opened->damage says why; zeros: it is not */
+    struct healers healers;
 };
 
-/* Reads the log. Fills in the part of *opened about the log (terms, catalog, tail, configs, counts), which the caller
- * has zeroed. The caller frees it with storage_opened_free(), even after a failure, because a part may be filled in. */
+/* Reads and checks the newest snapshot. Sets opened->snapshot, and the two fields of *settings about it. */
+bool recovery_find_snapshot(struct recovery_settings *settings, struct storage_opened *opened,
+                            struct mailraft_error *err);
+
+/* Reads the log. Fills in the part of *opened about the log (from `terms` on), which the caller has zeroed.
+ * It reads opened->ballot. The caller frees it with storage_opened_free(), even after a failure, because a part may be filled in. */
 bool recovery_run(const struct recovery_settings *settings, struct storage_opened *opened, struct tail *tail,
                   struct mailraft_error *err);
 

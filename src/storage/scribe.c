@@ -9,7 +9,6 @@
 #include "storage/appender.h"
 #include "storage/file_maker.h"
 #include "storage/folder.h"
-#include "storage/snapshot.h"
 
 /* No more requests are added to a frame that has this many bytes of entries. A larger frame would be faster to write.
  * But the log reader reads whole frames, even if a follower only gets a few entries at a time. */
@@ -23,8 +22,9 @@ struct gathered_request {
 
 /* Entries of several requests that follow one another. They are written as one frame if the segment has room. */
 struct gathered {
-    struct batch *entries; /* NULL: none */
-    size_t written;        /* how many of them are on disk; the others wait for the next segment */
+    struct batch *entries;   /* NULL: none */
+    size_t written;          /* how many of them are on disk; the others wait for the next segment */
+    raft_index commit_index; /* of the last request */
     size_t count, room;
     struct gathered_request *requests;
 };
@@ -133,7 +133,8 @@ static bool must_wait(const struct scribe *scribe, const struct letter *request)
     if (request->kind == LETTER_NO_MORE)
         return scribe->next_file == NEXT_FILE_ASKED_FOR &&
                (waits || (scribe->witness_due_us != CLOCK_NEVER && !has_room_for_witness(scribe)));
-    return (request->kind == LETTER_SAVE_ENTRIES || request->kind == LETTER_BEGIN_ANEW) && waits;
+    return waits && (request->kind == LETTER_SAVE_ENTRIES || request->kind == LETTER_BEGIN_ANEW ||
+                     request->kind == LETTER_STANDING);
 }
 
 /* ---- The next segment ---- */
@@ -142,11 +143,12 @@ static bool must_wait(const struct scribe *scribe, const struct letter *request)
  * file would replace the first one, which may be in use by then. */
 static void make_next_file(struct scribe *scribe)
 {
-    const struct segment_header *current = &scribe->appender.tail.header;
+    const struct tail *tail = &scribe->appender.tail;
+    struct segment_header next = {
+        .data_id = tail->header.data_id, .number = tail->header.number + 1, .is_aligned = tail->standing.is_aligned};
     assert(!scribe->maker_works);
     scribe->maker_works = true;
-    file_maker_make(scribe->maker, current->number + 1, &current->data_id, scribe->entry_bytes_max,
-                    scribe->spare_bytes);
+    file_maker_make(scribe->maker, &next, scribe->entry_bytes_max, scribe->spare_bytes);
 }
 
 static void ask_for_next_file(struct scribe *scribe)
@@ -224,13 +226,10 @@ static bool open_log(struct scribe *scribe, struct storage_opened *opened, struc
     struct recovery_settings settings = {.data_dir = scribe->settings.data_dir,
                                          .data_id = opened->data_id,
                                          .cluster_uuid = opened->cluster_uuid,
-                                         .cache_bytes = scribe->settings.cache_bytes};
+                                         .cache_bytes = scribe->settings.cache_bytes,
+                                         .healers = scribe->settings.healers};
     struct tail tail;
-    if (!snapshot_find(scribe->settings.data_dir, &opened->snapshot, err))
-        return refuse_log(err);
-    if (opened->snapshot.index > 0)
-        settings.snapshot = &opened->snapshot;
-    if (!recovery_run(&settings, opened, &tail, err))
+    if (!recovery_find_snapshot(&settings, opened, err) || !recovery_run(&settings, opened, &tail, err))
         return refuse_log(err);
     appender_open(&scribe->appender, &tail);
     return true;
@@ -266,6 +265,7 @@ static void gather_request(struct gathered *gathered, struct letter *request)
     }
     gathered->requests[gathered->count++] =
         (struct gathered_request){.number = request->number, .last = entries->list[entries->count - 1]->index};
+    gathered->commit_index = request->standing.commit_index;
     if (gathered->entries == NULL) {
         gathered->entries = entries;
         request->entries = NULL;
@@ -331,6 +331,7 @@ static bool write_frame(struct scribe *scribe, struct entry *const *entries, siz
 {
     struct run place;
     int64_t began_us = clock_now_us();
+    scribe->appender.tail.standing.commit_index = scribe->gathered.commit_index;
     if (!appender_write(&scribe->appender, entries, count, &place, err))
         return false;
     int64_t ended_us = clock_now_us();
@@ -430,6 +431,10 @@ static bool handle_request(struct scribe *scribe, struct letter *request, struct
         return save_uuid(scribe, request, err);
     case LETTER_SPARE:
         scribe->spare_bytes = request->spare_bytes;
+        return true;
+    case LETTER_STANDING:
+        appender_set_standing(&scribe->appender, request->standing);
+        scribe->witness_due_us = clock_earlier(scribe->witness_due_us, clock_now_us() + SCRIBE_WITNESS_US);
         return true;
     case LETTER_BEGIN_ANEW:
         appender_begin_anew(&scribe->appender, request->part.index, request->part.term);
@@ -543,12 +548,20 @@ void scribe_save_ballot(struct scribe *scribe, uint64_t number, struct ballot ba
     pile_put(scribe->pile, LANE_INNER, letter);
 }
 
-void scribe_save_entries(struct scribe *scribe, uint64_t number, struct batch *entries)
+void scribe_save_entries(struct scribe *scribe, uint64_t number, struct batch *entries, raft_index commit_index)
 {
     assert(entries->count > 0);
     struct letter *letter = letter_new(LETTER_SAVE_ENTRIES);
     letter->number = number;
     letter->entries = entries;
+    letter->standing.commit_index = commit_index;
+    pile_put(scribe->pile, LANE_INNER, letter);
+}
+
+void scribe_set_standing(struct scribe *scribe, struct log_standing standing)
+{
+    struct letter *letter = letter_new(LETTER_STANDING);
+    letter->standing = standing;
     pile_put(scribe->pile, LANE_INNER, letter);
 }
 

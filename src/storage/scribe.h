@@ -10,11 +10,11 @@
  *                scribe_close         LETTER_SCRIBE_ENDED     always the last letter
  *
  * Entries:   requests that wait on the pile together are written as one frame, with one sync, up to about 1 MiB. A
- *            request that replaces entries begins another frame, and so does the end of a segment. Each frame gets one
+ *            request that replaces entries begins another frame, and so do a new term and the end of a segment. Each frame gets one
  *            answer, with the number of the last request that has entries in it. So a request may share its answer with
  *            others, and a large one may get several.
  * Witness:   a frame without entries (segment.h). The scribe writes one if there is no other frame for 20 ms, and at
- *            scribe_close(). It never writes two in a row.
+ *            scribe_close(). It writes two in a row only after scribe_set_standing().
  * Room:      the next segment is made ahead of need. If this fails, mostly because the disk is full, the scribe tries
  *            again every second. Until it succeeds, only the rest of the current segment is left. When that is used up,
  *            entries wait, but the scribe still saves ballots, which need no room. A LETTER_ROOM, in the inner lane of
@@ -31,6 +31,7 @@
 #include "base/disk.h"
 #include "base/pile.h"
 #include "storage/identity.h"
+#include "storage/recovery.h"
 
 #define SCRIBE_WITNESS_US 20000
 #define SCRIBE_RETRY_US   1000000 /* pause before the scribe tries again to get room on the disk */
@@ -45,6 +46,7 @@ struct scribe_settings {
     uint64_t segment_bytes; /* the largest size of a segment, unless an entry needs more */
     size_t entry_bytes_max; /* each segment but the first has room for an entry of this size */
     size_t cache_bytes;     /* how many bytes of the newest entries come with LETTER_STORAGE_OPENED */
+    struct healers healers;
 };
 
 /* Starts the thread, which opens the data folder or makes it. answers: borrowed until scribe_join() returns, or for
@@ -56,8 +58,12 @@ void scribe_save_ballot(struct scribe *scribe, uint64_t number, struct ballot ba
 
 /* Asks for entries to be made durable. Takes over the batch, which is not empty. If N is the last index asked for so
  * far, the batch begins with N+1. A smaller index means that it replaces the entry with that index and all after it.
- * number: larger than that of any earlier batch. */
-void scribe_save_entries(struct scribe *scribe, uint64_t number, struct batch *entries);
+ * number: larger than that of any earlier batch. commit_index: of the log with these entries. */
+void scribe_save_entries(struct scribe *scribe, uint64_t number, struct batch *entries, raft_index commit_index);
+
+/* Sets what the frames of later requests say about the whole log. If there are none, a witness says it. The standing
+ * is that of the log with all entries that were asked for so far. There is no answer. */
+void scribe_set_standing(struct scribe *scribe, struct log_standing standing);
 
 /* Says how much of the disk the next snapshot may need. No file of the log is made that would take this space. */
 void scribe_spare(struct scribe *scribe, uint64_t bytes);

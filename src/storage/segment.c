@@ -1,6 +1,7 @@
 #include "storage/segment.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,9 +11,11 @@
 #include "base/memory.h"
 #include "base/random.h"
 
-#define HEADER_MAGIC 0x544d4753u /* "SGMT" */
-#define VERSION      2u
-#define FRAME_MAGIC  0x454d5246u /* "FRME" */
+#define HEADER_MAGIC    0x544d4753u /* "SGMT" */
+#define VERSION_PACKED  2u
+#define VERSION_ALIGNED 3u
+#define PACKED_MAGIC    0x454d5246u /* "FRME" */
+#define ALIGNED_MAGIC   0x414d5246u /* "FRMA" */
 
 #define CHUNK_BYTES       (256 * 1024)  /* written or read at once */
 #define BYTES_BEFORE_SYNC (1024 * 1024) /* while a segment is made; a multiple of CHUNK_BYTES */
@@ -30,7 +33,9 @@ enum {
     AT_FRAME_TERM_BEFORE = 40,
     AT_FRAME_ENTRIES = 48,
     AT_FRAME_BODY_CHECKSUM = 56,
-    AT_FRAME_CHECKSUM = 64
+    AT_FRAME_COMMIT = 64,
+    AT_FRAME_DEBT = 72,
+    AT_FRAME_EARLIER = 88
 };
 
 /* ---- Names and sizes ---- */
@@ -73,7 +78,7 @@ uint64_t segment_size(uint64_t number, uint64_t segment_bytes, size_t entry_byte
         size *= 2;
     if (size > segment_bytes)
         size = segment_bytes;
-    uint64_t least = SEGMENT_DATA_OFFSET + frame_bytes(entry_bytes_max);
+    uint64_t least = SEGMENT_DATA_OFFSET + ALIGNED_HEAD_BYTES + FRAME_MARK_BYTES + entry_bytes_max;
     return disk_whole_pages(size > least ? size : least);
 }
 
@@ -82,13 +87,28 @@ uint64_t frame_bytes(uint64_t length)
     return (FRAME_HEAD_BYTES + length + FRAME_BORDER - 1) / FRAME_BORDER * FRAME_BORDER;
 }
 
+uint64_t frame_size(const struct frame_head *head)
+{
+    return head->is_aligned ? disk_whole_pages((uint64_t)ALIGNED_HEAD_BYTES + head->length) : frame_bytes(head->length);
+}
+
+size_t frame_head_bytes(const struct frame_head *head)
+{
+    return head->is_aligned ? ALIGNED_HEAD_BYTES : FRAME_HEAD_BYTES;
+}
+
+size_t frame_mark_bytes(const struct frame_head *head)
+{
+    return head->is_aligned ? FRAME_MARK_BYTES : 0;
+}
+
 /* ---- Header of a file ---- */
 
 void segment_header_encode(uint8_t *bytes, const struct segment_header *header)
 {
     memset(bytes, 0, SEGMENT_HEADER_BYTES);
     bytes_put_u32(bytes + AT_MAGIC, HEADER_MAGIC);
-    bytes_put_u32(bytes + AT_VERSION, VERSION);
+    bytes_put_u32(bytes + AT_VERSION, header->is_aligned ? VERSION_ALIGNED : VERSION_PACKED);
     memcpy(bytes + AT_DATA_ID, header->data_id.bytes, DATA_ID_SIZE);
     bytes_put_u64(bytes + AT_NUMBER, header->number);
     bytes_put_u64(bytes + AT_SALT, header->salt);
@@ -102,16 +122,41 @@ bool segment_header_decode(const uint8_t *bytes, struct segment_header *header, 
     if (bytes_get_u32(bytes + AT_MAGIC) != HEADER_MAGIC ||
         bytes_get_u64(bytes + AT_CHECKSUM) != bytes_checksum(bytes, AT_CHECKSUM))
         return error_raise(err, &DAMAGED_ERROR, "its header is damaged; " DATA_DIR_ADVICE);
-    if (version != VERSION)
+    if (version != VERSION_PACKED && version != VERSION_ALIGNED)
         return error_raise(err, &DAMAGED_ERROR,
                            "it was written by %s mailraft: its format version is %" PRIu32
-                           ", but this one knows only version %u",
-                           version > VERSION ? "a newer" : "an older", version, VERSION);
+                           ", but this one knows only the versions %u and %u",
+                           version > VERSION_ALIGNED ? "a newer" : "an older", version, VERSION_PACKED,
+                           VERSION_ALIGNED);
     *header = (struct segment_header){.number = bytes_get_u64(bytes + AT_NUMBER),
                                       .salt = bytes_get_u64(bytes + AT_SALT),
-                                      .size = bytes_get_u64(bytes + AT_SIZE)};
+                                      .size = bytes_get_u64(bytes + AT_SIZE),
+                                      .is_aligned = version == VERSION_ALIGNED};
     memcpy(header->data_id.bytes, bytes + AT_DATA_ID, DATA_ID_SIZE);
     return true;
+}
+
+bool segment_header_find(struct disk_file *file, struct segment_header *header, struct mailraft_error *err)
+{
+    for (uint64_t offset = 0; offset < SEGMENT_DATA_OFFSET; offset += SEGMENT_HEADER_COPY) {
+        uint8_t bytes[SEGMENT_HEADER_BYTES] = {0}; /* if the file is too short, the rest stays zero: damaged */
+        size_t got;
+        if (disk_read(file, offset, bytes, sizeof bytes, &got, err) && segment_header_decode(bytes, header, err))
+            return true;
+    }
+    return false;
+}
+
+/* A smaller write would make the kernel read the block first, and that may fail. */
+bool segment_header_write(struct disk_file *file, const struct segment_header *header, int copy,
+                          struct mailraft_error *err)
+{
+    uint8_t *memory = memory_new(2 * DISK_PAGE), *block = disk_align(memory);
+    segment_header_encode(block, header);
+    bool written =
+        disk_write(file, (uint64_t)copy * SEGMENT_HEADER_COPY, block, DISK_PAGE, err) && disk_sync(file, err);
+    memory_free(memory);
+    return written;
 }
 
 /* ---- Making a file ---- */
@@ -179,12 +224,51 @@ bool segment_is_unused(const char *path, bool *unused, struct mailraft_error *er
     return read;
 }
 
-/* ---- Head of a frame ---- */
+/* ---- Reading ---- */
+
+static void note_bad(struct bad_blocks *bad, uint64_t end)
+{
+    if (end > bad->ends[0])
+        *bad = (struct bad_blocks){{end, bad->ends[0]}};
+}
+
+bool segment_read(struct disk_file *file, uint64_t offset, uint8_t *bytes, size_t size, size_t *got,
+                  struct bad_blocks *bad, struct mailraft_error *err)
+{
+    if (disk_read(file, offset, bytes, size, got, err))
+        return true;
+    size_t wanted = 0, part = 0;
+    for (*got = 0; *got < size && part == wanted; *got += part) {
+        uint64_t at = offset + *got, end = disk_whole_pages(at + 1);
+        wanted = end - at < size - *got ? (size_t)(end - at) : size - *got;
+        if (disk_read(file, at, bytes + *got, wanted, &part, err))
+            continue;
+        if (err->os_errno != EIO)
+            return false;
+        memset(bytes + *got, 0xff, part = wanted);
+        note_bad(bad, end);
+    }
+    return true;
+}
+
+/* ---- Frames ---- */
+
+static void put_id(uint8_t *bytes, struct entry_id id)
+{
+    bytes_put_u64(bytes, id.index);
+    bytes_put_u64(bytes + 8, id.term);
+}
+
+static struct entry_id get_id(const uint8_t *bytes)
+{
+    return (struct entry_id){bytes_get_u64(bytes), bytes_get_u64(bytes + 8)};
+}
 
 void frame_head_encode(uint8_t *bytes, const struct frame_head *head)
 {
-    memset(bytes, 0, FRAME_HEAD_BYTES);
-    bytes_put_u32(bytes + AT_MAGIC, FRAME_MAGIC);
+    size_t summed = frame_head_bytes(head) - 8;
+    memset(bytes, 0, summed);
+    bytes_put_u32(bytes + AT_MAGIC, head->is_aligned ? ALIGNED_MAGIC : PACKED_MAGIC);
     bytes_put_u32(bytes + AT_FRAME_LENGTH, head->length);
     bytes_put_u64(bytes + AT_FRAME_SALT, head->salt);
     bytes_put_u64(bytes + AT_FRAME_NUMBER, head->number);
@@ -193,13 +277,20 @@ void frame_head_encode(uint8_t *bytes, const struct frame_head *head)
     bytes_put_u64(bytes + AT_FRAME_TERM_BEFORE, head->term_before);
     bytes_put_u32(bytes + AT_FRAME_ENTRIES, head->count);
     bytes_put_u64(bytes + AT_FRAME_BODY_CHECKSUM, head->body_checksum);
-    bytes_put_u64(bytes + AT_FRAME_CHECKSUM, bytes_checksum(bytes, AT_FRAME_CHECKSUM));
+    if (head->is_aligned) {
+        bytes_put_u64(bytes + AT_FRAME_COMMIT, head->commit_index);
+        put_id(bytes + AT_FRAME_DEBT, head->debt);
+        put_id(bytes + AT_FRAME_EARLIER, head->earlier);
+    }
+    bytes_put_u64(bytes + summed, bytes_checksum(bytes, summed));
 }
 
 bool frame_head_decode(const uint8_t *bytes, struct frame_head *head)
 {
-    if (bytes_get_u32(bytes + AT_MAGIC) != FRAME_MAGIC ||
-        bytes_get_u64(bytes + AT_FRAME_CHECKSUM) != bytes_checksum(bytes, AT_FRAME_CHECKSUM))
+    uint32_t magic = bytes_get_u32(bytes + AT_MAGIC);
+    size_t summed = (magic == ALIGNED_MAGIC ? ALIGNED_HEAD_BYTES : FRAME_HEAD_BYTES) - 8;
+    if ((magic != PACKED_MAGIC && magic != ALIGNED_MAGIC) ||
+        bytes_get_u64(bytes + summed) != bytes_checksum(bytes, summed))
         return false;
     *head = (struct frame_head){.salt = bytes_get_u64(bytes + AT_FRAME_SALT),
                                 .number = bytes_get_u64(bytes + AT_FRAME_NUMBER),
@@ -208,6 +299,44 @@ bool frame_head_decode(const uint8_t *bytes, struct frame_head *head)
                                 .term_before = bytes_get_u64(bytes + AT_FRAME_TERM_BEFORE),
                                 .count = bytes_get_u32(bytes + AT_FRAME_ENTRIES),
                                 .length = bytes_get_u32(bytes + AT_FRAME_LENGTH),
-                                .body_checksum = bytes_get_u64(bytes + AT_FRAME_BODY_CHECKSUM)};
+                                .body_checksum = bytes_get_u64(bytes + AT_FRAME_BODY_CHECKSUM),
+                                .is_aligned = magic == ALIGNED_MAGIC};
+    head->earlier = (struct entry_id){head->first - 1, head->term_before};
+    if (head->is_aligned) {
+        head->commit_index = bytes_get_u64(bytes + AT_FRAME_COMMIT);
+        head->debt = get_id(bytes + AT_FRAME_DEBT);
+        head->earlier = get_id(bytes + AT_FRAME_EARLIER);
+    }
     return true;
+}
+
+static bool decode_entries(const struct frame_head *head, const uint8_t *body, struct batch *entries,
+                           struct mailraft_error *err)
+{
+    size_t at = 0, mark = frame_mark_bytes(head);
+    raft_term term = head->term_before;
+    for (uint32_t i = 0; i < head->count; i++) {
+        at += mark < head->length - at ? mark : head->length - at;
+        struct entry *entry = entry_decode(body + at, head->length - at, ENTRY_BYTES_MAX, err);
+        if (entry == NULL)
+            return false;
+        batch_add(entries, entry);
+        if (entry->index != head->first + i)
+            return error_raise(err, &DAMAGED_ERROR, "its entries do not follow one another");
+        if (entry->term < term)
+            return error_raise(err, &DAMAGED_ERROR, "an entry has a lower term than the one before it");
+        term = entry->term;
+        at += entry->size;
+    }
+    return at == head->length || error_raise(err, &DAMAGED_ERROR, "it is longer than its entries");
+}
+
+struct batch *frame_decode(const struct frame_head *head, const uint8_t *body, struct mailraft_error *err)
+{
+    struct batch *entries = batch_new();
+    if (decode_entries(head, body, entries, err))
+        return entries;
+    batch_free(entries);
+    err->class = &DAMAGED_ERROR;
+    return NULL;
 }

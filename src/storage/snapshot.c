@@ -1,6 +1,7 @@
 #include "storage/snapshot.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -76,28 +77,49 @@ static bool find_newest(const char *data_dir, raft_index *newest, raft_term *new
     return true;
 }
 
-bool snapshot_find(const char *data_dir, struct snapshot *snapshot, struct mailraft_error *err)
+static bool check_name(const struct snapshot *snapshot, struct entry_id name, const char *path,
+                       struct mailraft_error *err)
 {
-    raft_index newest;
-    raft_term newest_term;
+    return (snapshot->index == name.index && snapshot->term == name.term) ||
+           error_raise(err, &DAMAGED_ERROR, "%s has the wrong name; " DATA_DIR_ADVICE, path);
+}
+
+/* damaged: NULL if only the head is to be read. */
+static bool find(const char *data_dir, struct snapshot *snapshot, struct entry_id *damaged, struct mailraft_error *err)
+{
+    struct entry_id newest;
     *snapshot = (struct snapshot){.index = 0};
-    if (!find_newest(data_dir, &newest, &newest_term, err))
+    if (!find_newest(data_dir, &newest.index, &newest.term, err))
         return false;
-    if (newest == 0)
+    if (newest.index == 0)
         return true;
     char path[DISK_PATH_MAX];
     struct snapshot_reader *reader = memory_new(sizeof *reader);
-    bool opened = snapshot_reader_open(reader, NULL, snapshot_path(data_dir, newest, newest_term, path),
-                                       SNAPSHOT_ADVICE, snapshot, err);
-    if (opened)
-        snapshot_reader_leave(reader, snapshot);
+    bool is_whole = snapshot_reader_open(reader, NULL, snapshot_path(data_dir, newest.index, newest.term, path),
+                                         SNAPSHOT_ADVICE, snapshot, err) &&
+                    (damaged == NULL || snapshot_reader_check(reader, err));
+    if (!is_whole && damaged != NULL && !reader->is_newer && (error_is(err, &DAMAGED_ERROR) || err->os_errno == EIO))
+        *damaged = newest;
+    snapshot_reader_leave(reader, snapshot);
     snapshot_reader_close(reader);
     memory_free(reader);
-    if (!opened || (snapshot->index == newest && snapshot->term == newest_term))
-        return opened;
+    if (is_whole && check_name(snapshot, newest, path, err))
+        return true;
     snapshot_fini(snapshot);
     *snapshot = (struct snapshot){.index = 0};
-    return error_raise(err, &DAMAGED_ERROR, "%s has the wrong name; " DATA_DIR_ADVICE, path);
+    return false;
+}
+
+bool snapshot_find(const char *data_dir, struct snapshot *snapshot, struct mailraft_error *err)
+{
+    return find(data_dir, snapshot, NULL, err);
+}
+
+bool snapshot_find_whole(const char *data_dir, struct snapshot *snapshot, struct entry_id *damaged,
+                         struct mailraft_error *err)
+{
+    *damaged = (struct entry_id){0};
+    return find(data_dir, snapshot, damaged, err);
 }
 
 /* Removes all snapshots but the newest. What cannot be removed stays, and is tried again after the next snapshot. */
@@ -294,6 +316,14 @@ static bool decode_head(const struct snapshot_reader *reader, struct snapshot *s
     return refuse(reader, "its head is invalid", err);
 }
 
+/* Returns whether the head has a higher version only by damage. Then its checksum is that of the present version. */
+static bool has_damaged_version(struct snapshot_reader *reader, uint32_t config_length)
+{
+    struct mailraft_error ignored;
+    bytes_put_u32(reader->buffer.bytes + 4, VERSION);
+    return read_more(reader, config_length, &ignored) && check_buffer(reader, &ignored);
+}
+
 static bool read_head(struct snapshot_reader *reader, struct snapshot *snapshot, struct mailraft_error *err)
 {
     if (!read_more(reader, HEAD_BYTES, err))
@@ -302,7 +332,10 @@ static bool read_head(struct snapshot_reader *reader, struct snapshot *snapshot,
              length = bytes_get_u32(reader->buffer.bytes + 64);
     if (magic != MAGIC || length > CONFIG_BYTES_MAX)
         return refuse(reader, "it does not begin as a snapshot does", err);
-    if (version > VERSION)
+    if (version > VERSION && has_damaged_version(reader, length))
+        return refuse(reader, "the checksum does not match", err);
+    reader->is_newer = version > VERSION;
+    if (reader->is_newer)
         return error_raise(err, &DAMAGED_ERROR,
                            "%s was written by a newer mailraft: its format version is %" PRIu32
                            ", but this one knows only versions up to %u",
@@ -337,6 +370,16 @@ bool snapshot_reader_next(struct snapshot_reader *reader, const uint8_t **bytes,
         return false;
     *bytes = buffer->bytes + 8 + PORTION_HEAD_BYTES;
     return !*last || reader->offset == reader->size || refuse(reader, "something follows the last portion", err);
+}
+
+bool snapshot_reader_check(struct snapshot_reader *reader, struct mailraft_error *err)
+{
+    const uint8_t *bytes;
+    size_t size;
+    for (bool last = false; !last;)
+        if (!snapshot_reader_next(reader, &bytes, &size, &last, err))
+            return false;
+    return true;
 }
 
 void snapshot_reader_leave(struct snapshot_reader *reader, struct snapshot *snapshot)

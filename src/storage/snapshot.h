@@ -55,6 +55,11 @@ bool snapshot_name_read(const char *name, raft_index *index, raft_term *term);
  * if there is none. */
 bool snapshot_find(const char *data_dir, struct snapshot *snapshot, struct mailraft_error *err);
 
+/* Does the same, but also checks the whole file. If it fails because the file is damaged or has an unreadable block,
+ * *damaged is the last entry that the file's name claims. Otherwise *damaged is zeros. */
+bool snapshot_find_whole(const char *data_dir, struct snapshot *snapshot, struct entry_id *damaged,
+                         struct mailraft_error *err);
+
 /* Syncs a complete file, which has the name `temporary`, gives it its final name, and removes all older snapshots.
  * Fails if a newer snapshot exists, because that one may hold acknowledged entries that are gone from the log. */
 bool snapshot_publish(const char *data_dir, const char *temporary, raft_index index, raft_term term,
@@ -93,6 +98,7 @@ struct snapshot_reader {
     struct disk_file *file; /* NULL: the reader is closed */
     uint64_t size, offset;  /* of the file; of the next portion */
     uint64_t checksum;      /* the last one */
+    bool is_newer;          /* opening failed because a newer mailraft wrote the file */
     struct mailraft_buffer buffer;
 };
 
@@ -105,7 +111,8 @@ bool snapshot_reader_open(struct snapshot_reader *reader, struct disk_file *file
 /* Reads the next portion. Its bytes are valid until the next call. */
 bool snapshot_reader_next(struct snapshot_reader *reader, const uint8_t **bytes, size_t *size, bool *last,
                           struct mailraft_error *err);
-void snapshot_reader_leave(struct snapshot_reader *reader, struct snapshot *snapshot); /* hands over the open file */
+bool snapshot_reader_check(struct snapshot_reader *reader, struct mailraft_error *err); /* reads all portions */
+void snapshot_reader_leave(struct snapshot_reader *reader, struct snapshot *snapshot);  /* hands over the open file */
 void snapshot_reader_close(struct snapshot_reader *reader); /* harmless if it is closed, or all zeros */
 
 #endif

@@ -151,13 +151,10 @@ static bool check_received(const char *path, const struct part *part, struct sna
                            struct mailraft_error *err)
 {
     struct snapshot_reader *reader = memory_new(sizeof *reader);
-    const uint8_t *bytes;
-    size_t size;
-    bool last = false, good = snapshot_reader_open(reader, NULL, path, "", snapshot, err);
+    bool good = snapshot_reader_open(reader, NULL, path, "", snapshot, err);
     if (good && (snapshot->index != part->index || snapshot->term != part->term))
         good = error_raise(err, &DAMAGED_ERROR, "%s holds another snapshot than the leader said", path);
-    while (good && !last)
-        good = snapshot_reader_next(reader, &bytes, &size, &last, err);
+    good = good && snapshot_reader_check(reader, err);
     if (good)
         snapshot_reader_leave(reader, snapshot);
     snapshot_reader_close(reader);

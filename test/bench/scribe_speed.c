@@ -83,7 +83,7 @@ static void ask(struct feeder *feeder, raft_index last)
         feeder->asked_us[feeder->asked % AT_ONCE_MAX] = now_us;
         batch_add(batch, entry_new(ENTRY_COMMAND, 1, feeder->asked, now_us, PAYLOAD, sizeof PAYLOAD));
     }
-    scribe_save_entries(feeder->scribe, last, batch);
+    scribe_save_entries(feeder->scribe, last, batch, 0);
 }
 
 static void note_saved(struct feeder *feeder, raft_index last, struct scribe_speed *speed)

@@ -132,6 +132,11 @@ void disk_write_directly(struct disk_file *file)
     (void)file;
 }
 
+void disk_evict(struct disk_file *file, uint64_t offset, uint64_t size)
+{
+    (void)file, (void)offset, (void)size;
+}
+
 bool disk_sync(struct disk_file *file, struct mailraft_error *err)
 {
     (void)file;

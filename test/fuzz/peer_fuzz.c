@@ -151,7 +151,7 @@ static void check_cargo(const struct letter *letter)
     assert((letter->body.size > 0) == (message->type_of_message == FORWARD || message->type_of_message == FORWARDED));
     if (entries != NULL) {
         fuzz_reach(with_entries);
-        assert(message->type_of_message == REQUEST_APPEND_ENTRIES);
+        assert(message_type_has_entries(message->type_of_message));
         assert(entries->list[0]->index == message->prev_index + 1);
         assert(entries->list[0]->term >= message->prev_term);
         assert(entries->list[entries->count - 1]->term <= message->curr_term);

@@ -226,7 +226,7 @@ static void install(struct sim *sim, struct node_settings *settings)
     settings->feature_allowed =
         settings->feature_highest < sim->feature_level_max ? settings->feature_highest : sim->feature_level_max;
     /* In most runs, even the oldest program knows tags, like one whose own state machine stays at a low level. */
-    settings->format_allowed = sim->seed % 11 >= 2 || settings->feature_allowed >= FEATURE_ANSWERS ? FORMAT_TAGS : 0;
+    settings->format_allowed = sim->seed % 11 >= 2 || settings->feature_allowed >= FEATURE_ANSWERS ? FORMAT_HIGHEST : 0;
 }
 
 void sim_restart(struct sim *sim, raft_id id)

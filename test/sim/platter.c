@@ -84,6 +84,15 @@ void inode_fail_sync(struct inode *inode)
             inode->sectors[sector] = LOST;
 }
 
+void inode_evict(struct inode *inode, size_t begin, size_t end)
+{
+    for (size_t at = begin / DISK_SECTOR * DISK_SECTOR; at < end && at < inode->room; at += DISK_SECTOR)
+        if (inode->sectors[at / DISK_SECTOR] == LOST) {
+            memcpy(inode->written + at, inode->synced + at, DISK_SECTOR);
+            inode->sectors[at / DISK_SECTOR] = CLEAN;
+        }
+}
+
 static void inode_power_cut(struct inode *inode)
 {
     if (inode->written_size != inode->synced_size && sim_flip_coin())

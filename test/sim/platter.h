@@ -32,6 +32,7 @@ void inode_write(struct inode *inode, size_t offset, const void *bytes, size_t s
 void inode_truncate(struct inode *inode, size_t size);
 void inode_sync(struct inode *inode);
 void inode_fail_sync(struct inode *inode);
+void inode_evict(struct inode *inode, size_t begin, size_t end); /* data whose sync has failed is gone at once */
 
 struct inode *name_lookup(struct disk *disk, const char *path); /* the written state; NULL: no such name */
 /* Makes a path name an inode, or nothing (NULL). A power cut can undo this until the folder is synced. */

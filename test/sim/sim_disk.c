@@ -246,6 +246,11 @@ void disk_write_directly(struct disk_file *file)
     file->is_direct = true;
 }
 
+void disk_evict(struct disk_file *file, uint64_t offset, uint64_t size)
+{
+    inode_evict(file->inode, (size_t)offset, size > 0 ? (size_t)(offset + size) : SIZE_MAX);
+}
+
 bool disk_write(struct disk_file *file, uint64_t offset, const void *bytes, size_t size, struct mailraft_error *err)
 {
     struct write_call call = {{write_do_part}, file->inode, (size_t)offset, bytes, size};

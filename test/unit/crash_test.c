@@ -137,7 +137,7 @@ static void read_by_catalog(const struct found *found, const struct catalog *cat
     int64_t now_us;
     for (size_t i = 0; i < catalog->count; i++) {
         const struct run *run = &catalog->list[i];
-        log_reader_read(reader, i, run, SIZE_MAX);
+        log_reader_read(reader, i, run, SIZE_MAX, false);
         struct letter *letter = pile_take(pile, LANE_INNER, CLOCK_NEVER, &now_us);
         cr_assert_eq(letter->kind, LETTER_ENTRIES_READ);
         cr_assert_eq(letter->entries->count, run->last - run->first + 1);
@@ -223,7 +223,7 @@ static void take_step(struct life *life, struct scribe *scribe, struct pile *pil
         break;
     case SAVE_ENTRIES:
         life->last_asked = step->last;
-        scribe_save_entries(scribe, ++life->entries_asked, make_batch(life, step));
+        scribe_save_entries(scribe, ++life->entries_asked, make_batch(life, step), 0);
         break;
     case SAVE_UUID:
         scribe_save_uuid(scribe, &UUID);

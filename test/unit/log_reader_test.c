@@ -106,7 +106,7 @@ static struct scene play(void (*part)(struct scene *))
 
 static void ask_place(struct scene *scene, const struct run *place, size_t bytes_max)
 {
-    log_reader_read(scene->reader, ++scene->number, place, bytes_max);
+    log_reader_read(scene->reader, ++scene->number, place, bytes_max, false);
 }
 
 static void ask(struct scene *scene, raft_index first, raft_index last, size_t bytes_max)

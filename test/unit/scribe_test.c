@@ -420,7 +420,7 @@ static void save(struct scene *scene, uint64_t number, raft_index first, raft_in
     struct batch *batch = batch_new();
     for (raft_index index = first; index <= last; index++)
         batch_add(batch, make_entry(index, term, bytes));
-    scribe_save_entries(scene->scribe, number, batch);
+    scribe_save_entries(scene->scribe, number, batch, 0);
 }
 
 static void end(struct scene *scene)

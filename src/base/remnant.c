@@ -1,0 +1,48 @@
+#include "base/remnant.h"
+
+void remnant_begin(struct remnant *remnant, const struct terms *terms, const struct catalog *catalog)
+{
+    if (remnant->exists)
+        return;
+    remnant->exists = true;
+    terms_copy(&remnant->terms, terms);
+    catalog_copy(&remnant->catalog, catalog);
+}
+
+void remnant_fini(struct remnant *remnant)
+{
+    terms_fini(&remnant->terms);
+    catalog_fini(&remnant->catalog);
+    remnant->exists = false;
+}
+
+/* Finds the last entry that is certainly in the log that ends with `id`: one of the same term. A term has one leader,
+ * and that leader had both entries. */
+static bool find_shared(const struct terms *terms, struct entry_id id, raft_index *shared)
+{
+    raft_index last = terms_last_of(terms, id.term);
+    *shared = last < id.index ? last : id.index;
+    return terms_have(terms, (struct entry_id){*shared, id.term});
+}
+
+void remnant_bridge(struct remnant *remnant, struct entry_id last, struct entry_id earlier, struct run hole)
+{
+    struct terms *terms = &remnant->terms;
+    raft_index shared;
+    bool shares_term = find_shared(terms, last, &shared);
+    if (!shares_term && !find_shared(terms, earlier, &shared)) {
+        terms_begin(terms, last.index, last.term);
+        catalog_fini(&remnant->catalog);
+        return;
+    }
+    if (shared < terms->last_index)
+        catalog_cut(&remnant->catalog, shared);
+    terms_cut(terms, shared);
+    if (!shares_term)
+        terms_extend(terms, earlier);
+    terms_extend(terms, last);
+    hole.first = shared + 1;
+    hole.last = last.index;
+    if (hole.first <= hole.last)
+        catalog_add(&remnant->catalog, &hole);
+}
