@@ -17,7 +17,9 @@
 #include "sim/platter.h"
 
 #define DATA_OFFSET   8192
-#define FRAME_HEAD    72
+#define PACKED_HEAD   72
+#define ALIGNED_HEAD  112
+#define MARK          8
 #define ENTRY_HEAD    40
 #define SNAPSHOT_HEAD 72
 #define FILE_PATH_MAX (DISK_PATH_MAX + 40)
@@ -257,16 +259,20 @@ struct durable_frame {
     raft_term term_before;
     uint32_t count, length;
     uint64_t checksum;
+    bool is_aligned;
+    uint32_t head_bytes, mark_bytes;
 };
 
 static bool read_frame(struct machine *machine, const char *path, uint64_t offset, uint64_t salt,
                        struct durable_frame *frame)
 {
-    uint8_t bytes[FRAME_HEAD];
+    uint8_t bytes[ALIGNED_HEAD] = {0};
+    size_t got = disk_peek(&machine->disk, path, true, offset, bytes, sizeof bytes);
+    bool is_aligned = memcmp(bytes, "FRMA", 4) == 0;
+    uint32_t head_bytes = is_aligned ? ALIGNED_HEAD : PACKED_HEAD;
 
-    if (disk_peek(&machine->disk, path, true, offset, bytes, sizeof bytes) < sizeof bytes ||
-        memcmp(bytes, "FRME", 4) != 0 || bytes_get_u64(bytes + 64) != bytes_checksum(bytes, 64) ||
-        bytes_get_u64(bytes + 8) != salt)
+    if (got < head_bytes || (!is_aligned && memcmp(bytes, "FRME", 4) != 0) || bytes_get_u64(bytes + 8) != salt ||
+        bytes_get_u64(bytes + head_bytes - 8) != bytes_checksum(bytes, head_bytes - 8))
         return false;
     *frame = (struct durable_frame){.number = bytes_get_u64(bytes + 16),
                                     .builds_on = bytes_get_u64(bytes + 24),
@@ -274,8 +280,16 @@ static bool read_frame(struct machine *machine, const char *path, uint64_t offse
                                     .term_before = bytes_get_u64(bytes + 40),
                                     .count = bytes_get_u32(bytes + 48),
                                     .length = bytes_get_u32(bytes + 4),
-                                    .checksum = bytes_get_u64(bytes + 56)};
+                                    .checksum = bytes_get_u64(bytes + 56),
+                                    .is_aligned = is_aligned,
+                                    .head_bytes = head_bytes,
+                                    .mark_bytes = is_aligned ? MARK : 0};
     return true;
+}
+
+static uint64_t round_up(uint64_t offset, uint64_t unit)
+{
+    return (offset + unit - 1) / unit * unit;
 }
 
 /* Checks that a frame builds on the one before it. The first one that is left of an old log builds on nothing. Its
@@ -301,14 +315,17 @@ static bool take_frame(struct machine *machine, const char *path, uint64_t offse
     bool whole;
 
     assert(body != NULL);
-    whole = disk_peek(&machine->disk, path, true, offset + FRAME_HEAD, body, frame->length) == frame->length &&
+    whole = disk_peek(&machine->disk, path, true, offset + frame->head_bytes, body, frame->length) == frame->length &&
             bytes_checksum(body, frame->length) == frame->checksum;
     if (whole) {
         check_frame(machine, frame);
         if (frame->count > 0 && frame->first <= machine->ghost.log.last_index)
             durable_cut(machine, frame->first, frame->number);
-        for (uint32_t i = 0; i < frame->count; i++)
-            at += take_entry(machine, frame->first + i, body + at, frame->length - at);
+        for (uint32_t i = 0; i < frame->count; i++) {
+            at += frame->mark_bytes;
+            at += take_entry(machine, frame->first + i, body + at, at < frame->length ? frame->length - at : 0);
+        }
+        machine->ghost.log.is_aligned = frame->is_aligned;
         machine->ghost.log.frame = frame->number;
         machine->ghost.log.frame_offset = offset;
         machine->ghost.log.frame_is_witness = frame->count == 0;
@@ -340,7 +357,7 @@ static bool read_header(struct machine *machine, const char *path, uint64_t *num
     return false;
 }
 
-/* Reads a file from an offset on. to_the_end: do not stop at the first sector that is no frame. */
+/* Reads a file from an offset on. to_the_end: do not stop at the first block that begins with no frame. */
 static void read_file(struct machine *machine, uint64_t number, uint64_t salt, uint64_t offset, bool to_the_end)
 {
     struct durable_log *log = &machine->ghost.log;
@@ -348,14 +365,14 @@ static void read_file(struct machine *machine, uint64_t number, uint64_t salt, u
     const struct inode *inode = name_lookup_synced(&machine->disk, file_path(machine, number, path));
     struct durable_frame frame;
 
-    while (inode != NULL && offset + FRAME_HEAD <= inode->synced_size) {
+    while (inode != NULL && offset + PACKED_HEAD <= inode->synced_size) {
         if (read_frame(machine, path, offset, salt, &frame) && frame.number > log->frame &&
             take_frame(machine, path, offset, &frame)) {
-            offset += (FRAME_HEAD + frame.length + DISK_SECTOR - 1) / DISK_SECTOR * DISK_SECTOR;
+            offset = round_up(offset + frame.head_bytes + frame.length, frame.is_aligned ? DISK_PAGE : DISK_SECTOR);
             log->file = number;
             log->offset = offset;
             log->salt = salt;
-        } else if (to_the_end) {
+        } else if (to_the_end || offset % DISK_PAGE != 0) {
             offset += DISK_SECTOR;
         } else {
             return;

@@ -212,6 +212,7 @@ struct durable_log {
     uint64_t frame;              /* number of that frame, ... */
     uint64_t frame_offset;       /* ... and its offset */
     bool frame_is_witness;       /* it has no entries */
+    bool is_aligned;             /* it has its blocks to itself */
     /* While the log is read again from its beginning: the newest frame that was read before. Otherwise 0. */
     uint64_t frame_known;
 };
