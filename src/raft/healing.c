@@ -18,6 +18,11 @@ bool healing_is_due(const struct server *server)
     return healing_has_debt(server) || server->healing.log_index > 0 || server->healing.snapshot_index > 0;
 }
 
+static struct entry_id durable_end(const struct raft_log *log)
+{
+    return (struct entry_id){log->durable_index, raft_log_term_at(log, log->durable_index)};
+}
+
 /* Sends the standing to the scribe, behind the entries that it describes. */
 static void save_standing(struct server *server)
 {
@@ -113,8 +118,8 @@ static void cut_log(struct server *server, raft_index lost_index)
                *beyond[] = {&server->commit_index, &server->proven_index, &healing->standing.commit_index};
     if (server->role != FOLLOWER)
         server_transition(server, FOLLOWER, "entry %" PRIu64 " of our log is damaged", lost_index);
-    if (entry_id_is_behind(healing->standing.debt, raft_log_end(log)))
-        healing->standing.debt = raft_log_end(log);
+    if (entry_id_is_behind(healing->standing.debt, durable_end(log)))
+        healing->standing.debt = durable_end(log);
     remnant_begin(&healing->remnant, &log->terms, &log->catalog);
     raft_log_cut(log, last);
     for (size_t i = 0; i < sizeof beyond / sizeof *beyond; i++)
@@ -161,9 +166,7 @@ static void note_commit(struct server *server)
 
 static void end_debt(struct server *server)
 {
-    const struct raft_log *log = &server->raft_log;
-    struct entry_id durable = {log->durable_index, raft_log_term_at(log, log->durable_index)};
-    if (!healing_has_debt(server) || entry_id_is_behind(durable, server->healing.standing.debt))
+    if (!healing_has_debt(server) || entry_id_is_behind(durable_end(&server->raft_log), server->healing.standing.debt))
         return;
     server->healing.standing.debt = (struct entry_id){0};
     remnant_fini(&server->healing.remnant);

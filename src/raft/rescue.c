@@ -3,6 +3,7 @@
 #include "raft/append.h"
 #include "raft/entries.h"
 #include "raft/healing.h"
+#include "raft/quorum.h"
 #include "raft/vote.h"
 
 #define PORTION_BYTES (512 * 1024) /* of entries in one answer */
@@ -13,23 +14,34 @@ static bool goes_on(const struct terms *terms, struct entry_id last)
     return terms_have(terms, last) && last.index < terms->last_index;
 }
 
+static bool lacks_entries(const struct server *server)
+{
+    return raft_log_last_index(&server->raft_log) < server->healing.remnant.terms.last_index;
+}
+
 /* ---- Adding entries ---- */
 
-/* Adds entries that follow `previous`, if that is our last one. Where the remnant knows which entries we had, only those
- * are taken. Others could belong to a branch of the log that no member can continue. */
-static void extend_log(struct server *server, raft_id source_id, struct entry_id previous, const struct batch *entries)
+/* Returns whether our log may get this entry next. Where the remnant knows which entry we had, no other one is taken,
+ * because it may belong to a branch of the log that no member can continue. A learner takes no more than it had, because
+ * a learner with the newest log could block elections (replication.c). */
+static bool wants(const struct server *server, const struct entry *entry)
 {
     const struct terms *had = &server->healing.remnant.terms;
+    if (goes_on(had, raft_log_end(&server->raft_log)))
+        return terms_at(had, entry->index) == entry->term;
+    return lacks_entries(server) || quorum_is_voter(server, server->self);
+}
+
+/* Adds entries that follow `previous`, if that is our last one. */
+static void extend_log(struct server *server, raft_id source_id, struct entry_id previous, const struct batch *entries)
+{
     struct entry_id end = raft_log_end(&server->raft_log);
     if (server->role == LEADER || vote_leader_lives(server) || previous.index != end.index || previous.term != end.term)
         return;
-    for (size_t i = 0; i < entries->count; i++) {
-        struct entry *entry = entries->list[i];
-        if (goes_on(had, raft_log_end(&server->raft_log)) && terms_at(had, entry->index) != entry->term)
-            return;
+    for (size_t i = 0; i < entries->count && wants(server, entries->list[i]); i++) {
         if (server->role == CANDIDATE) /* the votes so far may be those of other members than the log lists now */
             server_transition(server, FOLLOWER, "%d has entries that we lack", source_id);
-        entries_put(server, entry_hold(entry));
+        entries_put(server, entry_hold(entries->list[i]));
         server->healing.source_id = source_id;
     }
 }
@@ -132,12 +144,6 @@ static void ask(struct server *server, int position)
         answer(server, position, end);
     else if (server->peers[position].reached[CHANNEL_URGENT] != 0)
         server_send(server, server->peers[position].id, &request);
-}
-
-/* Nobody is asked for more than the remnant has. A learner with the newest log could block elections (replication.c). */
-static bool lacks_entries(const struct server *server)
-{
-    return raft_log_last_index(&server->raft_log) < server->healing.remnant.terms.last_index;
 }
 
 void rescue_ask(struct server *server)

@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "storage/replay.h"
 #include "storage/snapshot.h"
 
 #define WINDOW_BYTES (256 * 1024) /* read at once, unless a frame is larger */
@@ -53,8 +54,8 @@ struct recovery {
     uint64_t last_segment;
     struct segment *segments; /* segment n is at n - first_segment */
     struct window window;
-    bool heals;                   /* a segment is aligned, so damage is no reason to refuse the log */
-    struct entry *remnant_config; /* the newest CONFIG entry behind a hole; NULL: none */
+    bool heals; /* a segment is aligned, so damage is no reason to refuse the log */
+    struct replay replay;
 
     uint64_t frame_number; /* of the newest frame read so far; 0: none */
     struct extent newest;  /* where that frame is; without one, the empty extent where the first frame belongs */
@@ -383,170 +384,43 @@ static bool check_order(struct recovery *recovery, const struct log_frame *frame
     return true;
 }
 
-/* Removes the entry with index first and all after it, because the next frame replaces them. */
-static void cut_log(struct storage_opened *opened, raft_index first)
+static struct run run_of(struct extent extent)
 {
-    if (first <= opened->terms.last_index)
-        catalog_cut(&opened->catalog, first - 1);
-    terms_cut(&opened->terms, first - 1);
-    while (opened->config_count > 0 && opened->configs[opened->config_count - 1]->index >= first)
-        entry_drop(opened->configs[--opened->config_count]);
+    uint64_t bytes = extent.end > extent.begin ? extent.end - extent.begin : 0;
+    return (struct run){.file = extent.file, .offset = extent.begin, .bytes = bytes};
 }
 
-/* Removes all entries. The log goes on behind one of this index and term. */
-static void begin_anew(struct storage_opened *opened, raft_index index, raft_term term)
+/* Returns where the frames are that may be missing before this one. */
+static struct extent gap_before(const struct recovery *recovery, const struct log_frame *frame)
 {
-    while (opened->config_count > 0)
-        entry_drop(opened->configs[--opened->config_count]);
-    catalog_fini(&opened->catalog);
-    terms_begin(&opened->terms, index, term);
+    const struct extent *found = &frame->extent, *newest = &recovery->newest;
+    if (found->begin > SEGMENT_DATA_OFFSET)
+        return (struct extent){found->file, next_offset(recovery, found->file), found->begin};
+    return (struct extent){newest->file, newest->end, segment_at(recovery, newest->file)->size};
 }
-
-static void add_entry(struct storage_opened *opened, struct entry *entry)
-{
-    terms_add(&opened->terms, entry->index, entry->term);
-    if (entry->kind != ENTRY_CONFIG)
-        return;
-    opened->configs = memory_resize(opened->configs, (opened->config_count + 1) * sizeof *opened->configs);
-    opened->configs[opened->config_count++] = entry_hold(entry);
-}
-
-static struct entry_id entry_before(const struct log_frame *frame)
-{
-    return (struct entry_id){frame->head.first - 1, frame->head.term_before};
-}
-
-/* Returns the entry that the log ended with after a frame was written. */
-static struct entry_id end_of(const struct log_frame *frame, const struct batch *entries)
-{
-    const struct entry *last = entries->count > 0 ? entries->list[entries->count - 1] : NULL;
-    return last != NULL ? (struct entry_id){last->index, last->term} : entry_before(frame);
-}
-
-static void add_run(struct catalog *catalog, const struct log_frame *frame)
-{
-    const struct extent *extent = &frame->extent;
-    if (frame->head.count > 0)
-        catalog_add(catalog, &(struct run){.first = frame->head.first,
-                                           .last = frame->head.first + frame->head.count - 1,
-                                           .file = extent->file,
-                                           .offset = extent->begin,
-                                           .bytes = extent->end - extent->begin});
-}
-
-/* Adds a frame that follows an entry of the log, or with which the log begins anew. A node with a debt writes entries
- * again that the remnant has. */
-static bool add_to_log(struct recovery *recovery, const struct log_frame *frame, const struct batch *entries,
-                       struct mailraft_error *err)
-{
-    struct storage_opened *opened = recovery->opened;
-    const struct frame_head *head = &frame->head;
-    bool has_debt = head->debt.index > 0, has_previous = terms_have(&opened->terms, entry_before(frame));
-    if (has_debt && (!has_previous || head->first <= last_index(recovery)))
-        remnant_begin(&opened->remnant, &opened->terms, &opened->catalog);
-    if (!has_previous)
-        begin_anew(opened, head->first - 1, head->term_before);
-    else if (head->count == 0 && head->first != last_index(recovery) + 1 && !head->is_aligned)
-        return refuse_content(recovery, frame, "it replaces entries, but has none", err);
-    cut_log(opened, head->first);
-    for (size_t i = 0; i < entries->count; i++)
-        add_entry(opened, entries->list[i]);
-    add_run(&opened->catalog, frame);
-    if (!has_debt || !entry_id_is_behind(terms_end(&opened->terms), terms_end(&opened->remnant.terms)))
-        remnant_fini(&opened->remnant);
-    opened->standing.commit_index = head->commit_index;
-    opened->standing.debt = head->debt;
-    return true;
-}
-
-/* ---- Frames behind a hole ---- */
-
-static void raise_debt(struct storage_opened *opened, struct entry_id last)
-{
-    if (entry_id_is_behind(opened->standing.debt, last))
-        opened->standing.debt = last;
-}
-
-/* Returns where the frames are that are missing before this one. */
-static struct run hole_before(const struct recovery *recovery, const struct log_frame *frame)
-{
-    bool is_in_same_file = frame->extent.begin > SEGMENT_DATA_OFFSET;
-    uint64_t file = is_in_same_file ? frame->extent.file : recovery->newest.file, begin = next_offset(recovery, file);
-    uint64_t end = is_in_same_file ? frame->extent.begin : segment_at(recovery, file)->size;
-    return (struct run){.file = file, .offset = begin, .bytes = end > begin ? end - begin : 0};
-}
-
-/* Removes the entries of the log that the frames in a hole have replaced. */
-static void cut_replaced(struct storage_opened *opened)
-{
-    const struct terms *right = &opened->remnant.terms;
-    raft_index last = opened->terms.last_index;
-    while (last > opened->terms.base_index && last >= right->base_index &&
-           terms_at(&opened->terms, last) != terms_at(right, last))
-        last--;
-    cut_log(opened, last + 1);
-    catalog_cut(&opened->catalog, last);
-}
-
-static void note_config(struct recovery *recovery, struct entry *entry)
-{
-    if (entry->kind != ENTRY_CONFIG)
-        return;
-    entry_drop(recovery->remnant_config);
-    recovery->remnant_config = entry_hold(entry);
-}
-
-/* Adds a frame that follows a missing entry. If it was written to pay an earlier debt, the remnant may reach further
- * already, and stays as it is. */
-static void add_to_remnant(struct recovery *recovery, const struct log_frame *frame, const struct batch *entries)
-{
-    struct storage_opened *opened = recovery->opened;
-    struct remnant *remnant = &opened->remnant;
-    opened->standing.debt = frame->head.debt;
-    raise_debt(opened, end_of(frame, entries));
-    remnant_begin(remnant, &opened->terms, &opened->catalog);
-    if (frame->head.debt.index > 0 && entry_id_is_behind(end_of(frame, entries), terms_end(&remnant->terms)))
-        return;
-    remnant_bridge(remnant, entry_before(frame), frame->head.earlier, hole_before(recovery, frame));
-    for (size_t i = 0; i < entries->count; i++) {
-        terms_add(&remnant->terms, entries->list[i]->index, entries->list[i]->term);
-        note_config(recovery, entries->list[i]);
-    }
-    add_run(&remnant->catalog, frame);
-    cut_replaced(opened);
-}
-
-/* Returns whether a frame follows an entry that neither the log nor the snapshot has. Without healing, join_snapshot()
- * refuses such a log. */
-static bool is_behind_hole(const struct recovery *recovery, const struct log_frame *frame)
-{
-    const struct snapshot *snapshot = recovery->settings->snapshot;
-    return recovery->heals && !terms_have(&recovery->opened->terms, entry_before(frame)) &&
-           frame->head.first - 1 > (snapshot != NULL ? snapshot->index : 0);
-}
-
-/* ---- Reading all segments ---- */
 
 static bool add_frame(struct recovery *recovery, const struct log_frame *frame, struct mailraft_error *err)
 {
+    const struct frame_head *head = &frame->head;
     struct mailraft_error cause;
     if (!check_order(recovery, frame, err))
         return false;
-    struct batch *entries = frame_decode(&frame->head, frame->entries, &cause);
+    if (head->count == 0 && !head->is_aligned && head->first <= last_index(recovery) &&
+        terms_have(&recovery->opened->terms, (struct entry_id){head->first - 1, head->term_before}))
+        return refuse_content(recovery, frame, "it replaces entries, but has none", err);
+    struct batch *entries = frame_decode(head, frame->entries, &cause);
     if (entries == NULL)
         return refuse_content(recovery, frame, cause.message, err);
-    bool is_added = true;
-    if (is_behind_hole(recovery, frame))
-        add_to_remnant(recovery, frame, entries);
-    else
-        is_added = add_to_log(recovery, frame, entries, err);
+    replay_frame(&recovery->replay, head, entries, run_of(frame->extent), run_of(gap_before(recovery, frame)));
     batch_free(entries);
     recovery->opened->frames++;
-    recovery->frame_number = frame->head.number;
+    recovery->frame_number = head->number;
     recovery->newest = frame->extent;
     recovery->unreadable_bytes = 0;
-    return is_added;
+    return true;
 }
+
+/* ---- Reading all segments ---- */
 
 /* Skips a sector without a valid frame. Remembers it unless it is zero, because then nothing was written there. */
 static bool skip_sector(struct recovery *recovery, uint64_t offset, struct mailraft_error *err)
@@ -611,6 +485,8 @@ static bool check_snapshot(const struct recovery *recovery, struct mailraft_erro
 static bool scan(struct recovery *recovery, struct mailraft_error *err)
 {
     look_for_aligned(recovery);
+    recovery->replay =
+        (struct replay){.opened = recovery->opened, .snapshot = recovery->settings->snapshot, .heals = recovery->heals};
     if (!check_snapshot(recovery, err))
         return false;
     recovery->newest =
@@ -625,16 +501,6 @@ static bool scan(struct recovery *recovery, struct mailraft_error *err)
 }
 
 /* ---- The snapshot ---- */
-
-/* Puts the newest CONFIG entry of the snapshot before those of the log, unless the log has it. */
-static void add_config(struct storage_opened *opened, struct entry *config)
-{
-    if (opened->config_count > 0 && opened->configs[0]->index <= config->index)
-        return;
-    opened->configs = memory_resize(opened->configs, (opened->config_count + 1) * sizeof *opened->configs);
-    memmove(opened->configs + 1, opened->configs, opened->config_count++ * sizeof *opened->configs);
-    opened->configs[0] = entry_hold(config);
-}
 
 /* Checks that no entries are missing between the snapshot and the log. Removing old segments always leaves a segment
  * with a frame. So if segment 1 is gone and no frame is left, a segment has been lost. */
@@ -660,15 +526,9 @@ static bool check_beginning(struct recovery *recovery, struct mailraft_error *er
 
 static bool join_snapshot(struct recovery *recovery, struct mailraft_error *err)
 {
-    struct storage_opened *opened = recovery->opened;
-    const struct snapshot *snapshot = recovery->settings->snapshot;
     if (!check_beginning(recovery, err) && !tolerate(recovery, err))
         return false;
-    if (snapshot == NULL)
-        return true;
-    if (!terms_have(&opened->terms, (struct entry_id){snapshot->index, snapshot->term}))
-        begin_anew(opened, snapshot->index, snapshot->term);
-    add_config(opened, snapshot->config);
+    replay_snapshot(&recovery->replay);
     return true;
 }
 
@@ -687,16 +547,6 @@ static bool may_lack_end(struct recovery *recovery)
     return may_lack;
 }
 
-static bool has_healers(const struct recovery *recovery)
-{
-    const struct storage_opened *opened = recovery->opened;
-    const struct healers *healers = &recovery->settings->healers;
-    const struct entry *config = opened->config_count > 0 ? opened->configs[opened->config_count - 1] : NULL;
-    if (recovery->remnant_config != NULL && (config == NULL || recovery->remnant_config->index > config->index))
-        config = recovery->remnant_config;
-    return healers->exist != NULL && healers->exist(healers->context, config);
-}
-
 /* Completes the debt that the newest frame shows. No entry had a higher term than the ballot has. */
 static bool settle_debt(struct recovery *recovery, struct mailraft_error *err)
 {
@@ -705,9 +555,9 @@ static bool settle_debt(struct recovery *recovery, struct mailraft_error *err)
     standing->is_aligned = recovery->heals;
     if (standing->commit_index > last_index(recovery))
         standing->commit_index = last_index(recovery);
-    raise_debt(opened, recovery->settings->damaged_snapshot);
+    replay_owe(&recovery->replay, recovery->settings->damaged_snapshot);
     if (may_lack_end(recovery) && opened->ballot.term > 0)
-        raise_debt(opened, (struct entry_id){DEBT_UNBOUNDED, opened->ballot.term});
+        replay_owe(&recovery->replay, (struct entry_id){DEBT_UNBOUNDED, opened->ballot.term});
     if (!entry_id_is_behind(terms_end(&opened->terms), standing->debt)) {
         standing->debt = (struct entry_id){0};
         remnant_fini(&opened->remnant);
@@ -718,7 +568,8 @@ static bool settle_debt(struct recovery *recovery, struct mailraft_error *err)
                     "The log in %s lacks entries behind entry %" PRIu64 "; " DATA_DIR_ADVICE,
                     recovery->settings->data_dir, last_index(recovery));
     *err = opened->damage;
-    return has_healers(recovery);
+    const struct healers *healers = &recovery->settings->healers;
+    return healers->exist != NULL && healers->exist(healers->context, replay_newest_config(&recovery->replay));
 }
 
 /* ---- Loading the newest entries ---- */
@@ -992,7 +843,7 @@ bool recovery_run(const struct recovery_settings *settings, struct storage_opene
     opened->read_us = clock_now_us() - began_us;
     close_file(recovery);
     disk_names_free(&recovery->names);
-    entry_drop(recovery->remnant_config);
+    replay_fini(&recovery->replay);
     memory_free(recovery->segments);
     memory_free(recovery->window.bytes);
     memory_free(recovery);

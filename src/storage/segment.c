@@ -320,11 +320,14 @@ static bool decode_entries(const struct frame_head *head, const uint8_t *body, s
         struct entry *entry = entry_decode(body + at, head->length - at, ENTRY_BYTES_MAX, err);
         if (entry == NULL)
             return false;
+        const char *fault = entry->index != head->first + i ? "its entries do not follow one another"
+                            : entry->term < term            ? "an entry has a lower term than the one before it"
+                                                            : NULL;
+        if (fault != NULL) {
+            entry_drop(entry);
+            return error_raise(err, &DAMAGED_ERROR, "%s", fault);
+        }
         batch_add(entries, entry);
-        if (entry->index != head->first + i)
-            return error_raise(err, &DAMAGED_ERROR, "its entries do not follow one another");
-        if (entry->term < term)
-            return error_raise(err, &DAMAGED_ERROR, "an entry has a lower term than the one before it");
         term = entry->term;
         at += entry->size;
     }

@@ -308,11 +308,12 @@ Test(appender, a_next_file_that_belongs_elsewhere_is_not_written_to)
 static void begin_a_file_without_header(struct scene *scene)
 {
     sim_disk_flip(scene->sim, 1, SECOND, 30);
+    sim_disk_flip(scene->sim, 1, SECOND, SEGMENT_HEADER_COPY + 30);
     cr_assert_not(appender_begin_file(&scene->appender, FOLDER, &scene->err));
     cr_assert_eq(scene->err.class, &DAMAGED_ERROR);
 }
 
-Test(appender, a_next_file_with_a_damaged_header_is_not_written_to)
+Test(appender, a_next_file_with_two_damaged_headers_is_not_written_to)
 {
     sim_free(play(begin_a_file_without_header).sim);
 }

@@ -764,7 +764,7 @@ Test(recovery, frames_with_another_salt_do_not_count)
 
 Test(recovery, another_version_is_refused)
 {
-    for (uint32_t version = 1; version <= 3; version += 2) {
+    for (uint32_t version = 1; version <= 4; version += 3) {
         struct test_frame frames[SMALL_COUNT];
         struct sim *sim = small_log(frames, SMALL_COUNT);
         struct segment_header header = header_of(2);

@@ -85,8 +85,8 @@ Test(segment, each_file_is_twice_as_large_as_the_one_before_up_to_the_limit)
 Test(segment, a_file_has_room_for_the_largest_entry_and_a_size_on_a_border)
 {
     cr_assert_eq(segment_size(1, 1, 1), 12288);
-    cr_assert_eq(segment_size(1, 1, 4096 - FRAME_HEAD_BYTES), 12288);
-    cr_assert_eq(segment_size(1, 1, 4096 - FRAME_HEAD_BYTES + 1), 16384);
+    cr_assert_eq(segment_size(1, 1, 4096 - ALIGNED_HEAD_BYTES - FRAME_MARK_BYTES), 12288);
+    cr_assert_eq(segment_size(1, 1, 4096 - ALIGNED_HEAD_BYTES - FRAME_MARK_BYTES + 1), 16384);
     cr_assert_eq(segment_size(1, 50000, 1000), 53248);
     cr_assert_geq(segment_size(1, 64 << 20, ENTRY_BYTES_MAX), SEGMENT_DATA_OFFSET + frame_bytes(ENTRY_BYTES_MAX));
 }
@@ -150,11 +150,11 @@ Test(segment, a_newer_version_is_told_from_damage)
     struct segment_header found;
     struct mailraft_error err;
     segment_header_encode(bytes, &OURS);
-    bytes_put_u32(bytes + 4, 3);
+    bytes_put_u32(bytes + 4, 4);
     bytes_put_u64(bytes + 52, bytes_checksum(bytes, 52));
     cr_assert_not(segment_header_decode(bytes, &found, &err));
     cr_assert_eq(err.class, &DAMAGED_ERROR);
-    cr_assert_not_null(strstr(err.message, "newer mailraft: its format version is 3"), "%s", err.message);
+    cr_assert_not_null(strstr(err.message, "newer mailraft: its format version is 4"), "%s", err.message);
 }
 
 /* ---- Making a segment ---- */
