@@ -555,6 +555,10 @@ static bool settle_debt(struct recovery *recovery, struct mailraft_error *err)
     standing->is_aligned = recovery->heals;
     if (standing->commit_index > last_index(recovery))
         standing->commit_index = last_index(recovery);
+    struct entry_id set_aside = {0};
+    if (recovery->heals && !snapshot_find_set_aside(recovery->settings->data_dir, &set_aside, err))
+        return false;
+    replay_owe(&recovery->replay, set_aside);
     replay_owe(&recovery->replay, recovery->settings->damaged_snapshot);
     if (may_lack_end(recovery) && opened->ballot.term > 0)
         replay_owe(&recovery->replay, (struct entry_id){DEBT_UNBOUNDED, opened->ballot.term});
@@ -668,12 +672,17 @@ static bool sync_folder(struct recovery *recovery, struct mailraft_error *err)
     return disk_sync_folder(segment_folder(recovery->settings->data_dir, folder), err);
 }
 
-/* An earlier process may have ended after it gave the snapshot its name, but before it synced the folder. */
+/* An earlier process may have ended after it gave the snapshot its name, but before it synced the folder. A damaged
+ * snapshot gets another name. */
 static bool sync_name_of_snapshot(struct recovery *recovery, struct mailraft_error *err)
 {
+    const struct recovery_settings *settings = recovery->settings;
     char folder[DISK_PATH_MAX];
-    return recovery->settings->snapshot == NULL ||
-           disk_sync_folder(snapshot_folder(recovery->settings->data_dir, folder), err);
+    if (settings->damaged_snapshot.index > 0 &&
+        !snapshot_set_aside(settings->data_dir, settings->damaged_snapshot, err))
+        return false;
+    return (settings->snapshot == NULL && settings->damaged_snapshot.index == 0) ||
+           disk_sync_folder(snapshot_folder(settings->data_dir, folder), err);
 }
 
 static bool remove_half_made(struct recovery *recovery, struct mailraft_error *err)

@@ -17,6 +17,7 @@
 #define PORTION_HEAD_BYTES 8
 #define SUM_BYTES          8
 #define BYTES_BEFORE_SYNC  (1024 * 1024)
+#define SET_ASIDE          ".damaged"
 
 /* ---- Names ---- */
 
@@ -59,22 +60,47 @@ static bool list(const char *data_dir, struct disk_names *names, struct mailraft
     return disk_list(snapshot_folder(data_dir, folder), names, err);
 }
 
-/* Sets *newest to 0 if there is no snapshot. */
-static bool find_newest(const char *data_dir, raft_index *newest, raft_term *newest_term, struct mailraft_error *err)
+/* Reads the name of a snapshot that is followed by `ending`. */
+static bool read_name(const char *name, const char *ending, struct entry_id *id)
+{
+    char bare[64];
+    size_t length = strlen(name), ending_length = strlen(ending);
+    if (length < ending_length || length >= sizeof bare || strcmp(name + length - ending_length, ending) != 0)
+        return false;
+    snprintf(bare, sizeof bare, "%.*s", (int)(length - ending_length), name);
+    return snapshot_name_read(bare, &id->index, &id->term);
+}
+
+/* Finds the newest snapshot whose name is followed by `ending`. Sets *newest to zeros if there is none. */
+static bool find_newest(const char *data_dir, const char *ending, struct entry_id *newest, struct mailraft_error *err)
 {
     struct disk_names names;
-    raft_index index;
-    raft_term term;
-    *newest = 0;
+    struct entry_id id;
+    *newest = (struct entry_id){0};
     if (!list(data_dir, &names, err))
         return false;
     for (size_t i = 0; i < names.count; i++)
-        if (snapshot_name_read(names.names[i], &index, &term) && index > *newest) {
-            *newest = index;
-            *newest_term = term;
-        }
+        if (read_name(names.names[i], ending, &id) && id.index > newest->index)
+            *newest = id;
     disk_names_free(&names);
     return true;
+}
+
+static const char *set_aside_path(const char *data_dir, struct entry_id id, char path[DISK_PATH_MAX + 16])
+{
+    snapshot_path(data_dir, id.index, id.term, path);
+    return strcat(path, SET_ASIDE);
+}
+
+bool snapshot_set_aside(const char *data_dir, struct entry_id id, struct mailraft_error *err)
+{
+    char from[DISK_PATH_MAX], to[DISK_PATH_MAX + 16];
+    return disk_rename(snapshot_path(data_dir, id.index, id.term, from), set_aside_path(data_dir, id, to), err);
+}
+
+bool snapshot_find_set_aside(const char *data_dir, struct entry_id *newest, struct mailraft_error *err)
+{
+    return find_newest(data_dir, SET_ASIDE, newest, err);
 }
 
 static bool check_name(const struct snapshot *snapshot, struct entry_id name, const char *path,
@@ -89,7 +115,7 @@ static bool find(const char *data_dir, struct snapshot *snapshot, struct entry_i
 {
     struct entry_id newest;
     *snapshot = (struct snapshot){.index = 0};
-    if (!find_newest(data_dir, &newest.index, &newest.term, err))
+    if (!find_newest(data_dir, "", &newest, err))
         return false;
     if (newest.index == 0)
         return true;
@@ -130,11 +156,12 @@ static void remove_others(const char *data_dir, raft_index kept_index, raft_term
     if (!list(data_dir, &names, &ignored))
         return;
     for (size_t i = 0; i < names.count; i++) {
-        raft_index index;
-        raft_term term;
-        char path[DISK_PATH_MAX];
-        if (snapshot_name_read(names.names[i], &index, &term) && (index != kept_index || term != kept_term))
-            disk_unlink(snapshot_path(data_dir, index, term, path), &ignored);
+        struct entry_id id;
+        char path[DISK_PATH_MAX + 16];
+        if (read_name(names.names[i], "", &id) && (id.index != kept_index || id.term != kept_term))
+            disk_unlink(snapshot_path(data_dir, id.index, id.term, path), &ignored);
+        if (read_name(names.names[i], SET_ASIDE, &id) && id.index <= kept_index)
+            disk_unlink(set_aside_path(data_dir, id, path), &ignored);
     }
     disk_names_free(&names);
 }
@@ -143,11 +170,10 @@ bool snapshot_publish(const char *data_dir, const char *temporary, raft_index in
                       struct mailraft_error *err)
 {
     char path[DISK_PATH_MAX], folder[DISK_PATH_MAX];
-    raft_index newest;
-    raft_term newest_term;
-    if (!find_newest(data_dir, &newest, &newest_term, err))
+    struct entry_id newest;
+    if (!find_newest(data_dir, "", &newest, err))
         return false;
-    if (newest > index)
+    if (newest.index > index)
         return error_raise(err, &SERVER_ERROR, "there is a newer one");
     struct disk_file *file = disk_open(temporary, DISK_OPEN, err);
     if (file == NULL)

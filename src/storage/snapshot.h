@@ -5,7 +5,8 @@
  *
  * File:      DATA_DIR/snapshot/INDEX-TERM.snap, such as 0000000000012345-7.snap. The index has 16 digits, so the newest
  *            file is the last one by name. A file gets its name when it is complete and synced. Before that, its name
- *            ends with .tmp.
+ *            ends with .tmp. A damaged one is *set aside*: .damaged is added to its name, so that an older snapshot
+ *            can take its place. It stays until one is as new, because its name says what the node once had.
  *
  * All numbers are little-endian. The file begins with a head:
  *
@@ -59,6 +60,12 @@ bool snapshot_find(const char *data_dir, struct snapshot *snapshot, struct mailr
  * *damaged is the last entry that the file's name claims. Otherwise *damaged is zeros. */
 bool snapshot_find_whole(const char *data_dir, struct snapshot *snapshot, struct entry_id *damaged,
                          struct mailraft_error *err);
+
+/* Sets a damaged snapshot aside. The caller syncs the folder. */
+bool snapshot_set_aside(const char *data_dir, struct entry_id id, struct mailraft_error *err);
+
+/* Finds the last entry of the newest snapshot that was set aside; zeros: there is none. */
+bool snapshot_find_set_aside(const char *data_dir, struct entry_id *newest, struct mailraft_error *err);
 
 /* Syncs a complete file, which has the name `temporary`, gives it its final name, and removes all older snapshots.
  * Fails if a newer snapshot exists, because that one may hold acknowledged entries that are gone from the log. */
