@@ -1,0 +1,363 @@
+/* Scenarios about bad blocks and files that were cut short: one for each rule of raft/healing.h and raft/rescue.h. */
+#include <string.h>
+
+#include "raft/healing.h"
+#include "scenarios/hands.h"
+#include "sim/platter.h"
+
+/* ---- Clusters ---- */
+
+/* The leader, and two other nodes. */
+struct trio {
+    struct sim *sim;
+    raft_id leader, second, third;
+    int written;
+};
+
+static void with_large_files(struct node_settings *settings)
+{
+    settings->segment_bytes = 1024 * 1024;
+    settings->log_cache_bytes = 200;
+}
+
+static void with_small_files(struct node_settings *settings)
+{
+    settings->segment_bytes = 32 * 1024;
+    settings->snapshot_log_bytes = 64 * 1024;
+}
+
+static struct trio trio_open(uint64_t seed, int count, void (*change)(struct node_settings *settings))
+{
+    struct sim *sim = hands_open_with(seed, count, change);
+    raft_id leader = sim_leader(sim);
+    return (struct trio){sim, leader, hands_next(leader, 1, count), hands_next(leader, 2, count), 0};
+}
+
+/* Adds 1 so many times, each in a frame of its own. Returns the index of the last entry. */
+static raft_index add(struct trio *trio, int count)
+{
+    for (int i = 0; i < count; i++, trio->written++) {
+        hands_write(trio->sim, trio->leader, "add 1");
+        sim_run_us(trio->sim, 5 * US);
+    }
+    return hands_last_index(trio->sim, trio->leader);
+}
+
+/* Kills all nodes when each has written its witness. */
+static void kill_all(struct trio *trio)
+{
+    sim_run_us(trio->sim, 100 * US);
+    for (raft_id id = 1; id <= trio->sim->machine_count; id++)
+        if (sim_lives(trio->sim, id))
+            sim_kill(trio->sim, id);
+}
+
+static bool is_whole(struct sim *sim, void *context)
+{
+    const struct trio *trio = context;
+    for (raft_id id = 1; id <= sim->machine_count; id++)
+        if (sim_lives(sim, id) && (sim_server(sim, id) == NULL || healing_is_due(sim_server(sim, id)) ||
+                                   sim_counter(sim, id)->value != trio->written))
+            return false;
+    return hands_all_follow(sim, sim_leader(sim));
+}
+
+/* Waits until all running nodes have healed, and have every acknowledged write. */
+static void expect_whole(struct trio *trio)
+{
+    cr_assert(sim_run_until(trio->sim, 10 * SECOND, is_whole, trio));
+    trio->leader = sim_leader(trio->sim);
+    add(trio, 1);
+}
+
+static bool has_leader(struct sim *sim, void *context)
+{
+    (void)context;
+    for (raft_id id = 1; id <= sim->machine_count; id++)
+        if (sim_server(sim, id) != NULL && sim_server(sim, id)->role == LEADER)
+            return true;
+    return false;
+}
+
+static void expect_no_leader(struct trio *trio)
+{
+    cr_assert_not(sim_run_until(trio->sim, 3 * SECOND, has_leader, NULL));
+}
+
+/* ---- Damage ---- */
+
+/* Finds the newest frame that holds an entry. */
+static uint64_t find_frame(struct sim *sim, raft_id id, raft_index index, char path[DISK_PATH_MAX])
+{
+    uint64_t found_file = 0, found_offset = 0;
+    for (uint64_t file = 1; file < 100; file++) {
+        uint8_t bytes[FRAME_BORDER];
+        struct frame_head head;
+        segment_path(SIM_DATA_DIR, file, path);
+        for (uint64_t at = 0; sim_disk_read(sim, id, path, at, bytes, sizeof bytes) == sizeof bytes; at += DISK_PAGE)
+            if (frame_head_decode(bytes, &head) && index >= head.first && index < head.first + head.count) {
+                found_file = file;
+                found_offset = at;
+            }
+    }
+    cr_assert_gt(found_file, 0);
+    segment_path(SIM_DATA_DIR, found_file, path);
+    return found_offset;
+}
+
+static void zero_block(struct sim *sim, raft_id id, const char *path, uint64_t offset)
+{
+    static const uint8_t ZEROS[DISK_PAGE];
+    sim_disk_put(sim, id, path, offset, ZEROS, sizeof ZEROS);
+    sim_machine(sim, id)->disk.decayed = true;
+}
+
+static void rot_entry(struct trio *trio, raft_id id, raft_index index)
+{
+    char path[DISK_PATH_MAX];
+    uint64_t offset = find_frame(trio->sim, id, index, path);
+    zero_block(trio->sim, id, path, offset);
+}
+
+static void cut_before_entry(struct trio *trio, raft_id id, raft_index index)
+{
+    char path[DISK_PATH_MAX];
+    uint64_t offset = find_frame(trio->sim, id, index, path);
+    struct machine *machine = sim_machine(trio->sim, id);
+    inode_truncate(name_lookup(&machine->disk, path), (size_t)offset);
+    inode_sync(name_lookup(&machine->disk, path));
+    machine->disk.damaged = machine->disk.decayed = true;
+}
+
+static void rot_snapshot(struct trio *trio, raft_id id)
+{
+    struct disk *disk = &sim_machine(trio->sim, id)->disk;
+    for (const struct name *name = disk->names; name != NULL; name = name->next)
+        if (name->written != NULL && strstr(name->path, ".snap") != NULL)
+            zero_block(trio->sim, id, name->path, 0);
+}
+
+/* ---- The debt ---- */
+
+Test(healing, a_node_whose_newest_entry_went_bad_elects_no_leader_that_lacks_it)
+{
+    struct trio trio = trio_open(1, 3, with_large_files);
+    sim_kill(trio.sim, trio.third);
+    raft_index last = add(&trio, 3);
+    kill_all(&trio);
+    rot_entry(&trio, trio.second, last);
+    sim_restart(trio.sim, trio.second);
+    sim_restart(trio.sim, trio.third);
+    expect_no_leader(&trio);
+    sim_restart(trio.sim, trio.leader);
+    expect_whole(&trio);
+    cr_assert(sim_log_has(trio.sim, trio.second, "Healed the damage"));
+    hands_close(trio.sim);
+}
+
+Test(healing, a_debt_outlasts_a_restart_after_new_frames_have_hidden_the_damage)
+{
+    struct trio trio = trio_open(2, 3, with_large_files);
+    raft_index shared = add(&trio, 3);
+    sim_kill(trio.sim, trio.third);
+    raft_index last = add(&trio, 3);
+    kill_all(&trio);
+    rot_entry(&trio, trio.second, shared - 1);
+    rot_entry(&trio, trio.second, last);
+    sim_restart(trio.sim, trio.third);
+    for (int life = 0; life < 2; life++) {
+        sim_restart(trio.sim, trio.second);
+        expect_no_leader(&trio);
+        cr_assert_eq(hands_last_index(trio.sim, trio.second), last - 1);
+        sim_kill(trio.sim, trio.second);
+    }
+    sim_restart(trio.sim, trio.second);
+    sim_restart(trio.sim, trio.leader);
+    expect_whole(&trio);
+    hands_close(trio.sim);
+}
+
+Test(healing, a_leader_alone_does_not_end_a_debt_but_its_entries_do)
+{
+    struct trio trio = trio_open(3, 3, with_large_files);
+    raft_index last = add(&trio, 3);
+    sim_run_us(trio.sim, 100 * US);
+    sim_kill(trio.sim, trio.second);
+    rot_entry(&trio, trio.second, last - 1);
+    hands_lose(ANYBODY, trio.second, ENTRIES);
+    sim_restart(trio.sim, trio.second);
+    sim_run_us(trio.sim, 2 * SECOND);
+    const struct server *leader = sim_server(trio.sim, trio.leader);
+    const struct peer *peer = &leader->peers[server_find(leader, trio.second)];
+    cr_assert(healing_has_debt(sim_server(trio.sim, trio.second)));
+    cr_assert(peer->is_damaged && peer->progress.match_index < last - 1);
+    hands_lose_nothing();
+    expect_whole(&trio);
+    cr_assert_not(sim_log_has(trio.sim, trio.leader, "has lost entries"));
+    hands_close(trio.sim);
+}
+
+Test(healing, a_node_whose_log_was_cut_short_votes_again_when_it_has_all_that_a_leader_had)
+{
+    struct trio trio = trio_open(4, 3, with_large_files);
+    sim_kill(trio.sim, trio.third);
+    raft_index last = add(&trio, 3);
+    kill_all(&trio);
+    cut_before_entry(&trio, trio.second, last - 1);
+    sim_restart(trio.sim, trio.second);
+    sim_restart(trio.sim, trio.third);
+    expect_no_leader(&trio);
+    sim_restart(trio.sim, trio.leader);
+    expect_whole(&trio);
+
+    raft_id damaged = hands_next(trio.leader, 1, 3);
+    raft_term term = hands_term(trio.sim, trio.leader);
+    last = add(&trio, 2);
+    sim_kill(trio.sim, damaged);
+    cut_before_entry(&trio, damaged, last);
+    sim_restart(trio.sim, damaged);
+    expect_whole(&trio);
+    cr_assert_eq(hands_term(trio.sim, damaged), term);
+    hands_close(trio.sim);
+}
+
+Test(healing, a_heartbeat_for_an_earlier_process_gives_a_debt_no_bound)
+{
+    struct trio trio = trio_open(5, 3, with_large_files);
+    raft_index early = add(&trio, 1);
+    struct message heartbeat = {.type_of_message = REQUEST_APPEND_ENTRIES,
+                                .server_id = trio.leader,
+                                .curr_term = hands_term(trio.sim, trio.leader),
+                                .last_log_index = early,
+                                .last_log_term = hands_term(trio.sim, trio.leader),
+                                .request_incarnation = mailbox_incarnation(sim_server(trio.sim, trio.second)->mailbox)};
+    raft_index last = add(&trio, 3);
+    sim_kill(trio.sim, trio.second);
+    cut_before_entry(&trio, trio.second, last);
+    hands_lose(trio.leader, trio.second, ANYTHING);
+    sim_restart(trio.sim, trio.second);
+    sim_run_us(trio.sim, SECOND);
+    hands_deliver(trio.sim, trio.second, &heartbeat);
+    cr_assert_eq(sim_server(trio.sim, trio.second)->healing.standing.debt.index, DEBT_UNBOUNDED);
+    hands_close(trio.sim);
+}
+
+Test(healing, one_of_two_voters_elects_the_other_although_its_log_was_cut_short)
+{
+    struct trio trio = trio_open(6, 2, with_large_files);
+    raft_index last = add(&trio, 3);
+    kill_all(&trio);
+    cut_before_entry(&trio, trio.leader, last - 1);
+    sim_restart(trio.sim, trio.leader);
+    sim_restart(trio.sim, trio.second);
+    expect_whole(&trio);
+    hands_close(trio.sim);
+}
+
+static void with_leases(struct node_settings *settings)
+{
+    with_large_files(settings);
+    settings->lease_us = 100 * US;
+}
+
+Test(healing, a_damaged_node_promises_the_longest_lease_when_it_starts)
+{
+    struct trio trio = trio_open(7, 3, with_leases);
+    raft_index last = add(&trio, 1);
+    kill_all(&trio);
+    rot_entry(&trio, trio.second, last);
+    sim_restart(trio.sim, trio.second);
+    sim_settle(trio.sim);
+    const struct server *server = sim_server(trio.sim, trio.second);
+    cr_assert_gt(server->promised_us - server->now_us, 120 * US);
+    hands_close(trio.sim);
+}
+
+/* ---- Without a leader ---- */
+
+Test(healing, nodes_with_holes_in_different_entries_complete_one_another)
+{
+    for (uint64_t seed = 1; seed <= 5; seed++) {
+        struct trio trio = trio_open(seed, 3, with_large_files);
+        raft_index last = add(&trio, 9);
+        kill_all(&trio);
+        for (raft_id id = 1; id <= 3; id++) {
+            rot_entry(&trio, id, last - (raft_index)id);
+            rot_entry(&trio, id, last - 4 - (raft_index)(id % 3));
+            sim_restart(trio.sim, id);
+        }
+        expect_whole(&trio);
+        hands_close(trio.sim);
+    }
+}
+
+Test(healing, a_damaged_node_and_one_that_is_behind_need_no_third)
+{
+    struct trio trio = trio_open(8, 3, with_large_files);
+    raft_index shared = add(&trio, 3);
+    sim_kill(trio.sim, trio.third);
+    add(&trio, 3);
+    kill_all(&trio);
+    rot_entry(&trio, trio.second, shared);
+    sim_restart(trio.sim, trio.second);
+    sim_restart(trio.sim, trio.third);
+    expect_whole(&trio);
+    hands_close(trio.sim);
+}
+
+Test(healing, a_whole_node_that_is_behind_gets_what_only_nodes_with_damaged_snapshots_have)
+{
+    struct trio trio = trio_open(9, 3, with_small_files);
+    add(&trio, 40);
+    raft_index snapshot_index = sim_server(trio.sim, trio.leader)->compaction.status.index;
+    while (sim_server(trio.sim, trio.leader)->compaction.status.index == snapshot_index)
+        add(&trio, 1);
+    sim_kill(trio.sim, trio.third);
+    add(&trio, 2);
+    kill_all(&trio);
+    rot_snapshot(&trio, trio.leader);
+    rot_snapshot(&trio, trio.second);
+    for (raft_id id = 1; id <= 3; id++)
+        sim_restart(trio.sim, id);
+    expect_whole(&trio);
+    cr_assert_eq(trio.leader, trio.third);
+    hands_close(trio.sim);
+}
+
+/* ---- While the node runs ---- */
+
+Test(healing, a_leader_replaces_a_damaged_entry_that_a_follower_needs_by_a_snapshot)
+{
+    struct trio trio = trio_open(10, 3, with_large_files);
+    raft_term term = hands_term(trio.sim, trio.leader);
+    sim_kill(trio.sim, trio.third);
+    rot_entry(&trio, trio.leader, add(&trio, 20) - 15);
+    sim_restart(trio.sim, trio.third);
+    expect_whole(&trio);
+    cr_assert_eq(hands_term(trio.sim, trio.leader), term);
+    cr_assert(sim_log_has(trio.sim, trio.leader, "Healed the damage"));
+    cr_assert(sim_log_has(trio.sim, trio.third, "Got a snapshot"));
+
+    kill_all(&trio);
+    sim_restart(trio.sim, trio.leader);
+    sim_settle(trio.sim);
+    cr_assert_not(healing_is_due(sim_server(trio.sim, trio.leader)));
+    hands_close(trio.sim);
+}
+
+Test(healing, a_leader_steps_down_if_it_cannot_read_an_entry_that_it_has_not_applied)
+{
+    struct trio trio = trio_open(11, 3, with_large_files);
+    raft_index lost = add(&trio, 20) - 15;
+    kill_all(&trio);
+    sim_restart(trio.sim, trio.leader);
+    sim_settle(trio.sim);
+    rot_entry(&trio, trio.leader, lost);
+    sim_restart(trio.sim, trio.second);
+    raft_id damaged = trio.leader;
+    hands_elect(trio.sim, damaged);
+    expect_whole(&trio);
+    cr_assert(sim_log_has(trio.sim, damaged, "of our log is damaged"));
+    cr_assert(sim_log_has(trio.sim, damaged, "Healed the damage"));
+    hands_close(trio.sim);
+}
