@@ -74,8 +74,8 @@ static bool verify_snapshot(const char *path, struct mailraft_error *err)
 
 /* ---- A data folder ---- */
 
-static bool verify_log(const char *path, const struct identity *identity, const struct snapshot *snapshot,
-                       struct mailraft_error *err)
+static bool verify_log(const char *path, const struct identity *identity, struct ballot ballot,
+                       const struct snapshot *snapshot, struct mailraft_error *err)
 {
     struct recovery_settings settings = {.data_dir = path,
                                          .data_id = identity->data_id,
@@ -83,7 +83,10 @@ static bool verify_log(const char *path, const struct identity *identity, const 
                                          .snapshot = snapshot->index > 0 ? snapshot : NULL,
                                          .changes_nothing = true};
     struct storage_opened *opened = memory_new(sizeof *opened);
+    opened->ballot = ballot;
     bool good = recovery_run(&settings, opened, NULL, err);
+    if (good && opened->damage.class != NULL)
+        printf("%s: the log has damage that has cost no entry\n", path);
     if (good)
         printf("%s: good data_dir id=%" PRId32 " cluster=%s log_begins_after=%" PRIu64 " last_log=%" PRIu64 "@%" PRIu64
                " files=%" PRIu64 "\n",
@@ -93,12 +96,14 @@ static bool verify_log(const char *path, const struct identity *identity, const 
     return good;
 }
 
-static bool verify_ballot(const char *path, struct mailraft_error *err)
+static bool verify_ballot(const char *path, struct ballot *ballot, struct mailraft_error *err)
 {
     char name[DISK_PATH_MAX + 16];
     struct ballot_file file;
     snprintf(name, sizeof name, "%s/ballot", path);
     bool good = ballot_open(&file, name, err);
+    if (good)
+        *ballot = file.ballot;
     ballot_close(&file);
     return good;
 }
@@ -107,12 +112,14 @@ static bool verify_contents(const char *path, struct mailraft_error *err)
 {
     char name[DISK_PATH_MAX + 16];
     struct identity identity;
+    struct ballot ballot;
     struct snapshot snapshot;
     snprintf(name, sizeof name, "%s/identity", path);
-    if (!identity_read(name, &identity, err) || !verify_ballot(path, err) || !snapshot_find(path, &snapshot, err))
+    if (!identity_read(name, &identity, err) || !verify_ballot(path, &ballot, err) ||
+        !snapshot_find(path, &snapshot, err))
         return false;
     bool good = snapshot.index == 0 || verify_snapshot(snapshot_path(path, snapshot.index, snapshot.term, name), err);
-    good = good && verify_log(path, &identity, &snapshot, err);
+    good = good && verify_log(path, &identity, ballot, &snapshot, err);
     snapshot_fini(&snapshot);
     return good;
 }
