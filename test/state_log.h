@@ -66,4 +66,12 @@
 #define EVENT_APPLIED       "Applied index="
 #define EVENT_ROUND_TRIP    "Round trip peer="
 
+/* ---- Damage ---- */
+
+#define EVENT_FOUND_DAMAGE  "Found damage on the disk"
+#define EVENT_PASSED_DAMAGE "Passed over damage"
+#define EVENT_LACKS_ENTRIES "Our log lacks entries that it had"
+#define EVENT_HEALED        "Healed the damage"
+#define CAUSE_LACKS_ENTRIES "our log lacks entries that it had"
+
 #endif

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "check.h"
@@ -32,6 +33,16 @@ void bad_machine_arm(const struct bad_machine *bad)
 {
     FILE *file = fopen(bad->armed, "w");
     cr_assert_not_null(file);
+    cr_assert_eq(fclose(file), 0);
+}
+
+void bad_machine_lose_block(const struct bad_machine *bad, const char *path, long block)
+{
+    struct stat status;
+    cr_assert_eq(stat(path, &status), 0);
+    FILE *file = fopen(bad->armed, "w");
+    cr_assert_not_null(file);
+    fprintf(file, "%llu %ld\n", (unsigned long long)status.st_ino, block * 4096);
     cr_assert_eq(fclose(file), 0);
 }
 

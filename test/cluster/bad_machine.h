@@ -16,6 +16,8 @@ struct bad_machine {
  * knows. */
 void bad_machine_init(struct bad_machine *bad, const struct cluster *cluster, const char *name, const char *trouble);
 void bad_machine_arm(const struct bad_machine *bad);
+/* Arms the trouble "bad_block" for a block of 4096 bytes. The first is block 0. */
+void bad_machine_lose_block(const struct bad_machine *bad, const char *path, long block);
 void bad_machine_disarm(const struct bad_machine *bad); /* all later calls succeed */
 /* Waits until the trouble has hit a call of the node. */
 void bad_machine_await(const struct bad_machine *bad, struct cluster *cluster);

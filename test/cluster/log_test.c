@@ -12,6 +12,7 @@
 
 #include "check.h"
 #include "cluster/cluster.h"
+#include "cluster/damage.h"
 #include "storage/segment.h"
 
 #define LONG_WAIT_MS 180000
@@ -357,63 +358,42 @@ Test(log, a_million_entries_are_there_after_a_restart_of_all)
 /* ---- Damaged logs ---- */
 
 #define SMALL_FILES ",\"segment_bytes\":65536,\"max_entry_bytes\":32768"
-
-static void assert_one_line(const char *text, const char *beginning, const char *part)
-{
-    cr_assert_not_null(text);
-    cr_assert_eq(strncmp(text, beginning, strlen(beginning)), 0, "%s", text);
-    cr_assert(strstr(text, part) != NULL, "no \"%s\" in: %s", part, text);
-    cr_assert_eq(strchr(text, '\n'), text + strlen(text) - 1, "%s", text);
-}
+#define OLD_FORMAT  ",\"feature_level_max\":4"
 
 static int other_node(const struct cluster *cluster)
 {
     return cluster->leader % 3 + 1;
 }
 
-static void log_path(const struct cluster *cluster, int id, int number, char path[CLUSTER_PATH_MAX])
-{
-    char name[60];
-    snprintf(name, sizeof(name), "data%d/log/%08d.seg", id, number);
-    cluster_path(cluster, name, path);
-}
-
-/* Starts a node that must refuse its data folder. The error must contain the path and this text. */
+/* Starts a node that must refuse its data folder, with one line that contains the path and this text. */
 static void assert_refuses(struct cluster *cluster, int id, const char *path, const char *text)
 {
-    struct process *process = &cluster_node(cluster, id)->process;
-    cluster_start_node(cluster, id, NULL);
-    cr_assert_eq(cluster_await_end(cluster, id), 3, "%s", process->printed[1].text);
-    assert_one_line(process->printed[1].text, "mailraftd: ", path);
-    assert_says(process->printed[1].text, text);
+    const struct printed *errors = &cluster_node(cluster, id)->process.printed[1];
+    size_t before = errors->size;
+    assert_says(damage_assert_refused(cluster, id, path), text);
+    cr_assert_eq(strchr(errors->text + before, '\n'), errors->text + errors->size - 1, "%s", errors->text);
 }
 
 /* Returns the offset of a frame with entries in the middle of the file. */
-static long middle_frame(int fd)
+static long middle_frame(const char *path)
 {
     static long offsets[SEGMENT_FIRST_BYTES / FRAME_BORDER];
-    uint8_t bytes[FRAME_HEAD_BYTES];
+    uint8_t bytes[ALIGNED_HEAD_BYTES];
     struct frame_head head;
     size_t count = 0;
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
     for (off_t at = SEGMENT_DATA_OFFSET; pread(fd, bytes, sizeof(bytes), at) == (ssize_t)sizeof(bytes);
          at += FRAME_BORDER)
         if (frame_head_decode(bytes, &head) && head.length > 0)
             offsets[count++] = at;
+    close(fd);
     cr_assert_gt(count, 2);
     return offsets[count / 2];
 }
 
-static void flip_bit(int fd, long at)
+Test(log, a_node_with_a_flipped_bit_in_a_log_of_the_old_format_is_refused_with_file_and_offset)
 {
-    uint8_t byte;
-    cr_assert_eq(pread(fd, &byte, 1, at), 1);
-    byte ^= 0x10;
-    cr_assert_eq(pwrite(fd, &byte, 1, at), 1);
-}
-
-Test(log, a_node_with_a_flipped_bit_in_its_log_is_refused_with_file_and_offset)
-{
-    struct cluster *cluster = start(STEADY);
+    struct cluster *cluster = start(STEADY OLD_FORMAT);
     int leader = cluster_settle(cluster);
     for (int value = 1; value <= 20; value++)
         add(cluster, 1, value);
@@ -421,41 +401,54 @@ Test(log, a_node_with_a_flipped_bit_in_its_log_is_refused_with_file_and_offset)
     int damaged = other_node(cluster);
     char path[CLUSTER_PATH_MAX], offset[60];
     cluster_stop(cluster, damaged);
-    log_path(cluster, damaged, 1, path);
-    int fd = open(path, O_RDWR | O_CLOEXEC);
-    cr_assert(fd >= 0);
-    long frame = middle_frame(fd);
-    flip_bit(fd, frame + FRAME_HEAD_BYTES + 30);
+    long frame = middle_frame(damage_log_path(cluster, damaged, 1, path));
+    damage_flip_bit(path, frame + FRAME_HEAD_BYTES + 30);
     snprintf(offset, sizeof(offset), "offset %ld", frame);
     assert_refuses(cluster, damaged, path, offset);
     add(cluster, 1, 21); /* the other nodes continue */
-    flip_bit(fd, frame + FRAME_HEAD_BYTES + 30);
-    close(fd);
+    damage_flip_bit(path, frame + FRAME_HEAD_BYTES + 30);
     cluster_start_node(cluster, damaged, NULL);
     cr_assert_eq(cluster_settle(cluster), leader);
     await_agreement(cluster, 21);
     cluster_free(cluster);
 }
 
-Test(log, a_node_that_lacks_a_file_of_its_log_is_refused_with_its_name)
+/* Returns a cluster whose logs have several files. other_node() is stopped. */
+static struct cluster *start_with_several_files(const char *settings)
 {
-    struct cluster *cluster = start(STEADY SMALL_FILES);
-    int leader = cluster_settle(cluster);
-    add_many(cluster, leader, 5000, LONG_ADD);
+    struct cluster *cluster = start(settings);
+    add_many(cluster, cluster_settle(cluster), 5000, LONG_ADD);
     await_agreement(cluster, 5000);
-    int damaged = other_node(cluster);
-    cluster_stop(cluster, damaged);
+    cluster_stop(cluster, other_node(cluster));
+    return cluster;
+}
+
+Test(log, a_node_that_lacks_a_file_of_a_log_of_the_old_format_is_refused_with_its_name)
+{
+    struct cluster *cluster = start_with_several_files(STEADY SMALL_FILES OLD_FORMAT);
+    int leader = cluster->leader, damaged = other_node(cluster);
     for (int number = 1; number <= 3; number++) {
         char path[CLUSTER_PATH_MAX], away[CLUSTER_PATH_MAX];
-        log_path(cluster, damaged, number, path);
         cluster_path(cluster, "away", away);
-        cr_assert_eq(rename(path, away), 0);
-        free(cluster_node(cluster, damaged)->process.printed[1].text);
-        memset(&cluster_node(cluster, damaged)->process.printed[1], 0, sizeof(struct printed));
+        cr_assert_eq(rename(damage_log_path(cluster, damaged, number, path), away), 0);
         assert_refuses(cluster, damaged, path, "missing");
         cr_assert_eq(rename(away, path), 0);
     }
     cluster_start_node(cluster, damaged, NULL);
+    cr_assert_eq(cluster_settle(cluster), leader);
+    await_agreement(cluster, 5000);
+    cluster_free(cluster);
+}
+
+Test(log, a_node_that_lacks_a_file_of_its_log_names_it_and_heals)
+{
+    char path[CLUSTER_PATH_MAX];
+    struct cluster *cluster = start_with_several_files(STEADY SMALL_FILES);
+    int leader = cluster->leader, damaged = other_node(cluster);
+    cr_assert_eq(unlink(damage_log_path(cluster, damaged, 3, path)), 0);
+    cluster_start_node(cluster, damaged, NULL);
+    assert_says(cluster_expect(cluster, damaged, EVENT_FOUND_DAMAGE), path);
+    cluster_expect(cluster, damaged, EVENT_HEALED);
     cr_assert_eq(cluster_settle(cluster), leader);
     await_agreement(cluster, 5000);
     cluster_free(cluster);

@@ -10,6 +10,8 @@
  *     fail         a sync fails with EIO
  *     fail_once    the same, but then the file is removed, so that the next sync succeeds
  *     full         a write fails with ENOSPC
+ *     bad_block    a read of one block fails with EIO, until that block is written. The file names the inode and the
+ *                  block's offset
  *     hang_space   a question about free space never returns
  *     hang_names   a name is resolved only when the file is gone
  *     old_names    every name has the address 127.0.0.2
@@ -26,12 +28,14 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
-#define PARTS_MAX 1024 /* parts of a message; the kernel accepts no more */
+#define PARTS_MAX   1024 /* parts of a message; the kernel accepts no more */
+#define BLOCK_BYTES 4096
 
 int fdatasync(int fd);
 int fsync(int fd);
@@ -108,6 +112,20 @@ int statvfs(const char *restrict path, struct statvfs *restrict space)
     return real(path, space);
 }
 
+/* Returns the offset of the bad block, if it lies in this part of this file. Otherwise returns -1. */
+static off_t find_bad_block(int fd, off_t offset, size_t size)
+{
+    struct stat status;
+    unsigned long long inode;
+    long long bad;
+    FILE *file = hit("bad_block") ? fopen(getenv("PRELOAD_ARMED"), "re") : NULL;
+    if (file == NULL)
+        return -1;
+    bool is_named = fscanf(file, "%llu %lld", &inode, &bad) == 2 && fstat(fd, &status) == 0 && status.st_ino == inode;
+    fclose(file);
+    return is_named && offset < bad + BLOCK_BYTES && bad < offset + (off_t)size ? bad : -1;
+}
+
 /* ---- Short and interrupted calls ---- */
 
 /* Returns the next random number of this thread. 0: the call shall work as usual. */
@@ -179,6 +197,13 @@ ssize_t sendmsg(int fd, const struct msghdr *message, int flags)
 
 ssize_t pread(int fd, void *bytes, size_t size, off_t offset)
 {
+    off_t bad = find_bad_block(fd, offset, size);
+    if (bad > offset) {
+        size = (size_t)(bad - offset); /* the kernel returns the bytes before a bad block */
+    } else if (bad >= 0) {
+        errno = EIO;
+        return -1;
+    }
     return interrupted() ? -1 : (ssize_t)syscall(SYS_pread64, fd, bytes, part_of(size), offset);
 }
 
@@ -193,6 +218,8 @@ ssize_t pwrite(int fd, const void *bytes, size_t size, off_t offset)
         errno = ENOSPC;
         return -1;
     }
+    if (find_bad_block(fd, offset, size) >= 0)
+        unlink(getenv("PRELOAD_ARMED"));
     return interrupted() ? -1 : (ssize_t)syscall(SYS_pwrite64, fd, bytes, part_of(size), offset);
 }
 

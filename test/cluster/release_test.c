@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/feature.h"
+#include "cluster/damage.h"
 #include "cluster/load.h"
 #include "cluster/serving.h"
 
@@ -109,66 +110,86 @@ Test(release, comes_back_node_by_node_while_one_node_holds_its_level)
         replace(cluster, load, id, NEW);
     for (int id = 1; id <= NODES; id++) {
         cr_assert_eq(serving_feature_level(cluster, id), OLD_LEVEL);
+        cr_assert(!damage_is_aligned(cluster, id));
         replace(cluster, load, id, OLD);
     }
     finish(cluster, load, 1);
 }
 
-/* Returns what --verify reports about a data folder, such as the range of its entries. The caller frees the text. */
-static char *verify(const char *folder)
+/* Restarts all nodes with another program, one after the other. */
+static void restart_all(struct cluster *cluster, const char *program)
 {
-    struct process process = {0};
-    process_start(&process, "mailraftd", (const char *[]){getenv(NEW), "--verify", folder, NULL}, NULL);
-    int status = process_await_end(&process);
-    cr_assert_eq(status, 0, "%s", process.printed[1].text);
-    const char *text = process.printed[0].text, *files = strstr(text, " files="); /* an empty file may come or go */
-    cr_assert_not_null(files, "%s", text);
-    char *report = strndup(text, (size_t)(files - text));
-    process_fini(&process);
-    return report;
-}
-
-/* Tries the old program on a node's folder, and then starts the new one again. The log is not compared byte by byte,
- * because every start tidies the end of the log before it reads the level. The lock holds a process id. */
-static void assert_old_program_refuses(struct cluster *cluster, int id)
-{
-    char name[16], folder[CLUSTER_PATH_MAX], copy[CLUSTER_PATH_MAX];
-    snprintf(name, sizeof name, "data%d", id);
-    cluster_path(cluster, name, folder);
-    snprintf(name, sizeof name, "copy%d", id);
-    cluster_path(cluster, name, copy);
-    cluster_stop(cluster, id);
-    process_run((const char *[]){"cp", "-r", folder, copy, NULL});
-    char *before = verify(folder);
-
-    cluster->program = OLD;
-    cluster_start_node(cluster, id, NULL);
-    const char *reason = process_expect_error(&cluster_node(cluster, id)->process, "mailraftd: ");
-    /* The old program stops at the first entry with a tag, or else at the CONFIG entry that names their format. */
-    cr_assert(strstr(reason, "an entry has the unknown kind") != NULL ||
-                  strstr(reason, "of kind CONFIG does not say who belongs to the cluster") != NULL,
-              "%s", reason);
-    cr_assert_eq(cluster_await_end(cluster, id), 3);
-    process_run((const char *[]){"diff", "-r", "-x", "log", "-x", "lock", folder, copy, NULL});
-    char *after = verify(folder);
-    cr_assert_str_eq(after, before);
-    free(after);
-    free(before);
-
-    cluster->program = NEW;
-    cluster_start_node(cluster, id, NULL);
-    cluster_settle(cluster);
-}
-
-Test(release, refuses_a_folder_with_a_higher_level_and_leaves_its_data_as_it_is)
-{
-    struct cluster *cluster = start_old_cluster();
-    cluster->program = NEW;
+    cluster->program = program;
     for (int id = 1; id <= NODES; id++) {
         cluster_stop(cluster, id);
         cluster_start_node(cluster, id, NULL);
         cluster_settle(cluster);
     }
+}
+
+/* Stops a node whose log has only a few entries, and flips a bit in the first write. Returns the bit's offset. */
+static long stop_and_damage(struct cluster *cluster, int id, char path[CLUSTER_PATH_MAX])
+{
+    cluster_stop(cluster, id);
+    long offset = damage_find(damage_log_path(cluster, id, 1, path), "began");
+    damage_flip_bit(path, offset);
+    return offset;
+}
+
+Test(release, keeps_its_format_and_its_refusal_of_damage_while_one_node_holds_its_level)
+{
+    char path[CLUSTER_PATH_MAX];
+    struct cluster *cluster = start_old_cluster();
+    cluster_write_config_of(cluster, 2, SETTINGS ",\"feature_level_max\":4");
+    restart_all(cluster, NEW);
+    for (int id = 1; id <= NODES; id++) {
+        assert_answer_of(cluster, id, "OK", "RAFT TRANSFER %d", id);
+        assert_answer_of(cluster, id, "OK", "SET leader %d", id);
+    }
+    for (int id = 1; id <= NODES; id++) {
+        long offset = stop_and_damage(cluster, id, path);
+        cr_assert(!damage_is_aligned(cluster, id));
+        damage_assert_refused(cluster, id, " is damaged at offset ");
+        damage_flip_bit(path, offset);
+        cluster->program = OLD;
+        cluster_start_node(cluster, id, NULL);
+        cluster_settle(cluster);
+        assert_answer_of(cluster, id, "\"3\"", "GET leader");
+        cluster->program = NEW;
+    }
+    cluster_free(cluster);
+}
+
+Test(release, has_written_frames_that_are_healed_after_the_upgrade)
+{
+    char path[CLUSTER_PATH_MAX];
+    struct cluster *cluster = start_old_cluster();
+    restart_all(cluster, NEW);
+    damage_await_aligned(cluster);
+    stop_and_damage(cluster, 1, path);
+    cluster_start_node(cluster, 1, NULL);
+    cluster_expect(cluster, 1, EVENT_HEALED);
+    assert_answer_of(cluster, 1, "OK", "RAFT TRANSFER 1");
+    assert_answer_of(cluster, 1, "2", "INCR began");
+    cluster_free(cluster);
+}
+
+/* Tries the old program on a node's folder, and then starts the new one again. */
+static void assert_old_program_refuses(struct cluster *cluster, int id)
+{
+    cluster_stop(cluster, id);
+    cluster->program = OLD;
+    damage_assert_refused(cluster, id, "written by a newer mailraft");
+    cluster->program = NEW;
+    cluster_start_node(cluster, id, NULL);
+    cluster_settle(cluster);
+}
+
+Test(release, refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
+{
+    struct cluster *cluster = start_old_cluster();
+    restart_all(cluster, NEW);
+    damage_await_aligned(cluster);
     serving_await_feature_level(cluster, FEATURE_HIGHEST);
     struct load *load = load_start_with_scripts(cluster, NODES);
     let_each_lead(cluster);

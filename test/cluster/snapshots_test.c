@@ -166,7 +166,10 @@ Test(snapshots, keep_the_folder_small_and_nodes_start_from_them)
     verify(path, 3, "the checksum does not match");
     verify(data, 3, "the checksum does not match");
     cluster_start_node(cluster, 1, NULL);
-    cr_assert_eq(cluster_await_end(cluster, 1), 3);
+    cluster_expect(cluster, 1, EVENT_HEALED); /* with the leader's snapshot, because the log is short */
+    assert_filled(cluster, 1, 50, 20);
+    cluster_stop(cluster, 1);
+    verify(data, 0, "good data_dir id=1 cluster=");
     verify("/nowhere", 3, "/nowhere");
     cluster_free(cluster);
 }
