@@ -37,15 +37,26 @@ static struct slot *slot_at(const struct slots *slots, uint32_t position)
     return (void *)((char *)slots->memory + (position - 1) * slot_size(slots));
 }
 
+/* Puts a slot at the end of the free ones. Items mostly leave in the order in which they came. So they stay in that
+ * order in memory, and the processor can load them ahead. */
+static void add_free(struct slots *slots, uint32_t position)
+{
+    if (slots->first_free == 0)
+        slots->first_free = position;
+    else
+        slot_at(slots, slots->last_free)->next_free = position;
+    slots->last_free = position;
+}
+
 static void grow(struct slots *slots)
 {
     uint32_t old_room = slots->room;
     slots->room = old_room == 0 ? ROOM_LEAST : 2 * old_room;
     assert(slots->room > old_room);
     slots->memory = memory_resize(slots->memory, slots->room * slot_size(slots));
-    for (uint32_t position = slots->room; position > old_room; position--) {
-        *slot_at(slots, position) = (struct slot){.next_free = slots->first_free};
-        slots->first_free = position;
+    for (uint32_t position = old_room + 1; position <= slots->room; position++) {
+        *slot_at(slots, position) = (struct slot){.generation = 0};
+        add_free(slots, position);
     }
 }
 
@@ -76,11 +87,11 @@ void slots_remove(struct slots *slots, uint64_t number)
     assert(slots_find(slots, number) != NULL);
     uint32_t position = (uint32_t)number;
     struct slot *slot = slot_at(slots, position);
-    slot->next_free = slots->first_free;
+    slot->next_free = 0;
     slot->generation++;
     slots->count--;
     if (slot->generation != 0) /* otherwise the slot has no number left, and stays empty */
-        slots->first_free = position;
+        add_free(slots, position);
 }
 
 void *slots_next(const struct slots *slots, uint64_t *number)

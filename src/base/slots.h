@@ -16,6 +16,7 @@ struct slots {
     uint32_t room;       /* only grows */
     uint32_t count;      /* of items */
     uint32_t first_free; /* position of the first free slot, from 1; 0: all slots are in use */
+    uint32_t last_free;  /* position of the last free slot; valid only if there is a first one */
 };
 
 void slots_init(struct slots *slots, size_t item_size); /* item_size: bytes of each item */

@@ -35,6 +35,13 @@ static void add_many(void)
         numbers[i] = add(i);
 }
 
+/* Uses each free slot once, except the one that was freed last. That one is the next to be used. */
+static void pass_other_slots(void)
+{
+    for (uint32_t i = 1; i < slots.room - slots.count; i++)
+        slots_remove(&slots, add(0));
+}
+
 static int value_of(uint64_t number)
 {
     const struct item *item = slots_find(&slots, number);
@@ -73,6 +80,7 @@ Test(slots, a_slot_is_used_again_under_another_number)
 {
     uint64_t first = add(1);
     slots_remove(&slots, first);
+    pass_other_slots();
     uint64_t second = add(2);
     cr_assert_eq((uint32_t)first, (uint32_t)second);
     cr_assert_neq(first, second);
@@ -80,15 +88,28 @@ Test(slots, a_slot_is_used_again_under_another_number)
     cr_assert_eq(value_of(second), 2);
 }
 
+Test(slots, slots_are_used_again_in_the_order_in_which_they_were_freed)
+{
+    add_many();
+    while (slots.count < slots.room)
+        add(0);
+    for (int i = 0; i < MANY; i += 2)
+        slots_remove(&slots, numbers[i]);
+    for (int i = 0; i < MANY; i += 2)
+        cr_assert_eq((uint32_t)add(i), (uint32_t)numbers[i]);
+}
+
 Test(slots, a_slot_without_unused_numbers_stays_empty)
 {
     slots_remove(&slots, add(1));
+    pass_other_slots();
     *(uint32_t *)slots.memory = UINT32_MAX; /* the generation of the first slot, as if it had been used that often */
     uint64_t last = add(2);
     cr_assert_eq(last, UINT64_C(0xffffffff00000001));
     cr_assert_eq(value_of(last), 2);
     slots_remove(&slots, last);
-    cr_assert_neq((uint32_t)add(3), (uint32_t)last);
+    for (int i = 0; i < MANY; i++)
+        cr_assert_neq((uint32_t)add(3), (uint32_t)last);
     cr_assert_null(slots_find(&slots, last));
 }
 
