@@ -153,9 +153,10 @@ struct mailraft_trial {
 };
 
 enum mailraft_verdict {
-    MAILRAFT_TRIED,    /* the command has run. Its answer counts if the trial holds */
-    MAILRAFT_REFUSED,  /* the command has no effect, and is not tried again. The client gets its answer at once */
-    MAILRAFT_POSTPONED /* the command has no effect and no answer yet. It will be the first one of the next trial */
+    MAILRAFT_TRIED,     /* the command has run. Its answer counts if the trial holds */
+    MAILRAFT_REFUSED,   /* the command has no effect, and is not tried again. The client gets its answer at once */
+    MAILRAFT_POSTPONED, /* the command has no effect and no answer yet. It will be the first one of the next trial */
+    MAILRAFT_ONLY_READ  /* like MAILRAFT_TRIED, but the command has no effect. It may run again if its answer is lost */
 };
 
 struct mailraft_machine {

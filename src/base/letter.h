@@ -233,6 +233,7 @@ struct proposer {
     bool is_impatient; /* it has named VIEW_HERE */
     bool is_tagged;    /* that member looks for the command in its own log, by its tag (tag.h) */
     bool must_log;     /* if the command is forwarded, its trial must leave an entry (raft/tags.h) */
+    bool is_left_out;  /* the answer from the command's last trial is not in the log (raft/trials.h) */
 };
 
 /* A view is the number of the present route from this node to the leader (raft/route.h). A new leader, term or
@@ -408,12 +409,13 @@ struct letter {
             struct mailraft_buffer request; /* bytes for the state machine */
             struct proposer proposer;
             uint64_t view;
-            bool behind;      /* must see all earlier commands of the same proposer, even those without a reply */
-            bool overtakes;   /* is small and rare, comes alone, and does not wait behind the requests of clients */
-            bool is_once;     /* `prepare` acts on this request, so the log cannot show that nothing has happened */
-            raft_index index; /* LETTER_REPLICAS: the entry. LETTER_READ: the server notes here which entry must be
+            bool behind;        /* must see all earlier commands of the same proposer, even those without a reply */
+            bool overtakes;     /* is small and rare, comes alone, and does not wait behind the requests of clients */
+            bool is_once;       /* `prepare` acts on this request, so the log cannot show that nothing has happened */
+            bool has_only_read; /* LETTER_PROPOSE: in its last trial */
+            raft_index index;   /* LETTER_REPLICAS: the entry. LETTER_READ: the server notes here which entry must be
                                * applied before the query */
-            int64_t time_us;  /* the cluster's time for which the query is answered. LETTER_PROPOSE: after this
+            int64_t time_us;    /* the cluster's time for which the query is answered. LETTER_PROPOSE: after this
                                * time, the command has waited too long for a trial */
             struct mailraft_buffer answer; /* LETTER_PROPOSE: the answer from its last trial */
         };
@@ -432,7 +434,8 @@ struct letter {
             enum outcome outcome;
             raft_index index;  /* of the entry; 0: the request was not logged */
             raft_id leader_id; /* OUTCOME_NOT_EXECUTED: who may be the leader; otherwise, or if not known, NO_ONE */
-            bool is_tagged;    /* these two: as in struct proposer */
+            bool is_tagged;    /* these three: as in struct proposer */
+            bool is_left_out;
             struct link link;
             struct stopwatch stopwatch;
             struct mailraft_buffer bytes;

@@ -2,6 +2,8 @@
 
 #include "base/bytes.h"
 
+#define LEFT_OUT UINT32_MAX /* in the place of an answer's size */
+
 /* ---- Writing ---- */
 
 static void put_size(struct mailraft_buffer *payload, size_t size)
@@ -22,7 +24,7 @@ void tag_put(struct mailraft_buffer *command, struct tag tag)
 void tagged_answer_put(struct mailraft_buffer *answers, const struct tagged_answer *answer)
 {
     tag_put(answers, answer->tag);
-    put_size(answers, answer->size);
+    put_size(answers, answer->is_left_out ? LEFT_OUT : answer->size);
     mailraft_buffer_put(answers, answer->bytes, answer->size);
 }
 
@@ -79,7 +81,11 @@ bool tagged_answer_next(const struct entry *entry, size_t *at, struct tagged_ans
     if (layout.answers_size - *at < TAGGED_ANSWER_HEAD_BYTES)
         return false;
     const uint8_t *head = entry_payload(entry) + layout.command_size + *at;
-    *answer = (struct tagged_answer){tag_at(head), head + TAGGED_ANSWER_HEAD_BYTES, bytes_get_u32(head + TAG_BYTES)};
+    uint32_t size = bytes_get_u32(head + TAG_BYTES);
+    *answer = (struct tagged_answer){.tag = tag_at(head),
+                                     .bytes = head + TAGGED_ANSWER_HEAD_BYTES,
+                                     .size = size == LEFT_OUT ? 0 : size,
+                                     .is_left_out = size == LEFT_OUT};
     if (answer->size > layout.answers_size - *at - TAGGED_ANSWER_HEAD_BYTES)
         return false;
     *at += TAGGED_ANSWER_HEAD_BYTES + answer->size;

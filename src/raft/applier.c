@@ -88,6 +88,7 @@ static struct letter *reply_in(struct letter *letter, const struct proposer *pro
                                         .index = index,
                                         .leader_id = NO_ONE,
                                         .is_tagged = proposer->is_tagged,
+                                        .is_left_out = proposer->is_left_out,
                                         .link = proposer->link,
                                         .stopwatch = proposer->stopwatch}};
     if (bytes != NULL) {
@@ -391,7 +392,8 @@ static size_t try_command(struct applier *applier, struct letter *letter)
     if (verdict == MAILRAFT_POSTPONED)
         return TRIAL_BYTES;
     letter_list_take(&letter->trial.untried);
-    if (verdict == MAILRAFT_TRIED) {
+    if (verdict == MAILRAFT_TRIED || verdict == MAILRAFT_ONLY_READ) {
+        command->has_only_read = verdict == MAILRAFT_ONLY_READ;
         letter_list_add(&letter->trial.tried, command);
         return command->answer.size;
     }

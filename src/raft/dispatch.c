@@ -185,13 +185,13 @@ static bool is_wrong(const struct server *server, enum outcome outcome)
 }
 
 /* Returns whether a large answer may be left out. A member finds the answer to a tagged command in its log, if the
- * command has an entry and the member needs no snapshot. Any other request is a query, which is asked again, or comes
- * from a cluster without tags. */
+ * command has an entry, the answer was not too large for it, and the member needs no snapshot. Any other request is a
+ * query, which is asked again, or comes from a cluster without tags. */
 static bool may_leave_out(const struct server *server, const struct peer *peer, const struct letter *reply)
 {
     if (!reply->reply.is_tagged)
         return true;
-    return reply->reply.index != 0 && !peer->install.sending && !peer->parted &&
+    return reply->reply.index != 0 && !reply->reply.is_left_out && !peer->install.sending && !peer->parted &&
            peer->progress.match_index >= raft_log_base_index(&server->raft_log);
 }
 

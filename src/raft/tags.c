@@ -27,10 +27,13 @@ static struct letter *reply_for(struct letter_list *replies, uint64_t number)
 static void collect_answers(struct server *server, const struct entry *entry)
 {
     struct tagged_answer part;
-    for (size_t at = 0; server->forwarded.count > 0 && tagged_answer_next(entry, &at, &part);)
-        if (is_waiting(server, part.tag))
-            mailraft_buffer_put(&reply_for(&server->tried_replies, part.tag.number)->reply.bytes, part.bytes,
-                                part.size);
+    for (size_t at = 0; server->forwarded.count > 0 && tagged_answer_next(entry, &at, &part);) {
+        if (!is_waiting(server, part.tag))
+            continue;
+        struct letter *reply = reply_for(&server->tried_replies, part.tag.number);
+        reply->reply.is_left_out = part.is_left_out;
+        mailraft_buffer_put(&reply->reply.bytes, part.bytes, part.size);
+    }
 }
 
 static bool find_tried(struct server *server, const struct entry *entry, struct wait *wait)
@@ -72,7 +75,10 @@ static bool own_answer_counts(struct server *server, uint64_t number)
 void tags_answered(struct server *server)
 {
     struct letter *letter = server->letter;
-    if (own_answer_counts(server, letter->number))
+    bool counts = own_answer_counts(server, letter->number);
+    if (counts && letter->reply.is_left_out)
+        forward_await_leader(server, letter->number);
+    else if (counts)
         forward_settle(server, letter->number, letter->reply.outcome, letter->reply.index, NO_ONE,
                        &letter->reply.bytes);
     server_discard(server, &letter->reply.bytes);

@@ -8,8 +8,11 @@
 #include "raft/reads.h"
 #include "raft/route.h"
 
-#define CONFLICTS_MAX          2
-#define SHORT_ANSWER_BYTES_MAX (64 * 1024) /* no larger answer is logged while the disks are short of room */
+#define CONFLICTS_MAX 2
+
+/* A logged answer may be as large as an entry. It may take only this part of one ... */
+#define READ_SHARE  16  /* ... if its command has only read, and so can usually run again */
+#define SHORT_SHARE 256 /* ... while the disks are short of room */
 
 /* ---- Beginning ---- */
 
@@ -98,12 +101,36 @@ static void release_held(struct server *server)
             reads_take_forwarded(server, held->request.bytes, held->request.size, &held->proposer, true);
 }
 
+static size_t logged_bytes_max(const struct server *server, const struct letter *command)
+{
+    size_t most = server->settings.entry_bytes_max;
+    if (server->clients_room != MAILRAFT_ROOM_ENOUGH)
+        return most / SHORT_SHARE;
+    return command->has_only_read ? most / READ_SHARE : most;
+}
+
+/* Decides which answers stay out of the log. */
+static void choose_answers(struct server *server, bool has_effects)
+{
+    for (struct letter *command = server->trials.tried.first; command != NULL; command = command->next) {
+        command->has_only_read |= !has_effects;
+        command->proposer.is_left_out = command->answer.size > logged_bytes_max(server, command) ||
+                                        (command->has_only_read && !command->proposer.must_log);
+    }
+}
+
+/* Returns whether the log must show that a command has run. */
+static bool needs_tag(const struct letter *command)
+{
+    return command->proposer.is_tagged && !(command->has_only_read && command->proposer.is_left_out);
+}
+
 /* Returns whether a trial that has only read must be logged all the same. If the disks are short of room, it is not,
  * because reads must go on. */
 static bool must_log(const struct server *server)
 {
     for (const struct letter *command = server->trials.tried.first; command != NULL; command = command->next)
-        if (command->proposer.is_tagged && command->proposer.must_log)
+        if (needs_tag(command))
             return server->clients_room == MAILRAFT_ROOM_ENOUGH;
     return false;
 }
@@ -114,20 +141,22 @@ static void log_answers(struct server *server, struct mailraft_buffer *answers)
     buffer_clear(answers);
 }
 
-/* Adds a command's answer to `answers`. Logs them whenever they fill an entry. */
+/* Adds a command's answer to `answers`, or a mark in its place. Logs them whenever they fill an entry. */
 static void add_answer(struct server *server, const struct letter *command, struct mailraft_buffer *answers)
 {
     size_t most = server->settings.entry_bytes_max - ENTRY_HEAD_BYTES, done = 0;
-    struct tagged_answer part = {.tag = {command->proposer.link.incarnation, command->proposer.number}};
+    struct tagged_answer part = {.tag = {command->proposer.link.incarnation, command->proposer.number},
+                                 .is_left_out = command->proposer.is_left_out};
+    size_t size = part.is_left_out ? 0 : command->answer.size;
     do {
         if (answers->size + TAGGED_ANSWER_HEAD_BYTES >= most)
             log_answers(server, answers);
-        size_t left = command->answer.size - done, room = most - answers->size - TAGGED_ANSWER_HEAD_BYTES;
+        size_t left = size - done, room = most - answers->size - TAGGED_ANSWER_HEAD_BYTES;
         part.bytes = left > 0 ? command->answer.bytes + done : NULL;
         part.size = left < room ? left : room;
         tagged_answer_put(answers, &part);
         done += part.size;
-    } while (done < command->answer.size);
+    } while (done < size);
 }
 
 /* Logs the effects of a trial, and the answers to its tagged commands. */
@@ -135,7 +164,7 @@ static void log_trial(struct server *server, struct mailraft_buffer *effects, co
 {
     struct mailraft_buffer answers = {.bytes = NULL};
     for (const struct letter *command = server->trials.tried.first; command != NULL; command = command->next)
-        if (command->proposer.is_tagged)
+        if (needs_tag(command))
             add_answer(server, command, &answers);
     if (answers.size == 0) {
         proposals_log(server, ENTRY_COMMAND, effects, self);
@@ -146,43 +175,6 @@ static void log_trial(struct server *server, struct mailraft_buffer *effects, co
     tagged_answers_append(effects, &answers);
     proposals_log(server, ENTRY_TRIAL, effects, self);
     buffer_fini(&answers);
-}
-
-static bool is_too_large(const struct letter *command)
-{
-    return command->proposer.is_tagged && command->answer.size > SHORT_ANSWER_BYTES_MAX;
-}
-
-/* Returns whether the log has room for the answers of a trial with effects. */
-static bool answers_fit(const struct server *server, const struct letter *trial)
-{
-    if (server->clients_room == MAILRAFT_ROOM_ENOUGH || trial->trial.effects.size == 0)
-        return true;
-    for (const struct letter *command = trial->trial.tried.first; command != NULL; command = command->next)
-        if (is_too_large(command))
-            return false;
-    return true;
-}
-
-/* Ends a trial without an entry, so that it has no effect. Drops the commands whose answers are too large, and lets the
- * others run again. */
-static void drop_too_large(struct server *server, struct letter *trial)
-{
-    struct letter_list again = {0};
-    for (struct letter *command; (command = letter_list_take(&trial->trial.tried)) != NULL;) {
-        if (is_too_large(command)) {
-            applier_reply(&command->proposer, OUTCOME_DROPPED, 0, NO_ONE, NULL);
-            letter_free(command);
-        } else {
-            buffer_fini(&command->answer);
-            letter_list_add(&again, command);
-        }
-    }
-    letter_list_join(&again, &trial->trial.untried);
-    put_back(&server->trials, &again);
-    release_held(server);
-    server->trials.term = 0;
-    answer_fences(server);
 }
 
 void trials_tried(struct server *server)
@@ -198,14 +190,11 @@ void trials_tried(struct server *server)
         answer_fences(server);
         return;
     }
-    if (!answers_fit(server, letter)) {
-        drop_too_large(server, letter);
-        return;
-    }
     for (struct letter *command = letter->trial.tried.first; command != NULL; command = command->next)
         stopwatch_lap(&command->proposer.stopwatch, LAP_APPLY, server->now_us);
     letter_list_join(&server->trials.tried, &letter->trial.tried);
     put_back(&server->trials, &letter->trial.untried);
+    choose_answers(server, letter->trial.effects.size > 0);
     if (letter->trial.effects.size > 0 || must_log(server))
         log_trial(server, &letter->trial.effects, &self);
     else

@@ -16,8 +16,10 @@
  *            given up. Otherwise a burst of endless scripts would block all others for hours, one timeout at a time.
  * Outcomes:  the server itself is the proposer of the effects. Their outcome becomes that of all tried commands.
  * Answers:   other nodes run no trials. So the answers to tagged commands are logged with the effects, and before them
- *            if they do not fit (base/tag.h). A trial without effects is logged only if a command demands that.
- *            While the disks are short of room, a command is dropped if its answer is too large to be logged.
+ *            if they do not fit (base/tag.h). A command that has only read is logged only if it demands that.
+ * Bounds:    an answer that is larger than an entry is *left out*, because it would stall the followers and fill the
+ *            disks. The limit is lower for a command that has only read, and while the disks are short of room. A
+ *            command with effects then leaves a mark, and any other leaves nothing.
  * Source:    Kung and Robinson, "On Optimistic Methods for Concurrency Control" (1981). */
 #ifndef RAFT_TRIALS_H
 #define RAFT_TRIALS_H

@@ -736,8 +736,7 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
         refuse_too_large(exchange);
         break;
     case OUTCOME_DROPPED:
-        give_up(exchange, false,
-                "the leader has dropped the script, because others took too long or the disks are full");
+        give_up(exchange, false, "the leader has dropped the script, because others took too long");
         break;
     }
 }

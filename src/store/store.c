@@ -221,7 +221,7 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
     enum mailraft_verdict verdict = scripts_end(store->scripts, answer);
     if (verdict != MAILRAFT_TRIED)
         trial_undo(&store->trial, mark);
-    return verdict;
+    return verdict == MAILRAFT_TRIED && store->trial.op_count == mark.op_count ? MAILRAFT_ONLY_READ : verdict;
 }
 
 static void end_trial(void *context, struct mailraft_buffer *effects)

@@ -20,6 +20,7 @@ struct trial {
     struct mailraft_trial given;
     struct databases *databases; /* NULL: no trial runs */
     size_t commands;             /* how many have joined */
+    size_t op_count;             /* how many operations are among the effects */
     bool is_full;                /* an operation has failed, because the effects or the journal would be too large */
 
     /* Only trial.c uses the rest. */
@@ -28,9 +29,8 @@ struct trial {
     uint64_t limit;                        /* as settled for the last command */
     uint8_t secret[KEYSPACE_SECRET_BYTES]; /* as settled for the first one, if the databases have none */
     size_t tree_bytes_before;
-    size_t bytes_before, bytes_peak; /* of the data */
-    void *watched;                   /* Judy1 array: the ids of the watched keys */
-    size_t op_count;
+    size_t bytes_before, bytes_peak;              /* of the data */
+    void *watched;                                /* Judy1 array: the ids of the watched keys */
     struct store_request watches, ops;            /* each builds one part of the effects ... */
     struct mailraft_buffer watch_bytes, op_bytes; /* ... in its buffer */
 };

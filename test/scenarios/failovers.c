@@ -10,7 +10,8 @@
 
 #define SEEDS       40
 #define ROUNDS      6
-#define LARGE_BYTES 10000 /* more than two entries of the simulator */
+#define LARGE_BYTES 4080  /* can be logged, but needs two entries of the simulator */
+#define HUGE_BYTES  10000 /* is too large to be logged */
 
 #define COUNT_SCRIPT "EVAL \"return redis.call('INCR', 'n')\" 0"
 #define READ_SCRIPT  "EVAL \"return redis.call('GET', 'n') + 0\" 0"
@@ -268,6 +269,47 @@ Test(failovers, a_scripts_answer_that_fills_several_entries_survives_the_leader)
         }
         caller_close(caller);
         cr_assert_eq(served_count(scene.sim, "n"), 3);
+        sim_free(scene.sim);
+    }
+}
+
+Test(failovers, a_script_with_a_huge_answer_is_executed_once_and_is_uncertain_only_if_that_answer_is_lost)
+{
+    static fault_function *const FAULTS[] = {kill_leader, break_answers, lose_answers_and_leader, pause_leader};
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct scene scene = scene_open(seed, false);
+        struct caller *caller = caller_open(scene.sim, scene.node);
+        const char *script = "EVAL \"return string.rep(redis.call('INCR', 'n'), %d)\" 0";
+        cr_assert_eq(strlen(caller_ask(caller, script, HUGE_BYTES)), HUGE_BYTES + 2);
+        caller_say(caller, script, HUGE_BYTES);
+        sim_run_us(scene.sim, sim_draw_us(scene.sim, 5 * MS));
+        FAULTS[seed % 4](&scene);
+        const char *answer = caller_wait(caller);
+        cr_assert(is_uncertain(answer) || strspn(answer + 1, "2") == HUGE_BYTES, "%.100s", answer);
+        cr_assert_str_eq(caller_ask(caller, "INCR n"), "3");
+        caller_close(caller);
+        sim_free(scene.sim);
+    }
+}
+
+Test(failovers, a_script_that_only_reads_runs_again_if_its_huge_answer_is_lost)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct scene scene = scene_open(seed, false);
+        struct caller *reader = caller_open(scene.sim, scene.node), *writer = caller_open(scene.sim, scene.node);
+        const char *script = "EVAL \"return string.rep('x', %d)\" 0";
+        caller_ask(reader, script, HUGE_BYTES); /* the first EVAL saves the script, and so is a write */
+        for (int i = 0; i < 3; i++) {
+            caller_say(writer, COUNT_SCRIPT);
+            caller_say(reader, script, HUGE_BYTES);
+        }
+        lose_answers_and_leader(&scene);
+        for (long i = 1; i <= 3; i++) {
+            cr_assert_eq(strspn(caller_wait(reader) + 1, "x"), HUGE_BYTES);
+            assert_number(writer, i);
+        }
+        caller_close(reader);
+        caller_close(writer);
         sim_free(scene.sim);
     }
 }

@@ -13,6 +13,9 @@
 #define PORTIONS_SMALLER 300  /* how many times smaller portions of a snapshot are */
 #define SCRIPT_US_MAX    2000 /* how long a command takes in a trial */
 
+/* A command that has only read is not logged if its answer is larger: a sixteenth of an entry (raft/trials.h). */
+#define READ_LOGGED_BYTES_MAX 256
+
 /* ---- The machine ---- */
 
 static const struct mailraft_machine *model_of(void *context)
@@ -173,7 +176,10 @@ static enum mailraft_verdict machine_trial_run(void *context, const void *comman
     thread_work(sim_draw(the_sim, 0, SCRIPT_US_MAX));
     if (the_sim->slow_scripts && sim_chance(the_sim, 0.1))
         thread_load(((struct life *)context)->machine);
-    return store->trial_run(store->context, command, size, answer);
+    enum mailraft_verdict verdict = store->trial_run(store->context, command, size, answer);
+    if (verdict == MAILRAFT_ONLY_READ && answer->size > READ_LOGGED_BYTES_MAX)
+        the_sim->refused_us = the_sim->now_us;
+    return verdict;
 }
 
 static void machine_trial_end(void *context, struct mailraft_buffer *effects)

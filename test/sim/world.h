@@ -345,6 +345,7 @@ struct sim {
     bool serving;              /* new lives have the key-value service */
     int64_t client_timeout_us; /* for that service */
     int64_t refused_us;        /* when a leader last had a reason to leave no entry for a command */
+    int64_t left_out_us;       /* when a leader last logged a mark in the place of an answer */
     bool slow_scripts;         /* a trial may take longer than an election */
     bool leases;               /* each life of a node draws the lease that it allows */
     bool suspends;             /* a pause stops the monotonic clock */

@@ -40,15 +40,18 @@ Test(tag, a_trial_has_its_effects_and_then_its_answers)
     struct tagged_answer answer;
     size_t at = 0;
     mailraft_buffer_put(&payload, "effects", 7);
-    tagged_answer_put(&answers, &(struct tagged_answer){{1, 2}, (const uint8_t *)"two", 3});
-    tagged_answer_put(&answers, &(struct tagged_answer){{3, 4}, NULL, 0});
+    tagged_answer_put(&answers, &(struct tagged_answer){{1, 2}, (const uint8_t *)"two", 3, false});
+    tagged_answer_put(&answers, &(struct tagged_answer){{5, 6}, NULL, 0, true});
+    tagged_answer_put(&answers, &(struct tagged_answer){{3, 4}, NULL, 0, false});
     tagged_answers_append(&payload, &answers);
     struct entry *entry = entry_of(ENTRY_TRIAL, payload.bytes, payload.size);
     assert_command(entry, "effects");
     cr_assert(tagged_answer_next(entry, &at, &answer));
     cr_assert(answer.tag.number == 2 && answer.size == 3 && memcmp(answer.bytes, "two", 3) == 0);
     cr_assert(tagged_answer_next(entry, &at, &answer));
-    cr_assert(answer.tag.incarnation == 3 && answer.size == 0);
+    cr_assert(answer.tag.incarnation == 5 && answer.size == 0 && answer.is_left_out);
+    cr_assert(tagged_answer_next(entry, &at, &answer));
+    cr_assert(answer.tag.incarnation == 3 && answer.size == 0 && !answer.is_left_out);
     cr_assert_not(tagged_answer_next(entry, &at, &answer));
     entry_drop(entry);
     buffer_fini(&payload);
@@ -57,7 +60,7 @@ Test(tag, a_trial_has_its_effects_and_then_its_answers)
 
 Test(tag, a_payload_that_is_too_short_for_its_sizes_counts_as_empty)
 {
-    static const char HUGE_ANSWER[] = "\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\377\377\377\377x";
+    static const char HUGE_ANSWER[] = "\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\376\377\377\377x";
     struct entry *entries[] = {entry_of(ENTRY_TRIAL, "abc", 3), entry_of(ENTRY_TRIAL, "ab\3\0\0\0", 6),
                                entry_of(ENTRY_TRIAL, "\0\0\0\0", 4),
                                entry_of(ENTRY_ANSWERS, HUGE_ANSWER, sizeof HUGE_ANSWER - 1)};

@@ -2,7 +2,9 @@
 
 #include <stdio.h>
 
+#include "base/tag.h"
 #include "forwarding.h"
+#include "raft/dispatch.h"
 
 /* ---- A machine that holds one number. "+" adds 1. "*" doubles it in a trial, and "?" reads it in a trial ---- */
 
@@ -55,8 +57,10 @@ static enum mailraft_verdict run(void *context, const void *command, size_t size
     if (*(const char *)command == '*')
         value *= 2;
     put_value(answer);
-    while (size > 1 && answer->size <= 64 * 1024) /* a second letter asks for a large answer */
-        mailraft_buffer_put(answer, "large", 5);
+    for (unsigned long i = size > 1 ? 1UL << (((const char *)command)[1] - 'a') : 0; i > 0; i--)
+        mailraft_buffer_put(answer, ".", 1); /* a second letter adds 1, 2, 4 or more bytes to the answer */
+    if (*(const char *)command == '?')
+        return MAILRAFT_ONLY_READ;
     return *(const char *)command == '!' ? MAILRAFT_REFUSED : MAILRAFT_TRIED;
 }
 
@@ -188,16 +192,72 @@ Test(trials, are_exclusive_after_two_conflicts_and_keep_held_requests_in_order)
     stage_close(sim);
 }
 
-Test(trials, log_no_large_answer_while_the_disks_are_short_of_room)
+/* ---- Logged answers. An entry has at most 4 KiB, which the letter m adds to an answer ---- */
+
+/* Returns the answers in the last entry, as text: "7:2 8:mark" for the numbers of their tags and their sizes. */
+static const char *logged_answers(struct sim *sim)
+{
+    static char text[100];
+    struct raft_log *log = &stage_server(sim)->raft_log;
+    struct batch *last = raft_log_slice(log, raft_log_last_index(log), raft_log_last_index(log), SIZE_MAX);
+    struct tagged_answer answer;
+    size_t used = 0;
+    text[0] = '\0';
+    for (size_t at = 0; tagged_answer_next(last->list[0], &at, &answer);)
+        used += (size_t)snprintf(text + used, sizeof text - used, answer.is_left_out ? "%s%d:mark" : "%s%d:%d",
+                                 used > 0 ? " " : "", (int)answer.tag.number, (int)answer.size);
+    batch_free(last);
+    return text;
+}
+
+Test(trials, log_a_mark_for_an_answer_that_is_larger_than_an_entry)
+{
+    struct sim *sim = open_leader();
+    forward(sim, 3, 1, REQUEST_TAGGED, 7, "*m");
+    cr_assert_str_eq(stage_log(sim), "11");
+    cr_assert_str_eq(logged_answers(sim), "7:mark");
+    stage_close(sim);
+}
+
+Test(trials, log_only_small_answers_while_the_disks_are_short_of_room)
 {
     struct sim *sim = open_leader();
     stage_server(sim)->clients_room = MAILRAFT_ROOM_SHORT;
-    forward(sim, 3, 1, REQUEST_TAGGED, 7, "*L");
-    cr_assert_str_eq(answered_to(sim, 3), "T1 7 DROPPED 0 ");
-    cr_assert_str_eq(stage_log(sim), "1");
-    forward(sim, 3, 1, REQUEST_TAGGED, 8, "*");
+    forward(sim, 3, 1, REQUEST_TAGGED, 7, "*e");
+    cr_assert_str_eq(logged_answers(sim), "7:mark");
     stage_acknowledge(sim, 2, 1, 2);
-    cr_assert_str_eq(answered_to(sim, 3), "T1 8 APPLIED 2 2");
+    cr_assert_str_eq(answered_to(sim, 3), "T1 7 APPLIED 2 2................");
+    stage_server(sim)->clients_room = MAILRAFT_ROOM_SHORT;
+    forward(sim, 3, 1, REQUEST_TAGGED, 8, "*d");
+    cr_assert_str_eq(logged_answers(sim), "8:9");
+    stage_close(sim);
+}
+
+Test(trials, log_a_command_that_has_only_read_if_it_demands_that_and_its_answer_is_small)
+{
+    struct sim *sim = open_leader();
+    stage_ask_command(sim, 1, "*");
+    forward(sim, 3, 1, REQUEST_TAGGED, 6, "?");
+    forward(sim, 3, 1, REQUEST_TAGGED_LOGGED, 7, "?h");
+    forward(sim, 3, 1, REQUEST_TAGGED_LOGGED, 8, "?i");
+    forward(sim, 3, 1, REQUEST_TAGGED, 9, "*i");
+    stage_acknowledge(sim, 2, 1, 2);
+    cr_assert_str_eq(logged_answers(sim), "7:129 9:257");
+    stage_acknowledge(sim, 2, 1, 3);
+    forward(sim, 3, 1, REQUEST_TAGGED_LOGGED, 10, "?i");
+    cr_assert_str_eq(stage_log(sim), "111");
+    stage_close(sim);
+}
+
+Test(trials, an_answer_that_is_not_in_the_log_is_sent_although_too_much_waits_for_its_member)
+{
+    struct sim *sim = open_leader();
+    struct server *server = stage_server(sim);
+    forward(sim, 3, 1, REQUEST_TAGGED, 7, "*m");
+    server->peers[server_find(server, 3)].answers_bytes = DISPATCH_WAITING_MAX + 1;
+    stage_acknowledge(sim, 2, 1, 2);
+    const char *text = answered_to(sim, 3);
+    cr_assert_eq(strncmp(text, "T1 7 APPLIED 2 2...", 19), 0, "%.30s", text);
     stage_close(sim);
 }
 
