@@ -409,14 +409,15 @@ struct letter {
             struct mailraft_buffer request; /* bytes for the state machine */
             struct proposer proposer;
             uint64_t view;
-            bool behind;        /* must see all earlier commands of the same proposer, even those without a reply */
-            bool overtakes;     /* is small and rare, comes alone, and does not wait behind the requests of clients */
-            bool is_once;       /* `prepare` acts on this request, so the log cannot show that nothing has happened */
-            bool has_only_read; /* LETTER_PROPOSE: in its last trial */
-            raft_index index;   /* LETTER_REPLICAS: the entry. LETTER_READ: the server notes here which entry must be
+            bool behind;         /* must see all earlier commands of the same proposer, even those without a reply */
+            bool overtakes;      /* is small and rare, comes alone, and does not wait behind the requests of clients */
+            bool is_once;        /* `prepare` acts on this request, so the log cannot show that nothing has happened */
+            bool has_only_read;  /* LETTER_PROPOSE: in its last trial */
+            raft_index index;    /* LETTER_REPLICAS: the entry. LETTER_READ: the server notes here which entry must be
                                * applied before the query */
-            int64_t time_us;    /* the cluster's time for which the query is answered. LETTER_PROPOSE: after this
+            int64_t time_us;     /* the cluster's time for which the query is answered. LETTER_PROPOSE: after this
                                * time, the command has waited too long for a trial */
+            int64_t patience_us; /* LETTER_PROPOSE: how long the proposer waits without progress; 0: for ever */
             struct mailraft_buffer answer; /* LETTER_PROPOSE: the answer from its last trial */
         };
         struct {

@@ -37,6 +37,7 @@ void backlog_report(struct server *server)
     server->backlog.moved_us = has_applied || server->pending_count == 0 ? server->now_us : before.moved_us;
     if (!is_busy && !has_applied && before.trials == server->trials.ended && !is_committing(server))
         return;
+    server->log_moved_us = server->now_us;
     if (do_own_clients_wait(server, is_busy))
         route_tell_progress(server);
     if (server->role == LEADER)

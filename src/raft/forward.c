@@ -36,6 +36,8 @@ static void lose_answer(struct server *server, uint64_t number)
         give_up(server, number);
         return;
     }
+    if (server->awaiting_log == 0)
+        server->log_moved_us = server->now_us;
     server->awaiting_log += !forwarded->awaits_log;
     forwarded->awaits_log = true;
 }
@@ -86,6 +88,8 @@ void forward_ask(struct server *server, enum request_kind kind)
         applier_reply(&letter->proposer, OUTCOME_TOO_LARGE, 0, NO_ONE, NULL); /* the leader would drop the message */
         return;
     }
+    if (kind == REQUEST_COMMAND)
+        server->patience_us = letter->patience_us;
     if (kind == REQUEST_COMMAND && server->route.has_tags && !letter->is_once)
         kind = letter->proposer.must_log ? REQUEST_TAGGED_LOGGED : REQUEST_TAGGED;
     gather(server, (struct request){.kind = kind, .index = letter->index}, &letter->request, &letter->proposer);
@@ -124,8 +128,10 @@ static void take_reply(struct server *server, const struct reply *reply, struct 
         lose_answer(server, reply->number);
         return;
     }
-    if (reply->outcome == OUTCOME_COUNTED && forwarded->kind == REQUEST_FENCE)
+    if (reply->outcome == OUTCOME_COUNTED && forwarded->kind == REQUEST_FENCE) {
         server->fence = (struct fence){forwarded->route.term, forwarded->view, reply->index};
+        server->log_moved_us = server->now_us;
+    }
     mailraft_buffer_put(large, reply->bytes, reply->size);
     forwarded->proposer.stopwatch.laps = reply->laps;
     /* A leader that refuses a request of our present term takes none from us. One that was meant for an earlier term
@@ -201,14 +207,43 @@ void forward_leave_behind(struct server *server)
     if (server->forwarded_bytes == 0)
         return;
     refuse_gathered(server);
+    if (server->route.open)
+        server->log_moved_us = server->now_us;
     if (lose_earlier(server, false) && server->route.open && server->role != LEADER)
         gather(server, (struct request){.kind = REQUEST_FENCE}, &(struct mailraft_buffer){.bytes = NULL},
                &(struct proposer){.pile = NULL});
     server->forwarded_due_us = server->now_us + server->settings.election_timeout_max_us;
 }
 
+/* Returns whether the leader has yet to name a fence. It may be busy with a long script. */
+static bool awaits_fence(const struct server *server)
+{
+    const struct forwarded *forwarded;
+    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarded, &number)) != NULL;)
+        if (forwarded->kind == REQUEST_FENCE)
+            return true;
+    return false;
+}
+
+/* Gives up the commands that wait for our log if it stands still, for example because our disk is full. Otherwise they
+ * would keep their room for ever, and new commands could not leave. */
+static void expire_awaiting(struct server *server)
+{
+    if (server->awaiting_log == 0 || server->patience_us == 0 ||
+        server->now_us - server->log_moved_us < server->patience_us)
+        return;
+    server->log_moved_us = server->now_us;
+    if (awaits_fence(server))
+        return;
+    const struct forwarded *forwarded;
+    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarded, &number)) != NULL;)
+        if (forwarded->awaits_log)
+            give_up(server, number);
+}
+
 void forward_expire(struct server *server)
 {
+    expire_awaiting(server);
     if (server->excluded && server->awaiting_log > 0) /* we get no more entries */
         forward_distrust_log(server);
     if (server->now_us < server->forwarded_due_us)

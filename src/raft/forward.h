@@ -5,6 +5,7 @@
  *            sends it on. The answer is *lost* if the connection that carried the request, the one for the answers, or
  *            the leader's process is gone, or if a later term has begun. Then a query has done nothing, and a tagged
  *            command waits until our own log tells its outcome (tags.h).
+ * Stalls:    such a command is uncertain if our log shows no progress for as long as the proposers are patient.
  * Untagged:  the outcome of any other command is uncertain then. But if only the term has ended, the command waits for
  *            another election timeout, because a deposed leader may still learn what became of it.
  * Bounds:    at most FORWARD_WINDOW_BYTES of requests are on their way. Above that, clients wait. */

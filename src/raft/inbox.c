@@ -262,6 +262,8 @@ static enum mail open_letter(struct server *server)
         peers_note(server);
         break;
     case LETTER_FLOWING:
+        if (letter->link.peer == server->leader_id) /* large entries may be arriving */
+            server->log_moved_us = server->now_us;
         route_flows(server);
         dispatch_flows(server);
         break;

@@ -408,13 +408,15 @@ struct server {
 
     /* The route of this node's clients to the leader (route.h), and what went over it (forward.h). */
     struct route route;
-    uint64_t view;                     /* number of the route; 0: none yet */
-    bool members_changed;              /* since the watcher was last told */
-    raft_term refused_term;            /* the leader of this term has refused what came over the route */
-    struct slots forwarded;            /* requests that wait for an answer (struct forwarded) */
-    size_t forwarded_bytes;            /* of all of them */
-    int64_t forwarded_due_us;          /* when requests over earlier routes are given up; CLOCK_NEVER: there are none */
-    size_t awaiting_log;               /* how many of them have awaits_log */
+    uint64_t view;            /* number of the route; 0: none yet */
+    bool members_changed;     /* since the watcher was last told */
+    raft_term refused_term;   /* the leader of this term has refused what came over the route */
+    struct slots forwarded;   /* requests that wait for an answer (struct forwarded) */
+    size_t forwarded_bytes;   /* of all of them */
+    int64_t forwarded_due_us; /* when requests over earlier routes are given up; CLOCK_NEVER: there are none */
+    size_t awaiting_log;      /* how many of them have awaits_log */
+    int64_t log_moved_us;     /* the last sign of progress for those */
+    int64_t patience_us;      /* how long they wait for the next sign, as the latest command says; 0: for ever */
     struct mailraft_buffer forwarding; /* requests that leave with the next forward_flush() ... */
     struct route forwarding_route;     /* ... over this route */
     struct mailraft_buffer answering;  /* empty: memory for the body of a FORWARDED */

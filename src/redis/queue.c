@@ -323,6 +323,7 @@ static void send_request(struct exchange *exchange)
     letter->view = sessions->status.view;
     letter->proposer = (struct proposer){.pile = sessions->pile, .number = exchange->flight, .must_log = must_log};
     letter->is_once = exchange->is_once;
+    letter->patience_us = sessions->settings.client_timeout_us;
     letter_list_add(&sessions->letters, letter);
 }
 

@@ -1,8 +1,8 @@
 /* check_answers.c - checks in every run that a client sees a failover only as a pause (raft/tags.h).
  *
  * - A node says that an outcome is uncertain only if, since the request was sent, it has stopped, loaded a snapshot, had
- *   wrong data, been no member, or used no tags. Or it has reached no leader for client_timeout_us. Or the answer was
- *   too large to be logged.
+ *   wrong data, been no member, or used no tags. Or it has reached no leader, or applied no entry, for
+ *   client_timeout_us. Or the answer was too large to be logged.
  * - A node refuses a request because a later one has overtaken it only in the same cases, or if a leader has had a reason
  *   to leave no entry for it.
  * - A node uses tags only when a CONFIG entry that allows them is committed. */
@@ -10,23 +10,36 @@
 
 #include "sim/world.h"
 
+/* Returns whether client_timeout_us have passed by the fastest clock that a node may have. */
+static bool has_timed_out(int64_t asked_us)
+{
+    return (the_sim->now_us - asked_us) * (1000000 + the_sim->clock_drift_max) >= the_sim->client_timeout_us * 1000000;
+}
+
+/* Returns whether commands have waited in vain for the node to apply an entry. */
+static bool has_stalled(struct ghost *ghost, const struct server *server)
+{
+    bool is_late = ghost->awaiting_us != 0 && has_timed_out(ghost->awaiting_us);
+
+    if (server->awaiting_log == 0)
+        ghost->awaiting_us = 0;
+    else if (ghost->awaiting_us == 0 || ghost->awaiting_index != server->applied_index)
+        ghost->awaiting_us = the_sim->now_us;
+    ghost->awaiting_index = server->applied_index;
+    return is_late;
+}
+
 void check_answers_step(struct machine *machine, const struct server *server)
 {
     struct ghost *ghost = &machine->ghost;
     bool is_excused = server->stop_phase != RUNNING || server->loads > 0 || server->parted || server->excluded ||
                       server->format < FORMAT_TAGS;
 
-    if (is_excused || ghost->is_excused)
+    if (has_stalled(ghost, server) || is_excused || ghost->is_excused)
         ghost->excused_us = the_sim->now_us;
     ghost->is_excused = is_excused;
     if (server->format > the_sim->lineup.format && !the_sim->scripted && !the_sim->refounded)
         sim_fail("node %d uses format %u, but no such CONFIG entry is committed", machine->id, server->format);
-}
-
-/* Returns whether client_timeout_us have passed by the fastest clock that a node may have. */
-static bool has_timed_out(int64_t asked_us)
-{
-    return (the_sim->now_us - asked_us) * (1000000 + the_sim->clock_drift_max) >= the_sim->client_timeout_us * 1000000;
 }
 
 static bool has_reason(const struct machine *machine, int64_t asked_us, const char *error)

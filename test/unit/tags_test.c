@@ -236,6 +236,26 @@ Test(tags, a_fence_that_is_lost_is_asked_for_again)
     stage_close(sim);
 }
 
+Test(tags, a_command_is_given_up_if_our_log_stands_still_for_as_long_as_its_proposer_waits)
+{
+    struct tag tag;
+    struct sim *sim = open_waiting(&tag);
+    stage_server(sim)->patience_us = 200000;
+    answer(sim, 2, 1, tag.number, OUTCOME_UNCERTAIN, 9, "");
+    for (int i = 0; i < 8; i++) {
+        cr_assert_str_eq(stage_reply(sim), "", "after %d heartbeats", i);
+        sim_run_us(sim, 50000);
+        if (i < 4)
+            commit_time(sim, 1);
+        stage_deliver(sim, REQUEST_APPEND_ENTRIES, 2, 1);
+    }
+    sim_run_us(sim, 60000);
+    stage_deliver(sim, REQUEST_APPEND_ENTRIES, 2, 1);
+    cr_assert_str_eq(stage_reply(sim), "1 UNCERTAIN 0");
+    cr_assert_eq(stage_server(sim)->forwarded_bytes, 0);
+    stage_close(sim);
+}
+
 Test(tags, after_a_snapshot_only_the_leaders_answer_counts)
 {
     struct tag tag;
