@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "store/waiters.h"
 
 #define WATCHES_SHARE 16  /* watches may take this part of an entry. If there are more, all keys count as watched */
 #define HEADS_BYTES   128 /* of the effects and of one more watch and operation, rounded up */
@@ -12,6 +13,8 @@
 static void watch(void *context, size_t database, struct text name, uint64_t id, bool is_there)
 {
     struct trial *trial = context;
+    if (database == KEYSPACE_WAITERS) /* no answer depends on them */
+        return;
     if (trial->watch_bytes.size + name.size > trial->given.effects_bytes_max / WATCHES_SHARE)
         trial->tried.watches_all = true;
     if (trial->tried.watches_all || Judy1Set(&trial->watched, id, PJE0) == 0)
@@ -36,10 +39,11 @@ void trial_begin(struct trial *trial, struct databases *databases, const struct 
 }
 
 /* A command with WATCH joins only while the data are unchanged, because a trial does not remember the keys that it
- * removes. */
+ * removes. No command joins behind one that wakes a reader of a stream, because waiters are served only at the end of an
+ * entry. The reader would miss what the next command deletes. */
 bool trial_join(struct trial *trial, const struct store_contents *command)
 {
-    if (command->watches > 0 && trial->journal.changes > 0)
+    if (trial->wakes_reader || (command->watches > 0 && trial->journal.changes > 0))
         return false;
     trial->commands++;
     trial->is_full = false;
@@ -91,6 +95,8 @@ void trial_run(struct trial *trial, enum store_op op, unsigned database, struct 
     store_run(op, call);
     if (trial->journal.changes != changes || operation->publishes)
         add_effect(trial, op, database, call);
+    if (op == STORE_XADD && trial->journal.changes != changes)
+        trial->wakes_reader |= waiters_read_stream(trial->databases, database, call->arguments[0]);
 }
 
 struct trial_mark trial_mark(struct trial *trial)

@@ -31,6 +31,7 @@ struct trial {
     size_t tree_bytes_before;
     size_t bytes_before, bytes_peak;              /* of the data */
     void *watched;                                /* Judy1 array: the ids of the watched keys */
+    bool wakes_reader;                            /* a command has added to a stream for which a client waits */
     struct store_request watches, ops;            /* each builds one part of the effects ... */
     struct mailraft_buffer watch_bytes, op_bytes; /* ... in its buffer */
 };

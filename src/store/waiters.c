@@ -142,6 +142,17 @@ static struct text name_line(struct mailraft_buffer *name, uint64_t kind, struct
     return (struct text){name->bytes, name->size};
 }
 
+bool waiters_read_stream(struct databases *databases, size_t database, struct text key)
+{
+    if (!waiters_exist(databases))
+        return false;
+    struct mailraft_buffer name = {.bytes = NULL};
+    struct text line = name_line(&name, database * TYPE_COUNT + TYPE_STREAM, key);
+    bool has_line = keyspace_find(databases_at(databases, KEYSPACE_WAITERS), line) != NULL;
+    buffer_fini(&name);
+    return has_line;
+}
+
 /* Puts a waiter into a line or a lease, or takes it out. */
 static void enlist(const struct waiter *waiter, struct text name, bool is_in)
 {

@@ -56,6 +56,9 @@ enum receipt_field { RECEIPT_NUMBER, RECEIPT_SEQUENCE, RECEIPT_IS_DELIVERED, REC
 
 bool waiters_exist(const struct databases *databases);
 
+/* Returns whether a client waits for new entries of a stream. */
+bool waiters_read_stream(struct databases *databases, size_t database, struct text key);
+
 /* Notes in `ready` what an event means for waiters. */
 void waiters_see(struct databases *databases, struct collection *ready, enum key_event event, size_t database,
                  const struct key *key);

@@ -248,6 +248,24 @@ Test(failovers, a_script_runs_again_if_a_key_that_it_has_only_read_changes)
     }
 }
 
+/* The first script keeps the leader busy, so that the other two gather for one trial. */
+Test(failovers, a_blocked_reader_gets_an_entry_that_the_next_script_deletes)
+{
+    for (uint64_t seed = 1; seed <= 5; seed++) {
+        struct scene scene = scene_open(seed, false);
+        struct caller *reader = caller_open(scene.sim, scene.node), *writer = caller_open(scene.sim, scene.node);
+        caller_say(reader, "XREAD BLOCK 1000 STREAMS s $");
+        sim_run_us(scene.sim, 100 * MS);
+        caller_say(writer, COUNT_SCRIPT);
+        caller_say(writer, "EVAL \"return redis.call('XADD', 's', '1-1', 'f', 'v')\" 0");
+        caller_say(writer, "EVAL \"return redis.call('XDEL', 's', '1-1')\" 0");
+        cr_assert_str_eq(caller_wait(reader), "[[\"s\", [[\"1-1\", [\"f\", \"v\"]]]]]");
+        caller_close(reader);
+        caller_close(writer);
+        sim_free(scene.sim);
+    }
+}
+
 /* ---- Large answers ---- */
 
 /* DBSIZE makes the trial conflict with any entry that the store gets in between. */
