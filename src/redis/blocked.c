@@ -157,6 +157,7 @@ static void fall_asleep(struct blocked *blocked, uint64_t timeout_ms)
 {
     if (timeout_ms > 0 && timeout_ms < (uint64_t)(CLOCK_NEVER - blocked->began_us) / 1000)
         blocked->until_us = blocked->began_us + (int64_t)timeout_ms * 1000;
+    blocked->exchange->has_slept = true;
     await(blocked, NEEDS_TIME, ask);
     queue_wake_at(blocked->exchange, blocked->is_woken ? clock_now_us() : blocked->until_us);
 }
@@ -231,9 +232,12 @@ bool blocked_takes(enum store_op op, const struct text *arguments, size_t count)
 {
     if (op != STORE_XREAD && op != STORE_XREADGROUP)
         return store_op_blocks(op);
-    for (size_t i = 0; i < count; i++)
-        if (store_is_option(arguments[i], "BLOCK")) /* a key of that name does no harm */
+    for (size_t i = 0; i < count && !store_is_option(arguments[i], "STREAMS"); i++) {
+        if (store_is_option(arguments[i], "BLOCK"))
             return true;
+        if (store_is_option(arguments[i], "GROUP")) /* the group and the consumer may have any names */
+            i += 2;
+    }
     return false;
 }
 

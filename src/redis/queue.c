@@ -442,6 +442,16 @@ static void read_on(struct session *session)
     session->sessions->connection.pause(session->connection, false);
 }
 
+/* Returns whether a command that may block has to be dropped, because nothing may be taken for a client that may be gone.
+ * A client that has only closed its sending side still gets an answer that is there at once, as in Redis. */
+static bool is_forsaken(const struct exchange *exchange)
+{
+    const struct session *session = exchange->session;
+    if (session->has_hung_up)
+        return exchange->has_slept || (exchange->is_repeatable && !session->sessions->status.open);
+    return session->closing && (exchange->has_slept || exchange->is_repeatable);
+}
+
 void queue_flush(struct session *session)
 {
     struct exchange *first;
@@ -450,8 +460,8 @@ void queue_flush(struct session *session)
         send_answer(session, first->silent, &first->bytes);
         pop(session);
     }
-    if (first != NULL && (session->closing || session->has_hung_up) && (first->is_repeatable || first->has_slept)) {
-        session->closing = true; /* nothing may be taken for a client that may be gone; Redis sends no reply either */
+    if (first != NULL && is_forsaken(first)) {
+        session->closing = true; /* Redis sends no reply either */
         queue_clear(session);
         first = NULL;
     }
@@ -625,10 +635,13 @@ static void ask_again(struct exchange *exchange)
 /* Asks again after the leader has refused a request, or the answer to a query was lost. */
 static void retry(struct exchange *exchange)
 {
-    struct sessions *sessions = exchange->session->sessions;
-    if (exchange->session->flight_view == sessions->status.view && !exchange->is_logged)
-        sessions->resume_us = clock_now_us() + RESUME_US;
+    struct session *session = exchange->session;
+    if (session->flight_view == session->sessions->status.view && !exchange->is_logged)
+        session->sessions->resume_us = clock_now_us() + RESUME_US;
+    exchange->has_slept |= exchange->is_repeatable;
     ask_again(exchange);
+    if (session->has_hung_up)
+        queue_flush(session);
 }
 
 /* Answers an exchange with an error. is_uncertain: its command may have been executed, or may still be. */

@@ -92,7 +92,7 @@ struct exchange {
     bool is_message;          /* it holds a message for a subscriber, and had no request */
     bool is_kept;             /* it holds an answer that had to wait for earlier ones */
     uint64_t ticket;          /* of the last change of subscriptions that it must not overtake (precedence.h) */
-    bool has_slept;           /* WAIT has found too few replicas, so it may wait for ever */
+    bool has_slept;           /* WAIT or a blocking command has not ended at its first try, so it may wait for ever */
     bool is_once;             /* the command acts without an entry in the log, so it must never be repeated */
 
     /* For latency.h. */

@@ -139,8 +139,10 @@ static void *opened(void *context, struct connection *connection, const char *pe
     return session;
 }
 
-static void ended(void *session)
+static void ended(void *context)
 {
+    struct session *session = context;
+    session->has_hung_up = true;
     quit(session);
 }
 

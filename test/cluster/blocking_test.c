@@ -96,6 +96,29 @@ Test(blocking, a_blocked_client_that_is_killed_or_stops_sending_is_closed_withou
     cluster_free(cluster);
 }
 
+Test(blocking, a_client_that_stops_sending_gets_its_replies_until_a_command_has_to_wait)
+{
+    static const char *const CASES[][2] = {
+        {"BLPOP q 0\r\n", "*2\r\n$1\r\nq\r\n$1\r\na\r\n"},
+        {"BLMOVE q r LEFT LEFT 0\r\nINCR n\r\nBLPOP q 0\r\nINCR n\r\n", "$1\r\nb\r\n:1\r\n"},
+        {"XREAD STREAMS block 0\r\nINCR n\r\n", "*-1\r\n:2\r\n"}};
+    struct cluster *cluster = serving_start(3, PATIENT);
+    int follower = cluster_settle(cluster) % 3 + 1;
+    redisContext *control = serving_connect(cluster, follower);
+    assert_answer(control, "2", "RPUSH q a b");
+    for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
+        redisContext *client = serving_connect(cluster, follower);
+        char replies[100] = "";
+        cr_assert_gt(send(client->fd, CASES[i][0], strlen(CASES[i][0]), 0), 0);
+        cr_assert_eq(shutdown(client->fd, SHUT_WR), 0);
+        cr_assert_geq(recv(client->fd, replies, sizeof replies - 1, MSG_WAITALL), 0);
+        cr_assert_str_eq(replies, CASES[i][1]);
+        redisFree(client);
+    }
+    redisFree(control);
+    cluster_free(cluster);
+}
+
 /* The first client in line hangs up behind a request that its node has not read, and the second one's node dies. */
 Test(blocking, an_element_passes_clients_that_are_gone_and_reaches_one_that_has_waited_through_a_failover)
 {
