@@ -442,8 +442,8 @@ static void read_on(struct session *session)
     session->sessions->connection.pause(session->connection, false);
 }
 
-/* Returns whether a command that may block has to be dropped, because nothing may be taken for a client that may be gone.
- * A client that has only closed its sending side still gets an answer that is there at once, as in Redis. */
+/* Returns whether a command that may block has to be dropped, because nothing may be taken for a client that may be
+ * gone. A client that has only closed its sending side still gets an answer that is there at once, as in Redis. */
 static bool is_forsaken(const struct exchange *exchange)
 {
     const struct session *session = exchange->session;

@@ -39,8 +39,8 @@ void trial_begin(struct trial *trial, struct databases *databases, const struct 
 }
 
 /* A command with WATCH joins only while the data are unchanged, because a trial does not remember the keys that it
- * removes. No command joins behind one that wakes a reader of a stream, because waiters are served only at the end of an
- * entry. The reader would miss what the next command deletes. */
+ * removes. No command joins behind one that wakes a reader of a stream, because waiters are served only at the end of
+ * an entry. The reader would miss what the next command deletes. */
 bool trial_join(struct trial *trial, const struct store_contents *command)
 {
     if (trial->wakes_reader || (command->watches > 0 && trial->journal.changes > 0))
