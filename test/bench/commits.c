@@ -8,10 +8,10 @@
 
 #include "base/clock.h"
 #include "base/entry.h"
+#include "floor_file.h"
 #include "floor_trio.h"
 #include "log_count.h"
 #include "process.h"
-#include "storage/segment.h"
 
 #define ENTRY_BYTES (ENTRY_HEAD_BYTES + 256) /* of the commands that proposerd makes */
 
@@ -124,7 +124,7 @@ void commits_measure_latency(struct commit_latency *latency, struct nodes *nodes
 {
     struct floor_trio trio;
     struct cost ours = {0}, floor = {0};
-    floor_trio_start(&trio, workplace, ENTRY_BYTES, (size_t)frame_bytes(ENTRY_BYTES));
+    floor_trio_start(&trio, workplace, ENTRY_BYTES, floor_frame_bytes(1, ENTRY_BYTES));
     /* A first slice that is not measured, because all caches are cold. */
     commits_propose(nodes, leader, 1, latency->slice_ms, NULL);
     for (int i = 0; i < latency->slices; i++) {

@@ -9,6 +9,7 @@
 #include "base/disk.h"
 #include "base/memory.h"
 #include "bench.h"
+#include "storage/segment.h"
 
 void floor_file_make(struct floor_file *file, const char *path)
 {
@@ -30,13 +31,18 @@ void floor_file_close(struct floor_file *file)
     memory_free(file->memory);
 }
 
+size_t floor_frame_bytes(size_t entries, size_t entry_bytes)
+{
+    return disk_whole_pages(ALIGNED_HEAD_BYTES + entries * (FRAME_MARK_BYTES + entry_bytes));
+}
+
 bool floor_file_write(struct floor_file *file, size_t size)
 {
     assert(size <= FLOOR_WRITE_BYTES);
+    assert(size % DISK_PAGE == 0);
     if (file->offset + size > FLOOR_FILE_BYTES)
         file->offset = 0;
-    size_t before = file->offset % DISK_PAGE, pages_size = disk_whole_pages(before + size);
-    bool written = pwrite(file->fd, file->bytes, pages_size, (off_t)(file->offset - before)) == (ssize_t)pages_size;
+    bool written = pwrite(file->fd, file->bytes, size, (off_t)file->offset) == (ssize_t)size;
     file->offset += size;
     return written && fdatasync(file->fd) == 0;
 }

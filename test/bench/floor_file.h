@@ -21,7 +21,10 @@ struct floor_file {
 void floor_file_make(struct floor_file *file, const char *path);
 void floor_file_close(struct floor_file *file);
 
-/* Writes and syncs the next bytes. Begins again at the start when the file is full. Returns false and sets errno if
+/* Returns the size of the aligned frame that the scribe writes for this many entries of this size. */
+size_t floor_frame_bytes(size_t entries, size_t entry_bytes);
+
+/* Writes and syncs the next bytes, which are whole pages. Begins again at the start when the file is full. Returns false and sets errno if
  * that fails. */
 bool floor_file_write(struct floor_file *file, size_t size);
 

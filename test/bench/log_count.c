@@ -4,18 +4,11 @@
 
 #include "storage/segment.h"
 
-#define PAGE_BYTES 4096 /* the smallest unit that the file system writes */
-
-static double pages(uint64_t offset, uint64_t bytes)
-{
-    return (double)((offset + bytes - 1) / PAGE_BYTES - offset / PAGE_BYTES + 1) * PAGE_BYTES;
-}
-
 /* Counts the frame at this offset, if there is one. Returns the next offset at which a frame can begin. */
 static uint64_t count_frame(struct log_count *count, struct disk_file *file, uint64_t offset, raft_index first,
                             raft_index last)
 {
-    uint8_t bytes[FRAME_HEAD_BYTES] = {0};
+    uint8_t bytes[ALIGNED_HEAD_BYTES] = {0};
     struct frame_head head;
     struct mailraft_error err;
     size_t got;
@@ -26,10 +19,10 @@ static uint64_t count_frame(struct log_count *count, struct disk_file *file, uin
     if (head.count > 0 && head.first >= first && head.first <= last) {
         count->entries += head.count;
         count->frames++;
-        count->bytes += (double)frame_bytes(head.length);
-        count->page_bytes += pages(offset, frame_bytes(head.length));
+        count->bytes += (double)(frame_head_bytes(&head) + head.length);
+        count->page_bytes += (double)frame_size(&head);
     }
-    return offset + frame_bytes(head.length);
+    return offset + frame_size(&head);
 }
 
 static void count_file(struct log_count *count, const char *path, raft_index first, raft_index last)

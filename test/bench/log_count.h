@@ -7,10 +7,8 @@
 
 struct log_count {
     long entries, frames;
-    double bytes; /* size of the frames, in whole sectors */
-    /* Size of all pages with frames. A page counts once for each frame in it, because it reaches the disk that
-     * often. */
-    double page_bytes;
+    double bytes;      /* size of the frames, without their padding */
+    double page_bytes; /* with it */
 };
 
 /* Adds the frames whose first entry is between `first` and `last`, except witnesses. The node may be running, but must

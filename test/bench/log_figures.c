@@ -122,13 +122,12 @@ static void print_loads(struct log_figures *figures)
 
 static void print_frames(const struct log_figures *figures)
 {
-    bench_say("\nThis is what the nodes wrote to disk meanwhile. A frame fills whole sectors of 512 bytes, but the "
-              "scribe writes whole pages of 4096. In addition, each log file is filled with zeros once, before "
+    bench_say("\nThis is what the nodes wrote to disk meanwhile. Each frame is padded to whole blocks of 4096 bytes. "
+              "In addition, each log file is filled with zeros once, before "
               "it is used.\n");
-    printf(
-        "| entries at a time | entries per frame: leader | followers | bytes per entry on each node, in sectors | in "
-        "pages |\n"
-        "|---|---|---|---|---|\n");
+    printf("| entries at a time | entries per frame: leader | followers | bytes per entry on each node | with the "
+           "padding |\n"
+           "|---|---|---|---|---|\n");
     for (int i = 0; i < LOAD_COUNT; i++) {
         const struct commit_load *load = &figures->loads[i];
         printf("| %d | %.1f | %.1f | %.0f | %.0f |\n", load->at_once, load->entries_per_frame_leader,

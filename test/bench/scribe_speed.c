@@ -10,7 +10,6 @@
 #include "floor_file.h"
 #include "process.h"
 #include "storage/scribe.h"
-#include "storage/segment.h"
 
 #define AT_ONCE_MAX 1000
 
@@ -59,6 +58,7 @@ static void feeder_start(struct feeder *feeder, const struct workplace *workplac
     if (feeder->scribe == NULL)
         bench_die("%s", err.message);
     await_answer(feeder, LETTER_STORAGE_OPENED);
+    scribe_set_standing(feeder->scribe, (struct log_standing){.is_aligned = true});
 }
 
 static void feeder_stop(struct feeder *feeder, const struct workplace *workplace)
@@ -119,7 +119,7 @@ static void run_ours(struct feeder *feeder, struct scribe_speed *speed)
 
 static void run_floor(struct floor_file *file, struct scribe_speed *speed)
 {
-    size_t size = (size_t)frame_bytes((uint64_t)speed->at_once * (ENTRY_HEAD_BYTES + SCRIBE_PAYLOAD_BYTES));
+    size_t size = floor_frame_bytes((size_t)speed->at_once, ENTRY_HEAD_BYTES + SCRIBE_PAYLOAD_BYTES);
     int64_t began_us = clock_now_us(), now_us = began_us;
     long writes = 0;
     while (now_us < began_us + speed->slice_ms * 1000) {

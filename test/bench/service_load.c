@@ -6,11 +6,11 @@
 #include "base/clock.h"
 #include "base/entry.h"
 #include "etcd.h"
+#include "floor_file.h"
 #include "floor_trio.h"
 #include "nodes.h"
 #include "process.h"
 #include "redis.h"
-#include "storage/segment.h"
 
 #define NODES           3
 #define TRIES_MAX       3
@@ -206,7 +206,7 @@ static void open_field(struct field *field, const struct workplace *workplace)
         nodes_open(&field->clusters[i], workplace, i == 0 ? &SETTINGS : &LEASE_SETTINGS, NODES);
         nodes_start_all(&field->clusters[i]);
     }
-    floor_trio_start(&field->floor, workplace, ENTRY_BYTES, (size_t)frame_bytes(ENTRY_BYTES));
+    floor_trio_start(&field->floor, workplace, ENTRY_BYTES, floor_frame_bytes(1, ENTRY_BYTES));
 }
 
 static void close_field(struct field *field)
