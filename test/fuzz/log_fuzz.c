@@ -3,29 +3,35 @@
  * Damaged logs: the target writes a log and damages it. Then the recovery must return what was written, up to the last
  *               frame before the damage, or refuse the log and leave the files alone. It must never refuse damage that
  *               looks like an unfinished write.
+ * Aligned logs: from some frame on, the frames are aligned. With other members, such a log must be accepted in spite of
+ *               holes. Its debt must cover what it lacks, and only entries that were written may be salvaged.
  * Forged logs:  all checksums are valid, but nobody has written these frames. If the recovery accepts such a log, the
  *               log must follow all rules.
  * Afterwards:   an accepted log must be the same when it is read again, and new entries can be appended.
  *
- * Input: u8 flags, u8 how many frames; for each frame u8 how many entries, and the arguments of take_write() or
- *        take_frame(). Then damage: u8 kind, and the arguments of damage_one(). */
+ * Input: u8 flags, u8 how many frames, and with ALIGNED u8 how many of them are packed; for each frame u8 how many
+ *        entries, and the arguments of take_write() or take_frame(). Then damage: u8 kind, and the arguments of
+ *        damage_one(). */
 #include "fuzz.h"
 
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/memory.h"
 #include "memory_disk.h"
 #include "storage/appender.h"
+#include "storage/log_reader.h"
 
-#define DATA_DIR    "/data"
-#define FILE_BYTES  (SEGMENT_DATA_OFFSET + 8 * FRAME_BORDER)
-#define FILES_MAX   8
-#define FRAMES_MAX  24
-#define ENTRIES_MAX 128
-#define SALT        UINT64_C(0x1234567800000000) /* plus the number of the file */
+#define DATA_DIR      "/data"
+#define PACKED_BYTES  (SEGMENT_DATA_OFFSET + 8 * FRAME_BORDER) /* of a file, without the flag ALIGNED */
+#define ALIGNED_BYTES (SEGMENT_DATA_OFFSET + 6 * DISK_PAGE)
+#define FILES_MAX     8
+#define FRAMES_MAX    24
+#define ENTRIES_MAX   128
+#define SALT          UINT64_C(0x1234567800000000) /* plus the number of the file */
 
-enum { FORGED = 1, MADE_AHEAD = 2, HEADER = 4 };
+enum { FORGED = 1, MADE_AHEAD = 2, HEADER = 4, ALIGNED = 8, ALONE = 16 /* no other member could heal the log */ };
 enum damage { FLIP, TEAR, ZERO, SCRIBBLE, TRUNCATE, REMOVE, KINDS_OF_DAMAGE };
 
 FUZZ_MARK(whole, "a log without damage");
@@ -35,6 +41,10 @@ FUZZ_MARK(refused, "damage that is refused");
 FUZZ_MARK(replaced, "entries that a later frame replaced");
 FUZZ_MARK(in_files, "a log of several files");
 FUZZ_MARK(configured, "an entry that says who belongs to the cluster");
+FUZZ_MARK(promoted, "aligned frames behind packed ones");
+FUZZ_MARK(owed, "a hole that leaves a debt");
+FUZZ_MARK(unbounded, "a debt without a bound");
+FUZZ_MARK(salvaged, "entries that are salvaged from a damaged frame");
 FUZZ_MARK(forged, "frames that nobody has written, and that are read");
 FUZZ_MARK(forged_refused, "the same, refused");
 
@@ -61,6 +71,10 @@ struct written { /* a frame, and the contents of the log after it */
 
 static struct written frames[FRAMES_MAX + 1]; /* from 1; 0 stands for the empty log */
 static size_t frame_count;
+static uint64_t flags;
+static size_t file_bytes;
+static size_t packed_count; /* how many frames come before the first aligned one */
+static bool is_one_block;   /* the damage hit at most one block, or cut one file short */
 static uint64_t file_count;
 static struct mailraft_buffer laid[FILES_MAX + 1], damaged[FILES_MAX + 1]; /* the files before and after the damage */
 
@@ -78,6 +92,19 @@ static void content_add(struct content *content, const struct entry *entry)
     content->terms[content->count++] = entry->term;
 }
 
+static struct entry_id content_end(const struct content *content)
+{
+    return (struct entry_id){content->count, content->count > 0 ? content->terms[content->count - 1] : 0};
+}
+
+static bool was_written(raft_index index, uint64_t checksum)
+{
+    for (size_t i = 1; i <= frame_count; i++)
+        if (index <= frames[i].content.count && frames[i].content.checksums[index - 1] == checksum)
+            return true;
+    return false;
+}
+
 /* ---- Files ---- */
 
 static const char *path_of(uint64_t file)
@@ -89,16 +116,16 @@ static const char *path_of(uint64_t file)
 
 static struct segment_header header_of(uint64_t file)
 {
-    return (struct segment_header){.data_id = OURS, .number = file, .salt = SALT + file, .size = FILE_BYTES};
+    return (struct segment_header){.data_id = OURS, .number = file, .salt = SALT + file, .size = file_bytes};
 }
 
 static void put_file(uint64_t file, const struct segment_header *header)
 {
-    static uint8_t bytes[FILE_BYTES];
+    static uint8_t bytes[ALIGNED_BYTES];
 
     segment_header_encode(bytes, header);
     segment_header_encode(bytes + SEGMENT_HEADER_COPY, header);
-    memory_disk_put(path_of(file), bytes, sizeof bytes);
+    memory_disk_put(path_of(file), bytes, file_bytes);
 }
 
 static void make_file(uint64_t file)
@@ -115,13 +142,22 @@ struct found {
     struct tail tail;
 };
 
+static bool has_healers(const void *context, const struct entry *config)
+{
+    (void)context, (void)config;
+    return (flags & ALONE) == 0;
+}
+
 static bool recover(struct found *found, struct mailraft_error *err)
 {
-    static const struct recovery_settings CONFIG = {
-        .data_dir = DATA_DIR, .data_id = OURS, .cache_bytes = FILES_MAX * FILE_BYTES};
+    const struct recovery_settings settings = {.data_dir = DATA_DIR,
+                                               .data_id = OURS,
+                                               .cache_bytes = 2 * FILES_MAX * file_bytes,
+                                               .healers = {.exist = has_healers}};
 
     *found = (struct found){.opened = memory_new(sizeof *found->opened)};
-    return recovery_run(&CONFIG, found->opened, &found->tail, err);
+    found->opened->ballot.term = content_end(&frames[frame_count].content).term;
+    return recovery_run(&settings, found->opened, &found->tail, err);
 }
 
 static void found_fini(struct found *found)
@@ -193,6 +229,7 @@ static void write_witness(struct appender *appender, struct run *place)
         begin_next_file(appender);
     *place = (struct run){.file = appender->tail.header.number, .offset = appender->tail.offset};
     bool good = appender_write_witness(appender, &err);
+    place->bytes = appender->tail.offset - place->offset;
     assert(good);
 }
 
@@ -210,14 +247,20 @@ static void take_write(struct fuzz_input *input, struct appender *appender)
     if (before->count + count > ENTRIES_MAX)
         return;
     frame->content = *before;
-    frame->bytes = FRAME_HEAD_BYTES;
+    if (frame_count == packed_count)
+        appender_set_standing(appender, (struct log_standing){.is_aligned = true});
+    const struct frame_head head = {.is_aligned = frame_count >= packed_count};
+    frame->bytes = frame_head_bytes(&head);
     for (size_t i = 0; i < count; i++) {
-        uint8_t kind = (uint8_t)fuzz_take(input, 1), payload[256];
-        size_t size = (size_t)fuzz_take(input, 1);
-        term += kind / 4 % 4 == 0;
+        uint8_t kind = (uint8_t)fuzz_take(input, 1), payload[256 * 8];
+        size_t size = (size_t)fuzz_take(input, 1) * (head.is_aligned ? 8 : 1);
+        if (flags & ALIGNED) /* as in Raft: only a later term replaces entries */
+            term += i == 0 && (kind / 4 % 4 == 0 || first <= before->count);
+        else
+            term += kind / 4 % 4 == 0;
         memset(payload, kind ^ (int)frame_count, sizeof payload);
         entries[i] = entry_new((enum entry_kind)(1 + kind % 4), term, first + i, 1000 + (int64_t)first, payload, size);
-        frame->bytes += entries[i]->size;
+        frame->bytes += frame_mark_bytes(&head) + entries[i]->size;
         content_add(&frame->content, entries[i]);
     }
     if (count > 0)
@@ -246,6 +289,8 @@ static void write_log(struct fuzz_input *input, size_t count)
     appender_close(&appender);
     if (file_count > 1)
         fuzz_reach(in_files);
+    if (packed_count > 0 && packed_count < frame_count)
+        fuzz_reach(promoted);
 }
 
 /* ---- Forging: the input decides the contents, and all checksums are valid ---- */
@@ -262,11 +307,26 @@ struct forger {
     raft_term term;
 };
 
+/* Forges what only an aligned frame says. Input, if it is wrong: how far five numbers are from the entry before. */
+static void forge_standing(struct fuzz_input *input, struct frame_head *head, bool wrong)
+{
+    head->is_aligned = true;
+    head->earlier = (struct entry_id){head->first - 1, head->term_before};
+    if (!wrong)
+        return;
+    head->debt = head->earlier;
+    head->commit_index = head->earlier.index + (uint64_t)take_offset(input);
+    head->debt.index += (uint64_t)take_offset(input);
+    head->debt.term += (uint64_t)take_offset(input);
+    head->earlier.index += (uint64_t)take_offset(input);
+    head->earlier.term += (uint64_t)take_offset(input);
+}
+
 /* Forges a frame. Input: u8 how many entries, and how far the head and each entry differ from correct ones. A quarter
  * of all are correct, so that others can follow them. */
 static void take_frame(struct fuzz_input *input, struct forger *forger)
 {
-    uint8_t bytes[5 * 1024] = {0};
+    uint8_t bytes[2 * DISK_PAGE] = {0};
     size_t shape = (size_t)fuzz_take(input, 1), count = shape % 5;
     bool wrong = shape / 64 > 0;
     struct frame_head head = {.salt = SALT + forger->file,
@@ -275,6 +335,9 @@ static void take_frame(struct fuzz_input *input, struct forger *forger)
                               .first = forger->last + 1 + (uint64_t)(wrong ? take_offset(input) : 0),
                               .term_before = forger->last > 0 ? forger->term : 0,
                               .count = (uint32_t)count};
+    if (flags & ALIGNED)
+        forge_standing(input, &head, wrong);
+    uint8_t *body = bytes + frame_head_bytes(&head);
     for (size_t i = 0; i < count; i++) {
         struct entry *entry;
         size_t size = (size_t)fuzz_take(input, 1);
@@ -283,22 +346,24 @@ static void take_frame(struct fuzz_input *input, struct forger *forger)
         if (forger->last == 0 || forger->last >= INT64_MAX || forger->term == 0 || forger->term >= INT64_MAX)
             return;
         entry = entry_new(ENTRY_COMMAND, forger->term, forger->last, 7, bytes, size);
-        memcpy(bytes + FRAME_HEAD_BYTES + head.length, entry->bytes, entry->size);
+        bytes_put_u64(body + head.length, head.salt); /* a packed entry overwrites the mark */
+        head.length += (uint32_t)frame_mark_bytes(&head);
+        memcpy(body + head.length, entry->bytes, entry->size);
         head.length += entry->size;
         entry_drop(entry);
     }
     head.count += (uint32_t)(wrong ? take_offset(input) : 0);
-    head.body_checksum = bytes_checksum(bytes + FRAME_HEAD_BYTES, head.length);
+    head.body_checksum = bytes_checksum(body, head.length);
     frame_head_encode(bytes, &head);
-    if (forger->offset + frame_bytes(head.length) > FILE_BYTES) {
+    if (forger->offset + frame_size(&head) > file_bytes) {
         if (forger->file + 1 == FILES_MAX)
             return;
         make_file(++forger->file);
         forger->offset = SEGMENT_DATA_OFFSET;
         return;
     }
-    memcpy(memory_disk_at(path_of(forger->file))->bytes + forger->offset, bytes, (size_t)frame_bytes(head.length));
-    forger->offset += frame_bytes(head.length);
+    memcpy(memory_disk_at(path_of(forger->file))->bytes + forger->offset, bytes, (size_t)frame_size(&head));
+    forger->offset += frame_size(&head);
     forger->number = head.number;
 }
 
@@ -308,6 +373,7 @@ static void forge_log(struct fuzz_input *input, size_t count, bool header)
     struct forger forger = {.file = 1, .offset = SEGMENT_DATA_OFFSET, .number = fuzz_take(input, 8), .term = 1};
     struct segment_header first = header_of(1);
 
+    first.is_aligned = (flags & ALIGNED) != 0;
     if (header)
         first.number = fuzz_take(input, 1);
     if (header)
@@ -315,7 +381,7 @@ static void forge_log(struct fuzz_input *input, size_t count, bool header)
     put_file(1, &first);
     for (size_t i = 0; i < count; i++)
         take_frame(input, &forger);
-    if (first.size < FILE_BYTES)
+    if (first.size < file_bytes)
         memory_disk_at(path_of(1))->size = (size_t)first.size;
     file_count = forger.file;
 }
@@ -336,9 +402,9 @@ static void keep_files(struct mailraft_buffer kept[FILES_MAX + 1])
 static void tear(const struct written *frame, uint64_t sectors)
 {
     struct mailraft_buffer *file = memory_disk_at(path_of(frame->place.file));
-    uint64_t end = frame->place.offset + frame_bytes(frame->bytes - FRAME_HEAD_BYTES);
+    uint64_t end = frame->place.offset + frame->bytes;
 
-    for (uint64_t at = frame->place.offset; file != NULL && at + FRAME_BORDER <= end; at += FRAME_BORDER) {
+    for (uint64_t at = frame->place.offset; file != NULL && at < end; at += FRAME_BORDER) {
         if ((sectors & 1) != 0 && at + FRAME_BORDER <= file->size)
             memset(file->bytes + at, 0, FRAME_BORDER);
         sectors >>= 1;
@@ -355,7 +421,7 @@ static void scribble(struct mailraft_buffer *file, size_t at, struct fuzz_input 
 }
 
 /* Input: u8 which frame or file; u16 the place in it, if one is needed. */
-static void damage_one(struct fuzz_input *input)
+static void damage_one(struct fuzz_input *input, bool is_first)
 {
     struct mailraft_error err;
     enum damage kind = (enum damage)(fuzz_take(input, 1) % KINDS_OF_DAMAGE);
@@ -363,8 +429,9 @@ static void damage_one(struct fuzz_input *input)
     const struct written *frame = frame_count > 0 ? &frames[frame_count - which % frame_count] : NULL;
     uint64_t number = 1 + which % file_count;
     struct mailraft_buffer *file = memory_disk_at(path_of(number));
-    size_t at = (size_t)fuzz_take(input, 2) % FILE_BYTES;
+    size_t at = (size_t)fuzz_take(input, 2) % file_bytes;
 
+    is_one_block = is_first && (kind == FLIP || kind == TRUNCATE);
     if (kind == TEAR || kind == ZERO) {
         if (frame != NULL)
             tear(frame, kind == TEAR ? at : UINT64_MAX);
@@ -389,9 +456,13 @@ static bool bytes_differ(uint64_t number, size_t at, size_t size)
     return file == NULL || file->size < at + size || memcmp(file->bytes + at, before->bytes + at, size) != 0;
 }
 
+/* The padding of a frame may change, but must be there. */
 static bool is_damaged(const struct written *frame)
 {
-    return bytes_differ(frame->place.file, (size_t)frame->place.offset, frame->bytes);
+    const struct run *place = &frame->place;
+
+    return bytes_differ(place->file, (size_t)place->offset, frame->bytes) ||
+           memory_disk_at(path_of(place->file))->size < place->offset + place->bytes;
 }
 
 /* Returns the last frame before the damage. All frames after it are damaged. */
@@ -417,7 +488,7 @@ static bool files_stand(void)
 {
     for (uint64_t file = 1; file <= file_count; file++) {
         const struct mailraft_buffer *bytes = memory_disk_at(path_of(file));
-        if (bytes == NULL || bytes->size != FILE_BYTES ||
+        if (bytes == NULL || bytes->size != file_bytes ||
             (bytes_differ(file, 0, SEGMENT_HEADER_BYTES) &&
              bytes_differ(file, SEGMENT_HEADER_COPY, SEGMENT_HEADER_BYTES)))
             return false;
@@ -437,11 +508,14 @@ static void check_untouched(void)
     }
 }
 
-/* The log must be the same when it is read again. Then entries are appended, and must be read, too. */
+/* The log and its debt must be the same when it is read again. Then an entry is appended, and must be read, too. With a
+ * debt, that entry has a later term, as from a new leader. So it pays the debt. */
 static void check_goes_on(struct found *found, struct content *content)
 {
-    struct entry *entry = entry_new(ENTRY_COMMAND, content->count > 0 ? content->terms[content->count - 1] : 1,
-                                    content->count + 1, 9, "goes on", 7);
+    struct entry_id debt = found->opened->standing.debt;
+    raft_term term = debt.index > 0 ? debt.term + 1 : content->count > 0 ? content_end(content).term : 1;
+    struct entry *entry = entry_new(ENTRY_COMMAND, term, content->count + 1, 9, "goes on", 7);
+    bool may_keep_remains = (flags & ALIGNED) != 0 && found->opened->damage.class != NULL; /* in a short file */
     struct appender appender;
     struct content again;
     struct run place;
@@ -449,7 +523,8 @@ static void check_goes_on(struct found *found, struct content *content)
 
     found_fini(found);
     bool read = recover(found, &err);
-    assert(read && found->opened->bytes_cut == 0);
+    assert(read && (found->opened->bytes_cut == 0 || may_keep_remains));
+    assert(found->opened->standing.debt.index == debt.index && found->opened->standing.debt.term == debt.term);
     take_content(found, &again);
     check_same(content, &again);
     appender_open(&appender, &found->tail);
@@ -462,6 +537,7 @@ static void check_goes_on(struct found *found, struct content *content)
     found_fini(found);
     read = recover(found, &err);
     assert(read && found->opened->bytes_cut == 0);
+    assert(found->opened->standing.debt.index == 0);
     take_content(found, &again);
     check_same(content, &again);
 }
@@ -486,13 +562,72 @@ static struct state state_now(bool is_forged)
     return state;
 }
 
+/* Reads all runs of a remnant, including its holes, as a node does for another member. */
+static void check_salvage(const struct state *state, const struct catalog *catalog)
+{
+    struct mailraft_error err;
+    struct pile *answers = pile_new();
+    struct log_reader *reader = log_reader_start(DATA_DIR, answers, &err);
+    int64_t now_us;
+
+    for (size_t i = 0; i < catalog->count; i++) {
+        log_reader_read(reader, i + 1, &catalog->list[i], SIZE_MAX, true);
+        struct letter *letter = pile_take(answers, LANE_CLIENTS, CLOCK_NEVER, &now_us);
+        assert(letter->kind == LETTER_ENTRIES_READ);
+        for (size_t n = 0; letter->entries != NULL && n < letter->entries->count; n++) {
+            const struct entry *entry = letter->entries->list[n];
+            assert(entry->index == catalog->list[i].first + n);
+            assert(state->forged || was_written(entry->index, entry_checksum(entry)));
+        }
+        if (letter->entries != NULL && letter->range.damage != NULL)
+            fuzz_reach(salvaged);
+        letter_free(letter);
+    }
+    log_reader_close(reader);
+    letter_free(pile_take(answers, LANE_CLIENTS, CLOCK_NEVER, &now_us));
+    log_reader_join(reader);
+    pile_free(answers);
+}
+
+/* Checks a log that was accepted with a debt. The debt must cover the last frame that is whole. */
+static void check_debt(const struct state *state, struct entry_id debt, const struct content *content)
+{
+    assert((flags & (ALIGNED | ALONE)) == ALIGNED);
+    assert(!state->whole || !state->files_stand);
+    assert(!entry_id_is_behind(debt, content_end(&frames[state->last].content)));
+    for (size_t i = 0; i < content->count; i++)
+        assert(was_written(i + 1, content->checksums[i]));
+    if (debt.index == DEBT_UNBOUNDED)
+        fuzz_reach(unbounded);
+    else
+        fuzz_reach(owed);
+}
+
+/* Checks that one bad block costs no entry that has an aligned witness, unless the debt covers it. */
+static void check_promise(struct entry_id debt, const struct content *content)
+{
+    if (!is_one_block || frame_count <= packed_count || frames[frame_count].bytes != ALIGNED_HEAD_BYTES)
+        return;
+    assert(
+        !entry_id_is_behind(debt.index > 0 ? debt : content_end(content), content_end(&frames[frame_count].content)));
+}
+
 static void check_read(const struct state *state, const struct found *found, const struct content *content)
 {
+    struct entry_id debt = found->opened->standing.debt;
+
+    if (found->opened->remnant.exists)
+        check_salvage(state, &found->opened->remnant.catalog);
     if (state->forged) {
         fuzz_reach(forged);
         return;
     }
-    assert(state->whole);
+    check_promise(debt, content);
+    if (debt.index > 0) {
+        check_debt(state, debt, content);
+        return;
+    }
+    assert(state->whole || frame_count > packed_count); /* a hole may have held no entry that counts */
     check_same(content, &frames[state->last].content);
     assert(found->tail.frame_number == state->last);
     if (state->last == frame_count)
@@ -510,7 +645,8 @@ static void check_refused(const struct state *state, const struct mailraft_error
         fuzz_reach(forged_refused);
         return;
     }
-    assert(!state->files_stand || !state->whole);
+    bool may_heal = frame_count > packed_count && (flags & ALONE) == 0;
+    assert(!state->files_stand || (!state->whole && !may_heal));
     fuzz_reach(refused);
 }
 
@@ -536,9 +672,11 @@ static void check_log(bool is_forged)
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
 {
     struct fuzz_input input = {bytes, size};
-    uint64_t flags = fuzz_take(&input, 1);
+    flags = fuzz_take(&input, 1);
     size_t count = (size_t)fuzz_take(&input, 1) % (FRAMES_MAX + 1);
 
+    packed_count = flags & ALIGNED ? (size_t)fuzz_take(&input, 1) % 8 : SIZE_MAX;
+    file_bytes = flags & ALIGNED ? ALIGNED_BYTES : PACKED_BYTES;
     fuzz_seam_reset();
     memory_disk_clear();
     frame_count = 0;
@@ -549,8 +687,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
     if (flags & MADE_AHEAD)
         make_file(++file_count);
     keep_files(laid);
-    while (input.left > 0 && (flags & FORGED) == 0)
-        damage_one(&input);
+    is_one_block = true;
+    for (bool is_first = true; input.left > 0 && (flags & FORGED) == 0; is_first = false)
+        damage_one(&input, is_first);
     check_log((flags & FORGED) != 0);
     return 0;
 }

@@ -540,6 +540,8 @@ static void put_log(unsigned flags)
 {
     put_u8(flags);
     put_u8(8);
+    if (flags & 8)
+        put_u8(1); /* only the first frame is packed */
     put_write(3, 0);
     put_write(4, 0);
     put_write(0, 0);
@@ -562,6 +564,30 @@ static void put_forged(unsigned flags, unsigned frames, uint64_t number)
     put_u8(flags);
     put_u8(frames);
     put_u64(number);
+}
+
+static void make_aligned_logs(void)
+{
+    put_log(8 + 2);
+    save("log", "aligned");
+    put_log(8 + 2);
+    put_damage(1, 2, 2);
+    save("log", "aligned_with_a_hole");
+    put_log(8 + 16);
+    put_damage(1, 2, 2);
+    save("log", "aligned_with_a_hole_and_alone");
+    put_log(8);
+    put_damage(1, 1, 128);
+    save("log", "aligned_with_entries_to_salvage");
+    put_log(8 + 2);
+    put_damage(4, 1, 9000);
+    save("log", "aligned_with_a_short_file");
+    put_u8(8 + 1);
+    put_u8(2);
+    put_u8(0);
+    put_u64(0);
+    put("\2\12\12\1\5", 5);
+    save("log", "aligned_and_forged");
 }
 
 static void make_logs(void)
@@ -1046,6 +1072,7 @@ int main(int argc, char **argv)
     make_ballots();
     make_identities();
     make_logs();
+    make_aligned_logs();
     make_snapshots();
     make_stores();
     make_types();
