@@ -208,7 +208,9 @@ static uint64_t first_needed_file(const struct server *server, raft_index index)
 static void cut_log(struct server *server)
 {
     struct compaction *compaction = &server->compaction;
-    uint64_t file = first_needed_file(server, unneeded(server, compaction->status.index));
+    raft_index durable_index = server->raft_log.durable_index; /* behind it, the files may hold replaced entries */
+    raft_index index = compaction->status.index < durable_index ? compaction->status.index : durable_index;
+    uint64_t file = first_needed_file(server, unneeded(server, index));
     bool keeps_remnant = server->healing.remnant.exists && server->room == MAILRAFT_ROOM_ENOUGH;
     compaction->cut_us = server->now_us + CUT_US;
     if (file <= compaction->first_file || keeps_remnant)

@@ -90,8 +90,9 @@ Test(storage, slow_disks_do_not_depose_the_leader, .timeout = 120)
         struct sim *sim = served_cluster_patient(seed, 3, 20 * SECOND);
         raft_id leader = sim_leader(sim);
         raft_term term = newest_term(sim);
+        count_up(sim, leader, 1, 60); /* the first two files are promoted, which takes two more syncs each */
         slow_disks(sim, 100 * MS, 450 * MS);
-        count_up(sim, leader % 3 + 1, 1, 40);
+        count_up(sim, leader % 3 + 1, 61, 100);
         cr_assert_eq(sim_leader(sim), leader);
         cr_assert_eq(newest_term(sim), term);
         sim_free(sim);
@@ -290,7 +291,10 @@ Test(storage, a_restart_on_a_full_disk_keeps_the_file_that_was_made_ahead)
  * the cluster works again when there is room. */
 static void use_up_the_last_room(uint64_t seed)
 {
-    struct sim *sim = served_cluster(seed, 3);
+    struct sim *sim = sim_new(seed);
+    sim_serve(sim, SECOND);
+    sim_add_cluster(sim, 3); /* with small files, so that a new leader replaces entries that cannot be saved */
+    served_settle(sim);
     count_up(sim, 1, 1, 10);
     fill_all(sim, true);
     for (int i = 0; i < 100; i++) {
