@@ -6,6 +6,8 @@
 #include "check.h"
 #include "scenarios/caller.h"
 
+#define SERVED_SEGMENT_BYTES (200 * 1024) /* room for 48 aligned frames */
+
 struct sim *served_cluster(uint64_t seed, int count)
 {
     return served_cluster_patient(seed, count, SECOND);
@@ -16,7 +18,12 @@ struct sim *served_cluster_patient(uint64_t seed, int count, int64_t client_time
     struct sim *sim = sim_new(seed);
     sim_log_keep(sim);
     sim_serve(sim, client_timeout_us);
-    sim_add_cluster(sim, count);
+    for (raft_id id = 1; id <= count; id++) {
+        struct node_settings settings;
+        sim_configure(&settings, id, count);
+        settings.segment_bytes = SERVED_SEGMENT_BYTES;
+        sim_add_node(sim, &settings);
+    }
     served_settle(sim);
     return sim;
 }

@@ -127,7 +127,7 @@ static bool flip_log(struct sim *sim, struct machine *machine)
 {
     bool tail = sim_flip_coin();
 
-    if (machine->ghost.log.frame == 0)
+    if (machine->ghost.log.frame == 0 || !sim->stays_packed)
         return false;
     return tail ? flip_tail(sim, machine) : flip_middle(sim, machine);
 }
@@ -179,7 +179,7 @@ static bool flip_snapshot(struct sim *sim, struct machine *machine)
 {
     char path[PATH_BYTES];
 
-    return find_snapshot(machine, path) &&
+    return sim->stays_packed && find_snapshot(machine, path) &&
            flip(sim, machine, path,
                 (uint64_t)sim_draw(sim, 0, (int64_t)name_lookup_synced(&machine->disk, path)->synced_size));
 }
@@ -259,8 +259,8 @@ bool damage_vanish(struct sim *sim, struct machine *machine)
     if (machine->ghost.durable.term == 0 || !is_there(machine, path_of(machine, "identity", path)))
         return false;
     if (what < 2)
-        return vanish_of_log(sim, machine);
+        return sim->stays_packed && vanish_of_log(sim, machine);
     if (what == 4)
-        return vanish_snapshot(sim, machine);
+        return sim->stays_packed && vanish_snapshot(sim, machine);
     return vanish(sim, machine, path_of(machine, what == 2 ? "ballot" : "identity", path));
 }

@@ -11,7 +11,7 @@ bool damage_can_be_borne(struct sim *sim, const struct machine *machine);
 int damage_count_strangers(struct sim *sim); /* members that are new to the cluster or not known to it */
 
 /* Flips a bit in the log, the newest snapshot, the ballot or the identity. Returns false if nothing was changed,
- * because the damage would look like an unfinished write. */
+ * because the damage would look like an unfinished write. Log and snapshot are only hit in a run that stays packed. */
 bool damage_flip(struct sim *sim, struct machine *machine);
 
 /* Removes a file of the log, the newest snapshot, the ballot or the identity. Returns false like damage_flip(). The

@@ -236,6 +236,8 @@ void sim_restart(struct sim *sim, raft_id id)
     assert(machine->is_node);
     if (sim->feature_level_max != 0)
         install(sim, &machine->settings);
+    if (sim->stays_packed && machine->settings.format_allowed > FORMAT_TAGS)
+        machine->settings.format_allowed = FORMAT_TAGS;
     if (sim->memory_bytes_max != 0) {
         machine->settings.memory_bytes_max =
             (size_t)sim_draw(sim, (int64_t)sim->memory_bytes_min, (int64_t)sim->memory_bytes_max);

@@ -45,13 +45,23 @@ static void inode_reserve(struct inode *inode, size_t size)
     inode->room = room;
 }
 
+static void make_dirty(struct inode *inode, size_t begin, size_t end) /* of sectors */
+{
+    if (begin >= end)
+        return;
+    memset(inode->sectors + begin, DIRTY, end - begin);
+    if (begin < inode->dirty_begin || inode->dirty_end == 0)
+        inode->dirty_begin = begin;
+    if (end > inode->dirty_end)
+        inode->dirty_end = end;
+}
+
 void inode_write(struct inode *inode, size_t offset, const void *bytes, size_t size)
 {
     inode_reserve(inode, offset + size);
     if (size > 0)
         memcpy(inode->written + offset, bytes, size);
-    for (size_t sector = offset / DISK_SECTOR; sector * DISK_SECTOR < offset + size; sector++)
-        inode->sectors[sector] = DIRTY;
+    make_dirty(inode, offset / DISK_SECTOR, (offset + size + DISK_SECTOR - 1) / DISK_SECTOR);
     if (offset + size > inode->written_size)
         inode->written_size = offset + size;
 }
@@ -59,8 +69,7 @@ void inode_write(struct inode *inode, size_t offset, const void *bytes, size_t s
 void inode_truncate(struct inode *inode, size_t size)
 {
     inode_reserve(inode, size);
-    for (size_t sector = size / DISK_SECTOR; sector < inode->room / DISK_SECTOR; sector++)
-        inode->sectors[sector] = DIRTY;
+    make_dirty(inode, size / DISK_SECTOR, inode->room / DISK_SECTOR);
     if (size < inode->room)
         memset(inode->written + size, 0, inode->room - size);
     inode->written_size = size;
@@ -68,11 +77,12 @@ void inode_truncate(struct inode *inode, size_t size)
 
 void inode_sync(struct inode *inode)
 {
-    for (size_t sector = 0; sector < inode->room / DISK_SECTOR; sector++)
+    for (size_t sector = inode->dirty_begin; sector < inode->dirty_end; sector++)
         if (inode->sectors[sector] == DIRTY) {
             memcpy(inode->synced + sector * DISK_SECTOR, inode->written + sector * DISK_SECTOR, DISK_SECTOR);
             inode->sectors[sector] = CLEAN;
         }
+    inode->dirty_begin = inode->dirty_end = 0;
     inode->synced_size = inode->written_size;
 }
 

@@ -19,6 +19,7 @@ struct inode { /* a file or a folder */
     uint8_t *written, *synced; /* each has `room` bytes; zeros follow the contents */
     uint8_t *sectors;          /* enum sector of each sector */
     size_t written_size, synced_size, room;
+    size_t dirty_begin, dirty_end; /* all DIRTY sectors are in this range; both are 0 if there is none */
 };
 
 struct name { /* a directory entry; its inodes are NULL if the name does not exist */

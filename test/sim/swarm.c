@@ -230,8 +230,10 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
     struct node_settings *settings = calloc(1, sizeof *settings);
     bool birth_all = sim_chance(swarm->sim, 0.5) && 10 * timeouts->delay_mended_us < timeouts->min_us;
 
-    uint64_t snapshot_log_bytes = (uint64_t)sim_draw(swarm->sim, 2000, 60000);
-    uint64_t log_keep_bytes = (uint64_t)sim_draw(swarm->sim, 0, 20000);
+    /* An aligned frame takes up to eight times the room of a packed one. */
+    uint64_t scale = swarm->sim->stays_packed ? 1 : (uint64_t)sim_draw(swarm->sim, 2, 9);
+    uint64_t snapshot_log_bytes = scale * (uint64_t)sim_draw(swarm->sim, 2000, 60000);
+    uint64_t log_keep_bytes = scale * (uint64_t)sim_draw(swarm->sim, 0, 20000);
     bool needs_features = has_scripts(swarm->sim) || swarm->workers != NULL || swarm->sim->leases;
     bool is_up_to_date = needs_features && sim_chance(swarm->sim, 0.9); /* or their calls are mostly refused */
 
@@ -245,6 +247,7 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
         settings->election_timeout_max_us = timeouts->max_us;
         settings->heartbeat_us = timeouts->heartbeat_us;
         settings->fast_failover = fast_failover;
+        settings->segment_bytes = (8 + 24 * scale) * 1024;
         settings->snapshot_log_bytes = snapshot_log_bytes;
         settings->log_keep_bytes = log_keep_bytes;
         settings->feature_highest = is_up_to_date ? FEATURE_HIGHEST : FEATURE_BASIS;
@@ -341,6 +344,7 @@ static void swarm_draw(struct swarm *swarm)
     sim->wake_max_us = sim_draw(sim, 0, 50);
     sim->clock_drift_max = faults_include(swarm->faults, DRIFT) ? CLOCK_DRIFT_MAX : 0;
     sim->leases = sim->seed % 7 < 2;
+    sim->stays_packed = sim->seed % 13 < 3;
     draw_network(swarm, timeouts->delay_max_us);
     draw_clients(swarm);
     sim->suspends = sim->leases && swarm->users == NULL; /* clients expect keys to expire in time */

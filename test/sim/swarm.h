@@ -20,6 +20,7 @@
  *             and subscribe (broadcast.h).
  * Members:    seeds that end in 3, 4, 8 or 9 have spare machines, and operators who change members during the faults
  *             (operators.h). Afterwards, each change must end, and each node must learn whether it is a member.
+ * Format:     in the seeds 0, 1, 2, 13, 14, 15 and so on, frames stay packed, and a node refuses a damaged log.
  * Recovery:   the seeds 19, 39, 59 and so on end with a recovery right after the faults (survivor.h). */
 #ifndef SIM_SWARM_H
 #define SIM_SWARM_H

@@ -354,6 +354,7 @@ struct sim {
     /* Each life of a node draws its memory limit from this range. 0: no node has a limit. */
     size_t memory_bytes_min, memory_bytes_max;
     uint32_t feature_level_max; /* as in conf/README.md; 0: all nodes always run the newest program */
+    bool stays_packed;          /* no node allows aligned frames, so none heals (storage/segment.h) */
     struct queues *queues;      /* the checker for lists (queues.h); NULL: no client uses any */
     struct cable *cables;       /* connections of clients to nodes */
     /* Proposal n is "add n", and nothing else adds. So the checker can match committed entries with proposals. */

@@ -11,10 +11,11 @@ void counting_propose(struct sim *sim, raft_id id)
     cr_assert(sim_propose(sim, id, request));
 }
 
-struct sim *counting_cluster(void)
+static struct sim *make_cluster(bool stays_packed)
 {
     struct sim *sim = sim_new(3);
 
+    sim->stays_packed = stays_packed;
     sim_count(sim);
     sim->telling = true;
     sim_add_cluster(sim, 3);
@@ -26,6 +27,16 @@ struct sim *counting_cluster(void)
     for (raft_id id = 1; id <= 3; id++)
         cr_assert_eq(sim_counter(sim, id)->value, 6);
     return sim;
+}
+
+struct sim *counting_cluster(void)
+{
+    return make_cluster(false);
+}
+
+struct sim *counting_packed_cluster(void)
+{
+    return make_cluster(true);
 }
 
 struct machine *counting_leader(struct sim *sim)

@@ -9,6 +9,7 @@
 #define SECOND 1000000
 
 struct sim *counting_cluster(void);                 /* "add 1" to "add 3" are committed and applied by all */
+struct sim *counting_packed_cluster(void);          /* likewise, but its frames stay packed */
 void counting_propose(struct sim *sim, raft_id id); /* proposes the next addition */
 
 struct machine *counting_leader(struct sim *sim);

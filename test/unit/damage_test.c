@@ -39,7 +39,7 @@ Test(damage, every_flip_is_refused_or_has_hurt_nothing)
     int refused = 0, unhurt = 0;
 
     for (uint64_t seed = 0; seed < 40; seed++) {
-        struct sim *sim = counting_cluster();
+        struct sim *sim = counting_packed_cluster();
         struct machine *machine = resting(sim);
 
         sim->random = seed;
@@ -64,7 +64,7 @@ Test(damage, every_file_that_vanishes_is_missed_or_held_nothing)
     int refused = 0;
 
     for (uint64_t seed = 0; seed < 20; seed++) {
-        struct sim *sim = counting_cluster();
+        struct sim *sim = counting_packed_cluster();
         struct machine *machine = resting(sim);
 
         sim->random = seed;
@@ -79,7 +79,7 @@ Test(damage, every_file_that_vanishes_is_missed_or_held_nothing)
 
 Test(damage, nothing_flips_in_the_midst_of_a_start)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct machine *machine = resting(sim);
 
     sim_restart(sim, machine->id);
@@ -94,7 +94,7 @@ Test(damage, nothing_flips_in_the_midst_of_a_start)
 
 Test(damage, what_is_behind_the_log_hurts_nothing)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct machine *machine = resting(sim);
 
     decay(machine, LOG_FILE, machine->ghost.log.offset + 700);
@@ -104,7 +104,7 @@ Test(damage, what_is_behind_the_log_hurts_nothing)
 
 Test(damage, the_witness_may_be_lost)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct machine *machine = resting(sim);
 
     decay(machine, LOG_FILE, machine->ghost.log.frame_offset);
@@ -114,7 +114,7 @@ Test(damage, the_witness_may_be_lost)
 
 Test(damage, entries_may_not_be_lost)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct machine *machine = resting(sim);
 
     decay(machine, LOG_FILE, machine->ghost.log.frame_offset - 512);
@@ -127,7 +127,7 @@ Test(damage, entries_may_not_be_lost)
  * durable. The checker knows. */
 Test(damage, a_start_that_has_lost_entries_is_found, .signal = SIGABRT)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct machine *machine = resting(sim);
 
     decay(machine, LOG_FILE, machine->ghost.log.frame_offset);
@@ -137,7 +137,7 @@ Test(damage, a_start_that_has_lost_entries_is_found, .signal = SIGABRT)
 
 Test(damage, a_refusal_for_another_reason_is_found, .signal = SIGABRT)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct machine *machine = resting(sim);
 
     machine->disk.decayed = true;
@@ -147,7 +147,7 @@ Test(damage, a_refusal_for_another_reason_is_found, .signal = SIGABRT)
 
 Test(damage, no_more_than_a_minority_is_damaged)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct machine *machine = resting(sim), *leader = counting_leader(sim);
 
     cr_assert(damage_can_be_borne(sim, machine));

@@ -66,7 +66,7 @@ static uint64_t copy_behind(struct forgery *forgery)
 
 Test(durable, another_entry_of_the_same_term_is_found, .signal = SIGABRT)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct forgery forgery = forgery_begin(sim);
     uint8_t *entry = file + forgery.offset + FRAME_HEAD_BYTES;
 
@@ -77,7 +77,7 @@ Test(durable, another_entry_of_the_same_term_is_found, .signal = SIGABRT)
 
 Test(durable, a_frame_that_builds_on_one_that_is_not_there_is_found, .signal = SIGABRT)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct forgery forgery = forgery_begin(sim);
     uint64_t offset = copy_behind(&forgery);
 
@@ -88,7 +88,7 @@ Test(durable, a_frame_that_builds_on_one_that_is_not_there_is_found, .signal = S
 
 Test(durable, entries_behind_a_hole_are_found, .signal = SIGABRT)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct forgery forgery = forgery_begin(sim);
     uint64_t offset = copy_behind(&forgery);
 
@@ -99,7 +99,7 @@ Test(durable, entries_behind_a_hole_are_found, .signal = SIGABRT)
 
 Test(durable, a_sound_frame_with_an_entry_that_is_not_sound_is_found, .signal = SIGABRT)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct forgery forgery = forgery_begin(sim);
 
     file[forgery.offset + FRAME_HEAD_BYTES + ENTRY_HEAD_BYTES] ^= 1;
@@ -122,7 +122,7 @@ static uint64_t replace_entry(struct forgery *forgery)
 
 Test(durable, a_committed_entry_that_is_cut_off_is_found, .signal = SIGABRT)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct forgery forgery = forgery_begin(sim);
 
     forgery_end(sim, &forgery, replace_entry(&forgery));
@@ -130,7 +130,7 @@ Test(durable, a_committed_entry_that_is_cut_off_is_found, .signal = SIGABRT)
 
 Test(durable, an_entry_that_was_committed_in_a_later_term_than_the_nodes_may_be_cut_off)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct forgery forgery = forgery_begin(sim);
     raft_index index = forgery.head.first;
 
@@ -144,7 +144,7 @@ Test(durable, an_entry_that_was_committed_in_a_later_term_than_the_nodes_may_be_
 
 Test(durable, a_term_that_goes_back_is_found, .signal = SIGABRT)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct forgery forgery = forgery_begin(sim);
     uint64_t offset = copy_behind(&forgery);
     uint8_t *entry = file + offset + FRAME_HEAD_BYTES;
@@ -161,7 +161,7 @@ Test(durable, a_term_that_goes_back_is_found, .signal = SIGABRT)
 
 Test(durable, a_frame_that_was_durable_and_is_gone_is_found, .signal = SIGABRT)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct forgery forgery = forgery_begin(sim);
 
     memset(file, 0, sizeof file);
@@ -172,7 +172,7 @@ Test(durable, a_frame_that_was_durable_and_is_gone_is_found, .signal = SIGABRT)
 
 Test(durable, what_each_disk_holds_is_known_when_it_is_synced)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     const struct machine *leader = counting_leader(sim), *follower = counting_follower(sim);
     raft_index last = raft_log_last_index(&counting_server(sim, leader)->raft_log);
 
@@ -189,7 +189,7 @@ Test(durable, what_each_disk_holds_is_known_when_it_is_synced)
 
 Test(durable, an_end_of_all_power_leaves_what_was_durable)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     const struct known *last = durable_at(counting_leader(sim), counting_leader(sim)->ghost.log.last_index);
 
     for (raft_id id = 1; id <= 3; id++)
@@ -206,7 +206,7 @@ Test(durable, an_end_of_all_power_leaves_what_was_durable)
 
 Test(durable, a_folder_that_is_emptied_holds_nothing)
 {
-    struct sim *sim = counting_cluster();
+    struct sim *sim = counting_packed_cluster();
     struct machine *follower = counting_follower(sim);
 
     sim_kill(sim, follower->id);
