@@ -31,7 +31,7 @@ bool quorum_has(const struct server *server, peer_set set);
 bool quorum_would_answer(const struct server *server, raft_id joining_id, raft_id leaving_id, raft_index index);
 
 /* Returns whether a follower can be relied on as a voter. It must keep up, and have the entry at `index`. Its data must
- * be right, and its disk must have room for what clients may write now. */
+ * be right, its files undamaged, and its disk must have room for what clients may write now. */
 bool quorum_may_rely_on(const struct server *server, int position, raft_index index);
 
 #define QUORUM_NONE (INT64_MIN / 4)

@@ -12,14 +12,16 @@ static bool may_take_over(const struct server *server, int position)
            server->now_us - peer->answered_sent_us < server->settings.election_timeout_min_us;
 }
 
-/* A member with wrong data would not stand (digest.h), nor would one that loads a snapshot. A member whose disk has
- * less room could not lead for long. */
+/* A member with wrong data would not stand (digest.h), nor would one that loads a snapshot. A damaged one may have a
+ * debt, and then would not stand either (healing.h). A member whose disk has less room could not lead for long. */
 static bool is_better(const struct peer *peer, const struct peer *best)
 {
     if (peer->parted != best->parted)
         return best->parted;
     if (peer->loading != best->loading)
         return best->loading;
+    if (peer->is_damaged != best->is_damaged)
+        return best->is_damaged;
     if (peer->room != best->room)
         return peer->room < best->room;
     if (peer->progress.match_index != best->progress.match_index)
@@ -55,7 +57,8 @@ bool transfer_is_fit(const struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
     return position != server->self && quorum_counts(server, position) && server_keeps_up(server, position) &&
-           !peer->parted && peer->room <= server->clients_room && peer->id != server->configuration.leaving_id;
+           !peer->parted && !peer->is_damaged && peer->room <= server->clients_room &&
+           peer->id != server->configuration.leaving_id;
 }
 
 raft_id transfer_best(const struct server *server)

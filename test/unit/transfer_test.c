@@ -1,4 +1,6 @@
 /* A leader that stops hands leadership over (dissertation, section 3.10). */
+#include "raft/transfer.h"
+
 #include "played_peers.h"
 
 Test(transfer, is_not_made_to_a_follower_whose_connection_closed)
@@ -50,6 +52,25 @@ Test(transfer, prefers_the_follower_with_the_longest_log)
     sim_stop(sim, 1);
     sim_settle(sim);
     stage_expect(sim, 4, TIMEOUT_NOW);
+    stage_close(sim);
+}
+
+Test(transfer, passes_over_a_damaged_follower)
+{
+    struct sim *sim = stage_open(3);
+    stage_leader(sim);
+    struct message answer = stage_acknowledgement(sim, 2, CHANNEL_URGENT, 1);
+    answer.round = 1;
+    answer.is_damaged = true;
+    sim_deliver(sim, 1, &answer);
+    peer_answers_round(sim, 3, 1);
+    cr_assert(transfer_is_fit(stage_server(sim), 2));
+    cr_assert_not(transfer_is_fit(stage_server(sim), 1));
+    cr_assert_not(quorum_may_rely_on(stage_server(sim), 1, 1));
+    sim_forget_sent(sim, 1);
+    sim_stop(sim, 1);
+    sim_settle(sim);
+    stage_expect(sim, 3, TIMEOUT_NOW);
     stage_close(sim);
 }
 
