@@ -134,3 +134,46 @@ Test(snapshots, a_follower_whose_last_answer_is_lost_gets_the_next_one_at_once)
         hands_close(sim);
     }
 }
+
+/* The leader sends a part again whenever the answer is late. */
+Test(snapshots, parts_do_not_pile_up_at_a_follower_whose_disk_hangs)
+{
+    struct sim *sim = hands_open_with(1, 3, write_snapshots_often);
+    raft_id leader = sim_leader(sim), behind = hands_next(leader, 1, 3), ids[] = {leader, behind};
+    sim_isolate(sim, behind);
+    write_on(sim, leader);
+    sim_run_us(sim, 5 * SECOND);
+    sim_disk_hang(sim, behind, true);
+    sim_heal(sim);
+    sim_break_connection(sim, leader, behind);
+    sim_run_us(sim, 10 * SECOND);
+    cr_assert_gt(sim_server(sim, behind)->parts_unsaved, 0, "%s", sim_log_text(sim, leader));
+    size_t blocks = memory_count(sim_machine(sim, behind)->life);
+    sim_run_us(sim, 30 * SECOND);
+    cr_assert_leq(memory_count(sim_machine(sim, behind)->life), blocks + 10);
+    sim_disk_hang(sim, behind, false);
+    cr_assert(sim_run_until(sim, 5 * SECOND, has_the_same, ids), "%s", sim_log_text(sim, behind));
+    hands_close(sim);
+}
+
+/* The leader's log moves on meanwhile, so the follower is first sent entries, and later a snapshot. */
+Test(snapshots, nothing_piles_up_anywhere_while_clients_write_and_the_disk_of_a_follower_hangs, .timeout = 120)
+{
+    struct sim *sim = hands_open_with(1, 3, write_snapshots_often);
+    raft_id leader = sim_leader(sim), hung = hands_next(leader, 1, 3), ids[] = {leader, hung};
+    size_t most[2][2] = {{0}}; /* by half of the time, and by node */
+    sim_disk_hang(sim, hung, true);
+    for (int i = 0; i < 2000; i++) {
+        hands_write(sim, leader, "add 1");
+        sim_run_us(sim, 20 * US);
+        for (int node = 0; node < 2; node++) {
+            size_t blocks = memory_count(sim_machine(sim, ids[node])->life), *before = &most[i / 1000][node];
+            *before = blocks > *before ? blocks : *before;
+        }
+    }
+    for (int node = 0; node < 2; node++)
+        cr_assert_leq(most[1][node], most[0][node] + 20, "node %d: %zu, %zu", ids[node], most[0][node], most[1][node]);
+    sim_disk_hang(sim, hung, false);
+    cr_assert(sim_run_until(sim, 15 * SECOND, has_the_same, ids), "%s", sim_log_text(sim, hung));
+    hands_close(sim);
+}
