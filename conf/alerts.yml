@@ -80,6 +80,28 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found wrong data. Read its log."
 
+      # Damage that is found at a start shows no increase, because the counter begins with it.
+      - alert: MailraftDamageFound
+        expr: >
+          increase(mailraft_damage_found_total[1h]) > 0
+          or (mailraft_damage_found_total > 0 and time() - process_start_time_seconds < 3600)
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found damage on its disk. Read its log, and check the disk."
+
+      - alert: MailraftDamageNotHealed
+        expr: mailraft_damaged == 1
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has not healed the damage on its disk. Read its log."
+
+      - alert: MailraftScrubOverdue
+        expr: time() - mailraft_scrub_timestamp_seconds > 24 * 3600 and time() - process_start_time_seconds > 24 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has completed no scrub in the last 24 hours."
+
       - alert: MailraftCertificateExpires
         expr: mailraft_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
         labels: {severity: warning}

@@ -75,9 +75,9 @@ static const struct bad_config {
     {WITH(",'colour':'red'"),
      "colour: 'red' is not known; the keys here are id, data_dir, cluster, listen, election_timeout_ms, heartbeat_ms, "
      "fast_failover, reads, lease_ms, segment_bytes, log_cache_bytes, max_entry_bytes, snapshot_log_bytes, "
-     "log_keep_bytes, disk_stall_ms, machine_stall_ms, script_timeout_ms, feature_level_max, client_timeout_ms, "
-     "client_stall_ms, client_output_bytes, max_request_bytes, max_clients, max_memory_bytes, debug_commands, "
-     "trusted_network, requirepass, tls, log"},
+     "log_keep_bytes, scrub_interval_ms, disk_stall_ms, machine_stall_ms, script_timeout_ms, feature_level_max, "
+     "client_timeout_ms, client_stall_ms, client_output_bytes, max_request_bytes, max_clients, max_memory_bytes, "
+     "debug_commands, trusted_network, requirepass, tls, log"},
 
     /* id */
     {"{'data_dir':'d'," CLUSTER_OF(THREE_MEMBERS) "}",
@@ -209,6 +209,7 @@ static const struct bad_config {
      "max_entry_bytes: 57273 is too large; with segment_bytes at 66047 it must be at most 57272"},
     {WITH(",'snapshot_log_bytes':65535"),
      "snapshot_log_bytes: 65535 is not right; write a whole number from 65536 to 1099511627776"},
+    {WITH(",'scrub_interval_ms':-1"), "scrub_interval_ms: -1 is not right; write a whole number from 0 to 604800000"},
     {WITH(",'log_keep_bytes':-1"), "log_keep_bytes: -1 is not right; write a whole number from 0 to 1099511627776"},
     {WITH(",'disk_stall_ms':9"), "disk_stall_ms: 9 is not right; write a whole number from 10 to 60000"},
     {WITH(",'disk_stall_ms':60001"), "disk_stall_ms: 60001 is not right; write a whole number from 10 to 60000"},

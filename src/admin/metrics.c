@@ -141,6 +141,18 @@ static void put_disk(struct mailraft_buffer *out, const struct facts *facts)
     put(out, "mailraft_snapshot_failed", status->snapshot.failed, "1 if the last snapshot was given up.");
 }
 
+static void put_damage(struct mailraft_buffer *out, const struct vitals *vitals)
+{
+    put(out, "mailraft_damage_found_total", vitals->damage_found,
+        "How often damage was found in the log or a snapshot.");
+    put(out, "mailraft_damaged", vitals->is_damaged, "1 if damage to the log or a snapshot is not healed yet.");
+    if (!vitals->scrubs)
+        return;
+    put_seconds(out, "mailraft_scrub_timestamp_seconds", vitals->scrubbed_us,
+                "When the last pass of the scrub ended. 0 if none has since the start.");
+    put_seconds(out, "mailraft_scrub_pass_seconds", vitals->scrub_took_us, "How long that pass took.");
+}
+
 static void put_service(struct mailraft_buffer *out, const struct facts *facts)
 {
     static const char COMMANDS[] = "mailraft_command_duration_seconds";
@@ -176,6 +188,7 @@ int page_metrics(const struct facts *facts, struct mailraft_buffer *body)
     if (leads)
         put_members(body, facts);
     put_disk(body, facts);
+    put_damage(body, &facts->status->vitals);
     put_service(body, facts);
     return 200;
 }

@@ -1,5 +1,7 @@
 #include "base/letter.h"
 
+#include <errno.h>
+
 #include "base/buffer.h"
 #include "base/credit.h"
 #include "base/disk.h"
@@ -80,6 +82,13 @@ void snapshot_free(struct snapshot *snapshot)
     memory_free(snapshot);
 }
 
+void scrub_step_fail(struct scrub_step *step, const struct mailraft_error *err)
+{
+    step->result = error_is(err, &DAMAGED_ERROR) || err->os_errno == EIO ? STEP_DAMAGED : STEP_GIVEN_UP;
+    step->error = memory_new(sizeof *err);
+    *step->error = *err;
+}
+
 static void free_trial(struct letter *letter)
 {
     letter_list_join(&letter->trial.tried, &letter->trial.untried);
@@ -121,6 +130,9 @@ static void free_contents(struct letter *letter)
         break;
     case LETTER_ENTRIES_READ:
         memory_free(letter->range.damage);
+        break;
+    case LETTER_SCRUBBED:
+        memory_free(letter->scrub.error);
         break;
     case LETTER_MESSAGE:
     case LETTER_OWN_ANSWERS:

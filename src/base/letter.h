@@ -73,6 +73,7 @@ enum letter_kind {
     LETTER_APPLIED,        /* the applier has applied entries [applied] */
     LETTER_OWN_ANSWERS,    /* the applier's small answers to commands that this node has forwarded [body] */
     LETTER_TRIED,          /* the answer to LETTER_TRY [trial] */
+    LETTER_SCRUBBED,       /* the answer to LETTER_SCRUB, in the same letter [scrub] */
     LETTER_ROOM,           /* the disk has more or less room for the log than before [room, error: why; or NULL] */
 
     /* To the server, in the clients' lane. */
@@ -119,6 +120,9 @@ enum letter_kind {
     LETTER_SAVE_SNAPSHOT, /* begin a snapshot of the state after the entries before this letter [saved] */
     LETTER_LOAD_SNAPSHOT, /* replace the state by a snapshot [saved] */
 
+    /* To the applier, the keeper or the log reader, in the lane of their other work. */
+    LETTER_SCRUB, /* look for damage in the next piece of the state, the snapshot or the log (raft/scrub.h) [scrub] */
+
     /* To the applier, in the control lane. */
     LETTER_PORTION_SAVED, /* the answer to LETTER_SAVE_PORTION [error: NULL, or why the snapshot was given up] */
 
@@ -161,6 +165,29 @@ struct part {
     uint64_t file_bytes; /* size of the whole file */
     struct mailraft_buffer bytes;
 };
+
+enum step_result {
+    STEP_MORE,    /* this piece is good, and others may follow */
+    STEP_DONE,    /* nothing is left to check in the state or the snapshot */
+    STEP_DAMAGED, /* the error describes the damage */
+    STEP_GIVEN_UP /* nothing is known: the applier has given way, or a file could not be read for another reason */
+};
+
+/* A step of the scrub (raft/scrub.h). */
+struct scrub_step {
+    bool is_first;    /* of the state, of the snapshot, or of a file of the log */
+    bool is_last;     /* of a file of the log */
+    struct run place; /* in the log */
+
+    /* The answer. */
+    enum step_result result;
+    uint64_t bytes;               /* how many were checked */
+    int64_t took_us;              /* only from the applier */
+    struct mailraft_error *error; /* NULL: none */
+};
+
+/* Copies an error into the answer. DAMAGED_ERROR and EIO are damage, and other errors give the step up. */
+void scrub_step_fail(struct scrub_step *step, const struct mailraft_error *err);
 
 /* The debt of a node that does not know how long its log was: it may have had any entry of the debt's term. */
 #define DEBT_UNBOUNDED ((raft_index)INT64_MAX - 1)
@@ -302,6 +329,11 @@ struct vitals {
     enum mailraft_room room;
     uint64_t log_bytes;         /* of the entries in the log's files */
     uint64_t digest_mismatches; /* since the start */
+    uint64_t damage_found;      /* in the files, since the start */
+    bool is_damaged;            /* some of it is not healed yet */
+    bool scrubs;                /* the scrub is switched on */
+    int64_t scrubbed_us;        /* when its last pass ended, by the wall clock; 0: none has */
+    int64_t scrub_took_us;      /* how long that pass took */
     int64_t letter_wait_us; /* the longest time that a letter has waited for the server, in the last minute or two */
 };
 
@@ -392,6 +424,7 @@ struct letter {
             struct mailraft_error *failure; /* the snapshot is given up, and this is the reason; NULL: it is not */
         } portion;
         struct part part;
+        struct scrub_step scrub;
         struct storage_opened *opened;
         struct {
             struct mailraft_error *error;

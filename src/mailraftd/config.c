@@ -29,6 +29,8 @@
 #define REQUEST_HEADS_BYTES 1024                 /* the most that an entry holds beside the arguments of a request */
 #define WHOLE_PATH_MAX      (DISK_PATH_MAX - 64) /* leaves room for the names of files in data_dir */
 
+#define SCRUB_INTERVAL_MS_MAX (7 * 24 * 3600 * 1000) /* a week */
+
 /* While a value is copied or sent to a client, up to three more copies of it are in memory. */
 #define LARGE_VALUES_BYTES (3 * (uint64_t)KEYSPACE_VALUE_MAX)
 
@@ -147,6 +149,7 @@ static const struct config_key TOP[] = {
     {"max_entry_bytes", WHOLE, TO(node.entry_bytes_max), ENTRY_BYTES_MIN, 64 * MIB},
     {"snapshot_log_bytes", WHOLE, TO(node.snapshot_log_bytes), 64 * 1024, CONFIG_CACHE_BYTES_MAX, 64 * MIB},
     {"log_keep_bytes", WHOLE, TO(node.log_keep_bytes), 0, CONFIG_CACHE_BYTES_MAX, 64 * MIB},
+    {"scrub_interval_ms", MILLISECONDS, TO(node.scrub_interval_us), 0, SCRUB_INTERVAL_MS_MAX, 600000},
     {"disk_stall_ms", MILLISECONDS, TO(node.disk_stall_us), 10, CONFIG_TIMEOUT_MS_MAX, 1000},
     {"machine_stall_ms", MILLISECONDS, TO(node.machine_stall_us), 10, CONFIG_TIMEOUT_MS_MAX, 10000},
     {"script_timeout_ms", MILLISECONDS, TO(service.sessions.script_timeout_us), 1, CONFIG_TIMEOUT_MS_MAX / 2},

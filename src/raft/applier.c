@@ -68,6 +68,8 @@ struct applier {
     int64_t owed_bytes;        /* bytes of entries applied beyond what pace_bytes() allows; may be negative */
     unsigned loads;            /* how many snapshots were loaded since the last LETTER_APPLIED */
 
+    bool scrubbing; /* `saved` is the scrub's snapshot; never together with `saving` */
+
     struct bundle { /* letters that leave for one pile together, so that its owner wakes up once */
         struct pile *pile;
         struct letter_list letters;
@@ -422,6 +424,55 @@ static void run_trial(struct applier *applier, struct letter *letter)
     pile_put(applier->answers, LANE_INNER, letter);
 }
 
+/* ---- Scrubbing ---- */
+
+static void end_scrubbing(struct applier *applier)
+{
+    if (!applier->scrubbing)
+        return;
+    applier->machine->snapshot_end(applier->machine->context, applier->saved);
+    applier->scrubbing = false;
+    applier->standing.snapshot_bytes = 0;
+}
+
+static void scrub_portion(struct applier *applier, struct scrub_step *step)
+{
+    const struct mailraft_machine *machine = applier->machine;
+    struct mailraft_buffer bytes = {.bytes = NULL};
+    struct mailraft_error err = {.class = &DAMAGED_ERROR};
+    bool more = false;
+    applier->calls++;
+    bool good = machine->snapshot_write(machine->context, applier->saved, PORTION_BYTES, &bytes, &more, &err);
+    applier->calls++;
+    step->bytes = bytes.size;
+    step->result = more ? STEP_MORE : STEP_DONE;
+    buffer_fini(&bytes);
+    if (!good)
+        scrub_step_fail(step, &err);
+    if (step->result != STEP_MORE)
+        end_scrubbing(applier);
+}
+
+/* Does the step of a LETTER_SCRUB, and takes over the letter. */
+static void scrub(struct applier *applier, struct letter *letter)
+{
+    struct scrub_step *step = &letter->scrub;
+    send_off(applier);
+    int64_t began_us = clock_now_us();
+    if (step->is_first && !applier->saving) {
+        assert(!applier->scrubbing);
+        applier->saved = applier->machine->snapshot_begin(applier->machine->context);
+        applier->scrubbing = true;
+    }
+    if (applier->scrubbing)
+        scrub_portion(applier, step);
+    else
+        step->result = STEP_GIVEN_UP;
+    step->took_us = clock_now_us() - began_us;
+    letter->kind = LETTER_SCRUBBED;
+    pile_put(applier->answers, LANE_INNER, letter);
+}
+
 /* ---- Writing a snapshot ---- */
 
 bool applier_has_snapshots(const struct mailraft_machine *machine)
@@ -459,6 +510,7 @@ static void abandon_saving(struct applier *applier)
 static void begin_saving(struct applier *applier, struct letter *letter)
 {
     assert(!applier->saving);
+    end_scrubbing(applier);
     applier->snapshot = letter->saved.snapshot;
     letter->saved.snapshot = NULL;
     assert(applier->snapshot->index == applier->applied_index);
@@ -575,6 +627,7 @@ static void load(struct applier *applier, struct snapshot *snapshot)
 {
     struct mailraft_error err;
     abandon_saving(applier);
+    end_scrubbing(applier);
     if (!applier_has_snapshots(applier->machine)) {
         error_raise(&err, &CONFIG_ERROR, "This program's state machine cannot load the snapshot in the data_dir");
         fail(applier, &err);
@@ -666,6 +719,9 @@ static size_t handle(struct applier *applier, struct letter *letter)
     case LETTER_TRY:
         run_trial(applier, letter);
         return 0;
+    case LETTER_SCRUB:
+        scrub(applier, letter);
+        return 0;
     case LETTER_SAVE_SNAPSHOT:
         begin_saving(applier, letter);
         break;
@@ -677,6 +733,8 @@ static size_t handle(struct applier *applier, struct letter *letter)
         entry_bytes = letter->entries->bytes;
         applier->applied_since = true;
         applier->owed_bytes += (int64_t)entry_bytes;
+        if (applier->standing.snapshot_bytes >= KEPT_BYTES_LEAST)
+            end_scrubbing(applier);
     }
     letter_free(letter);
     return entry_bytes;
@@ -710,6 +768,7 @@ static void applier_main(void *context)
     }
     send_off(applier);
     end_saving(applier);
+    end_scrubbing(applier);
     int64_t now_us;
     while ((letter = pile_try(applier->pile, LANE_INNER, &now_us)) != NULL) {
         give_up(letter);
@@ -764,6 +823,11 @@ void applier_save(struct applier *applier, struct snapshot *snapshot)
     struct letter *letter = letter_new(LETTER_SAVE_SNAPSHOT);
     letter->saved.snapshot = snapshot;
     pile_put(applier->pile, LANE_INNER, letter);
+}
+
+void applier_scrub(struct applier *applier, struct letter *step)
+{
+    pile_put(applier->pile, LANE_INNER, step);
 }
 
 void applier_load(struct applier *applier, struct snapshot *snapshot)

@@ -10,6 +10,8 @@
  *            to apply. The portions go to the keeper (storage/snapshot_keeper.h), which tells the server when the
  *            snapshot is durable. If the disk is slow, so that the state machine has to keep too much for the snapshot,
  *            entries wait. They also wait if they come so fast that the log would outgrow its bound (compaction.h).
+ * Scrub:     a snapshot whose portions are thrown away, one for each LETTER_SCRUB (scrub.h). Entries never wait for it.
+ *            The applier gives it up for a real snapshot, and if the state machine keeps 1 MiB for it.
  * Bounds:    about 16 MiB of large answers and news may be unhandled. Above that, the applier waits. The receivers
  *            must handle them without waiting for the applier. */
 #ifndef RAFT_APPLIER_H
@@ -48,6 +50,9 @@ bool applier_has_snapshots(const struct mailraft_machine *machine);
 /* Begins a snapshot of the state after all entries that came before this call. The applier adds the times to the
  * description, and takes it over. The keeper must have reported the previous snapshot as saved or given up. */
 void applier_save(struct applier *applier, struct snapshot *snapshot);
+
+/* Takes over a LETTER_SCRUB, and sends it back as a LETTER_SCRUBBED. The state machine must have snapshots. */
+void applier_scrub(struct applier *applier, struct letter *step);
 
 /* Replaces the state by a snapshot. Copies its description, but takes over the open file. The next entry to apply is
  * the one after it. A LETTER_APPLIED tells when this is done. */

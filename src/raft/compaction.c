@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/memory.h"
+#include "raft/digest.h"
 
 #define RETRY_US 10000000 /* after a failed snapshot, mostly because the disk is full */
 #define CUT_US   1000000  /* between two looks for files of the log that can go */
@@ -89,11 +90,8 @@ static void end(struct server *server, const struct mailraft_error *failure)
         return;
     server->compaction.retry_us = server->now_us + RETRY_US;
     log_warn(server->log, "Gave up a snapshot: %s", failure->message);
-    if (!error_is(failure, &DAMAGED_ERROR) || server->parted)
-        return;
-    server->parted = true;
-    server->digest_mismatches++;
-    log_error(server->log, "Our data is wrong: this node serves no clients until it has the leader's");
+    if (error_is(failure, &DAMAGED_ERROR))
+        digest_found_damage(server, failure);
 }
 
 /* Returns why this node cannot write a snapshot now, or NULL. */
@@ -168,6 +166,7 @@ void compaction_saved(struct server *server)
     log_info(server->log, "Wrote a snapshot index=%" PRIu64 " bytes=%" PRIu64 " took_ms=%.1f",
              letter->saved.snapshot->index, letter->saved.snapshot->file_bytes,
              (double)server->compaction.status.took_us / 1000);
+    server->compaction.checked_us = server->compaction.status.began_us;
     compaction_take(server, letter->saved.snapshot, server->compaction.saving_bytes);
 }
 

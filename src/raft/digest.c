@@ -89,6 +89,23 @@ static void compare_peers(struct server *server)
     }
 }
 
+void digest_found_damage(struct server *server, const struct mailraft_error *damage)
+{
+    if (server->parted)
+        return;
+    server->parted = true;
+    server->digest_mismatches++;
+    if (quorum_voters(server) > 1 || !quorum_counts(server, server->self)) {
+        log_error(server->log, "Our data is wrong: this node serves no clients until it has the leader's cause=\"%s\"",
+                  damage->message);
+        return;
+    }
+    struct mailraft_error err;
+    error_raise(&err, &SERVER_ERROR, "Our data is wrong: %s; start the node again, so that it loads its files",
+                damage->message);
+    server_fail(server, &err);
+}
+
 void digest_forget(struct server *server)
 {
     memset(server->digests, 0, sizeof server->digests);

@@ -24,6 +24,10 @@ void digest_reported(struct server *server);
 /* A follower learns the digest that a majority shares, from the present heartbeat. */
 void digest_heard(struct server *server);
 
+/* Notes that the state machine has found damage in its own state. The only voter has nobody to get a snapshot from, so
+ * it stops. Its next start builds the state from its files. */
+void digest_found_damage(struct server *server, const struct mailraft_error *damage);
+
 /* This node's newest digest, to be sent to the leader. */
 struct digest digest_newest(const struct server *server);
 

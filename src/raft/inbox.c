@@ -25,6 +25,7 @@
 #include "raft/room.h"
 #include "raft/roster.h"
 #include "raft/route.h"
+#include "raft/scrub.h"
 #include "raft/tags.h"
 #include "raft/transfer.h"
 #include "raft/trials.h"
@@ -291,6 +292,9 @@ static enum mail open_letter(struct server *server)
         else
             compaction_saved(server);
         break;
+    case LETTER_SCRUBBED:
+        scrub_answered(server);
+        break;
     case LETTER_PART_READ:
         install_read(server);
         break;
@@ -496,12 +500,13 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
         server->stop_phase = STOPPED;
         return MAIL_CHANGED;
     }
-    int64_t until_us = wait_until(server, deadline_us), publish_us = publish_status(server);
-    server->letter = take_letter(server, until_us, publish_us);
+    int64_t until_us = wait_until(server, deadline_us), scrub_us = scrub_go_on(server);
+    int64_t wake_us = clock_earlier(scrub_us, publish_status(server));
+    server->letter = take_letter(server, until_us, wake_us);
     server_watch_machine(server);
     evidence_watch(server);
     if (server->letter == NULL)
-        return publish_us <= server->now_us && server->now_us < until_us ? MAIL_CHANGED : meet_deadline(server);
+        return wake_us <= server->now_us && server->now_us < until_us ? MAIL_CHANGED : meet_deadline(server);
     publish_letter(server);
     return server->letter->kind == LETTER_PROPOSE ? take_commands(server) : open_letter(server);
 }

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "raft/compaction.h"
+#include "raft/healing.h"
 #include "raft/heartbeat.h"
 #include "raft/route.h"
 
@@ -33,6 +34,11 @@ static struct vitals vitals_of(const struct server *server)
                            .room = server->room,
                            .log_bytes = compaction_bytes_after(server, 0),
                            .digest_mismatches = server->digest_mismatches,
+                           .damage_found = server->healing.found,
+                           .is_damaged = healing_is_due(server),
+                           .scrubs = server->settings.scrub_interval_us > 0,
+                           .scrubbed_us = server->scrub.ended_wall_us,
+                           .scrub_took_us = server->scrub.took_us,
                            .letter_wait_us = waits_us[0] > waits_us[1] ? waits_us[0] : waits_us[1]};
 }
 

@@ -16,6 +16,7 @@
 #include "raft/roles.h"
 #include "raft/roster.h"
 #include "raft/route.h"
+#include "raft/scrub.h"
 #include "raft/tags.h"
 #include "raft/timer.h"
 #include "raft/trials.h"
@@ -103,6 +104,7 @@ bool server_init(struct server *server, const struct node_settings *settings, co
     log_info(server->log, "Follower! cause=\"started\"");
     diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "has started");
     healing_begin(server, opened);
+    scrub_begin(server);
     lease_promise(server);
     timer_restart(server);
     membership_compare(server);

@@ -203,6 +203,7 @@ struct compaction {
     raft_index due_index;          /* a snapshot is due once this entry is applied; 0: it would free too little */
     raft_index asked_index;        /* a client wants a snapshot with this entry ... */
     int64_t asked_us;              /* ... and we wait for the entry until this time; 0: no request waits */
+    int64_t checked_us;            /* when the last snapshot began that this node has completed; 0: none */
     int64_t retry_us;              /* after a failed snapshot, the earliest time to try again */
     uint64_t spare_bytes;          /* how much of the disk the scribe leaves to the next snapshot */
     int64_t cut_us;                /* when to look again for files of the log that can go */
@@ -220,6 +221,23 @@ struct healing {
     raft_index snapshot_index;   /* the snapshot with this last entry is damaged; 0: none */
     int64_t since_us;            /* when the present damage was found; 0: there is none */
     uint64_t found;              /* how often damage was found since the start */
+};
+
+enum scrub_stage { SCRUB_RESTING, SCRUB_MEMORY, SCRUB_SNAPSHOT, SCRUB_LOG };
+
+/* The search for damage in the background (scrub.h). */
+struct scrub {
+    enum scrub_stage stage;
+    int64_t due_us;        /* of the next step; CLOCK_NEVER: a step is under way, or the scrub is off */
+    bool has_stepped;      /* the present attempt at this stage has begun */
+    unsigned given_up;     /* how many attempts at this stage were given up */
+    raft_index next_index; /* the log is read from this entry on ... */
+    raft_index last_index; /* ... up to this one, which was its last when the stage began */
+    uint64_t file;         /* of the log, in which the last step was */
+    int64_t began_us;      /* the present pass */
+    uint64_t bytes;        /* how many it has checked */
+    int64_t ended_wall_us; /* when the last pass ended, by the wall clock; 0: none has */
+    int64_t took_us;       /* how long that one took */
 };
 
 /* Commands that need a trial (trials.h). The lists hold a LETTER_PROPOSE for each, in the order of arrival. */
@@ -321,6 +339,7 @@ struct server {
 
     struct compaction compaction;
     struct healing healing;
+    struct scrub scrub;
     unsigned loads; /* how many snapshots the applier must still load. Meanwhile applied_index does not move */
 
     /* Digests of the state machine's state (digest.h). */

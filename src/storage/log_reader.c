@@ -150,8 +150,8 @@ static bool open_file(struct log_reader *reader, uint64_t number, const char *pa
     return false;
 }
 
-/* Reads a whole run, even if only a part of it is wanted, and puts it into the cache. Returns its entries, which belong
- * to the cache, or NULL after a failure. */
+/* Reads a whole run, even if only a part of it is wanted. Returns its entries, which the caller frees, or NULL after a
+ * failure. */
 static struct batch *read_run(struct log_reader *reader, const struct run *place, const char *path,
                               struct mailraft_error *err)
 {
@@ -168,17 +168,21 @@ static struct batch *read_run(struct log_reader *reader, const struct run *place
         good = error_raise(err, &DAMAGED_ERROR, "%s is damaged at offset %" PRIu64 ": %s; " DATA_DIR_ADVICE, path,
                            place->offset + at, cause.message);
     memory_free(bytes);
-    if (good)
-        add_to_cache(reader, place, entries);
-    else
+    if (!good)
         batch_free(entries);
     return good ? entries : NULL;
 }
 
-static bool has_entries(const struct batch *entries, const struct run *wanted)
+static bool check_entries(const struct batch *entries, const struct run *wanted, const char *path,
+                          struct mailraft_error *err)
 {
-    return entries->count > 0 && entries->list[0]->index <= wanted->first && wanted->first <= wanted->last &&
-           wanted->last <= entries->list[entries->count - 1]->index;
+    if (entries->count > 0 && entries->list[0]->index <= wanted->first && wanted->first <= wanted->last &&
+        wanted->last <= entries->list[entries->count - 1]->index)
+        return true;
+    return error_raise(err, &DAMAGED_ERROR,
+                       "%s is damaged at offset %" PRIu64 ": the entries %" PRIu64 " to %" PRIu64
+                       " are not there; " DATA_DIR_ADVICE,
+                       path, wanted->offset, wanted->first, wanted->last);
 }
 
 /* Returns the entries of the whole run, from the cache or from the disk, or NULL after a failure. They belong to the
@@ -188,15 +192,42 @@ static const struct batch *find_entries(struct log_reader *reader, const struct 
     char path[DISK_PATH_MAX];
     segment_path(reader->data_dir, wanted->file, path);
     struct batch *entries = find_in_cache(reader, wanted);
-    if (entries == NULL)
-        entries = read_run(reader, wanted, path, err);
-    if (entries == NULL || has_entries(entries, wanted))
-        return entries;
-    error_raise(err, &DAMAGED_ERROR,
-                "%s is damaged at offset %" PRIu64 ": the entries %" PRIu64 " to %" PRIu64
-                " are not there; " DATA_DIR_ADVICE,
-                path, wanted->offset, wanted->first, wanted->last);
-    return NULL;
+    if (entries == NULL && (entries = read_run(reader, wanted, path, err)) != NULL)
+        add_to_cache(reader, wanted, entries);
+    return entries != NULL && check_entries(entries, wanted, path, err) ? entries : NULL;
+}
+
+/* ---- Scrubbing ---- */
+
+/* The kernel's copy of a file is dropped before its first run, and then behind each run. What the kernel has read ahead
+ * stays until the last run, because otherwise the disk would have to deliver it several times. */
+static bool check_run(struct log_reader *reader, const struct scrub_step *step, struct mailraft_error *err)
+{
+    const struct run *place = &step->place;
+    char path[DISK_PATH_MAX];
+    segment_path(reader->data_dir, place->file, path);
+    if (step->is_first)
+        close_file(reader); /* an open file would hide that its name is gone */
+    if (!open_file(reader, place->file, path, err))
+        return false;
+    if (step->is_first)
+        disk_evict(reader->file, 0, 0);
+    struct batch *entries = read_run(reader, place, path, err);
+    bool good = entries != NULL && check_entries(entries, place, path, err);
+    batch_free(entries);
+    disk_evict(reader->file, 0, step->is_last ? 0 : place->offset + place->bytes);
+    return good;
+}
+
+/* Does the step of a LETTER_SCRUB, and takes over the letter. */
+static void scrub(struct log_reader *reader, struct letter *letter)
+{
+    struct mailraft_error err;
+    letter->scrub.bytes = letter->scrub.place.bytes;
+    if (!check_run(reader, &letter->scrub, &err))
+        scrub_step_fail(&letter->scrub, &err);
+    letter->kind = LETTER_SCRUBBED;
+    pile_put(reader->answers, LANE_INNER, letter);
 }
 
 /* ---- Salvaging ---- */
@@ -328,6 +359,10 @@ static void log_reader_main(void *context)
     int64_t now_us;
     bool works = true;
     while ((request = pile_take(reader->pile, LANE_CONTROL, CLOCK_NEVER, &now_us)) != NULL) {
+        if (request->kind == LETTER_SCRUB) {
+            scrub(reader, request);
+            continue;
+        }
         if (request->kind == LETTER_REMOVE_FILES) {
             close_file(reader); /* it may be one of them */
             remove_files(reader, request->number);
@@ -372,6 +407,11 @@ void log_reader_read(struct log_reader *reader, uint64_t number, const struct ru
     letter->range.bytes_max = bytes_max;
     letter->range.salvages = salvages;
     pile_put(reader->pile, LANE_CONTROL, letter);
+}
+
+void log_reader_scrub(struct log_reader *reader, struct letter *step)
+{
+    pile_put(reader->pile, LANE_CONTROL, step);
 }
 
 void log_reader_remove(struct log_reader *reader, uint64_t first_kept)

@@ -10,6 +10,8 @@
 /* A transfer that has not moved for this long is given up, because its file takes space on the disk. */
 #define STAYS_US 60000000
 
+#define SCRUB_BYTES (256 * 1024) /* a step of the scrub reads portions until it has this much */
+
 #define SENT_MAX 4 /* how many different snapshots can be on their way to followers */
 
 /* A snapshot that is being sent. Its file stays open, so it can be read after a newer one has replaced it. */
@@ -31,6 +33,7 @@ struct snapshot_keeper {
     struct disk_file *receiving;
     int64_t received_us; /* when its last part came */
     struct sent sent[SENT_MAX];
+    struct snapshot_reader scrubbed; /* the newest snapshot, while the scrub reads it */
 };
 
 /* ---- Names ---- */
@@ -66,6 +69,8 @@ static void tell_saved(struct snapshot_keeper *keeper, struct snapshot *snapshot
                        const struct mailraft_error *failure)
 {
     struct letter *letter = letter_new(LETTER_SNAPSHOT_SAVED);
+    if (failure == NULL) /* the older file is gone, and must not take space any longer */
+        snapshot_reader_close(&keeper->scrubbed);
     letter->saved.snapshot = snapshot;
     snapshot->file_bytes = file_bytes;
     letter->saved.received = received;
@@ -290,6 +295,56 @@ static void answer_part(struct snapshot_keeper *keeper, const struct letter *req
     pile_put(keeper->answers, LANE_INNER, letter);
 }
 
+/* ---- Scrubbing ---- */
+
+/* Opens the newest snapshot. Its head is read twice, because the first read may have come from the kernel's cache. */
+static bool begin_scrubbing(struct snapshot_keeper *keeper, struct mailraft_error *err)
+{
+    char path[DISK_PATH_MAX];
+    struct snapshot found, head = {.index = 0};
+    if (!snapshot_find(keeper->data_dir, &found, err))
+        return false;
+    if (found.index == 0)
+        return error_raise(err, &DAMAGED_ERROR, "the snapshot in %s is missing",
+                           snapshot_folder(keeper->data_dir, path));
+    disk_evict(found.file, 0, 0);
+    snapshot_path(keeper->data_dir, found.index, found.term, path);
+    bool opened = snapshot_reader_open(&keeper->scrubbed, found.file, path, "", &head, err);
+    found.file = NULL;
+    snapshot_fini(&found);
+    snapshot_fini(&head);
+    return opened;
+}
+
+static bool scrub_portions(struct snapshot_reader *reader, struct scrub_step *step, struct mailraft_error *err)
+{
+    const uint8_t *bytes;
+    size_t size;
+    uint64_t from = reader->offset;
+    bool good = true, last = false;
+    while (good && !last && reader->offset - from < SCRUB_BYTES)
+        good = snapshot_reader_next(reader, &bytes, &size, &last, err);
+    step->bytes = reader->offset - from;
+    step->result = good && !last ? STEP_MORE : STEP_DONE;
+    disk_evict(reader->file, 0, step->result == STEP_MORE ? reader->offset : 0);
+    if (step->result == STEP_DONE)
+        snapshot_reader_close(reader);
+    return good;
+}
+
+/* Does the step of a LETTER_SCRUB, and takes over the letter. */
+static void scrub(struct snapshot_keeper *keeper, struct letter *letter)
+{
+    struct scrub_step *step = &letter->scrub;
+    struct mailraft_error err;
+    step->result = STEP_DONE;
+    if ((step->is_first && !begin_scrubbing(keeper, &err)) ||
+        (keeper->scrubbed.file != NULL && !scrub_portions(&keeper->scrubbed, step, &err)))
+        scrub_step_fail(step, &err);
+    letter->kind = LETTER_SCRUBBED;
+    pile_put(keeper->answers, LANE_INNER, letter);
+}
+
 /* ---- The thread ---- */
 
 /* Gives up the transfers that have not moved since this time. Returns whether others go on. */
@@ -325,6 +380,10 @@ static void keeper_main(void *context)
     remove_temporary(keeper, SNAPSHOT_WRITING);
     remove_temporary(keeper, RECEIVING);
     while ((letter = take_letter(keeper))->kind != LETTER_NO_MORE) {
+        if (letter->kind == LETTER_SCRUB) {
+            scrub(keeper, letter);
+            continue;
+        }
         if (letter->kind == LETTER_SAVE_PORTION)
             save_portion(keeper, letter);
         else if (letter->kind == LETTER_SAVE_PART)
@@ -335,6 +394,7 @@ static void keeper_main(void *context)
     }
     letter_free(letter);
     snapshot_writer_close(&keeper->writer);
+    snapshot_reader_close(&keeper->scrubbed);
     snapshot_free(keeper->written);
     end_receiving(keeper);
     end_transfers(keeper, CLOCK_NEVER);
@@ -388,6 +448,11 @@ void keeper_read_part(struct snapshot_keeper *keeper, uint64_t number, const str
     letter->number = number;
     letter->part = (struct part){.index = part->index, .term = part->term, .offset = part->offset};
     pile_put(keeper->pile, LANE_INNER, letter);
+}
+
+void keeper_scrub(struct snapshot_keeper *keeper, struct letter *step)
+{
+    pile_put(keeper->pile, LANE_INNER, step);
 }
 
 void keeper_close(struct snapshot_keeper *keeper)

@@ -12,6 +12,8 @@
  *            that all older ones are gone. If that failed, it says why. The file is removed then, and the node goes on.
  * Sent:      keeper_read_part() is answered by a LETTER_PART_READ. The keeper leaves the file open. So it can go on
  *            sending a snapshot after a newer one has replaced it.
+ * Scrub:     each LETTER_SCRUB checks the next portions of the newest snapshot, past the kernel's cache, and comes back
+ *            as a LETTER_SCRUBBED. The check is done as soon as a newer snapshot has replaced the file.
  * Stalled:   a transfer in either direction is given up after a minute without a part.
  * End:       LETTER_KEEPER_ENDED is the last letter, after keeper_close().
  * Threads:   any thread may call these functions. Only the keeper's thread changes the files. Other threads may
@@ -38,6 +40,8 @@ void keeper_save_part(struct snapshot_keeper *keeper, struct part *part);
 
 /* Asks for the part at part->offset of the snapshot that it names. index 0: of the newest one, from the beginning. */
 void keeper_read_part(struct snapshot_keeper *keeper, uint64_t number, const struct part *part);
+
+void keeper_scrub(struct snapshot_keeper *keeper, struct letter *step); /* takes over a LETTER_SCRUB */
 
 void keeper_close(struct snapshot_keeper *keeper);   /* ends the thread; what is not complete is given up */
 void keeper_join(struct snapshot_keeper *keeper);    /* frees the keeper; call it after LETTER_KEEPER_ENDED */

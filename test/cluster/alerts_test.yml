@@ -141,6 +141,48 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'mailraft_damage_found_total{job="mailraft",instance="a"}', values: 0 1 1}
+      - {series: 'mailraft_damage_found_total{job="mailraft",instance="started"}', values: 1 1 1}
+      - {series: 'process_start_time_seconds{job="mailraft",instance="started"}', values: 0 0 0}
+      - {series: 'mailraft_damage_found_total{job="mailraft",instance="good"}', values: 1 1 1}
+      - {series: 'process_start_time_seconds{job="mailraft",instance="good"}', values: -3600 -3600 -3600}
+    alert_rule_test:
+      - alertname: MailraftDamageFound
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: warning}
+            exp_annotations: {summary: "a has found damage on its disk. Read its log, and check the disk."}
+          - exp_labels: {job: mailraft, instance: started, severity: warning}
+            exp_annotations: {summary: "started has found damage on its disk. Read its log, and check the disk."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_damaged{job="mailraft",instance="a"}', values: 1x11}
+      - {series: 'mailraft_damaged{job="mailraft",instance="good"}', values: 0x4 1x6}
+    alert_rule_test:
+      - alertname: MailraftDamageNotHealed
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: critical}
+            exp_annotations: {summary: "a has not healed the damage on its disk. Read its log."}
+
+  - interval: 1h
+    input_series:
+      - {series: 'mailraft_scrub_timestamp_seconds{job="mailraft",instance="a"}', values: 60x25}
+      - {series: 'process_start_time_seconds{job="mailraft",instance="a"}', values: 0x25}
+      - {series: 'mailraft_scrub_timestamp_seconds{job="mailraft",instance="good"}', values: 7200x25}
+      - {series: 'process_start_time_seconds{job="mailraft",instance="good"}', values: 0x25}
+      - {series: 'mailraft_scrub_timestamp_seconds{job="mailraft",instance="started"}', values: 0x25}
+      - {series: 'process_start_time_seconds{job="mailraft",instance="started"}', values: 7200x25}
+    alert_rule_test:
+      - alertname: MailraftScrubOverdue
+        eval_time: 25h
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: warning}
+            exp_annotations: {summary: "a has completed no scrub in the last 24 hours."}
+
+  - interval: 1m
+    input_series:
       - {series: 'mailraft_certificate_expiry_timestamp_seconds{job="mailraft",instance="a"}', values: 1200000}
       - {series: 'mailraft_certificate_expiry_timestamp_seconds{job="mailraft",instance="good"}', values: 1220000}
     alert_rule_test:

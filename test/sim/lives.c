@@ -290,10 +290,13 @@ static void life_end(struct sim *sim, struct life *life, bool silently)
     memset(machine->reached, 0, sizeof machine->reached);
 }
 
-/* A node may give up if its disk has failed, or refuse to start with a damaged disk. */
+/* A node may give up if its disk has failed, or refuse to start with a damaged disk. The only voter also gives up if
+ * the test has spoiled its data. */
 static void check_gave_up(struct machine *machine)
 {
     machine->refused = machine->disk.decayed && error_is(&machine->ended_err, &DAMAGED_ERROR);
+    if (machine->ghost.spoiled && strstr(machine->ended_err.message, "Our data is wrong") != NULL)
+        return;
     if (!machine->disk.failed && !machine->disk.damaged && !machine->refused)
         sim_fail("node %d could not continue: %s", machine->id, machine->ended_err.message);
 }

@@ -250,6 +250,7 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
         settings->segment_bytes = (8 + 24 * scale) * 1024;
         settings->snapshot_log_bytes = snapshot_log_bytes;
         settings->log_keep_bytes = log_keep_bytes;
+        settings->scrub_interval_us = swarm->sim->seed % 5 < 2 ? id * timeouts->min_us : 0;
         settings->feature_highest = is_up_to_date ? FEATURE_HIGHEST : FEATURE_BASIS;
         sim_add_node(swarm->sim, settings);
     }

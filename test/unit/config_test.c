@@ -140,7 +140,7 @@ Test(config, every_setting_is_taken)
         "'listen':{'peer':'0.0.0.0:17','client':'0.0.0.0:18','admin':'[::]:19'},"
         "'election_timeout_ms':{'min':1000,'max':2000},'heartbeat_ms':500,'fast_failover':false,"
         "'segment_bytes':131072,'log_cache_bytes':65536,'snapshot_log_bytes':65537,'log_keep_bytes':3,'max_entry_bytes'"
-        ":32768,'disk_stall_ms':60000,"
+        ":32768,'disk_stall_ms':60000,'scrub_interval_ms':604800000,"
         "'client_timeout_ms':1,'client_stall_ms':2,'client_output_bytes':104857600,'max_request_bytes':31744,"
         "'max_clients':3,'max_memory_bytes':1048577,'debug_commands':true,"
         "'trusted_network':true,'log':{'level':'trace'}}",
@@ -162,6 +162,7 @@ Test(config, every_setting_is_taken)
     cr_assert_eq(config->node.log_cache_bytes, 65536);
     cr_assert_eq(config->node.snapshot_log_bytes, 65537);
     cr_assert_eq(config->node.log_keep_bytes, 3);
+    cr_assert_eq(config->node.scrub_interval_us, INT64_C(604800000000));
     cr_assert_eq(config->node.entry_bytes_max, 32768);
     cr_assert_eq(config->node.disk_stall_us, 60000000);
     cr_assert_eq(config->service.sessions.id, 7);

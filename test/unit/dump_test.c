@@ -370,6 +370,65 @@ Test(dump, an_empty_store_has_a_snapshot)
 }
 
 /* Only the time, the wall clock and the feature level are not in the digest. The checksums of the file protect them. */
+static bool is_found_damaged(void)
+{
+    struct dump *dump = dump_begin(databases, &HEAD);
+    bool good = true;
+    for (bool more = true; good && more; buffer_clear(&bytes))
+        good = dump_write(dump, 65536, &bytes, &more, &err);
+    dump_end(dump);
+    return !good && error_is(&err, &DAMAGED_ERROR);
+}
+
+static void expect_flip_is_found(const void *memory)
+{
+    uint8_t *byte = (uint8_t *)(uintptr_t)memory;
+    *byte ^= 1;
+    cr_assert(is_found_damaged());
+    *byte ^= 1;
+    cr_assert_not(is_found_damaged());
+}
+
+static void expect_flips_in_tree_are_found(const struct tree *tree)
+{
+    for (struct tally seen = {0}; seen.count < tree->tally.count;) {
+        struct text leaf = tree_next_leaf(tree, &seen);
+        expect_flip_is_found(leaf.bytes + leaf.size - 1);
+    }
+}
+
+static bool expect_flips_in_key_are_found(void *context, struct key *key)
+{
+    struct text name = key_name(key);
+    int64_t expiry_ms = key_expiry_ms(key);
+    (void)context;
+    expect_flip_is_found(&key->version);
+    if (name.size > 0)
+        expect_flip_is_found(name.bytes);
+    if (key_expires(key))
+        expect_flip_is_found(memmem(name.bytes + name.size, 16, &expiry_ms, sizeof expiry_ms));
+    if (key_trees(key) != NULL) {
+        expect_flips_in_tree_are_found(&key_trees(key)->items);
+        expect_flips_in_tree_are_found(&key_trees(key)->side);
+    } else if (key_type(key) != TYPE_STRING) {
+        expect_flip_is_found(key_packed_items(key).bytes + key_packed_items(key).size - 1);
+    } else if (key_value_size(key) > 0) {
+        expect_flip_is_found(key_value_at(key, key_value_size(key) - 1).bytes);
+    }
+    return true;
+}
+
+/* The scrub relies on this (raft/scrub.h). */
+Test(dump, writing_finds_a_flipped_bit_in_a_name_a_version_an_expiry_and_any_value)
+{
+    fill();
+    for (size_t count = 2; count <= 200; count *= 100) {
+        for (enum value_type type = TYPE_LIST; type <= TYPE_ZSET; type++)
+            change_collection(type, count);
+        keyspace_walk(keyspace, 0, expect_flips_in_key_are_found, NULL);
+    }
+}
+
 Test(dump, damaged_data_are_refused)
 {
     fill();

@@ -40,6 +40,16 @@ Test(pages, livez_fails_only_if_the_disk_the_machine_or_the_loop_hangs)
     check_page(page_livez, 503, "[-]loop");
 }
 
+Test(pages, metrics_show_damage_and_the_scrub_if_it_is_on)
+{
+    status.vitals = (struct vitals){.damage_found = 3, .is_damaged = true, .scrubs = true, .scrubbed_us = 7500000};
+    check_page(page_metrics, 200, "\nmailraft_damage_found_total 3\n");
+    check_page(page_metrics, 200, "\nmailraft_damaged 1\n");
+    check_page(page_metrics, 200, "\nmailraft_scrub_timestamp_seconds 7.500000\n");
+    status.vitals.scrubs = false;
+    check_page(page_metrics, 200, "\nmailraft_damaged 1\n# HELP mailraft_memory_used_bytes");
+}
+
 Test(pages, a_bucket_counts_all_durations_up_to_its_limit)
 {
     static const int64_t DURATIONS_US[] = {-1, 0, 1, 64, 65, 128, 1 << 24, (1 << 24) + 1, 1000000000};

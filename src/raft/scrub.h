@@ -1,0 +1,27 @@
+/* scrub.h - looks for damage in the background, so that it is healed while the other members still have good copies.
+ *
+ * Pass:      checks the state machine's memory, then the newest snapshot, then each run of the log's catalog. The next
+ *            pass begins scrub_interval_us after the end of this one.
+ * Steps:     the server sends a LETTER_SCRUB to the applier, the keeper or the log reader, which does a small piece of
+ *            work and sends the letter back. There is only one such letter, so none pile up while a disk hangs. The
+ *            pauses between the steps keep the scrub at about a hundredth of a core.
+ * Memory:    the state machine writes a snapshot to nowhere, and so checks its state (mailraft/machine.h). If that
+ *            fails, the node's data is wrong (digest.h). A real snapshot does the same check, and takes the scrub's
+ *            place. The applier gives up if the state changes so fast that the machine has to keep too much. Then the
+ *            scrub tries again later, with shorter pauses.
+ * Files:     are read from the disk, not from a cache. Their damage goes to healing.h. They are left out until the
+ *            cluster can heal (FORMAT_HEALING), because finding damage would only stop the node.
+ * Threads:   the server's thread only. */
+#ifndef RAFT_SCRUB_H
+#define RAFT_SCRUB_H
+
+#include "raft/server.h"
+
+void scrub_begin(struct server *server); /* plans the first pass, at the start of the node */
+
+/* Asks for the next step if it is due. Returns when to call it again, or CLOCK_NEVER. Called between any two letters. */
+int64_t scrub_go_on(struct server *server);
+
+void scrub_answered(struct server *server); /* the present letter is a LETTER_SCRUBBED */
+
+#endif

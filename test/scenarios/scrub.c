@@ -1,0 +1,51 @@
+/* Scenarios about damage that only the scrub finds, because nobody else reads those bytes. */
+#include "scenarios/hands.h"
+
+#include "sim/world.h"
+
+static void scrub_often(struct node_settings *settings)
+{
+    settings->scrub_interval_us = SECOND;
+}
+
+static struct sim *open_with_entries(void)
+{
+    struct sim *sim = hands_open_with(1, 3, scrub_often);
+    for (int i = 0; i < 40; i++)
+        hands_write(sim, sim_leader(sim), "add 1");
+    return sim;
+}
+
+static void flip_in_log(struct sim *sim, raft_id id, raft_index index)
+{
+    char path[DISK_PATH_MAX];
+    const struct run *run = catalog_find(&sim_server(sim, id)->raft_log.catalog, index);
+    sim_disk_flip(sim, id, segment_path(SIM_DATA_DIR, run->file, path), run->offset + 20);
+    sim_machine(sim, id)->disk.decayed = true;
+}
+
+static bool have_all_healed(struct sim *sim, void *context)
+{
+    (void)context;
+    for (raft_id id = 1; id <= 3; id++)
+        if (!sim_log_has(sim, id, "Healed the damage"))
+            return false;
+    return true;
+}
+
+/* Without the scrub, the next start would find that no log has this entry any more. */
+Test(scrub, saves_an_entry_that_goes_bad_on_all_disks_while_the_nodes_run)
+{
+    struct sim *sim = open_with_entries();
+    raft_id leader = sim_leader(sim);
+    raft_term term = hands_term(sim, leader);
+    for (raft_id id = 1; id <= 3; id++)
+        flip_in_log(sim, id, 20);
+    cr_assert(sim_run_until(sim, 3 * SECOND, have_all_healed, NULL));
+    cr_assert_eq(hands_term(sim, leader), term, "no election was needed");
+    for (raft_id id = 1; id <= 3; id++)
+        cr_assert_geq(sim_server(sim, id)->compaction.status.index, 20);
+    hands_write(sim, sim_leader(sim), "add 1");
+    cr_assert_eq(sim_counter(sim, sim_leader(sim))->value, 41);
+    hands_close(sim);
+}
