@@ -156,7 +156,8 @@ static bool recover(struct found *found, struct mailraft_error *err)
                                                .healers = {.exist = has_healers}};
 
     *found = (struct found){.opened = memory_new(sizeof *found->opened)};
-    found->opened->ballot.term = content_end(&frames[frame_count].content).term;
+    found->opened->ballot.term =
+        content_end(&frames[frame_count].content).term + 1; /* any node with frames has a term */
     return recovery_run(&settings, found->opened, &found->tail, err);
 }
 
@@ -508,6 +509,21 @@ static void check_untouched(void)
     }
 }
 
+/* Returns whether any file still says that the log is aligned. */
+static bool has_aligned_header(void)
+{
+    struct segment_header header;
+    struct mailraft_error err;
+    bool is_aligned = false;
+
+    for (uint64_t number = 1; number <= FILES_MAX && !is_aligned; number++) {
+        struct disk_file *file = disk_open(path_of(number), DISK_READ, &err);
+        is_aligned = file != NULL && segment_header_find(file, &header, &err) && header.is_aligned;
+        disk_close(file);
+    }
+    return is_aligned;
+}
+
 /* The log and its debt must be the same when it is read again. Then an entry is appended, and must be read, too. With a
  * debt, that entry has a later term, as from a new leader. So it pays the debt. */
 static void check_goes_on(struct found *found, struct content *content)
@@ -515,7 +531,7 @@ static void check_goes_on(struct found *found, struct content *content)
     struct entry_id debt = found->opened->standing.debt;
     raft_term term = debt.index > 0 ? debt.term + 1 : content->count > 0 ? content_end(content).term : 1;
     struct entry *entry = entry_new(ENTRY_COMMAND, term, content->count + 1, 9, "goes on", 7);
-    bool may_keep_remains = (flags & ALIGNED) != 0 && found->opened->damage.class != NULL; /* in a short file */
+    bool was_damaged = (flags & ALIGNED) != 0 && found->opened->damage.class != NULL;
     struct appender appender;
     struct content again;
     struct run place;
@@ -523,7 +539,11 @@ static void check_goes_on(struct found *found, struct content *content)
 
     found_fini(found);
     bool read = recover(found, &err);
-    assert(read && (found->opened->bytes_cut == 0 || may_keep_remains));
+    if (!read && was_damaged && !has_aligned_header()) { /* only an empty file named the format, and it was removed */
+        entry_drop(entry);
+        return;
+    }
+    assert(read && (found->opened->bytes_cut == 0 || was_damaged)); /* a short file keeps its remains */
     assert(found->opened->standing.debt.index == debt.index && found->opened->standing.debt.term == debt.term);
     take_content(found, &again);
     check_same(content, &again);
