@@ -216,6 +216,8 @@ static bool check_run(struct log_reader *reader, const struct scrub_step *step, 
     bool good = entries != NULL && check_entries(entries, place, path, err);
     batch_free(entries);
     disk_evict(reader->file, 0, step->is_last ? 0 : place->offset + place->bytes);
+    if (step->is_last)
+        close_file(reader); /* the scribe may remove it, and then its space must be free */
     return good;
 }
 
