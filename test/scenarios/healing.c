@@ -4,6 +4,7 @@
 #include "raft/healing.h"
 #include "scenarios/hands.h"
 #include "sim/platter.h"
+#include "sim/rot.h"
 
 /* ---- Clusters ---- */
 
@@ -105,28 +106,18 @@ static uint64_t find_frame(struct sim *sim, raft_id id, raft_index index, char p
     return found_offset;
 }
 
-static void zero_block(struct sim *sim, raft_id id, const char *path, uint64_t offset)
-{
-    static const uint8_t ZEROS[DISK_PAGE];
-    sim_disk_put(sim, id, path, offset, ZEROS, sizeof ZEROS);
-    sim_machine(sim, id)->disk.decayed = true;
-}
-
 static void rot_entry(struct trio *trio, raft_id id, raft_index index)
 {
     char path[DISK_PATH_MAX];
     uint64_t offset = find_frame(trio->sim, id, index, path);
-    zero_block(trio->sim, id, path, offset);
+    rot_at(sim_machine(trio->sim, id), path, offset, ROT_ZEROS);
 }
 
 static void cut_before_entry(struct trio *trio, raft_id id, raft_index index)
 {
     char path[DISK_PATH_MAX];
     uint64_t offset = find_frame(trio->sim, id, index, path);
-    struct machine *machine = sim_machine(trio->sim, id);
-    inode_truncate(name_lookup(&machine->disk, path), (size_t)offset);
-    inode_sync(name_lookup(&machine->disk, path));
-    machine->disk.damaged = machine->disk.decayed = true;
+    rot_at(sim_machine(trio->sim, id), path, offset, ROT_CUT);
 }
 
 static void rot_snapshot(struct trio *trio, raft_id id)
@@ -134,7 +125,7 @@ static void rot_snapshot(struct trio *trio, raft_id id)
     struct disk *disk = &sim_machine(trio->sim, id)->disk;
     for (const struct name *name = disk->names; name != NULL; name = name->next)
         if (name->written != NULL && strstr(name->path, ".snap") != NULL)
-            zero_block(trio->sim, id, name->path, 0);
+            rot_at(sim_machine(trio->sim, id), name->path, 0, ROT_ZEROS);
 }
 
 /* ---- The debt ---- */

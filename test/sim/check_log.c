@@ -8,7 +8,7 @@
  * - Leader completeness: a leader has all entries that were committed in earlier terms.
  * - Leader append-only: a leader only appends to its log.
  * - When a leader counts an entry as durable on a follower, the follower's disk has had the same entry.
- * - The commit index does not go back during a life, and no entry beyond it is applied.
+ * - The commit index does not go back during a life, unless damage cuts the log. No entry beyond it is applied.
  * - Entries that a server takes for durable or acknowledges are on its disk. Acknowledged entries are the same as the
  *   leader's.
  * - A candidate that gets a vote or a pre-vote has a log that is at least as new as the voter's. */
@@ -17,7 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "sim/world.h"
+#include "sim/platter.h"
 
 static const struct server *server_of(const struct machine *machine)
 {
@@ -38,15 +38,17 @@ bool check_is_chosen(const struct sim *sim, const struct known *known)
     return chosen != NULL && chosen->entry == known;
 }
 
-/* Returns the nodes whose disks have an entry. If the test has emptied a disk, its earlier entries count, too. */
+/* Returns the nodes whose disks have an entry. If the test has emptied a disk, its earlier entries count, too. So
+ * do those that a node owes. */
 static id_set find_holders(const struct sim *sim, const struct known *known)
 {
     id_set holders = 0;
 
     for (int i = 0; i < sim->machine_count; i++) {
         const struct machine *machine = sim->machines[i];
+        bool is_owed = !entry_id_is_behind(machine->ghost.log.owed, (struct entry_id){known->index, known->term});
 
-        if (durable_holds(machine, known) || (machine->ghost.emptied && (known->held >> i & 1) != 0))
+        if (durable_holds(machine, known) || ((machine->ghost.emptied || is_owed) && (known->held >> i & 1) != 0))
             holders |= ids_of(machine->id);
     }
     return holders;
@@ -100,6 +102,9 @@ static void check_committed(struct machine *machine, const struct server *server
     struct sim *sim = the_sim;
     struct ghost *ghost = &machine->ghost;
 
+    if (server->commit_index < ghost->commit_index && server->commit_index >= server->raft_log.durable_index &&
+        disk_is_rotten(&machine->disk))
+        ghost->commit_index = server->commit_index; /* the log was cut before a damaged entry */
     if (server->commit_index < ghost->commit_index)
         sim_fail("the commit index of node %d went back from %" PRIu64 " to %" PRIu64, machine->id, ghost->commit_index,
                  server->commit_index);
@@ -248,7 +253,7 @@ static void check_durable(const struct machine *machine, const struct server *se
         sim_fail("node %d takes entry %" PRIu64 " for durable, but it is not on its disk", machine->id, index);
 }
 
-/* After a start, a server has exactly the entries on its disk. */
+/* After a start, a server has exactly the entries on its disk, unless some have rotted. */
 static void check_loaded(struct machine *machine, const struct server *server)
 {
     const struct raft_log *log = &server->raft_log;
@@ -262,6 +267,8 @@ static void check_loaded(struct machine *machine, const struct server *server)
         durable_survived(machine);
         machine->ghost.may_refuse = machine->disk.decayed = server_loads(server);
     }
+    if (disk_is_rotten(&machine->disk))
+        durable_go_back(machine, server);
     if (log->saved_number == 0 && log->unsaved == NULL && log->durable_index != durable_last_index(machine))
         sim_fail("node %d started with a log up to entry %" PRIu64 ", but its disk has one up to entry %" PRIu64,
                  machine->id, log->durable_index, durable_last_index(machine));
@@ -315,6 +322,7 @@ void check_vote_granted(const struct machine *machine, raft_id to, const struct 
          raft_log_last_index(&candidate->raft_log) < raft_log_last_index(&voter->raft_log)))
         sim_fail("node %d answers node %d with a granted %s, though the candidate's log is behind", machine->id, to,
                  message_type_name(message->type_of_message));
+    check_debt_allows(machine, candidate);
 }
 
 /* ---- Lives ---- */
@@ -330,8 +338,10 @@ void check_log_life_began(struct machine *machine)
 
 void check_log_fini(struct sim *sim)
 {
-    for (int i = 0; i < sim->machine_count; i++)
+    for (int i = 0; i < sim->machine_count; i++) {
         free(sim->machines[i]->ghost.log.list);
+        free(sim->machines[i]->ghost.log.frames);
+    }
     known_fini(sim);
     free(sim->chosen);
 }

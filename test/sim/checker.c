@@ -159,6 +159,8 @@ void check_disk_emptied(struct machine *machine)
 
     ghost->emptied = true;
     ghost->durable = (struct ballot){.term = 0, .voted_for = NO_ONE};
+    ghost->hurt.degree = HURT_NOT;
+    free(ghost->log.frames);
     ghost->log = (struct durable_log){.list = ghost->log.list, .room = ghost->log.room};
 }
 
@@ -254,8 +256,10 @@ void check_sending(struct machine *machine, raft_id to, const struct message *me
         check_vote_sent(machine, to);
     if (message->type_of_message == REQUEST_VOTE)
         check_vote_sent(machine, machine->id);
-    if (message->type_of_message == REQUEST_VOTE || message->type_of_message == REQUEST_PRE_VOTE)
+    if (message->type_of_message == REQUEST_VOTE || message->type_of_message == REQUEST_PRE_VOTE) {
         check_standing(machine);
+        check_debt_allows(machine, sim_server(the_sim, machine->id));
+    }
     if (message->vote_granted)
         check_vote_granted(machine, to, message);
     if (message->vote_granted || message->type_of_message == REQUEST_VOTE ||

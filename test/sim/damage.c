@@ -61,7 +61,8 @@ bool damage_can_be_borne(struct sim *sim, const struct machine *machine)
     if (machine->disk.decayed || sim->lineup.index == 0)
         return false;
     for (int i = 0; i < sim->machine_count; i++)
-        if (sim->machines[i] != machine && !sim->machines[i]->disk.decayed && is_known(sim, sim->machines[i]))
+        if (sim->machines[i] != machine && !sim->machines[i]->disk.decayed &&
+            sim->machines[i]->ghost.hurt.degree == HURT_NOT && is_known(sim, sim->machines[i]))
             sound |= ids_of(sim->machines[i]->id);
     for (int i = 0; i < sim->machine_count; i++)
         if (!can_go_on(sim, sound, sim->machines[i]->ghost.lineup))

@@ -4,10 +4,11 @@
  * - A frame builds on a durable frame. No durable frame is lost. No committed entry is removed from a log.
  * - A snapshot ends with a committed entry, and has the newest list of members up to there that was committed. A log
  *   begins behind an entry that a durable snapshot holds.
+ * - Only a log on a rotten disk (rot.h) may lose entries. Its node owes them from then on (check_debt.c).
  *
  * This is a second implementation of the formats in storage/segment.h, storage/snapshot.h and base/entry.h, so that
  * mistakes in the first one are found. A file is read after each sync, from where the last reading ended. After the end
- * of a life, all files are read from their beginning. */
+ * of a life, all files are read from their beginning, unless the disk has rotted. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -153,6 +154,26 @@ const struct known *durable_at(const struct machine *machine, raft_index index)
     return index > log->base_index && index <= durable_last_index(machine) ? log->list[index] : NULL;
 }
 
+struct entry_id durable_end(const struct machine *machine)
+{
+    const struct known *last = durable_at(machine, durable_last_index(machine));
+
+    return last != NULL ? (struct entry_id){last->index, last->term} : (struct entry_id){0};
+}
+
+/* Called before the log loses entries by damage. */
+static void owe(struct machine *machine)
+{
+    if (entry_id_is_behind(machine->ghost.log.owed, durable_end(machine)))
+        machine->ghost.log.owed = durable_end(machine);
+}
+
+static void settle(struct machine *machine)
+{
+    if (machine->ghost.log.owed.index > 0 && !entry_id_is_behind(durable_end(machine), machine->ghost.log.owed))
+        machine->ghost.log.owed = (struct entry_id){0};
+}
+
 /* A snapshot must have the newest list of members up to its last entry that is committed. */
 static void check_config(struct machine *machine, const char *path, raft_index index)
 {
@@ -178,6 +199,7 @@ static void take_snapshot(struct machine *machine, const char *path, raft_index 
     for (raft_index i = machine->ghost.log.snapshot_index + 1; i <= index; i++)
         known_find(the_sim, i, check_chosen(the_sim, i)->entry->term)->held |= 1u << machine->position;
     machine->ghost.log.snapshot_index = index;
+    settle(machine);
 }
 
 void durable_named(struct machine *machine)
@@ -189,7 +211,8 @@ void durable_named(struct machine *machine)
     if (!check_judges(machine) || the_sim->scripted)
         return;
     for (const struct name *name = machine->disk.names; name != NULL; name = name->next)
-        if (name->synced != NULL && strncmp(name->path, machine->settings.data_dir, length) == 0 &&
+        if (name->synced != NULL && !name->synced->is_rotten &&
+            strncmp(name->path, machine->settings.data_dir, length) == 0 &&
             sscanf(name->path + length, "/snapshot/%" SCNu64 "-%" SCNu64 ".snap", &index, &term) == 2 &&
             index > machine->ghost.log.snapshot_index)
             take_snapshot(machine, name->path, index, term);
@@ -209,12 +232,17 @@ static bool must_keep(const struct machine *machine, const struct known *known)
 }
 
 /* Removes all entries from index on, which a frame replaces. They must not be committed. Frames that were read before
- * are not checked again, because an entry may be committed later, if a later leader still had it. */
-static void durable_cut(struct machine *machine, raft_index index, uint64_t frame)
+ * are not checked again, because an entry may be committed later, if a later leader still had it.
+ *
+ * term: of the frame's first entry; 0: it has none. Unless that entry is another one, the node has cut its log because of
+ * damage. */
+static void durable_cut(struct machine *machine, raft_index index, raft_term term, uint64_t frame)
 {
     struct durable_log *log = &machine->ghost.log;
 
-    if (frame > log->frame_known && must_keep(machine, log->list[index]))
+    if (machine->disk.has_rotted && (term == 0 || term == log->list[index]->term))
+        owe(machine);
+    else if (frame > log->frame_known && must_keep(machine, log->list[index]))
         sim_fail("node %d removes entry %" PRIu64 " of term %" PRIu64 " from its log, though it is committed",
                  machine->id, index, log->list[index]->term);
     log->last_index = index - 1;
@@ -275,6 +303,7 @@ struct durable_frame {
     uint64_t checksum;
     bool is_aligned;
     uint32_t head_bytes, mark_bytes;
+    raft_index commit_index, debt_index;
 };
 
 static bool read_frame(struct machine *machine, const char *path, uint64_t offset, uint64_t salt,
@@ -297,7 +326,9 @@ static bool read_frame(struct machine *machine, const char *path, uint64_t offse
                                     .checksum = bytes_get_u64(bytes + 56),
                                     .is_aligned = is_aligned,
                                     .head_bytes = head_bytes,
-                                    .mark_bytes = is_aligned ? MARK : 0};
+                                    .mark_bytes = is_aligned ? MARK : 0,
+                                    .commit_index = is_aligned ? bytes_get_u64(bytes + 64) : 0,
+                                    .debt_index = is_aligned ? bytes_get_u64(bytes + 72) : 0};
     return true;
 }
 
@@ -312,40 +343,88 @@ static void check_frame(struct machine *machine, const struct durable_frame *fra
 {
     struct durable_log *log = &machine->ghost.log;
 
-    if (frame->builds_on > log->frame && log->file != 0)
+    if (frame->builds_on > log->frame && log->file != 0 && !machine->disk.has_rotted)
         sim_fail("the disk of node %d has frame %" PRIu64 ", which builds on frame %" PRIu64 ", but not that frame",
                  machine->id, frame->number, frame->builds_on);
     if (frame->first > 0 && has_entry(log, frame->first - 1, frame->term_before))
         return;
+    if (machine->disk.has_rotted)
+        owe(machine);
     log->base_index = log->last_index = frame->first - 1;
     log->base_term = frame->term_before;
 }
 
-/* Reads a complete frame. */
-static bool take_frame(struct machine *machine, const char *path, uint64_t offset, const struct durable_frame *frame)
+static uint64_t frame_end(const struct durable_frame *frame, uint64_t offset)
 {
-    uint8_t *body = malloc(frame->length + 1);
-    size_t at = 0;
-    bool whole;
+    return round_up(offset + frame->head_bytes + frame->length, frame->is_aligned ? DISK_PAGE : DISK_SECTOR);
+}
+
+/* Returns the entries of a frame, which the caller frees. NULL: the frame is not complete. */
+static uint8_t *read_body(struct machine *machine, const char *path, uint64_t offset, const struct durable_frame *frame)
+{
+    size_t size = frame_end(frame, offset) - offset - frame->head_bytes;
+    uint8_t *body = malloc(size + 1);
 
     assert(body != NULL);
-    whole = disk_peek(&machine->disk, path, true, offset + frame->head_bytes, body, frame->length) == frame->length &&
-            bytes_checksum(body, frame->length) == frame->checksum;
-    if (whole) {
-        check_frame(machine, frame);
-        if (frame->count > 0 && frame->first <= machine->ghost.log.last_index)
-            durable_cut(machine, frame->first, frame->number);
-        for (uint32_t i = 0; i < frame->count; i++) {
-            at += frame->mark_bytes;
-            at += take_entry(machine, frame->first + i, body + at, at < frame->length ? frame->length - at : 0);
-        }
-        machine->ghost.log.is_aligned = frame->is_aligned;
-        machine->ghost.log.frame = frame->number;
-        machine->ghost.log.frame_offset = offset;
-        machine->ghost.log.frame_is_witness = frame->count == 0;
-    }
+    if (disk_peek(&machine->disk, path, true, offset + frame->head_bytes, body, size) == size &&
+        bytes_checksum(body, frame->length) == frame->checksum)
+        return body;
     free(body);
-    return whole;
+    return NULL;
+}
+
+static void take_entries(struct machine *machine, const struct durable_frame *frame, const uint8_t *body)
+{
+    raft_term term = frame->length >= frame->mark_bytes + ENTRY_HEAD ? bytes_get_u64(body + frame->mark_bytes + 16) : 0;
+    size_t at = 0;
+
+    check_frame(machine, frame);
+    if ((frame->count > 0 || frame->is_aligned) && frame->first <= machine->ghost.log.last_index)
+        durable_cut(machine, frame->first, term, frame->number);
+    for (uint32_t i = 0; i < frame->count; i++) {
+        at += frame->mark_bytes;
+        at += take_entry(machine, frame->first + i, body + at, at < frame->length ? frame->length - at : 0);
+    }
+    settle(machine);
+}
+
+/* Lets the next reading begin behind the last frame of the list. */
+static void go_behind_frames(struct durable_log *log)
+{
+    struct frame_place last = log->frame_count > 0 ? log->frames[log->frame_count - 1] : (struct frame_place){0};
+
+    log->file = last.file;
+    log->salt = last.salt;
+    log->offset = last.end;
+    log->frame = last.number;
+    log->frame_offset = last.begin;
+    log->frame_is_witness = last.number > 0 && last.count == 0;
+}
+
+static void note_frame(struct machine *machine, const struct durable_frame *frame, struct frame_place place)
+{
+    struct durable_log *log = &machine->ghost.log;
+
+    if (frame->is_aligned ? place.begin % DISK_PAGE != 0
+                          : log->frame_count > 0 && log->frames[log->frame_count - 1].is_aligned)
+        sim_fail("frame %" PRIu64 " of node %d shares its block, though the log is aligned", frame->number,
+                 machine->id);
+    if (log->frame_count == log->frame_room) {
+        log->frame_room = log->frame_room == 0 ? 64 : 2 * log->frame_room;
+        log->frames = realloc(log->frames, log->frame_room * sizeof *log->frames);
+        assert(log->frames != NULL);
+    }
+    place.number = frame->number;
+    place.end = frame_end(frame, place.begin);
+    place.first = frame->first;
+    place.count = frame->count;
+    place.term = frame->count > 0 ? log->list[log->last_index]->term : 0;
+    place.is_aligned = log->is_aligned = frame->is_aligned;
+    log->frames[log->frame_count++] = place;
+    log->shows_debt = frame->debt_index > 0;
+    log->commit_index = frame->commit_index;
+    log->written_in = machine->life != NULL && machine->ghost.loaded ? machine->life->number : 0;
+    go_behind_frames(log);
 }
 
 /* ---- Files ---- */
@@ -380,18 +459,34 @@ static void read_file(struct machine *machine, uint64_t number, uint64_t salt, u
     struct durable_frame frame;
 
     while (inode != NULL && offset + PACKED_HEAD <= inode->synced_size) {
-        if (read_frame(machine, path, offset, salt, &frame) && frame.number > log->frame &&
-            take_frame(machine, path, offset, &frame)) {
-            offset = round_up(offset + frame.head_bytes + frame.length, frame.is_aligned ? DISK_PAGE : DISK_SECTOR);
-            log->file = number;
-            log->offset = offset;
-            log->salt = salt;
+        bool is_new =
+            inode->synced[offset] != 0 && read_frame(machine, path, offset, salt, &frame) && frame.number > log->frame;
+        uint8_t *body = is_new ? read_body(machine, path, offset, &frame) : NULL;
+
+        if (body != NULL) {
+            take_entries(machine, &frame, body);
+            note_frame(machine, &frame, (struct frame_place){.file = number, .salt = salt, .begin = offset});
+            free(body);
+            offset = log->offset;
         } else if (to_the_end || offset % DISK_PAGE != 0) {
             offset += DISK_SECTOR;
         } else {
             return;
         }
     }
+}
+
+bool durable_can_read(struct machine *machine, const struct frame_place *place)
+{
+    char path[FILE_PATH_MAX];
+    struct durable_frame frame;
+    uint8_t *body = read_frame(machine, file_path(machine, place->file, path), place->begin, place->salt, &frame)
+                        ? read_body(machine, path, place->begin, &frame)
+                        : NULL;
+    bool can_read = body != NULL;
+
+    free(body);
+    return can_read;
 }
 
 static void check_beginning(const struct machine *machine)
@@ -403,27 +498,33 @@ static void check_beginning(const struct machine *machine)
                  machine->id, log->base_index, log->snapshot_index);
 }
 
-void durable_synced(struct machine *machine, const char *path)
+/* Reads the frames of a file that follow those read before. On a rotten disk, they may follow a bad block. */
+static void read_on(struct machine *machine, const char *path)
 {
     struct durable_log *log = &machine->ghost.log;
     char expected[FILE_PATH_MAX];
     uint64_t number, salt;
 
-    if (!check_judges(machine) || (machine->disk.decayed && !machine->ghost.loaded))
-        return; /* a damaged disk counts for what it had before, until a server has started with it */
     if (!read_header(machine, path, &number, &salt) || strcmp(path, file_path(machine, number, expected)) != 0)
         return;
     if (number == log->file && salt == log->salt)
-        read_file(machine, number, salt, log->offset, false);
+        read_file(machine, number, salt, log->offset, machine->disk.has_rotted);
     else if (number > log->file)
-        read_file(machine, number, salt, DATA_OFFSET, false);
+        read_file(machine, number, salt, DATA_OFFSET, machine->disk.has_rotted);
     check_beginning(machine);
+}
+
+/* A decayed disk counts for what it had before, until a server has started with it. */
+void durable_synced(struct machine *machine, const char *path)
+{
+    if (check_judges(machine) && (!machine->disk.decayed || machine->disk.has_rotted || machine->ghost.loaded))
+        read_on(machine, path);
 }
 
 /* ---- After the end of a life ---- */
 
-/* Returns the first file of the last row without a gap. Old files before a gap were removed. */
-static uint64_t first_file(struct machine *machine)
+/* Old files before a gap were removed. */
+uint64_t durable_first_file(struct machine *machine)
 {
     uint64_t last = 0;
     char path[FILE_PATH_MAX];
@@ -449,13 +550,49 @@ static void read_all(struct machine *machine)
     char path[FILE_PATH_MAX];
 
     log->frame_known = log->frame;
-    log->file = log->offset = log->salt = log->frame = log->last_index = log->base_index = log->base_term = 0;
-    for (uint64_t i = first_file(machine); i > 0 && name_lookup_synced(&machine->disk, file_path(machine, i, path));
-         i++)
+    log->frame_count = log->last_index = log->base_index = log->base_term = 0;
+    go_behind_frames(log);
+    for (uint64_t i = durable_first_file(machine);
+         i > 0 && name_lookup_synced(&machine->disk, file_path(machine, i, path)); i++)
         if (read_header(machine, path, &number, &salt) && number == i)
             read_file(machine, i, salt, DATA_OFFSET, true);
     check_beginning(machine);
     log->frame_known = 0;
+}
+
+/* The next life writes its frames in place of the newest ones, if those are unreadable. Their entries still count. */
+static void read_rotten(struct machine *machine)
+{
+    struct durable_log *log = &machine->ghost.log;
+    char path[FILE_PATH_MAX];
+
+    while (log->frame_count > 0 && !durable_can_read(machine, &log->frames[log->frame_count - 1]))
+        log->frame_count--;
+    go_behind_frames(log);
+    durable_named(machine);
+    for (uint64_t i = log->file > 0 ? log->file : durable_first_file(machine);
+         name_lookup_synced(&machine->disk, file_path(machine, i, path)) != NULL; i++)
+        read_on(machine, path);
+}
+
+void durable_go_back(struct machine *machine, const struct server *server)
+{
+    struct durable_log *log = &machine->ghost.log;
+    const struct raft_log *loaded = &server->raft_log;
+
+    owe(machine);
+    log->snapshot_index = server->compaction.status.index;
+    log->base_index = log->last_index = raft_log_base_index(loaded);
+    log->base_term = raft_log_term_at(loaded, log->base_index);
+    for (raft_index index = log->base_index + 1; index <= loaded->durable_index; index++) {
+        struct known *known = known_find(the_sim, index, raft_log_term_at(loaded, index));
+
+        if (known == NULL || (known->held >> machine->position & 1) == 0)
+            sim_fail("node %d started with an entry %" PRIu64 " that was never on its disk", machine->id, index);
+        durable_add(machine, known);
+    }
+    check_beginning(machine);
+    settle(machine);
 }
 
 void durable_read_again(struct machine *machine)
@@ -464,7 +601,9 @@ void durable_read_again(struct machine *machine)
     const struct known *last;
     uint64_t frame = log->frame;
 
-    if (machine->disk.decayed)
+    if (machine->disk.has_rotted)
+        read_rotten(machine);
+    if (machine->disk.decayed || machine->disk.has_rotted)
         return;
     durable_named(machine); /* the life may have ended right after it had synced a snapshot's name */
     last = durable_at(machine, durable_last_index(machine));
@@ -483,7 +622,8 @@ void durable_survived(struct machine *machine)
     const struct known *last = durable_at(machine, durable_last_index(machine));
     uint64_t frame = log->frame;
 
-    read_all(machine);
+    if (!machine->disk.has_rotted)
+        read_all(machine);
     if (log->frame < frame && durable_at(machine, durable_last_index(machine)) != last)
         sim_fail("node %d runs with a damaged disk that has lost durable entries after %" PRIu64, machine->id,
                  log->last_index);

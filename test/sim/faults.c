@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "sim/damage.h"
+#include "sim/rot.h"
 
 #define FLAPPING_MAX  (MEMBERS_MAX * (MEMBERS_MAX - 1)) /* pairs of machines, in both directions */
 #define START_CALLS   100                               /* roughly the number of disk calls during a start */
@@ -37,10 +38,14 @@ struct faults {
     const struct plan *plan;
     struct faults_settings settings;
     bool on[FAULT_COUNT];
+    double disk_share; /* of the faults that are drawn from DISK_FAULTS instead of all kinds */
     double every; /* longest time between two faults, in timeouts */
     struct faults_count count;
     struct repair repairs[MEMBERS_MAX];
 };
+
+/* Healing has many cases, so some runs get these kinds much more often. */
+static const enum fault DISK_FAULTS[] = {ROT, ROT, ROT, ROT, ROT, ROT_OF_ALL, TRAP};
 
 #define LENGTH(array) ((int64_t)(sizeof(array) / sizeof *(array)))
 
@@ -312,6 +317,24 @@ static bool damage(struct sim *sim, enum fault fault, struct machine *machine)
     return (fault == FLIP ? damage_flip(sim, machine) : damage_vanish(sim, machine)) || ends;
 }
 
+/* Like damage(). Another node may be down for long, so that the damaged one has entries which that one lacks. */
+static bool rot(struct faults *faults, struct machine *machine)
+{
+    struct sim *sim = faults->sim;
+    struct machine *other = sim->machines[sim_draw(sim, 0, sim->machine_count)];
+    bool ends = machine->life != NULL && (sim->operators != NULL || sim_flip_coin());
+
+    if (!machine->ghost.log.is_aligned)
+        return false;
+    if (other != machine && other->life != NULL && sim_chance(sim, 0.3)) {
+        kill_or_cut(sim, other);
+        repair_after(faults, other, 2, 8);
+    }
+    if (ends)
+        kill_or_cut(sim, machine);
+    return rot_somewhere(sim, machine) || ends;
+}
+
 static bool end_at_start(struct faults *faults, const struct machine *machine)
 {
     faults->repairs[machine->position].starts_to_end = (int)sim_draw(faults->sim, 1, STARTS_TO_END + 1);
@@ -329,6 +352,9 @@ static void to_living(struct faults *faults, enum fault fault, struct machine *m
         break;
     case END_IN_CALL:
         end_in_call(sim, machine, 50);
+        break;
+    case TRAP:
+        machine->disk.trap = sim_chance(sim, 0.7) ? TRAP_FIRST_FRAME : TRAP_REMOVAL;
         break;
     case FAIL_SYNC:
         sim_disk_fail_sync(sim, machine->id);
@@ -363,6 +389,8 @@ static bool do_to_machine(struct faults *faults, enum fault fault, struct machin
 
     if (fault == FLIP || fault == VANISH)
         done = damage(faults->sim, fault, machine);
+    else if (fault == ROT)
+        done = rot(faults, machine);
     else if (fault == POWER_CUT)
         sim_power_cut(faults->sim, machine->id);
     else if (machine->life == NULL)
@@ -384,6 +412,14 @@ static bool cut_all(struct faults *faults)
 {
     for (int i = 0; i < faults->sim->machine_count; i++)
         do_to_machine(faults, POWER_CUT, faults->sim->machines[i]);
+    return true;
+}
+
+static bool rot_all(struct faults *faults)
+{
+    cut_all(faults);
+    for (int i = 0; i < faults->sim->machine_count; i++)
+        rot_one_frame(faults->sim, faults->sim->machines[i]);
     return true;
 }
 
@@ -434,6 +470,8 @@ static bool do_fault(struct faults *faults, enum fault fault)
     switch (fault) {
     case POWER_CUT_OF_ALL:
         return cut_all(faults);
+    case ROT_OF_ALL:
+        return rot_all(faults);
     case ISOLATE:
     case PARTITION:
     case BRIDGE:
@@ -475,6 +513,8 @@ static void fault_fire(struct event *event)
     sim->random = begin_stream(sim->seed, ++faults->count.number);
     event_schedule(sim, event, sim->now_us + draw_times(faults, 0, faults->every));
     fault = (enum fault)sim_draw(sim, 0, FAULT_EVENT_COUNT);
+    if (sim_chance(sim, faults->disk_share))
+        fault = DISK_FAULTS[sim_draw(sim, 0, LENGTH(DISK_FAULTS))];
     if (faults->on[fault] && plan_has(faults->plan, fault, faults->count.number))
         faults->count.done += do_fault(faults, fault);
     sim->random = random;
@@ -495,6 +535,7 @@ struct faults *faults_new(struct sim *sim, const struct plan *plan)
     for (int i = 0; i < FAULT_COUNT; i++)
         faults->on[i] = sim_flip_coin() && !plan->without_kind[i];
     faults->every = (double)sim_draw(sim, 20, 300) / 100;
+    faults->disk_share = sim_flip_coin() ? 0.4 : 0;
     faults->next.fire = fault_fire;
     faults->heal.fire = heal_fire;
     faults->flapping.event.fire = flap_fire;

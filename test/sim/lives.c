@@ -1,5 +1,6 @@
 /* lives.c - machines, and the beginning and end of the lives on them. */
 #include <assert.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,6 +8,7 @@
 #include "base/memory.h"
 #include "raft/invariants.h"
 #include "sim/cable.h"
+#include "sim/trap.h"
 
 struct sim *the_sim;
 
@@ -250,6 +252,7 @@ void sim_restart(struct sim *sim, raft_id id)
         sim_trace(sim, "node %d allows a lease of %u us", id, machine->settings.lease_us);
     }
     life_begin(sim, machine, node_main);
+    trap_count_start(machine);
 }
 
 void sim_add_node(struct sim *sim, const struct node_settings *settings)
@@ -291,10 +294,11 @@ static void life_end(struct sim *sim, struct life *life, bool silently)
 }
 
 /* A node may give up if its disk has failed, or refuse to start with a damaged disk. The only voter also gives up if
- * the test has spoiled its data. */
+ * the test has spoiled its data. A node without its identity looks whether the log was used, and may hit a bad block. */
 static void check_gave_up(struct machine *machine)
 {
-    machine->refused = machine->disk.decayed && error_is(&machine->ended_err, &DAMAGED_ERROR);
+    machine->refused =
+        machine->disk.decayed && (error_is(&machine->ended_err, &DAMAGED_ERROR) || machine->ended_err.os_errno == EIO);
     if (machine->ghost.spoiled && strstr(machine->ended_err.message, "Our data is wrong") != NULL)
         return;
     if (!machine->disk.failed && !machine->disk.damaged && !machine->refused)
@@ -323,8 +327,10 @@ void sim_power_cut(struct sim *sim, raft_id id)
 {
     struct machine *machine = sim_machine(sim, id);
 
-    if (machine->life != NULL)
+    if (machine->life != NULL) {
+        trap_count_power_cut(machine);
         life_end(sim, machine->life, true);
+    }
     disk_power_cut(machine);
 }
 
@@ -400,6 +406,7 @@ static void check_server(const struct life *life)
     check_ballot_step(life->machine, server);
     check_digests(life->machine, server);
     check_log_step(life->machine, server);
+    check_debt_step(life->machine, server);
     check_members_step(life->machine, server);
     check_answers_step(life->machine, server);
     check_lease_step(life->machine, server);

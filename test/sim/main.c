@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 #include "sim/attempt.h"
+#include "sim/rot.h"
 #include "sim/shrink.h"
 
 #define JOBS_MAX         64
@@ -100,6 +101,7 @@ static void add_result(struct swarm_result *sum, const struct swarm_result *resu
     sum->calls += result->calls;
     sum->simulated_us += result->simulated_us;
     sum->faults += result->faults;
+    disk_tally_add(&sum->tally, &result->tally);
 }
 
 static void job_main(const struct runs *runs, struct job *job, FILE *said)
@@ -305,6 +307,18 @@ static void tell_progress(const struct runs *runs)
             60 * (double)(sum.passed + sum.failed) / took);
 }
 
+static void tell_tally(const struct disk_tally *tally)
+{
+    printf("damage:");
+    for (int i = 0; i < ROT_KIND_COUNT; i++)
+        printf(" %" PRIu64 " times %s,", tally->rots[i], ROT_NAMES[i]);
+    printf(" of these %" PRIu64 " in snapshots, %" PRIu64 " while running, %" PRIu64 " beyond a minority\n",
+           tally->rots_in_snapshots, tally->rots_while_running, tally->rots_beyond_minority);
+    printf("%" PRIu64 " garbled blocks; %" PRIu64 " starts, %" PRIu64 " with several log files to remove, %" PRIu64
+           " lost power just then\n",
+           tally->garbled_blocks, tally->starts, tally->starts_with_removals, tally->cuts_in_removals);
+}
+
 static int tell(const struct runs *runs)
 {
     struct job sum = sum_of(runs);
@@ -314,6 +328,7 @@ static int tell(const struct runs *runs)
            " faults (%.0f per hour) and %" PRIu64 " elections\n",
            took, 60 * (double)sum.passed / took, simulated / took, simulated / 3600, sum.sum.faults,
            (double)sum.sum.faults / (simulated / 3600), sum.sum.elections);
+    tell_tally(&sum.sum.tally);
     printf("%" PRIu64 " passed, %" PRIu64 " failed, %" PRIu64 " commands committed, %" PRIu64
            " linearizable calls of clients\n",
            sum.passed, sum.failed, sum.sum.commands, sum.sum.calls);

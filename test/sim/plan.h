@@ -15,15 +15,18 @@ enum fault {
     POWER_CUT_OF_ALL,
     END_IN_CALL,  /* process death or power cut in one of the next disk calls */
     END_AT_START, /* the same at every start, several times in a row */
+    TRAP,         /* power cuts that leave a start several files to remove, and hit it then (trap.h) */
     FAIL_SYNC,
     FAIL_WRITE,
     FILL, /* the disk is full for a while */
     HANG,
-    SLOW,      /* all syncs are very slow */
-    SLOW_CALL, /* one disk call is very slow */
-    FLIP,      /* a bit in the log or the ballot changes */
-    VANISH,    /* a file is lost */
-    EMPTY,     /* the whole data folder is lost */
+    SLOW,       /* all syncs are very slow */
+    SLOW_CALL,  /* one disk call is very slow */
+    FLIP,       /* a bit in the log or the ballot changes */
+    ROT,        /* a block of an aligned log or of a snapshot goes bad, or a file is cut short (rot.h) */
+    ROT_OF_ALL, /* all nodes lose power, and each of them another frame */
+    VANISH,     /* a file is lost */
+    EMPTY,      /* the whole data folder is lost */
     PAUSE,
     STOP,
     ISOLATE,

@@ -4,6 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
+#include "base/disk.h"
+
+#define BLOCK_SECTORS (DISK_PAGE / DISK_SECTOR)
+
 /* ---- Inodes ---- */
 
 struct inode *inode_new(struct disk *disk, bool folder)
@@ -35,7 +40,7 @@ static uint8_t *bytes_grow(uint8_t *bytes, size_t size, size_t room)
 
 static void inode_reserve(struct inode *inode, size_t size)
 {
-    size_t room = (size + DISK_SECTOR - 1) / DISK_SECTOR * DISK_SECTOR;
+    size_t room = (size + DISK_PAGE - 1) / DISK_PAGE * DISK_PAGE;
 
     if (room <= inode->room)
         return;
@@ -103,22 +108,100 @@ void inode_evict(struct inode *inode, size_t begin, size_t end)
         }
 }
 
-static void inode_power_cut(struct inode *inode)
+bool inode_is_synced(const struct inode *inode)
 {
-    if (inode->written_size != inode->synced_size && sim_flip_coin())
-        inode->synced_size = inode->written_size;
-    inode->written_size = inode->synced_size;
-    for (size_t sector = 0; sector < inode->room / DISK_SECTOR; sector++) {
-        uint8_t *written = inode->written + sector * DISK_SECTOR, *synced = inode->synced + sector * DISK_SECTOR;
+    for (size_t sector = 0; sector < inode->room / DISK_SECTOR; sector++)
+        if (inode->sectors[sector] == DIRTY || inode->sectors[sector] == LOST)
+            return false;
+    return inode->written_size == inode->synced_size;
+}
 
-        if (inode->sectors[sector] == DIRTY && sim_flip_coin())
-            memcpy(synced, written, DISK_SECTOR);
-        inode->sectors[sector] = CLEAN;
-    }
+bool inode_can_read(const struct inode *inode, size_t offset, size_t size)
+{
+    for (size_t at = offset / DISK_SECTOR; inode->is_rotten && size > 0 && at * DISK_SECTOR < offset + size; at++)
+        if (inode->sectors[at] == UNREADABLE)
+            return false;
+    return true;
+}
+
+static void fill_with_noise(uint8_t *block)
+{
+    for (size_t at = 0; at < DISK_PAGE; at += 8)
+        bytes_put_u64(block + at, sim_random(the_sim));
+}
+
+/* Lets a process read what is durable. */
+static void drop_written(struct inode *inode)
+{
+    inode->written_size = inode->synced_size;
     if (inode->synced_size < inode->room)
         memset(inode->synced + inode->synced_size, 0, inode->room - inode->synced_size);
     if (inode->room > 0)
         memcpy(inode->written, inode->synced, inode->room);
+}
+
+/* An unreadable block is filled with noise, too, so that the checker cannot read it either. */
+void inode_rot(struct inode *inode, size_t offset, enum rot_kind kind)
+{
+    size_t begin = offset / DISK_PAGE * DISK_PAGE;
+
+    assert(offset < inode->synced_size);
+    if (kind == ROT_CUT)
+        inode->synced_size = offset;
+    else if (kind == ROT_BIT)
+        inode->synced[offset] ^= (uint8_t)(1u << sim_draw(the_sim, 0, 8));
+    else if (kind == ROT_ZEROS)
+        memset(inode->synced + begin, 0, DISK_PAGE);
+    else
+        fill_with_noise(inode->synced + begin);
+    if (kind == ROT_UNREADABLE)
+        memset(inode->sectors + begin / DISK_SECTOR, UNREADABLE, BLOCK_SECTORS);
+    inode->is_rotten = true;
+    drop_written(inode);
+}
+
+bool disk_is_rotten(const struct disk *disk)
+{
+    for (const struct inode *inode = disk->inodes; inode != NULL; inode = inode->next)
+        if (inode->is_rotten)
+            return true;
+    return false;
+}
+
+/* Leaves each unsynced sector of a block old or new. */
+static void tear_sectors(struct inode *inode, size_t begin)
+{
+    for (size_t at = begin; at < begin + DISK_PAGE; at += DISK_SECTOR)
+        if (inode->sectors[at / DISK_SECTOR] == DIRTY && sim_flip_coin())
+            memcpy(inode->synced + at, inode->written + at, DISK_SECTOR);
+}
+
+/* Leaves an unsynced block old, new, a mix of both, or noise. */
+static void tear_block(struct inode *inode, size_t begin)
+{
+    int64_t outcome = sim_draw(the_sim, 0, 4);
+
+    if (outcome == 1)
+        memcpy(inode->synced + begin, inode->written + begin, DISK_PAGE);
+    if (outcome == 2)
+        tear_sectors(inode, begin);
+    if (outcome == 3)
+        fill_with_noise(inode->synced + begin);
+    the_sim->tally.garbled_blocks += outcome >= 2;
+}
+
+static void inode_power_cut(struct inode *inode, bool garbles)
+{
+    if (inode->written_size != inode->synced_size && sim_flip_coin())
+        inode->synced_size = inode->written_size;
+    for (size_t begin = 0; begin < inode->room; begin += DISK_PAGE)
+        if (memchr(inode->sectors + begin / DISK_SECTOR, DIRTY, BLOCK_SECTORS) != NULL)
+            (garbles ? tear_block : tear_sectors)(inode, begin);
+    for (size_t sector = 0; sector < inode->room / DISK_SECTOR; sector++)
+        if (inode->sectors[sector] != UNREADABLE)
+            inode->sectors[sector] = CLEAN;
+    inode->dirty_begin = inode->dirty_end = 0;
+    drop_written(inode);
 }
 
 /* ---- Names ---- */
@@ -280,6 +363,6 @@ void disk_power_cut(struct machine *machine)
     while (drop_orphan(disk))
         ;
     for (struct inode *inode = disk->inodes; inode != NULL; inode = inode->next)
-        inode_power_cut(inode);
+        inode_power_cut(inode, machine->ghost.log.is_aligned);
     disk_sweep(disk);
 }

@@ -3,19 +3,26 @@
  *
  * Process death: all written data stays.
  * Power cut:     for each unsynced sector, size and name, a random choice decides between the old and the new state.
+ *                If the machine's log is aligned, the choice is made for each block of 4 KiB, and it may be garbled, too.
  * Failed sync:   the data can still be read, but the next power cut takes it, unless it is written again. */
 #ifndef SIM_PLATTER_H
 #define SIM_PLATTER_H
 
 #include "sim/world.h"
 
-enum sector { CLEAN, DIRTY, LOST }; /* synced; written; lost at the next power cut, because its sync failed */
+enum sector {
+    CLEAN,
+    DIRTY,     /* written, but not synced */
+    LOST,      /* at the next power cut, because its sync failed */
+    UNREADABLE /* until it is written again */
+};
 
 struct inode { /* a file or a folder */
     struct inode *next;
     bool folder;
     int handles;
     bool locked;
+    bool is_rotten;            /* inode_rot() has hit it */
     uint8_t *written, *synced; /* each has `room` bytes; zeros follow the contents */
     uint8_t *sectors;          /* enum sector of each sector */
     size_t written_size, synced_size, room;
@@ -34,6 +41,11 @@ void inode_truncate(struct inode *inode, size_t size);
 void inode_sync(struct inode *inode);
 void inode_fail_sync(struct inode *inode);
 void inode_evict(struct inode *inode, size_t begin, size_t end); /* data whose sync has failed is gone at once */
+bool inode_is_synced(const struct inode *inode);
+bool inode_can_read(const struct inode *inode, size_t offset, size_t size);
+/* Damages the block with this offset, or cuts the file there. The file must be synced. */
+void inode_rot(struct inode *inode, size_t offset, enum rot_kind kind);
+bool disk_is_rotten(const struct disk *disk); /* one of its files is */
 
 struct inode *name_lookup(struct disk *disk, const char *path); /* the written state; NULL: no such name */
 /* Makes a path name an inode, or nothing (NULL). A power cut can undo this until the folder is synced. */

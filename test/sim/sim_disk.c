@@ -10,6 +10,7 @@
 
 #include "base/memory.h"
 #include "sim/platter.h"
+#include "sim/trap.h"
 
 #define CALL_US_MAX 20   /* duration of a call that does not wait for the device */
 #define BLOCK_BYTES 4096 /* files take space in such pieces */
@@ -189,11 +190,12 @@ bool disk_read(struct disk_file *file, uint64_t offset, void *bytes, size_t size
     const struct inode *inode = file->inode;
     size_t left;
 
-    (void)err;
     assert(!file->is_direct);
     call_take_short();
     left = offset < inode->written_size ? inode->written_size - (size_t)offset : 0;
     *got = size < left ? size : left;
+    if (!inode_can_read(inode, (size_t)offset, *got))
+        return disk_fail(err, &STORAGE_ERROR, EIO, "read", file->path);
     if (*got > 0)
         memcpy(bytes, inode->written + offset, *got);
     return true;
@@ -258,9 +260,10 @@ bool disk_write(struct disk_file *file, uint64_t offset, const void *bytes, size
     const struct mailraft_error_class *class;
 
     assert(!file->is_direct || (offset | size | (uintptr_t)bytes) % DISK_PAGE == 0);
+    trap_before_write(machine_self(), file->path, offset);
     call_take(&call.call, sim_draw(the_sim, 1, CALL_US_MAX));
-    if (lacks_space(disk, &call)) {
-        disk->failed = disk->failed || may_end_if_full(machine_self());
+    if (lacks_space(disk, &call)) { /* a file of the log needs space only if it was cut short */
+        disk->failed = disk->failed || may_end_if_full(machine_self()) || file->inode->is_rotten;
         write_do_part(&call.call);
         return disk_fail(err, &FULL_ERROR, ENOSPC, "write", file->path);
     }
@@ -349,6 +352,7 @@ bool disk_unlink(const char *path, struct mailraft_error *err)
 
     if (inode == NULL || inode->folder)
         return disk_fail(err, &STORAGE_ERROR, inode == NULL ? ENOENT : EISDIR, "remove", path);
+    trap_before_unlink(machine_self(), path);
     call_take_name(path, NULL, NULL);
     return true;
 }
@@ -509,6 +513,7 @@ void sim_disk_mend(struct sim *sim, raft_id id)
     struct disk *disk = &sim_machine(sim, id)->disk;
 
     disk->end_at_call = 0;
+    disk->trap = TRAP_NONE;
     disk->fail_sync = false;
     disk->fail_write = NULL;
     disk->full = false;
@@ -587,6 +592,6 @@ void sim_disk_empty(struct sim *sim, raft_id id)
     assert(machine->life == NULL);
     sim_trace(sim, "the folder of %d is gone", id);
     names_remove(&machine->disk, machine->settings.data_dir);
-    machine->disk.decayed = machine->refused = false;
+    machine->disk.decayed = machine->disk.has_rotted = machine->refused = false;
     check_disk_emptied(machine);
 }

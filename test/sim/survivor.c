@@ -14,7 +14,7 @@ static struct machine *draw_survivor(struct sim *sim)
 
     do
         machine = sim->machines[sim_draw(sim, 0, sim->machine_count)];
-    while (durable_last_index(machine) == 0);
+    while (durable_last_index(machine) == 0 || machine->ghost.hurt.degree != HURT_NOT);
     return machine;
 }
 

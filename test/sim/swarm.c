@@ -10,6 +10,7 @@
 #include "sim/damage.h"
 #include "sim/faults.h"
 #include "sim/operators.h"
+#include "sim/rot.h"
 #include "sim/survivor.h"
 #include "sim/workers.h"
 
@@ -824,6 +825,7 @@ static void check_liveness(struct swarm *swarm)
 {
     if (swarm->sim->operators != NULL)
         check_changes_end(swarm);
+    rot_check_healing(swarm->sim, SCRIBE_RETRY_US + 60 * swarm->timeout_us);
     check_all_count(swarm);
     leave_some_out(swarm);
     check_leader_comes(swarm);
@@ -920,6 +922,7 @@ static void note_result(const struct sim *sim, const struct swarm *swarm)
     swarm->result->simulated_us = sim->now_us;
     swarm->result->faults = count.done;
     swarm->result->faults_number = count.number;
+    swarm->result->tally = sim->tally;
 }
 
 /* A CONFIG entry is committed so soon that few faults would hit it by chance. */

@@ -3,7 +3,7 @@
  *
  * A run has these phases:
  * - Faults happen (faults.h), while clients use all nodes.
- * - All faults end. In half of the runs, this is true only for a majority, and the other nodes stay dead or cut off.
+ * - All faults end, and nodes with rotten disks must heal (rot.h). Then, in half of the runs, a minority is killed or cut off.
  *   Within 20 election timeouts, all nodes of the majority must follow one leader, which must then stay.
  * - Within 20 more timeouts after the last call, all their logs must be equal and applied, and all clients must have an
  *   answer. Then new calls must succeed.
@@ -28,6 +28,7 @@
 #include <stdio.h>
 
 #include "sim/plan.h"
+#include "sim/tally.h"
 
 struct swarm_result {
     uint64_t elections; /* how many leaders there were */
@@ -37,6 +38,7 @@ struct swarm_result {
     uint64_t faults;         /* how many happened */
     uint64_t faults_number;  /* number of the last fault (faults.h) */
     bool kinds[FAULT_COUNT]; /* the kinds that happened */
+    struct disk_tally tally;
 };
 
 /* Runs a seed. trace: a stream for sim_trace_to(), or NULL. The process aborts if an invariant is violated (sim.h). */

@@ -16,6 +16,7 @@
 #include "mailraftd/service.h"
 #include "sim/coroutine.h"
 #include "sim/sim.h"
+#include "sim/tally.h"
 
 #define NEVER INT64_MAX
 
@@ -87,6 +88,7 @@ struct life {
     int roles_since_mail; /* changes of role since one of its threads last waited */
     int64_t resumed_us;   /* end of the last pause, or begin of the life */
     int64_t promised_us;  /* the server's, after its last step */
+    bool has_several_to_remove, has_removed; /* files of the log (trap.h) */
 
     /* Only with a counter machine or operators (proposer.c). */
     struct counter counter;
@@ -109,6 +111,8 @@ struct life {
 struct inode;
 struct name;
 
+enum trap { TRAP_NONE, TRAP_FIRST_FRAME, TRAP_REMOVAL }; /* see trap.h */
+
 struct disk {
     struct inode *inodes;
     struct name *names;
@@ -124,6 +128,8 @@ struct disk {
     /* A simulated fault changed data (damage.h). The node may refuse to start. If it starts, it must not have lost
      * durable data. */
     bool decayed;
+    bool has_rotted; /* a file of this data folder was damaged at some time, and the node must heal it (rot.h) */
+    enum trap trap;
     bool failed; /* a call has failed on purpose in this life */
     int64_t sync_min_us, sync_max_us;
 };
@@ -200,6 +206,16 @@ struct known {
     char payload[];      /* ends with a zero */
 };
 
+/* A frame that is or was on a disk. */
+struct frame_place {
+    uint64_t number;
+    uint64_t file, salt, begin, end;
+    raft_index first;
+    uint32_t count; /* of entries */
+    raft_term term; /* of the last one */
+    bool is_aligned;
+};
+
 /* The log on one disk, and how far the checker has read it. */
 struct durable_log {
     struct known **list; /* entries by index */
@@ -213,14 +229,29 @@ struct durable_log {
     uint64_t frame_offset;       /* ... and its offset */
     bool frame_is_witness;       /* it has no entries */
     bool is_aligned;             /* it has its blocks to itself */
+    bool shows_debt;             /* it says that the log lacks entries */
+    raft_index commit_index;     /* as that frame has it */
+    uint64_t written_in;         /* number of the life that has last synced a frame */
+    struct frame_place *frames;  /* all that were read, oldest first */
+    size_t frame_count, frame_room;
+    /* The last entry before the log lost some by damage. Zeros: it has been as up to date as that since. */
+    struct entry_id owed;
     /* While the log is read again from its beginning: the newest frame that was read before. Otherwise 0. */
     uint64_t frame_known;
+};
+
+/* Damage that a node has not healed yet (rot.h). */
+struct hurt {
+    enum { HURT_NOT, HURT_IN_A_FRAME, HURT_BADLY } degree;
+    raft_index first, last; /* the entries of that one frame, which are committed */
+    uint64_t life_number;   /* all later lives come across the damage at their start */
 };
 
 /* The checker's own record of a machine. The checker never asks the machine's own memory. */
 struct ghost {
     struct ballot durable;         /* newest synced ballot of all lives */
     struct durable_log log;        /* synced log of all lives */
+    struct hurt hurt;
     bool emptied;                  /* the data folder was removed, with all promises in it */
     bool loaded;                   /* in this life, the server has read its log */
     bool spoiled;                  /* the test has told the server that its data is wrong */
@@ -360,6 +391,7 @@ struct sim {
     /* Proposal n is "add n", and nothing else adds. So the checker can match committed entries with proposals. */
     bool telling;
 
+    struct disk_tally tally;
     FILE *trace;
     bool keep_logs;
     enum log_level log_level;
@@ -421,6 +453,11 @@ void durable_survived(struct machine *machine);   /* a server has started with a
 const struct known *durable_at(const struct machine *machine, raft_index index);
 raft_index durable_last_index(const struct machine *machine); /* the last one of them */
 void durable_named(struct machine *machine);                  /* after a folder was synced */
+struct entry_id durable_end(const struct machine *machine);   /* that entry; zeros: there is none */
+uint64_t durable_first_file(struct machine *machine);         /* of the last row of files without a gap */
+bool durable_can_read(struct machine *machine, const struct frame_place *frame); /* it is still there, and valid */
+/* A server has started with a rotten disk. Its log becomes the one that counts, and it owes what is missing. */
+void durable_go_back(struct machine *machine, const struct server *server);
 bool durable_holds(const struct machine *machine, const struct known *known);
 struct known *known_find(const struct sim *sim, raft_index index, raft_term term); /* NULL: never on any disk */
 void known_fini(struct sim *sim);
@@ -432,6 +469,10 @@ void check_log_life_began(struct machine *machine);
 void check_log_fini(struct sim *sim);
 const struct chosen *check_chosen(const struct sim *sim, raft_index index); /* NULL: not committed */
 bool check_is_chosen(const struct sim *sim, const struct known *known);
+
+/* A node votes for a candidate, or is that candidate itself (check_debt.c). */
+void check_debt_allows(const struct machine *machine, const struct server *candidate);
+void check_debt_step(struct machine *machine, const struct server *server); /* after check_log_step() */
 
 id_set ids_of(raft_id id); /* 0: the empty set */
 bool ids_have(id_set ids, raft_id id);

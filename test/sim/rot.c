@@ -1,0 +1,287 @@
+#include "sim/rot.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "raft/healing.h"
+#include "sim/damage.h"
+#include "sim/platter.h"
+#include "storage/segment.h"
+#include "storage/snapshot.h"
+
+#define ATTEMPTS 8 /* to find a frame that may be hit */
+
+const char *const ROT_NAMES[ROT_KIND_COUNT] = {[ROT_ZEROS] = "zeros",
+                                               [ROT_NOISE] = "noise",
+                                               [ROT_BIT] = "a flipped bit",
+                                               [ROT_UNREADABLE] = "a read error",
+                                               [ROT_CUT] = "a cut"};
+
+void rot_at(struct machine *machine, const char *path, uint64_t offset, enum rot_kind kind)
+{
+    sim_trace(the_sim, "%s of node %d gets %s at offset %" PRIu64, path, machine->id, ROT_NAMES[kind], offset);
+    if (machine->life == NULL)
+        durable_read_again(machine); /* a power cut may have left one more frame */
+    inode_rot(name_lookup_synced(&machine->disk, path), (size_t)offset, kind);
+    machine->ghost.hurt = (struct hurt){.degree = HURT_BADLY, .life_number = the_sim->lives};
+    machine->disk.has_rotted = true;
+    the_sim->tally.rots[kind]++;
+    the_sim->tally.rots_while_running += machine->life != NULL;
+}
+
+/* ---- What may be hit ---- */
+
+/* Returns whether a part of the machine's log could say that it has no other member. Then it refuses its damage. */
+static bool was_alone(const struct machine *machine)
+{
+    for (size_t i = 0; i < the_sim->chosen_count; i++) {
+        const struct known *entry = the_sim->chosen[i].entry;
+
+        if (entry->kind == ENTRY_CONFIG && lineup_at(entry).members == ids_of(machine->id))
+            return true;
+    }
+    return machine->settings.members.count == 1;
+}
+
+static bool is_open_to_rot(struct machine *machine)
+{
+    if (machine->disk.decayed || was_alone(machine) || (machine->life != NULL && !machine->ghost.loaded))
+        return false;
+    if (machine->life == NULL)
+        durable_read_again(machine);
+    return machine->ghost.log.is_aligned && machine->ghost.log.frame_count > 0;
+}
+
+/* Returns a file that is durable as it is. NULL: there is none of this name. */
+static const struct inode *find_resting(struct machine *machine, const char *path)
+{
+    const struct inode *inode = name_lookup_synced(&machine->disk, path);
+
+    return inode != NULL && inode == name_lookup(&machine->disk, path) && inode_is_synced(inode) ? inode : NULL;
+}
+
+static bool overlaps(const struct frame_place *frame, uint64_t file, uint64_t offset)
+{
+    uint64_t block = offset / DISK_PAGE * DISK_PAGE;
+
+    return frame->file == file && frame->begin < block + DISK_PAGE && block < frame->end;
+}
+
+/* Returns whether a node would take damage to this block for a torn write, and so lose entries without noticing. */
+static bool looks_torn(struct machine *machine, uint64_t file, uint64_t offset)
+{
+    const struct durable_log *log = &machine->ghost.log;
+    size_t count = log->frame_count;
+
+    while (count > 0 && !durable_can_read(machine, &log->frames[count - 1]))
+        count--;
+    if (count < 2)
+        return true;
+    const struct frame_place *newest = &log->frames[count - 1];
+
+    return overlaps(newest, file, offset) &&
+           (newest->count > 0 || count < log->frame_count || !durable_can_read(machine, newest - 1));
+}
+
+/* Returns whether a file has two valid copies of its header, which both say that it has aligned frames. */
+static bool has_both_headers(struct machine *machine, uint64_t file)
+{
+    char path[DISK_PATH_MAX];
+    struct segment_header header;
+    struct mailraft_error ignored;
+
+    for (uint64_t offset = 0; offset < SEGMENT_DATA_OFFSET; offset += SEGMENT_HEADER_COPY) {
+        uint8_t bytes[SEGMENT_HEADER_BYTES] = {0};
+
+        disk_peek(&machine->disk, segment_path(machine->settings.data_dir, file, path), true, offset, bytes,
+                  sizeof bytes);
+        if (!segment_header_decode(bytes, &header, &ignored) || !header.is_aligned)
+            return false;
+    }
+    return true;
+}
+
+/* A file may lose its header only if no more frames are written to it, and another file shows that the log is aligned.
+ * A file with a bad block is not cut, because a block of zeros before the cut would look unused. */
+static bool may_cut(struct machine *machine, const struct inode *inode, uint64_t file, uint64_t offset)
+{
+    uint64_t newest = machine->ghost.log.file;
+
+    if (inode->is_rotten || offset >= SEGMENT_DATA_OFFSET)
+        return !inode->is_rotten;
+    if (file < newest)
+        return has_both_headers(machine, newest);
+    return machine->life == NULL && has_both_headers(machine, file - 1);
+}
+
+static bool may_hit_log(struct machine *machine, const char *path, uint64_t file, uint64_t offset, enum rot_kind kind)
+{
+    const struct inode *inode = find_resting(machine, path);
+
+    if (inode == NULL || offset >= inode->synced_size)
+        return false;
+    if (kind == ROT_CUT)
+        return may_cut(machine, inode, file, offset);
+    return offset < SEGMENT_DATA_OFFSET ? has_both_headers(machine, file) : !looks_torn(machine, file, offset);
+}
+
+/* ---- Damage to a minority ---- */
+
+/* The sound one of two voters is elected only if its own disk says that they are the only two (raft/healing.h). */
+static bool is_one_of_two(struct sim *sim, const struct machine *machine)
+{
+    if (sim->machine_count != 2 || sim->operators != NULL || damage_count_strangers(sim) > 0)
+        return false;
+    const struct machine *other = sim->machines[1 - machine->position];
+
+    return other->ghost.hurt.degree == HURT_NOT && !other->disk.decayed &&
+           other->ghost.log.commit_index >= sim->lineup.index;
+}
+
+/* Half of the frames that are drawn are among the newest three. The file of an older one may be gone. */
+static const struct frame_place *draw_frame(struct sim *sim, const struct durable_log *log)
+{
+    int64_t count = (int64_t)log->frame_count, among = sim_flip_coin() ? 3 : sim_flip_coin() ? 20 : count;
+
+    return &log->frames[sim_draw(sim, count > among ? count - among : 0, count)];
+}
+
+/* Most of a frame's block is padding. So in half of the cases, the offset is near the frame's head. */
+static uint64_t draw_offset(struct sim *sim, const struct frame_place *frame)
+{
+    return (uint64_t)sim_draw(sim, (int64_t)frame->begin, (int64_t)(sim_flip_coin() ? frame->begin + 160 : frame->end));
+}
+
+static bool rot_log(struct sim *sim, struct machine *machine, enum rot_kind kind)
+{
+    const struct frame_place *frame = draw_frame(sim, &machine->ghost.log);
+    uint64_t file = frame->file, offset = draw_offset(sim, frame);
+    char path[DISK_PATH_MAX];
+
+    if (sim_chance(sim, 0.25)) { /* a header, an unused block, or the file that was made ahead */
+        file += sim_chance(sim, 0.3);
+        offset = (uint64_t)sim_draw(sim, 0, sim_flip_coin() ? (int64_t)machine->settings.segment_bytes : 100);
+    }
+    if (!may_hit_log(machine, segment_path(machine->settings.data_dir, file, path), file, offset, kind))
+        return false;
+    rot_at(machine, path, offset, kind);
+    return true;
+}
+
+static bool rot_snapshot(struct sim *sim, struct machine *machine, enum rot_kind kind)
+{
+    raft_index index = machine->ghost.log.snapshot_index;
+    char path[DISK_PATH_MAX];
+
+    snapshot_path(machine->settings.data_dir, index, check_chosen(sim, index)->entry->term, path);
+    const struct inode *inode = find_resting(machine, path);
+
+    if (inode == NULL || inode->synced_size == 0)
+        return false;
+    rot_at(machine, path, (uint64_t)sim_draw(sim, 0, (int64_t)inode->synced_size), kind);
+    sim->tally.rots_in_snapshots++;
+    return true;
+}
+
+bool rot_somewhere(struct sim *sim, struct machine *machine)
+{
+    enum rot_kind kind = (enum rot_kind)sim_draw(sim, 0, ROT_KIND_COUNT);
+
+    if (!is_open_to_rot(machine))
+        return false;
+    if (!damage_can_be_borne(sim, machine) && !is_one_of_two(sim, machine))
+        return rot_one_frame(sim, machine);
+    if (machine->ghost.log.snapshot_index > 0 && sim_chance(sim, 0.3))
+        return rot_snapshot(sim, machine, kind);
+    return rot_log(sim, machine, kind);
+}
+
+/* ---- Different entries on each node ---- */
+
+/* Returns whether a majority can complete its logs without a leader, if this frame is lost, too. */
+static bool can_be_rescued(struct sim *sim, const struct machine *machine, const struct frame_place *frame)
+{
+    raft_index last = frame->first + frame->count - 1;
+    const struct chosen *chosen = check_chosen(sim, last);
+    id_set helpers = ids_of(machine->id);
+    bool is_held = false;
+
+    if (frame->count == 0 || !frame->is_aligned || chosen == NULL || chosen->entry->term != frame->term)
+        return false;
+    for (int i = 0; i < sim->machine_count; i++) {
+        const struct machine *other = sim->machines[i];
+        const struct hurt *hurt = &other->ghost.hurt;
+
+        if (other == machine || other->disk.decayed || hurt->degree == HURT_BADLY)
+            continue;
+        if (hurt->degree == HURT_IN_A_FRAME && hurt->first <= last && frame->first <= hurt->last)
+            return false;
+        helpers |= ids_of(other->id);
+        is_held = is_held || durable_holds(other, chosen->entry);
+    }
+    return is_held && ids_are_majority(helpers, sim->lineup.voters);
+}
+
+bool rot_one_frame(struct sim *sim, struct machine *machine)
+{
+    enum rot_kind kind = (enum rot_kind)sim_draw(sim, 0, ROT_CUT);
+    char path[DISK_PATH_MAX];
+
+    if (sim->operators != NULL || machine->ghost.hurt.degree != HURT_NOT || damage_count_strangers(sim) > 0 ||
+        !is_open_to_rot(machine))
+        return false;
+    for (int i = 0; i < ATTEMPTS; i++) {
+        const struct frame_place frame = *draw_frame(sim, &machine->ghost.log);
+        uint64_t offset = draw_offset(sim, &frame);
+
+        segment_path(machine->settings.data_dir, frame.file, path);
+        if (!can_be_rescued(sim, machine, &frame) || !may_hit_log(machine, path, frame.file, offset, kind))
+            continue;
+        sim->tally.rots_beyond_minority += !damage_can_be_borne(sim, machine);
+        rot_at(machine, path, offset, kind);
+        machine->ghost.hurt = (struct hurt){HURT_IN_A_FRAME, frame.first, frame.first + frame.count - 1, sim->lives};
+        return true;
+    }
+    return false;
+}
+
+/* ---- After the faults ---- */
+
+static bool is_hurt_member(const struct sim *sim, const struct machine *machine)
+{
+    return ids_have(sim->lineup.members, machine->id) && machine->ghost.hurt.degree != HURT_NOT;
+}
+
+static bool none_knows_of_damage(struct sim *sim, void *context)
+{
+    (void)context;
+    for (int i = 0; i < sim->machine_count; i++) {
+        const struct server *server = sim_server(sim, sim->machines[i]->id);
+
+        if (is_hurt_member(sim, sim->machines[i]) && (server == NULL || healing_is_due(server)))
+            return false;
+    }
+    return true;
+}
+
+static bool none_is_hurt(struct sim *sim, void *context)
+{
+    (void)context;
+    for (int i = 0; i < sim->machine_count; i++)
+        if (is_hurt_member(sim, sim->machines[i]))
+            return false;
+    return true;
+}
+
+void rot_check_healing(struct sim *sim, int64_t within_us)
+{
+    if (!sim_run_until(sim, within_us, none_knows_of_damage, NULL))
+        sim_fail("long after the last fault, a node has not healed the damage that it has found");
+    for (int i = 0; i < sim->machine_count; i++)
+        if (is_hurt_member(sim, sim->machines[i])) {
+            sim_kill(sim, sim->machines[i]->id);
+            sim_restart(sim, sim->machines[i]->id);
+        }
+    if (!sim_run_until(sim, within_us, none_is_hurt, NULL))
+        sim_fail("long after a start without faults, a node has not healed its damage");
+}

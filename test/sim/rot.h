@@ -1,0 +1,30 @@
+/* rot.h - damages logs and snapshots of nodes whose frames are aligned. Such nodes must heal without an operator
+ * (raft/healing.h). damage.h has the damage that a node may refuse.
+ *
+ * Kinds:    a block of 4 KiB turns into zeros or noise, has one flipped bit, or cannot be read until it is written again.
+ *           Or a file is cut short. The node may be running or down.
+ * Minority: any damage is allowed while a majority of the voters is sound, or one of two voters.
+ * Spread:   beyond that, each node may lose one frame, if its entries are committed and another node can read them.
+ * Never:    the newest frame that is readable, unless it is a witness behind a readable frame. Both copies of a header.
+ *           A file is not hit while it is being written, and a node not while it reads its log at a start.
+ *           Neither is a node that was ever the only member. */
+#ifndef SIM_ROT_H
+#define SIM_ROT_H
+
+#include "sim/world.h"
+
+extern const char *const ROT_NAMES[ROT_KIND_COUNT];
+
+/* Damages a file of a machine at a random place. Returns false if the rules above forbid what was drawn. */
+bool rot_somewhere(struct sim *sim, struct machine *machine);
+
+/* Damages one frame as "Spread" allows. Returns false if it has found none. */
+bool rot_one_frame(struct sim *sim, struct machine *machine);
+
+/* Damages the block with this offset, or cuts the file there. The caller answers for the rules above. */
+void rot_at(struct machine *machine, const char *path, uint64_t offset, enum rot_kind kind);
+
+/* Checks that all members heal, now that the faults have ended. Restarts those that have not come across their damage. */
+void rot_check_healing(struct sim *sim, int64_t within_us);
+
+#endif

@@ -1,0 +1,32 @@
+/* tally.h - counts how often the rare faults of disks have happened, to show that a run of seeds has covered them. */
+#ifndef SIM_TALLY_H
+#define SIM_TALLY_H
+
+#include <stdint.h>
+
+enum rot_kind { ROT_ZEROS, ROT_NOISE, ROT_BIT, ROT_UNREADABLE, ROT_CUT, ROT_KIND_COUNT }; /* see rot.h */
+
+struct disk_tally {
+    uint64_t rots[ROT_KIND_COUNT];
+    uint64_t rots_while_running, rots_in_snapshots;
+    uint64_t rots_beyond_minority; /* they left no sound majority */
+    uint64_t garbled_blocks;       /* by power cuts */
+    uint64_t starts;
+    uint64_t starts_with_removals; /* they had several files of the log to remove, ... */
+    uint64_t cuts_in_removals;     /* ... and lost power after they had begun with it */
+};
+
+static inline void disk_tally_add(struct disk_tally *sum, const struct disk_tally *tally)
+{
+    for (int i = 0; i < ROT_KIND_COUNT; i++)
+        sum->rots[i] += tally->rots[i];
+    sum->rots_while_running += tally->rots_while_running;
+    sum->rots_in_snapshots += tally->rots_in_snapshots;
+    sum->rots_beyond_minority += tally->rots_beyond_minority;
+    sum->garbled_blocks += tally->garbled_blocks;
+    sum->starts += tally->starts;
+    sum->starts_with_removals += tally->starts_with_removals;
+    sum->cuts_in_removals += tally->cuts_in_removals;
+}
+
+#endif
