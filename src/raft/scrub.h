@@ -19,7 +19,7 @@
 
 void scrub_begin(struct server *server); /* plans the first pass, at the start of the node */
 
-/* Asks for the next step if it is due. Returns when to call it again, or CLOCK_NEVER. Called between any two letters. */
+/* Asks for the next step if it is due. Returns when the next is due, or CLOCK_NEVER. Called between any two letters. */
 int64_t scrub_go_on(struct server *server);
 
 void scrub_answered(struct server *server); /* the present letter is a LETTER_SCRUBBED */

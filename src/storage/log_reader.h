@@ -9,8 +9,8 @@
  *            taken before the last answers.
  * Salvage:   for a request that allows it, damage is no failure. The answer reports it, and has the wanted entries as
  *            far as they are whole, even if their frame is not.
- * Scrub:     a LETTER_SCRUB comes back as a LETTER_SCRUBBED, in the inner lane. Its run is read from the disk, and stays
- *            neither in this cache nor in the kernel's. No error of the scrub is a failure of the reader.
+ * Scrub:     a LETTER_SCRUB comes back as a LETTER_SCRUBBED, in the inner lane. Its run is read from the disk, and
+ *            stays neither in this cache nor in the kernel's. No error of the scrub is a failure of the reader.
  * Cache:     the runs of frames that were read last stay in memory: at most LOG_READER_RUNS_MAX of them, with at most
  *            LOG_READER_BYTES_MAX of entries. The last one always stays, however large it is. So several followers, who
  *            each get a run in small portions, do not cause a read for each portion.

@@ -1,7 +1,7 @@
 /* Scenarios about damage that only the scrub finds, because nobody else reads those bytes. */
 #include "scenarios/hands.h"
 
-#include "sim/world.h"
+#include "sim/rot.h"
 
 static void scrub_often(struct node_settings *settings)
 {
@@ -16,12 +16,11 @@ static struct sim *open_with_entries(void)
     return sim;
 }
 
-static void flip_in_log(struct sim *sim, raft_id id, raft_index index)
+static void rot_run(struct sim *sim, raft_id id, raft_index index)
 {
     char path[DISK_PATH_MAX];
     const struct run *run = catalog_find(&sim_server(sim, id)->raft_log.catalog, index);
-    sim_disk_flip(sim, id, segment_path(SIM_DATA_DIR, run->file, path), run->offset + 20);
-    sim_machine(sim, id)->disk.decayed = true;
+    rot_at(sim_machine(sim, id), segment_path(SIM_DATA_DIR, run->file, path), run->offset, ROT_ZEROS);
 }
 
 static bool have_all_healed(struct sim *sim, void *context)
@@ -40,11 +39,14 @@ Test(scrub, saves_an_entry_that_goes_bad_on_all_disks_while_the_nodes_run)
     raft_id leader = sim_leader(sim);
     raft_term term = hands_term(sim, leader);
     for (raft_id id = 1; id <= 3; id++)
-        flip_in_log(sim, id, 20);
+        rot_run(sim, id, 20);
     cr_assert(sim_run_until(sim, 3 * SECOND, have_all_healed, NULL));
     cr_assert_eq(hands_term(sim, leader), term, "no election was needed");
     for (raft_id id = 1; id <= 3; id++)
-        cr_assert_geq(sim_server(sim, id)->compaction.status.index, 20);
+        sim_power_cut(sim, id);
+    for (raft_id id = 1; id <= 3; id++)
+        sim_restart(sim, id);
+    cr_assert(hands_run_until_all_follow(sim, 3 * SECOND));
     hands_write(sim, sim_leader(sim), "add 1");
     cr_assert_eq(sim_counter(sim, sim_leader(sim))->value, 41);
     hands_close(sim);
