@@ -115,11 +115,10 @@ static bool write_pages(struct appender *appender, struct frame_head *head, stru
 
 /* Gives the segment version 3. Both copies of the header must have it before the first aligned frame is written.
  * Otherwise an older program would take that frame for the remains of a torn write, and erase it. */
-static bool promote(struct tail *tail, struct mailraft_error *err)
+static bool promote(struct disk_file *file, struct segment_header *header, struct mailraft_error *err)
 {
-    tail->header.is_aligned = true;
-    return segment_header_write(tail->file, &tail->header, 0, err) &&
-           segment_header_write(tail->file, &tail->header, 1, err);
+    header->is_aligned = true;
+    return segment_header_write(file, header, 0, err) && segment_header_write(file, header, 1, err);
 }
 
 /* Fills in what only an aligned frame says. */
@@ -151,7 +150,7 @@ static bool write_frame(struct appender *appender, raft_index first, struct entr
         head.length += (uint32_t)frame_mark_bytes(&head) + entries[i]->size;
     assert(tail->offset % FRAME_BORDER == 0);
     assert(frame_size(&head) <= bytes_left(appender));
-    if (head.is_aligned && !tail->header.is_aligned && !promote(tail, err))
+    if (head.is_aligned && !tail->header.is_aligned && !promote(tail->file, &tail->header, err))
         return false;
     if ((!appender->has_page && !load_page(appender, err)) || !write_pages(appender, &head, entries, err))
         return false;
@@ -198,6 +197,17 @@ static bool read_header(struct disk_file *file, const struct tail *tail, struct 
         return true;
     return error_raise(err, &DAMAGED_ERROR,
                        "it is file %" PRIu64 " of the log of another data_dir, or has the wrong name", header->number);
+}
+
+bool appender_promote_next(const struct appender *appender, const char *data_dir, struct mailraft_error *err)
+{
+    char path[DISK_PATH_MAX];
+    struct segment_header header;
+    struct disk_file *file = disk_open(segment_path(data_dir, appender->tail.header.number + 1, path), DISK_OPEN, err);
+    bool is_done = file == NULL || !read_header(file, &appender->tail, &header, err) || header.is_aligned ||
+                   promote(file, &header, err);
+    disk_close(file);
+    return is_done;
 }
 
 bool appender_begin_file(struct appender *appender, const char *data_dir, struct mailraft_error *err)

@@ -45,6 +45,9 @@ bool appender_write(struct appender *appender, struct entry *const *entries, siz
 bool appender_is_full(const struct appender *appender);
 bool appender_write_witness(struct appender *appender, struct mailraft_error *err);
 
+/* Gives the next segment version 3, unless it has it or cannot be read. It has been made, and is empty. */
+bool appender_promote_next(const struct appender *appender, const char *data_dir, struct mailraft_error *err);
+
 /* Continues in the next segment, which has been made and is empty. Raises DAMAGED_ERROR if the file of that name is not
  * the next segment of this log. After a failure, the current segment stays the same. */
 bool appender_begin_file(struct appender *appender, const char *data_dir, struct mailraft_error *err);

@@ -49,6 +49,7 @@ struct scribe {
     struct folder folder;
     struct appender appender;
     enum next_file next_file;
+    bool is_next_aligned;    /* the next segment is known to have version 3 */
     bool maker_works;        /* the file maker owes an answer */
     enum mailraft_room room; /* as the server was told */
     struct gathered gathered;
@@ -148,6 +149,7 @@ static void make_next_file(struct scribe *scribe)
         .data_id = tail->header.data_id, .number = tail->header.number + 1, .is_aligned = tail->standing.is_aligned};
     assert(!scribe->maker_works);
     scribe->maker_works = true;
+    scribe->is_next_aligned = next.is_aligned;
     file_maker_make(scribe->maker, &next, scribe->entry_bytes_max, scribe->spare_bytes);
 }
 
@@ -180,6 +182,16 @@ static void try_again(struct scribe *scribe)
     if (scribe->next_file == NEXT_FILE_FAILED && !scribe->maker_works)
         make_next_file(scribe);
     take_up_delayed(scribe);
+}
+
+/* Promotes a segment that was made before the log became aligned. So recovery knows that the log can heal, even if the
+ * current segment loses its headers. */
+static bool promote_next_file(struct scribe *scribe, struct mailraft_error *err)
+{
+    if (scribe->next_file != NEXT_FILE_MADE || scribe->is_next_aligned || !scribe->appender.tail.header.is_aligned)
+        return true;
+    scribe->is_next_aligned = true;
+    return appender_promote_next(&scribe->appender, scribe->settings.data_dir, err);
 }
 
 static bool begin_next_file(struct scribe *scribe, struct mailraft_error *err)
@@ -461,6 +473,13 @@ static bool go_on(struct scribe *scribe, int64_t now_us, struct mailraft_error *
     return now_us < scribe->witness_due_us || write_witness(scribe, err);
 }
 
+/* request: NULL if there is none. */
+static bool do_work(struct scribe *scribe, struct letter *request, int64_t now_us, struct mailraft_error *err)
+{
+    return (request == NULL ? go_on(scribe, now_us, err) : handle_request(scribe, request, err)) &&
+           promote_next_file(scribe, err);
+}
+
 /* Opens the folder, and handles requests until LETTER_NO_MORE. After a failure it ignores them. */
 static void work(struct scribe *scribe)
 {
@@ -478,7 +497,7 @@ static void work(struct scribe *scribe)
             continue;
         }
         more = letter == NULL || letter->kind != LETTER_NO_MORE;
-        if (works && !(letter == NULL ? go_on(scribe, now_us, &err) : handle_request(scribe, letter, &err))) {
+        if (works && !do_work(scribe, letter, now_us, &err)) {
             report_failure(scribe, &err);
             works = false;
         }
