@@ -696,9 +696,12 @@ static bool remove_half_made(struct recovery *recovery, struct mailraft_error *e
     return true;
 }
 
-/* Removes the old segments before a gap. A crash meanwhile does no harm, because recovery ignores all of them. */
+/* Removes the old segments before a gap. A crash meanwhile does no harm, because recovery ignores all of them. They
+ * stay while there is a debt, because the gap may be a lost file that an operator can put back. */
 static bool remove_earlier_segments(struct recovery *recovery, struct mailraft_error *err)
 {
+    if (recovery->opened->standing.debt.index > 0)
+        return true;
     for (size_t i = 0; i < recovery->names.count; i++) {
         uint64_t number;
         if (segment_number(recovery->names.names[i], &number) && number < recovery->first_segment &&

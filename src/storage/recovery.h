@@ -2,7 +2,7 @@
  * durable. The terms segment, frame, torn and witness are explained in segment.h.
  *
  * Reading:   goes through all segments by number, and through each segment frame by frame. Where there is no valid
- *            frame, it goes on with the next sector. Every valid frame must be the next one of the log: it builds on
+ *            frame, it goes on with the next sector. Without damage, each frame builds on
  *            the frame read before it, and begins where that one ends, or at the beginning of a later segment.
  * Beginning: the log may begin behind any entry that the newest snapshot holds. If the log ends before the snapshot's
  *            last entry, or has another entry at that index, its entries do not count. The log then goes on behind the
@@ -16,19 +16,19 @@
  * Healing:   a log with an aligned segment is opened in spite of such damage. If the snapshot holds the entries of a
  *            hole, or a later frame has replaced them, nothing is lost. Otherwise the log ends before the hole. The
  *            frames behind it are the remnant (base/remnant.h), and the last entry that the node had is its debt
- *            (raft/healing.h). The debt is unbounded if the end of the log may be missing. A node that has a debt but no
- *            other member is refused. Damage is never overwritten, so the next start finds the same debt.
- * Refused:   every log is refused if both copies of a header are damaged, or if a segment is from another data folder
- *            or a newer version. So it is if there are other files in the folder, and if frame numbers, indexes or terms
- *            are out of order.
+ *            (raft/healing.h). The debt is unbounded if the end of the log may be missing. A node that has a debt but
+ *            no other member is refused. Damage is never overwritten, so the next start finds the same debt.
+ * Refused:   every log is refused if both copies of a header are garbled, or if a segment is from another data folder
+ *            or a newer version. So it is if there are other files in the folder, and if frame numbers, indexes or
+ *            terms are out of order.
  * Changes:   nothing is changed before all segments have been read and accepted. Segments after that of the newest
  *            frame are removed, and so are files that were still being made, and old ones before a gap. Damaged copies
  *            of headers are written again. In the last segment, everything after the newest frame becomes zero. If the
  *            disk is nearly full, the next segment is kept, provided that it is empty and undamaged.
  * Durable:   an earlier process may not have synced the newest frame, or its sync may have failed. Such a frame can be
  *            read, but a power cut would erase it. So a packed one is written again. An aligned one is not, because a
- *            power cut may garble it then. Instead, each segment is synced and evicted from the kernel's cache before it
- *            is read. The snapshot's name is synced, too.
+ *            power cut may garble it then. Instead, each segment is synced and evicted from the kernel's cache before
+ *            it is read. The snapshot's name is synced, too.
  * Cost:      every byte is read once, and the newest entries a second time. The memory has to hold the largest frame
  *            and the newest entries.
  * Threads:   only the scribe's. */
@@ -72,7 +72,8 @@ bool recovery_find_snapshot(struct recovery_settings *settings, struct storage_o
                             struct mailraft_error *err);
 
 /* Reads the log. Fills in the part of *opened about the log (from `terms` on), which the caller has zeroed.
- * It reads opened->ballot. The caller frees it with storage_opened_free(), even after a failure, because a part may be filled in. */
+ * It reads opened->ballot. The caller frees it with storage_opened_free(), even after a failure, because a part may be
+ * filled in. */
 bool recovery_run(const struct recovery_settings *settings, struct storage_opened *opened, struct tail *tail,
                   struct mailraft_error *err);
 

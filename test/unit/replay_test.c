@@ -423,6 +423,18 @@ Test(replay, entries_that_a_lost_frame_has_replaced_leave_the_log)
     scene_free(scene);
 }
 
+Test(replay, the_files_before_a_missing_one_stay_until_it_is_put_back)
+{
+    static uint8_t bytes[FILE_BYTES];
+    struct scene *scene = history();
+    cr_assert_eq(sim_disk_read(scene->sim, 1, path_of(2), 0, bytes, sizeof bytes), sizeof bytes);
+    sim_disk_remove(scene->sim, 1, path_of(2));
+    expect(scene, 0, 44);
+    sim_disk_put(scene->sim, 1, path_of(2), 0, bytes, sizeof bytes);
+    expect(scene, 44, 0);
+    scene_free(scene);
+}
+
 Test(replay, a_node_without_other_members_is_refused)
 {
     struct scene *scene = history();
