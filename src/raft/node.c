@@ -88,16 +88,17 @@ void node_free(struct node *node)
     memory_free(node);
 }
 
-/* Returns whether this node has other members, as far as a damaged log can tell (struct healers). */
+/* Returns whether this node may have other members (struct healers). The settings count, too, because the CONFIG entry
+ * that added them may be lost. */
 static bool has_other_members(const void *context, const struct entry *config)
 {
     const struct node_settings *settings = context;
     struct configuration *configuration = memory_new(sizeof *configuration);
     struct mailraft_error ignored;
     bool is_known = config != NULL && configuration_decode(config, configuration, &ignored);
-    int count = is_known ? configuration->members.count : settings->members.count;
+    bool lists_others = is_known && configuration->members.count > 1;
     memory_free(configuration);
-    return count > 1;
+    return lists_others || settings->members.count > 1;
 }
 
 static bool start_scribe(struct node *node, struct mailraft_error *err)
