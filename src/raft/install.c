@@ -199,6 +199,8 @@ void install_take(struct server *server)
     const struct message *request = server->message;
     struct part part = {request->prev_index, request->prev_term, request->part_offset, request->file_bytes,
                         server->letter->large};
+    if (part.file_bytes == 0) /* no snapshot is empty */
+        return;
     server->install_link = server->letter->link;
     raft_index newest = server->compaction.status.index;
     if (!server->parted && (part.index <= newest ||
