@@ -13,7 +13,14 @@ void remnant_fini(struct remnant *remnant)
 {
     terms_fini(&remnant->terms);
     catalog_fini(&remnant->catalog);
-    remnant->exists = false;
+    *remnant = (struct remnant){.exists = false};
+}
+
+void remnant_note_commit(struct remnant *remnant, raft_index index)
+{
+    raft_term term = terms_at(&remnant->terms, index);
+    if (index > remnant->committed.index && term > 0)
+        remnant->committed = (struct entry_id){index, term};
 }
 
 /* Finds the last entry that is certainly in the log that ends with `id`: one of the same term. A term has one leader,

@@ -16,11 +16,15 @@ struct remnant {
     bool exists;
     struct terms terms; /* of all entries, including those in holes */
     struct catalog catalog;
+    struct entry_id committed; /* the last one that the node knew to be committed */
 };
 
 /* Makes the remnant a copy of a log that is about to be cut. An existing one stays, because it reaches further. */
 void remnant_begin(struct remnant *remnant, const struct terms *terms, const struct catalog *catalog);
 void remnant_fini(struct remnant *remnant); /* leaves all zeros */
+
+/* Notes that one of its entries is committed. */
+void remnant_note_commit(struct remnant *remnant, raft_index index);
 
 /* Lets the remnant end with the entry `last`, which a frame behind a hole follows. earlier: the last entry of an
  * earlier term, or any entry of the same term before it. hole: where the missing frames are; its indexes are ignored.

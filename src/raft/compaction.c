@@ -4,6 +4,7 @@
 #include "base/error.h"
 #include "base/memory.h"
 #include "raft/digest.h"
+#include "raft/healing.h"
 
 #define RETRY_US 10000000 /* after a failed snapshot, mostly because the disk is full */
 #define CUT_US   1000000  /* between two looks for files of the log that can go */
@@ -210,7 +211,7 @@ static void cut_log(struct server *server)
     raft_index durable_index = server->raft_log.durable_index; /* behind it, the files may hold replaced entries */
     raft_index index = compaction->status.index < durable_index ? compaction->status.index : durable_index;
     uint64_t file = first_needed_file(server, unneeded(server, index));
-    bool keeps_remnant = server->healing.remnant.exists && server->room == MAILRAFT_ROOM_ENOUGH;
+    bool keeps_remnant = healing_keeps_remnant(server);
     compaction->cut_us = server->now_us + CUT_US;
     if (file <= compaction->first_file || keeps_remnant)
         return;

@@ -7,6 +7,7 @@
 #include "raft/lease.h"
 #include "raft/membership.h"
 #include "raft/quorum.h"
+#include "raft/vote.h"
 
 bool healing_has_debt(const struct server *server)
 {
@@ -16,6 +17,12 @@ bool healing_has_debt(const struct server *server)
 bool healing_is_due(const struct server *server)
 {
     return healing_has_debt(server) || server->healing.log_index > 0 || server->healing.snapshot_index > 0;
+}
+
+/* A full disk needs the room to pay the debt. But only a leader certainly has all entries that matter. */
+bool healing_keeps_remnant(const struct server *server)
+{
+    return server->healing.remnant.exists && (server->room == MAILRAFT_ROOM_ENOUGH || !vote_leader_lives(server));
 }
 
 static struct entry_id durable_end(const struct raft_log *log)
@@ -121,6 +128,7 @@ static void cut_log(struct server *server, raft_index lost_index)
     if (entry_id_is_behind(healing->standing.debt, durable_end(log)))
         healing->standing.debt = durable_end(log);
     remnant_begin(&healing->remnant, &log->terms, &log->catalog);
+    remnant_note_commit(&healing->remnant, server_known_commit(server));
     raft_log_cut(log, last);
     for (size_t i = 0; i < sizeof beyond / sizeof *beyond; i++)
         *beyond[i] = *beyond[i] < last ? *beyond[i] : last;
@@ -168,32 +176,47 @@ static void end_debt(struct server *server)
 {
     if (!healing_has_debt(server) || entry_id_is_behind(durable_end(&server->raft_log), server->healing.standing.debt))
         return;
-    server->healing.standing.debt = (struct entry_id){0};
-    remnant_fini(&server->healing.remnant);
+    struct healing *healing = &server->healing;
+    struct entry_id committed = healing->remnant.committed;
+    if (committed.index > healing->standing.commit_index && terms_have(&server->raft_log.terms, committed))
+        healing->standing.commit_index = committed.index;
+    healing->standing.debt = (struct entry_id){0};
+    remnant_fini(&healing->remnant);
     save_standing(server);
 }
 
-/* Lets the log begin behind the damage, once a snapshot holds those entries. */
+/* Returns the entry that a snapshot must hold next; 0: none. If a follower waits for that snapshot, the entries at the
+ * end of the damaged run may not be committed without it. So an unreadable entry comes first. */
+static raft_index index_to_replace(const struct healing *healing)
+{
+    return healing->unreadable_index > 0 ? healing->unreadable_index : healing->log_index;
+}
+
+/* Lets the log begin behind the damage, as far as a snapshot holds those entries. */
 static void drop_damage(struct server *server)
 {
     struct healing *healing = &server->healing;
     struct raft_log *log = &server->raft_log;
     if (healing->log_index > raft_log_last_index(log))
         healing->log_index = raft_log_last_index(log);
-    if (healing->log_index > server->compaction.status.index || healing->log_index > log->durable_index)
+    raft_index held =
+        server->compaction.status.index < healing->log_index ? server->compaction.status.index : healing->log_index;
+    if (held < index_to_replace(healing) || held > log->durable_index)
         return;
-    if (healing->log_index > raft_log_base_index(log))
-        raft_log_drop_upto(log, healing->log_index);
-    healing->log_index = healing->unreadable_index = 0;
+    if (held > raft_log_base_index(log))
+        raft_log_drop_upto(log, held);
+    healing->unreadable_index = 0;
+    if (held == healing->log_index)
+        healing->log_index = 0;
 }
 
 static void write_snapshot(struct server *server)
 {
     const struct healing *healing = &server->healing;
-    raft_index index = healing->log_index > server->compaction.status.index ? healing->log_index : 0;
-    if (healing->snapshot_index > index)
-        index = healing->snapshot_index;
-    if (index > 0 && server->applied_index >= index && !server->parted && server->now_us >= server->compaction.retry_us)
+    raft_index index = index_to_replace(healing);
+    bool is_due = (index > server->compaction.status.index && server->applied_index >= index) ||
+                  (healing->snapshot_index > 0 && server->applied_index >= healing->snapshot_index);
+    if (is_due && !server->parted && server->now_us >= server->compaction.retry_us)
         compaction_save(server);
 }
 

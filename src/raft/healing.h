@@ -4,9 +4,9 @@
  * Applied:   if the state machine has got the damaged entries, or the snapshot is damaged while the node runs, the node
  *            writes a new snapshot from its memory. Then its log begins behind the damage.
  * Debt:      otherwise its log ends before the first entry that it cannot read, and the last entry that it had becomes
- *            its debt. A node with a debt does not stand, and votes only for a log that is as up to date as the debt. So
- *            it never helps to elect a leader that lacks what it once acknowledged. It acknowledges only what it has,
- *            and a leader starts over with it when it rejects a heartbeat.
+ *            its debt. A node with a debt does not stand, and votes only for a log that is as up to date as the debt.
+ *            So it never helps to elect a leader that lacks what it once acknowledged. It acknowledges only what it
+ *            has, and a leader starts over with it when it rejects a heartbeat.
  * Paid:      the debt ends when the node's durable log is as up to date as the debt, and for no other reason. A leader
  *            brings that about as for any follower that is behind. Without a leader, the members complete one another's
  *            logs (rescue.h). Until then each frame repeats the debt, because new frames hide the damage.
@@ -30,6 +30,9 @@ void healing_go_on(struct server *server);
 
 bool healing_has_debt(const struct server *server);
 bool healing_is_due(const struct server *server); /* it has a debt, or waits for a snapshot */
+
+/* Returns whether no file of the log may be removed, because it may hold the only copies of entries. */
+bool healing_keeps_remnant(const struct server *server);
 
 /* ---- Damage that is found while the node runs. Without a way to heal it, the server fails. ---- */
 

@@ -9,6 +9,8 @@
  * Safety:    entries are only added at the end of a log, and never acknowledged. By log matching (the paper, section
  *            5.3), the longer log is one that a leader of at most our term had. It is as if that leader's message had
  *            come in time.
+ * Limit:     only a leader sends snapshots. So if an entry is left only in the snapshot of a node whose debt has no
+ *            bound, the members wait for an operator.
  * Threads:   the server's thread only. */
 #ifndef RAFT_RESCUE_H
 #define RAFT_RESCUE_H

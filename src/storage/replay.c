@@ -111,6 +111,7 @@ static void add_to_remnant(struct replay *replay, const struct frame_head *head,
         replay->remnant_config = entry_hold(entries->list[i]);
     }
     add_run(&remnant->catalog, head, place);
+    remnant_note_commit(remnant, head->commit_index);
     cut_replaced(opened);
 }
 

@@ -245,6 +245,19 @@ Test(healing, one_of_two_voters_elects_the_other_although_its_log_was_cut_short)
     hands_close(trio.sim);
 }
 
+Test(healing, one_of_two_voters_still_knows_that_it_has_all_after_it_has_healed_itself)
+{
+    struct trio trio = trio_open(12, 2, with_large_files);
+    raft_index last = add(&trio, 3);
+    kill_all(&trio);
+    rot_entry(&trio, trio.leader, 2);
+    cut_before_entry(&trio, trio.second, last);
+    sim_restart(trio.sim, trio.leader);
+    sim_restart(trio.sim, trio.second);
+    expect_whole(&trio);
+    hands_close(trio.sim);
+}
+
 static void with_leases(struct node_settings *settings)
 {
     with_large_files(settings);
@@ -316,6 +329,21 @@ Test(healing, a_whole_node_that_is_behind_gets_what_only_nodes_with_damaged_snap
 }
 
 /* ---- While the node runs ---- */
+
+Test(healing, a_leader_needs_no_further_commit_to_replace_a_damaged_entry_by_a_snapshot)
+{
+    struct trio trio = trio_open(14, 3, with_large_files);
+    sim_kill(trio.sim, trio.third);
+    raft_index lost = add(&trio, 6) - 5;
+    sim_kill(trio.sim, trio.second);
+    cr_assert(sim_propose(trio.sim, trio.leader, "add 1"));
+    trio.written++;
+    sim_run_us(trio.sim, 5 * US);
+    rot_entry(&trio, trio.leader, lost);
+    sim_restart(trio.sim, trio.third);
+    expect_whole(&trio);
+    hands_close(trio.sim);
+}
 
 Test(healing, a_leader_replaces_a_damaged_entry_that_a_follower_needs_by_a_snapshot)
 {
