@@ -266,8 +266,9 @@ struct proposer {
 /* A view is the number of the present route from this node to the leader (raft/route.h). A new leader, term or
  * connection makes a new view. Each request names the view that its writer knows, and is refused if there is a newer
  * one. Otherwise the requests of one client could reach two leaders, and be executed in the wrong order.
- * VIEW_HERE: this node executes the request if it is the leader, and never sends it to another one. Such a proposer does
- * not watch the route, so it is *impatient*: its outcome is uncertain as soon as this node is left without a leader. */
+ * VIEW_HERE: this node executes the request if it is the leader, and never sends it to another one. Such a proposer
+ * does not watch the route, so it is *impatient*: its outcome is uncertain as soon as this node is left without a
+ * leader. */
 #define VIEW_HERE 0
 
 /* A request that was logged, and whose answer a proposer waits for. */

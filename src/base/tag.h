@@ -10,7 +10,8 @@
  *
  *                ENTRY_TAGGED     the command; its tag
  *                ENTRY_TRIAL      the effects, which may be empty; any number of answers; u32 size of these answers
- *                ENTRY_ANSWERS    any number of answers, which belong to the next ENTRY_TRIAL. They are void if an entry
+ *                ENTRY_ANSWERS    any number of answers, which belong to the next ENTRY_TRIAL. They are void if an
+ *                entry
  *                                 of another kind comes first
  *
  * Errors:    no correct leader writes any other payload. If there is one, it counts as empty, on all nodes alike.

@@ -3,14 +3,15 @@
 #include "raft/dispatch.h"
 #include "raft/route.h"
 
-/* Returns whether the applier has worked without a break since the last look. It says nothing to the server meanwhile. */
+/* Returns whether the applier has worked without a break since the last look. It says nothing to the server
+ * meanwhile. */
 static bool is_applier_busy(const struct server *server, const struct backlog *before)
 {
     return before->rests == server->backlog.rests && before->rests % 2 == 0 && !server_machine_hangs(server);
 }
 
-/* Returns whether large entries may still be on their way to disks and followers, which shows no progress until it ends.
- * They get a microsecond for each byte. */
+/* Returns whether large entries may still be on their way to disks and followers, which shows no progress until it
+ * ends. They get a microsecond for each byte. */
 static bool is_committing(const struct server *server)
 {
     return server->role == LEADER && server->now_us - server->backlog.moved_us < (int64_t)server->pending_bytes;

@@ -129,8 +129,8 @@ static void take_request(struct server *server, const struct request *request, c
     }
 }
 
-/* Returns whether the present FORWARD came over its sender's newest connection, and was meant for that one. Otherwise it
- * could be executed behind a fence, or although an earlier request of the same client was lost. */
+/* Returns whether the present FORWARD came over its sender's newest connection, and was meant for that one. Otherwise
+ * it could be executed behind a fence, or although an earlier request of the same client was lost. */
 static bool is_in_order(const struct server *server, const struct peer *peer)
 {
     const struct link *link = &server->letter->link;

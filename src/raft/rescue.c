@@ -22,8 +22,8 @@ static bool lacks_entries(const struct server *server)
 /* ---- Adding entries ---- */
 
 /* Returns whether our log may get this entry next. Where the remnant knows which entry we had, no other one is taken,
- * because it may belong to a branch of the log that no member can continue. A learner takes no more than it had, because
- * a learner with the newest log could block elections (replication.c). */
+ * because it may belong to a branch of the log that no member can continue. A learner takes no more than it had,
+ * because a learner with the newest log could block elections (replication.c). */
 static bool wants(const struct server *server, const struct entry *entry)
 {
     const struct terms *had = &server->healing.remnant.terms;

@@ -2,8 +2,8 @@
 
 #include "base/memory.h"
 #include "raft/digest.h"
-#include "raft/lease.h"
 #include "raft/healing.h"
+#include "raft/lease.h"
 #include "raft/membership.h"
 #include "raft/quorum.h"
 

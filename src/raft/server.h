@@ -29,7 +29,8 @@
  *            the scribe's letters, storage failures and stop requests. So the server sends nothing to other members,
  *            and logs nothing about the new term. If a message caused the change, server_keep_mail() puts it back on
  *            the pile, and it is handled again afterwards.
- * Indexes:   applied_index <= handed_index <= commit_index <= the log's last index. inbox_take() asserts this. */
+ * Indexes:   applied_index <= handed_index <= commit_index <= the log's last index. inbox_take() asserts this. The
+ *            commit index goes back in one case: when damage cuts the log (healing.h). */
 #ifndef RAFT_SERVER_H
 #define RAFT_SERVER_H
 
@@ -314,8 +315,7 @@ struct server {
     /* Volatile state of every role. */
     enum role role;
     raft_id leader_id;            /* leader of current_term; NO_ONE: not known */
-    raft_index commit_index;      /* highest entry known to be on a majority; only grows, unless the log is cut at
- * damage; lost at restart */
+    raft_index commit_index;      /* highest entry known to be on a majority; only grows; lost at restart */
     int64_t now_us;               /* when the last letter was taken; only leases need a fresher time */
     int64_t heard_us;             /* when leader_id last spoke to us */
     int64_t promised_us;          /* until when we neither stand nor vote (lease.h) */

@@ -99,7 +99,8 @@ void tags_answered_many(struct server *server)
 
 /* ---- Fences ---- */
 
-/* Returns whether a command cannot be logged behind the applied entries. named: the leader's fence, if it is applied. */
+/* Returns whether a command cannot be logged behind the applied entries. named: the leader's fence, if it is
+ * applied. */
 static bool is_fenced(const struct server *server, const struct forwarded *forwarded, const struct fence *named)
 {
     return forwarded->route.term < server->applied_term ||

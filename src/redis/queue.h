@@ -30,10 +30,10 @@
  * Steps:     a command runs in steps: one when it comes, and one each time it has what it asked for. A step writes only
  *            into the reply of its own session, and changes no other session's queue. So the caller of a step may be
  *            walking through a list of exchanges or sessions.
- * Failover:  a command that left no entry in the log comes back unexecuted if its answer was lost (raft/tags.h). A later
- *            command may have been executed all the same, and then the earlier one must not be sent again. So scripts in
- *            a pipeline must leave an entry, even if they only read, and nothing is sent behind any other script. Only
- *            commands that the leader has refused are left. They get -CLUSTERDOWN in place of the refusal.
+ * Failover:  a command that left no entry in the log comes back unexecuted if its answer was lost (raft/tags.h). A
+ *            later command may have been executed all the same, and then the earlier one must not be sent again. So
+ *            scripts in a pipeline must leave an entry, even if they only read, and nothing is sent behind any other
+ *            script. Only commands that the leader has refused are left. They get -CLUSTERDOWN in place of the refusal.
  * Ownership: exchanges belong to the queue. A pointer is valid until the exchange is answered. */
 #ifndef REDIS_QUEUE_H
 #define REDIS_QUEUE_H

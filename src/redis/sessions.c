@@ -232,8 +232,8 @@ static void disconnect_all(struct sessions *sessions, const char *reason)
         queue_end(session, reason);
 }
 
-/* Counts a new route as progress. A second one does not count until something was executed. Otherwise clients would wait
- * for ever while leaders come and go. */
+/* Counts a new route as progress. A second one does not count until something was executed. Otherwise clients would
+ * wait for ever while leaders come and go. */
 static void note_route(struct sessions *sessions, const struct status *status)
 {
     if (!status->open || status->view == sessions->status.view || sessions->has_new_route)

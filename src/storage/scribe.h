@@ -10,9 +10,9 @@
  *                scribe_close         LETTER_SCRIBE_ENDED     always the last letter
  *
  * Entries:   requests that wait on the pile together are written as one frame, with one sync, up to about 1 MiB. A
- *            request that replaces entries begins another frame, and so do a new term and the end of a segment. Each frame gets one
- *            answer, with the number of the last request that has entries in it. So a request may share its answer with
- *            others, and a large one may get several.
+ *            request that replaces entries begins another frame, and so do a new term and the end of a segment. Each
+ *            frame gets one answer, with the number of the last request that has entries in it. So a request may share
+ *            its answer with others, and a large one may get several.
  * Witness:   a frame without entries (segment.h). The scribe writes one if there is no other frame for 20 ms, and at
  *            scribe_close(). It writes two in a row only after scribe_set_standing().
  * Room:      the next segment is made ahead of need. If this fails, mostly because the disk is full, the scribe tries

@@ -31,8 +31,8 @@
  * Later versions must keep magic, version and checksum at these offsets. Otherwise this version could not tell a newer
  * file from a damaged one.
  *
- * A packed frame begins at a multiple of 512 bytes with a head of 72 bytes. The entries follow, byte for byte as the leader
- * encoded them (base/entry.h). The rest of the last sector is zero.
+ * A packed frame begins at a multiple of 512 bytes with a head of 72 bytes. The entries follow, byte for byte as the
+ * leader encoded them (base/entry.h). The rest of the last sector is zero.
  *
  *                 0  u32  magic: the bytes "FRME"
  *                 4  u32  length of the entries in bytes; 0: the frame is a witness

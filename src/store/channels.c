@@ -74,8 +74,8 @@ struct survey {
     struct collection *names;
 };
 
-/* A trial counts every process that the last entry has left. Its own time may lie behind a pause, and the store does not
- * count a pause against leases. */
+/* A trial counts every process that the last entry has left. Its own time may lie behind a pause, and the store does
+ * not count a pause against leases. */
 static bool visit_process(void *context, struct key *key)
 {
     struct survey *survey = context;

@@ -9,7 +9,8 @@
  *            Pairs of arguments follow: a name, and a row of its kind and its new count. The answer is 1, and the first
  *            argument becomes the subject of a REPORT_SUBSCRIBED. Or the answer is 0 and nothing happens, because the
  *            key has expired, or a later registration has overtaken this one.
- *            From FEATURE_ANSWERS on, the serial number 0 only renews the key. So it may overtake other registrations. */
+ *            From FEATURE_ANSWERS on, the serial number 0 only renews the key. So it may overtake other
+ *            registrations. */
 #ifndef STORE_CHANNELS_H
 #define STORE_CHANNELS_H
 

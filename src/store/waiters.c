@@ -214,7 +214,8 @@ static struct text key_in(struct text line_or_excerpt)
     return (struct text){line_or_excerpt.bytes + ID_BYTES + 1, line_or_excerpt.size - ID_BYTES - 1};
 }
 
-/* Sets *name to that of the waiter's excerpt, and returns a copy. The copy is empty if there is no excerpt (any more). */
+/* Sets *name to that of the waiter's excerpt, and returns a copy. The copy is empty if there is no excerpt (any
+ * more). */
 static struct collection get_excerpt(const struct waiter *waiter, struct text *name)
 {
     const struct store_call *call = waiter->call;

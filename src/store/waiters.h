@@ -20,9 +20,9 @@
  *            begins in this state. A command that times out also enters it.
  * CLOSED:    a late AWAIT does nothing.
  *
- * Readers:   from FEATURE_ANSWERS on, the store keeps no answer of an XREAD, because one large entry may go to thousands
- *            of waiters. The entry that serves such *readers* keeps one *excerpt* of the stream for all of them, and
- *            they lapse. Each AWAIT then reads the excerpt, whatever has become of the stream.
+ * Readers:   from FEATURE_ANSWERS on, the store keeps no answer of an XREAD, because one large entry may go to
+ *            thousands of waiters. The entry that serves such *readers* keeps one *excerpt* of the stream for all of
+ *            them, and they lapse. Each AWAIT then reads the excerpt, whatever has become of the stream.
  *
  * Memory:    from FEATURE_ANSWERS on, every other answer is kept until its receipt comes. So a command that cannot be
  *            given back is refused before it runs, if neither the waiters nor the data have any room.
