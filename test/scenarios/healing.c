@@ -250,7 +250,7 @@ Test(healing, one_of_two_voters_still_knows_that_it_has_all_after_it_has_healed_
     struct trio trio = trio_open(12, 2, with_large_files);
     raft_index last = add(&trio, 3);
     kill_all(&trio);
-    rot_entry(&trio, trio.leader, 2);
+    rot_entry(&trio, trio.leader, 1);
     cut_before_entry(&trio, trio.second, last);
     sim_restart(trio.sim, trio.leader);
     sim_restart(trio.sim, trio.second);
@@ -325,6 +325,33 @@ Test(healing, a_whole_node_that_is_behind_gets_what_only_nodes_with_damaged_snap
         sim_restart(trio.sim, id);
     expect_whole(&trio);
     cr_assert_eq(trio.leader, trio.third);
+    hands_close(trio.sim);
+}
+
+Test(healing, a_full_disk_does_not_give_up_the_entries_behind_a_hole_while_there_is_no_leader)
+{
+    struct trio trio = trio_open(13, 3, with_small_files);
+    const struct server *server = sim_server(trio.sim, trio.second);
+    while (server->compaction.status.index == 0)
+        add(&trio, 1);
+    raft_index shared = server->compaction.status.index + 1;
+    add(&trio, 1);
+    sim_kill(trio.sim, trio.third);
+    raft_index lost = add(&trio, 2);
+    add(&trio, 8);
+    cr_assert_eq(server->compaction.status.index, shared - 1);
+    kill_all(&trio);
+    char path[DISK_PATH_MAX];
+    find_frame(trio.sim, trio.second, lost + 1, path);
+    rot_entry(&trio, trio.second, shared);
+    rot_entry(&trio, trio.second, lost);
+    sim_restart(trio.sim, trio.second);
+    sim_restart(trio.sim, trio.third);
+    expect_no_leader(&trio);
+    cr_assert_eq(hands_last_index(trio.sim, trio.second), lost - 1);
+    sim_server(trio.sim, trio.second)->room = MAILRAFT_ROOM_SHORT;
+    expect_no_leader(&trio);
+    cr_assert(sim_disk_exists(trio.sim, trio.second, path));
     hands_close(trio.sim);
 }
 
