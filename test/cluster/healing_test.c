@@ -46,6 +46,12 @@ static void send_piece(redisContext *client, int number)
     cr_assert_eq(redisAppendCommand(client, "APPEND text %b", piece, sizeof piece), REDIS_OK);
 }
 
+static void take_answer(redisContext *client, int number)
+{
+    const char *answer = serving_take(client);
+    cr_assert_eq(atol(answer), (long)number * PIECE_BYTES, "piece %d: %s", number, answer);
+}
+
 /* Appends the pieces from `first` to `last`, in pipelines of at_once pieces. */
 static void append(struct cluster *cluster, int id, int first, int last, int at_once)
 {
@@ -53,8 +59,7 @@ static void append(struct cluster *cluster, int id, int first, int last, int at_
     for (int number = first, sent = first - 1; number <= last; number++) {
         while ((number - first) % at_once == 0 && sent < last && sent < number - 1 + at_once)
             send_piece(client, ++sent);
-        const char *answer = serving_take(client);
-        cr_assert_eq(atol(answer), (long)number * PIECE_BYTES, "piece %d: %s", number, answer);
+        take_answer(client, number);
     }
     redisFree(client);
 }
@@ -81,11 +86,6 @@ static void assert_has(struct cluster *cluster, int id, int pieces)
     append(cluster, id, pieces + 1, pieces + 1, 1);
 }
 
-struct holding {
-    int id;
-    uint64_t index;
-};
-
 static uint64_t applied_index(struct cluster *cluster, int id)
 {
     const char *info = serving_ask_node(cluster, id, "INFO raft"), *at = strstr(info, "raft_applied_index:");
@@ -93,19 +93,19 @@ static uint64_t applied_index(struct cluster *cluster, int id)
     return strtoull(strchr(at, ':') + 1, NULL, 10);
 }
 
-static bool has_applied(struct cluster *cluster, void *context)
+static bool all_have_applied(struct cluster *cluster, void *context)
 {
-    const struct holding *holding = context;
-    return applied_index(cluster, holding->id) >= holding->index;
+    for (int id = 1; id <= cluster->count; id++)
+        if (cluster_node(cluster, id)->process.pid != 0 && applied_index(cluster, id) < *(uint64_t *)context)
+            return false;
+    return true;
 }
 
 /* Waits until all running nodes have what the leader has. */
 static void await_followers(struct cluster *cluster)
 {
-    struct holding holding = {.index = applied_index(cluster, cluster_settle(cluster))};
-    for (holding.id = 1; holding.id <= cluster->count; holding.id++)
-        if (cluster_node(cluster, holding.id)->process.pid != 0)
-            cluster_wait(cluster, "a follower to catch up", has_applied, &holding);
+    uint64_t index = applied_index(cluster, cluster_settle(cluster));
+    cluster_wait(cluster, "the followers to catch up", all_have_applied, &index);
 }
 
 /* ---- Nodes and their files ---- */
@@ -380,30 +380,73 @@ Test(healing, a_flipped_bit_in_each_log_costs_nothing_if_the_snapshots_hold_thos
     cluster_free(cluster);
 }
 
-/* No node may stand, so they must complete one another's logs. */
-static void damage_other_pieces_on_each_node(int pieces, int at_once)
+/* Damages other pieces on each node. Then no node may stand, so they must complete one another's logs. */
+static void damage_each_node(struct cluster *cluster, int pieces)
 {
-    struct cluster *cluster = start(3, QUICK PATIENT ONE_FILE);
-    append(cluster, cluster_settle(cluster), 1, pieces, at_once);
     stop_all(cluster);
     for (int id = 1; id <= 3; id++)
         damage_piece(cluster, id, pieces - 5 * id, DAMAGE_NOISE);
     start_all(cluster);
-    for (int id = 1; id <= 3; id++) {
-        cluster_expect(cluster, id, EVENT_LACKS_ENTRIES);
-        assert_has(cluster, id, pieces + id - 1);
-    }
-    cluster_free(cluster);
 }
 
 Test(healing, nodes_that_are_damaged_in_different_frames_heal_one_another)
 {
-    damage_other_pieces_on_each_node(20, 1);
+    struct cluster *cluster = start(3, QUICK PATIENT ONE_FILE);
+    append(cluster, cluster_settle(cluster), 1, 20, 1);
+    damage_each_node(cluster, 20);
+    for (int id = 1; id <= 3; id++) {
+        cluster_expect(cluster, id, EVENT_LACKS_ENTRIES);
+        assert_has(cluster, id, 19 + id);
+    }
+    cluster_free(cluster);
 }
 
-Test(healing, nodes_that_are_damaged_in_different_blocks_of_one_pipeline_heal_one_another)
+static bool leader_has_pipeline(struct cluster *cluster, void *context)
 {
-    damage_other_pieces_on_each_node(200, 200);
+    (void)context;
+    return strstr(serving_ask_node(cluster, cluster->leader, "RAFT MEMBERS"), " lag=17 ") != NULL;
+}
+
+/* The disks stall in the write of the first piece. So all nodes write the pipeline behind it as one frame. It has 16
+ * pieces, because a node accepts no more from a new client before it has answered. */
+Test(healing, nodes_that_are_damaged_in_different_blocks_of_the_same_frame_heal_one_another)
+{
+    struct cluster *cluster = serving_new(3, STEADY PATIENT ONE_FILE ",\"disk_stall_ms\":60000");
+    struct bad_machine disks[3];
+    for (int id = 1; id <= 3; id++) {
+        bad_machine_init(&disks[id - 1], cluster, cluster_node(cluster, id)->name, "stall");
+        cluster_start_node(cluster, id, disks[id - 1].environment);
+    }
+    int leader = cluster_settle(cluster);
+    assert_answer_of(cluster, leader, "OK", "SET began 1");
+    damage_await_aligned(cluster);
+    await_followers(cluster);
+    uint64_t before = applied_index(cluster, leader);
+
+    redisContext *first = serving_connect(cluster, leader), *client = serving_connect(cluster, leader);
+    for (int i = 0; i < 3; i++)
+        bad_machine_arm(&disks[i]);
+    send_piece(first, 1);
+    serving_flush(first);
+    for (int i = 0; i < 3; i++)
+        bad_machine_await(&disks[i], cluster);
+    for (int number = 2; number <= 17; number++)
+        send_piece(client, number);
+    serving_flush(client);
+    cluster_wait(cluster, "the pipeline at the leader", leader_has_pipeline, NULL);
+    for (int i = 0; i < 3; i++)
+        bad_machine_disarm(&disks[i]);
+    for (int number = 1; number <= 17; number++)
+        take_answer(number == 1 ? first : client, number);
+    redisFree(first);
+    redisFree(client);
+
+    damage_each_node(cluster, 17);
+    for (int id = 1; id <= 3; id++) {
+        cr_assert_lt(line_number(cluster_expect(cluster, id, EVENT_LACKS_ENTRIES), "last_log"), before + 2);
+        assert_has(cluster, id, 16 + id);
+    }
+    cluster_free(cluster);
 }
 
 /* Takes the steps of conf/README.md. */
