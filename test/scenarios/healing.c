@@ -309,6 +309,51 @@ Test(healing, a_damaged_node_and_one_that_is_behind_need_no_third)
     hands_close(trio.sim);
 }
 
+Test(healing, entries_that_a_frame_in_a_hole_has_replaced_do_not_come_back)
+{
+    struct trio trio = trio_open(12, 3, with_large_files);
+    raft_id old = trio.leader;
+    raft_index shared = add(&trio, 3);
+    sim_isolate(trio.sim, old);
+    cr_assert(sim_propose(trio.sim, old, "add 100"));
+    sim_run_us(trio.sim, 2 * SECOND);
+    sim_heal(trio.sim);
+    expect_whole(&trio);
+    kill_all(&trio);
+    rot_entry(&trio, old, shared + 1);
+    sim_restart(trio.sim, old);
+    sim_settle(trio.sim);
+    cr_assert_eq(hands_last_index(trio.sim, old), shared);
+    sim_restart(trio.sim, trio.second);
+    expect_whole(&trio);
+    hands_close(trio.sim);
+}
+
+/* The node gets the first lost entry long before the second one. Meanwhile, its log has nothing in the old files, but
+ * they hold the only copy of a later entry. */
+Test(healing, a_snapshot_does_not_remove_the_files_behind_a_hole)
+{
+    struct trio trio = trio_open(13, 3, with_small_files);
+    const struct server *second = sim_server(trio.sim, trio.second);
+    while (second->compaction.status.index == 0)
+        add(&trio, 1);
+    raft_index first = second->compaction.status.index + 1;
+    add(&trio, 1);
+    sim_run_us(trio.sim, 100 * US);
+    sim_kill(trio.sim, trio.third);
+    raft_index last = add(&trio, 10);
+    kill_all(&trio);
+    rot_entry(&trio, trio.second, first);
+    rot_entry(&trio, trio.second, last - 9);
+    rot_entry(&trio, trio.leader, last - 7);
+    sim_restart(trio.sim, trio.second);
+    sim_restart(trio.sim, trio.third);
+    expect_no_leader(&trio);
+    sim_restart(trio.sim, trio.leader);
+    expect_whole(&trio);
+    hands_close(trio.sim);
+}
+
 Test(healing, a_whole_node_that_is_behind_gets_what_only_nodes_with_damaged_snapshots_have)
 {
     struct trio trio = trio_open(9, 3, with_small_files);

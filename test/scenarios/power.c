@@ -63,3 +63,21 @@ Test(power, a_cluster_starts_by_itself_after_each_of_1000_power_cuts_in_the_midd
     for (uint64_t seed = 1; seed <= 10; seed++)
         cut_power_again_and_again(seed, 100);
 }
+
+/* A start must not write to a block that holds a durable frame. The checker notices if one is lost. */
+Test(power, a_power_cut_at_any_call_of_a_start_garbles_no_durable_frame)
+{
+    struct sim *sim = served_cluster(1, 3);
+    sim_run_us(sim, SECOND);
+    sim_kill(sim, 1);
+    for (uint64_t i = 0; i < 800; i++) {
+        sim_restart(sim, 1);
+        sim_end_at_call(sim, 1, 1 + i % 100, SIM_POWER_CUT);
+        sim_run_us(sim, 5 * MS);
+        sim_power_cut(sim, 1);
+    }
+    sim_disk_mend(sim, 1);
+    sim_restart(sim, 1);
+    cr_assert_eq(served_count(sim, "a"), 0);
+    sim_free(sim);
+}
