@@ -95,10 +95,10 @@ static uint64_t find_frame(struct sim *sim, raft_id id, raft_index index, char p
         uint8_t bytes[FRAME_BORDER];
         struct frame_head head;
         segment_path(SIM_DATA_DIR, file, path);
-        for (uint64_t at = 0; sim_disk_read(sim, id, path, at, bytes, sizeof bytes) == sizeof bytes; at += DISK_PAGE)
+        for (uint64_t at = 0; sim_disk_read(sim, id, path, at, bytes, sizeof bytes) == sizeof bytes; at += sizeof bytes)
             if (frame_head_decode(bytes, &head) && index >= head.first && index < head.first + head.count) {
                 found_file = file;
-                found_offset = at;
+                found_offset = at / DISK_PAGE * DISK_PAGE;
             }
     }
     cr_assert_gt(found_file, 0);
