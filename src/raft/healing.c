@@ -1,7 +1,6 @@
 #include "raft/healing.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "raft/compaction.h"
 #include "raft/lease.h"
@@ -40,13 +39,6 @@ static void save_standing(struct server *server)
 
 /* ---- Finding damage ---- */
 
-/* Returns the length of a message without the advice for the operator, who has nothing to do. */
-static int finding_length(const struct mailraft_error *damage)
-{
-    const char *advice = strstr(damage->message, "; " DATA_DIR_ADVICE);
-    return (int)(advice != NULL ? (size_t)(advice - damage->message) : strlen(damage->message));
-}
-
 static void note_found(struct server *server, const struct mailraft_error *damage)
 {
     struct healing *healing = &server->healing;
@@ -54,7 +46,8 @@ static void note_found(struct server *server, const struct mailraft_error *damag
         healing->since_us = server->now_us;
     healing->found++;
     server->publish_us = 0;
-    log_error(server->log, "Found damage on the disk, and will heal it: %.*s", finding_length(damage), damage->message);
+    log_error(server->log, "Found damage on the disk, and will heal it: %.*s", segment_finding_length(damage),
+              damage->message);
 }
 
 static void log_debt(const struct server *server)
@@ -77,8 +70,8 @@ void healing_begin(struct server *server, struct storage_opened *opened)
     if (healing_is_due(server))
         note_found(server, &opened->damage);
     else if (opened->damage.class != NULL)
-        log_warn(server->log, "Passed over damage that has cost no entry: %.*s", finding_length(&opened->damage),
-                 opened->damage.message);
+        log_warn(server->log, "Passed over damage that has cost no entry: %.*s",
+                 segment_finding_length(&opened->damage), opened->damage.message);
     if (!healing_has_debt(server))
         return;
     log_debt(server);

@@ -571,9 +571,12 @@ static bool settle_debt(struct recovery *recovery, struct mailraft_error *err)
         error_raise(&opened->damage, &DAMAGED_ERROR,
                     "The log in %s lacks entries behind entry %" PRIu64 "; " DATA_DIR_ADVICE,
                     recovery->settings->data_dir, last_index(recovery));
-    *err = opened->damage;
     const struct healers *healers = &recovery->settings->healers;
-    return healers->exist != NULL && healers->exist(healers->context, replay_newest_config(&recovery->replay));
+    return (healers->exist != NULL && healers->exist(healers->context, replay_newest_config(&recovery->replay))) ||
+           error_raise(err, &DAMAGED_ERROR,
+                       "%.*s; there is no other member that could heal it, so restore that file or a backup, or keep "
+                       "what is left with --force-new-cluster",
+                       segment_finding_length(&opened->damage), opened->damage.message);
 }
 
 /* ---- Loading the newest entries ---- */
@@ -711,7 +714,8 @@ static bool remove_earlier_segments(struct recovery *recovery, struct mailraft_e
     return true;
 }
 
-/* Returns whether the segment that was made ahead must stay. On a full disk, it is the room for the next elections. */
+/* Returns whether the segment that was made ahead must stay. On a full disk, it is the room for the next elections.
+ * And it may be the only one whose header says that the log can heal. */
 static bool must_keep_next(struct recovery *recovery)
 {
     char folder[DISK_PATH_MAX];
@@ -720,8 +724,10 @@ static bool must_keep_next(struct recovery *recovery)
     const struct segment *next = segment_at(recovery, recovery->last_segment);
     struct mailraft_error ignored; /* a segment that cannot be read is removed */
     bool is_unused;
-    return next->damaged < 0 && !is_short(next) &&
-           disk_space(segment_folder(recovery->settings->data_dir, folder)) < 2 * next->header.size &&
+    const struct segment *kept = segment_at(recovery, recovery->last_kept);
+    bool is_needed = (recovery->heals && (!kept->header.is_aligned || kept->size < SEGMENT_HEADER_BYTES)) ||
+                     disk_space(segment_folder(recovery->settings->data_dir, folder)) < 2 * next->header.size;
+    return is_needed && next->damaged < 0 && !is_short(next) &&
            segment_is_unused(path_of(recovery, recovery->last_segment), &is_unused, &ignored) && is_unused;
 }
 

@@ -38,6 +38,12 @@ enum {
     AT_FRAME_EARLIER = 88
 };
 
+int segment_finding_length(const struct mailraft_error *damage)
+{
+    const char *advice = strstr(damage->message, "; " DATA_DIR_ADVICE);
+    return (int)(advice != NULL ? (size_t)(advice - damage->message) : strlen(damage->message));
+}
+
 /* ---- Names and sizes ---- */
 
 const char *segment_folder(const char *data_dir, char *path)

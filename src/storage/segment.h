@@ -96,6 +96,9 @@
     "restore that file, or, while the other members have a leader, remove the data_dir and start this node with "      \
     "--rejoin-empty"
 
+/* Returns the length of a message about damage without DATA_DIR_ADVICE, for a case to which that does not apply. */
+int segment_finding_length(const struct mailraft_error *damage);
+
 /* The header of a segment, as described above. */
 struct segment_header {
     struct data_id data_id;

@@ -254,10 +254,7 @@ static bool try_block(struct cluster *cluster, const char *path, long block, enu
         bad_machine_lose_block(&bad, path, block);
     else
         damage_block(path, block, damage);
-    if (damage_is_aligned(cluster, DAMAGED))
-        assert_heals(cluster, bad.environment);
-    else /* the only file that names the format was cut within its first header */
-        damage_assert_refused(cluster, DAMAGED, "its header is damaged");
+    assert_heals(cluster, bad.environment);
     bool has_healed = has_said(cluster, DAMAGED, EVENT_HEALED);
     rewind_cluster(cluster);
     return has_healed;

@@ -539,7 +539,7 @@ static void check_goes_on(struct found *found, struct content *content)
 
     found_fini(found);
     bool read = recover(found, &err);
-    if (!read && was_damaged && !has_aligned_header()) { /* only an empty file named the format, and it was removed */
+    if (!read && was_damaged && !has_aligned_header()) { /* only a damaged spare file named the format */
         entry_drop(entry);
         return;
     }
