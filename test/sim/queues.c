@@ -218,9 +218,10 @@ static int read_list(struct text key)
     return key.bytes[key.size - 1] - '0';
 }
 
+/* On full disks, a blocked call is refused when its lease has lapsed. It holds no element then (redis/blocked.h). */
 static void check_refusal(const struct queues *queues, const struct call *call)
 {
-    if (call->result == QUEUE_REFUSED && call->stage != UNLOGGED)
+    if (call->result == QUEUE_REFUSED && call->stage != UNLOGGED && call->stage != LAPSED)
         sim_fail("call %td is refused, but executed", call - queues->calls);
 }
 

@@ -248,13 +248,25 @@ raft_id workers_find_sleeper(const struct workers *workers)
     return NO_ONE;
 }
 
+/* While the leader refuses entries, a woken call waits for the end of its lease (redis/blocked.h, "Disks"). */
+static bool is_a_disk_full(struct sim *sim)
+{
+    for (int i = 0; i < sim->machine_count; i++) {
+        const struct server *server = sim_server(sim, sim->machines[i]->id);
+
+        if (server != NULL && server->room == MAILRAFT_ROOM_LAST)
+            return true;
+    }
+    return false;
+}
+
 /* Returns whether the node knows that a call is woken, and has a route to the leader, but asks for nothing. */
 static bool oversleeps(const struct worker *worker)
 {
     struct sim *sim = worker->workers->sim;
     raft_index index = worker->number != 0 && !worker->has_left ? queues_woken_index(sim->queues, worker->number) : 0;
 
-    if (index == 0)
+    if (index == 0 || is_a_disk_full(sim))
         return false;
     const struct machine *machine = sim_machine(sim, worker->node);
     const struct server *server = sim_server(sim, worker->node);
