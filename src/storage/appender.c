@@ -50,6 +50,17 @@ size_t appender_count_fitting(const struct appender *appender, struct entry *con
     return fitting;
 }
 
+bool appender_check_size(struct appender *appender, struct mailraft_error *err)
+{
+    struct tail *tail = &appender->tail;
+    uint64_t size = tail->header.size;
+    if (tail->header.is_aligned && !disk_size(tail->file, &size, err))
+        return false;
+    if (size < tail->header.size)
+        tail->offset = tail->header.size;
+    return true;
+}
+
 bool appender_is_full(const struct appender *appender)
 {
     return bytes_left(appender) < frame_bytes(0);

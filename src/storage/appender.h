@@ -41,6 +41,10 @@ void appender_begin_anew(struct appender *appender, raft_index index, raft_term 
 bool appender_write(struct appender *appender, struct entry *const *entries, size_t count, struct run *place,
                     struct mailraft_error *err);
 
+/* Lets an aligned segment count as full if it has been cut short. Called before each frame. A write would fill the lost
+ * part with zeros. If that write were torn, recovery would take the zeros for a part that was never used. */
+bool appender_check_size(struct appender *appender, struct mailraft_error *err);
+
 /* Writes a witness, and syncs it. There is room for one unless the segment is full. */
 bool appender_is_full(const struct appender *appender);
 bool appender_write_witness(struct appender *appender, struct mailraft_error *err);

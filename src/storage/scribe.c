@@ -367,6 +367,8 @@ static bool write_gathered(struct scribe *scribe, struct mailraft_error *err)
     struct gathered *gathered = &scribe->gathered;
     const struct batch *entries = gathered->entries;
     while (gathered->written < entries->count) {
+        if (!appender_check_size(&scribe->appender, err))
+            return false;
         struct entry *const *rest = entries->list + gathered->written;
         size_t count = appender_count_fitting(&scribe->appender, rest, entries->count - gathered->written);
         if (count == 0 && (*rest)->size > scribe->entry_bytes_max)
@@ -389,12 +391,19 @@ static bool save_entries(struct scribe *scribe, struct letter *request, struct m
 
 static bool write_witness(struct scribe *scribe, struct mailraft_error *err)
 {
-    if (scribe->witness_due_us == CLOCK_NEVER || !has_room_for_witness(scribe))
-        return true;
-    if (appender_is_full(&scribe->appender) && !begin_next_file(scribe, err))
-        return false;
-    scribe->witness_due_us = CLOCK_NEVER;
-    return appender_write_witness(&scribe->appender, err);
+    while (scribe->witness_due_us != CLOCK_NEVER) {
+        if (!appender_check_size(&scribe->appender, err))
+            return false;
+        if (!appender_is_full(&scribe->appender)) {
+            scribe->witness_due_us = CLOCK_NEVER;
+            return appender_write_witness(&scribe->appender, err);
+        }
+        if (scribe->next_file != NEXT_FILE_MADE)
+            break;
+        if (!begin_next_file(scribe, err))
+            return false;
+    }
+    return true;
 }
 
 /* ---- Term, vote and uuid ---- */

@@ -212,6 +212,24 @@ Test(healing, a_node_whose_log_was_cut_short_votes_again_when_it_has_all_that_a_
     hands_close(trio.sim);
 }
 
+Test(healing, a_write_that_fails_does_not_hide_that_its_file_was_cut_short)
+{
+    struct trio trio = trio_open(14, 3, with_large_files);
+    sim_kill(trio.sim, trio.third);
+    raft_index last = add(&trio, 3);
+    sim_run_us(trio.sim, 100 * US);
+    cut_before_entry(&trio, trio.second, last - 1);
+    sim_disk_fail_sync(trio.sim, trio.second);
+    cr_assert(sim_propose(trio.sim, trio.leader, "add 0"));
+    kill_all(&trio);
+    sim_restart(trio.sim, trio.second);
+    sim_restart(trio.sim, trio.third);
+    expect_no_leader(&trio);
+    sim_restart(trio.sim, trio.leader);
+    expect_whole(&trio);
+    hands_close(trio.sim);
+}
+
 Test(healing, a_heartbeat_for_an_earlier_process_gives_a_debt_no_bound)
 {
     struct trio trio = trio_open(5, 3, with_large_files);

@@ -262,8 +262,8 @@ bool disk_write(struct disk_file *file, uint64_t offset, const void *bytes, size
     assert(!file->is_direct || (offset | size | (uintptr_t)bytes) % DISK_PAGE == 0);
     trap_before_write(machine_self(), file->path, offset);
     call_take(&call.call, sim_draw(the_sim, 1, CALL_US_MAX));
-    if (lacks_space(disk, &call)) { /* a file of the log needs space only if it was cut short */
-        disk->failed = disk->failed || may_end_if_full(machine_self()) || file->inode->is_rotten;
+    if (lacks_space(disk, &call)) {
+        disk->failed = disk->failed || may_end_if_full(machine_self());
         write_do_part(&call.call);
         return disk_fail(err, &FULL_ERROR, ENOSPC, "write", file->path);
     }
