@@ -1,5 +1,5 @@
 /* check_debt.c - checks what a node may do after its disk has rotted (rot.h, raft/healing.h). The checker keeps its own
- * record of what the disk had (durable.c), and never looks at the debt that the server believes it has.
+ * record of what the disk had, and never looks at the debt that the server believes it has.
  *
  * - A node grants a vote or a pre-vote only to a log that is as up to date as the one that its disk had. The exception
  *   is one of two voters that has every committed entry.
@@ -9,17 +9,27 @@
 #include "raft/healing.h"
 #include "sim/platter.h"
 
-/* Returns the entry that the node answers for. Its disk may still have entries that the server has given up as damaged.
- * Those count. They do not if a leader has replaced them. */
-static struct entry_id answers_for(const struct machine *machine)
+static bool is_on_disk(const struct machine *machine, struct entry_id id)
 {
-    const struct server *server = sim_server(the_sim, machine->id);
-    struct entry_id end = raft_log_end(&server->raft_log), on_disk = durable_end(machine);
-    const struct known *same = durable_at(machine, end.index);
-    bool is_cut = (end.index == 0 || (same != NULL && same->term == end.term)) &&
-                  machine->ghost.log.snapshot_index <= server->compaction.status.index;
+    const struct known *known = durable_at(machine, id.index);
 
-    return is_cut && entry_id_is_behind(machine->ghost.log.owed, on_disk) ? on_disk : machine->ghost.log.owed;
+    return id.index == 0 || (known != NULL && known->term == id.term);
+}
+
+/* Notices that a running server has given up entries of its disk, although no leader has replaced them. It owes those
+ * that it had taken for durable. A frame that was still being written does not count, because nobody has relied on it. */
+static void follow_log(struct machine *machine)
+{
+    const struct raft_log *log = &sim_server(the_sim, machine->id)->raft_log;
+    struct durable_log *record = &machine->ghost.log;
+    struct entry_id durable = {log->durable_index, raft_log_term_at(log, log->durable_index)};
+
+    if (machine->disk.has_rotted && durable.index < record->relied.index && is_on_disk(machine, record->relied) &&
+        is_on_disk(machine, raft_log_end(log)) && entry_id_is_behind(record->owed, record->relied))
+        record->owed = record->relied;
+    record->relied = durable;
+    if (record->owed.index > 0 && !entry_id_is_behind(durable, record->owed) && is_on_disk(machine, durable))
+        record->owed = (struct entry_id){0};
 }
 
 static bool has_all_of_two(const struct server *candidate)
@@ -31,11 +41,12 @@ static bool has_all_of_two(const struct server *candidate)
             terms_have(&candidate->raft_log.terms, (struct entry_id){last->entry->index, last->entry->term}));
 }
 
-void check_debt_allows(const struct machine *machine, const struct server *candidate)
+void check_debt_allows(struct machine *machine, const struct server *candidate)
 {
     if (!machine->disk.has_rotted)
         return;
-    struct entry_id had = answers_for(machine), end = raft_log_end(&candidate->raft_log);
+    follow_log(machine);
+    struct entry_id had = machine->ghost.log.owed, end = raft_log_end(&candidate->raft_log);
 
     if (entry_id_is_behind(end, had) && (candidate->settings.id == machine->id || !has_all_of_two(candidate)))
         sim_fail("node %d helps to elect node %d with a log up to %" PRIu64 "@%" PRIu64 ", but its disk had %" PRIu64
@@ -49,6 +60,7 @@ void check_debt_step(struct machine *machine, const struct server *server)
 {
     struct ghost *ghost = &machine->ghost;
 
+    follow_log(machine);
     if (ghost->hurt.degree == HURT_NOT || ghost->log.owed.index > 0 || ghost->log.shows_debt || healing_is_due(server))
         return;
     if (ghost->log.written_in == machine->life->number &&

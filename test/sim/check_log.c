@@ -308,7 +308,7 @@ void check_acknowledgement(const struct machine *machine, raft_id to, const stru
 }
 
 /* A candidate's log does not change while it waits for votes, so it can be compared now. */
-void check_vote_granted(const struct machine *machine, raft_id to, const struct message *message)
+void check_vote_granted(struct machine *machine, raft_id to, const struct message *message)
 {
     enum campaign_phase phase = message->type_of_message == RESPONSE_PRE_VOTE ? PRE_VOTING : VOTING;
     const struct machine *asked = sim_find_machine(the_sim, to);
@@ -333,6 +333,7 @@ void check_log_life_began(struct machine *machine)
 
     ghost->commit_index = ghost->applied_index = 0;
     ghost->leader_looked_at = 0;
+    ghost->log.relied = (struct entry_id){0};
     ghost->loaded = ghost->may_refuse = false;
 }
 

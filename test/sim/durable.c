@@ -154,24 +154,11 @@ const struct known *durable_at(const struct machine *machine, raft_index index)
     return index > log->base_index && index <= durable_last_index(machine) ? log->list[index] : NULL;
 }
 
-struct entry_id durable_end(const struct machine *machine)
+static struct entry_id durable_end(const struct machine *machine)
 {
     const struct known *last = durable_at(machine, durable_last_index(machine));
 
     return last != NULL ? (struct entry_id){last->index, last->term} : (struct entry_id){0};
-}
-
-/* Called before the log loses entries by damage. */
-static void owe(struct machine *machine)
-{
-    if (entry_id_is_behind(machine->ghost.log.owed, durable_end(machine)))
-        machine->ghost.log.owed = durable_end(machine);
-}
-
-static void settle(struct machine *machine)
-{
-    if (machine->ghost.log.owed.index > 0 && !entry_id_is_behind(durable_end(machine), machine->ghost.log.owed))
-        machine->ghost.log.owed = (struct entry_id){0};
 }
 
 /* A snapshot must have the newest list of members up to its last entry that is committed. */
@@ -199,7 +186,6 @@ static void take_snapshot(struct machine *machine, const char *path, raft_index 
     for (raft_index i = machine->ghost.log.snapshot_index + 1; i <= index; i++)
         known_find(the_sim, i, check_chosen(the_sim, i)->entry->term)->held |= 1u << machine->position;
     machine->ghost.log.snapshot_index = index;
-    settle(machine);
 }
 
 void durable_named(struct machine *machine)
@@ -239,10 +225,9 @@ static bool must_keep(const struct machine *machine, const struct known *known)
 static void durable_cut(struct machine *machine, raft_index index, raft_term term, uint64_t frame)
 {
     struct durable_log *log = &machine->ghost.log;
+    bool is_for_damage = machine->disk.has_rotted && (term == 0 || term == log->list[index]->term);
 
-    if (machine->disk.has_rotted && (term == 0 || term == log->list[index]->term))
-        owe(machine);
-    else if (frame > log->frame_known && must_keep(machine, log->list[index]))
+    if (!is_for_damage && frame > log->frame_known && must_keep(machine, log->list[index]))
         sim_fail("node %d removes entry %" PRIu64 " of term %" PRIu64 " from its log, though it is committed",
                  machine->id, index, log->list[index]->term);
     log->last_index = index - 1;
@@ -348,8 +333,6 @@ static void check_frame(struct machine *machine, const struct durable_frame *fra
                  machine->id, frame->number, frame->builds_on);
     if (frame->first > 0 && has_entry(log, frame->first - 1, frame->term_before))
         return;
-    if (machine->disk.has_rotted)
-        owe(machine);
     log->base_index = log->last_index = frame->first - 1;
     log->base_term = frame->term_before;
 }
@@ -385,7 +368,6 @@ static void take_entries(struct machine *machine, const struct durable_frame *fr
         at += frame->mark_bytes;
         at += take_entry(machine, frame->first + i, body + at, at < frame->length ? frame->length - at : 0);
     }
-    settle(machine);
 }
 
 /* Lets the next reading begin behind the last frame of the list. */
@@ -580,7 +562,8 @@ void durable_go_back(struct machine *machine, const struct server *server)
     struct durable_log *log = &machine->ghost.log;
     const struct raft_log *loaded = &server->raft_log;
 
-    owe(machine);
+    if (entry_id_is_behind(log->owed, durable_end(machine)))
+        log->owed = durable_end(machine);
     log->snapshot_index = server->compaction.status.index;
     log->base_index = log->last_index = raft_log_base_index(loaded);
     log->base_term = raft_log_term_at(loaded, log->base_index);
@@ -592,7 +575,6 @@ void durable_go_back(struct machine *machine, const struct server *server)
         durable_add(machine, known);
     }
     check_beginning(machine);
-    settle(machine);
 }
 
 void durable_read_again(struct machine *machine)

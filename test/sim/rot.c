@@ -31,21 +31,9 @@ void rot_at(struct machine *machine, const char *path, uint64_t offset, enum rot
 
 /* ---- What may be hit ---- */
 
-/* Returns whether a part of the machine's log could say that it has no other member. Then it refuses its damage. */
-static bool was_alone(const struct machine *machine)
-{
-    for (size_t i = 0; i < the_sim->chosen_count; i++) {
-        const struct known *entry = the_sim->chosen[i].entry;
-
-        if (entry->kind == ENTRY_CONFIG && lineup_at(entry).members == ids_of(machine->id))
-            return true;
-    }
-    return machine->settings.members.count == 1;
-}
-
 static bool is_open_to_rot(struct machine *machine)
 {
-    if (machine->disk.decayed || was_alone(machine) || (machine->life != NULL && !machine->ghost.loaded))
+    if (machine->disk.decayed || machine->settings.members.count == 1 || (machine->life != NULL && !machine->ghost.loaded))
         return false;
     if (machine->life == NULL)
         durable_read_again(machine);
@@ -101,14 +89,25 @@ static bool has_both_headers(struct machine *machine, uint64_t file)
     return true;
 }
 
+static bool is_in_a_call(const struct machine *machine)
+{
+    for (const struct sim_thread *thread = machine->life != NULL ? machine->life->threads : NULL; thread != NULL;
+         thread = thread->next)
+        if (thread->call != NULL)
+            return true;
+    return false;
+}
+
 /* A file may lose its header only if no more frames are written to it, and another file shows that the log is aligned.
  * A file with a bad block is not cut, because a block of zeros before the cut would look unused. */
 static bool may_cut(struct machine *machine, const struct inode *inode, uint64_t file, uint64_t offset)
 {
     uint64_t newest = machine->ghost.log.file;
 
-    if (inode->is_rotten || offset >= SEGMENT_DATA_OFFSET)
-        return !inode->is_rotten;
+    if (inode->is_rotten || is_in_a_call(machine))
+        return false;
+    if (offset >= SEGMENT_DATA_OFFSET)
+        return true;
     if (file < newest)
         return has_both_headers(machine, newest);
     return machine->life == NULL && has_both_headers(machine, file - 1);

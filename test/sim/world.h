@@ -85,9 +85,9 @@ struct life {
     struct events postponed_threads, postponed_mail;
     /* After a pause, waiting mail arrives until this time. Later mail must not overtake it. */
     int64_t mail_in_us;
-    int roles_since_mail; /* changes of role since one of its threads last waited */
-    int64_t resumed_us;   /* end of the last pause, or begin of the life */
-    int64_t promised_us;  /* the server's, after its last step */
+    int roles_since_mail;                    /* changes of role since one of its threads last waited */
+    int64_t resumed_us;                      /* end of the last pause, or begin of the life */
+    int64_t promised_us;                     /* the server's, after its last step */
     bool has_several_to_remove, has_removed; /* files of the log (trap.h) */
 
     /* Only with a counter machine or operators (proposer.c). */
@@ -234,6 +234,7 @@ struct durable_log {
     uint64_t written_in;         /* number of the life that has last synced a frame */
     struct frame_place *frames;  /* all that were read, oldest first */
     size_t frame_count, frame_room;
+    struct entry_id relied; /* the newest entry on the disk that the running server has taken for durable */
     /* The last entry before the log lost some by damage. Zeros: it has been as up to date as that since. */
     struct entry_id owed;
     /* While the log is read again from its beginning: the newest frame that was read before. Otherwise 0. */
@@ -249,8 +250,8 @@ struct hurt {
 
 /* The checker's own record of a machine. The checker never asks the machine's own memory. */
 struct ghost {
-    struct ballot durable;         /* newest synced ballot of all lives */
-    struct durable_log log;        /* synced log of all lives */
+    struct ballot durable;  /* newest synced ballot of all lives */
+    struct durable_log log; /* synced log of all lives */
     struct hurt hurt;
     bool emptied;                  /* the data folder was removed, with all promises in it */
     bool loaded;                   /* in this life, the server has read its log */
@@ -453,7 +454,6 @@ void durable_survived(struct machine *machine);   /* a server has started with a
 const struct known *durable_at(const struct machine *machine, raft_index index);
 raft_index durable_last_index(const struct machine *machine); /* the last one of them */
 void durable_named(struct machine *machine);                  /* after a folder was synced */
-struct entry_id durable_end(const struct machine *machine);   /* that entry; zeros: there is none */
 uint64_t durable_first_file(struct machine *machine);         /* of the last row of files without a gap */
 bool durable_can_read(struct machine *machine, const struct frame_place *frame); /* it is still there, and valid */
 /* A server has started with a rotten disk. Its log becomes the one that counts, and it owes what is missing. */
@@ -464,14 +464,14 @@ void known_fini(struct sim *sim);
 
 void check_log_step(struct machine *machine, const struct server *server); /* after a step of the server */
 void check_acknowledgement(const struct machine *machine, raft_id to, const struct message *message);
-void check_vote_granted(const struct machine *machine, raft_id to, const struct message *message);
+void check_vote_granted(struct machine *machine, raft_id to, const struct message *message);
 void check_log_life_began(struct machine *machine);
 void check_log_fini(struct sim *sim);
 const struct chosen *check_chosen(const struct sim *sim, raft_index index); /* NULL: not committed */
 bool check_is_chosen(const struct sim *sim, const struct known *known);
 
 /* A node votes for a candidate, or is that candidate itself (check_debt.c). */
-void check_debt_allows(const struct machine *machine, const struct server *candidate);
+void check_debt_allows(struct machine *machine, const struct server *candidate);
 void check_debt_step(struct machine *machine, const struct server *server); /* after check_log_step() */
 
 id_set ids_of(raft_id id); /* 0: the empty set */
