@@ -6,7 +6,8 @@
 #include "check.h"
 #include "scenarios/caller.h"
 
-#define SERVED_SEGMENT_BYTES (200 * 1024) /* room for 48 aligned frames */
+#define SERVED_SEGMENT_BYTES                                                                                           \
+    (392 * 1024) /* room for 96 aligned frames, a quarter of them for elections on a full disk */
 
 struct sim *served_cluster(uint64_t seed, int count)
 {
