@@ -5,21 +5,15 @@
 #include <string.h>
 
 #include "base/feature.h"
-#include "sim/ambush.h"
-#include "sim/broadcast.h"
 #include "sim/damage.h"
-#include "sim/faults.h"
 #include "sim/operators.h"
 #include "sim/rot.h"
 #include "sim/survivor.h"
-#include "sim/workers.h"
+#include "sim/swarm_draw.h"
 
 /* The check for a leader begins this time plus three timeouts after the last fault. By then, connections are open
  * again, the slowest call of a disk has ended, and nodes have noticed that they do not lead or follow any more. */
 #define SETTLING_US 100000
-
-/* The most memory that a node may need with these clients and peers. */
-#define LIFE_BYTES_MAX (3 * 1024 * 1024)
 
 #define HASTE 10 /* while there are two leaders, clients are at least this many times faster */
 
@@ -36,58 +30,6 @@
 #define FORGETTING_US 11000000 /* how long the store remembers a blocking call that has ended, by the slowest clock */
 
 #define END_US 5000000 /* how long a node may take to stop */
-
-/* Limits for the store of a node, if it has little memory. An empty store takes 4096 bytes, and a key about 100. */
-#define STORE_BYTES_MIN 4500
-#define STORE_BYTES_MAX 7000
-
-#define CLOCK_DRIFT_MAX 50000 /* in millionths; much more than any real clock */
-
-struct swarm {
-    struct event next_proposal; /* fires earlier than proposal_due_us, to look for a second leader */
-    int64_t proposal_due_us;
-    struct sim *sim;
-    const struct plan *plan;
-    struct swarm_result *result;
-    struct faults *faults;
-    struct ambush *ambush;       /* NULL: there are no users */
-    struct users *users;         /* NULL: the state machine is a counter, and the test proposes directly */
-    struct workers *workers;     /* NULL: no client uses lists */
-    struct broadcast *broadcast; /* NULL: no client publishes or subscribes */
-    int count;                   /* of machines */
-    int founders;                /* the first machines; the others wait to be added */
-    int64_t timeout_us;          /* longest election timeout; durations are multiples of it */
-    uint64_t changes;            /* sim->changes after the last step */
-    bool is_mended;              /* the faults have ended */
-    int64_t delay_mended_us;
-    int64_t propose_every_us;
-    int64_t sync_max_us[MEMBERS_MAX];
-    bool left_out[MEMBERS_MAX]; /* a minority that stays away after the faults, and all that are no members */
-};
-
-/* If delays are long, they stay so after the faults. */
-struct timeouts {
-    int64_t min_us, max_us, heartbeat_us;
-    int64_t delay_max_us, delay_mended_us; /* longest delay of a message, during and after the faults */
-};
-
-static const struct timeouts TIMEOUTS[] = {
-    {150000, 300000, 50000, 1000, 300},
-    {150000, 200000, 50000, 1000, 300},
-    {12000, 24000, 4000, 1000, 300},
-    {50000, 100000, 20000, 1000, 300},
-    {25000, 30000, 12500, 1000, 300},
-    {50000, 100000, 1000, 40000, 40000}, /* an answer comes dozens of heartbeats later */
-};
-
-static const int COUNTS[] = {1, 2, 3, 3, 3, 4, 5, 5, 5, 7};
-
-#define LENGTH(array) ((int64_t)(sizeof(array) / sizeof *(array)))
-
-static int64_t draw_times(struct swarm *swarm, double min, double max) /* a duration in timeouts */
-{
-    return sim_draw(swarm->sim, (int64_t)(min * (double)swarm->timeout_us), (int64_t)(max * (double)swarm->timeout_us));
-}
 
 static int64_t least(int64_t left, int64_t right)
 {
@@ -185,176 +127,6 @@ static void proposal_fire(struct event *event)
         call_with_news(swarm);
     }
     event_schedule(sim, event, least(soon_us, swarm->proposal_due_us));
-}
-
-/* ---- Random choices ---- */
-
-/* Chooses all values, even those of faults that are left out. Otherwise leaving out a fault would change the others. */
-static void draw_network(struct swarm *swarm, int64_t delay_max_us)
-{
-    struct sim *sim = swarm->sim;
-    struct sim_network *network = sim_network(sim);
-    int64_t tail_max_us;
-
-    network->delay_min_us = 50;
-    network->delay_max_us = sim_draw(sim, 51, delay_max_us);
-    tail_max_us = draw_times(swarm, 0.05, 1);
-    if (faults_include(swarm->faults, DELAY)) {
-        network->tail = 0.1;
-        network->tail_max_us = tail_max_us;
-    }
-    if (faults_include(swarm->faults, LOSS))
-        network->loss = 0.1;
-    if (faults_include(swarm->faults, DUPLICATION))
-        network->duplication = 0.05;
-    network->reordering = faults_include(swarm->faults, REORDERING);
-}
-
-/* In half of the runs, disks are so fast that an election costs little beside a timeout. */
-#define FAST_SYNC_US_MAX 200
-
-static void draw_disks(struct swarm *swarm, int64_t max_us)
-{
-    for (int i = 0; i < swarm->count; i++) {
-        swarm->sync_max_us[i] = sim_draw(swarm->sim, 50, max_us);
-        sim_disk_sync_us(swarm->sim, swarm->sim->machines[i]->id, 50, swarm->sync_max_us[i]);
-    }
-}
-
-static bool has_scripts(const struct sim *sim)
-{
-    return sim->seed % 6 == 4;
-}
-
-static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool fast_failover)
-{
-    struct node_settings *settings = calloc(1, sizeof *settings);
-    bool birth_all = sim_chance(swarm->sim, 0.5) && 10 * timeouts->delay_mended_us < timeouts->min_us;
-
-    /* An aligned frame takes up to eight times the room of a packed one. */
-    uint64_t scale = swarm->sim->stays_packed ? 1 : (uint64_t)sim_draw(swarm->sim, 2, 9);
-    uint64_t snapshot_log_bytes = scale * (uint64_t)sim_draw(swarm->sim, 2000, 60000);
-    uint64_t log_keep_bytes = scale * (uint64_t)sim_draw(swarm->sim, 0, 20000);
-    bool needs_features = has_scripts(swarm->sim) || swarm->workers != NULL || swarm->sim->leases;
-    bool is_up_to_date = needs_features && sim_chance(swarm->sim, 0.9); /* or their calls are mostly refused */
-
-    swarm->sim->feature_level_max = !is_up_to_date && sim_chance(swarm->sim, 0.3) ? FEATURE_BASIS : FEATURE_HIGHEST;
-    assert(settings != NULL); /* with birth_all, all votes are needed, so they must not take too long */
-    for (raft_id id = 1; id <= swarm->count; id++) {
-        sim_configure(settings, id, id <= swarm->founders ? swarm->founders : swarm->count);
-        settings->birth_all = birth_all || id > swarm->founders;
-        settings->disk_stall_us = draw_times(swarm, 1, 4);
-        settings->election_timeout_min_us = timeouts->min_us;
-        settings->election_timeout_max_us = timeouts->max_us;
-        settings->heartbeat_us = timeouts->heartbeat_us;
-        settings->fast_failover = fast_failover;
-        settings->segment_bytes = (8 + 24 * scale) * 1024;
-        settings->snapshot_log_bytes = snapshot_log_bytes;
-        settings->log_keep_bytes = log_keep_bytes;
-        settings->scrub_interval_us = swarm->sim->seed % 5 < 2 ? id * timeouts->min_us : 0;
-        settings->feature_highest = is_up_to_date ? FEATURE_HIGHEST : FEATURE_BASIS;
-        sim_add_node(swarm->sim, settings);
-    }
-    free(settings);
-}
-
-/* Chooses between clients of the service and proposals to a counter. Nodes wait long enough for all messages that a
- * call needs. Some clients give up earlier. */
-static void draw_clients(struct swarm *swarm)
-{
-    struct sim *sim = swarm->sim;
-    int64_t timeout_us = 20 * swarm->delay_mended_us + draw_times(swarm, 1, 20), longer_us = draw_times(swarm, 1, 4);
-
-    if (sim->seed % 2 == 1) {
-        sim_count(sim);
-        sim->telling = true;
-        return;
-    }
-    sim_serve(sim, timeout_us);
-    swarm->users = users_new(sim, (int)sim_draw(sim, 1, 9), swarm->count,
-                             timeout_us * (sim_chance(sim, 0.8) ? 1 : 0) + 20 * swarm->delay_mended_us + longer_us);
-    sim->slow_scripts = has_scripts(sim);
-    if (sim->slow_scripts)
-        users_use_scripts(swarm->users);
-    if (sim->seed % 8 != 2)
-        return;
-    swarm->workers = workers_new(sim, 4 * swarm->timeout_us);
-    swarm->broadcast = broadcast_new(sim);
-}
-
-/* In a quarter of the runs without workers, each life of a node has another memory limit, and clients reach them. */
-static void draw_memory(struct swarm *swarm)
-{
-    struct sim *sim = swarm->sim;
-
-    if (swarm->users == NULL || swarm->workers != NULL || !sim_chance(sim, 0.25))
-        return;
-    users_expect_little_memory(swarm->users);
-    sim->memory_bytes_min = STORE_BYTES_MIN;
-    sim->memory_bytes_max = STORE_BYTES_MAX;
-}
-
-static void trace_swarm(const struct swarm *swarm)
-{
-    const struct sim *sim = swarm->sim;
-
-    sim_trace(swarm->sim,
-              "seed=%llu machine=%s nodes=%d timeout_max_us=%lld loss=%.2f duplication=%.2f tail_us=%lld reordering=%d"
-              " drift=%lld wake_us=%lld propose_every_us=%lld",
-              (unsigned long long)sim->seed, swarm->users != NULL ? "store" : "counter", swarm->count,
-              (long long)swarm->timeout_us, sim->network.loss, sim->network.duplication,
-              (long long)sim->network.tail_max_us, sim->network.reordering, (long long)sim->clock_drift_max,
-              (long long)sim->wake_max_us, (long long)swarm->propose_every_us);
-    faults_trace(swarm->faults);
-}
-
-static void begin_faults(struct swarm *swarm)
-{
-    struct faults_settings settings = {.users = swarm->users, .timeout_us = swarm->timeout_us};
-
-    memcpy(settings.sync_max_us, swarm->sync_max_us, sizeof settings.sync_max_us);
-    faults_begin(swarm->faults, &settings);
-    if (swarm->users != NULL)
-        swarm->ambush = ambush_new(swarm->sim, swarm->faults, swarm->workers, swarm->timeout_us);
-}
-
-static void draw_members(struct swarm *swarm)
-{
-    struct sim *sim = swarm->sim;
-
-    if (sim->seed % 5 < 3) {
-        swarm->count = swarm->founders = COUNTS[sim_draw(sim, 0, LENGTH(COUNTS))];
-        return;
-    }
-    swarm->founders = (int)sim_draw(sim, 1, 5);
-    swarm->count = swarm->founders + (int)sim_draw(sim, 1, 4);
-    operators_begin(sim, swarm->timeout_us);
-}
-
-static void swarm_draw(struct swarm *swarm)
-{
-    struct sim *sim = swarm->sim;
-    const struct timeouts *timeouts = &TIMEOUTS[sim_draw(sim, 0, LENGTH(TIMEOUTS))];
-
-    swarm->timeout_us = timeouts->max_us;
-    draw_members(swarm);
-    swarm->delay_mended_us = timeouts->delay_mended_us;
-    swarm->next_proposal.fire = proposal_fire;
-    swarm->faults = faults_new(sim, swarm->plan);
-    swarm->propose_every_us = draw_times(swarm, 0.02, 1);
-    sim->life_bytes_max = LIFE_BYTES_MAX;
-    sim->wake_max_us = sim_draw(sim, 0, 50);
-    sim->clock_drift_max = faults_include(swarm->faults, DRIFT) ? CLOCK_DRIFT_MAX : 0;
-    sim->leases = sim->seed % 7 < 2;
-    sim->stays_packed = sim->seed % 13 < 3;
-    draw_network(swarm, timeouts->delay_max_us);
-    draw_clients(swarm);
-    sim->suspends = sim->leases && swarm->users == NULL; /* clients expect keys to expire in time */
-    draw_memory(swarm);
-    add_nodes(swarm, timeouts, !sim_chance(sim, 0.25));
-    draw_disks(swarm, sim_flip_coin() ? FAST_SYNC_US_MAX : timeouts->min_us / 4);
-    trace_swarm(swarm);
-    begin_faults(swarm);
 }
 
 /* ---- After the faults ---- */
@@ -461,7 +233,7 @@ static void mend(struct swarm *swarm)
     faults_end(swarm->faults);
     sim->network = (struct sim_network){.delay_min_us = 50, .delay_max_us = swarm->delay_mended_us};
     sim->slow_scripts = false;
-    draw_disks(swarm, swarm->timeout_us / 50);
+    swarm_draw_disks(swarm, swarm->timeout_us / 50);
     for (int i = 0; i < swarm->count; i++)
         faults_mend(swarm->faults, sim->machines[i]);
     if (sim->operators != NULL)
@@ -789,7 +561,7 @@ static bool is_busy(struct sim *sim, void *leader)
     const struct server *server = sim_server(sim, ((const struct machine *)leader)->id);
 
     return server->commit_index < raft_log_last_index(&server->raft_log) &&
-           (!has_scripts(sim) || server->trials.term != 0);
+           (!swarm_has_scripts(sim) || server->trials.term != 0);
 }
 
 /* Stops the leader while clients go on. Its successor must lead before any election timeout could have passed.
@@ -961,11 +733,12 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
     swarm->plan = plan;
     swarm->result = result;
     sim_trace_to(swarm->sim, trace);
+    swarm->next_proposal.fire = proposal_fire;
     swarm_draw(swarm);
     for (int i = 0; i < FAULT_COUNT; i++)
         result->kinds[i] = faults_include(swarm->faults, (enum fault)i);
     event_schedule(swarm->sim, &swarm->next_proposal, 0);
-    sim_run_until(swarm->sim, least(draw_times(swarm, 10, 60), plan->until_us), watch_step, swarm);
+    sim_run_until(swarm->sim, least(swarm_draw_times(swarm, 10, 60), plan->until_us), watch_step, swarm);
     mend(swarm);
     check_after_faults(swarm);
     note_result(swarm->sim, swarm);

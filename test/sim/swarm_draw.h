@@ -1,0 +1,44 @@
+/* swarm_draw.h - draws from the seed what a run of swarm.h is made of: nodes, timeouts, network, disks and clients. */
+#ifndef SIM_SWARM_DRAW_H
+#define SIM_SWARM_DRAW_H
+
+#include "sim/ambush.h"
+#include "sim/broadcast.h"
+#include "sim/faults.h"
+#include "sim/swarm.h"
+#include "sim/users.h"
+#include "sim/workers.h"
+#include "sim/world.h"
+
+#define LENGTH(array) ((int64_t)(sizeof(array) / sizeof *(array)))
+
+struct swarm {
+    struct event next_proposal; /* fires earlier than proposal_due_us, to look for a second leader */
+    int64_t proposal_due_us;
+    struct sim *sim;
+    const struct plan *plan;
+    struct swarm_result *result;
+    struct faults *faults;
+    struct ambush *ambush;       /* NULL: there are no users */
+    struct users *users;         /* NULL: the state machine is a counter, and the test proposes directly */
+    struct workers *workers;     /* NULL: no client uses lists */
+    struct broadcast *broadcast; /* NULL: no client publishes or subscribes */
+    int count;                   /* of machines */
+    int founders;                /* the first machines; the others wait to be added */
+    int64_t timeout_us;          /* longest election timeout; durations are multiples of it */
+    uint64_t changes;            /* sim->changes after the last step */
+    bool is_mended;              /* the faults have ended */
+    int64_t delay_mended_us;
+    int64_t propose_every_us;
+    int64_t sync_max_us[MEMBERS_MAX];
+    bool left_out[MEMBERS_MAX]; /* a minority that stays away after the faults, and all that are no members */
+};
+
+/* Adds the nodes and clients, and begins the faults. The caller has set sim and plan. */
+void swarm_draw(struct swarm *swarm);
+
+int64_t swarm_draw_times(struct swarm *swarm, double min, double max); /* a duration in timeouts */
+void swarm_draw_disks(struct swarm *swarm, int64_t max_us);            /* how long their syncs take */
+bool swarm_has_scripts(const struct sim *sim);
+
+#endif
