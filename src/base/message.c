@@ -66,6 +66,8 @@ static void add_vote_request(struct description *description, const struct messa
         message->last_log_index, message->last_log_term, message->transfer, id_format(message->data_id.bytes, id));
     if (message->has_all)
         add(description, " has_all=1");
+    if (message->has_whole_term)
+        add(description, " has_whole_term=1");
 }
 
 static void add_vote(struct description *description, const struct message *message)

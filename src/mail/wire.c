@@ -121,6 +121,7 @@ static struct frame *write_packet(const struct message *message, size_t body_siz
     packet.loading = message->loading;
     packet.is_damaged = message->is_damaged;
     packet.has_all = message->has_all;
+    packet.has_whole_term = message->has_whole_term;
     packet.resignation = message->resignation;
     return frame_pack(&packet, body_size, entries, droppable);
 }
@@ -341,6 +342,7 @@ static void copy_message(struct message *message, const Mailraft__RaftMessage *p
         .wants_snapshot = packet->wants_snapshot,
         .is_damaged = packet->is_damaged,
         .has_all = packet->has_all,
+        .has_whole_term = packet->has_whole_term,
         .loading = packet->loading,
     };
     if (packet->data_id.len == DATA_ID_SIZE)

@@ -61,6 +61,7 @@ static void ask(struct server *server, enum message_type type, raft_term term)
                                   .last_log_term = raft_log_last_term(&server->raft_log),
                                   .transfer = server->transfer,
                                   .has_all = healing_has_all(server),
+                                  .has_whole_term = healing_has_whole_term(server),
                                   .data_id = quorum_data_id(server, i),
                                   .round = server->campaign_round};
         if (i != server->self && quorum_is_voter(server, i))

@@ -185,22 +185,25 @@ static raft_index index_to_replace(const struct healing *healing)
     return healing->unreadable_index > 0 ? healing->unreadable_index : healing->log_index;
 }
 
-/* Lets the log begin behind the damage, as far as a snapshot holds those entries. */
+/* Lets the log begin behind the snapshot, once that holds the damaged entries. So a file that was cut short is one case
+ * of damage, and not one for each of its runs. The witness of the standing lets the scribe leave such a file. */
 static void drop_damage(struct server *server)
 {
     struct healing *healing = &server->healing;
     struct raft_log *log = &server->raft_log;
+    raft_index held = server->compaction.status.index;
+    if (held > log->durable_index)
+        held = log->durable_index;
     if (healing->log_index > raft_log_last_index(log))
         healing->log_index = raft_log_last_index(log);
-    raft_index held =
-        server->compaction.status.index < healing->log_index ? server->compaction.status.index : healing->log_index;
-    if (held < index_to_replace(healing) || held > log->durable_index)
+    if (healing->log_index == 0 || held < index_to_replace(healing))
         return;
     if (held > raft_log_base_index(log))
         raft_log_drop_upto(log, held);
     healing->unreadable_index = 0;
-    if (held == healing->log_index)
+    if (held >= healing->log_index)
         healing->log_index = 0;
+    save_standing(server);
 }
 
 static void write_snapshot(struct server *server)
@@ -233,7 +236,8 @@ void healing_go_on(struct server *server)
 
 bool healing_objects(const struct server *server, const struct message *request)
 {
-    struct entry_id theirs = {request->last_log_index, request->last_log_term};
+    struct entry_id theirs = {request->has_whole_term ? DEBT_UNBOUNDED : request->last_log_index,
+                              request->last_log_term};
     return !request->has_all && entry_id_is_behind(theirs, server->healing.standing.debt);
 }
 
@@ -244,6 +248,18 @@ bool healing_has_all(const struct server *server)
     return server->healing.standing.is_aligned && quorum_voters(server) == 2 && quorum_counts(server, server->self) &&
            configuration->joining_id == 0 && configuration->leaving_id == 0 &&
            configuration->index <= server_known_commit(server);
+}
+
+/* A leader that steps down because of damage has cut its log already. */
+void healing_led(struct server *server)
+{
+    server->healing.led = healing_has_debt(server) ? (struct entry_id){0} : raft_log_end(&server->raft_log);
+}
+
+bool healing_has_whole_term(const struct server *server)
+{
+    struct entry_id end = raft_log_end(&server->raft_log), led = server->healing.led;
+    return server->healing.standing.is_aligned && led.index == end.index && led.term == end.term;
 }
 
 /* ---- Heartbeats ---- */

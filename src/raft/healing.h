@@ -13,6 +13,7 @@
  * Unbounded: a node whose log was cut short may have had any entry up to its term. Its debt gets a bound when a leader
  *            names its own last entry, in a heartbeat that it made for this process of the node. That leader has every
  *            committed entry, and every entry that it has ever sent.
+ *            For the same reason, a candidate that has led the debt's term in its present process gets the vote.
  * Two:       of two voters, each has every committed entry. So a damaged one votes for the other in spite of its debt,
  *            if the candidate knows that no other set of voters can have committed anything.
  * Threads:   the server's thread only. */
@@ -52,6 +53,10 @@ bool healing_objects(const struct server *server, const struct message *request)
 
 /* Returns whether we, as a candidate, certainly have every committed entry, because we are one of two voters. */
 bool healing_has_all(const struct server *server);
+
+/* Returns whether our log ends with the last entry of a term that this process has led. */
+bool healing_has_whole_term(const struct server *server);
+void healing_led(struct server *server); /* we have just stopped leading */
 
 /* ---- Heartbeats ---- */
 

@@ -5,6 +5,7 @@
 #include "raft/digest.h"
 #include "raft/entries.h"
 #include "raft/evidence.h"
+#include "raft/healing.h"
 #include "raft/heartbeat.h"
 #include "raft/inbox.h"
 #include "raft/install.h"
@@ -41,6 +42,7 @@ static void begin(struct server *server)
 static void end(struct server *server)
 {
     reads_abandon(server);
+    healing_led(server);
     server->successor_id = 0;
     server->led_us = heartbeat_quorum_us(server);
     server->leader_id = NO_ONE;

@@ -288,10 +288,11 @@ static bool run(struct refounding *work, const char *backup, bool only_plans, st
     if (!has_data(work))
         return error_raise(err, &LOCKED_ERROR, "data_dir %s has no data; choose another survivor, or restore a backup",
                            work->settings->data_dir);
-    if (work->opened->terms.last_index == 0) { /* the damage is at the very beginning */
-        *err = work->opened->damage;
-        return false;
-    }
+    const struct mailraft_error *damage = &work->opened->damage;
+    if (work->opened->terms.last_index == 0)
+        return error_raise(err, &DAMAGED_ERROR,
+                           "%.*s; nothing is left before the damage, so choose another survivor, or restore a backup",
+                           segment_finding_length(damage), damage->message);
     work->report->is_cut = work->opened->standing.debt.index > 0;
     return load_folder(work, err) && report_old_data(work, err) && (only_plans || found(work, err));
 }

@@ -221,6 +221,7 @@ struct healing {
     raft_index unreadable_index; /* entries up to here may be lost to it, but are applied; 0: none */
     raft_index snapshot_index;   /* the snapshot with this last entry is damaged; 0: none */
     int64_t since_us;            /* when the present damage was found; 0: there is none */
+    struct entry_id led;         /* the last entry of the last term that this process has led; zeros: not known */
     uint64_t found;              /* how often damage was found since the start */
 };
 

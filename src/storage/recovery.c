@@ -547,6 +547,21 @@ static bool may_lack_end(struct recovery *recovery)
     return may_lack;
 }
 
+/* Refuses a log with a debt that nobody can pay. */
+static bool check_healers(const struct recovery *recovery, struct mailraft_error *err)
+{
+    const struct healers *healers = &recovery->settings->healers;
+    const struct mailraft_error *damage = &recovery->opened->damage;
+    const char *advice = "a node that has other members heals this at its next start";
+    if (healers->exist != NULL && healers->exist(healers->context, replay_newest_config(&recovery->replay)))
+        return true;
+    if (healers->exist != NULL && last_index(recovery) > 0)
+        advice = "no other member can heal it, so restore a backup, or keep what is left with --force-new-cluster";
+    else if (healers->exist != NULL)
+        advice = "no other member can heal it, so restore a backup";
+    return error_raise(err, &DAMAGED_ERROR, "%.*s; %s", segment_finding_length(damage), damage->message, advice);
+}
+
 /* Completes the debt that the newest frame shows. No entry had a higher term than the ballot has. */
 static bool settle_debt(struct recovery *recovery, struct mailraft_error *err)
 {
@@ -567,16 +582,14 @@ static bool settle_debt(struct recovery *recovery, struct mailraft_error *err)
         remnant_fini(&opened->remnant);
         return true;
     }
+    if (set_aside.index > last_index(recovery))
+        error_raise(&opened->damage, &DAMAGED_ERROR, "The snapshot in %s was set aside as damaged; " DATA_DIR_ADVICE,
+                    recovery->settings->data_dir);
     if (opened->damage.class == NULL)
         error_raise(&opened->damage, &DAMAGED_ERROR,
                     "The log in %s lacks entries behind entry %" PRIu64 "; " DATA_DIR_ADVICE,
                     recovery->settings->data_dir, last_index(recovery));
-    const struct healers *healers = &recovery->settings->healers;
-    return (healers->exist != NULL && healers->exist(healers->context, replay_newest_config(&recovery->replay))) ||
-           error_raise(err, &DAMAGED_ERROR,
-                       "%.*s; there is no other member that could heal it, so restore that file or a backup, or keep "
-                       "what is left with --force-new-cluster",
-                       segment_finding_length(&opened->damage), opened->damage.message);
+    return check_healers(recovery, err);
 }
 
 /* ---- Loading the newest entries ---- */
@@ -743,13 +756,19 @@ static bool remove_later_segments(struct recovery *recovery, struct mailraft_err
     return true;
 }
 
+static bool repair_header(struct recovery *recovery, const struct segment *segment, struct mailraft_error *err)
+{
+    error_raise(err, &DAMAGED_ERROR, "%s had a damaged copy of its header", path_of(recovery, segment->header.number));
+    tolerate(recovery, err);
+    return open_file(recovery, segment->header.number, err) &&
+           segment_header_write(recovery->window.file, &segment->header, segment->damaged, err);
+}
+
 static bool repair_headers(struct recovery *recovery, struct mailraft_error *err)
 {
     for (uint64_t number = recovery->first_segment; number <= recovery->last_kept; number++) {
         const struct segment *segment = segment_at(recovery, number);
-        if (segment->damaged >= 0 && segment->size >= SEGMENT_DATA_OFFSET &&
-            (!open_file(recovery, number, err) ||
-             !segment_header_write(recovery->window.file, &segment->header, segment->damaged, err)))
+        if (segment->damaged >= 0 && segment->size >= SEGMENT_DATA_OFFSET && !repair_header(recovery, segment, err))
             return false;
     }
     return true;

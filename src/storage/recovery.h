@@ -49,7 +49,7 @@ struct tail {
     struct log_standing standing;
 };
 
-/* Knows whether other members could heal this node. All zeros: none could. */
+/* Knows whether other members could heal this node. All zeros: that is not known, and a debt is refused. */
 struct healers {
     /* config: the newest CONFIG entry that is readable; NULL: there is none. */
     bool (*exist)(const void *context, const struct entry *config);

@@ -49,6 +49,7 @@ struct scribe {
     struct folder folder;
     struct appender appender;
     enum next_file next_file;
+    bool is_next_remade;     /* the next segment was damaged, and has been asked for again */
     bool is_next_aligned;    /* the next segment is known to have version 3 */
     bool maker_works;        /* the file maker owes an answer */
     enum mailraft_room room; /* as the server was told */
@@ -194,10 +195,14 @@ static bool promote_next_file(struct scribe *scribe, struct mailraft_error *err)
     return appender_promote_next(&scribe->appender, scribe->settings.data_dir, err);
 }
 
+/* Goes on in the next segment, and asks for the one after it. In an aligned log, a next segment that has lost its
+ * headers is made once more instead, because it holds nothing. */
 static bool begin_next_file(struct scribe *scribe, struct mailraft_error *err)
 {
-    if (!appender_begin_file(&scribe->appender, scribe->settings.data_dir, err))
+    bool has_begun = appender_begin_file(&scribe->appender, scribe->settings.data_dir, err);
+    if (!has_begun && (!scribe->appender.tail.standing.is_aligned || scribe->is_next_remade))
         return false;
+    scribe->is_next_remade = !has_begun;
     ask_for_next_file(scribe);
     return true;
 }

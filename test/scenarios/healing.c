@@ -230,6 +230,30 @@ Test(healing, a_write_that_fails_does_not_hide_that_its_file_was_cut_short)
     hands_close(trio.sim);
 }
 
+Test(healing, nodes_whose_logs_were_cut_short_elect_the_last_leader_only_if_it_has_run_ever_since)
+{
+    for (int restarts = 0; restarts < 2; restarts++) {
+        struct trio trio = trio_open(15, 3, with_large_files);
+        raft_index last = add(&trio, 3);
+        sim_kill(trio.sim, trio.second);
+        sim_kill(trio.sim, trio.third);
+        cut_before_entry(&trio, trio.second, last);
+        cut_before_entry(&trio, trio.third, last - 1);
+        sim_run_us(trio.sim, SECOND);
+        if (restarts) {
+            sim_kill(trio.sim, trio.leader);
+            sim_restart(trio.sim, trio.leader);
+        }
+        sim_restart(trio.sim, trio.second);
+        sim_restart(trio.sim, trio.third);
+        if (restarts)
+            expect_no_leader(&trio);
+        else
+            expect_whole(&trio);
+        hands_close(trio.sim);
+    }
+}
+
 Test(healing, a_heartbeat_for_an_earlier_process_gives_a_debt_no_bound)
 {
     struct trio trio = trio_open(5, 3, with_large_files);
@@ -419,6 +443,29 @@ Test(healing, a_full_disk_does_not_give_up_the_entries_behind_a_hole_while_there
 }
 
 /* ---- While the node runs ---- */
+
+static void with_scrub(struct node_settings *settings)
+{
+    with_large_files(settings);
+    settings->scrub_interval_us = 100 * US;
+}
+
+Test(healing, an_idle_node_leaves_a_file_that_was_cut_short_and_makes_the_next_one_again)
+{
+    struct trio trio = trio_open(16, 3, with_scrub);
+    raft_index last = add(&trio, 60);
+    sim_run_us(trio.sim, 100 * US);
+    cut_before_entry(&trio, trio.second, last - 50);
+    rot_at(sim_machine(trio.sim, trio.second), SIM_DATA_DIR "/log/00000002.seg", 0, ROT_CUT);
+    sim_run_us(trio.sim, 3 * SECOND);
+    cr_assert_eq(sim_log_count(trio.sim, trio.second, "Found damage"), 1);
+    cr_assert(sim_log_has(trio.sim, trio.second, "Healed the damage"));
+    kill_all(&trio);
+    sim_restart(trio.sim, trio.second);
+    sim_settle(trio.sim);
+    cr_assert_not(healing_is_due(sim_server(trio.sim, trio.second)));
+    hands_close(trio.sim);
+}
 
 Test(healing, a_leader_needs_no_further_commit_to_replace_a_damaged_entry_by_a_snapshot)
 {

@@ -404,6 +404,17 @@ Test(replay, the_last_frame_counts_as_torn_without_a_witness)
     scene_free(scene);
 }
 
+Test(replay, a_damaged_copy_of_a_header_is_reported_once)
+{
+    struct scene *scene = history();
+    harm_block(scene, 2, SEGMENT_HEADER_COPY, NOISE);
+    for (int start = 0; start < 2; start++) {
+        expect(scene, 44, 0);
+        cr_assert_eq(scene->reports_damage, start == 0);
+    }
+    scene_free(scene);
+}
+
 Test(replay, a_hole_that_the_snapshot_holds_costs_nothing)
 {
     struct scene *scene = history();
