@@ -128,12 +128,14 @@ bool disk_sync(struct disk_file *file, struct mailraft_error *err)
     return fdatasync(file->fd) == 0 || fail(err, "sync", file->path);
 }
 
+/* Asks for the size alone. After a query of the file's times, newer kernels record a finer time with the next write,
+ * and so change the inode each time. */
 bool disk_size(struct disk_file *file, uint64_t *size, struct mailraft_error *err)
 {
-    struct stat status;
-    if (fstat(file->fd, &status) != 0)
+    struct statx status;
+    if (statx(file->fd, "", AT_EMPTY_PATH, STATX_SIZE, &status) != 0)
         return fail(err, "get the size of", file->path);
-    *size = (uint64_t)status.st_size;
+    *size = status.stx_size;
     return true;
 }
 
