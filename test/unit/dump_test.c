@@ -400,13 +400,13 @@ static void expect_flips_in_tree_are_found(const struct tree *tree)
 static bool expect_flips_in_key_are_found(void *context, struct key *key)
 {
     struct text name = key_name(key);
-    int64_t expiry_ms = key_expiry_ms(key);
+    const char *name_end = (const char *)name.bytes + name.size;
     (void)context;
     expect_flip_is_found(&key->version);
     if (name.size > 0)
         expect_flip_is_found(name.bytes);
-    if (key_expires(key))
-        expect_flip_is_found(memmem(name.bytes + name.size, 16, &expiry_ms, sizeof expiry_ms));
+    if (key_expires(key)) /* the expiry is at the next multiple of 8 */
+        expect_flip_is_found(name_end + -(uintptr_t)name_end % 8);
     if (key_trees(key) != NULL) {
         expect_flips_in_tree_are_found(&key_trees(key)->items);
         expect_flips_in_tree_are_found(&key_trees(key)->side);
