@@ -2,8 +2,8 @@
  * durable. The terms segment, frame, torn and witness are explained in segment.h.
  *
  * Reading:   goes through all segments by number, and through each segment frame by frame. Where there is no valid
- *            frame, it goes on with the next sector. Without damage, each frame builds on
- *            the frame read before it, and begins where that one ends, or at the beginning of a later segment.
+ *            frame, it goes on with the next sector. Without damage, each frame builds on the frame read before it,
+ *            and begins where that one ends, or at the beginning of a later segment.
  * Beginning: the log may begin behind any entry that the newest snapshot holds. If the log ends before the snapshot's
  *            last entry, or has another entry at that index, its entries do not count. The log then goes on behind the
  *            snapshot (segment.h, "Beginning").
