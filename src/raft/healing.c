@@ -253,7 +253,9 @@ bool healing_has_all(const struct server *server)
 /* A leader that steps down because of damage has cut its log already. */
 void healing_led(struct server *server)
 {
-    server->healing.led = healing_has_debt(server) ? (struct entry_id){0} : raft_log_end(&server->raft_log);
+    server->healing.led = raft_log_end(&server->raft_log);
+    if (healing_has_debt(server))
+        server->healing.led = (struct entry_id){0};
 }
 
 bool healing_has_whole_term(const struct server *server)
