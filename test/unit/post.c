@@ -160,12 +160,16 @@ static bool is_about(const struct letter *letter, enum channel channel, enum let
     return letter->link.channel == channel && is_about_own_connection(letter->kind) == is_about_own_connection(kind);
 }
 
-static struct letter *take_any(struct post_node *node)
+static struct letter *take_any(struct post_node *node, enum letter_kind kind)
 {
-    int64_t now_us;
-    struct letter *letter = pile_take(node->pile, LANE_CLIENTS, clock_now_us() + WAIT_MS * 1000, &now_us);
-    cr_assert_not_null(letter, "no letter came in time");
-    return letter;
+    int64_t now_us, deadline_us = clock_now_us() + WAIT_MS * 1000;
+    for (;;) {
+        struct letter *letter = pile_take(node->pile, LANE_CLIENTS, deadline_us, &now_us);
+        cr_assert_not_null(letter, "no letter came in time");
+        if (letter->kind != LETTER_FLOWING || kind == LETTER_FLOWING)
+            return letter;
+        letter_free(letter);
+    }
 }
 
 struct letter *post_take_of(int id, enum channel channel, enum letter_kind kind)
@@ -174,7 +178,7 @@ struct letter *post_take_of(int id, enum channel channel, enum letter_kind kind)
     while (*at != NULL && !is_about(*at, channel, kind))
         at = &(*at)->next;
     while (*at == NULL) {
-        *at = take_any(&nodes[id]);
+        *at = take_any(&nodes[id], kind);
         (*at)->next = NULL;
         if (!is_about(*at, channel, kind))
             at = &(*at)->next;

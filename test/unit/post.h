@@ -53,7 +53,8 @@ void post_await_connected_bulk(int id, int peer, int count);
 
 /* Takes the next letter from a node's pile that is about a certain kind of connection: on this channel, and opened by
  * the node itself if `kind` is LETTER_REACHED or LETTER_LOST, by a peer otherwise. The letter must be of this kind.
- * Letters about other connections are set aside for later calls. */
+ * Letters about other connections are set aside for later calls. A LETTER_FLOWING is dropped unless it is asked for,
+ * because it comes whenever the machine is slow. */
 struct letter *post_take_of(int id, enum channel channel, enum letter_kind kind);
 struct letter *post_take(int id, enum letter_kind kind); /* on the urgent channel */
 
