@@ -698,6 +698,15 @@ static void take_read(struct exchange *exchange, struct mailraft_buffer *answer)
         take_answer(exchange, answer);
 }
 
+/* Returns whether a reply to a logged query is its answer. A refusal is, unless the disks are full. Then the query can
+ * still be answered without the log. */
+static bool answers_logged(const struct letter *letter)
+{
+    struct text answer = {letter->reply.bytes.bytes, letter->reply.bytes.size};
+    return letter->reply.outcome == OUTCOME_APPLIED ||
+           (letter->reply.outcome == OUTCOME_REFUSED && !text_begins(answer, "-MISCONF"));
+}
+
 /* Returns the outcome that a reply reports, or OUTCOME_UNCERTAIN if the reply does not fit the request. Replies may
  * come from other members, so they are not trusted. */
 static enum outcome outcome_of(const struct exchange *exchange, const struct letter *letter)
@@ -710,7 +719,7 @@ static enum outcome outcome_of(const struct exchange *exchange, const struct let
     enum outcome outcome = letter->reply.outcome;
     bool is_empty = letter->reply.bytes.size == 0 && exchange->then.finish == NULL;
     if (exchange->is_logged)
-        return outcome == OUTCOME_APPLIED && !is_empty ? OUTCOME_READ : OUTCOME_NOT_EXECUTED;
+        return answers_logged(letter) && !is_empty ? OUTCOME_READ : OUTCOME_NOT_EXECUTED;
     if (NEEDS[outcome] == NEEDS_NOTHING)
         return outcome; /* it fits any request */
     return NEEDS[outcome] == exchange->needs && !is_empty ? outcome : OUTCOME_UNCERTAIN;

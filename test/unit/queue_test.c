@@ -82,6 +82,16 @@ Test(queue, a_logged_query_is_still_answered_if_the_disks_are_full)
     cr_assert_str_eq(client_hears(client), "$-1\r\n-MISCONF\r\n$-1\r\n");
 }
 
+Test(queue, a_logged_query_that_the_leader_cannot_read_gets_that_error_and_spares_the_others)
+{
+    send_mixed_pipeline();
+    desk_reply(1, OUTCOME_REFUSED, 0, "-ERR too new\r\n");
+    desk_applies(2, ":1\r\n");
+    desk_applies(3, "$1\r\n1\r\n");
+    cr_assert_str_eq(client_hears(client), "-ERR too new\r\n:1\r\n$1\r\n1\r\n");
+    cr_assert_str_eq(desk_asked(), "");
+}
+
 static void read_much(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)
 {
     static const uint8_t much[ANSWER_SMALL + 1];
