@@ -73,6 +73,29 @@ Test(reads, a_leader_that_is_cut_off_answers_no_reads_while_the_others_write, .t
             read_from_one_that_is_cut_off(seed, (enum cut_shape)shape);
 }
 
+/* A script that only reads leaves no entry, so no commit proves that its leader still leads. */
+Test(reads, a_leader_that_is_cut_off_answers_no_script_that_only_reads)
+{
+    struct sim *sim = served_cluster_patient(1, 3, 30 * SECOND);
+    raft_id old = sim_leader(sim);
+    struct caller *reader = caller_open(sim, old), *writer = caller_open(sim, old % 3 + 1);
+    const char *read = "EVAL \"return redis.call('GET', 'a')\" 0";
+    cr_assert_str_eq(caller_ask(writer, "SET a old"), "OK");
+    cr_assert_str_eq(caller_ask(reader, read), "\"old\"");
+    cr_assert_str_eq(caller_ask(writer, "GET a"), "\"old\"");
+    cut_off(sim, old, CUT_BOTH_WAYS);
+    sim_pause(sim, old); /* otherwise it would step down before the others have written */
+    cr_assert_str_eq(caller_ask(writer, "SET a new"), "OK");
+    caller_say(reader, read);
+    sim_resume(sim, old);
+    sim_run_us(sim, SECOND);
+    sim_heal(sim);
+    cr_assert_str_eq(caller_wait(reader), "\"new\"");
+    caller_close(reader);
+    caller_close(writer);
+    sim_free(sim);
+}
+
 /* ---- New leaders ---- */
 
 static bool has_leader_of_others(struct sim *sim, void *context)
