@@ -7,6 +7,7 @@
 #include "raft/healing.h"
 
 #define RETRY_US 10000000 /* after a failed snapshot, mostly because the disk is full */
+#define HURRY_US 1000000  /* instead of RETRY_US, while the snapshot would replace damage */
 #define CUT_US   1000000  /* between two looks for files of the log that can go */
 #define HOLD_US  5000000  /* how long the log waits for a silent follower that was being sent a snapshot */
 
@@ -89,10 +90,16 @@ static void end(struct server *server, const struct mailraft_error *failure)
     status->ended++;
     if (failure == NULL)
         return;
-    server->compaction.retry_us = server->now_us + RETRY_US;
+    server->compaction.failed_us = server->now_us;
     log_warn(server->log, "Gave up a snapshot: %s", failure->message);
     if (error_is(failure, &DAMAGED_ERROR))
         digest_found_damage(server, failure);
+}
+
+bool compaction_may_retry(const struct server *server)
+{
+    int64_t failed_us = server->compaction.failed_us;
+    return failed_us == 0 || server->now_us >= failed_us + (healing_is_due(server) ? HURRY_US : RETRY_US);
 }
 
 /* Returns why this node cannot write a snapshot now, or NULL. */
@@ -255,6 +262,6 @@ void compaction_go_on(struct server *server)
     if (compaction->due_index == 0 && waste_bytes(server) >= waste_bytes_max(server))
         compaction->due_index = server->raft_log.durable_index;
     if (compaction->due_index > 0 && server->applied_index >= compaction->due_index &&
-        server->applied_index > compaction->status.index && server->now_us >= compaction->retry_us)
+        server->applied_index > compaction->status.index && compaction_may_retry(server))
         compaction_save(server);
 }

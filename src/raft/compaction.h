@@ -32,6 +32,10 @@ void compaction_go_on(struct server *server);
  * commits a little later than clients do. We wait for these commits for at most one election timeout. */
 void compaction_ask(struct server *server);
 
+/* Returns whether the pause after a failed snapshot is over. A damaged node pauses for a shorter time, because it lacks
+ * a copy until the snapshot is written, and a follower may wait for it. */
+bool compaction_may_retry(const struct server *server);
+
 /* Begins a snapshot now, unless one is being written. If this node cannot write one, logs why. */
 void compaction_save(struct server *server);
 

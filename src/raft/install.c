@@ -52,7 +52,7 @@ static bool has_needed(const struct server *server, const struct install *instal
 /* Begins a snapshot, unless the last one has just failed. */
 static void write_another(struct server *server)
 {
-    if (server->now_us >= server->compaction.retry_us)
+    if (compaction_may_retry(server))
         compaction_save(server);
 }
 

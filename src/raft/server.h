@@ -205,7 +205,7 @@ struct compaction {
     raft_index asked_index;        /* a client wants a snapshot with this entry ... */
     int64_t asked_us;              /* ... and we wait for the entry until this time; 0: no request waits */
     int64_t checked_us;            /* when the last snapshot began that this node has completed; 0: none */
-    int64_t retry_us;              /* after a failed snapshot, the earliest time to try again */
+    int64_t failed_us;             /* when a snapshot was last given up; 0: never */
     uint64_t spare_bytes;          /* how much of the disk the scribe leaves to the next snapshot */
     int64_t cut_us;                /* when to look again for files of the log that can go */
     uint64_t first_file;           /* all files of the log before this one were removed */

@@ -51,3 +51,25 @@ Test(scrub, saves_an_entry_that_goes_bad_on_all_disks_while_the_nodes_run)
     cr_assert_eq(sim_counter(sim, sim_leader(sim))->value, 41);
     hands_close(sim);
 }
+
+static bool has_given_up(struct sim *sim, void *context)
+{
+    return sim_log_has(sim, *(raft_id *)context, "Gave up a snapshot");
+}
+
+static bool has_healed(struct sim *sim, void *context)
+{
+    return sim_log_has(sim, *(raft_id *)context, "Healed the damage");
+}
+
+Test(scrub, heals_soon_after_a_full_disk_has_room_again)
+{
+    struct sim *sim = open_with_entries();
+    raft_id id = hands_next(sim_leader(sim), 1, 3);
+    sim_disk_fill(sim, id, true);
+    rot_run(sim, id, 20);
+    cr_assert(sim_run_until(sim, 3 * SECOND, has_given_up, &id));
+    sim_disk_fill(sim, id, false);
+    cr_assert(sim_run_until(sim, 2 * SECOND, has_healed, &id));
+    hands_close(sim);
+}
