@@ -118,8 +118,9 @@ size_t keyspace_number(const struct keyspace *keyspace)
 
 static void announce(const struct keyspace *keyspace, enum key_event event, const struct key *key)
 {
-    const struct observer *observer = &keyspace->databases->observer;
-    if (observer->see != NULL && keyspace->databases->journal == NULL)
+    const struct databases *databases = keyspace->databases;
+    const struct observer *observer = databases->journal != NULL ? &databases->journal->observer : &databases->observer;
+    if (observer->see != NULL)
         observer->see(observer->context, event, keyspace_number(keyspace), key);
 }
 
@@ -205,8 +206,7 @@ static struct key *unlink_key(struct keyspace *keyspace, uint64_t hash, void **l
         keyspace_number(keyspace) < DATABASE_COUNT)
         databases_add_removal(
             databases, (struct removal){hash ^ keyspace_number(keyspace), key->version, databases->moment.index});
-    if (databases->journal == NULL)
-        announce(keyspace, key_is_gone(keyspace, key) ? KEY_EXPIRED : KEY_REMOVED, key);
+    announce(keyspace, key_is_gone(keyspace, key) ? KEY_EXPIRED : KEY_REMOVED, key);
     if (key->next == NULL && link == table_find(&keyspace->keys, hash))
         table_remove(&keyspace->keys, hash);
     else

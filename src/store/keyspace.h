@@ -86,7 +86,7 @@ enum key_event {
     KEYS_CLEARED /* the key is NULL */
 };
 
-/* An observer learns when keys are added or removed, except in a trial. `see` must not look up or change keys. */
+/* An observer learns when keys are added or removed. `see` must not look up or change keys. */
 struct observer {
     void (*see)(void *context, enum key_event event, size_t database, const struct key *key);
     void *context;
@@ -216,6 +216,8 @@ struct journal {
      * database. */
     void (*looked_up)(void *context, size_t database, struct text name, uint64_t id, bool is_there);
     void *context;
+
+    struct observer observer; /* takes the place of the databases' observer; also sees the changes being undone */
 
     /* The caller passes this as the `index` of all changes, and raises it whenever it notes `newest` for a later
      * databases_undo(). A key is kept only once for each version. This version must be above those of all keys. */

@@ -23,15 +23,24 @@ static void watch(void *context, size_t database, struct text name, uint64_t id,
     store_request_watch(&trial->watches, name, keyspace_watched(trial->tried.moment.index, is_there));
 }
 
+static void see_key(void *context, enum key_event event, size_t database, const struct key *key)
+{
+    struct trial *trial = context;
+    if (key == NULL || key_type(key) == TYPE_STREAM)
+        waiters_see(trial->databases, &trial->ready, event, database, key);
+}
+
 void trial_begin(struct trial *trial, struct databases *databases, const struct mailraft_trial *given)
 {
     uint64_t index = databases_moment(databases).index;
-    *trial = (struct trial){.given = *given,
-                            .databases = databases,
-                            .journal = {.looked_up = watch, .context = trial, .version = index + 1},
-                            .tried = {.moment = {index, given->time_us}, .wall_offset_us = given->wall_offset_us},
-                            .bytes_before = databases_bytes(databases),
-                            .tree_bytes_before = databases_tree_bytes(databases)};
+    *trial = (struct trial){
+        .given = *given,
+        .databases = databases,
+        .journal = {.looked_up = watch, .context = trial, .observer = {see_key, trial}, .version = index + 1},
+        .ready = databases_collection(databases, TYPE_LIST, NULL),
+        .tried = {.moment = {index, given->time_us}, .wall_offset_us = given->wall_offset_us},
+        .bytes_before = databases_bytes(databases),
+        .tree_bytes_before = databases_tree_bytes(databases)};
     store_request_begin(&trial->watches, &trial->watch_bytes, STORE_TRANSACTION);
     store_request_begin(&trial->ops, &trial->op_bytes, STORE_TRANSACTION);
     store_request_ops(&trial->ops);
@@ -90,13 +99,14 @@ void trial_run(struct trial *trial, enum store_op op, unsigned database, struct 
     if (!check_room(trial, operation, call))
         return;
     trial->tried.watches_all |= operation->all_keys;
+    call->ready = waiters_exist(trial->databases) ? &trial->ready : NULL;
     call->keyspace = databases_at(trial->databases, database);
     call->index = trial->journal.version;
     store_run(op, call);
     if (trial->journal.changes != changes || operation->publishes)
         add_effect(trial, op, database, call);
-    if (op == STORE_XADD && trial->journal.changes != changes)
-        trial->wakes_reader |= waiters_read_stream(trial->databases, database, call->arguments[0]);
+    trial->wakes_reader |= waiters_may_wake_reader(trial->databases, &trial->ready);
+    collection_clear(&trial->ready);
 }
 
 struct trial_mark trial_mark(struct trial *trial)
@@ -108,6 +118,7 @@ struct trial_mark trial_mark(struct trial *trial)
 void trial_undo(struct trial *trial, struct trial_mark mark)
 {
     databases_undo(trial->databases, mark.newest);
+    collection_clear(&trial->ready);
     store_request_cut(&trial->ops, mark.op_bytes, mark.op_count);
     trial->op_count = mark.op_count;
 }
@@ -129,6 +140,7 @@ static void put_from(struct mailraft_buffer *effects, const struct mailraft_buff
 void trial_end(struct trial *trial, struct mailraft_buffer *effects)
 {
     databases_close_journal(trial->databases);
+    collection_clear(&trial->ready);
     if (trial->op_count > 0 || trial->journal.met_expired) {
         struct store_settled settled = {.limit = limit_before(trial), .secret = trial->secret};
         store_request_tried(&settled, &trial->tried, effects);

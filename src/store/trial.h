@@ -29,10 +29,11 @@ struct trial {
     uint64_t limit;                        /* as settled for the last command */
     uint8_t secret[KEYSPACE_SECRET_BYTES]; /* as settled for the first one, if the databases have none */
     size_t tree_bytes_before;
-    size_t bytes_before, bytes_peak;              /* of the data */
-    void *watched;                                /* Judy1 array: the ids of the watched keys */
-    bool wakes_reader;                            /* a command has added to a stream for which a client waits */
-    struct store_request watches, ops;            /* each builds one part of the effects ... */
+    size_t bytes_before, bytes_peak;   /* of the data */
+    void *watched;                     /* Judy1 array: the ids of the watched keys */
+    bool wakes_reader;                 /* a command may have ended the wait of a client that reads a stream */
+    struct collection ready;           /* streams that the present operation has touched (waiters.h) */
+    struct store_request watches, ops; /* each builds one part of the effects ... */
     struct mailraft_buffer watch_bytes, op_bytes; /* ... in its buffer */
 };
 

@@ -142,15 +142,19 @@ static struct text name_line(struct mailraft_buffer *name, uint64_t kind, struct
     return (struct text){name->bytes, name->size};
 }
 
-bool waiters_read_stream(struct databases *databases, size_t database, struct text key)
+bool waiters_may_wake_reader(struct databases *databases, const struct collection *ready)
 {
-    if (!waiters_exist(databases))
-        return false;
+    const struct keyspace *lines = databases_at(databases, KEYSPACE_WAITERS);
     struct mailraft_buffer name = {.bytes = NULL};
-    struct text line = name_line(&name, database * TYPE_COUNT + TYPE_STREAM, key);
-    bool has_line = keyspace_find(databases_at(databases, KEYSPACE_WAITERS), line) != NULL;
+    bool may_wake = false;
+    for (size_t i = 0; i < collection_count(ready) && !may_wake; i++) {
+        struct item item = tree_at(&ready->items, i);
+        may_wake =
+            item.order == READY_CLEARED || (item.order % TYPE_COUNT == TYPE_STREAM &&
+                                            keyspace_find(lines, name_line(&name, item.order, item.name)) != NULL);
+    }
     buffer_fini(&name);
-    return has_line;
+    return may_wake;
 }
 
 /* Puts a waiter into a line or a lease, or takes it out. */

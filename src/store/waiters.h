@@ -56,8 +56,8 @@ enum receipt_field { RECEIPT_NUMBER, RECEIPT_SEQUENCE, RECEIPT_IS_DELIVERED, REC
 
 bool waiters_exist(const struct databases *databases);
 
-/* Returns whether a client waits for new entries of a stream. */
-bool waiters_read_stream(struct databases *databases, size_t database, struct text key);
+/* Returns whether the events in `ready` may end the wait of a client that reads a stream. */
+bool waiters_may_wake_reader(struct databases *databases, const struct collection *ready);
 
 /* Notes in `ready` what an event means for waiters. */
 void waiters_see(struct databases *databases, struct collection *ready, enum key_event event, size_t database,

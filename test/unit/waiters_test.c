@@ -151,6 +151,58 @@ Test(waiters, a_reader_goes_on_waiting_until_an_entry_of_the_log_leaves_somethin
     twins_close();
 }
 
+#define CALL(Words) "eval|return redis.call(unpack(ARGV))|0|" Words
+
+/* Returns whether a second script may share the trial of the first one. Applies the effects. */
+static bool share_trial(const char *first, const char *second)
+{
+    bool shares = strstr(twins_try((const char *const[]){first, second, NULL}), "postponed") == NULL;
+    cr_assert(twins_apply_effects());
+    return shares;
+}
+
+Test(waiters, a_reader_is_served_between_a_script_that_brings_its_stream_and_one_that_deletes_it)
+{
+    static const char *const BRINGS[] = {CALL("xadd|s|1-0|f|v"),
+                                         CALL("rename|t|s"),
+                                         CALL("renamenx|t|s"),
+                                         CALL("copy|t|s"),
+                                         "eval|redis.call('select', 1) redis.call('move', 's', 0)|0",
+                                         "eval|redis.call('select', 1) redis.call('copy', 's', 's', 'db', 0)|0"};
+    for (size_t i = 0; i < sizeof BRINGS / sizeof *BRINGS; i++) {
+        twins_open(SECOND);
+        twins_ask("xadd|t|1-0|f|v\tcopy|t|s|db|1");
+        xread(1, FROM_NOW);
+        share_trial(BRINGS[i], CALL("del|s"));
+        twins_ask("del|s");
+        cr_assert_str_eq(xread(1, FROM_NOW), FIRST, "%s", BRINGS[i]);
+        twins_close();
+    }
+}
+
+Test(waiters, only_a_script_that_may_end_the_wait_of_a_reader_ends_its_trial)
+{
+    static const struct {
+        const char *script;
+        bool ends;
+    } CASES[] = {{CALL("xgroup|setid|s|g|0"), true},
+                 {CALL("xgroup|destroy|s|g"), true},
+                 {CALL("del|s"), true},
+                 {CALL("set|s|x"), true},
+                 {CALL("flushall"), true},
+                 {CALL("xdel|s|1-0"), false},
+                 {CALL("copy|s|t"), false},
+                 {CALL("copy|s|s|db|1"), false},
+                 {CALL("xadd|t|*|f|v"), false}};
+    for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
+        twins_open(SECOND);
+        twins_ask("xadd|s|1-0|f|v\txgroup|create|s|g|$");
+        cr_assert_str_eq(ask(1, 1, STORE_XREADGROUP, "GROUP g c BLOCK 0 STREAMS s >"), "W");
+        cr_assert_neq(share_trial(CASES[i].script, CALL("incr|n")), CASES[i].ends, "%s", CASES[i].script);
+        twins_close();
+    }
+}
+
 Test(waiters, readers_of_one_excerpt_get_their_own_parts)
 {
     static const char *const WORDS[] = {"COUNT 1 BLOCK 0 STREAMS s 2", "COUNT 2 BLOCK 0 STREAMS s 1",
