@@ -14,6 +14,7 @@
 #include "store/waiters.h"
 
 #define KEPT_MS_LEAST      (10 * 60 * 1000)
+#define HEAD_BYTES         (AWAIT_FIELD_COUNT * sizeof(uint64_t))
 #define RECEIPT_BYTES      (RECEIPT_FIELD_COUNT * sizeof(uint64_t))
 #define RECEIPTS_BYTES_MAX (160 * RECEIPT_BYTES) /* in one errand; this fits into the smallest entry */
 #define LARGE_ANSWER_BYTES (64 * 1024) /* its receipt leaves at once, because the store keeps the answer until then */
@@ -33,7 +34,7 @@ struct blocked {
     bool is_woken;               /* a wake-up came after the request was last sent */
     bool is_delivered, is_large; /* the answer */
     bool needs_start;            /* the command reads a stream from "$" on, and the store has not answered yet */
-    struct mailraft_buffer request, refusal; /* while exchange->bytes holds a STORE_PEEK; otherwise empty */
+    struct mailraft_buffer request, refusal; /* while exchange->bytes holds a request in its place */
 };
 
 /* ---- The errand ---- */
@@ -142,15 +143,20 @@ static void await(struct blocked *blocked, enum exchange_needs needs, finish_fun
 
 static finish_function take_answer;
 
-static void ask(struct session *session, void *context, const uint8_t *bytes, size_t size)
+/* Sends the STORE_AWAIT in exchange->bytes. head: where enum await_field is in it. */
+static void send_await(struct blocked *blocked, uint8_t *head, finish_function *finish)
 {
-    (void)bytes, (void)size;
-    struct blocked *blocked = context;
-    uint8_t *head = blocked->exchange->bytes.bytes + blocked->head_at;
     bytes_put_u64(head + AWAIT_IS_LAST * sizeof(uint64_t), clock_now_us() >= blocked->until_us);
     blocked->is_woken = false;
-    await(blocked, NEEDS_COMMAND, take_answer);
-    want_attend(session->sessions, false); /* the lease begins with the entry, however late the answer is */
+    await(blocked, NEEDS_COMMAND, finish);
+    want_attend(blocked->exchange->session->sessions, false); /* the lease begins with the entry, not with the answer */
+}
+
+static void ask(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)session, (void)bytes, (void)size;
+    struct blocked *blocked = context;
+    send_await(blocked, blocked->exchange->bytes.bytes + blocked->head_at, take_answer);
 }
 
 static void fall_asleep(struct blocked *blocked, uint64_t timeout_ms)
@@ -176,15 +182,50 @@ static void put_uncertain(struct session *session, const uint8_t *refusal, size_
                     size > 3 ? (int)size - 3 : 0, size > 3 ? (const char *)refusal + 1 : "");
 }
 
-/* Sends the command again after a while, or earlier if the store wakes it. */
-static void ask_later(struct blocked *blocked)
+static bool is_disk_refusal(const uint8_t *answer, size_t size)
+{
+    return text_begins((struct text){answer, size}, "-MISCONF");
+}
+
+/* Writes a request into exchange->bytes that has only the head of blocked->request. */
+static void put_head(struct blocked *blocked, enum store_op op)
+{
+    struct text head = {blocked->request.bytes + blocked->head_at, HEAD_BYTES};
+    session_put_request(blocked->exchange->session, op, &head, 1, &blocked->exchange->bytes);
+}
+
+static void restore_request(struct blocked *blocked)
 {
     buffer_fini(&blocked->exchange->bytes);
     blocked->exchange->bytes = blocked->request;
     blocked->request = (struct mailraft_buffer){.bytes = NULL};
     buffer_fini(&blocked->refusal);
+}
+
+/* Sends the command again after a while, or earlier if the store wakes it. */
+static void ask_later(struct blocked *blocked)
+{
+    restore_request(blocked);
     await(blocked, NEEDS_TIME, ask);
     queue_wake_at(blocked->exchange, clock_now_us() + (blocked->is_woken ? 0 : ERRAND_RENEWAL_US));
+}
+
+static void take_brief_answer(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    if (is_disk_refusal(bytes, size)) {
+        ask_later(context);
+        return;
+    }
+    restore_request(context);
+    take_answer(session, context, bytes, size);
+}
+
+/* Repeats the command without its arguments, which the store has. */
+static void ask_briefly(struct blocked *blocked)
+{
+    const struct mailraft_buffer *brief = &blocked->exchange->bytes;
+    put_head(blocked, STORE_AWAIT);
+    send_await(blocked, brief->bytes + brief->size - HEAD_BYTES, take_brief_answer);
 }
 
 static void take_peek(struct session *session, void *context, const uint8_t *bytes, size_t size)
@@ -192,6 +233,8 @@ static void take_peek(struct session *session, void *context, const uint8_t *byt
     struct blocked *blocked = context;
     if (size > 1 && bytes[0] == 'A')
         deliver(blocked, bytes + 1, size - 1);
+    else if (size == 1 && bytes[0] == 'W' && blocked->request.size > STORE_SHORT_BYTES_MAX)
+        ask_briefly(blocked);
     else if (size == 1 && bytes[0] == 'W')
         ask_later(blocked);
     else if (size == 1 && bytes[0] == 'N')
@@ -207,8 +250,7 @@ static void peek(struct blocked *blocked, const uint8_t *refusal, size_t size)
     mailraft_buffer_put(&blocked->refusal, refusal, size);
     blocked->request = exchange->bytes;
     exchange->bytes = (struct mailraft_buffer){.bytes = NULL};
-    struct text head = {blocked->request.bytes + blocked->head_at, AWAIT_FIELD_COUNT * sizeof(uint64_t)};
-    session_put_request(exchange->session, STORE_PEEK, &head, 1, &exchange->bytes);
+    put_head(blocked, STORE_PEEK);
     await(blocked, NEEDS_QUERY, take_peek);
 }
 
@@ -222,7 +264,7 @@ static void take_answer(struct session *session, void *context, const uint8_t *b
         fall_asleep(blocked, text_u64((struct text){bytes + 1, size - 1}, 0));
     else if (size > 0 && !blocked->exchange->is_begun)
         mailraft_buffer_put(session_reply(session), bytes, size);
-    else if (text_begins((struct text){bytes, size}, "-MISCONF"))
+    else if (is_disk_refusal(bytes, size))
         peek(blocked, bytes, size);
     else
         put_uncertain(session, bytes, size);

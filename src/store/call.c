@@ -10,10 +10,9 @@
 #include "base/memory.h"
 #include "store/number.h"
 
-#define SHORT_BYTES_MAX (64 * 1024)  /* of a command while the disks are short of room */
-#define OPENED_MAX      (128 * 1024) /* collections of one operation; each may take 700 bytes */
-#define WORK_MAX        10000000
-#define UNDONE_MAX      100000 /* elements that one waiter takes; every node copies each, to be able to give it back */
+#define OPENED_MAX (128 * 1024) /* collections of one operation; each may take 700 bytes */
+#define WORK_MAX   10000000
+#define UNDONE_MAX 100000 /* elements that one waiter takes; every node copies each, to be able to give it back */
 
 /* An answer is in memory twice while it is sent. So it may take half of the memory limit, within these bounds. The
  * upper bound fits the largest value. */
@@ -481,9 +480,9 @@ bool store_check_disks(enum mailraft_room room, bool grows, size_t size, struct 
         reply_put_error(out, "MISCONF the disks are full, so data can only be read");
     else if (room == MAILRAFT_ROOM_SHORT && grows)
         reply_put_error(out, "MISCONF the disks are nearly full, so data can only be read and deleted");
-    else if (room == MAILRAFT_ROOM_SHORT && size > SHORT_BYTES_MAX)
+    else if (room == MAILRAFT_ROOM_SHORT && size > STORE_SHORT_BYTES_MAX)
         reply_put_error(out, "MISCONF the disks are nearly full, so a command may have at most %d bytes",
-                        SHORT_BYTES_MAX);
+                        STORE_SHORT_BYTES_MAX);
     else
         return true;
     return false;

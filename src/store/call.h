@@ -215,6 +215,8 @@ uint64_t store_next_random(uint64_t *state);
 
 /* ---- Room ---- */
 
+#define STORE_SHORT_BYTES_MAX (64 * 1024) /* of a command while the disks are short of room */
+
 /* Checks that the disks have room for a command of this size. The error has the code that Redis uses when it cannot
  * save data. grows: as in struct store_operation. */
 bool store_check_disks(enum mailraft_room room, bool grows, size_t size, struct mailraft_buffer *out);

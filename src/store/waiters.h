@@ -29,7 +29,8 @@
  *
  * Format:    numbers are u64, little-endian. The id of a waiter is the process id of its node, and its number there.
  *
- *                STORE_AWAIT    enum await_field; then the command's own arguments
+ *                STORE_AWAIT    enum await_field; then the command's own arguments. A repetition may leave these out
+ *                               if a STORE_PEEK has just been answered with 'W'
  *                its answer     'A' and the command's answer; or 'W' and the timeout in ms; or an error
  *                STORE_ATTEND   the process id; then enum receipt_field, for any number of waiters. Renews the lease
  *                STORE_PEEK     enum await_field. A query, for the time in which the leader refuses STORE_AWAIT

@@ -81,7 +81,7 @@ static void disk_path(const struct cluster *cluster, int id, char path[CLUSTER_P
 
 /* Gives each node a small disk, which only this test sees, and which is gone with it. Returns false if this is not
  * permitted. */
-static bool mount_disks(const struct cluster *cluster)
+static bool mount_disks(const struct cluster *cluster, const char *size)
 {
     if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
         return false;
@@ -89,7 +89,7 @@ static bool mount_disks(const struct cluster *cluster)
         char path[CLUSTER_PATH_MAX];
         disk_path(cluster, id, path);
         cr_assert_eq(mkdir(path, 0700), 0);
-        if (mount("tmpfs", path, "tmpfs", 0, "size=850k") != 0) /* two files of the log, and never a third one */
+        if (mount("tmpfs", path, "tmpfs", 0, size) != 0)
             return false;
     }
     return true;
@@ -137,7 +137,7 @@ static bool all_are_short(struct cluster *cluster, void *context)
 Test(disks, full_disks_of_all_nodes_stop_only_writes_until_there_is_room)
 {
     struct cluster *cluster = serving_new(3, STEADY ",\"segment_bytes\":262144,\"max_entry_bytes\":32768");
-    if (!mount_disks(cluster)) {
+    if (!mount_disks(cluster, "size=850k")) { /* two files of the log, and never a third one */
         int why = errno;
         cluster_free(cluster);
         cr_skip_test("skipped: may not mount a tmpfs: %s", strerror(why));
@@ -167,6 +167,52 @@ Test(disks, full_disks_of_all_nodes_stop_only_writes_until_there_is_room)
     for (int id = 1; id <= 3; id++)
         cr_assert_eq(atoi(serving_ask_node(cluster, id, "DBSIZE")), count - 1, "only 1 was deleted for good");
     redisFree(context);
+    unmount_disks(cluster);
+    cluster_free(cluster);
+}
+
+/* Sends a BLPOP that is larger than what nearly full disks accept. */
+static redisContext *block_largely(struct cluster *cluster, int id, const char *list, int seconds)
+{
+    static const char OTHER[66 * 1024];
+    redisContext *context = serving_connect(cluster, id);
+    redisAppendCommand(context, "BLPOP %s %b %d", list, OTHER, sizeof OTHER, seconds);
+    serving_flush(context);
+    return context;
+}
+
+static bool two_are_blocked(struct cluster *cluster, void *context)
+{
+    (void)cluster;
+    return strstr(serving_ask(context, "INFO clients"), "blocked_clients:2") != NULL;
+}
+
+Test(disks, a_large_blocked_command_gets_its_element_or_times_out_while_the_disks_are_nearly_full)
+{
+    struct cluster *cluster = serving_new(3, STEADY ",\"segment_bytes\":1048576,\"max_entry_bytes\":262144");
+    if (!mount_disks(cluster, "size=3200k")) {
+        int why = errno;
+        cluster_free(cluster);
+        cr_skip_test("skipped: may not mount a tmpfs: %s", strerror(why));
+    }
+    for (int id = 1; id <= 3; id++)
+        cluster_start_node(cluster, id, NULL);
+    int node = cluster_settle(cluster) % 3 + 1;
+    redisContext *control = serving_connect(cluster, node);
+    assert_answer(control, "1", "RPUSH r job");
+    redisContext *popper = block_largely(cluster, node, "q", 0), *idler = block_largely(cluster, node, "none", 3);
+    cluster_wait(cluster, "two blocked clients", two_are_blocked, control);
+    const char *answer;
+    for (int i = 0; strcmp(answer = serving_ask(control, "SET k %020000d", i), "OK") == 0; i++)
+        cr_assert_lt(i, 1000);
+    cr_assert_not_null(strstr(answer, "-MISCONF the disks are nearly full"), "%s", answer);
+    assert_answer(control, "OK", "RENAME r q");
+    cr_assert_str_eq(serving_take(popper), "[\"q\", \"job\"]");
+    cr_assert_str_eq(serving_take(idler), "nil");
+    assert_answer(control, "0", "LLEN q");
+    redisFree(popper);
+    redisFree(idler);
+    redisFree(control);
     unmount_disks(cluster);
     cluster_free(cluster);
 }

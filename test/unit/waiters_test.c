@@ -355,6 +355,20 @@ Test(waiters, a_peek_shows_the_outcome_once_the_lease_has_ended)
     twins_close();
 }
 
+Test(waiters, a_waiter_needs_no_arguments_to_go_on)
+{
+    twins_open(SECOND);
+    ask(1, 1, STORE_BLPOP, "q 0");
+    xread(2, FROM_NOW);
+    cr_assert_str_eq(ask(1, 1, STORE_BLPOP, ""), "W");
+    twins_ask("rpush|q|job\txadd|s|1-0|f|v");
+    for (int i = 0; i < 2; i++) {
+        cr_assert_str_eq(ask(1, 1, STORE_BLPOP, ""), "A*2 $1 q $3 job");
+        cr_assert_str_eq(xread(2, ""), FIRST);
+    }
+    twins_close();
+}
+
 /* ---- Leases ---- */
 
 /* Registers one subscriber of channel c for process 1. serial 0: only renews that. */
