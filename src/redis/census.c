@@ -80,6 +80,19 @@ static void confirm(struct sessions *sessions, uint64_t ticket)
         queue_finish(first->exchange, NULL, 0);
 }
 
+/* Ends the commands that wait for a ticket up to this one with an error. Their clients are disconnected. */
+static void refuse(struct census *census, uint64_t ticket)
+{
+    const struct confirmation *first;
+    while ((first = TAILQ_FIRST(&census->awaited)) != NULL && first->ticket <= ticket) {
+        struct mailraft_buffer error = {.bytes = NULL};
+        reply_put_error(&error, "CLUSTERDOWN the leader has refused the change, for example because the disks are "
+                                "full, and a later command may have overtaken it; not executed");
+        queue_answer(first->exchange, &error);
+        buffer_fini(&error);
+    }
+}
+
 void census_take_report(struct sessions *sessions, struct text subject)
 {
     if (text_u64(subject, REGISTER_PROCESS) == sessions->process_id)
@@ -126,6 +139,7 @@ static void put_changes(struct sessions *sessions, struct store_request *request
         arguments[count++] = change.value;
     }
     uint64_t ticket = census->issued - waiting + census->sent;
+    census->issued_before = census->issued;
     census->ticket = ticket >= census->whole_at ? ticket : 0;
     uint64_t head[] = {[REGISTER_PROCESS] = sessions->process_id,
                        [REGISTER_SERIAL] = ++census->serial,
@@ -185,6 +199,7 @@ static bool take_probe(struct sessions *sessions, struct text answer)
 static bool take_changes(struct sessions *sessions, struct text answer)
 {
     struct census *census = sessions->census;
+    bool has_later = census->issued > census->issued_before;
     if (text_begins(answer, ":1")) {
         tree_splice(&census->forest, &census->changes, 0, census->sent, NULL);
         census->has_base = census->names > 0 || census->changes.tally.count > 0;
@@ -197,8 +212,10 @@ static bool take_changes(struct sessions *sessions, struct text answer)
         return census->changes.tally.count > 0;
     if (text_begins(answer, ":0") || is_level_too_low(answer))
         return true;
-    precedence_settle_changes(sessions, census->issued); /* a full disk must not stop the requests that it allows */
-    return false;
+    uint64_t refused = has_later ? census->issued_before : census->issued; /* `issued` includes the recount */
+    precedence_settle_changes(sessions, refused);
+    refuse(census, refused);
+    return has_later;
 }
 
 static void take_answer(struct sessions *sessions, struct text answer)

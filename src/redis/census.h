@@ -5,6 +5,9 @@
  *            messages in this node's news are newer than the change, and every node counts it.
  * Renewals:  a renewal is confirmed like a change. So it proves that messages still reach this node.
  * Order:     requests that could notice a change wait until the store has it (precedence.h).
+ * Refusals:  if the leader refuses the errand, the requests that wait for it go on, because full disks must not stop
+ *            reads. The next leader, or this one a moment later, may accept their writes. So the commands that made
+ *            the changes fail, and their clients are disconnected. Later changes get an errand of their own.
  * Levels:    below FEATURE_TYPES the leader refuses the errand. That proves nothing, because a deposed leader may
  *            refuse it, too. So the next errand is a *probe*: a query of that level, which only the true leader
  *            answers. Its refusal confirms all earlier tickets, because nobody can publish yet.
@@ -21,13 +24,14 @@ struct census {
     struct forest forest;       /* the memory of `changes` */
 
     /* Only census.c uses the rest. */
-    struct tree changes; /* the store may lack these; oldest first, and the last has the ticket `issued` */
-    size_t sent;         /* this many of them are in the newest errand */
-    uint64_t serial;     /* of that errand */
-    uint64_t ticket;     /* that this errand confirms; 0: none */
-    uint64_t whole_at;   /* after a recount, the store has all counts from this ticket on */
-    bool has_base;       /* the changes build on counts that the store has */
-    size_t names;        /* how many have subscribers */
+    struct tree changes;    /* the store may lack these; oldest first, and the last has the ticket `issued` */
+    size_t sent;            /* this many of them are in the newest errand */
+    uint64_t serial;        /* of that errand */
+    uint64_t ticket;        /* that this errand confirms; 0: none */
+    uint64_t issued_before; /* `issued` when that errand left */
+    uint64_t whole_at;      /* after a recount, the store has all counts from this ticket on */
+    bool has_base;          /* the changes build on counts that the store has */
+    size_t names;           /* how many have subscribers */
     void (*recount)(struct sessions *sessions);
     TAILQ_HEAD(, confirmation) awaited; /* by ticket */
 };

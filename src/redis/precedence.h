@@ -11,7 +11,8 @@
  *     a *straggler*                        XADD; scripts
  *
  * Changes:    are named by their tickets (census.h). A request waits until the store has answered the errand with the
- *             change, so no failover can reverse the two. Later changes do not prolong the wait.
+ *             change, so no failover can reverse the two. Later changes do not prolong the wait. If the leader
+ *             refuses the errand, the wait ends, too, and the command that made the change fails.
  * Stragglers: an XREAD that waits for "$" misses every entry that is added before it reaches the store. It is a
  *             straggler until its first answer if it stands behind other commands of its client, or if the route
  *             changes, because it may then have to be sent again. Only requests that arrived after it wait, so two

@@ -1,5 +1,7 @@
 #include "redis/precedence.h"
 
+#include <string.h>
+
 #include "unit/desk.h"
 
 TestSuite(precedence, .init = desk_open, .fini = desk_close, .timeout = 60);
@@ -67,12 +69,47 @@ Test(precedence, a_request_waits_while_the_errand_is_repeated)
     cr_assert_str_eq(desk_asked(), "publish a x");
 }
 
+#define FULL "-MISCONF the disks are full\r\n"
+
 Test(precedence, a_refused_errand_holds_nothing_up)
 {
     says("PSUBSCRIBE *\r\n");
     says("DEL k\r\n");
-    desk_reply(0, OUTCOME_REFUSED, 0, "-MISCONF the disks are full\r\n");
+    desk_reply(0, OUTCOME_REFUSED, 0, FULL);
     cr_assert_str_eq(desk_asked(), "REGISTER; del k");
+}
+
+static void assert_has_failed(struct client *subscriber)
+{
+    const char *heard = client_hears(subscriber);
+    cr_assert_not_null(strstr(heard, "-CLUSTERDOWN the leader has refused"), "%s", heard);
+    cr_assert(client_is_closing(subscriber));
+}
+
+Test(precedence, a_subscribe_fails_if_a_refusal_lets_a_publish_overtake_it)
+{
+    struct client *first = says("SUBSCRIBE a\r\n"), *second = says("MULTI\r\nSUBSCRIBE b\r\nEXEC\r\n");
+    says("PUBLISH a x\r\n");
+    says("PUBLISH b x\r\n");
+    desk_reply(0, OUTCOME_REFUSED, 0, FULL);
+    cr_assert_str_eq(desk_asked(), "REGISTER; publish a x; REGISTER");
+    assert_has_failed(first);
+    cr_assert_not(client_is_closing(second));
+    desk_reply(2, OUTCOME_REFUSED, 0, FULL);
+    cr_assert_str_eq(desk_asked(), "publish b x");
+    assert_has_failed(second);
+}
+
+Test(precedence, a_subscribe_behind_a_refused_errand_keeps_its_place)
+{
+    says("SUBSCRIBE a\r\n");
+    struct client *later = says("SUBSCRIBE b\r\n");
+    says("PUBLISH b x\r\n");
+    desk_reply(0, OUTCOME_REFUSED, 0, FULL);
+    cr_assert_str_eq(desk_asked(), "REGISTER; REGISTER");
+    desk_applies(1, ":1\r\n");
+    cr_assert_str_eq(desk_asked(), "publish b x");
+    cr_assert_not(client_is_closing(later));
 }
 
 #define TOO_LOW "-ERR this needs feature level 4\r\n"
