@@ -44,6 +44,19 @@ static raft_index add(struct trio *trio, int count)
     return hands_last_index(trio->sim, trio->leader);
 }
 
+static raft_index snapshot_index(const struct trio *trio, raft_id id)
+{
+    return sim_server(trio->sim, id)->compaction.status.index;
+}
+
+/* Writes until a node has a new snapshot. Returns the index of that snapshot. */
+static raft_index add_until_snapshot(struct trio *trio, raft_id id)
+{
+    for (raft_index old = snapshot_index(trio, id); snapshot_index(trio, id) == old;)
+        add(trio, 1);
+    return snapshot_index(trio, id);
+}
+
 /* Kills all nodes when each has written its witness. */
 static void kill_all(struct trio *trio)
 {
@@ -51,6 +64,13 @@ static void kill_all(struct trio *trio)
     for (raft_id id = 1; id <= trio->sim->machine_count; id++)
         if (sim_lives(trio->sim, id))
             sim_kill(trio->sim, id);
+}
+
+static void restart_all(struct trio *trio)
+{
+    for (raft_id id = 1; id <= trio->sim->machine_count; id++)
+        if (!sim_lives(trio->sim, id))
+            sim_restart(trio->sim, id);
 }
 
 static bool is_whole(struct sim *sim, void *context)
@@ -83,6 +103,24 @@ static bool has_leader(struct sim *sim, void *context)
 static void expect_no_leader(struct trio *trio)
 {
     cr_assert_not(sim_run_until(trio->sim, 3 * SECOND, has_leader, NULL));
+}
+
+/* Starts the two other nodes, which must elect nobody, and then the old leader. */
+static void expect_only_the_old_leader_to_help(struct trio *trio)
+{
+    sim_restart(trio->sim, trio->second);
+    sim_restart(trio->sim, trio->third);
+    expect_no_leader(trio);
+    sim_restart(trio->sim, trio->leader);
+    expect_whole(trio);
+}
+
+/* Starts a node, which must find nothing to heal. */
+static void expect_whole_start(struct trio *trio, raft_id id)
+{
+    sim_restart(trio->sim, id);
+    sim_settle(trio->sim);
+    cr_assert_not(healing_is_due(sim_server(trio->sim, id)));
 }
 
 /* ---- Damage ---- */
@@ -137,11 +175,7 @@ Test(healing, a_node_whose_newest_entry_went_bad_elects_no_leader_that_lacks_it)
     raft_index last = add(&trio, 3);
     kill_all(&trio);
     rot_entry(&trio, trio.second, last);
-    sim_restart(trio.sim, trio.second);
-    sim_restart(trio.sim, trio.third);
-    expect_no_leader(&trio);
-    sim_restart(trio.sim, trio.leader);
-    expect_whole(&trio);
+    expect_only_the_old_leader_to_help(&trio);
     cr_assert(sim_log_has(trio.sim, trio.second, "Healed the damage"));
     hands_close(trio.sim);
 }
@@ -195,11 +229,7 @@ Test(healing, a_node_whose_log_was_cut_short_votes_again_when_it_has_all_that_a_
     raft_index last = add(&trio, 3);
     kill_all(&trio);
     cut_before_entry(&trio, trio.second, last - 1);
-    sim_restart(trio.sim, trio.second);
-    sim_restart(trio.sim, trio.third);
-    expect_no_leader(&trio);
-    sim_restart(trio.sim, trio.leader);
-    expect_whole(&trio);
+    expect_only_the_old_leader_to_help(&trio);
 
     raft_id damaged = hands_next(trio.leader, 1, 3);
     raft_term term = hands_term(trio.sim, trio.leader);
@@ -222,11 +252,7 @@ Test(healing, a_write_that_fails_does_not_hide_that_its_file_was_cut_short)
     sim_disk_fail_sync(trio.sim, trio.second);
     cr_assert(sim_propose(trio.sim, trio.leader, "add 0"));
     kill_all(&trio);
-    sim_restart(trio.sim, trio.second);
-    sim_restart(trio.sim, trio.third);
-    expect_no_leader(&trio);
-    sim_restart(trio.sim, trio.leader);
-    expect_whole(&trio);
+    expect_only_the_old_leader_to_help(&trio);
     hands_close(trio.sim);
 }
 
@@ -240,12 +266,9 @@ Test(healing, nodes_whose_logs_were_cut_short_elect_the_last_leader_only_if_it_h
         cut_before_entry(&trio, trio.second, last);
         cut_before_entry(&trio, trio.third, last - 1);
         sim_run_us(trio.sim, SECOND);
-        if (restarts) {
+        if (restarts)
             sim_kill(trio.sim, trio.leader);
-            sim_restart(trio.sim, trio.leader);
-        }
-        sim_restart(trio.sim, trio.second);
-        sim_restart(trio.sim, trio.third);
+        restart_all(&trio);
         if (restarts)
             expect_no_leader(&trio);
         else
@@ -281,8 +304,7 @@ Test(healing, one_of_two_voters_elects_the_other_although_its_log_was_cut_short)
     raft_index last = add(&trio, 3);
     kill_all(&trio);
     cut_before_entry(&trio, trio.leader, last - 1);
-    sim_restart(trio.sim, trio.leader);
-    sim_restart(trio.sim, trio.second);
+    restart_all(&trio);
     expect_whole(&trio);
     hands_close(trio.sim);
 }
@@ -294,8 +316,7 @@ Test(healing, one_of_two_voters_still_knows_that_it_has_all_after_it_has_healed_
     kill_all(&trio);
     rot_entry(&trio, trio.leader, 1);
     cut_before_entry(&trio, trio.second, last);
-    sim_restart(trio.sim, trio.leader);
-    sim_restart(trio.sim, trio.second);
+    restart_all(&trio);
     expect_whole(&trio);
     hands_close(trio.sim);
 }
@@ -330,8 +351,8 @@ Test(healing, nodes_with_holes_in_different_entries_complete_one_another)
         for (raft_id id = 1; id <= 3; id++) {
             rot_entry(&trio, id, last - (raft_index)id);
             rot_entry(&trio, id, last - 4 - (raft_index)(id % 3));
-            sim_restart(trio.sim, id);
         }
+        restart_all(&trio);
         expect_whole(&trio);
         hands_close(trio.sim);
     }
@@ -376,10 +397,7 @@ Test(healing, entries_that_a_frame_in_a_hole_has_replaced_do_not_come_back)
 Test(healing, a_snapshot_does_not_remove_the_files_behind_a_hole)
 {
     struct trio trio = trio_open(13, 3, with_small_files);
-    const struct server *second = sim_server(trio.sim, trio.second);
-    while (second->compaction.status.index == 0)
-        add(&trio, 1);
-    raft_index first = second->compaction.status.index + 1;
+    raft_index first = add_until_snapshot(&trio, trio.second) + 1;
     add(&trio, 1);
     sim_run_us(trio.sim, 100 * US);
     sim_kill(trio.sim, trio.third);
@@ -388,11 +406,7 @@ Test(healing, a_snapshot_does_not_remove_the_files_behind_a_hole)
     rot_entry(&trio, trio.second, first);
     rot_entry(&trio, trio.second, last - 9);
     rot_entry(&trio, trio.leader, last - 7);
-    sim_restart(trio.sim, trio.second);
-    sim_restart(trio.sim, trio.third);
-    expect_no_leader(&trio);
-    sim_restart(trio.sim, trio.leader);
-    expect_whole(&trio);
+    expect_only_the_old_leader_to_help(&trio);
     hands_close(trio.sim);
 }
 
@@ -400,16 +414,13 @@ Test(healing, a_whole_node_that_is_behind_gets_what_only_nodes_with_damaged_snap
 {
     struct trio trio = trio_open(9, 3, with_small_files);
     add(&trio, 40);
-    raft_index snapshot_index = sim_server(trio.sim, trio.leader)->compaction.status.index;
-    while (sim_server(trio.sim, trio.leader)->compaction.status.index == snapshot_index)
-        add(&trio, 1);
+    add_until_snapshot(&trio, trio.leader);
     sim_kill(trio.sim, trio.third);
     add(&trio, 2);
     kill_all(&trio);
     rot_snapshot(&trio, trio.leader);
     rot_snapshot(&trio, trio.second);
-    for (raft_id id = 1; id <= 3; id++)
-        sim_restart(trio.sim, id);
+    restart_all(&trio);
     expect_whole(&trio);
     cr_assert_eq(trio.leader, trio.third);
     hands_close(trio.sim);
@@ -418,15 +429,12 @@ Test(healing, a_whole_node_that_is_behind_gets_what_only_nodes_with_damaged_snap
 Test(healing, a_full_disk_does_not_give_up_the_entries_behind_a_hole_while_there_is_no_leader)
 {
     struct trio trio = trio_open(13, 3, with_small_files);
-    const struct server *server = sim_server(trio.sim, trio.second);
-    while (server->compaction.status.index == 0)
-        add(&trio, 1);
-    raft_index shared = server->compaction.status.index + 1;
+    raft_index shared = add_until_snapshot(&trio, trio.second) + 1;
     add(&trio, 1);
     sim_kill(trio.sim, trio.third);
     raft_index lost = add(&trio, 2);
     add(&trio, 8);
-    cr_assert_eq(server->compaction.status.index, shared - 1);
+    cr_assert_eq(snapshot_index(&trio, trio.second), shared - 1);
     kill_all(&trio);
     char path[DISK_PATH_MAX];
     find_frame(trio.sim, trio.second, lost + 1, path);
@@ -461,9 +469,7 @@ Test(healing, an_idle_node_leaves_a_file_that_was_cut_short_and_makes_the_next_o
     cr_assert_eq(sim_log_count(trio.sim, trio.second, "Found damage"), 1);
     cr_assert(sim_log_has(trio.sim, trio.second, "Healed the damage"));
     kill_all(&trio);
-    sim_restart(trio.sim, trio.second);
-    sim_settle(trio.sim);
-    cr_assert_not(healing_is_due(sim_server(trio.sim, trio.second)));
+    expect_whole_start(&trio, trio.second);
     hands_close(trio.sim);
 }
 
@@ -495,9 +501,7 @@ Test(healing, a_leader_replaces_a_damaged_entry_that_a_follower_needs_by_a_snaps
     cr_assert(sim_log_has(trio.sim, trio.third, "Got a snapshot"));
 
     kill_all(&trio);
-    sim_restart(trio.sim, trio.leader);
-    sim_settle(trio.sim);
-    cr_assert_not(healing_is_due(sim_server(trio.sim, trio.leader)));
+    expect_whole_start(&trio, trio.leader);
     hands_close(trio.sim);
 }
 
