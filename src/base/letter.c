@@ -126,6 +126,7 @@ static void free_contents(struct letter *letter)
     case LETTER_ROOM:
     case LETTER_FAILED:
     case LETTER_FILE_MADE:
+    case LETTER_SNAPSHOT_BAD:
         memory_free(letter->error);
         break;
     case LETTER_ENTRIES_READ:

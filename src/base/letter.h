@@ -70,6 +70,7 @@ enum letter_kind {
     LETTER_PART_READ,      /* the answer to LETTER_READ_PART [number, part: index 0: that snapshot is gone] */
     LETTER_PART_SAVED,     /* the answer to LETTER_SAVE_PART [part: its offset is where the next part begins] */
     LETTER_SNAPSHOT_SAVED, /* a snapshot is durable, or was given up [saved] */
+    LETTER_SNAPSHOT_BAD,   /* the answer to LETTER_CHECK, only if that has found damage [error] */
     LETTER_APPLIED,        /* the applier has applied entries [applied] */
     LETTER_OWN_ANSWERS,    /* the applier's small answers to commands that this node has forwarded [body] */
     LETTER_TRIED,          /* the answer to LETTER_TRY [trial] */
@@ -112,6 +113,7 @@ enum letter_kind {
     LETTER_SAVE_PORTION, /* the applier has written a portion of a snapshot [portion] */
     LETTER_READ_PART,    /* read a part of a snapshot's file for another member [number, part] */
     LETTER_SAVE_PART,    /* write a part that came from the leader [part] */
+    LETTER_CHECK,        /* read the whole newest snapshot, and check it */
 
     /* To the applier, in the inner lane. */
     LETTER_APPLY,         /* apply entries, and answer the proposers that wait for them [entries, waits, wait_count] */

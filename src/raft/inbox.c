@@ -292,6 +292,9 @@ static enum mail open_letter(struct server *server)
         else
             compaction_saved(server);
         break;
+    case LETTER_SNAPSHOT_BAD:
+        healing_found_in_snapshot(server, server->compaction.status.index, letter->error);
+        break;
     case LETTER_SCRUBBED:
         scrub_answered(server);
         break;

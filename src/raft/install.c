@@ -56,6 +56,13 @@ static void write_another(struct server *server)
         compaction_save(server);
 }
 
+/* Lets the keeper find out whether our snapshot is to blame for a transfer that has failed. */
+static void check_own(struct server *server)
+{
+    if (server->compaction.status.index > 0 && server->healing.snapshot_index == 0)
+        keeper_check(server->keeper);
+}
+
 static void send(struct server *server, int position, const char *cause)
 {
     struct peer *peer = &server->peers[position];
@@ -111,6 +118,7 @@ void install_read(struct server *server)
     if (server->parted) /* our snapshot may be wrong, too, and two wrong nodes could outvote the right one */
         return;
     if (part->index == 0) { /* a newer snapshot has replaced it, or the newest one cannot be read */
+        check_own(server);
         if (install->part.index == 0)
             write_another(server);
         install->part = (struct part){.index = 0}; /* begins anew after a while */
@@ -151,6 +159,7 @@ void install_answered(struct server *server)
         answer->prev_term != install->part.term)
         return; /* late */
     if (answer->wants_snapshot) {
+        check_own(server);
         want_new(server, install);
         return;
     }

@@ -10,7 +10,8 @@
  *            heartbeats and votes, and acknowledges entries, but does not stand for election.
  * Healing:   a follower whose data differs from that of the majority asks for a snapshot, too, and so does one that got
  *            a damaged file. The leader writes a new snapshot for it. A follower whose log is right keeps it, and
- *            applies what follows the snapshot again.
+ *            applies what follows the snapshot again. If a follower refuses the file, or a part cannot be read, the
+ *            leader checks its own copy first. Damage in it goes to healing.h.
  * Threads:   the server's thread only. */
 #ifndef RAFT_INSTALL_H
 #define RAFT_INSTALL_H

@@ -295,6 +295,20 @@ static void answer_part(struct snapshot_keeper *keeper, const struct letter *req
     pile_put(keeper->answers, LANE_INNER, letter);
 }
 
+static void check_newest(struct snapshot_keeper *keeper)
+{
+    struct snapshot newest;
+    struct entry_id damaged;
+    struct mailraft_error err;
+    if (snapshot_find_whole(keeper->data_dir, &newest, &damaged, &err))
+        snapshot_fini(&newest);
+    if (damaged.index == 0)
+        return;
+    struct letter *letter = letter_new(LETTER_SNAPSHOT_BAD);
+    letter->error = copy_error(&err);
+    pile_put(keeper->answers, LANE_INNER, letter);
+}
+
 /* ---- Scrubbing ---- */
 
 /* Opens the newest snapshot. Its head is read twice, because the first read may have come from the kernel's cache. */
@@ -388,6 +402,8 @@ static void keeper_main(void *context)
             save_portion(keeper, letter);
         else if (letter->kind == LETTER_SAVE_PART)
             save_part(keeper, &letter->part);
+        else if (letter->kind == LETTER_CHECK)
+            check_newest(keeper);
         else
             answer_part(keeper, letter);
         letter_free(letter);
@@ -448,6 +464,11 @@ void keeper_read_part(struct snapshot_keeper *keeper, uint64_t number, const str
     letter->number = number;
     letter->part = (struct part){.index = part->index, .term = part->term, .offset = part->offset};
     pile_put(keeper->pile, LANE_INNER, letter);
+}
+
+void keeper_check(struct snapshot_keeper *keeper)
+{
+    pile_put(keeper->pile, LANE_INNER, letter_new(LETTER_CHECK));
 }
 
 void keeper_scrub(struct snapshot_keeper *keeper, struct letter *step)

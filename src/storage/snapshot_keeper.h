@@ -41,6 +41,10 @@ void keeper_save_part(struct snapshot_keeper *keeper, struct part *part);
 /* Asks for the part at part->offset of the snapshot that it names. index 0: of the newest one, from the beginning. */
 void keeper_read_part(struct snapshot_keeper *keeper, uint64_t number, const struct part *part);
 
+/* Checks the whole newest snapshot, before any later portion can replace it. Only damage is answered, by a
+ * LETTER_SNAPSHOT_BAD. */
+void keeper_check(struct snapshot_keeper *keeper);
+
 void keeper_scrub(struct snapshot_keeper *keeper, struct letter *step); /* takes over a LETTER_SCRUB */
 
 void keeper_close(struct snapshot_keeper *keeper);   /* ends the thread; what is not complete is given up */

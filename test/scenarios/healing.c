@@ -5,6 +5,7 @@
 #include "scenarios/hands.h"
 #include "sim/platter.h"
 #include "sim/rot.h"
+#include "storage/snapshot.h"
 
 /* ---- Clusters ---- */
 
@@ -503,6 +504,31 @@ Test(healing, a_leader_replaces_a_damaged_entry_that_a_follower_needs_by_a_snaps
     kill_all(&trio);
     expect_whole_start(&trio, trio.leader);
     hands_close(trio.sim);
+}
+
+/* The follower finds the flipped byte at the end of the file. The leader itself cannot read the other two files. */
+Test(healing, a_leader_reports_damage_in_the_snapshot_that_it_sends)
+{
+    for (int way = 0; way < 3; way++) {
+        char path[DISK_PATH_MAX];
+        struct trio trio = trio_open(19, 3, with_small_files);
+        sim_kill(trio.sim, trio.third);
+        add(&trio, 40);
+        raft_index index = add_until_snapshot(&trio, trio.leader);
+        const struct server *leader = sim_server(trio.sim, trio.leader);
+        snapshot_path(SIM_DATA_DIR, index, leader->current_term, path);
+        if (way == 0)
+            sim_disk_flip(trio.sim, trio.leader, path, leader->compaction.status.file_bytes - 1);
+        else
+            rot_at(sim_machine(trio.sim, trio.leader), path, 0, way == 1 ? ROT_ZEROS : ROT_UNREADABLE);
+        sim_restart(trio.sim, trio.third);
+        expect_whole(&trio);
+        cr_assert_eq(sim_log_has(trio.sim, trio.third, "Gave up a snapshot of the leader"), way == 0);
+        cr_assert_eq(sim_log_count(trio.sim, trio.leader, "Found damage on the disk"), 1, "way %d", way);
+        cr_assert(sim_log_has(trio.sim, trio.leader, "Healed the damage"));
+        cr_assert_eq(leader->healing.found, 1);
+        hands_close(trio.sim);
+    }
 }
 
 Test(healing, a_leader_steps_down_if_it_cannot_read_an_entry_that_it_has_not_applied)
