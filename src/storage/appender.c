@@ -221,6 +221,15 @@ bool appender_promote_next(const struct appender *appender, const char *data_dir
     return is_done;
 }
 
+bool appender_seal(const struct appender *appender, struct mailraft_error *err)
+{
+    const struct tail *tail = &appender->tail;
+    uint64_t left = bytes_left(appender);
+    if (!tail->header.is_aligned || left == 0)
+        return true;
+    return segment_seal(tail->file, tail->offset, left < SEGMENT_SEAL_BYTES ? left : SEGMENT_SEAL_BYTES, err);
+}
+
 bool appender_begin_file(struct appender *appender, const char *data_dir, struct mailraft_error *err)
 {
     struct tail *tail = &appender->tail;

@@ -6,7 +6,7 @@
  *            if the page has left the cache. A write consists of whole pages, so that of a packed frame repeats the end
  *            of earlier frames. That of an aligned frame does not.
  * Segments:  if an entry does not fit into the current segment, the caller has the next one made (file_maker.h), and
- *            then calls appender_begin_file().
+ *            then calls appender_seal() and appender_begin_file().
  * Errors:    STORAGE_ERROR or FULL_ERROR if a write or sync failed. Then nobody knows what the segment holds, and the
  *            caller may only close the appender.
  * Threads:   only the scribe's. */
@@ -51,6 +51,9 @@ bool appender_write_witness(struct appender *appender, struct mailraft_error *er
 
 /* Gives the next segment version 3, unless it has it or cannot be read. It has been made, and is empty. */
 bool appender_promote_next(const struct appender *appender, const char *data_dir, struct mailraft_error *err);
+
+/* Seals the current segment if it has version 3 and is not full. */
+bool appender_seal(const struct appender *appender, struct mailraft_error *err);
 
 /* Continues in the next segment, which has been made and is empty. Raises DAMAGED_ERROR if the file of that name is not
  * the next segment of this log. After a failure, the current segment stays the same. */

@@ -19,6 +19,7 @@ struct segment {
     int damaged;          /* the copy of the header that is damaged or older, 0 or 1; -1: none */
     uint64_t size;        /* of the file; less than the header says if it was cut short */
     bool may_lack_frames; /* nothing shows that its last readable frame was its last one */
+    uint64_t skipped_end; /* offset behind the last sector that is neither zero nor part of a frame; 0: none */
 };
 
 /* The part of the open segment that is in memory. It moves through the file while the file is read. */
@@ -422,13 +423,16 @@ static bool add_frame(struct recovery *recovery, const struct log_frame *frame, 
 
 /* ---- Reading all segments ---- */
 
-/* Skips a sector without a valid frame. Remembers it unless it is zero, because then nothing was written there. */
+/* Skips a sector without a valid frame. Remembers it as unreadable unless it is zero or a seal. */
 static bool skip_sector(struct recovery *recovery, uint64_t offset, struct mailraft_error *err)
 {
     const uint8_t *bytes = bytes_at(recovery, offset, FRAME_BORDER, err);
     if (bytes == NULL || bytes_are_zero(bytes, FRAME_BORDER))
         return bytes != NULL;
     uint64_t file = recovery->window.segment->header.number;
+    segment_at(recovery, file)->skipped_end = offset + FRAME_BORDER;
+    if (segment_is_seal(bytes))
+        return true;
     if (recovery->unreadable_bytes == 0)
         recovery->unreadable = (struct extent){.file = file, .begin = offset};
     if (recovery->unreadable.file == file)
@@ -534,11 +538,23 @@ static bool join_snapshot(struct recovery *recovery, struct mailraft_error *err)
 
 /* ---- The debt ---- */
 
+/* Returns whether the log certainly did not go on behind the segment of the newest frame. That segment has room for a
+ * whole seal then, but only zeros. */
+static bool is_unsealed(const struct recovery *recovery)
+{
+    const struct segment *segment = segment_at(recovery, recovery->newest.file);
+    uint64_t end = disk_whole_pages(recovery->newest.end);
+    return segment->header.is_aligned && !is_short(segment) && end + SEGMENT_SEAL_BYTES <= segment->size &&
+           segment->skipped_end <= end;
+}
+
 /* Sets recovery->last_kept, and returns whether frames may be lost behind the newest one. */
 static bool may_lack_end(struct recovery *recovery)
 {
     bool may_lack = recovery->first_segment > 1 && recovery->frame_number == 0;
     recovery->last_kept = recovery->newest.file;
+    if (!may_lack && is_unsealed(recovery))
+        return false;
     for (uint64_t number = recovery->newest.file; number <= recovery->last_segment; number++)
         if (segment_at(recovery, number)->may_lack_frames) {
             recovery->last_kept = number;

@@ -1,5 +1,5 @@
 /* recovery.h - reads the log when a process starts. Tells an interrupted write from damage, and makes what it accepts
- * durable. The terms segment, frame, torn and witness are explained in segment.h.
+ * durable. The terms segment, frame, torn, witness and seal are explained in segment.h.
  *
  * Reading:   goes through all segments by number, and through each segment frame by frame. Where there is no valid
  *            frame, it goes on with the next sector. Without damage, each frame builds on the frame read before it,
@@ -16,8 +16,9 @@
  * Healing:   a log with an aligned segment is opened in spite of such damage. If the snapshot holds the entries of a
  *            hole, or a later frame has replaced them, nothing is lost. Otherwise the log ends before the hole. The
  *            frames behind it are the remnant (base/remnant.h), and the last entry that the node had is its debt
- *            (raft/healing.h). The debt is unbounded if the end of the log may be missing. A node that has a debt but
- *            no other member is refused. Damage is never overwritten, so the next start finds the same debt.
+ *            (raft/healing.h). The debt is unbounded if the end of the log may be missing. Segments behind one that
+ *            lacks its seal never had a frame, so damage to them costs nothing. A node that has a debt but no other
+ *            member is refused. Damage is never overwritten, so the next start finds the same debt.
  * Refused:   every log is refused if both copies of a header are garbled, or if a segment is from another data folder
  *            or a newer version. So it is if there are other files in the folder, and if frame numbers, indexes or
  *            terms are out of order.

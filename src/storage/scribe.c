@@ -199,6 +199,8 @@ static bool promote_next_file(struct scribe *scribe, struct mailraft_error *err)
  * headers is made once more instead, because it holds nothing. */
 static bool begin_next_file(struct scribe *scribe, struct mailraft_error *err)
 {
+    if (!appender_seal(&scribe->appender, err))
+        return false;
     bool has_begun = appender_begin_file(&scribe->appender, scribe->settings.data_dir, err);
     if (!has_begun && (!scribe->appender.tail.standing.is_aligned || scribe->is_next_remade))
         return false;

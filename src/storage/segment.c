@@ -12,6 +12,7 @@
 #include "base/random.h"
 
 #define HEADER_MAGIC    0x544d4753u /* "SGMT" */
+#define SEAL_MAGIC      0x4c414553u /* "SEAL" */
 #define VERSION_PACKED  2u
 #define VERSION_ALIGNED 3u
 #define PACKED_MAGIC    0x454d5246u /* "FRME" */
@@ -228,6 +229,23 @@ bool segment_is_unused(const char *path, bool *unused, struct mailraft_error *er
     memory_free(chunk);
     disk_close(file);
     return read;
+}
+
+/* ---- Seals ---- */
+
+bool segment_seal(struct disk_file *file, uint64_t offset, size_t size, struct mailraft_error *err)
+{
+    uint8_t *memory = memory_new(size + DISK_PAGE), *blocks = disk_align(memory);
+    for (size_t at = 0; at < size; at += DISK_PAGE)
+        bytes_put_u32(blocks + at, SEAL_MAGIC);
+    bool is_sealed = disk_write(file, offset, blocks, size, err) && disk_sync(file, err);
+    memory_free(memory);
+    return is_sealed;
+}
+
+bool segment_is_seal(const uint8_t *sector)
+{
+    return bytes_get_u32(sector) == SEAL_MAGIC && bytes_are_zero(sector + 4, FRAME_BORDER - 4);
 }
 
 /* ---- Reading ---- */

@@ -10,6 +10,9 @@
  * Witness:   a frame without entries. The scribe writes one if nothing follows a frame for 20 ms, and at a clean stop.
  *            It proves that the frame before it was complete. Otherwise damage to that frame would look like a write
  *            that was interrupted by a power cut.
+ * Seal:      says that the log may go on in the next segment. A segment of version 3 gets it before the next one gets a
+ *            frame. It takes the two blocks behind the last frame, or as many as are left, so that one bad block cannot
+ *            hide it. Each begins with the bytes "SEAL", and the rest is zero. Later frames may overwrite a seal.
  * Aligned:   a frame that has its blocks of 4096 bytes to itself. So no write touches a block of an earlier frame, and
  *            a bad block never hits both a frame and its witness. A log has *packed* frames until all members know
  *            aligned ones, because that keeps the way back to an older program open. Then the present segment is
@@ -84,7 +87,8 @@
 #define SEGMENT_HEADER_BYTES 60
 #define SEGMENT_HEADER_COPY  4096 /* offset of the second copy */
 #define SEGMENT_DATA_OFFSET  8192 /* of the first frame */
-#define FRAME_HEAD_BYTES     72   /* of a packed frame */
+#define SEGMENT_SEAL_BYTES   8192
+#define FRAME_HEAD_BYTES     72 /* of a packed frame */
 #define ALIGNED_HEAD_BYTES   112
 #define FRAME_MARK_BYTES     8
 #define FRAME_BORDER         DISK_SECTOR /* each frame begins at a multiple of this */
@@ -155,6 +159,10 @@ bool segment_make(const char *data_dir, struct segment_header *header, struct ma
 
 /* Sets *unused to whether the file has only zeros after its header, so that no frame was ever written to it. */
 bool segment_is_unused(const char *path, bool *unused, struct mailraft_error *err);
+
+/* Writes a seal of `size` bytes, at most SEGMENT_SEAL_BYTES, and syncs it. Offset and size are multiples of 4096. */
+bool segment_seal(struct disk_file *file, uint64_t offset, size_t size, struct mailraft_error *err);
+bool segment_is_seal(const uint8_t *sector); /* looks at FRAME_BORDER bytes */
 
 /* The two blocks of a file that were last found to be unreadable, the later one first. 0: none. */
 struct bad_blocks {

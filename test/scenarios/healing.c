@@ -257,6 +257,21 @@ Test(healing, a_write_that_fails_does_not_hide_that_its_file_was_cut_short)
     hands_close(trio.sim);
 }
 
+Test(healing, a_node_keeps_its_vote_if_a_file_was_cut_short_that_it_had_not_begun)
+{
+    for (uint64_t size = 0; size <= SEGMENT_DATA_OFFSET; size += DISK_PAGE) {
+        struct trio trio = trio_open(17, 3, with_large_files);
+        add(&trio, 3);
+        kill_all(&trio);
+        rot_at(sim_machine(trio.sim, trio.second), SIM_DATA_DIR "/log/00000002.seg", size, ROT_CUT);
+        expect_whole_start(&trio, trio.second);
+        cr_assert(sim_log_has(trio.sim, trio.second, "Passed over damage"));
+        sim_restart(trio.sim, trio.third);
+        expect_whole(&trio);
+        hands_close(trio.sim);
+    }
+}
+
 Test(healing, nodes_whose_logs_were_cut_short_elect_the_last_leader_only_if_it_has_run_ever_since)
 {
     for (int restarts = 0; restarts < 2; restarts++) {

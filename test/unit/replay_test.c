@@ -73,7 +73,7 @@ static void next_file(struct appender *appender)
 {
     struct mailraft_error err;
     make_file(appender->tail.header.number + 1);
-    cr_assert(appender_begin_file(appender, DATA_DIR, &err), "%s", err.message);
+    cr_assert(appender_seal(appender, &err) && appender_begin_file(appender, DATA_DIR, &err), "%s", err.message);
 }
 
 /* Notes where the entries of a frame are. A packed frame can only be read as a whole. */
@@ -391,6 +391,25 @@ Test(replay, a_file_that_is_cut_short_leaves_a_debt_for_all_that_it_may_have_hel
                 cr_assert_eq(end.index, is_unbounded ? DEBT_UNBOUNDED : 44, "file %d of %zu bytes", (int)file, size);
                 cr_assert_eq(end.term, is_unbounded ? TERM : 9);
             }
+            scene_free(scene);
+        }
+}
+
+/* The second frame is too large for the first file, which has `left` blocks to spare. */
+Test(replay, a_file_that_has_lost_all_its_frames_is_missed_even_if_a_block_of_the_seal_is_bad)
+{
+    for (uint64_t left = 1; left <= 3; left++)
+        for (uint64_t bad = 0; bad <= left; bad++) {
+            raft_index last = (10 - left) * DISK_PAGE / 760;
+            const struct step steps[] = {{1, last, .term = 1}, {last + 1, last + 20, .term = 1}, {0}};
+            struct scene *scene = scene_new(steps, 3);
+            cr_assert_eq(scene->places[last].offset / DISK_PAGE + 1 + left, FILE_BYTES / DISK_PAGE);
+            if (bad > 0)
+                harm_block(scene, 1, FILE_BYTES - bad * DISK_PAGE, ZEROS);
+            expect(scene, last + 20, 0);
+            cr_assert_not(scene->reports_damage);
+            cut_file(scene, 2, SEGMENT_DATA_OFFSET);
+            expect(scene, last, DEBT_UNBOUNDED);
             scene_free(scene);
         }
 }

@@ -654,6 +654,32 @@ Test(scribe, an_entry_that_does_not_fit_into_what_is_left_goes_into_the_next_fil
     sim_free(scene.sim);
 }
 
+static void save_aligned_what_does_not_fit(struct scene *scene)
+{
+    expect(scene, "opened");
+    scribe_set_standing(scene->scribe, (struct log_standing){.is_aligned = true});
+    save(scene, 1, 1, 1, 1, 4 * DISK_PAGE);
+    expect(scene, "entries 1: 1-1");
+    save(scene, 2, 2, 2, 1, 4 * DISK_PAGE);
+    expect(scene, "entries 2: 2-2");
+    cr_assert_eq(scene->place.file, 2);
+    end(scene);
+}
+
+Test(scribe, an_aligned_file_that_is_left_with_room_gets_a_seal)
+{
+    char path[DISK_PATH_MAX];
+    uint8_t sector[FRAME_BORDER];
+    struct scene scene = play_with(SEGMENT_DATA_OFFSET + 8 * DISK_PAGE, save_aligned_what_does_not_fit);
+    sim_power_cut(scene.sim, 1);
+    for (uint64_t block = 0; block < 8; block++) {
+        sim_disk_read(scene.sim, 1, segment_path(SIM_DATA_DIR, 1, path), SEGMENT_DATA_OFFSET + block * DISK_PAGE,
+                      sector, sizeof sector);
+        cr_assert_eq(segment_is_seal(sector), block == 5 || block == 6);
+    }
+    sim_free(scene.sim);
+}
+
 static bool has_file(const struct scene *scene, uint64_t number)
 {
     char path[DISK_PATH_MAX];
