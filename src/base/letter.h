@@ -199,6 +199,7 @@ struct log_standing {
     bool is_aligned;         /* all members know aligned frames, and can heal one another; stays true */
     raft_index commit_index; /* the entries up to here are committed; a later one may be, too */
     struct entry_id debt;    /* the last entry before the log was damaged (raft/healing.h); zeros: none */
+    bool has_others;         /* the cluster has other members; the ballot's file holds this instead of the frames */
 };
 
 /* The contents of the data folder, as the scribe has found them. */

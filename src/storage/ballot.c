@@ -9,9 +9,10 @@
 #include "storage/segment.h" /* DATA_DIR_ADVICE */
 
 #define MAGIC   0x544c4c42u /* "BLLT" */
+#define OTHERS  0x52454550u /* "PEER" */
 #define VERSION 1u
 
-/* Offsets in a record, and its size. */
+/* Offsets in a slot, and how many of its bytes are used. */
 enum {
     AT_MAGIC = 0,
     AT_VERSION = 4,
@@ -19,7 +20,8 @@ enum {
     AT_TERM = 16,
     AT_VOTED_FOR = 24,
     AT_CHECKSUM = 32,
-    RECORD_BYTES = 40
+    AT_NOTE = 40,
+    USED_BYTES = 44
 };
 
 enum slot_state { SLOT_DAMAGED, SLOT_VALID, SLOT_OF_NEWER_VERSION };
@@ -30,6 +32,7 @@ struct ballot_slot {
     uint32_t version;
     uint64_t sequence; /* this and the ballot only count if the slot is valid */
     struct ballot ballot;
+    bool has_others;
 };
 
 static void encode(uint8_t *bytes, uint64_t sequence, struct ballot ballot)
@@ -52,6 +55,7 @@ static bool numbers_are_possible(uint64_t sequence, uint64_t term, uint64_t vote
 static struct ballot_slot decode(const uint8_t *bytes)
 {
     struct ballot_slot slot = {.state = SLOT_DAMAGED, .version = bytes_get_u32(bytes + AT_VERSION)};
+    slot.has_others = bytes_get_u32(bytes + AT_NOTE) == OTHERS;
     if (bytes_get_u32(bytes + AT_MAGIC) != MAGIC ||
         bytes_get_u64(bytes + AT_CHECKSUM) != bytes_checksum(bytes, AT_CHECKSUM))
         return slot;
@@ -83,7 +87,7 @@ bool ballot_make(const char *path, struct mailraft_error *err)
 
 static bool read_slot(struct disk_file *file, int number, struct ballot_slot *slot, struct mailraft_error *err)
 {
-    uint8_t bytes[RECORD_BYTES] = {0}; /* if the file is too short, the rest stays zero, and the slot is damaged */
+    uint8_t bytes[USED_BYTES] = {0}; /* if the file is too short, the rest stays zero, and the slot is damaged */
     size_t got;
     if (!disk_read(file, (uint64_t)number * BALLOT_SLOT_BYTES, bytes, sizeof bytes, &got, err))
         return false;
@@ -148,6 +152,7 @@ bool ballot_open(struct ballot_file *file, const char *path, struct mailraft_err
     file->ballot = slots[newest].ballot;
     if (slots[other].state == SLOT_DAMAGED)
         file->damaged = other;
+    file->has_others = slots[0].has_others || slots[1].has_others;
     return true;
 close:
     ballot_close(file);
@@ -162,9 +167,10 @@ void ballot_close(struct ballot_file *file)
 
 static bool write_slot(struct ballot_file *file, int number, struct mailraft_error *err)
 {
-    uint8_t bytes[RECORD_BYTES];
+    uint8_t bytes[USED_BYTES];
     int64_t began_us = clock_now_us();
     encode(bytes, file->sequence, file->ballot);
+    bytes_put_u32(bytes + AT_NOTE, file->has_others ? OTHERS : 0);
     if (!disk_write(file->file, (uint64_t)number * BALLOT_SLOT_BYTES, bytes, sizeof bytes, err) ||
         !disk_sync(file->file, err))
         return false;
@@ -176,6 +182,14 @@ bool ballot_renew(struct ballot_file *file, struct mailraft_error *err)
 {
     int first = file->damaged == 1 ? 1 : 0; /* repairs a damaged slot before it touches the only valid one */
     return write_slot(file, first, err) && write_slot(file, 1 - first, err);
+}
+
+bool ballot_note_others(struct ballot_file *file, bool has_others, struct mailraft_error *err)
+{
+    if (has_others == file->has_others)
+        return true;
+    file->has_others = has_others;
+    return ballot_renew(file, err);
 }
 
 bool ballot_save(struct ballot_file *file, struct ballot ballot, struct mailraft_error *err)

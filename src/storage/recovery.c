@@ -569,7 +569,8 @@ static bool check_healers(const struct recovery *recovery, struct mailraft_error
     const struct healers *healers = &recovery->settings->healers;
     const struct mailraft_error *damage = &recovery->opened->damage;
     const char *advice = "a node that has other members heals this at its next start";
-    if (healers->exist != NULL && healers->exist(healers->context, replay_newest_config(&recovery->replay)))
+    if (healers->exist != NULL && (recovery->opened->standing.has_others ||
+                                   healers->exist(healers->context, replay_newest_config(&recovery->replay))))
         return true;
     if (healers->exist != NULL && last_index(recovery) > 0)
         advice = "no other member can heal it, so restore a backup, or keep what is left with --force-new-cluster";

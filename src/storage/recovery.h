@@ -73,8 +73,8 @@ bool recovery_find_snapshot(struct recovery_settings *settings, struct storage_o
                             struct mailraft_error *err);
 
 /* Reads the log. Fills in the part of *opened about the log (from `terms` on), which the caller has zeroed.
- * It reads opened->ballot. The caller frees it with storage_opened_free(), even after a failure, because a part may be
- * filled in. */
+ * It reads opened->ballot and opened->standing.has_others. The caller frees *opened with storage_opened_free(), even
+ * after a failure, because a part may be filled in. */
 bool recovery_run(const struct recovery_settings *settings, struct storage_opened *opened, struct tail *tail,
                   struct mailraft_error *err);
 

@@ -227,7 +227,8 @@ static bool open_folder(struct scribe *scribe, struct storage_opened *opened, st
                                       .cluster_uuid = folder->identity.cluster_uuid,
                                       .sync_us = folder->ballot.took_us,
                                       .made = folder->made,
-                                      .damaged = folder->ballot.damaged};
+                                      .damaged = folder->ballot.damaged,
+                                      .standing.has_others = folder->ballot.has_others};
     return true;
 }
 
@@ -463,7 +464,7 @@ static bool handle_request(struct scribe *scribe, struct letter *request, struct
     case LETTER_STANDING:
         appender_set_standing(&scribe->appender, request->standing);
         scribe->witness_due_us = clock_earlier(scribe->witness_due_us, clock_now_us() + SCRIBE_WITNESS_US);
-        return true;
+        return ballot_note_others(&scribe->folder.ballot, request->standing.has_others, err);
     case LETTER_BEGIN_ANEW:
         appender_begin_anew(&scribe->appender, request->part.index, request->part.term);
         return true;
