@@ -165,6 +165,18 @@ static void note_commit(struct server *server)
     save_standing(server);
 }
 
+/* A log with a debt may lack the entries that added the other members, so it never shows that we are alone. */
+static void note_others(struct server *server)
+{
+    struct log_standing *standing = &server->healing.standing;
+    bool has_others = server->configuration.members.count > 1;
+    if (!standing->is_aligned || has_others == standing->has_others ||
+        (!has_others && (healing_has_debt(server) || !server_is_settled(server))))
+        return;
+    standing->has_others = has_others;
+    save_standing(server);
+}
+
 static void end_debt(struct server *server)
 {
     if (!healing_has_debt(server) || entry_id_is_behind(durable_end(&server->raft_log), server->healing.standing.debt))
@@ -220,6 +232,7 @@ void healing_go_on(struct server *server)
 {
     struct healing *healing = &server->healing;
     note_commit(server);
+    note_others(server);
     if (healing->since_us == 0)
         return;
     end_debt(server);

@@ -356,6 +356,84 @@ Test(healing, a_damaged_node_promises_the_longest_lease_when_it_starts)
     hands_close(trio.sim);
 }
 
+/* ---- A founder whose config lists only itself ---- */
+
+static void change_members(struct trio *trio, raft_id joining_id, raft_id leaving_id)
+{
+    sim_order(trio->sim, trio->leader, &(struct admin){ADMIN_CHANGE, ADMIN_CHECKED, joining_id, leaving_id, 0});
+    sim_run_us(trio->sim, SECOND);
+}
+
+/* Lets node 1 found a cluster, and adds members until it has this many. Sets *alone to the founder's last entry before
+ * that. */
+static struct trio trio_grow(int count, void (*change)(struct node_settings *settings), raft_index *alone)
+{
+    static struct node_settings settings;
+    struct trio trio = trio_open(18, 1, change);
+    *alone = add(&trio, 3);
+    for (raft_id id = 2; id <= count; id++) {
+        sim_configure(&settings, id, id);
+        change(&settings);
+        sim_add_node(trio.sim, &settings);
+        sim_run_us(trio.sim, SECOND);
+        change_members(&trio, id, 0);
+    }
+    cr_assert_eq(ids_count(trio.sim->lineup.voters), count);
+    return trio;
+}
+
+Test(healing, a_founder_heals_although_its_log_was_cut_short_before_the_other_members_came)
+{
+    for (int count = 2; count <= 3; count++) {
+        raft_index alone;
+        struct trio trio = trio_grow(count, with_large_files, &alone);
+        add(&trio, 3);
+        kill_all(&trio);
+        cut_before_entry(&trio, 1, alone);
+        for (int life = 0; life < 2; life++) {
+            sim_restart(trio.sim, 1);
+            expect_no_leader(&trio);
+            cr_assert(sim_lives(trio.sim, 1));
+            kill_all(&trio);
+        }
+        restart_all(&trio);
+        expect_whole(&trio);
+        cr_assert(sim_log_has(trio.sim, 1, "Healed the damage"));
+        hands_close(trio.sim);
+    }
+}
+
+Test(healing, a_founder_heals_although_only_its_damaged_snapshot_lists_the_other_members)
+{
+    raft_index alone;
+    struct trio trio = trio_grow(3, with_small_files, &alone);
+    add(&trio, 40);
+    add_until_snapshot(&trio, 1);
+    kill_all(&trio);
+    rot_snapshot(&trio, 1);
+    restart_all(&trio);
+    expect_whole(&trio);
+    cr_assert(sim_log_has(trio.sim, 1, "Healed the damage"));
+    hands_close(trio.sim);
+}
+
+Test(healing, a_founder_refuses_its_damage_when_it_is_alone_again)
+{
+    raft_index alone;
+    struct mailraft_error err;
+    struct trio trio = trio_grow(2, with_large_files, &alone);
+    change_members(&trio, 0, 2);
+    raft_index last = add(&trio, 3);
+    kill_all(&trio);
+    rot_entry(&trio, 1, last);
+    sim_machine(trio.sim, 1)->disk.damaged = true; /* the checker allows a refusal */
+    sim_restart(trio.sim, 1);
+    sim_settle(trio.sim);
+    cr_assert_not(sim_lives(trio.sim, 1) || sim_ended_well(trio.sim, 1, &err));
+    cr_assert_not_null(strstr(err.message, "no other member can heal it"), "%s", err.message);
+    hands_close(trio.sim);
+}
+
 /* ---- Without a leader ---- */
 
 Test(healing, nodes_with_holes_in_different_entries_complete_one_another)
