@@ -156,6 +156,31 @@ Test(ballot, what_is_saved_is_found_again)
     sim_free(sim);
 }
 
+static void swap_note(void *has_others)
+{
+    struct ballot_file file;
+    struct mailraft_error err;
+    cr_assert(ballot_open(&file, PATH, &err));
+    cr_assert_eq(file.has_others, *(bool *)has_others);
+    cr_assert(ballot_note_others(&file, !file.has_others, &err));
+    ballot_close(&file);
+}
+
+Test(ballot, the_note_about_other_members_outlasts_a_save_and_damage_to_either_slot)
+{
+    for (uint64_t slot = 0; slot < 2; slot++) {
+        struct sim *sim = machine_with((struct life){0});
+        struct life saves = {.copies = true, .saves = {{1, 1}}, .save_count = 1};
+        cr_assert(sim_run_on(sim, 1, swap_note, &(bool){false}));
+        cr_assert(sim_run_on(sim, 1, live, &saves));
+        sim_disk_flip(sim, 1, PATH, slot * BALLOT_SLOT_BYTES + RECORD_BYTES);
+        cr_assert(sim_run_on(sim, 1, swap_note, &(bool){true}));
+        sim_power_cut(sim, 1);
+        cr_assert(sim_run_on(sim, 1, swap_note, &(bool){false}));
+        sim_free(sim);
+    }
+}
+
 Test(ballot, a_save_leaves_the_second_slot_to_the_copy)
 {
     struct ballot ballot = {.term = 1, .voted_for = 1};
