@@ -43,7 +43,7 @@ SIM_O    := $(call objects,$(filter-out test/sim/main.c,$(wildcard test/sim/*.c)
 # Each x.c has its unit tests in x_test.c. Tests of raft/, storage/ and the simulator run on the simulator's disk, clock
 # and network, in the program unit_sim. All others use the real ones, in the program unit.
 tests_of  = $(wildcard $(patsubst %,test/unit/%_test.c,$(notdir $(basename $(wildcard $(addsuffix /*.c,$(1)))))))
-UNIT_SIM_TESTS := $(call tests_of,src/raft src/storage test/sim) test/unit/crash_test.c
+UNIT_SIM_TESTS := $(call tests_of,src/raft src/storage test/sim) test/unit/crash_test.c test/unit/interrupted_test.c
 UNIT_TESTS     := $(filter-out $(UNIT_SIM_TESTS),$(wildcard test/unit/*_test.c))
 SCENARIOS      := $(wildcard test/scenarios/*.c)
 # chaos uses parts of test/cluster and test/sim. They are compiled again for it, because it has its own check_fail().
