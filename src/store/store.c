@@ -213,9 +213,10 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
     assert(is_valid); /* prepare() has made it */
     if (!trial_join(&store->trial, &contents))
         return MAILRAFT_POSTPONED;
-    struct trial_mark mark = trial_mark(&store->trial);
     struct store_call call = call_for(store, &contents, store->trial.given.time_us, answer);
     call.wall_offset_us = store->trial.given.wall_offset_us;
+    trial_serve(&store->trial, call);
+    struct trial_mark mark = trial_mark(&store->trial);
     scripts_begin(store->scripts);
     run(store, &contents, &call);
     enum mailraft_verdict verdict = scripts_end(store->scripts, answer);

@@ -4,29 +4,41 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/feature.h"
 #include "store/waiters.h"
 
 #define WATCHES_SHARE 16  /* watches may take this part of an entry. If there are more, all keys count as watched */
 #define HEADS_BYTES   128 /* of the effects and of one more watch and operation, rounded up */
 #define JOURNAL_BYTES (16 * 1024 * 1024) /* the journal may hold this, all old data, and a quarter of the limit */
 
-static void watch(void *context, size_t database, struct text name, uint64_t id, bool is_there)
+static void add_watch(struct trial *trial, size_t database, struct text name, bool is_there)
 {
-    struct trial *trial = context;
-    if (database == KEYSPACE_WAITERS) /* no answer depends on them */
-        return;
-    if (trial->watch_bytes.size + name.size > trial->given.effects_bytes_max / WATCHES_SHARE)
-        trial->tried.watches_all = true;
-    if (trial->tried.watches_all || Judy1Set(&trial->watched, id, PJE0) == 0)
-        return;
     trial->watches.database = (unsigned)database;
     store_request_watch(&trial->watches, name, keyspace_watched(trial->tried.moment.index, is_there));
 }
 
+static bool has_room_to_watch(struct trial *trial, struct text name)
+{
+    if (trial->watch_bytes.size + name.size > trial->given.effects_bytes_max / WATCHES_SHARE)
+        trial->tried.watches_all = true;
+    return !trial->tried.watches_all;
+}
+
+/* Of the waiters' keys, only those of served waiters are watched. A client that begins to wait is no conflict. */
+static void watch(void *context, size_t database, struct text name, uint64_t id, bool is_there)
+{
+    struct trial *trial = context;
+    if (database != KEYSPACE_WAITERS && has_room_to_watch(trial, name) && Judy1Set(&trial->watched, id, PJE0) != 0)
+        add_watch(trial, database, name, is_there);
+}
+
+/* A stream counts even if nobody waits, because a reader may come before the effects do. */
 static void see_key(void *context, enum key_event event, size_t database, const struct key *key)
 {
     struct trial *trial = context;
-    if (key == NULL || key_type(key) == TYPE_STREAM)
+    if (database < DATABASE_COUNT && key != NULL && key_type(key) == TYPE_STREAM)
+        store_wake(&trial->ready, database, key_name(key), TYPE_STREAM);
+    else
         waiters_see(trial->databases, &trial->ready, event, database, key);
 }
 
@@ -48,11 +60,10 @@ void trial_begin(struct trial *trial, struct databases *databases, const struct 
 }
 
 /* A command with WATCH joins only while the data are unchanged, because a trial does not remember the keys that it
- * removes. No command joins behind one that wakes a reader of a stream, because waiters are served only at the end of
- * an entry. The reader would miss what the next command deletes. */
+ * removes. */
 bool trial_join(struct trial *trial, const struct store_contents *command)
 {
-    if (trial->wakes_reader || (command->watches > 0 && trial->journal.changes > 0))
+    if (command->watches > 0 && trial->journal.changes > 0)
         return false;
     trial->commands++;
     trial->is_full = false;
@@ -99,15 +110,59 @@ void trial_run(struct trial *trial, enum store_op op, unsigned database, struct 
     if (!check_room(trial, operation, call))
         return;
     trial->tried.watches_all |= operation->all_keys;
-    call->ready = waiters_exist(trial->databases) ? &trial->ready : NULL;
+    call->ready = &trial->ready;
     call->keyspace = databases_at(trial->databases, database);
     call->index = trial->journal.version;
     store_run(op, call);
     if (trial->journal.changes != changes || operation->publishes)
         add_effect(trial, op, database, call);
-    trial->wakes_reader |= waiters_may_wake_reader(trial->databases, &trial->ready);
+}
+
+/* ---- Waiters ---- */
+
+struct serving {
+    struct trial *trial;
+    struct store_call call;
+};
+
+/* The effects run without a limit, so the waiter's command must do the same here. */
+static void serve(void *context, unsigned database, struct text key, struct text id)
+{
+    struct serving *serving = context;
+    struct trial *trial = serving->trial;
+    struct store_call call = serving->call;
+    size_t op_count = trial->op_count;
+    if (databases_bytes(trial->databases) > call.limit)
+        return;
+    call.arguments = (struct text[]){key, id};
+    call.count = 2;
+    call.limit = UINT64_MAX;
+    trial_run(trial, STORE_SERVE, database, &call);
+    buffer_clear(call.out);
+    if (trial->op_count > op_count && has_room_to_watch(trial, id))
+        add_watch(trial, KEYSPACE_WAITERS, id, true);
+}
+
+static void serve_readers(void *context, unsigned database, struct text key)
+{
+    struct serving *serving = context;
+    struct store_call call = serving->call;
+    call.arguments = &key;
+    call.count = 1;
+    if (check_room(serving->trial, &STORE_OPERATIONS[STORE_SERVE_READERS], &call))
+        add_effect(serving->trial, STORE_SERVE_READERS, database, &call);
+    buffer_clear(call.out);
+}
+
+void trial_serve(struct trial *trial, struct store_call call)
+{
+    call.ready = &trial->ready;
+    if (trial->op_count > 0 && call.feature_level >= FEATURE_ANSWERS)
+        waiters_plan(&call, (struct waiters_plan){serve, serve_readers, &(struct serving){trial, call}});
     collection_clear(&trial->ready);
 }
+
+/* ---- Undoing and ending ---- */
 
 struct trial_mark trial_mark(struct trial *trial)
 {
@@ -118,7 +173,6 @@ struct trial_mark trial_mark(struct trial *trial)
 void trial_undo(struct trial *trial, struct trial_mark mark)
 {
     databases_undo(trial->databases, mark.newest);
-    collection_clear(&trial->ready);
     store_request_cut(&trial->ops, mark.op_bytes, mark.op_count);
     trial->op_count = mark.op_count;
 }

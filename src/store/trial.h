@@ -29,11 +29,10 @@ struct trial {
     uint64_t limit;                        /* as settled for the last command */
     uint8_t secret[KEYSPACE_SECRET_BYTES]; /* as settled for the first one, if the databases have none */
     size_t tree_bytes_before;
-    size_t bytes_before, bytes_peak;   /* of the data */
-    void *watched;                     /* Judy1 array: the ids of the watched keys */
-    bool wakes_reader;                 /* a command may have ended the wait of a client that reads a stream */
-    struct collection ready;           /* streams that the present operation has touched (waiters.h) */
-    struct store_request watches, ops; /* each builds one part of the effects ... */
+    size_t bytes_before, bytes_peak;              /* of the data */
+    void *watched;                                /* Judy1 array: the ids of the watched keys */
+    struct collection ready;                      /* what the present command means for waiters (waiters.h) */
+    struct store_request watches, ops;            /* each builds one part of the effects ... */
     struct mailraft_buffer watch_bytes, op_bytes; /* ... in its buffer */
 };
 
@@ -50,6 +49,10 @@ bool trial_join(struct trial *trial, const struct store_contents *command);
 
 /* Runs an operation in a keyspace, and puts its reply. Sets the call's keyspace and index itself. */
 void trial_run(struct trial *trial, enum store_op op, unsigned database, struct store_call *call);
+
+/* Serves the waiters that the commands so far have woken. Call it before the next command runs. call: that of this
+ * command, whose reply is still empty. If the effects have no room for a step, is_full is set. */
+void trial_serve(struct trial *trial, struct store_call call);
 
 struct trial_mark trial_mark(struct trial *trial);
 /* Undoes all changes since the mark. Keys stay watched, because the answer may still depend on them. */

@@ -4,7 +4,7 @@
  *     lease    process id                            its WAITING and SERVED waiters    -
  *     waiter   process id, number                    the command's arguments           its fields and answer; the undo
  *     line     kind (store_wake), 9 zeros, the key   its WAITING waiters               -
- *     excerpt  kind, a log index, 0, the key         entries of that stream            order: how many readers hold it
+ *     excerpt  kind, a serial number, 0, the key     entries of that stream            order: how many readers hold it
  *
  * In a lease or a line, a waiter is an item with its ticket as the order, and its id as the name. A reader holds an
  * excerpt if its name stands in the place of the undo. */
@@ -20,6 +20,7 @@
 #define ID_BYTES      16
 #define CLOSED_MS     10000
 #define EXCERPT_MS    60000 /* the longest time that an excerpt is kept, because the node of a reader may be dead */
+#define EXCERPT_STEP  (UINT64_C(1) << 48) /* between the serial numbers of one entry; the first is its index */
 
 /* Waiters work even if the data have reached their limit, because workers must be able to empty a full store. Their own
  * limit is this constant or a quarter of the data's limit, whichever is less. An element that was taken for a waiter
@@ -140,21 +141,6 @@ static struct text name_line(struct mailraft_buffer *name, uint64_t kind, struct
     mailraft_buffer_put(name, head, sizeof head);
     mailraft_buffer_put(name, key.bytes, key.size);
     return (struct text){name->bytes, name->size};
-}
-
-bool waiters_may_wake_reader(struct databases *databases, const struct collection *ready)
-{
-    const struct keyspace *lines = databases_at(databases, KEYSPACE_WAITERS);
-    struct mailraft_buffer name = {.bytes = NULL};
-    bool may_wake = false;
-    for (size_t i = 0; i < collection_count(ready) && !may_wake; i++) {
-        struct item item = tree_at(&ready->items, i);
-        may_wake =
-            item.order == READY_CLEARED || (item.order % TYPE_COUNT == TYPE_STREAM &&
-                                            keyspace_find(lines, name_line(&name, item.order, item.name)) != NULL);
-    }
-    buffer_fini(&name);
-    return may_wake;
 }
 
 /* Puts a waiter into a line or a lease, or takes it out. */
@@ -556,16 +542,14 @@ static enum state offer(struct waiter *waiter, struct text key, struct excerpt *
     return try_command(waiter, &key) ? SERVED : WAITING;
 }
 
-static void serve(struct store_call *call, struct text id, struct text key, struct excerpt *excerpt)
+static void end_offer(struct waiter *waiter, enum state next)
 {
-    struct waiter waiter = load(call, id);
-    enum state next = waiter.fields[STATE] == WAITING ? offer(&waiter, key, excerpt) : WAITING;
     if (next == WAITING) {
-        discard(&waiter);
+        discard(waiter);
         return;
     }
-    set_state(&waiter, next);
-    save(&waiter);
+    set_state(waiter, next);
+    save(waiter);
 }
 
 static bool may_serve(const struct store_call *call, struct item ready)
@@ -574,13 +558,27 @@ static bool may_serve(const struct store_call *call, struct item ready)
     return ready.order % TYPE_COUNT == TYPE_STREAM || (key != NULL && key_type(key) == ready.order % TYPE_COUNT);
 }
 
-static void serve_line(struct store_call *call, struct item ready)
+/* Turns the name of a line into that of a new excerpt. The effects of a trial can make several in one entry. */
+static void name_excerpt(const struct store_call *call, struct mailraft_buffer *name)
+{
+    uint64_t serial = call->index;
+    do {
+        bytes_put_u64(name->bytes + sizeof(uint64_t), serial);
+        serial += EXCERPT_STEP;
+    } while (keyspace_find(keyspace_of(call), (struct text){name->bytes, name->size}) != NULL);
+}
+
+static void serve_line(struct store_call *call, struct item ready, bool only_readers)
 {
     struct excerpt excerpt = {.readers = 0};
     struct collection line = get(call, name_line(&excerpt.name, ready.order, ready.name));
-    bytes_put_u64(excerpt.name.bytes + sizeof(uint64_t), call->index); /* the line's name becomes the excerpt's */
-    for (size_t i = 0; i < collection_count(&line) && may_serve(call, ready); i++)
-        serve(call, tree_at(&line.items, i).name, ready.name, &excerpt);
+    if (!collection_is_empty(&line) && ready.order % TYPE_COUNT == TYPE_STREAM)
+        name_excerpt(call, &excerpt.name);
+    for (size_t i = 0; i < collection_count(&line) && may_serve(call, ready); i++) {
+        struct waiter waiter = load(call, tree_at(&line.items, i).name);
+        bool is_due = waiter.fields[STATE] == WAITING && (!only_readers || is_reader(&waiter));
+        end_offer(&waiter, is_due ? offer(&waiter, ready.name, &excerpt) : WAITING);
+    }
     collection_clear(&line);
     if (excerpt.readers > 0)
         keep_excerpt(call, ready, &excerpt);
@@ -596,22 +594,79 @@ static bool wake_if_stream(void *context, struct key *key)
     return true;
 }
 
-/* Serves waiters until no key is ready. A served command may fill more keys. The loop still ends, because each served
+/* Handles events until none is left. A served command may fill more keys. The loop still ends, because each served
  * waiter leaves its lines. */
-void waiters_serve(struct store_call *call)
+static void take_events(struct store_call *call, void (*take)(struct store_call *, struct item, void *), void *context)
 {
     while (!collection_is_empty(call->ready)) {
         struct collection ready = collection_copy(call->ready);
         collection_clear(call->ready);
         for (size_t i = 0; i < collection_count(&ready); i++) {
             struct item item = tree_at(&ready.items, i);
-            if (item.order == READY_LAPSE)
-                lapse(call, item.name);
-            else if (item.order == READY_CLEARED)
+            if (item.order == READY_CLEARED)
                 keyspace_walk(keyspace_of(call), 0, wake_if_stream, call->ready);
             else
-                serve_line(call, item);
+                take(call, item, context);
         }
         collection_clear(&ready);
     }
+}
+
+static void serve_event(struct store_call *call, struct item event, void *context)
+{
+    (void)context;
+    if (event.order == READY_LAPSE)
+        lapse(call, event.name);
+    else
+        serve_line(call, event, false);
+}
+
+void waiters_serve(struct store_call *call)
+{
+    take_events(call, serve_event, NULL);
+}
+
+/* ---- Serving between the requests of a trial ---- */
+
+static void plan_event(struct store_call *call, struct item event, void *context)
+{
+    const struct waiters_plan *plan = context;
+    if (event.order == READY_LAPSE)
+        return;
+    unsigned database = (unsigned)(event.order / TYPE_COUNT);
+    if (event.order % TYPE_COUNT == TYPE_STREAM)
+        plan->serve_readers(plan->context, database, event.name);
+    struct mailraft_buffer name = {.bytes = NULL};
+    struct collection line = get(call, name_line(&name, event.order, event.name));
+    for (size_t i = 0; i < collection_count(&line) && may_serve(call, event) && has_room(call, 0); i++)
+        plan->serve(plan->context, database, event.name, tree_at(&line.items, i).name);
+    collection_clear(&line);
+    buffer_fini(&name);
+}
+
+void waiters_plan(struct store_call *call, struct waiters_plan plan)
+{
+    take_events(call, plan_event, &plan);
+}
+
+void store_serve(struct store_call *call)
+{
+    if (call->arguments[1].size != ID_BYTES) {
+        store_put_syntax_error(call);
+        return;
+    }
+    struct waiter waiter = load(call, call->arguments[1]);
+    uint64_t limit = waiter.fields[LIMIT];
+    waiter.fields[LIMIT] = call->limit;
+    bool is_served = waiter.fields[STATE] == WAITING && !is_reader(&waiter) && try_command(&waiter, call->arguments);
+    waiter.fields[LIMIT] = limit;
+    end_offer(&waiter, is_served ? SERVED : WAITING);
+    reply_put_simple(call->out, "OK");
+}
+
+void store_serve_readers(struct store_call *call)
+{
+    uint64_t kind = keyspace_number(call->keyspace) % DATABASE_COUNT * TYPE_COUNT + TYPE_STREAM;
+    serve_line(call, (struct item){.order = kind, .name = call->arguments[0]}, true);
+    reply_put_simple(call->out, "OK");
 }

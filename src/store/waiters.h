@@ -24,6 +24,10 @@
  *            thousands of waiters. The entry that serves such *readers* keeps one *excerpt* of the stream for all of
  *            them, and they lapse. Each AWAIT then reads the excerpt, whatever has become of the stream.
  *
+ * Trials:    waiters are served between the requests of a trial (trial.h), as if each were an entry. The effects name
+ *            each waiter that takes something, because later answers depend on that. Waiters that come too late for the
+ *            trial are served at the end of its entry. Readers take nothing, so all of them are served in between.
+ *
  * Memory:    from FEATURE_ANSWERS on, every other answer is kept until its receipt comes. So a command that cannot be
  *            given back is refused before it runs, if neither the waiters nor the data have any room.
  *
@@ -36,6 +40,8 @@
  *                STORE_PEEK     enum await_field. A query, for the time in which the leader refuses STORE_AWAIT
  *                its answer     'A' and the command's answer; 'W' if the command may still run or holds an element; or
  *                               'N' if it has had no effect, and will have none without another STORE_AWAIT
+ *                STORE_SERVE    a key; the id of a waiter. Runs its command for that key, within the request's limit
+ *                STORE_SERVE_READERS    a key
  *
  * Source:    Ongaro's dissertation, section 6.3, for commands that take effect once. */
 #ifndef STORE_WAITERS_H
@@ -57,14 +63,20 @@ enum receipt_field { RECEIPT_NUMBER, RECEIPT_SEQUENCE, RECEIPT_IS_DELIVERED, REC
 
 bool waiters_exist(const struct databases *databases);
 
-/* Returns whether the events in `ready` may end the wait of a client that reads a stream. */
-bool waiters_may_wake_reader(struct databases *databases, const struct collection *ready);
-
 /* Notes in `ready` what an event means for waiters. */
 void waiters_see(struct databases *databases, struct collection *ready, enum key_event event, size_t database,
                  const struct key *key);
 
 /* Handles the events that are noted in call->ready. The store calls this at the end of an entry. */
 void waiters_serve(struct store_call *call);
+
+struct waiters_plan {
+    void (*serve)(void *context, unsigned database, struct text key, struct text id); /* asks for a STORE_SERVE */
+    void (*serve_readers)(void *context, unsigned database, struct text key);         /* for a STORE_SERVE_READERS */
+    void *context;
+};
+
+/* Works like waiters_serve(), but leaves each step to a trial, which makes it one of its effects. */
+void waiters_plan(struct store_call *call, struct waiters_plan plan);
 
 #endif

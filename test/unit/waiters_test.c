@@ -152,14 +152,7 @@ Test(waiters, a_reader_goes_on_waiting_until_an_entry_of_the_log_leaves_somethin
 }
 
 #define CALL(Words) "eval|return redis.call(unpack(ARGV))|0|" Words
-
-/* Returns whether a second script may share the trial of the first one. Applies the effects. */
-static bool share_trial(const char *first, const char *second)
-{
-    bool shares = strstr(twins_try((const char *const[]){first, second, NULL}), "postponed") == NULL;
-    cr_assert(twins_apply_effects());
-    return shares;
-}
+#define TRY(...)    twins_try((const char *const[]){__VA_ARGS__, NULL})
 
 Test(waiters, a_reader_is_served_between_a_script_that_brings_its_stream_and_one_that_deletes_it)
 {
@@ -173,34 +166,64 @@ Test(waiters, a_reader_is_served_between_a_script_that_brings_its_stream_and_one
         twins_open(SECOND);
         twins_ask("xadd|t|1-0|f|v\tcopy|t|s|db|1");
         xread(1, FROM_NOW);
-        share_trial(BRINGS[i], CALL("del|s"));
-        twins_ask("del|s");
+        cr_assert_null(strstr(TRY(BRINGS[i], CALL("del|s")), "postponed"));
+        cr_assert(twins_apply_effects());
         cr_assert_str_eq(xread(1, FROM_NOW), FIRST, "%s", BRINGS[i]);
         twins_close();
     }
 }
 
-Test(waiters, only_a_script_that_may_end_the_wait_of_a_reader_ends_its_trial)
+Test(waiters, a_reader_that_comes_between_a_trial_and_its_effects_misses_no_entry)
 {
-    static const struct {
-        const char *script;
-        bool ends;
-    } CASES[] = {{CALL("xgroup|setid|s|g|0"), true},
-                 {CALL("xgroup|destroy|s|g"), true},
-                 {CALL("del|s"), true},
-                 {CALL("set|s|x"), true},
-                 {CALL("flushall"), true},
-                 {CALL("xdel|s|1-0"), false},
-                 {CALL("copy|s|t"), false},
-                 {CALL("copy|s|s|db|1"), false},
-                 {CALL("xadd|t|*|f|v"), false}};
-    for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
-        twins_open(SECOND);
-        twins_ask("xadd|s|1-0|f|v\txgroup|create|s|g|$");
-        cr_assert_str_eq(ask(1, 1, STORE_XREADGROUP, "GROUP g c BLOCK 0 STREAMS s >"), "W");
-        cr_assert_neq(share_trial(CASES[i].script, CALL("incr|n")), CASES[i].ends, "%s", CASES[i].script);
-        twins_close();
-    }
+    twins_open(SECOND);
+    twins_ask("set|secret|1");
+    cr_assert_str_eq(TRY(CALL("xadd|s|1-0|f|v"), CALL("xadd|s|2-0|f|v"), CALL("del|s")), "$3 1-0 $3 2-0 :1");
+    cr_assert_str_eq(xread(1, FROM_NOW), "W");
+    cr_assert_str_eq(xread(2, "BLOCK 0 STREAMS s 1-0"), "W");
+    cr_assert(twins_apply_effects());
+    cr_assert_str_eq(xread(1, FROM_NOW), FIRST);
+    cr_assert_str_eq(xread(2, "BLOCK 0 STREAMS s 1-0"), "A*1 *2 $1 s *1" ENTRY(2));
+    twins_close();
+}
+
+Test(waiters, are_served_between_the_scripts_of_a_trial)
+{
+    twins_open(SECOND);
+    twins_ask("xgroup|create|s|g|$|mkstream");
+    cr_assert_str_eq(ask(1, 1, STORE_BRPOPLPUSH, "q r 0"), "W");
+    cr_assert_str_eq(ask(2, 1, STORE_BLPOP, "r 0"), "W");
+    cr_assert_str_eq(ask(3, 1, STORE_XREADGROUP, "GROUP g c BLOCK 0 STREAMS s >"), "W");
+    cr_assert_str_eq(TRY(CALL("rpush|q|job"), CALL("exists|q|r"), CALL("xadd|s|1-0|f|v"), CALL("xack|s|g|1-0")),
+                     ":1 :0 $3 1-0 :1");
+    cr_assert(twins_apply_effects());
+    cr_assert_str_eq(ask(1, 1, STORE_BRPOPLPUSH, "q r 0"), "A$3 job");
+    cr_assert_str_eq(ask(2, 1, STORE_BLPOP, "r 0"), "A*2 $1 r $3 job");
+    cr_assert_str_eq(ask(3, 1, STORE_XREADGROUP, "GROUP g c BLOCK 0 STREAMS s >"), FIRST);
+    cr_assert_str_eq(twins_ask("exists|q|r\txack|s|g|1-0"), "*2 :0 :0");
+    twins_close();
+}
+
+Test(waiters, one_that_comes_too_late_for_a_trial_is_served_behind_it)
+{
+    twins_open(SECOND);
+    cr_assert_str_eq(ask(1, 1, STORE_BLPOP, "q 0"), "W");
+    cr_assert_str_eq(TRY(CALL("rpush|q|a|b|c"), CALL("lpop|q")), ":3 $1 b");
+    cr_assert_str_eq(ask(2, 1, STORE_BLPOP, "q 0"), "W");
+    cr_assert(twins_apply_effects());
+    cr_assert_str_eq(ask(1, 1, STORE_BLPOP, "q 0"), "A*2 $1 q $1 a");
+    cr_assert_str_eq(ask(2, 1, STORE_BLPOP, "q 0"), "A*2 $1 q $1 c");
+    twins_close();
+}
+
+Test(waiters, a_trial_does_not_hold_if_a_waiter_that_it_has_served_is_gone)
+{
+    twins_open(SECOND);
+    cr_assert_str_eq(ask(1, 1, STORE_BLPOP, "q 0"), "W");
+    cr_assert_str_eq(TRY(CALL("rpush|q|job"), CALL("llen|q")), ":1 :0");
+    send_receipt(1);
+    cr_assert_not(twins_apply_effects());
+    cr_assert_str_eq(twins_ask("llen|q"), ":0");
+    twins_close();
 }
 
 Test(waiters, readers_of_one_excerpt_get_their_own_parts)
