@@ -543,14 +543,21 @@ static void read_all(struct machine *machine)
 }
 
 /* The next life writes its frames in place of the newest ones, if those are unreadable. Their entries still count. */
+static void drop_unreadable(struct machine *machine)
+{
+    struct durable_log *log = &machine->ghost.log;
+
+    while (log->frame_count > 0 && !durable_can_read(machine, &log->frames[log->frame_count - 1]))
+        log->frame_count--;
+    go_behind_frames(log);
+}
+
 static void read_rotten(struct machine *machine)
 {
     struct durable_log *log = &machine->ghost.log;
     char path[FILE_PATH_MAX];
 
-    while (log->frame_count > 0 && !durable_can_read(machine, &log->frames[log->frame_count - 1]))
-        log->frame_count--;
-    go_behind_frames(log);
+    drop_unreadable(machine);
     durable_named(machine);
     for (uint64_t i = log->file > 0 ? log->file : durable_first_file(machine);
          name_lookup_synced(&machine->disk, file_path(machine, i, path)) != NULL; i++)
@@ -562,6 +569,7 @@ void durable_go_back(struct machine *machine, const struct server *server)
     struct durable_log *log = &machine->ghost.log;
     const struct raft_log *loaded = &server->raft_log;
 
+    drop_unreadable(machine); /* the start has synced the folder, so files that the last life removed are gone now */
     if (entry_id_is_behind(log->owed, durable_end(machine)))
         log->owed = durable_end(machine);
     log->snapshot_index = server->compaction.status.index;
