@@ -1,3 +1,4 @@
+#include "redis/errand.h"
 #include "sim/workers.h"
 
 #include <assert.h>
@@ -24,7 +25,9 @@ struct worker {
     int number;    /* of its call; 0: it has none */
     bool blocks, is_transaction;
     int64_t began_us, timeout_ms;
-    int overslept; /* how many looks in a row have found it asleep, although it should be awake */
+    int overslept;            /* how many looks in a row have found it asleep, although it should be awake */
+    uint64_t excused_number;  /* this call has met a full disk, which may delay it ... */
+    int64_t excused_until_us; /* ... until then */
     char input[400];
 };
 
@@ -248,7 +251,8 @@ raft_id workers_find_sleeper(const struct workers *workers)
     return NO_ONE;
 }
 
-/* While the leader refuses entries, a woken call waits for the end of its lease (redis/blocked.h, "Disks"). */
+/* While the leader refuses entries, a woken call asks again only as often as its node renews the lease
+ * (redis/blocked.h, "Disks"). */
 static bool is_a_disk_full(struct sim *sim)
 {
     for (int i = 0; i < sim->machine_count; i++) {
@@ -266,7 +270,7 @@ static bool oversleeps(const struct worker *worker)
     struct sim *sim = worker->workers->sim;
     raft_index index = worker->number != 0 && !worker->has_left ? queues_woken_index(sim->queues, worker->number) : 0;
 
-    if (index == 0 || is_a_disk_full(sim))
+    if (index == 0 || (worker->number == worker->excused_number && sim->now_us < worker->excused_until_us))
         return false;
     const struct machine *machine = sim_machine(sim, worker->node);
     const struct server *server = sim_server(sim, worker->node);
@@ -283,6 +287,10 @@ static void look_fire(struct event *event)
     bool is_needed = false;
 
     for (struct worker *worker = workers->list; worker < workers->list + WORKERS; worker++) {
+        if (is_a_disk_full(workers->sim)) {
+            worker->excused_number = worker->number;
+            worker->excused_until_us = workers->sim->now_us + ERRAND_RENEWAL_US;
+        }
         worker->overslept = oversleeps(worker) ? worker->overslept + 1 : 0;
         if (worker->overslept > LOOKS_MAX)
             sim_fail("node %d lets call %d sleep on, although entry %" PRIu64 " has woken it", worker->node,
