@@ -26,7 +26,7 @@ struct worker {
     bool blocks, is_transaction;
     int64_t began_us, timeout_ms;
     int overslept;            /* how many looks in a row have found it asleep, although it should be awake */
-    uint64_t excused_number;  /* this call has met a full disk, which may delay it ... */
+    int excused_number;       /* this call has met a full disk, which may delay it ... */
     int64_t excused_until_us; /* ... until then */
     char input[400];
 };
