@@ -125,40 +125,36 @@ struct serving {
     struct store_call call;
 };
 
-/* The effects run without a limit, so the waiter's command must do the same here. */
-static void serve(void *context, unsigned database, struct text key, struct text id)
+/* Runs one step without a limit, as the effects will. If there is no room for it, the step is undone, and the trial is
+ * full. The end of the entry then serves the remaining waiters, each within its own limit. */
+static void take_step(void *context, enum store_op op, unsigned database, const struct text *arguments, size_t count)
 {
     struct serving *serving = context;
     struct trial *trial = serving->trial;
     struct store_call call = serving->call;
-    size_t op_count = trial->op_count;
-    if (databases_bytes(trial->databases) > call.limit)
+    trial->is_full |= op == STORE_SERVE && !waiters_have_room(&call);
+    if (trial->is_full)
         return;
-    call.arguments = (struct text[]){key, id};
-    call.count = 2;
+    struct trial_mark mark = trial_mark(trial);
+    size_t bytes = databases_bytes(trial->databases);
+    call.arguments = arguments;
+    call.count = count;
     call.limit = UINT64_MAX;
-    trial_run(trial, STORE_SERVE, database, &call);
+    trial_run(trial, op, database, &call);
+    size_t bytes_after = databases_bytes(trial->databases);
+    trial->is_full |= call.out->bytes[0] == '-' || (bytes_after > bytes && bytes_after > serving->call.limit);
     buffer_clear(call.out);
-    if (trial->op_count > op_count && has_room_to_watch(trial, id))
-        add_watch(trial, KEYSPACE_WAITERS, id, true);
-}
-
-static void serve_readers(void *context, unsigned database, struct text key)
-{
-    struct serving *serving = context;
-    struct store_call call = serving->call;
-    call.arguments = &key;
-    call.count = 1;
-    if (check_room(serving->trial, &STORE_OPERATIONS[STORE_SERVE_READERS], &call))
-        add_effect(serving->trial, STORE_SERVE_READERS, database, &call);
-    buffer_clear(call.out);
+    if (trial->is_full)
+        trial_undo(trial, mark);
+    else if (op == STORE_SERVE && trial->op_count > mark.op_count && has_room_to_watch(trial, arguments[1]))
+        add_watch(trial, KEYSPACE_WAITERS, arguments[1], true);
 }
 
 void trial_serve(struct trial *trial, struct store_call call)
 {
     call.ready = &trial->ready;
     if (trial->op_count > 0 && call.feature_level >= FEATURE_ANSWERS)
-        waiters_plan(&call, (struct waiters_plan){serve, serve_readers, &(struct serving){trial, call}});
+        waiters_plan(&call, (struct waiters_plan){take_step, &(struct serving){trial, call}});
     collection_clear(&trial->ready);
 }
 

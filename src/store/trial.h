@@ -51,7 +51,7 @@ bool trial_join(struct trial *trial, const struct store_contents *command);
 void trial_run(struct trial *trial, enum store_op op, unsigned database, struct store_call *call);
 
 /* Serves the waiters that the commands so far have woken. Call it before the next command runs. call: that of this
- * command, whose reply is still empty. If the effects have no room for a step, is_full is set. */
+ * command, whose reply is still empty. If there is no room for this, is_full is set, so the command is postponed. */
 void trial_serve(struct trial *trial, struct store_call call);
 
 struct trial_mark trial_mark(struct trial *trial);

@@ -79,6 +79,11 @@ static bool has_room(const struct store_call *call, size_t bytes)
     return bytes <= WAITERS_BYTES_MAX && bytes <= call->limit / 4;
 }
 
+bool waiters_have_room(const struct store_call *call)
+{
+    return has_room(call, 0);
+}
+
 static struct collection get(const struct store_call *call, struct text name)
 {
     return databases_collection(call->databases, TYPE_LIST, keyspace_find(keyspace_of(call), name));
@@ -635,11 +640,12 @@ static void plan_event(struct store_call *call, struct item event, void *context
         return;
     unsigned database = (unsigned)(event.order / TYPE_COUNT);
     if (event.order % TYPE_COUNT == TYPE_STREAM)
-        plan->serve_readers(plan->context, database, event.name);
+        plan->take_step(plan->context, STORE_SERVE_READERS, database, &event.name, 1);
     struct mailraft_buffer name = {.bytes = NULL};
     struct collection line = get(call, name_line(&name, event.order, event.name));
-    for (size_t i = 0; i < collection_count(&line) && may_serve(call, event) && has_room(call, 0); i++)
-        plan->serve(plan->context, database, event.name, tree_at(&line.items, i).name);
+    for (size_t i = 0; i < collection_count(&line) && may_serve(call, event); i++)
+        plan->take_step(plan->context, STORE_SERVE, database, (struct text[]){event.name, tree_at(&line.items, i).name},
+                        2);
     collection_clear(&line);
     buffer_fini(&name);
 }

@@ -40,7 +40,7 @@
  *                STORE_PEEK     enum await_field. A query, for the time in which the leader refuses STORE_AWAIT
  *                its answer     'A' and the command's answer; 'W' if the command may still run or holds an element; or
  *                               'N' if it has had no effect, and will have none without another STORE_AWAIT
- *                STORE_SERVE    a key; the id of a waiter. Runs its command for that key, within the request's limit
+ *                STORE_SERVE    a key; the id of a waiter. Runs its command for that key
  *                STORE_SERVE_READERS    a key
  *
  * Source:    Ongaro's dissertation, section 6.3, for commands that take effect once. */
@@ -62,6 +62,7 @@ enum await_field {
 enum receipt_field { RECEIPT_NUMBER, RECEIPT_SEQUENCE, RECEIPT_IS_DELIVERED, RECEIPT_FIELD_COUNT };
 
 bool waiters_exist(const struct databases *databases);
+bool waiters_have_room(const struct store_call *call); /* they have not reached their own limit */
 
 /* Notes in `ready` what an event means for waiters. */
 void waiters_see(struct databases *databases, struct collection *ready, enum key_event event, size_t database,
@@ -71,8 +72,8 @@ void waiters_see(struct databases *databases, struct collection *ready, enum key
 void waiters_serve(struct store_call *call);
 
 struct waiters_plan {
-    void (*serve)(void *context, unsigned database, struct text key, struct text id); /* asks for a STORE_SERVE */
-    void (*serve_readers)(void *context, unsigned database, struct text key);         /* for a STORE_SERVE_READERS */
+    /* op: STORE_SERVE or STORE_SERVE_READERS. */
+    void (*take_step)(void *context, enum store_op op, unsigned database, const struct text *arguments, size_t count);
     void *context;
 };
 

@@ -215,6 +215,24 @@ Test(waiters, one_that_comes_too_late_for_a_trial_is_served_behind_it)
     twins_close();
 }
 
+Test(waiters, a_trial_ends_before_a_waiter_for_which_there_is_no_room)
+{
+    twins_open(SECOND);
+    twins_ask("xgroup|create|s|g|$|mkstream\txgroup|create|t|g|$|mkstream\trpush|jobs|job");
+    twins_ask("eval|for i = 1, 1000 do redis.call('xadd', 't', '*', 'f', 'v') end|0");
+    twins.proposal.memory_bytes_max = twins.standing.memory_bytes + 20000;
+    cr_assert_str_eq(ask(1, 1, STORE_XREADGROUP, "GROUP g c BLOCK 0 STREAMS s >"), "W");
+    cr_assert_str_eq(ask(2, 1, STORE_BLPOP, "q 0"), "W");
+    cr_assert_str_eq(TRY(CALL("rename|t|s"), CALL("exists|x")), "+OK postponed");
+    cr_assert(twins_apply_effects());
+    cr_assert_eq(strncmp(ask(1, 1, STORE_XREADGROUP, "GROUP g c BLOCK 0 STREAMS s >"), "A-OOM", 5), 0);
+    twins.proposal.memory_bytes_max = 1000;
+    cr_assert_str_eq(TRY(CALL("rename|jobs|q"), CALL("lpop|q")), "+OK postponed");
+    cr_assert(twins_apply_effects());
+    cr_assert_str_eq(ask(2, 1, STORE_BLPOP, "q 0"), "A*2 $1 q $3 job");
+    twins_close();
+}
+
 Test(waiters, a_trial_does_not_hold_if_a_waiter_that_it_has_served_is_gone)
 {
     twins_open(SECOND);
