@@ -41,6 +41,7 @@ struct call {
     struct waiter_id id;
     int64_t heard_ms;       /* when its node last renewed the lease */
     raft_index woken_index; /* the entry that has served it in line, or let it lapse; 0: its node has asked since */
+    raft_index lined_index; /* the entry at which it has last begun to wait */
     bool must_lapse;        /* in the present entry */
     TAILQ_ENTRY(call) in_line;
 };
@@ -265,8 +266,10 @@ static void follow_await(struct queues *queues, struct text head, struct text ti
         call->stage = LAPSED;
         TAILQ_INSERT_TAIL(&queues->line, call, in_line);
     }
-    if (call->stage == LAPSED && !serve(queues, call, call->given.list) && !serve(queues, call, call->given.other))
+    if (call->stage == LAPSED && !serve(queues, call, call->given.list) && !serve(queues, call, call->given.other)) {
         call->stage = WAITING;
+        call->lined_index = queues->index;
+    }
     if (call->stage == SERVED) {
         call->stage = FETCHED;
     } else if (call->stage == WAITING && text_u64(head, AWAIT_IS_LAST) != 0) {
@@ -305,6 +308,20 @@ static void follow_attend(struct queues *queues, uint64_t process, struct text r
     renew_lease(queues, process);
 }
 
+/* A trial serves the first in line among the calls that it has seen waiting. */
+static void follow_serve(struct queues *queues, int list, struct text id, raft_index seen_index)
+{
+    struct call *call;
+
+    TAILQ_FOREACH (call, &queues->line, in_line)
+        if (call->stage == WAITING && call->lined_index <= seen_index && serve(queues, call, list))
+            break;
+    if (call == NULL || call->id.process != text_u64(id, AWAIT_PROCESS) ||
+        call->id.number != text_u64(id, AWAIT_NUMBER))
+        sim_fail("entry %" PRIu64 " serves a call out of turn", queues->index);
+    call->woken_index = queues->index;
+}
+
 static void follow_request(struct queues *queues, struct store_contents *request)
 {
     struct text arguments[ARGUMENTS_MAX];
@@ -321,6 +338,8 @@ static void follow_request(struct queues *queues, struct store_contents *request
             follow_await(queues, arguments[0], arguments[count - 1]);
         else if (op == STORE_ATTEND)
             follow_attend(queues, text_u64(arguments[0], 0), arguments[1]);
+        else if (op == STORE_SERVE)
+            follow_serve(queues, read_list(arguments[0]), arguments[1], request->tried.moment.index);
     }
 }
 
