@@ -70,7 +70,7 @@ enum letter_kind {
     LETTER_PART_READ,      /* the answer to LETTER_READ_PART [number, part: index 0: that snapshot is gone] */
     LETTER_PART_SAVED,     /* the answer to LETTER_SAVE_PART [part: its offset is where the next part begins] */
     LETTER_SNAPSHOT_SAVED, /* a snapshot is durable, or was given up [saved] */
-    LETTER_SNAPSHOT_BAD,   /* the answer to LETTER_CHECK, only if that has found damage [error] */
+    LETTER_SNAPSHOT_BAD,   /* the answer to LETTER_CHECK, only if that has found damage [number: the index, error] */
     LETTER_APPLIED,        /* the applier has applied entries [applied] */
     LETTER_OWN_ANSWERS,    /* the applier's small answers to commands that this node has forwarded [body] */
     LETTER_TRIED,          /* the answer to LETTER_TRY [trial] */

@@ -293,7 +293,7 @@ static enum mail open_letter(struct server *server)
             compaction_saved(server);
         break;
     case LETTER_SNAPSHOT_BAD:
-        healing_found_in_snapshot(server, server->compaction.status.index, letter->error);
+        healing_found_in_snapshot(server, letter->number, letter->error);
         break;
     case LETTER_SCRUBBED:
         scrub_answered(server);

@@ -13,6 +13,7 @@
  * Seal:      says that the log may go on in the next segment. A segment of version 3 gets it before the next one gets a
  *            frame. It takes the two blocks behind the last frame, or as many as are left, so that one bad block cannot
  *            hide it. Each begins with the bytes "SEAL", and the rest is zero. Later frames may overwrite a seal.
+ *            A segment that was cut short gets none, because its size shows that its end is missing.
  * Aligned:   a frame that has its blocks of 4096 bytes to itself. So no write touches a block of an earlier frame, and
  *            a bad block never hits both a frame and its witness. A log has *packed* frames until all members know
  *            aligned ones, because that keeps the way back to an older program open. Then the present segment is

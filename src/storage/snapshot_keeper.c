@@ -305,6 +305,7 @@ static void check_newest(struct snapshot_keeper *keeper)
     if (damaged.index == 0)
         return;
     struct letter *letter = letter_new(LETTER_SNAPSHOT_BAD);
+    letter->number = damaged.index;
     letter->error = copy_error(&err);
     pile_put(keeper->answers, LANE_INNER, letter);
 }
