@@ -593,16 +593,26 @@ static void note_portion(struct applier *applier, const struct letter *letter)
 
 /* ---- Loading a snapshot ---- */
 
+/* Every snapshot is checked before it is loaded, so this damage is new. The old state is gone, and the node cannot go
+ * on. But its next start heals the damage, so the error must not keep a supervisor from starting it. */
+static bool fail_reading(struct mailraft_error *err)
+{
+    err->class = &SERVER_ERROR;
+    return error_prefix(err, "The snapshot has gone bad since it was checked, so start the node again");
+}
+
 static bool load_portions(struct applier *applier, struct snapshot_reader *reader, struct mailraft_error *err)
 {
     const struct mailraft_machine *machine = applier->machine;
     const uint8_t *bytes;
     size_t size;
     bool last = false;
-    for (bool first = true; !last; first = false)
-        if (!snapshot_reader_next(reader, &bytes, &size, &last, err) ||
-            !machine->restore(machine->context, bytes, size, first, last, err))
-            return false;
+    for (bool first = true; !last; first = false) {
+        if (!snapshot_reader_next(reader, &bytes, &size, &last, err))
+            return fail_reading(err);
+        if (!machine->restore(machine->context, bytes, size, first, last, err))
+            return error_prefix(err, "%s", reader->path);
+    }
     return true;
 }
 
@@ -612,11 +622,11 @@ static bool load_file(struct applier *applier, struct snapshot *wanted, struct m
     struct snapshot snapshot;
     struct snapshot_reader *reader = memory_new(sizeof *reader);
     snapshot_path(applier->data_dir, wanted->index, wanted->term, path);
-    bool good = snapshot_reader_open(reader, wanted->file, path, SNAPSHOT_ADVICE, &snapshot, err);
+    bool good = snapshot_reader_open(reader, wanted->file, path, "", &snapshot, err) || fail_reading(err);
     wanted->file = NULL;
     if (good) {
         snapshot_fini(&snapshot);
-        good = load_portions(applier, reader, err) || error_prefix(err, "%s", path);
+        good = load_portions(applier, reader, err);
     }
     snapshot_reader_close(reader);
     memory_free(reader);

@@ -624,6 +624,29 @@ Test(healing, a_leader_reports_damage_in_the_snapshot_that_it_sends)
     }
 }
 
+static bool is_third_loading(struct sim *sim, void *context)
+{
+    const struct server *server = sim_server(sim, ((struct trio *)context)->third);
+    return server != NULL && server_loads(server);
+}
+
+Test(healing, a_snapshot_that_goes_bad_just_before_it_is_loaded_needs_only_another_start)
+{
+    struct mailraft_error err;
+    struct trio trio = trio_open(19, 3, with_small_files);
+    add_until_snapshot(&trio, trio.third);
+    sim_kill(trio.sim, trio.third);
+    sim_restart(trio.sim, trio.third);
+    cr_assert(sim_run_until(trio.sim, SECOND, is_third_loading, &trio));
+    rot_snapshot(&trio, trio.third);
+    sim_run_us(trio.sim, SECOND);
+    cr_assert_not(sim_lives(trio.sim, trio.third) || sim_ended_well(trio.sim, trio.third, &err));
+    cr_assert(error_is(&err, &SERVER_ERROR), "%s", err.message);
+    sim_restart(trio.sim, trio.third);
+    expect_whole(&trio);
+    hands_close(trio.sim);
+}
+
 Test(healing, a_leader_steps_down_if_it_cannot_read_an_entry_that_it_has_not_applied)
 {
     struct trio trio = trio_open(11, 3, with_large_files);

@@ -294,12 +294,15 @@ static void life_end(struct sim *sim, struct life *life, bool silently)
 }
 
 /* A node may give up if its disk has failed, or refuse to start with a damaged disk. The only voter also gives up if
- * the test has spoiled its data. A node without its identity looks whether the log was used, and may hit a bad block. */
+ * the test has spoiled its data. A node without its identity looks whether the log was used, and may hit a bad block.
+ * A node whose snapshot rots just before it is loaded has no state any more, and heals at its next start. */
 static void check_gave_up(struct machine *machine)
 {
     machine->refused =
         machine->disk.decayed && (error_is(&machine->ended_err, &DAMAGED_ERROR) || machine->ended_err.os_errno == EIO);
     if (machine->ghost.spoiled && strstr(machine->ended_err.message, "Our data is wrong") != NULL)
+        return;
+    if (machine->disk.has_rotted && strstr(machine->ended_err.message, "has gone bad since it was checked") != NULL)
         return;
     if (!machine->disk.failed && !machine->disk.damaged && !machine->refused)
         sim_fail("node %d could not continue: %s", machine->id, machine->ended_err.message);

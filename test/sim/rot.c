@@ -33,7 +33,8 @@ void rot_at(struct machine *machine, const char *path, uint64_t offset, enum rot
 
 static bool is_open_to_rot(struct machine *machine)
 {
-    if (machine->disk.decayed || machine->settings.members.count == 1 || (machine->life != NULL && !machine->ghost.loaded))
+    if (machine->disk.decayed || machine->settings.members.count == 1 ||
+        (machine->life != NULL && !machine->ghost.loaded))
         return false;
     if (machine->life == NULL)
         durable_read_again(machine);
@@ -174,8 +175,11 @@ static bool rot_snapshot(struct sim *sim, struct machine *machine, enum rot_kind
 
     snapshot_path(machine->settings.data_dir, index, check_chosen(sim, index)->entry->term, path);
     const struct inode *inode = find_resting(machine, path);
+    const struct server *server = sim_server(sim, machine->id);
 
     if (inode == NULL || inode->synced_size == 0)
+        return false;
+    if (server != NULL && (server_loads(server) || index > server->compaction.status.index))
         return false;
     rot_at(machine, path, (uint64_t)sim_draw(sim, 0, (int64_t)inode->synced_size), kind);
     sim->tally.rots_in_snapshots++;

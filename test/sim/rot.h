@@ -7,7 +7,8 @@
  * Spread:   beyond that, each node may lose one frame, if its entries are committed and another node can read them.
  * Never:    the newest frame that is readable, unless it is a witness behind a readable frame. Both copies of a header.
  *           A file is not hit while it is being written, and a node not while it reads its log at a start.
- *           Neither is a node whose config lists no other member, because it may refuse its damage. */
+ *           Neither is a node whose config lists no other member, because it may refuse its damage.
+ *           Nor is a snapshot that is about to be loaded, because its node would end, and need a supervisor. */
 #ifndef SIM_ROT_H
 #define SIM_ROT_H
 
