@@ -9,6 +9,7 @@
  * Only the first one matters to clients. The others fail long before a run has the bad luck to break it. */
 #include <inttypes.h>
 
+#include "raft/healing.h"
 #include "raft/lease.h"
 #include "raft/quorum.h"
 #include "sim/world.h"
@@ -42,6 +43,15 @@ static int64_t counted_us(const struct machine *leader, const struct server *hol
     return life_moment_us(leader->life, holder->peers[position].bound_us) - the_sim->now_us;
 }
 
+/* Returns how long a voter would promise if it started now. A node with a debt may have lost its CONFIG entry, so it
+ * does not go by that (lease_promise_longest). */
+static int64_t promised_at_start_us(const struct server *voter)
+{
+    int64_t longest_us = healing_has_debt(voter) ? voter->settings.election_timeout_min_us : 0;
+
+    return longest_us > voter->configuration.lease_us ? longest_us : voter->configuration.lease_us;
+}
+
 static void check_promises(const struct machine *leader, const struct server *holder)
 {
     for (int i = 0; i < the_sim->machine_count; i++) {
@@ -53,7 +63,7 @@ static void check_promises(const struct machine *leader, const struct server *ho
         int64_t free_us = life_moment_us(machine->life, voter->promised_us + machine->life->slept_us);
         if (the_sim->now_us + counted_us(leader, holder, voter) > free_us)
             sim_fail("node %d counts on node %d for longer than that one has promised", leader->id, machine->id);
-        int64_t anew_us = life_clock_us(machine->life, the_sim->now_us) + voter->configuration.lease_us;
+        int64_t anew_us = life_clock_us(machine->life, the_sim->now_us) + promised_at_start_us(voter);
         if (the_sim->now_us + counted_us(leader, holder, voter) > life_moment_us(machine->life, anew_us))
             sim_fail("node %d counts on node %d for longer than a restart would bind it", leader->id, machine->id);
     }
