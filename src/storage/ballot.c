@@ -143,6 +143,7 @@ bool ballot_open(struct ballot_file *file, const char *path, struct mailraft_err
     if (file->file == NULL)
         return false;
     struct ballot_slot slots[2];
+    disk_evict(file->file, 0, 0);
     if (!read_slot(file->file, 0, &slots[0], err) || !read_slot(file->file, 1, &slots[1], err))
         goto close;
     int newest = newest_slot(slots), other = 1 - newest;
@@ -152,6 +153,7 @@ bool ballot_open(struct ballot_file *file, const char *path, struct mailraft_err
     file->ballot = slots[newest].ballot;
     if (slots[other].state == SLOT_DAMAGED)
         file->damaged = other;
+    file->spare = other;
     file->has_others = slots[0].has_others || slots[1].has_others;
     return true;
 close:
@@ -180,8 +182,7 @@ static bool write_slot(struct ballot_file *file, int number, struct mailraft_err
 
 bool ballot_renew(struct ballot_file *file, struct mailraft_error *err)
 {
-    int first = file->damaged == 1 ? 1 : 0; /* repairs a damaged slot before it touches the only valid one */
-    return write_slot(file, first, err) && write_slot(file, 1 - first, err);
+    return disk_sync(file->file, err) && write_slot(file, file->spare, err) && write_slot(file, 1 - file->spare, err);
 }
 
 bool ballot_note_others(struct ballot_file *file, bool has_others, struct mailraft_error *err)

@@ -24,6 +24,9 @@
  * Starting:  ballot_open() takes the valid slot, or the newer one if both are valid. ballot_renew() then writes and
  *            syncs both slots again, before any message leaves the node. This is necessary because an earlier process
  *            may have died between a write and its sync. Its ballot can be read, but a power cut would erase it.
+ *            A power cut may also garble the slot that is being written, so the other one must be durable and up to
+ *            date by then. Therefore ballot_open() reads past what has failed to sync, and ballot_renew() syncs before
+ *            its first write, and writes last to the slot that was taken.
  * Torn:      a record lies within one sector, and a power cut leaves a sector old or new. If a disk does not keep to
  *            this, the checksum does not match, and the slot counts as damaged. The other slot is whole, because only
  *            one is written at a time, and the system writes pages of 4096 bytes, each with one slot.
@@ -43,6 +46,7 @@ struct ballot_file {
     struct ballot ballot;   /* the newest that was written or read */
     bool has_others;        /* the note; each write of a slot repeats it */
     int damaged;            /* the slot that was damaged when the file was opened, 0 or 1; -1: none */
+    int spare;              /* the slot that the ballot was not read from, 0 or 1 */
     int64_t took_us;        /* duration of the last write and sync of a slot */
 };
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "sim/sim.h"
+#include "sim/world.h"
 #include "storage/ballot.h"
 
 #define PATH         "/ballot"
@@ -14,7 +14,7 @@
 static const struct ballot NONE = {.term = 0, .voted_for = NO_ONE};
 
 /* One run of a process: its work on the file, and the contents that it finds there. */
-struct life {
+struct process {
     bool makes, renews, copies; /* copies: writes the second slot after each save, as the scribe does */
     struct ballot saves[3];
     int save_count;
@@ -31,7 +31,7 @@ static bool same(struct ballot left, struct ballot right)
     return left.term == right.term && left.voted_for == right.voted_for;
 }
 
-static bool save_all(struct ballot_file *file, struct life *life)
+static bool save_all(struct ballot_file *file, struct process *life)
 {
     for (int i = 0; i < life->save_count; i++) {
         if (!ballot_save(file, life->saves[i], &life->err))
@@ -45,7 +45,7 @@ static bool save_all(struct ballot_file *file, struct life *life)
 
 static void live(void *context)
 {
-    struct life *life = context;
+    struct process *life = context;
     struct ballot_file file;
     if (life->makes && (!ballot_make(PATH, &life->err) || !disk_sync_folder("/", &life->err)))
         return;
@@ -65,7 +65,7 @@ static struct sim *machine(uint64_t seed)
 }
 
 /* Returns a machine on which a process has made the file, and then done what life says. */
-static struct sim *machine_with(struct life life)
+static struct sim *machine_with(struct process life)
 {
     struct sim *sim = machine(0);
     life.makes = true;
@@ -74,16 +74,16 @@ static struct sim *machine_with(struct life life)
     return sim;
 }
 
-static struct life look(struct sim *sim)
+static struct process look(struct sim *sim)
 {
-    struct life life = {0};
+    struct process life = {0};
     cr_assert(sim_run_on(sim, 1, live, &life));
     return life;
 }
 
 static void expect_found(struct sim *sim, struct ballot ballot, int damaged)
 {
-    struct life life = look(sim);
+    struct process life = look(sim);
     cr_assert(life.good, "%s", life.err.message);
     cr_assert(same(life.found, ballot));
     cr_assert_eq(life.damaged, damaged);
@@ -91,7 +91,7 @@ static void expect_found(struct sim *sim, struct ballot ballot, int damaged)
 
 static void expect_refused(struct sim *sim, const char *message)
 {
-    struct life life = look(sim);
+    struct process life = look(sim);
     cr_assert_not(life.good);
     cr_assert(error_is(&life.err, &DAMAGED_ERROR));
     cr_assert_not_null(strstr(life.err.message, PATH));
@@ -120,7 +120,7 @@ static void put_record(struct sim *sim, int slot, uint32_t version, uint64_t seq
 
 Test(ballot, a_new_file_holds_term_0_and_no_vote_in_both_slots)
 {
-    struct sim *sim = machine_with((struct life){0});
+    struct sim *sim = machine_with((struct process){0});
     uint8_t bytes[BALLOT_FILE_BYTES + 1];
     expect_found(sim, NONE, -1);
     cr_assert_eq(sim_disk_read(sim, 1, PATH, 0, bytes, sizeof bytes), BALLOT_FILE_BYTES);
@@ -137,7 +137,7 @@ Test(ballot, a_record_has_the_documented_bytes)
         0x78, 0x56, 0x34, 0x12, 0, 0, 0, 0,
     };
     struct ballot ballot = {.term = 0x0102030405060708, .voted_for = 0x12345678};
-    struct sim *sim = machine_with((struct life){.saves = {ballot}, .save_count = 1});
+    struct sim *sim = machine_with((struct process){.saves = {ballot}, .save_count = 1});
     uint8_t bytes[RECORD_BYTES];
     cr_assert_eq(sim_disk_read(sim, 1, PATH, 0, bytes, sizeof bytes), sizeof bytes);
     cr_assert_arr_eq(bytes, BYTES, sizeof BYTES);
@@ -148,8 +148,8 @@ Test(ballot, a_record_has_the_documented_bytes)
 Test(ballot, what_is_saved_is_found_again)
 {
     struct ballot first = {.term = 3, .voted_for = 2}, second = {.term = INT64_MAX - 1, .voted_for = INT32_MAX};
-    struct sim *sim = machine_with((struct life){.copies = true, .saves = {first}, .save_count = 1});
-    struct life more = {.copies = true, .saves = {second}, .save_count = 1};
+    struct sim *sim = machine_with((struct process){.copies = true, .saves = {first}, .save_count = 1});
+    struct process more = {.copies = true, .saves = {second}, .save_count = 1};
     expect_found(sim, first, -1);
     cr_assert(sim_run_on(sim, 1, live, &more));
     expect_found(sim, second, -1);
@@ -169,8 +169,8 @@ static void swap_note(void *has_others)
 Test(ballot, the_note_about_other_members_outlasts_a_save_and_damage_to_either_slot)
 {
     for (uint64_t slot = 0; slot < 2; slot++) {
-        struct sim *sim = machine_with((struct life){0});
-        struct life saves = {.copies = true, .saves = {{1, 1}}, .save_count = 1};
+        struct sim *sim = machine_with((struct process){0});
+        struct process saves = {.copies = true, .saves = {{1, 1}}, .save_count = 1};
         cr_assert(sim_run_on(sim, 1, swap_note, &(bool){false}));
         cr_assert(sim_run_on(sim, 1, live, &saves));
         sim_disk_flip(sim, 1, PATH, slot * BALLOT_SLOT_BYTES + RECORD_BYTES);
@@ -184,9 +184,9 @@ Test(ballot, the_note_about_other_members_outlasts_a_save_and_damage_to_either_s
 Test(ballot, a_save_leaves_the_second_slot_to_the_copy)
 {
     struct ballot ballot = {.term = 1, .voted_for = 1};
-    struct life saves = {.saves = {ballot}, .save_count = 1};
+    struct process saves = {.saves = {ballot}, .save_count = 1};
     uint8_t before[RECORD_BYTES], after[RECORD_BYTES];
-    struct sim *sim = machine_with((struct life){0});
+    struct sim *sim = machine_with((struct process){0});
     sim_disk_read(sim, 1, PATH, BALLOT_SLOT_BYTES, before, sizeof before);
     cr_assert(sim_run_on(sim, 1, live, &saves));
     sim_disk_read(sim, 1, PATH, BALLOT_SLOT_BYTES, after, sizeof after);
@@ -206,7 +206,7 @@ Test(ballot, a_save_leaves_the_second_slot_to_the_copy)
 Test(ballot, a_damaged_byte_anywhere_in_the_file_loses_nothing)
 {
     struct ballot ballot = {.term = 7, .voted_for = 3};
-    struct sim *sim = machine_with((struct life){.copies = true, .saves = {{1, 1}, ballot}, .save_count = 2});
+    struct sim *sim = machine_with((struct process){.copies = true, .saves = {{1, 1}, ballot}, .save_count = 2});
     for (int offset = 0; offset < BALLOT_FILE_BYTES; offset++) {
         bool in_record = offset % BALLOT_SLOT_BYTES < RECORD_BYTES;
         sim_disk_flip(sim, 1, PATH, (uint64_t)offset);
@@ -218,7 +218,7 @@ Test(ballot, a_damaged_byte_anywhere_in_the_file_loses_nothing)
 
 Test(ballot, with_both_slots_damaged_the_file_is_refused_and_left_as_it_is)
 {
-    struct sim *sim = machine_with((struct life){.copies = true, .saves = {{7, 3}}, .save_count = 1});
+    struct sim *sim = machine_with((struct process){.copies = true, .saves = {{7, 3}}, .save_count = 1});
     uint8_t before[BALLOT_FILE_BYTES], after[BALLOT_FILE_BYTES];
     for (uint64_t at = 0; at < RECORD_BYTES; at++) {
         sim_disk_flip(sim, 1, PATH, at);
@@ -254,7 +254,7 @@ Test(ballot, a_slot_that_a_short_file_lacks_is_damaged)
     };
     struct ballot ballot = {.term = 7, .voted_for = 3};
     for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
-        struct sim *sim = machine_with((struct life){.copies = true, .saves = {ballot}, .save_count = 1});
+        struct sim *sim = machine_with((struct process){.copies = true, .saves = {ballot}, .save_count = 1});
         uint64_t size = CASES[i].size;
         cr_assert(sim_run_on(sim, 1, shorten, &size));
         if (CASES[i].valid)
@@ -269,8 +269,8 @@ Test(ballot, a_renewed_file_has_two_valid_slots_again)
 {
     struct ballot ballot = {.term = 7, .voted_for = 3};
     for (uint64_t slot = 0; slot < 2; slot++) {
-        struct life renews = {.renews = true};
-        struct sim *sim = machine_with((struct life){.copies = true, .saves = {ballot}, .save_count = 1});
+        struct process renews = {.renews = true};
+        struct sim *sim = machine_with((struct process){.copies = true, .saves = {ballot}, .save_count = 1});
         sim_disk_flip(sim, 1, PATH, slot * BALLOT_SLOT_BYTES);
         cr_assert(sim_run_on(sim, 1, live, &renews));
         cr_assert(renews.good);
@@ -292,36 +292,70 @@ static bool slots_are_equal(struct sim *sim)
 
 Test(ballot, a_renewed_file_has_the_newest_save_in_both_slots)
 {
-    struct life renews = {.renews = true};
-    struct sim *sim = machine_with((struct life){.saves = {{7, 3}}, .save_count = 1});
+    struct process renews = {.renews = true};
+    struct sim *sim = machine_with((struct process){.saves = {{7, 3}}, .save_count = 1});
     cr_assert_not(slots_are_equal(sim));
     cr_assert(sim_run_on(sim, 1, live, &renews));
     cr_assert(slots_are_equal(sim));
     sim_free(sim);
 }
 
-/* If a slot is damaged, ballot_renew() repairs it before it touches the only valid one. Otherwise it begins with the
- * first slot, as a save does. */
-Test(ballot, the_only_valid_slot_is_renewed_last)
+/* Runs a start that ends in this call of the disk, if it makes that many. */
+static void renew_until(struct sim *sim, uint64_t call, enum sim_end how)
 {
-    enum { SYNC_OF_THE_FIRST_WRITE = 5 }; /* after an open, two reads and a write */
-    for (int damaged = -1; damaged < 2; damaged++) {
-        struct life renews = {.renews = true};
-        struct sim *sim = machine_with((struct life){.saves = {{7, 3}}, .save_count = 1});
-        if (damaged >= 0)
-            sim_disk_flip(sim, 1, PATH, (uint64_t)damaged * BALLOT_SLOT_BYTES);
-        sim_end_at_call(sim, 1, SYNC_OF_THE_FIRST_WRITE, SIM_PROCESS_DEATH);
-        cr_assert_not(sim_run_on(sim, 1, live, &renews));
-        cr_assert_eq(look(sim).damaged, -1);
-        cr_assert_eq(slots_are_equal(sim), damaged >= 0, "slot %d was damaged", damaged);
-        sim_free(sim);
-    }
+    struct process renews = {.renews = true};
+    sim_end_at_call(sim, 1, call, how);
+    sim_run_on(sim, 1, live, &renews);
+    sim_disk_mend(sim, 1);
+}
+
+/* Leaves a second slot that can be read, but is not on the disk. */
+static void fail_to_copy(void *sim)
+{
+    struct ballot_file file;
+    struct mailraft_error err;
+    cr_assert(ballot_open(&file, PATH, &err));
+    sim_disk_fail_sync(sim, 1);
+    cr_assert_not(ballot_copy(&file, &err));
+    ballot_close(&file);
+}
+
+enum second_slot { SECOND_EQUAL, SECOND_OLDER, SECOND_DAMAGED, SECOND_COUNT };
+enum { RENEW_CALLS = 9, SYNC_FAILS = 0 };
+
+/* first_end: the call in which the first start dies, or SYNC_FAILS. */
+static void cut_second_start(uint64_t seed, enum second_slot second, uint64_t first_end, uint64_t cut)
+{
+    struct process saves = {.makes = true, .copies = second != SECOND_OLDER, .saves = {{7, 3}}, .save_count = 1};
+    struct sim *sim = machine(seed);
+    sim_machine(sim, 1)->ghost.log.is_aligned = true; /* so that a power cut garbles blocks */
+    cr_assert(sim_run_on(sim, 1, live, &saves));
+    if (second == SECOND_DAMAGED)
+        sim_disk_flip(sim, 1, PATH, BALLOT_SLOT_BYTES);
+    if (first_end == SYNC_FAILS)
+        cr_assert(sim_run_on(sim, 1, fail_to_copy, sim));
+    else
+        renew_until(sim, first_end, SIM_PROCESS_DEATH);
+    renew_until(sim, cut, SIM_POWER_CUT);
+    struct process life = look(sim);
+    cr_assert(life.good, "%s", life.err.message);
+    cr_assert(same(life.found, saves.saves[0]), "the vote is lost");
+    sim_free(sim);
+}
+
+Test(ballot, a_power_cut_during_a_start_loses_no_vote_whatever_the_process_before_has_left)
+{
+    for (uint64_t seed = 0; seed < 40; seed++)
+        for (enum second_slot second = 0; second < SECOND_COUNT; second++)
+            for (uint64_t first_end = SYNC_FAILS; first_end <= RENEW_CALLS; first_end++)
+                for (uint64_t cut = 1; cut <= RENEW_CALLS; cut++)
+                    cut_second_start(seed, second, first_end, cut);
 }
 
 Test(ballot, a_record_of_a_newer_version_is_refused_and_not_taken_for_damage)
 {
     for (int slot = 0; slot < 2; slot++) {
-        struct sim *sim = machine_with((struct life){0});
+        struct sim *sim = machine_with((struct process){0});
         put_record(sim, slot, 2, 5, (struct ballot){.term = 4, .voted_for = 1});
         expect_refused(sim, "newer mailraft");
         sim_free(sim);
@@ -344,7 +378,7 @@ Test(ballot, a_record_that_cannot_have_been_saved_is_damaged_though_its_checksum
         {1, 6, 5, (UINT64_C(1) << 32) + 2},
     };
     for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
-        struct sim *sim = machine_with((struct life){0});
+        struct sim *sim = machine_with((struct process){0});
         put_record(sim, 1, 1, 5, (struct ballot){.term = 4, .voted_for = 1});
         put_numbers(sim, 0, CASES[i].version, CASES[i].sequence, CASES[i].term, CASES[i].voted_for);
         expect_found(sim, (struct ballot){.term = 4, .voted_for = 1}, 0);
@@ -354,7 +388,7 @@ Test(ballot, a_record_that_cannot_have_been_saved_is_damaged_though_its_checksum
 
 Test(ballot, slots_that_contradict_each_other_are_refused)
 {
-    struct sim *sim = machine_with((struct life){0});
+    struct sim *sim = machine_with((struct process){0});
     put_record(sim, 0, 1, 5, (struct ballot){.term = 4, .voted_for = 1}); /* two votes in one save */
     put_record(sim, 1, 1, 5, (struct ballot){.term = 4, .voted_for = 2});
     expect_refused(sim, "term=4 voted_for=2 and later term=4 voted_for=1");
@@ -369,7 +403,7 @@ Test(ballot, slots_that_contradict_each_other_are_refused)
 
 Test(ballot, the_newer_of_two_valid_slots_counts_however_old_the_other_is)
 {
-    struct sim *sim = machine_with((struct life){0});
+    struct sim *sim = machine_with((struct process){0});
     put_record(sim, 1, 1, 5, (struct ballot){.term = 4, .voted_for = NO_ONE});
     put_record(sim, 0, 1, 6, (struct ballot){.term = 4, .voted_for = 2});
     expect_found(sim, (struct ballot){.term = 4, .voted_for = 2}, -1);
@@ -381,7 +415,7 @@ Test(ballot, the_newer_of_two_valid_slots_counts_however_old_the_other_is)
 Test(ballot, a_missing_file_is_not_replaced_by_an_empty_one)
 {
     struct sim *sim = machine(0);
-    struct life life = look(sim);
+    struct process life = look(sim);
     cr_assert_not(life.good);
     cr_assert(error_is(&life.err, &STORAGE_ERROR));
     cr_assert_not(sim_disk_exists(sim, 1, PATH));
@@ -392,7 +426,7 @@ Test(ballot, a_missing_file_is_not_replaced_by_an_empty_one)
 
 static void save_on_a_new_file(struct ballot first, struct ballot second)
 {
-    machine_with((struct life){.copies = true, .saves = {first, second}, .save_count = 2});
+    machine_with((struct process){.copies = true, .saves = {first, second}, .save_count = 2});
 }
 
 Test(ballot, a_term_that_goes_back_is_a_bug, .signal = SIGABRT)
@@ -412,12 +446,12 @@ Test(ballot, a_vote_taken_back_is_a_bug, .signal = SIGABRT)
 
 /* ---- Crashes ---- */
 
-static const struct life VOTES = {
+static const struct process VOTES = {
     .renews = true, .copies = true, .saves = {{1, NO_ONE}, {1, 2}, {4, 3}}, .save_count = 3};
 
 /* Returns whether a later process may find this ballot: the last one that was saved, or the one that was being
  * saved. */
-static bool may_be_found(const struct life *life, struct ballot found)
+static bool may_be_found(const struct process *life, struct ballot found)
 {
     struct ballot saved = life->saved > 0 ? life->saves[life->saved - 1] : NONE;
     return same(found, saved) || (life->saved < life->save_count && same(found, life->saves[life->saved]));
@@ -428,7 +462,7 @@ static bool may_be_found(const struct life *life, struct ballot found)
 static bool survives_end_at(uint64_t seed, uint64_t call, enum sim_end end)
 {
     struct sim *sim = machine(seed);
-    struct life makes = {.makes = true}, votes = VOTES, renews = {.renews = true};
+    struct process makes = {.makes = true}, votes = VOTES, renews = {.renews = true};
     cr_assert(sim_run_on(sim, 1, live, &makes));
     sim_end_at_call(sim, 1, call, end);
     bool ended_early = !sim_run_on(sim, 1, live, &votes);
