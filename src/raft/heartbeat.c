@@ -22,6 +22,7 @@ void heartbeat_begin(struct server *server)
     server->clients_room = MAILRAFT_ROOM_ENOUGH;
     server->heartbeat_due_us = server->now_us;
     for (int i = 0; i < server->peer_count; i++) {
+        server->peers[i].has_answered = false;
         server->peers[i].answered_round = server->earlier_rounds;
         server->peers[i].answered_sent_us = server->now_us;
         server->peers[i].round_trip_us = 0;

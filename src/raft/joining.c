@@ -123,6 +123,8 @@ static struct data_id due_data_id(struct server *server, int position)
     struct data_id listed = quorum_data_id(server, position), present = *quorum_present_data_id(server, position);
     if (data_id_is_none(&present) || data_id_equal(&listed, &present))
         return listed;
+    if (!data_id_is_none(&listed) && position != server->self && !server->peers[position].has_answered)
+        return listed;
     if (data_id_is_none(&listed) || !quorum_is_voter(server, position))
         return present; /* perhaps ours: we may have missed the birth, and have been elected by the others */
     if (position == server->self)
@@ -234,8 +236,11 @@ void joining_propose(struct server *server)
     memory_free(next);
 }
 
-void joining_go_on(struct server *server)
+void joining_answered(struct server *server)
 {
-    if (server->configuration.joining_id != 0 || server->configuration.leaving_id != 0)
+    struct peer *peer = &server->peers[server_find(server, server->message->server_id)];
+    bool is_first = !peer->has_answered;
+    peer->has_answered = true;
+    if (is_first || server->configuration.joining_id != 0 || server->configuration.leaving_id != 0)
         joining_propose(server);
 }

@@ -12,7 +12,9 @@
  * Lease:     a CONFIG entry notes the longest lease that all members allow (lease.h).
  * Return:    a member that comes back with an empty data folder, and with --rejoin-empty, is taken back in two steps.
  *            One CONFIG entry removes its old data id. When that entry is committed, the next one adds the new data
- *            id. A learner has promised nothing, so its new folder is listed at once.
+ *            id. A learner has promised nothing, so its new folder is listed in one step.
+ *            A listed folder makes way only for one whose process has answered the leader in this term. A hello is not
+ *            enough, because it may be from a folder that was lost before an earlier leader listed the present one.
  * Addresses: when a member's hello names other addresses, a CONFIG entry notes them.
  * Voters:    one entry adds or removes at most one voter, so any old majority overlaps with any new one. To replace
  *            member 2 by node 4 takes three entries, and each waits until the one before it is committed:
@@ -35,8 +37,8 @@ void joining_give_birth(struct server *server);
  * newest CONFIG entry or the first entry of our term has been committed. */
 void joining_propose(struct server *server);
 
-/* Does the same if a change of the voters is under way. To be called when a follower has answered. */
-void joining_go_on(struct server *server);
+/* Notes a follower's answer. Proposes what is due if it is its first one, or a change of the voters is under way. */
+void joining_answered(struct server *server);
 
 /* Returns whether we lead, and may propose a CONFIG entry now. */
 bool joining_may_change(const struct server *server);

@@ -70,7 +70,7 @@ static void handle_answer(struct server *server)
     digest_reported(server);
     replication_answered(server);
     install_heal(server);
-    joining_go_on(server);
+    joining_answered(server);
     transfer_go_on(server);
 }
 

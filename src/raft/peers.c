@@ -13,6 +13,7 @@ static void begin_incarnation(struct server *server, struct peer *peer, uint64_t
 {
     evidence_restarted(server, peer);
     peer->incarnation = incarnation;
+    peer->has_answered = false;
     peer->keeps_up_us = 0;
     peer->digest = (struct digest){.index = 0};
     peer->install = (struct install){.sending = false}; /* it has lost the parts that had arrived */

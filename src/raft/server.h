@@ -111,6 +111,7 @@ struct peer {
     uint64_t rescue_read_number; /* request to the log reader for entries that it lacks (rescue.h); 0: none */
 
     /* Only for a leader. */
+    bool has_answered;        /* its present process has answered us in this term (joining.h, "Return") */
     uint64_t answered_round;  /* newest round of heartbeats that it answered; earlier_rounds: none in this term */
     int64_t answered_sent_us; /* when that round left us; none answered: when we began to lead */
     int64_t round_trip_us;    /* how long that answer took; 0: none yet */

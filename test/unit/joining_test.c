@@ -174,7 +174,7 @@ Test(joining, warns_once_if_a_folder_came_back_empty)
     struct sim *sim = stage_open(3);
     stage_leader(sim);
     peer_comes_back_empty(sim, 3, false);
-    stage_acknowledge(sim, 2, 1, 1);
+    stage_acknowledge(sim, 3, 1, 0);
     cr_assert_eq(last_index(sim), 1);
     cr_assert_eq(
         sim_log_count(sim, 1, "Node 3 came back with an empty folder: its votes and acknowledgements do not count"), 1);
@@ -188,6 +188,8 @@ Test(joining, takes_the_old_folder_out_before_it_takes_the_new_one_in)
     struct sim *sim = stage_open(3);
     stage_leader(sim);
     peer_comes_back_empty(sim, 3, true);
+    cr_assert_eq(last_index(sim), 1, "only the process before has answered");
+    stage_acknowledge(sim, 3, 1, 0);
     cr_assert_eq(last_index(sim), 2);
     expect_listed(sim, 3, false);
     stage_acknowledge(sim, 3, 1, 2);
@@ -198,6 +200,21 @@ Test(joining, takes_the_old_folder_out_before_it_takes_the_new_one_in)
     stage_acknowledge(sim, 2, 1, 3);
     cr_assert_eq(last_index(sim), 3);
     cr_assert_eq(stage_server(sim)->commit_index, 3);
+    stage_close(sim);
+}
+
+/* Member 3 has lost its folder twice. We have met only the first replacement, and the last leader listed the second. */
+Test(joining, keeps_a_listed_folder_that_is_newer_than_the_last_hello)
+{
+    struct sim *sim = stage_open(3);
+    struct configuration *listed = listing(sim, 3);
+    peer_comes_back_empty(sim, 3, true);
+    leader_sends_config(sim, 1, listed);
+    stage_elect(sim);
+    stage_acknowledge(sim, 2, 2, 2);
+    cr_assert_eq(stage_server(sim)->commit_index, 2);
+    cr_assert_eq(stage_server(sim)->configuration.index, 1);
+    cr_assert_not(sim_log_has(sim, 1, "Node 3 came back with an empty folder"));
     stage_close(sim);
 }
 
@@ -221,6 +238,7 @@ Test(joining, does_not_count_for_a_new_folder_what_the_old_one_acknowledged)
     stage_acknowledge(sim, 3, 1, 2);
     cr_assert_eq(stage_server(sim)->commit_index, 2);
     peer_comes_back_empty(sim, 3, true);
+    stage_acknowledge(sim, 3, 1, 0);
     stage_acknowledge(sim, 2, 1, 3);
     stage_acknowledge(sim, 2, 1, 4);
     cr_assert_eq(stage_server(sim)->commit_index, 4);
