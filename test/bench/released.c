@@ -135,7 +135,7 @@ static void compare_failovers(struct contest *contest, int pairs)
 
 void released_report(const char *program, bool quick, const struct workplace *workplace)
 {
-    int load_pairs = quick ? 3 : 19, failover_pairs = quick ? 5 : 61; /* odd, so that one is in the middle */
+    int load_pairs = quick ? 3 : 59, failover_pairs = quick ? 5 : 201; /* odd, so that one is in the middle */
     struct contest contest = {.workplace = workplace, .programs = {program, workplace->program}};
     bench_say("## Compared with the last release\n\n"
               "Three nodes of the release and three of the present program take turns. Each load has %d pairs of turns "
