@@ -315,7 +315,8 @@ bench:
 	@$(MAKE_ALL) $(JOBS) programs $(B)/bench $(B)/proposerd $(if $(RELEASED),release-program)
 	$(B)/bench $(if $(QUICK),--quick) $(if $(LOG),--log) $(if $(SERVICE),--service) $(if $(SCRIPTS),--scripts) \
 	    $(if $(SNAPSHOTS),--snapshots) $(if $(MEMBERS),--members) $(if $(TLS),--tls) $(if $(TYPES),--types) \
-	    $(if $(RELEASED),--released=$(RELEASE_FOLDER)/mailraftd) $(B)/mailraftd $(B)/proposerd $(B)
+	    $(if $(COSTS),--costs) $(if $(RELEASED),--released=$(RELEASE_FOLDER)/mailraftd) \
+	    $(B)/mailraftd $(B)/proposerd $(B)
 
 $(B)/generated/raft_message.pb-c.c: src/mail/raft_message.proto
 	@mkdir -p $(@D)
@@ -413,6 +414,6 @@ help:
 	@echo '                          SERVICE=1: only the key-value service, compared with redis-server and etcd.'
 	@echo '                          SNAPSHOTS=1: only snapshots. MEMBERS=1: only changes of the leader and the members.'
 	@echo '                          SCRIPTS=1: only scripts. TLS=1: only what TLS costs. TYPES=1: only collections.'
-	@echo '                          RELEASED=1: only a comparison with the last release.'
+	@echo '                          COSTS=1: only large jobs. RELEASED=1: only a comparison with the last release.'
 	@echo
 	@echo 'Every target accepts CC=clang, SANITIZE=thread or SANITIZE=address,undefined, and WERROR=1.'
