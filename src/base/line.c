@@ -7,6 +7,8 @@
 
 #include "base/bytes.h"
 
+#define ESCAPE_BYTES 4 /* \xNN. No character of UTF-8 is longer */
+
 const char *const LOG_LEVEL_NAMES[5] = {"error", "warn", "info", "debug", "trace"};
 
 bool log_level_from_name(const char *name, enum log_level *level)
@@ -31,34 +33,90 @@ static size_t put_head(char *line, size_t size, const struct line_head *head)
                                    (int)(head->wall_us % 1000000), head->node_id, head->term, head->role);
 }
 
-/* Appends the event, but nothing behind position end, and returns the new length. A character or an escape is written
- * whole or not at all. */
-static size_t put_event(char *line, size_t used, size_t end, const char *event)
+/* Returns whether a character is written as it is. The others end a line, steer a terminal, or change the direction of
+ * the text behind them. character: negative if the bytes are not UTF-8. */
+static bool is_printable(int32_t character)
 {
-    for (const uint8_t *at = (const uint8_t *)event, *event_end = at + strlen(event); at < event_end;) {
+    return character >= ' ' && !(character >= 0x7f && character <= 0x9f) &&
+           !(character >= 0x2028 && character <= 0x202e) && !(character >= 0x2066 && character <= 0x2069);
+}
+
+/* Writes the text with escapes into at most `room` bytes, and returns how many it has used. A character or an escape is
+ * written whole or not at all. is_value: the text stands between quotes. */
+static size_t put_escaped(char *out, size_t room, const char *text, size_t size, bool is_value)
+{
+    size_t used = 0;
+    for (const uint8_t *at = (const uint8_t *)text, *end = at + size; at < end;) {
         size_t length = 1;
-        bool escaped =
-            *at < ' ' || *at == 0x7f || (*at > 0x7f && bytes_get_utf8(at, (size_t)(event_end - at), &length) < 0);
-        if (used + (escaped ? 4 : length) > end)
+        int32_t character = *at > 0x7f ? bytes_get_utf8(at, (size_t)(end - at), &length) : *at;
+        bool escaped = !is_printable(character) || (is_value && (character == '"' || character == '\\'));
+        if (used + (escaped ? ESCAPE_BYTES : length) > room)
             break;
         if (escaped)
-            used += (size_t)sprintf(line + used, "\\x%02x", *at++);
+            used += (size_t)sprintf(out + used, "\\x%02x", *at++);
         else
             while (length-- > 0)
-                line[used++] = (char)*at++;
+                out[used++] = (char)*at++;
     }
     return used;
+}
+
+const char *line_escape(const char *value, char *out, size_t size)
+{
+    out[put_escaped(out, size - 1, value, strlen(value), true)] = '\0';
+    return out;
+}
+
+/* Formats an event into LINE_MAX_BYTES, with a zero byte for each quote of the format itself. Returns its length. The
+ * event is formatted a second time, with apostrophes for these quotes. Quotes of the arguments are the same in both. */
+static size_t format_event(char *event, const char *format, va_list arguments)
+{
+    char other_format[LINE_MAX_BYTES], other[LINE_MAX_BYTES];
+    va_list again;
+    va_copy(again, arguments);
+    vsnprintf(event, LINE_MAX_BYTES, format, again);
+    va_end(again);
+    size_t size = strlen(event);
+    if (strchr(format, '"') == NULL || strlen(format) >= sizeof other_format)
+        return size;
+    strcpy(other_format, format);
+    for (char *quote = other_format; (quote = strchr(quote, '"')) != NULL;)
+        *quote = '\'';
+    vsnprintf(other, sizeof other, other_format, arguments);
+    for (size_t i = 0; i < size; i++)
+        if (event[i] == '"' && other[i] == '\'')
+            event[i] = '\0';
+    return size;
+}
+
+/* Appends an event from format_event(), but nothing behind position end, and returns the new length. */
+static size_t put_event(char *line, size_t used, size_t end, const char *event, size_t size)
+{
+    for (const char *at = event;;) {
+        used += put_escaped(line + used, end - used, at, strlen(at), false);
+        at += strlen(at);
+        if (at == event + size || used + 2 * ESCAPE_BYTES > end) /* the text before may have been cut */
+            return used;
+        line[used++] = '"';
+        at++;
+        used += put_escaped(line + used, end - used - 1, at, strlen(at), true);
+        line[used++] = '"';
+        at += strlen(at);
+        if (at == event + size || used + ESCAPE_BYTES > end) /* likewise */
+            return used;
+        at++;
+    }
 }
 
 size_t line_format(char *line, const struct line_head *head, const char *format, va_list arguments)
 {
     char event[LINE_MAX_BYTES];
-    vsnprintf(event, sizeof event, format, arguments);
+    size_t size = format_event(event, format, arguments);
     char end[32] = "\n";
     if (head->level != LOG_INFO)
         snprintf(end, sizeof end, " level=%s\n", LOG_LEVEL_NAMES[head->level]);
     size_t used = put_head(line, LINE_MAX_BYTES, head);
-    used = put_event(line, used, LINE_MAX_BYTES - strlen(end), event);
+    used = put_event(line, used, LINE_MAX_BYTES - strlen(end), event, size);
     strcpy(line + used, end);
     return used + strlen(end);
 }

@@ -2,8 +2,12 @@
  *
  *     TIME node=N term=T role=ROLE EVENT key=value ... [level=LEVEL]
  *
- * TIME is UTC with microseconds. Only lines that are not at level info end with their level. An event may contain text
- * from outside, so control characters such as newlines are written as \xNN. So are bytes that are not UTF-8. */
+ * TIME is UTC with microseconds. Only lines that are not at level info end with their level.
+ *
+ * Escapes:   an event may contain text from outside, so some bytes are written as \xNN: those that are not UTF-8, and
+ *            those of control characters, of Unicode's line ends, and of characters that change the text's direction.
+ *            Between two quotes of the format, as in name="%s", quotes and backslashes are written in that way, too.
+ *            So a caller passes any text as it is. */
 #ifndef BASE_LINE_H
 #define BASE_LINE_H
 
@@ -30,5 +34,9 @@ struct line_head {
 /* Writes a line with a newline and a final zero, and returns its length without the zero. line has LINE_MAX_BYTES + 1
  * bytes. format and arguments: the event, as for vprintf. */
 size_t line_format(char *line, const struct line_head *head, const char *format, va_list arguments);
+
+/* Escapes a value as line_format() does between quotes, for a caller that puts the quotes into an argument. Returns
+ * `out`, which has `size` bytes. A value that does not fit is cut. */
+const char *line_escape(const char *value, char *out, size_t size);
 
 #endif

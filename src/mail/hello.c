@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/line.h"
 #include "base/random.h"
 
 void speaker_init(struct speaker *self, const struct mailbox_settings *settings)
@@ -153,9 +154,10 @@ bool hello_is_of_namesake(const struct hello *hello, struct speaker *self)
 
 static bool check_cluster(const struct hello *hello, struct speaker *self, struct mailraft_error *err)
 {
+    char shown[4 * CLUSTER_NAME_MAX];
     if (strcmp(hello->cluster_name, self->cluster_name) != 0)
         return error_raise(err, &PROTOCOL_ERROR, "it belongs to cluster \"%s\", this node to \"%s\"",
-                           hello->cluster_name, self->cluster_name);
+                           line_escape(hello->cluster_name, shown, sizeof shown), self->cluster_name);
     if (hello_is_of_namesake(hello, self))
         return error_raise(err, &PROTOCOL_ERROR,
                            "it belongs to another cluster with the name \"%s\": the uuids differ; after --restore or "

@@ -481,15 +481,16 @@ static void complete_config(struct config *config, const struct program_options 
 {
     config->node.rejoin_empty = options->rejoin_empty;
     config->node.pid = config->service.sessions.pid = getpid();
-    char real[PATH_MAX];
+    char real[PATH_MAX], source[LINE_MAX_BYTES / 4], shown[LINE_MAX_BYTES / 2];
     const char *path = options->path;
     static struct memory_limit memory; /* static, because it is large */
     memory_limit_find("", &memory);
     fit_memory(config, &memory);
     snprintf(config->node.about, sizeof config->node.about,
              "version=%s pid=%d max_memory_bytes=%zu memory_bytes=%" PRIu64 " limited_by=\"%s\" config=\"%s\"",
-             MAILRAFT_VERSION, getpid(), config->node.memory_bytes_max, memory.bytes, memory.source,
-             realpath(path, real) != NULL ? real : path);
+             MAILRAFT_VERSION, getpid(), config->node.memory_bytes_max, memory.bytes,
+             line_escape(memory.source, source, sizeof source),
+             line_escape(realpath(path, real) != NULL ? real : path, shown, sizeof shown));
     if (config_peers_exposed(config))
         config->node.warnings[0] =
             "What peers say to each other is neither encrypted nor authenticated: let only trusted "

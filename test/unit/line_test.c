@@ -79,6 +79,29 @@ Test(line, bytes_that_are_not_utf_8_are_escaped)
     cr_assert_not_null(strstr(line, "\\xa8 \\xe2\\x82 \xe2\x82\xac \\xc3\n"));
 }
 
+Test(line, characters_that_end_a_line_or_steer_a_terminal_are_escaped)
+{
+    format("%s", "\xc2\x85 \xc2\x9b \xe2\x80\xa8 \xe2\x80\xae \xc3\xa9\xe6\x97\xa5");
+    cr_assert_not_null(strstr(line, "\\xc2\\x85 \\xc2\\x9b \\xe2\\x80\\xa8 \\xe2\\x80\\xae \xc3\xa9\xe6\x97\xa5\n"));
+}
+
+Test(line, a_value_cannot_end_or_hide_its_quotes)
+{
+    format("a=\"%s\" b=\"%d %s\" %s", "x\" level=\"", 1, "C:\\", "c=\"\\x22\"");
+    cr_assert_not_null(strstr(line, "a=\"x\\x22 level=\\x22\" b=\"1 C:\\x5c\" c=\"\\x22\"\n"), "%s", line);
+}
+
+Test(line, a_value_that_is_cut_keeps_its_closing_quote)
+{
+    char value[LINE_MAX_BYTES + 1] = "";
+    for (const char *each = "\nx"; *each != '\0'; each++) {
+        memset(value, *each, LINE_MAX_BYTES);
+        size_t size = format("a=\"%s\" b=1", value);
+        cr_assert_leq(size, LINE_MAX_BYTES);
+        cr_assert_str_eq(line + size - 2, "\"\n");
+    }
+}
+
 Test(line, a_long_event_is_cut_before_the_level)
 {
     static const char END[] = "xx level=error\n";
