@@ -41,6 +41,9 @@ struct connection {
     int64_t read_us;      /* when it came to such a list, or was found to have read there */
     int unread_bytes;     /* what the other machine had not acknowledged then */
 
+    int64_t left_us;          /* when it became `leaving` */
+    uint64_t discarded_bytes; /* of its input */
+
     TAILQ_ENTRY(connection) in_all, in_strangers, in_midway, in_partial, in_put_off;
     TAILQ_ENTRY(connection) in_waiting; /* the blocked or the leaving list */
     STAILQ_ENTRY(connection) in_changed, in_resumed;
@@ -69,7 +72,7 @@ bool connection_has_to_prove(const struct connection *connection);
 
 /* Throws away what the client has sent. Unread bytes would make the kernel reset the connection when it is closed.
  * Returns false if nothing more can come. */
-bool connection_discard_input(const struct connection *connection);
+bool connection_discard_input(struct connection *connection);
 
 /* Puts the connection on the blocked or the leaving list. */
 void connection_begin_waiting(struct connection *connection, struct connection_list *list);

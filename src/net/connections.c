@@ -12,6 +12,10 @@
 
 #define LEAVING_US 1000000 /* how long a client may take to close its end, after it has got its last bytes */
 
+/* For this long, and for this many bytes, a client that is still sending gets more time to close its end. */
+#define DISCARDING_US       (10 * LEAVING_US)
+#define DISCARDED_BYTES_MAX (1024 * 1024 * 1024)
+
 static const char TOO_MANY[] = "-ERR max number of clients reached\r\n";
 
 void connections_init(struct connections *connections, const struct clients_settings *settings,
@@ -183,9 +187,10 @@ static void end_session(struct connection *connection)
     connection->session = NULL;
 }
 
-bool connection_discard_input(const struct connection *connection)
+bool connection_discard_input(struct connection *connection)
 {
     ssize_t got = recv(connection->socket, connection->set->scratch, SCRATCH_BYTES, MSG_DONTWAIT);
+    connection->discarded_bytes += got > 0 ? (uint64_t)got : 0;
     return got > 0 || (got < 0 && (errno == EAGAIN || errno == EINTR));
 }
 
@@ -217,6 +222,7 @@ static void leave(struct connection *connection)
         tls_say_goodbye(connection->tls);
     shutdown(connection->socket, SHUT_WR);
     connection->leaving = true;
+    connection->left_us = set->now_us;
     set->leaving_count++;
     connection_begin_waiting(connection, &set->leaving);
 }
@@ -265,7 +271,7 @@ static bool is_discarding(const struct connection *connection)
 }
 
 /* Throws away what has come. Gives a connection that is leaving more time, because its client may read the last replies
- * only after it has sent everything. */
+ * only after it has sent everything. That time has an end, because a client may never stop sending. */
 static void discard(struct connection *connection)
 {
     connection->ended = !connection_discard_input(connection);
@@ -273,7 +279,8 @@ static void discard(struct connection *connection)
         return;
     if (connection->ended)
         break_off(connection);
-    else
+    else if (connection->set->now_us - connection->left_us < DISCARDING_US &&
+             connection->discarded_bytes < DISCARDED_BYTES_MAX)
         connection_wait_anew(connection, &connection->set->leaving);
 }
 

@@ -4,8 +4,9 @@
  * Life:      a connection is open until its session closes it. It is then `closing` until everything has been sent, and
  *            the session has ended. After that it is `leaving`: shut for writing, it waits until the client closes its
  *            end. Meanwhile, what the client still sends is thrown away. Without this, a reset could overtake the last
- *            reply, and a client that reads only when it has sent everything would never get it. A connection that
- *            fails or breaks a limit is `broken` at once, and freed at the end of the round.
+ *            reply, and a client that reads only when it has sent everything would never get it. A client that does not
+ *            stop sending is cut off after ten seconds or a GiB. A connection that fails or breaks a limit is `broken`
+ *            at once, and freed at the end of the round.
  * Reading:   once a round, into a buffer that all connections share. A connection keeps only the rest that its session
  *            could not use, in a buffer of its own.
  * epoll:     level-triggered. If a connection has more bytes than one read takes, epoll reports it again in the next

@@ -113,7 +113,8 @@ static enum resp_state find_line_end(struct resp_reader *reader, const uint8_t *
         return RESP_WHOLE;
     }
     reader->scanned = to;
-    return size >= limit ? fail(reader, "Protocol error: %s", too_long) : RESP_MORE;
+    return size >= limit ? fail(reader, "Protocol error: %s; the limit is %d bytes", too_long, RESP_LINE_MAX)
+                         : RESP_MORE;
 }
 
 /* ---- Arrays of bulks ---- */
@@ -144,8 +145,10 @@ static enum resp_state read_count(struct resp_reader *reader, const uint8_t *byt
     enum resp_state state = find_header_end(reader, bytes, size, "too big mbulk count string", &end);
     if (state != RESP_WHOLE)
         return state;
-    if (!read_header(reader, bytes, end, &count) || count > RESP_ARGUMENTS_MAX)
+    if (!read_header(reader, bytes, end, &count))
         return fail(reader, "Protocol error: invalid multibulk length");
+    if (count > RESP_ARGUMENTS_MAX)
+        return fail(reader, "Protocol error: invalid multibulk length; the limit is %d arguments", RESP_ARGUMENTS_MAX);
     if (reader->restricted && count > RESTRICTED_COUNT)
         return fail(reader, "Protocol error: unauthenticated multibulk length");
     reader->has_count = true;
@@ -166,8 +169,10 @@ static enum resp_state read_bulk_size(struct resp_reader *reader, const uint8_t 
     if (type != '$') /* the error must stay one line of text */
         return fail(reader, "Protocol error: expected '$', got '%c'",
                     type == '\r' || type == '\n' || type == '\0' ? ' ' : type);
-    if (!read_header(reader, bytes, end, &bulk_size) || bulk_size < 0 || bulk_size > RESP_BULK_MAX)
+    if (!read_header(reader, bytes, end, &bulk_size) || bulk_size < 0)
         return fail(reader, "Protocol error: invalid bulk length");
+    if (bulk_size > RESP_BULK_MAX)
+        return fail(reader, "Protocol error: invalid bulk length; the limit is %u bytes", RESP_BULK_MAX);
     if (reader->restricted && bulk_size > RESTRICTED_BULK)
         return fail(reader, "Protocol error: unauthenticated bulk length");
     reader->has_size = true;

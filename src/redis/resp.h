@@ -4,7 +4,7 @@
  * Copies:    arguments point into the caller's bytes. Only the words of inline commands are copied.
  * Bounds:    memory is used for what has come, never for what a header announces. The bytes of a request that is too
  *            large need not be kept: the reader uses them as they come.
- * Errors:    are in Redis's words, to be sent behind "-ERR ". After one, the connection has to be closed.
+ * Errors:    begin with Redis's words, and are to be sent behind "-ERR ". After one, the connection has to be closed.
  * Threads:   each reader is used by one thread at a time. */
 #ifndef REDIS_RESP_H
 #define REDIS_RESP_H

@@ -752,6 +752,19 @@ Test(connections, a_closed_connection_stays_while_its_client_reads_what_is_in_th
     cr_assert(TAILQ_EMPTY(&connections.all));
 }
 
+Test(connections, a_closed_connection_ends_though_its_client_sends_for_ever)
+{
+    come();
+    connection_close(sessions[0]->connection);
+    run_all();
+    for (int i = 0; i < 30 && !TAILQ_EMPTY(&connections.all); i++) {
+        now_us += 500000;
+        say_text(0, "more of an endless line");
+        run_all();
+    }
+    cr_assert(TAILQ_EMPTY(&connections.all));
+}
+
 Test(connections, a_client_gets_its_last_reply_though_it_first_sends_all_that_it_has)
 {
     size_t heard = 0;

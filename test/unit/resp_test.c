@@ -85,7 +85,6 @@ Test(resp_read, a_wrong_count_is_an_error)
                                          "1.0",
                                          "1\n",
                                          "*1",
-                                         "1048577",
                                          "-01",
                                          "9223372036854775808",
                                          "-9223372036854775809",
@@ -96,19 +95,22 @@ Test(resp_read, a_wrong_count_is_an_error)
         assert_transcript(stream, "error: Protocol error: invalid multibulk length\n");
     }
     assert_transcript("*1\rx", "error: Protocol error: invalid multibulk length\n");
+    assert_transcript("*1048577\r\n",
+                      "error: Protocol error: invalid multibulk length; the limit is 1048576 arguments\n");
     assert_transcript("*1048576\r\n", "10 bytes left\n");
 }
 
 Test(resp_read, a_wrong_bulk_length_is_an_error)
 {
-    static const char *const SIZES[] = {
-        "", "x", "+4", " 4", "04", "-0", "-1", "-4", "4x", "536870913", "9223372036854775808"};
+    static const char *const SIZES[] = {"", "x", "+4", " 4", "04", "-0", "-1", "-4", "4x", "9223372036854775808"};
     for (size_t i = 0; i < sizeof SIZES / sizeof *SIZES; i++) {
         char stream[64];
         snprintf(stream, sizeof stream, "*1\r\n$%s\r\nPING\r\n", SIZES[i]);
         assert_transcript(stream, "error: Protocol error: invalid bulk length\n");
     }
     assert_transcript("*1\r\n$4\rxPING\r\n", "error: Protocol error: invalid bulk length\n");
+    assert_transcript("*1\r\n$536870913\r\n",
+                      "error: Protocol error: invalid bulk length; the limit is 536870912 bytes\n");
     assert_transcript("*1\r\n$536870912\r\n", "16 bytes left\n");
 }
 
@@ -158,15 +160,21 @@ static void assert_long(const char *begin, size_t size, const char *end, const c
 Test(resp_read, a_line_that_is_too_long_is_an_error)
 {
     assert_long("*", RESP_LINE_MAX, "", "65536 bytes left\n");
-    assert_long("*", RESP_LINE_MAX + 1, "", "error: Protocol error: too big mbulk count string\n");
+    assert_long("*", RESP_LINE_MAX + 1, "",
+                "error: Protocol error: too big mbulk count string; the limit is 65536 bytes\n");
     assert_long("*", RESP_LINE_MAX + 2, "\r\n", "error: Protocol error: invalid multibulk length\n");
-    assert_long("*", RESP_LINE_MAX + 3, "\r\n", "error: Protocol error: too big mbulk count string\n");
+    assert_long("*", RESP_LINE_MAX + 3, "\r\n",
+                "error: Protocol error: too big mbulk count string; the limit is 65536 bytes\n");
     assert_long("*1\r\n$", 4 + RESP_LINE_MAX, "", "65540 bytes left\n");
-    assert_long("*1\r\n$", 4 + RESP_LINE_MAX + 1, "", "error: Protocol error: too big bulk count string\n");
-    assert_long("*1\r\n$", 4 + RESP_LINE_MAX + 3, "\r\n", "error: Protocol error: too big bulk count string\n");
+    assert_long("*1\r\n$", 4 + RESP_LINE_MAX + 1, "",
+                "error: Protocol error: too big bulk count string; the limit is 65536 bytes\n");
+    assert_long("*1\r\n$", 4 + RESP_LINE_MAX + 3, "\r\n",
+                "error: Protocol error: too big bulk count string; the limit is 65536 bytes\n");
     assert_long("SET ", RESP_LINE_MAX, "", "65536 bytes left\n");
-    assert_long("SET ", RESP_LINE_MAX + 1, "", "error: Protocol error: too big inline request\n");
-    assert_long("SET ", RESP_LINE_MAX + 2, "\n", "error: Protocol error: too big inline request\n");
+    assert_long("SET ", RESP_LINE_MAX + 1, "",
+                "error: Protocol error: too big inline request; the limit is 65536 bytes\n");
+    assert_long("SET ", RESP_LINE_MAX + 2, "\n",
+                "error: Protocol error: too big inline request; the limit is 65536 bytes\n");
 }
 
 Test(resp_read, an_inline_command_may_fill_a_line)
@@ -429,7 +437,9 @@ static void assert_error_of_redis(const struct real_redis *redis, const char *st
     char answer[256], expected[256];
     char *transcript = transcript_of(stream, size, MUCH, 0, 0);
     cr_assert_eq(strncmp(transcript, "error: ", 7), 0, "%s%s", stream, transcript);
-    snprintf(expected, sizeof expected, "-ERR %.*s\r\n", (int)strlen(transcript) - 8, transcript + 7);
+    const char *limit = strstr(transcript, "; the limit is "); /* Redis does not name its limits */
+    size_t end = limit != NULL ? (size_t)(limit - transcript) : strlen(transcript) - 1;
+    snprintf(expected, sizeof expected, "-ERR %.*s\r\n", (int)end - 7, transcript + 7);
     answer_of_redis(redis, stream, size, answer, sizeof answer);
     cr_assert_str_eq(answer, expected);
     free(transcript);
