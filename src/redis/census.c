@@ -17,6 +17,7 @@ struct confirmation {
     TAILQ_ENTRY(confirmation) in_awaited;
     struct exchange *exchange;
     uint64_t ticket;
+    bool survives_refusal; /* the command succeeds even if the leader refuses its change */
 };
 
 /* ---- Confirmations ---- */
@@ -39,18 +40,29 @@ static void drop_confirmation(void *context)
     memory_free(confirmation);
 }
 
-void census_await(struct session *session)
+static void await(struct session *session, bool survives_refusal)
 {
     struct census *census = session->sessions->census;
     struct exchange *exchange = queue_current(session);
     struct confirmation *confirmation = memory_new(sizeof *confirmation);
-    *confirmation = (struct confirmation){.exchange = exchange, .ticket = census->issued};
+    *confirmation =
+        (struct confirmation){.exchange = exchange, .ticket = census->issued, .survives_refusal = survives_refusal};
     TAILQ_INSERT_TAIL(&census->awaited, confirmation, in_awaited);
     session->subscribing = exchange;
     buffer_clear(&exchange->bytes);
     mailraft_buffer_put(&exchange->bytes, session_reply(session)->bytes, session_reply(session)->size);
     exchange->then = (struct continuation){.finish = put_answer, .drop = drop_confirmation, .context = confirmation};
     queue_await(exchange, NEEDS_TICKET);
+}
+
+void census_await(struct session *session)
+{
+    await(session, false);
+}
+
+void census_await_reset(struct session *session)
+{
+    await(session, true);
 }
 
 /* Returns how long a confirmation may take without any sign of progress. */
@@ -80,17 +92,37 @@ static void confirm(struct sessions *sessions, uint64_t ticket)
         queue_finish(first->exchange, NULL, 0);
 }
 
-/* Ends the commands that wait for a ticket up to this one with an error. Their clients are disconnected. */
+/* Ends a command whose change the leader has refused. Unless it survives that, its client is disconnected. */
+static void end_refused(struct confirmation *confirmation)
+{
+    if (confirmation->survives_refusal) {
+        confirmation->ticket = 0; /* so that drop_confirmation() keeps the connection */
+        queue_finish(confirmation->exchange, NULL, 0);
+        return;
+    }
+    struct mailraft_buffer error = {.bytes = NULL};
+    reply_put_error(&error, "CLUSTERDOWN the leader has refused the change, for example because the disks are full, "
+                            "and a later command may have overtaken it; not executed");
+    queue_answer(confirmation->exchange, &error);
+    buffer_fini(&error);
+}
+
+/* Returns the oldest command that waits for a change which the store has not accepted, or NULL. */
+static struct confirmation *first_unaccepted(const struct census *census)
+{
+    struct confirmation *each = TAILQ_FIRST(&census->awaited);
+    while (each != NULL && each->ticket <= census->accepted)
+        each = TAILQ_NEXT(each, in_awaited);
+    return each;
+}
+
+/* Ends the commands that wait for a ticket up to this one. Those whose change the store has accepted go on waiting for
+ * its report. Each search begins anew, because the end of one command may end others of its session. */
 static void refuse(struct census *census, uint64_t ticket)
 {
-    const struct confirmation *first;
-    while ((first = TAILQ_FIRST(&census->awaited)) != NULL && first->ticket <= ticket) {
-        struct mailraft_buffer error = {.bytes = NULL};
-        reply_put_error(&error, "CLUSTERDOWN the leader has refused the change, for example because the disks are "
-                                "full, and a later command may have overtaken it; not executed");
-        queue_answer(first->exchange, &error);
-        buffer_fini(&error);
-    }
+    struct confirmation *first;
+    while ((first = first_unaccepted(census)) != NULL && first->ticket <= ticket)
+        end_refused(first);
 }
 
 void census_take_report(struct sessions *sessions, struct text subject)
@@ -203,6 +235,8 @@ static bool take_changes(struct sessions *sessions, struct text answer)
     if (text_begins(answer, ":1")) {
         tree_splice(&census->forest, &census->changes, 0, census->sent, NULL);
         census->has_base = census->names > 0 || census->changes.tally.count > 0;
+        if (census->ticket > census->accepted)
+            census->accepted = census->ticket;
         precedence_settle_changes(sessions, census->ticket);
     } else {
         start_anew(sessions);

@@ -7,7 +7,8 @@
  * Order:     requests that could notice a change wait until the store has it (precedence.h).
  * Refusals:  if the leader refuses the errand, the requests that wait for it go on, because full disks must not stop
  *            reads. The next leader, or this one a moment later, may accept their writes. So the commands that made
- *            the changes fail, and their clients are disconnected. Later changes get an errand of their own.
+ *            the changes fail, and their clients are disconnected. Later changes get an errand of their own. Earlier
+ *            ones, which the store has accepted, only wait for their report.
  * Levels:    below FEATURE_TYPES the leader refuses the errand. That proves nothing, because a deposed leader may
  *            refuse it, too. So the next errand is a *probe*: a query of that level, which only the true leader
  *            answers. Its refusal confirms all earlier tickets, because nobody can publish yet.
@@ -28,6 +29,7 @@ struct census {
     size_t sent;            /* this many of them are in the newest errand */
     uint64_t serial;        /* of that errand */
     uint64_t ticket;        /* that this errand confirms; 0: none */
+    uint64_t accepted;      /* the newest ticket whose errand the store has answered with 1 */
     uint64_t issued_before; /* `issued` when that errand left */
     uint64_t whole_at;      /* after a recount, the store has all counts from this ticket on */
     bool has_base;          /* the changes build on counts that the store has */
@@ -50,6 +52,10 @@ uint64_t census_change(struct sessions *sessions, enum subscription_kind kind, s
 /* Holds back the answer in session_reply() until all tickets so far are confirmed. If the command times out, the client
  * is disconnected, because its subscriptions have changed all the same. */
 void census_await(struct session *session);
+
+/* Does the same for RESET, which succeeds even if the leader refuses the change. Like a closed connection, it promises
+ * nothing about the counts. */
+void census_await_reset(struct session *session);
 
 void census_take_report(struct sessions *sessions, struct text subject); /* of a REPORT_SUBSCRIBED */
 

@@ -69,7 +69,7 @@ void run_reset(struct session *session, const struct text *arguments, size_t cou
     session->name = NULL;
     reply_put_simple(session_reply(session), "RESET");
     if (session->sessions->census->issued != issued)
-        census_await(session);
+        census_await_reset(session);
 }
 
 /* ---- AUTH ---- */

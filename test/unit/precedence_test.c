@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "redis/census.h"
 #include "unit/desk.h"
 
 TestSuite(precedence, .init = desk_open, .fini = desk_close, .timeout = 60);
@@ -98,6 +99,37 @@ Test(precedence, a_subscribe_fails_if_a_refusal_lets_a_publish_overtake_it)
     desk_reply(2, OUTCOME_REFUSED, 0, FULL);
     cr_assert_str_eq(desk_asked(), "publish b x");
     assert_has_failed(second);
+}
+
+static void report(uint64_t ticket)
+{
+    uint64_t head[REGISTER_FIELD_COUNT] = {
+        [REGISTER_PROCESS] = desk_sessions()->process_id, [REGISTER_TICKET] = ticket};
+    census_take_report(desk_sessions(), text_from_u64s(head, REGISTER_FIELD_COUNT));
+}
+
+Test(precedence, a_refusal_spares_a_subscribe_that_the_store_has_accepted)
+{
+    struct client *accepted = says("SUBSCRIBE a\r\n"), *refused = says("SUBSCRIBE b\r\n");
+    desk_applies(0, ":1\r\n");
+    desk_reply(1, OUTCOME_REFUSED, 0, FULL);
+    assert_has_failed(refused);
+    cr_assert_str_eq(client_hears(accepted), "");
+    report(1);
+    cr_assert_not_null(strstr(client_hears(accepted), "subscribe"));
+    cr_assert_not(client_is_closing(accepted));
+}
+
+Test(precedence, a_reset_succeeds_though_its_errand_is_refused)
+{
+    struct client *client = says("SUBSCRIBE a\r\n");
+    desk_applies(0, ":1\r\n");
+    report(1);
+    client_hears(client);
+    client_says(client, "RESET\r\nPING\r\n");
+    desk_reply(1, OUTCOME_REFUSED, 0, FULL);
+    cr_assert_str_eq(client_hears(client), "+RESET\r\n+PONG\r\n");
+    cr_assert_not(client_is_closing(client));
 }
 
 Test(precedence, a_subscribe_behind_a_refused_errand_keeps_its_place)
