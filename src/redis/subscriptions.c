@@ -15,6 +15,11 @@
 
 #define AUDIENCE_BYTES_MAX (128 * 1024 * 1024) /* the memory for all subscriptions of a node */
 
+/* Each message is compared with all patterns. So those of a session may only have this many bytes, and each counts as a
+ * little longer than it is. */
+#define PATTERN_BYTES_MAX  (2 * 1024 * 1024)
+#define PATTERN_BYTES_MORE 32
+
 static const struct {
     const char *subscribe, *unsubscribe, *message;
 } WORDS[SUBSCRIPTION_KIND_COUNT] = {{"subscribe", "unsubscribe", "message"},
@@ -34,9 +39,17 @@ struct subscription {
     uint64_t ticket; /* logged messages are delivered once this is confirmed (census.h); 0: never (Sentinel's names) */
 };
 
+/* The load that subscriptions put on all clients of their node. */
+struct load {
+    size_t bytes;         /* an estimate of their memory */
+    size_t cost;          /* of their patterns (glob_cost) */
+    size_t pattern_bytes; /* see PATTERN_BYTES_MAX */
+};
+
 /* The trees of the next two structs are sorted by names. Their values are pointers. */
 struct subscriptions {
     struct tree names[SUBSCRIPTION_KIND_COUNT]; /* of struct subscription */
+    struct load load;
 };
 
 struct audience {
@@ -44,6 +57,7 @@ struct audience {
     struct tree topics[SUBSCRIPTION_KIND_COUNT]; /* of struct topic */
     struct forest forest;                        /* also for the trees of the sessions */
     size_t count;                                /* of all subscriptions */
+    size_t cost;                                 /* of all patterns, each counted once */
     struct mailraft_buffer message;              /* for tell() */
 };
 
@@ -122,11 +136,21 @@ static bool is_sentinels(struct text name)
     return false;
 }
 
+static struct load load_of(enum subscription_kind kind, struct text name)
+{
+    size_t bytes = sizeof(struct subscription) + sizeof(struct topic) + 3 * name.size; /* session, topic and census */
+    if (kind != SUBSCRIPTION_PATTERN)
+        return (struct load){.bytes = bytes};
+    return (struct load){bytes, glob_cost(name), name.size + PATTERN_BYTES_MORE};
+}
+
 static void add(struct session *session, enum subscription_kind kind, struct text name)
 {
     struct audience *audience = session->sessions->audience;
     struct topic *topic = find(&audience->topics[kind], name);
+    struct load load = load_of(kind, name);
     if (topic == NULL) {
+        audience->cost += load.cost;
         topic = insert(audience, &audience->topics[kind], name, sizeof *topic);
         LIST_INSERT_HEAD(&audience->all, topic, in_all);
     }
@@ -134,6 +158,9 @@ static void add(struct session *session, enum subscription_kind kind, struct tex
         session->subscriptions = memory_new(sizeof *session->subscriptions);
     struct subscription *added = insert(audience, &session->subscriptions->names[kind], name, sizeof *added);
     added->session = session;
+    session->subscriptions->load.bytes += load.bytes;
+    session->subscriptions->load.cost += load.cost;
+    session->subscriptions->load.pattern_bytes += load.pattern_bytes;
     if (!is_sentinels(name))
         added->ticket = census_change(session->sessions, kind, name, topic->count, topic->count + 1);
     LIST_INSERT_HEAD(&topic->subscriptions, added, in_topic);
@@ -153,7 +180,12 @@ static void take_out(struct session *session, enum subscription_kind kind, struc
         census_change(session->sessions, kind, name, topic->count, topic->count - 1);
     LIST_REMOVE(subscription, in_topic);
     audience->count--;
+    struct load load = load_of(kind, name);
+    session->subscriptions->load.bytes -= load.bytes;
+    session->subscriptions->load.cost -= load.cost;
+    session->subscriptions->load.pattern_bytes -= load.pattern_bytes;
     if (--topic->count == 0) {
+        audience->cost -= load.cost;
         LIST_REMOVE(topic, in_all);
         erase(audience, &audience->topics[kind], name);
     }
@@ -228,22 +260,46 @@ static enum subscription_kind kind_of(struct text command)
     return kind;
 }
 
-static bool has_room(const struct sessions *sessions, const struct text *names, size_t count)
+/* Returns whether a session may add to its part of a budget. It must leave as much free as it then has, so that one
+ * client never uses up what the others need. */
+static bool is_fair(size_t own, size_t all, size_t added, size_t budget)
 {
-    size_t bytes = sessions->audience->forest.bytes + sessions->census->forest.bytes +
-                   (sessions->audience->count + count) * (sizeof(struct subscription) + sizeof(struct topic));
+    return added == 0 || (all + added) + (own + added) <= budget;
+}
+
+/* Returns why the session may not subscribe to these names, or NULL. */
+static const char *obstacle_to(const struct session *session, enum subscription_kind kind, const struct text *names,
+                               size_t count)
+{
+    static const char NO_ROOM[] = "too many subscriptions, or the name is too long";
+    const struct audience *audience = session->sessions->audience;
+    struct load added = {.bytes = 0}, own = session->subscriptions != NULL ? session->subscriptions->load : added;
     for (size_t i = 0; i < count; i++) {
-        if (names[i].size > census_name_bytes_max(sessions))
-            return false;
-        bytes += 3 * names[i].size; /* for the session, the topic and the census */
+        if (names[i].size > census_name_bytes_max(session->sessions))
+            return NO_ROOM;
+        if (subscription_of(session, kind, names[i]) != NULL)
+            continue;
+        struct load load = load_of(kind, names[i]);
+        added.bytes += load.bytes;
+        added.pattern_bytes += load.pattern_bytes;
+        added.cost += load.cost > 0 && find(&audience->topics[kind], names[i]) == NULL ? load.cost : 0;
     }
-    return bytes <= AUDIENCE_BYTES_MAX;
+    size_t bytes = audience->forest.bytes + session->sessions->census->forest.bytes +
+                   audience->count * (sizeof(struct subscription) + sizeof(struct topic));
+    if (!is_fair(own.bytes, bytes, added.bytes, AUDIENCE_BYTES_MAX))
+        return NO_ROOM;
+    if (own.pattern_bytes + added.pattern_bytes > PATTERN_BYTES_MAX)
+        return "too many patterns; those of a connection may take 2 MiB";
+    if (!is_fair(own.cost, audience->cost, added.cost, CHANNEL_COST_MAX))
+        return "too many patterns with text between two stars";
+    return NULL;
 }
 
 static void subscribe(struct session *session, enum subscription_kind kind, const struct text *names, size_t count)
 {
-    if (!has_room(session->sessions, names, count)) {
-        reply_put_error(session_reply(session), "ERR too many subscriptions, or the name is too long");
+    const char *obstacle = obstacle_to(session, kind, names, count);
+    if (obstacle != NULL) {
+        reply_put_error(session_reply(session), "ERR %s", obstacle);
         return;
     }
     for (size_t i = 0; i < count; i++) {
@@ -373,24 +429,37 @@ static void tell(struct session *session, enum subscription_kind kind, struct te
         disconnect(session, "too many messages wait behind its commands or answers");
 }
 
-/* Matches a pattern with half of the steps that are left, so that a slow pattern leaves some to the others. */
-static void deliver_by_pattern(struct item pattern, const struct delivery *delivery, size_t *steps_left)
+/* Returns the first subscription to a topic that the delivery is for, or NULL. */
+static const struct subscription *first_for(const struct delivery *delivery, struct item topic)
 {
-    const struct topic *topic = pointer_of(pattern);
-    const struct subscription *each = LIST_FIRST(&topic->subscriptions);
+    const struct subscription *each = LIST_FIRST(&((const struct topic *)pointer_of(topic))->subscriptions);
     while (each != NULL && !is_for(delivery, each))
         each = LIST_NEXT(each, in_topic);
-    size_t steps = *steps_left / 2;
-    bool matches = each != NULL && glob_match(pattern.name, delivery->channel, &steps);
-    *steps_left -= *steps_left / 2 - steps;
-    for (; each != NULL && (matches || steps == 0); each = LIST_NEXT(each, in_topic)) {
-        if (!is_for(delivery, each))
-            continue;
-        if (matches)
-            tell(each->session, SUBSCRIPTION_PATTERN, pattern.name, delivery);
-        else
-            disconnect(each->session, "its pattern takes too long to match");
+    return each;
+}
+
+/* Returns how far patterns search the channel's name. Only confirmed patterns count, because the store knew no others
+ * when it accepted the message. */
+static size_t depth_for(const struct delivery *delivery, const struct tree *patterns)
+{
+    struct tree_reader reader = {.tree = patterns};
+    size_t cost = 0;
+    for (size_t i = 0; delivery->channel.size > CHANNEL_DEPTH_MIN && i < patterns->tally.count; i++) {
+        struct item pattern = tree_read(&reader, i);
+        cost += first_for(delivery, pattern) != NULL ? glob_cost(pattern.name) : 0;
     }
+    return channels_depth(cost);
+}
+
+static void deliver_by_pattern(struct item pattern, const struct delivery *delivery, size_t depth)
+{
+    const struct subscription *each = first_for(delivery, pattern);
+    size_t steps = SIZE_MAX;
+    if (each == NULL || !glob_match_within(pattern.name, delivery->channel, depth, &steps))
+        return;
+    for (; each != NULL; each = LIST_NEXT(each, in_topic))
+        if (is_for(delivery, each))
+            tell(each->session, SUBSCRIPTION_PATTERN, pattern.name, delivery);
 }
 
 static void deliver(struct sessions *sessions, enum subscription_kind kind, const struct delivery *delivery)
@@ -403,9 +472,9 @@ static void deliver(struct sessions *sessions, enum subscription_kind kind, cons
     if (kind == SUBSCRIPTION_SHARD)
         return;
     struct tree_reader reader = {.tree = &sessions->audience->topics[SUBSCRIPTION_PATTERN]};
-    size_t steps = CHANNEL_STEPS_MAX;
+    size_t depth = depth_for(delivery, reader.tree);
     for (size_t i = 0; i < reader.tree->tally.count; i++)
-        deliver_by_pattern(tree_read(&reader, i), delivery, &steps);
+        deliver_by_pattern(tree_read(&reader, i), delivery, depth);
 }
 
 void subscriptions_take_report(struct sessions *sessions, const struct report *report)

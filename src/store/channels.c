@@ -6,7 +6,8 @@
 #include "store/call.h"
 #include "store/glob.h"
 
-#define STEPS_PER_ITEM 16 /* this many steps of glob_match() count as one visited item */
+#define STEPS_PER_ITEM  16        /* this many steps of glob_match() count as one visited item */
+#define NAMES_STEPS_MAX 200000000 /* for matching the pattern of PUBSUB CHANNELS against all names */
 
 #define EVENTS_KEY    "notify-keyspace-events"
 #define USUAL_EVENTS  "g$lshzxetd" /* the letter A stands for these */
@@ -71,6 +72,7 @@ struct survey {
     const struct text *subject; /* a channel; for gather_names() a pattern, or NULL */
     size_t steps;               /* that are left for glob_match() */
     uint64_t sum;
+    size_t depth; /* the smallest that find_depth() has seen */
     struct collection *names;
 };
 
@@ -102,15 +104,38 @@ static void add_subscribers(struct survey *survey, const struct collection *coun
     survey->sum += count_of(counts, survey->kind, *survey->subject);
 }
 
+size_t channels_depth(size_t cost)
+{
+    return cost > 0 ? (size_t)CHANNEL_COST_MAX * CHANNEL_DEPTH_MIN / cost : SIZE_MAX;
+}
+
+/* Returns how far the patterns of a process search the survey's channel. */
+static size_t depth_of(const struct survey *survey, const struct collection *counts)
+{
+    if (survey->subject->size <= CHANNEL_DEPTH_MIN)
+        return SIZE_MAX;
+    struct tree_reader reader = {.tree = &counts->items};
+    size_t cost = 0, end = first_of(counts, SUBSCRIPTION_PATTERN + 1);
+    for (size_t i = first_of(counts, SUBSCRIPTION_PATTERN); i < end; i++)
+        cost += glob_cost(tree_read(&reader, i).name);
+    return channels_depth(cost);
+}
+
+static void find_depth(struct survey *survey, const struct collection *counts)
+{
+    size_t depth = depth_of(survey, counts);
+    survey->depth = depth < survey->depth ? depth : survey->depth;
+}
+
 static void add_receivers(struct survey *survey, const struct collection *counts)
 {
     struct tree_reader reader = {.tree = &counts->items};
-    size_t end = first_of(counts, SUBSCRIPTION_PATTERN + 1);
+    size_t end = first_of(counts, SUBSCRIPTION_PATTERN + 1), depth = depth_of(survey, counts);
     add_subscribers(survey, counts);
-    for (size_t i = first_of(counts, SUBSCRIPTION_PATTERN); i < end && survey->steps > 0; i++) {
+    for (size_t i = first_of(counts, SUBSCRIPTION_PATTERN); i < end; i++) {
         struct item pattern = tree_read(&reader, i);
         survey->call->visited++;
-        if (glob_match(pattern.name, *survey->subject, &survey->steps))
+        if (glob_match_within(pattern.name, *survey->subject, depth, &survey->steps))
             survey->sum += text_u64(pattern.value, 0);
     }
 }
@@ -128,16 +153,32 @@ static void gather_names(struct survey *survey, const struct collection *counts)
 
 /* ---- Commands ---- */
 
-/* Publishes a message, and counts its receivers. If counting takes too long, patterns are left out of the count. The
- * command must not fail then, because only one node counts, and the others publish anyway. */
+/* Checks that all patterns would search the whole name of the call's channel. Every node checks this. */
+static bool check_length(struct store_call *call)
+{
+    struct survey survey = {.call = call, .visit = find_depth, .subject = &call->arguments[0], .depth = SIZE_MAX};
+    if (call->feature_level >= FEATURE_ANSWERS && survey.subject->size > CHANNEL_DEPTH_MIN)
+        take_survey(&survey);
+    if (survey.subject->size <= survey.depth)
+        return true;
+    reply_put_error(call->out,
+                    "ERR the channel's name is too long for the subscribed patterns; the limit is now %zu bytes",
+                    survey.depth);
+    return false;
+}
+
+/* Publishes a message, and counts its receivers. Counting must not fail, because only one node counts, and the others
+ * publish anyway. */
 void store_publish(struct store_call *call)
 {
     bool is_shard = call->op == STORE_SPUBLISH;
+    if (!is_shard && !check_length(call))
+        return;
     struct survey survey = {.call = call,
                             .visit = is_shard ? add_subscribers : add_receivers,
                             .kind = is_shard ? SUBSCRIPTION_SHARD : SUBSCRIPTION_CHANNEL,
                             .subject = &call->arguments[0],
-                            .steps = call->visited < CHANNEL_STEPS_MAX ? CHANNEL_STEPS_MAX : 0};
+                            .steps = SIZE_MAX};
     news_put(call->news,
              (struct report){is_shard ? REPORT_SHARD_MESSAGE : REPORT_MESSAGE, call->arguments[0], call->arguments[1]});
     if (call->awaited)
@@ -165,7 +206,7 @@ static const struct collection *open_names(struct store_call *call, enum subscri
                             .visit = gather_names,
                             .kind = kind,
                             .subject = call->count > 1 ? &call->arguments[1] : NULL,
-                            .steps = 10 * CHANNEL_STEPS_MAX,
+                            .steps = NAMES_STEPS_MAX,
                             .names = store_open_new(call, TYPE_HASH)};
     take_survey(&survey);
     if (survey.steps > 0)

@@ -2,7 +2,21 @@
 
 #include <string.h>
 
-#define STARS_MAX 1000 /* with something behind them. Redis gives up beyond this */
+#define STARS_MAX      1000 /* with something behind them. Redis gives up beyond this */
+#define WORD_PARTS     64   /* search() follows this many parts of a run at once, with one bit for each */
+#define BYTES_PER_COST 64   /* see glob_cost() */
+
+/* A *part* of a pattern matches one byte. A *run* is a row of parts that ends at a star, or with the pattern. */
+struct run {
+    size_t at, end;  /* offsets in the pattern */
+    size_t word_end; /* the offset behind its first WORD_PARTS parts, or `end` */
+    size_t parts;
+};
+
+struct match {
+    struct text pattern, string;
+    size_t steps; /* that are left */
+};
 
 static bool is_at(struct text text, size_t at, char byte)
 {
@@ -56,38 +70,127 @@ static size_t skip_stars(struct text pattern, size_t at)
     return at;
 }
 
-bool glob_match(struct text pattern, struct text string, size_t *steps)
+static struct run run_at(struct text pattern, size_t at)
+{
+    struct run run = {at, at, at, 0};
+    while (run.end < pattern.size && pattern.bytes[run.end] != '*') {
+        matches_byte(pattern, &run.end, 0);
+        if (++run.parts <= WORD_PARTS)
+            run.word_end = run.end;
+    }
+    return run;
+}
+
+/* Returns false if no steps are left after these. */
+static bool spend(struct match *match, size_t steps)
+{
+    match->steps -= steps < match->steps ? steps : match->steps;
+    return match->steps > 0;
+}
+
+/* Matches the parts from *at to the end of their run against the bytes from *byte on. Moves both behind what fits. */
+static bool fits(struct match *match, size_t *at, size_t *byte)
+{
+    size_t from = *at;
+    bool does = true;
+    while (does && *at < match->pattern.size && match->pattern.bytes[*at] != '*')
+        does = *byte < match->string.size && matches_byte(match->pattern, at, match->string.bytes[(*byte)++]);
+    return spend(match, *at - from + 1) && does;
+}
+
+/* Returns a bit for each of the run's first parts that matches the byte. */
+static uint64_t parts_for(struct match *match, const struct run *run, uint8_t byte)
+{
+    uint64_t parts = 0, bit = 1;
+    for (size_t at = run->at; at < run->word_end; bit <<= 1)
+        parts |= matches_byte(match->pattern, &at, byte) ? bit : 0;
+    spend(match, run->word_end - run->at);
+    return parts;
+}
+
+/* Returns the first offset from `at` on that holds the byte, or the string's size. */
+static size_t skip_to(struct text string, size_t at, uint8_t byte)
+{
+    const uint8_t *found = memchr(string.bytes + at, byte, string.size - at);
+    return found != NULL ? (size_t)(found - string.bytes) : string.size;
+}
+
+/* Finds the first place from *byte on where the run fits, and moves *byte behind that place. The run's first parts must
+ * lie before `end`. This is the shift-and algorithm: bit i of `alive` says that the first i + 1 parts match the last
+ * i + 1 bytes. Its table is filled as bytes occur, because most strings are short. */
+static bool search(struct match *match, const struct run *run, size_t *byte, size_t end)
+{
+    uint64_t table[UINT8_MAX + 1], alive = 0;
+    bool is_known[UINT8_MAX + 1] = {false};
+    uint64_t last = UINT64_C(1) << ((run->parts < WORD_PARTS ? run->parts : WORD_PARTS) - 1);
+    struct text string = {match->string.bytes, end};
+    uint8_t first = match->pattern.bytes[run->at];
+    bool is_plain = first != '?' && first != '[' && first != '\\', found = false;
+    size_t from = *byte, i = from;
+    while (i < end) {
+        if (is_plain && alive == 0 && string.bytes[i] != first && (i = skip_to(string, i, first)) == end)
+            break;
+        uint8_t each = string.bytes[i++];
+        if (!is_known[each]) {
+            table[each] = parts_for(match, run, each);
+            is_known[each] = true;
+        }
+        alive = (alive << 1 | 1) & table[each];
+        if ((alive & last) == 0)
+            continue;
+        *byte = i;
+        found = fits(match, &(size_t){run->word_end}, byte);
+        if (found || match->steps == 0)
+            break;
+    }
+    return spend(match, i - from) && found;
+}
+
+/* The first run must fit at the string's beginning, and the last one at its end. Each run between them takes the first
+ * place where it fits, because a later place would only leave less to the runs behind it. */
+static bool matches(struct match *match, size_t depth)
+{
+    struct text pattern = match->pattern;
+    size_t at = 0, byte = 0, size = match->string.size;
+    if (!fits(match, &at, &byte))
+        return false;
+    if (at == pattern.size)
+        return byte == size;
+    for (unsigned stars = 1;; stars++) {
+        struct run run = run_at(pattern, skip_stars(pattern, at));
+        if (!spend(match, run.end - at) || run.parts > size - byte || (run.parts > 0 && stars > STARS_MAX))
+            return false;
+        if (run.end == pattern.size)
+            return fits(match, &run.at, &(size_t){size - run.parts});
+        if (!search(match, &run, &byte, depth < size ? depth : size))
+            return false;
+        at = run.end;
+    }
+}
+
+bool glob_match_within(struct text pattern, struct text string, size_t depth, size_t *steps)
 {
     if (string.size == 0)
         return pattern.size == 0;
-    size_t at = 0, byte = 0; /* offsets in the pattern and in the string */
-    size_t star_at = 0;      /* the offset behind the last star; 0: there was none yet */
-    size_t star_byte = 0;    /* the first byte of the string behind those that the last star matches */
-    unsigned stars = 0;
-    while (byte < string.size) {
-        size_t from = at;
-        bool is_star = is_at(pattern, at, '*');
-        bool fits = !is_star && at < pattern.size && matches_byte(pattern, &at, string.bytes[byte]);
-        *steps -= at - from < *steps ? at - from + 1 : *steps;
-        if (*steps == 0)
-            return false;
-        if (is_star) {
-            at = star_at = skip_stars(pattern, at);
-            star_byte = byte;
-            if (at == pattern.size)
-                return true;
-            if (++stars > STARS_MAX)
-                return false;
-        } else if (fits) {
-            byte++;
-        } else if (star_at > 0) { /* try again, with one more byte for the last star */
-            at = star_at;
-            byte = ++star_byte;
-        } else {
-            return false;
-        }
-    }
-    return skip_stars(pattern, at) == pattern.size;
+    struct match match = {pattern, string, *steps};
+    bool does = matches(&match, depth);
+    *steps = match.steps;
+    return does;
+}
+
+bool glob_match(struct text pattern, struct text string, size_t *steps)
+{
+    return glob_match_within(pattern, string, SIZE_MAX, steps);
+}
+
+size_t glob_cost(struct text pattern)
+{
+    size_t most = 0;
+    struct run run = run_at(pattern, 0);
+    while ((run = run_at(pattern, skip_stars(pattern, run.end))).end < pattern.size)
+        if (1 + run.end - run.word_end > most)
+            most = 1 + run.end - run.word_end;
+    return most > 0 ? most + pattern.size / BYTES_PER_COST : 0;
 }
 
 bool glob_match_name(struct text pattern, const char *name)

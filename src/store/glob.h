@@ -11,9 +11,10 @@
  *   - Only the empty pattern matches the empty string; "*" does not.
  *   - A pattern matches nothing if it has more than a thousand stars with something behind them.
  *
- * Time:      a match takes at most as many steps as the product of both sizes, because only the last one of several
- *            stars is ever extended. Clients choose both sizes, and so many steps can take minutes. So the caller
- *            limits them. */
+ * Time:      only text between two stars is searched for. So the time for a pattern such as a*b does not depend on the
+ *            string's size. A search is linear in that size if the text stands for at most 64 bytes. Otherwise it may
+ *            take as many steps as the product of both sizes. Clients choose both, and so many steps can take minutes.
+ *            So the caller limits the steps, or the pattern's cost. */
 #ifndef STORE_GLOB_H
 #define STORE_GLOB_H
 
@@ -21,9 +22,18 @@
 
 #define GLOB_NAME_PATTERN_MAX 1000
 
-/* Returns whether the string matches. *steps: how many bytes of the pattern the call may look at, repetitions included.
- * It subtracts those that it has looked at. If there are not enough, *steps becomes 0, and the result is false. */
+/* Returns whether the string matches. *steps: how many bytes of the pattern and the string the call may look at,
+ * repetitions included. It subtracts those that it has looked at. If there are not enough, *steps becomes 0, and the
+ * result is false. One search through the string may end before the call notices that. */
 bool glob_match(struct text pattern, struct text string, size_t *steps);
+
+/* Does the same, but searches only the string's first `depth` bytes for text between two stars. */
+bool glob_match_within(struct text pattern, struct text string, size_t depth, size_t *steps);
+
+/* Returns about how many steps the pattern may take for each byte of a long string. That is 0 without text between two
+ * stars. Otherwise it is 1, plus what the longest such text has beyond 64 bytes, plus 1 for each 64 bytes of the
+ * pattern. The meaning of logged entries depends on this number (channels.h), so it must not change. */
+size_t glob_cost(struct text pattern);
 
 /* Matches a name of ours, such as that of a command. A pattern of more than GLOB_NAME_PATTERN_MAX bytes matches
  * none. */

@@ -1,5 +1,7 @@
 #include "store/glob.h"
 
+#include <fnmatch.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "check.h"
@@ -143,15 +145,70 @@ Test(glob, a_pattern_has_at_most_a_thousand_stars)
     cr_assert(matches(text(pattern), text(string)));
 }
 
+static size_t steps_for(const char *pattern, struct text string)
+{
+    size_t steps = SIZE_MAX;
+    cr_assert_not(glob_match(text(pattern), string, &steps));
+    return SIZE_MAX - steps;
+}
+
+Test(glob, ordinary_patterns_take_linear_time)
+{
+    static uint8_t bytes[100000];
+    struct text string = {memset(bytes, 'a', sizeof bytes), sizeof bytes};
+    cr_assert_lt(steps_for("a*aaaaaaaab", string), 30);
+    cr_assert_lt(steps_for("*aaaaaaaab*", string), sizeof bytes + 100);
+    cr_assert_lt(steps_for("*a*[a-c]?aaaa[^a]*a", string), sizeof bytes + 100);
+}
+
 Test(glob, a_match_ends_when_it_has_taken_its_steps)
 {
-    static const struct text set = {(const uint8_t *)"*[bcdefgh]x", 11}, string = {(const uint8_t *)"aaaaaaaaaa", 10};
+    struct text pattern = text("*[bcdefgh]x*"), string = text("aaaaaaaaaabx");
     size_t steps = 1000, few = 50;
-    cr_assert_not(glob_match(set, string, &steps));
-    cr_assert_gt(steps, 800);
-    cr_assert_lt(steps, 930); /* the set was read ten times */
-    cr_assert_not(glob_match(set, string, &few));
+    cr_assert(glob_match(pattern, string, &steps));
+    cr_assert_gt(steps, 900);
+    cr_assert_lt(steps, 950); /* the set was read once for each of three different bytes */
+    cr_assert_not(glob_match(pattern, string, &few));
     cr_assert_eq(few, 0);
+}
+
+Test(glob, only_text_between_stars_is_bound_to_the_depth)
+{
+    size_t steps = SIZE_MAX;
+    cr_assert(glob_match_within(text("abc*f"), text("abcdef"), 1, &steps));
+    cr_assert(glob_match_within(text("*cd*"), text("abcdef"), 4, &steps));
+    cr_assert_not(glob_match_within(text("*cd*"), text("abcdef"), 3, &steps));
+    cr_assert_not(glob_match_within(text("abc*d*"), text("abcdef"), 1, &steps));
+}
+
+Test(glob, a_pattern_costs_what_it_searches_for)
+{
+    char wide[103] = "*";
+    strcpy((char *)memset(wide + 1, '?', 100) + 100, "*");
+    cr_assert_eq(glob_cost(text("")) + glob_cost(text("a")) + glob_cost(text("a**b")) + glob_cost(text("*[*]")), 0);
+    cr_assert_eq(glob_cost(text("*a*b?*")), 1);
+    cr_assert_eq(glob_cost(text(wide)), 1 + (100 - 64) + 1);
+}
+
+/* The C library has the same rules for these patterns. Some have more than 64 bytes between two stars. */
+Test(glob, drawn_patterns_match_as_in_the_c_library)
+{
+    static const char *const PARTS[] = {"*", "b", "[^a]", "?", "[ab]", "\\a", "a"};
+    unsigned seed = 1, matched = 0;
+    for (int round = 0; round < 20000; round++) {
+        char pattern[1000] = "", string[300] = "";
+        int rarity = round % 2 == 0 ? 2 : 60;
+        for (int left = rand_r(&seed) % (3 * rarity + 4); left > 0; left--)
+            strcat(pattern, PARTS[rand_r(&seed) % rarity == 0 ? rand_r(&seed) % 4 / 3 * (1 + round % 4 / 2)
+                                                              : 3 + rand_r(&seed) % 4]);
+        for (int i = rand_r(&seed) % (4 * rarity); i >= 0; i--)
+            string[i] = rand_r(&seed) % rarity == 0 ? 'b' : 'a';
+        bool expected = fnmatch(pattern, string, 0) == 0;
+        matched += expected;
+        if (matches(text(pattern), text(string)) != expected)
+            cr_assert_fail("'%s' and '%s'", pattern, string);
+    }
+    cr_assert_gt(matched, 1000);
 }
 
 Test(glob, a_long_pattern_matches_no_name_of_ours)

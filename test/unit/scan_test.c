@@ -134,7 +134,7 @@ Test(scan, a_transaction_may_not_match_one_difficult_pattern_after_the_other)
     memset(name, 'a', sizeof name);
     memset(pattern, 'a', sizeof pattern);
     pattern[0] = '*';
-    pattern[sizeof pattern - 1] = 'b';
+    memcpy(pattern + sizeof pattern - 2, "b*", 2);
     keyspace_put(bare.keyspace, (struct text){name, sizeof name}, bare_text("1"), false, 1);
     call.out = &answer;
     call.arguments = &difficult;

@@ -262,17 +262,87 @@ Test(subscriptions, messages_pass_a_blocked_command_and_do_not_pile_up_behind_ot
     cr_assert(client_is_closing(waiting));
 }
 
-Test(subscriptions, a_slow_pattern_disconnects_only_its_own_subscribers)
+/* Subscribes to patterns that differ in a number, until one is refused. Returns how many were accepted. */
+static int subscribe_many(struct client *client, const char *before, int count, const char *behind)
 {
-    static uint8_t channel[100000];
-    char line[1100];
-    memset(channel, '0', sizeof channel);
-    snprintf(line, sizeof line, "PSUBSCRIBE *%01000d\r\n", 1);
+    char line[DESK_REQUEST_MAX];
+    for (int i = 0; i < count; i++) {
+        snprintf(line, sizeof line, "PSUBSCRIBE %s%d%s\r\n", before, i, behind);
+        client_says(client, line);
+        if (client_hears(client)[0] == '-')
+            return i;
+    }
+    return count;
+}
+
+/* Publishes to a channel whose name has this many bytes, and ends with `end`. Returns the answer. */
+static const char *publish_long(size_t size, const char *end)
+{
+    struct mailraft_buffer line = {.bytes = NULL};
+    desk_sessions()->settings.request_bytes_max = 2 * size;
+    buffer_print(&line, "*3\r\n$7\r\nPUBLISH\r\n$%zu\r\n", size);
+    for (size_t i = strlen(end); i < size; i++)
+        mailraft_buffer_put(&line, ":", 1);
+    buffer_print(&line, "%s\r\n$1\r\nx\r\n", end);
+    struct client *client = client_open();
+    client_says_bytes(client, line.bytes, line.size);
+    buffer_fini(&line);
+    return client_hears(client);
+}
+
+Test(subscriptions, a_long_channel_is_matched_against_all_patterns)
+{
     serve(FEATURE_TYPES);
-    struct client *slow = subscriber(line), *other = subscriber("PSUBSCRIBE 0*\r\n");
-    report_message((struct text){channel, sizeof channel}, text_from("x"));
-    cr_assert_not_null(strstr(client_hears(other), "pmessage"));
-    cr_assert(client_is_closing(slow));
+    struct client *ends = client_open(), *inner = client_open();
+    cr_assert_eq(subscribe_many(ends, "*:user:", 1000, ":in"), 1000);
+    cr_assert_eq(subscribe_many(inner, "*:user:", 1000, ":*"), 1000);
+    cr_assert_str_eq(publish_long(30000, ":user:999:in"), ":2\r\n");
+    cr_assert_not_null(strstr(client_hears(ends), "pmessage"));
+    cr_assert_not_null(strstr(client_hears(inner), "pmessage"));
+    cr_assert_not(client_is_closing(ends) || client_is_closing(inner));
+}
+
+Test(subscriptions, a_client_with_costly_patterns_is_refused_and_leaves_room_for_others)
+{
+    char costly[1100];
+    snprintf(costly, sizeof costly, "*%01000d", 0);
+    serve(FEATURE_TYPES);
+    struct client *hostile = client_open(), *other = client_open();
+    int count = subscribe_many(hostile, costly, 100, "*");
+    cr_assert_lt(count, 10);
+    cr_assert_eq(subscribe_many(hostile, costly, count, "*"), count, "it may repeat what it has");
+    cr_assert_eq(subscribe_many(other, "*:user:", 500, ":*"), 500);
+    client_says(hostile, "PUNSUBSCRIBE\r\n");
+    client_hears(hostile);
+    cr_assert_gt(subscribe_many(hostile, costly, 100, "*"), 0);
+}
+
+Test(subscriptions, the_patterns_of_a_connection_have_a_limited_size)
+{
+    char set[2000];
+    snprintf(set, sizeof set, "[%01990d]", 0);
+    serve(FEATURE_TYPES);
+    for (int i = 0; i < 2; i++) {
+        int count = subscribe_many(client_open(), set, 1100, "*");
+        cr_assert(count > 1000 && count < 1100, "%d", count);
+    }
+}
+
+Test(subscriptions, a_channel_that_is_too_long_to_search_is_refused_and_disconnects_nobody)
+{
+    static uint8_t key[400000];
+    serve(FEATURE_ANSWERS);
+    struct client *client = subscriber("PSUBSCRIBE *end\r\n");
+    cr_assert_eq(subscribe_many(client, "*:user:", 100, ":*"), 100);
+    cr_assert_str_eq(publish_long(400000, ":user:99:end"), ":2\r\n");
+    client_hears(client);
+    cr_assert_eq(subscribe_many(client, "*:user:", 1000, ":*"), 1000);
+    cr_assert_not_null(strstr(publish_long(400000, ":user:99:end"), "-ERR the channel's name is too long"));
+    cr_assert_str_eq(client_hears(client), "");
+    memcpy(key + sizeof key - 3, "end", 3);
+    report_message((struct text){key, sizeof key}, text_from("set"));
+    cr_assert_not_null(strstr(client_hears(client), "pmessage"));
+    cr_assert_not(client_is_closing(client));
 }
 
 Test(subscriptions, news_that_grow_too_large_end_with_a_gap_but_still_wake_waiters)
