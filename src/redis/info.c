@@ -1,7 +1,7 @@
 /* info.c - INFO and ROLE: the state of this node.
  *
- * INFO first asks the server for its status. If the section Keyspace is wanted, it then asks the leader for the number
- * of keys. Without a leader it does not wait, but leaves that number out. */
+ * INFO first asks the server for its status. If the section Keyspace or Memory is wanted, it then asks the leader about
+ * keys and scripts. Without a leader it does not wait, but leaves those figures out. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -21,6 +21,8 @@ struct info_report {
     struct {
         uint64_t keys, expiring_keys; /* 0 if they are not known */
     } databases[DATABASE_COUNT];
+    bool knows_scripts;
+    uint64_t scripts, script_bytes;
     struct mailraft_buffer text;
 };
 
@@ -95,6 +97,11 @@ static void put_memory(struct info_report *report)
     size_t used = status->memory_bytes, max = status->memory_bytes_max < SIZE_MAX ? status->memory_bytes_max : 0;
     put(report, "used_memory:%zu", used);
     put(report, "used_memory_human:%s", human(used, text));
+    if (report->knows_scripts) {
+        put(report, "number_of_cached_scripts:%" PRIu64, report->scripts);
+        put(report, "used_memory_scripts:%" PRIu64, report->script_bytes);
+        put(report, "used_memory_scripts_human:%s", human(report->script_bytes, text));
+    }
     put(report, "maxmemory:%zu", max);
     put(report, "maxmemory_human:%s", human(max, text));
     put(report, "maxmemory_policy:noeviction");
@@ -274,19 +281,25 @@ static void want(struct wanted_sections *wanted, struct text name)
         wanted->is_wanted[i] |= all || text_is(name, SECTIONS[i].name);
 }
 
-static bool wants_keyspace(const struct wanted_sections *wanted)
+static bool needs_store(const struct wanted_sections *wanted)
 {
-    size_t i = 0;
-    while (SECTIONS[i].put != put_keyspace)
-        i++;
-    return wanted->is_wanted[i];
+    for (size_t i = 0; i < SECTION_COUNT; i++)
+        if (wanted->is_wanted[i] && (SECTIONS[i].put == put_keyspace || SECTIONS[i].put == put_memory))
+            return true;
+    return false;
 }
 
 /* Takes the store's answer to STORE_STATE. */
 static void take_state(struct info_report *report, const uint8_t *bytes, size_t size)
 {
-    if (size != 8 + DATABASE_COUNT * 16)
+    const size_t scripts_at = 8 + DATABASE_COUNT * 16;
+    report->knows_scripts = size == scripts_at + 16; /* a leader of version 0.1 ends its answer before them */
+    if (size != scripts_at && !report->knows_scripts)
         return; /* there is no answer, or it is an error */
+    if (report->knows_scripts) {
+        report->scripts = bytes_get_u64(bytes + scripts_at);
+        report->script_bytes = bytes_get_u64(bytes + scripts_at + 8);
+    }
     for (size_t i = 0; i < DATABASE_COUNT; i++) {
         report->databases[i].keys = bytes_get_u64(bytes + 8 + 16 * i);
         report->databases[i].expiring_keys = bytes_get_u64(bytes + 16 + 16 * i);
@@ -315,9 +328,10 @@ static void ask_keys(struct session *session, void *context, const uint8_t *byte
 {
     (void)bytes, (void)size;
     struct exchange *exchange = session->current;
-    if (wants_keyspace(context) && queue_may_ask(session)) {
-        session_try_store(session, STORE_STATE, NULL, 0, finish_info, memory_free, context);
-    } else if (wants_keyspace(context) && exchange != STAILQ_FIRST(&session->queue)) {
+    if (needs_store(context) && queue_may_ask(session)) {
+        session_try_store(session, STORE_STATE, (struct text[]){text_from("scripts")}, 1, finish_info, memory_free,
+                          context);
+    } else if (needs_store(context) && exchange != STAILQ_FIRST(&session->queue)) {
         exchange->then = (struct continuation){.finish = ask_keys, .drop = memory_free, .context = context};
         queue_await(exchange, NEEDS_TURN); /* earlier requests of the client are not sent yet */
     } else {
@@ -333,7 +347,7 @@ void run_info(struct session *session, const struct text *arguments, size_t coun
     for (size_t i = 1; i < count; i++)
         want(wanted, arguments[i]);
     session_ask_status(session, ask_keys, memory_free, wanted);
-    if (wants_keyspace(wanted))
+    if (needs_store(wanted))
         session->blocking = session->current; /* later requests must not get ahead of the question for the keys */
 }
 

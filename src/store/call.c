@@ -10,6 +10,10 @@
 #include "base/memory.h"
 #include "store/number.h"
 
+/* The reserve is this part of the limit. If that is less than the least, it is up to a quarter of the limit. */
+#define RESERVE_SHARE       16
+#define RESERVE_BYTES_LEAST (16 * 1024 * 1024)
+
 #define OPENED_MAX (128 * 1024) /* collections of one operation; each may take 700 bytes */
 #define WORK_MAX   10000000
 #define UNDONE_MAX 100000 /* elements that one waiter takes; every node copies each, to be able to give it back */
@@ -488,14 +492,22 @@ bool store_check_disks(enum mailraft_room room, bool grows, size_t size, struct 
     return false;
 }
 
+uint64_t store_with_reserve(uint64_t limit)
+{
+    uint64_t least = limit / 4 < RESERVE_BYTES_LEAST ? limit / 4 : RESERVE_BYTES_LEAST;
+    uint64_t reserve = limit / RESERVE_SHARE > least ? limit / RESERVE_SHARE : least;
+    return limit <= UINT64_MAX - reserve ? limit + reserve : UINT64_MAX;
+}
+
 /* Cleared keyspaces never take room from the data. But both together must fit, too: otherwise one transaction that
  * fills and clears the databases again and again could use up the memory of all nodes. */
 static bool has_room(const struct store_call *call, size_t bytes)
 {
     size_t held = databases_bytes(call->databases);
-    if (held > call->limit || bytes > call->limit - held)
+    uint64_t limit = call->has_reserve || call->is_spared ? store_with_reserve(call->limit) : call->limit;
+    if (held > limit || bytes > limit - held)
         return false;
-    databases_limit_waste(call->databases, call->limit - held - bytes);
+    databases_limit_waste(call->databases, limit - held - bytes);
     return true;
 }
 

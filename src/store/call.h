@@ -53,10 +53,12 @@ struct store_call {
     int64_t wall_offset_us;       /* add it to time_us to get the wall clock's time */
     uint32_t feature_level;       /* the level in force (base/feature.h) */
     uint64_t limit;               /* databases_bytes() must not grow beyond this */
+    bool has_reserve;             /* every operation may also use the reserve (store_with_reserve) */
     uint64_t random;              /* random bits. For a log entry they are the same on every node */
     uint64_t visited;             /* how many keys and items the reads of this request have searched through so far */
     uint64_t worked;              /* likewise for its other operations. Only this number is the same on all nodes */
     bool is_read;                 /* the operation is a read */
+    bool is_spared;               /* the operation may use the reserve */
     struct opened *opened;        /* the collections of store_open(), the newest first */
     struct news *news;            /* may be NULL, like the next one */
     struct collection *ready;     /* see store_wake() */
@@ -220,6 +222,10 @@ uint64_t store_next_random(uint64_t *state);
 /* Checks that the disks have room for a command of this size. The error has the code that Redis uses when it cannot
  * save data. grows: as in struct store_operation. */
 bool store_check_disks(enum mailraft_room room, bool grows, size_t size, struct mailraft_buffer *out);
+
+/* Returns a limit plus its *reserve*. Workers must be able to empty a full store, and need a little memory for that. So
+ * from FEATURE_ANSWERS on, the reserve is open to the operations that Redis allows at its limit. */
+uint64_t store_with_reserve(uint64_t limit);
 
 /* Checks that the data may grow by this many bytes. The error is Redis's -OOM. */
 bool store_may_grow(struct store_call *call, size_t bytes);

@@ -399,4 +399,10 @@ void store_state(struct store_call *call)
         put_u64(call, keyspace_count(databases_at(call->databases, i)));
         put_u64(call, keyspace_expiring(databases_at(call->databases, i)));
     }
+    if (call->count == 0)
+        return;
+    const struct keyspace *loaded = databases_at(call->databases, KEYSPACE_LOADED),
+                          *evaluated = databases_at(call->databases, KEYSPACE_EVALUATED);
+    put_u64(call, keyspace_count(loaded) + keyspace_count(evaluated));
+    put_u64(call, keyspace_bytes(loaded) + keyspace_bytes(evaluated));
 }

@@ -803,6 +803,21 @@ void databases_undo(struct databases *databases, const struct former *newest)
     }
 }
 
+void databases_merge(struct databases *databases, const struct former *newest, uint64_t version)
+{
+    struct journal *journal = databases->journal;
+    for (struct former **link = &journal->newest, *former; (former = *link) != newest;) {
+        if (former->key == NULL || former->was_absent || former->key->version < version) {
+            link = &former->earlier;
+            continue;
+        }
+        *link = former->earlier;
+        journal->bytes -= former->bytes;
+        key_free(former->key);
+        memory_free(former);
+    }
+}
+
 void databases_close_journal(struct databases *databases)
 {
     databases_undo(databases, NULL);

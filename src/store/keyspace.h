@@ -237,6 +237,9 @@ void databases_open_journal(struct databases *databases, struct journal *journal
 /* Lets the trial hash with this secret, because there is none yet. Call it before the first change. */
 void databases_lend_secret(struct databases *databases, const uint8_t secret[KEYSPACE_SECRET_BYTES]);
 void databases_undo(struct databases *databases, const struct former *newest); /* until this is the newest again */
-void databases_close_journal(struct databases *databases);                     /* undoes all changes */
+/* Frees the keys of at least this version that were kept after `newest`. Afterwards the caller can only go back to a
+ * point before that version. */
+void databases_merge(struct databases *databases, const struct former *newest, uint64_t version);
+void databases_close_journal(struct databases *databases); /* undoes all changes */
 
 #endif

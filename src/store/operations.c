@@ -41,6 +41,7 @@ void store_run(enum store_op op, struct store_call *call)
     call->op = op;
     call->answer_began = call->out->size;
     call->is_read = operation->read;
+    call->is_spared = call->feature_level >= FEATURE_ANSWERS && !operation->grows && !operation->script;
     call->name = operation->name;
     if (operation->arity < 0 ? words >= -operation->arity : words == operation->arity)
         operation->run(call);

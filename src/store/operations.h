@@ -17,7 +17,8 @@ struct store_operation {
     bool read;
 
     /* GROWS: the operation usually needs more memory. If the store is full, the leader refuses it before it is logged.
-     * Others are logged even then, because most of them free memory. They are refused only if they find no room. */
+     * Others are logged even then, because most of them free memory. They are refused only if they find no room
+     * even in the reserve (call.h). */
     bool grows;
 
     bool all_keys;  /* ANY_KEY: the operation depends on keys that it does not name */

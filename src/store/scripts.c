@@ -17,7 +17,7 @@
 #define LUA_BYTES_MAX (64 * MIB)
 
 #define EVALUATED_BYTES_MAX (8 * MIB)
-#define LIMIT_SHARE         16 /* of the data's limit: the most for EVALUATED, and the most that allow-oom adds */
+#define LIMIT_SHARE         16 /* of the data's limit: the most for EVALUATED */
 
 #define LINES_PER_SECOND 100 /* of redis.log(); more could push the node's own lines out of the log */
 #define LINE_BYTES_SHOWN 500
@@ -41,7 +41,7 @@ struct scripts {
     struct script script;
     struct store_call call; /* for its commands */
     unsigned database;
-    bool may_write;
+    bool may_write, has_written;
 };
 
 /* ---- The interpreter's host ---- */
@@ -75,6 +75,17 @@ static bool may_call(const struct scripts *scripts, const struct store_operation
     return false;
 }
 
+static bool is_write(enum store_op op)
+{
+    return !STORE_OPERATIONS[op].read && !STORE_OPERATIONS[op].publishes;
+}
+
+/* As in Redis, a script goes on at the limit if its first write is allowed there. Workers' scripts begin in that way. */
+static bool opens_reserve(enum store_op op)
+{
+    return is_write(op) && !STORE_OPERATIONS[op].grows;
+}
+
 static void call_command(void *context, const struct text *words, size_t count, bool resp3, struct mailraft_buffer *out)
 {
     struct scripts *scripts = context;
@@ -91,6 +102,8 @@ static void call_command(void *context, const struct text *words, size_t count, 
     if (op == STORE_TIME) /* a script may wait for it in a loop */
         call.time_us += clock_now_us() - scripts->trial_began_us;
     trial_run(scripts->trial, op, scripts->database, &call);
+    scripts->call.has_reserve |= !scripts->has_written && opens_reserve(op);
+    scripts->has_written |= is_write(op);
     store_bound_answer(&call, began);
 }
 
@@ -135,13 +148,15 @@ static const struct key *find(struct scripts *scripts, struct text sha)
     return loaded != NULL ? loaded : find_in(scripts, KEYSPACE_EVALUATED);
 }
 
-/* Runs STORE_SET for scripts->script, or STORE_FLUSHDB. Returns false after putting an error, and puts nothing else. */
+/* Runs STORE_SET for scripts->script, or STORE_FLUSHDB. Returns false after putting an error, and puts nothing else.
+ * Scripts may take half of the reserve, because a worker may have to load one before it can empty the store. */
 static bool change(struct scripts *scripts, enum store_op op, unsigned keyspace, struct store_call call)
 {
     const struct text arguments[] = {name_of(&scripts->script), scripts->script.body};
     size_t began = call.out->size;
     call.arguments = arguments;
     call.count = op == STORE_SET ? 2 : 0;
+    call.limit += (store_with_reserve(call.limit) - call.limit) / 2;
     trial_run(scripts->trial, op, keyspace, &call);
     if (call.out->bytes[began] == '-')
         return false;
@@ -209,11 +224,13 @@ static void execute(struct scripts *scripts, bool read_only, struct store_call *
     scripts->may_write = !read_only && (flags & SCRIPT_NO_WRITES) == 0;
     scripts->call = *call;
     scripts->call.answer_bytes_max = scripts->lua_bytes_max;
-    if ((flags & SCRIPT_ALLOW_OOM) != 0 && call->limit <= UINT64_MAX / 2)
-        scripts->call.limit += call->limit / LIMIT_SHARE;
+    scripts->call.has_reserve = (flags & SCRIPT_ALLOW_OOM) != 0;
+    scripts->has_written = false;
     struct trial_mark mark = trial_mark(scripts->trial);
     if (interpreter_run(scripts->interpreter, &scripts->script, &scripts->host, call->out) != SCRIPT_RETURNED)
         trial_undo(scripts->trial, mark);
+    else
+        trial_forget(scripts->trial, mark);
 }
 
 static void eval(struct scripts *scripts, bool read_only, struct store_call *call)
@@ -286,14 +303,14 @@ void scripts_kill(struct scripts *scripts, struct mailraft_buffer *out)
 
 /* ---- Requests ---- */
 
-void scripts_begin(struct scripts *scripts)
+void scripts_begin(struct scripts *scripts, bool has_script)
 {
     int64_t now_us = clock_now_us();
     if (scripts->trial->commands == 1)
         scripts->trial_began_us = now_us;
     scripts->deadline_us = now_us + scripts->settings.timeout_us;
     scripts->script = (struct script){.sha = "none"};
-    scripts->state = RUNS;
+    scripts->state = has_script ? RUNS : IDLE;
 }
 
 void store_script(struct store_call *call)
@@ -329,6 +346,8 @@ void scripts_run(struct scripts *scripts, enum store_op op, unsigned database, s
 enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffer *answer)
 {
     enum script_state state = atomic_exchange(&scripts->state, IDLE);
+    if (state == IDLE) /* a request without a script cannot be stopped */
+        state = RUNS;
     if (state == RUNS && !scripts->trial->is_full)
         return MAILRAFT_TRIED;
     buffer_clear(answer);

@@ -17,8 +17,8 @@ struct scripts;
 struct scripts *scripts_new(const struct script_settings *settings, struct trial *trial, size_t memory_bytes_max);
 void scripts_free(struct scripts *scripts); /* NULL is fine */
 
-/* Begins a request. Its time runs from now on, and it can be killed. */
-void scripts_begin(struct scripts *scripts);
+/* Begins a request. If it has a script, its time runs from now on, and it can be killed. */
+void scripts_begin(struct scripts *scripts, bool has_script);
 
 /* Runs any operation of the request, and puts its reply. Does nothing once the request was stopped. */
 void scripts_run(struct scripts *scripts, enum store_op op, unsigned database, struct store_call *call);

@@ -217,7 +217,7 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
     call.wall_offset_us = store->trial.given.wall_offset_us;
     trial_serve(&store->trial, call);
     struct trial_mark mark = trial_mark(&store->trial);
-    scripts_begin(store->scripts);
+    scripts_begin(store->scripts, contents.script != 0);
     run(store, &contents, &call);
     enum mailraft_verdict verdict = scripts_end(store->scripts, answer);
     if (verdict != MAILRAFT_TRIED)

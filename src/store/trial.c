@@ -156,6 +156,7 @@ void trial_serve(struct trial *trial, struct store_call call)
     if (trial->op_count > 0 && call.feature_level >= FEATURE_ANSWERS)
         waiters_plan(&call, (struct waiters_plan){take_step, &(struct serving){trial, call}});
     collection_clear(&trial->ready);
+    trial->command_version = trial->journal.version + 1;
 }
 
 /* ---- Undoing and ending ---- */
@@ -173,13 +174,19 @@ void trial_undo(struct trial *trial, struct trial_mark mark)
     trial->op_count = mark.op_count;
 }
 
-/* Returns how large the data may be if the effects are to fit. */
+void trial_forget(struct trial *trial, struct trial_mark mark)
+{
+    databases_merge(trial->databases, mark.newest, trial->command_version);
+}
+
+/* Returns how large the data may be if the effects are to fit. They may use the reserve if the trial has done so. */
 static uint64_t limit_before(const struct trial *trial)
 {
     if (trial->bytes_peak <= trial->bytes_before)
         return UINT64_MAX;
     size_t growth = trial->bytes_peak - trial->bytes_before;
-    return growth < trial->limit ? trial->limit - growth : 0;
+    uint64_t limit = trial->bytes_peak > trial->limit ? store_with_reserve(trial->limit) : trial->limit;
+    return growth < limit ? limit - growth : 0;
 }
 
 static void put_from(struct mailraft_buffer *effects, const struct mailraft_buffer *bytes, size_t offset)

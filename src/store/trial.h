@@ -28,6 +28,7 @@ struct trial {
     struct store_tried tried;
     uint64_t limit;                        /* as settled for the last command */
     uint8_t secret[KEYSPACE_SECRET_BYTES]; /* as settled for the first one, if the databases have none */
+    uint64_t command_version; /* the present command has changed the keys of this version, and of later ones */
     size_t tree_bytes_before;
     size_t bytes_before, bytes_peak;              /* of the data */
     void *watched;                                /* Judy1 array: the ids of the watched keys */
@@ -57,6 +58,8 @@ void trial_serve(struct trial *trial, struct store_call call);
 struct trial_mark trial_mark(struct trial *trial);
 /* Undoes all changes since the mark. Keys stay watched, because the answer may still depend on them. */
 void trial_undo(struct trial *trial, struct trial_mark mark);
+/* Gives up a mark within the present command, and frees what was kept only for it. */
+void trial_forget(struct trial *trial, struct trial_mark mark);
 
 /* Undoes all changes. Appends the effects, unless the trial has only read. */
 void trial_end(struct trial *trial, struct mailraft_buffer *effects);

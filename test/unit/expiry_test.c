@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/feature.h"
 #include "check.h"
 #include "unit/bare_store.h"
 
@@ -177,6 +178,7 @@ Test(expiry, conditions_that_exclude_each_other_are_refused)
 Test(expiry, an_expiry_needs_room)
 {
     assert_answer("set b 1 ex 10", "+OK");
+    bare.feature_level = FEATURE_TYPES; /* which has no reserve */
     bare.limit = databases_bytes(bare.databases);
     assert_answer("expire a 10", "-OOM command not allowed when used memory > 'maxmemory'.");
     assert_answer("ttl a", ":-1");

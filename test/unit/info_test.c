@@ -113,7 +113,7 @@ Test(info, info_reports_all_databases_whichever_is_selected)
     desk_tells(&LED);
     client_says(client, "SELECT 2\r\nINFO keyspace\r\n");
     desk_tells(&LED);
-    cr_assert_str_eq(desk_asked(), "STATUS; ?");
+    cr_assert_str_eq(desk_asked(), "STATUS; ? scripts");
     answer_keys(0, 15, 12, 3);
     cr_assert_str_eq(client_hears(client), "+OK\r\n$46\r\n# Keyspace\r\ndb15:keys=12,expires=3,avg_ttl=0\r\n\r\n");
 }
@@ -181,6 +181,27 @@ Test(info, info_is_a_verbatim_string_in_resp3)
     cr_assert_str_eq(client_hears(client), "=34\r\ntxt:# Cluster\r\ncluster_enabled:0\r\n\r\n");
 }
 
+static void answer_scripts(uint64_t count, uint64_t bytes)
+{
+    uint64_t state[1 + 2 * DATABASE_COUNT + 2] = {[1 + 2 * DATABASE_COUNT] = count, bytes};
+    desk_reply_bytes(0, OUTCOME_READ, 0, text_from_u64s(state, sizeof state / sizeof *state).bytes, sizeof state);
+}
+
+Test(info, info_memory_shows_what_scripts_take_if_there_is_a_leader_to_ask)
+{
+    client_says(client, "INFO memory\r\n");
+    desk_tells(&LED);
+    answer_scripts(3, 2048);
+    const char *answer = client_hears(client);
+    check_fact(answer, "number_of_cached_scripts:3");
+    check_fact(answer, "used_memory_scripts:2048");
+    client_says(client, "INFO memory\r\n");
+    desk_tells(&UNLED);
+    answer = client_hears(client);
+    check_fact(answer, "maxmemory_policy:noeviction");
+    cr_assert_null(strstr(answer, "scripts"));
+}
+
 /* Writes the title of each section and the name of each fact, in order. */
 static void shape_of(const char *answer, char *shape, size_t room)
 {
@@ -213,6 +234,8 @@ Test(info, sections_have_only_facts_that_redis_has)
         free(answer);
         client_says(client, lines);
         desk_tells(&LED);
+        if (strcmp(SECTIONS[i], "memory") == 0)
+            answer_scripts(0, 0);
         shape_of(client_hears(client), ours, sizeof ours);
         for (char *rest = ours, *name; (name = strtok_r(rest, "\n", &rest));)
             cr_assert(strstr(theirs, name) != NULL || strcmp(name, "mailraft_version") == 0 ||

@@ -175,6 +175,7 @@ Test(keys, a_copy_and_a_longer_name_need_room)
 {
     static const char oom[] = "-OOM command not allowed when used memory > 'maxmemory'.";
     assert_answer("mset a 1 b 2", "+OK");
+    bare.feature_level = FEATURE_TYPES; /* which has no reserve */
     bare.limit = databases_bytes(bare.databases);
     assert_answer("copy a c", oom);
     assert_answer("rename a a-name-of-more-than-sixteen-bytes", oom);

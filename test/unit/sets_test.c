@@ -1,5 +1,6 @@
 #include <stdio.h>
 
+#include "base/feature.h"
 #include "check.h"
 #include "unit/bare_store.h"
 #include "unit/drawn.h"
@@ -42,6 +43,7 @@ Test(sets, all_nodes_pop_the_same_members)
 Test(sets, a_member_stays_if_there_is_no_room_to_move_it)
 {
     assert_answer("sadd a 1 2", ":2");
+    bare.feature_level = FEATURE_TYPES; /* which has no reserve */
     bare.limit = databases_bytes(bare.databases);
     cr_assert_eq(bare_ask("smove a b 1")[0], '-');
     assert_answer("scard a", ":2");

@@ -441,6 +441,7 @@ Test(strings, an_operation_that_needs_more_memory_is_refused_if_the_store_is_ful
         "getex a ex 10",
     };
     assert_answer("set a 1", "+OK");
+    bare.feature_level = FEATURE_TYPES; /* which has no reserve */
     bare.limit = databases_bytes(bare.databases);
     size_t held = databases_bytes(bare.databases);
     for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {

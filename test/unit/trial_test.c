@@ -137,6 +137,62 @@ Test(trial, reads_and_deletes_when_memory_or_disks_are_full)
     ask(CALL("get|b"), "-ERR this command or database needs feature level 3");
 }
 
+#define TAKE_JOB "local job = redis.call('lpop', 'q') return redis.call('zadd', 'taken', 1, job .. ARGV[1])"
+
+Test(trial, a_full_store_has_a_reserve_for_what_redis_allows_at_its_limit)
+{
+    ask(EVAL("for i = 1, 99 do redis.call('rpush', 'q', string.rep('x', 1000)) end"), "$-1");
+    ask("xadd|s|1-0|f|v\txgroup|create|s|g|0\tsadd|set|a|b", "*3");
+    twins.proposal.memory_bytes_max = twins.standing.memory_bytes;
+    ask("script|load|return 1", "$40");
+    ask(EVAL(TAKE_JOB) "|1", ":1");
+    ask("xreadgroup|group|g|c|streams|s|>", "*1");
+    ask("xautoclaim|s|g|other|0|0", "*3");
+    ask("smove|set|other|a\texpire|set|99\trename|set|a longer name", "*3 :1 :1 +OK");
+    ask("set|k|v", "-OOM");
+    ask(CALL("set|k|v"), "-OOM");
+    ask(EVAL("redis.call('get', 'k') redis.call('publish', 'c', 'm') redis.call('set', 'k', 'v')"), "-OOM");
+    ask(EVAL("redis.call('del', 'k') redis.call('set', 'k', string.rep('x', 30000))"), "-OOM");
+    TRY(EVAL(TAKE_JOB) "|2");
+    twins_pass_time(1);
+    cr_assert(twins_apply_effects(), "an entry in between is no conflict");
+    twins.proposal.feature_level = FEATURE_TYPES;
+    ask("expire|q|99", "-OOM");
+}
+
+Test(trial, loaded_scripts_leave_half_of_the_reserve_to_workers)
+{
+    char command[100];
+    ask(EVAL("for i = 1, 99 do redis.call('rpush', 'q', string.rep('x', 1000)) end"), "$-1");
+    twins.proposal.memory_bytes_max = twins.standing.memory_bytes;
+    int loaded = 0;
+    do
+        snprintf(command, sizeof command, "script|load|return %d", loaded++);
+    while (twins_ask(command)[0] == '$');
+    cr_assert_gt(loaded, 50);
+    cr_assert_leq(twins.standing.memory_bytes, twins.proposal.memory_bytes_max * 9 / 8);
+    ask(EVAL(TAKE_JOB) "|1", ":1");
+}
+
+/* Each script must be undone by itself if it fails. What was kept for that is freed when it has succeeded. */
+Test(trial, a_transaction_of_many_small_scripts_keeps_little_for_undoing)
+{
+    struct mailraft_buffer request = {.bytes = NULL};
+    struct store_request building;
+    ask(EVAL("for i = 1, 9999 do redis.call('zadd', 'z', i, i) end"), "$-1");
+    twins.proposal.memory_bytes_max = 4 * twins.standing.memory_bytes;
+    store_request_begin(&building, &request, STORE_TRANSACTION);
+    store_request_ops(&building);
+    for (int i = 0; i < 10000; i++) {
+        const char *body = i == 5000 ? "redis.call('del', 'z') error()" : "redis.call('zincrby', 'z', 1, 77)";
+        store_request_op(&building, STORE_EVAL, (struct text[]){text_from(body), text_from("0")}, 2);
+    }
+    twins_run(&request);
+    cr_assert_eq(strncmp(twins_answer(), "*10000 ", 7), 0, "%.100s", twins_answer());
+    ask("zscore|z|77\tzcard|z", "*2 $5 10076 :9999");
+    buffer_fini(&request);
+}
+
 Test(trial, an_endless_script_leaves_no_trace)
 {
     twins_close();
