@@ -6,6 +6,7 @@
 
 #include "base/buffer.h"
 #include "base/clock.h"
+#include "base/feature.h"
 #include "base/memory.h"
 #include "redis/convoy.h"
 #include "redis/errand.h"
@@ -27,6 +28,8 @@
 
 #define LOGGED_REACH 16 /* a query is logged if a command follows within this many requests ... */
 #define LOGGED_MAX   64 /* ... and fewer than this many are in flight, because all their answers may be large */
+
+#define JOIN_REACH 32 /* a request joins a trial if a script is at most this many requests before or behind it */
 
 #define FREE_EXCHANGES_MAX 4096 /* how many are kept to be used again */
 #define FREE_BYTES_MAX     2048 /* a larger buffer is not kept with them */
@@ -215,8 +218,8 @@ static bool has_room(const struct session *session, size_t in_flight)
     return needed < ANSWERS_MAX && needed < session->sessions->connection.load(session->connection).room;
 }
 
-/* Returns whether a request may be sent now. number: that of its exchange. */
-static bool may_send(const struct session *session, enum exchange_needs needs, bool has_script, uint64_t number)
+/* Returns whether a request may be sent now. is_tried: it runs in a trial. number: that of its exchange. */
+static bool may_send(const struct session *session, enum exchange_needs needs, bool is_tried, uint64_t number)
 {
     const struct sessions *sessions = session->sessions;
     size_t in_flight = session->commands_in_flight + session->queries_in_flight;
@@ -224,7 +227,7 @@ static bool may_send(const struct session *session, enum exchange_needs needs, b
         return false;
     if (in_flight == 0) /* the first in the queue needs no room, because all kept answers wait for it */
         return session->kept_bytes == 0 || STAILQ_FIRST(&session->queue)->number == number || has_room(session, 0);
-    if (!has_room(session, in_flight) || has_script != session->has_sent_script)
+    if (!has_room(session, in_flight) || is_tried != session->has_sent_script)
         return false;
     if (session->is_script_alone)
         return false;
@@ -258,19 +261,46 @@ static bool command_follows(const struct exchange *exchange)
     return false;
 }
 
-/* Decides whether a query is logged. It is logged only when it is first sent, because a full disk refuses it. The
+/* Returns whether a query may be logged. It is logged only when it is first sent, because a full disk refuses it. The
  * latest answers must have been small, because the answer to a logged query must be kept until the client reads it. */
-static void choose_path(struct exchange *exchange)
+static bool may_log(const struct exchange *exchange)
+{
+    const struct session *session = exchange->session;
+    return exchange->needs == NEEDS_QUERY && exchange->flight == 0 && exchange->then.finish == NULL &&
+           session->queries_in_flight == 0 && session->commands_in_flight < LOGGED_MAX && session->answer_bytes > 0 &&
+           session->answer_bytes <= ANSWER_SMALL;
+}
+
+static bool script_follows(const struct exchange *exchange)
+{
+    for (int i = 0; i <= JOIN_REACH && exchange != NULL; i++, exchange = STAILQ_NEXT(exchange, in_queue))
+        if (exchange->has_script)
+            return true;
+    return false;
+}
+
+/* Returns whether a request without a script joins a trial. Only small ones do, because a trial logs their answers. */
+static bool joins_trial(const struct exchange *exchange)
+{
+    const struct session *session = exchange->session;
+    bool is_behind_trial = session->commands_in_flight > 0 && session->has_sent_script;
+    if (!exchange->may_join || (!is_behind_trial && session->commands_in_flight + session->queries_in_flight > 0))
+        return false;
+    if (session->sessions->status.feature_level < FEATURE_ANSWERS || exchange->bytes.size > ANSWER_SMALL ||
+        session->answer_bytes > ANSWER_SMALL || (exchange->needs != NEEDS_COMMAND && !may_log(exchange)))
+        return false;
+    return (is_behind_trial && exchange->number <= session->script_number + JOIN_REACH) || script_follows(exchange);
+}
+
+/* Decides whether a query is logged. */
+static void choose_path(struct exchange *exchange, bool is_tried)
 {
     struct session *session = exchange->session;
-    bool may_log = exchange->needs == NEEDS_QUERY && exchange->flight == 0 && exchange->then.finish == NULL &&
-                   session->queries_in_flight == 0 && session->commands_in_flight < LOGGED_MAX &&
-                   session->answer_bytes > 0 && session->answer_bytes <= ANSWER_SMALL;
     bool ends_mixture = session->commands_in_flight > 0 && session->logged_number > 0 &&
                         exchange->number < session->logged_number + LOGGED_REACH;
-    if (may_log && command_follows(exchange))
+    if (may_log(exchange) && command_follows(exchange))
         session->logged_number = exchange->number;
-    exchange->is_logged = may_log && (ends_mixture || session->logged_number == exchange->number);
+    exchange->is_logged = may_log(exchange) && (is_tried || ends_mixture || session->logged_number == exchange->number);
 }
 
 static struct letter *new_request(const struct exchange *exchange)
@@ -294,18 +324,19 @@ static struct letter *new_request(const struct exchange *exchange)
     return letter;
 }
 
-/* Returns whether the script that is sent next belongs to a pipeline of scripts. */
+/* Returns whether the trial's request that is sent next belongs to a pipeline of such requests. */
 static bool is_pipelined(const struct session *session)
 {
-    return session->commands_in_flight > 0 || (session->unsent != NULL && session->unsent->has_script);
+    const struct exchange *next = session->unsent;
+    return session->commands_in_flight > 0 || (next != NULL && (next->has_script || next->may_join));
 }
 
-static void send_request(struct exchange *exchange)
+static void send_request(struct exchange *exchange, bool is_tried)
 {
     struct session *session = exchange->session;
     struct sessions *sessions = session->sessions;
     struct letter *letter = new_request(exchange);
-    bool needs_order = exchange->has_script && sessions->status.has_tags;
+    bool needs_order = is_tried && sessions->status.has_tags;
     bool must_log = needs_order && is_pipelined(session);
     session->is_script_alone = needs_order && !must_log;
     convoy_join(session, exchange->needs == NEEDS_COMMAND);
@@ -313,9 +344,13 @@ static void send_request(struct exchange *exchange)
     exchange->flight = slots_add(&sessions->flights, &(struct flight){.exchange = exchange});
     session->flight_view = sessions->status.view;
     session->sent_number = exchange->number;
-    session->has_sent_script = exchange->has_script;
-    if (exchange->has_script)
+    session->has_sent_script = is_tried;
+    if (exchange->has_script) {
+        session->script_number = exchange->number;
         session->script_due_us = clock_now_us() + sessions->settings.script_timeout_us;
+    } else if (is_tried) {
+        store_request_join(&letter->request);
+    }
     if (travels_as_command(exchange))
         session->commands_in_flight++;
     else
@@ -339,8 +374,10 @@ static bool is_overtaken(const struct exchange *exchange)
 void queue_send(struct session *session)
 {
     struct exchange *exchange;
-    while ((exchange = session->unsent) != NULL &&
-           may_send(session, exchange->needs, exchange->has_script, exchange->number) && precedence_allows(exchange)) {
+    while ((exchange = session->unsent) != NULL) {
+        bool is_tried = exchange->has_script || joins_trial(exchange);
+        if (!may_send(session, exchange->needs, is_tried, exchange->number) || !precedence_allows(exchange))
+            return;
         if (is_overtaken(exchange) && session->is_acting)
             return; /* no answer may leave during a step; the session sends again after it */
         if (is_overtaken(exchange)) {
@@ -348,8 +385,8 @@ void queue_send(struct session *session)
             continue;
         }
         release(exchange);
-        choose_path(exchange);
-        send_request(exchange);
+        choose_path(exchange, is_tried);
+        send_request(exchange, is_tried);
     }
 }
 

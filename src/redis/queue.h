@@ -26,7 +26,8 @@
  *            commit for each change of kind. So queries between commands are *logged*: they travel like commands. If
  *            the answer to one is lost, and a later command may have had an effect, the query gets -CLUSTERDOWN.
  * Scripts:   keep their order at the leader, but other requests may overtake them (raft/trials.h). So a session never
- *            has scripts and other requests in flight together.
+ *            has scripts and other requests in flight together. To save a commit at each change of kind, small requests
+ *            near a script *join* its trial, and then count as scripts here.
  * Steps:     a command runs in steps: one when it comes, and one each time it has what it asked for. A step writes only
  *            into the reply of its own session, and changes no other session's queue. So the caller of a step may be
  *            walking through a list of exchanges or sessions.

@@ -89,6 +89,7 @@ struct exchange {
     bool is_repeatable;       /* the store executes the command once, however often it is sent (blocked.h) */
     bool is_begun;            /* such a command may have reached the store */
     bool has_script;          /* the command needs a trial at the leader */
+    bool may_join;            /* the request may run in a trial, between scripts (queue.h) */
     bool is_message;          /* it holds a message for a subscriber, and had no request */
     bool is_kept;             /* it holds an answer that had to wait for earlier ones */
     uint64_t ticket;          /* of the last change of subscriptions that it must not overtake (precedence.h) */
@@ -135,8 +136,9 @@ struct session {
     size_t commands_in_flight, queries_in_flight; /* a logged query counts as a command */
     uint64_t logged_number; /* of the last query that was logged because a command followed; 0: none */
     uint64_t effect_number; /* of the last command that is not in flight any more, and may have had an effect */
-    bool has_sent_script;   /* the exchange that was sent last has a script ... */
-    int64_t script_due_us;  /* ... which may run until this time */
+    uint64_t script_number; /* of the last exchange with a script that was sent */
+    bool has_sent_script;   /* the exchange that was sent last runs in a trial ... */
+    int64_t script_due_us;  /* ... whose script may run until this time */
     bool is_script_alone;   /* it may leave no entry, so nothing is sent behind it (queue.h) */
     uint64_t flight_view;   /* over which these were sent; see queue.h */
     uint64_t sent_number;   /* number of the exchange that was sent last */

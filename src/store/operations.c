@@ -29,6 +29,11 @@ bool store_op_is_script(enum store_op op)
     return (unsigned)op <= STORE_OP_LAST && STORE_OPERATIONS[op].script;
 }
 
+bool store_op_may_join(enum store_op op)
+{
+    return (unsigned)op <= STORE_OP_LAST && !STORE_OPERATIONS[op].script && !STORE_OPERATIONS[op].all_keys;
+}
+
 bool store_op_blocks(enum store_op op)
 {
     return (unsigned)op <= STORE_OP_LAST && STORE_OPERATIONS[op].blocks;

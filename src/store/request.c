@@ -6,7 +6,7 @@
 #include "base/feature.h"
 #include "store/operations.h"
 
-#define FLAGS            (STORE_RESP3 | STORE_TRANSACTION | STORE_SETTLED | STORE_TRIED)
+#define FLAGS            (STORE_RESP3 | STORE_TRANSACTION | STORE_SETTLED | STORE_TRIED | STORE_JOINS)
 #define TRIED_FLAGS      (STORE_TRANSACTION | STORE_SETTLED | STORE_TRIED)
 #define WATCH_HEAD_BYTES 13 /* a watch without the key's name */
 #define OP_HEAD_BYTES    7  /* an operation without its arguments */
@@ -50,6 +50,11 @@ void store_request_begin(struct store_request *request, struct mailraft_buffer *
     mailraft_buffer_put(bytes, &(uint8_t){(uint8_t)flags}, 1);
     *request = (struct store_request){.bytes = bytes, .watches_at = bytes->size};
     put_u32(bytes, 0);
+}
+
+void store_request_join(struct mailraft_buffer *bytes)
+{
+    bytes->bytes[0] |= STORE_JOINS;
 }
 
 static void put_database(const struct store_request *request)
@@ -229,6 +234,7 @@ bool store_contents_read(struct store_contents *contents, const void *bytes, siz
         check_tried(contents, &cursor);
     check_watches(contents, &cursor);
     check_ops(contents, &cursor);
+    contents->needs_trial = contents->script != 0 || (contents->flags & STORE_JOINS) != 0;
     if (cursor.invalid || cursor.left > 0)
         return false;
     return (contents->flags & STORE_TRANSACTION) != 0 || (contents->watches == 0 && contents->ops == 1);

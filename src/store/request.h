@@ -64,6 +64,7 @@ struct store_contents {
     bool grows;                      /* an operation may need more memory (struct store_operation) */
     bool changes;                    /* an operation may change the data, so this is no query */
     enum store_op script;            /* the last operation that needs a trial; 0: there is none */
+    bool needs_trial;                /* it has such an operation, or STORE_JOINS */
     unsigned database;               /* of the watch or operation that was taken last */
     const uint8_t *watch_at, *op_at; /* the next watch and operation to be taken */
     const char *unknown;             /* "flag", "operation" or "database": only a newer program knows ... */

@@ -71,7 +71,7 @@ static struct store_settled settle(const struct store *store, const struct mailr
 static bool check_room(const struct mailraft_proposal *proposal, const struct store_contents *contents,
                        struct mailraft_buffer *answer)
 {
-    if (contents->script != 0 && !contents->changes)
+    if (contents->needs_trial && !contents->changes)
         return true;
     if (!store_check_disks(proposal->room, contents->grows, proposal->size, answer))
         return false;
@@ -87,7 +87,7 @@ static bool prepare(void *context, const struct mailraft_proposal *proposal, str
     const struct store *store = context;
     struct store_contents contents;
     if (!store_contents_read(&contents, proposal->request, proposal->size, false) ||
-        (contents.script != 0 && store->scripts == NULL)) {
+        (contents.needs_trial && store->scripts == NULL)) {
         put_read_error(command, &contents);
         return false;
     }
@@ -130,6 +130,8 @@ static void run_next(struct store *store, struct store_contents *contents, struc
         call->worked = call->taken_bytes = 0;
     if (contents->script != 0)
         scripts_run(store->scripts, op, contents->database, call);
+    else if (contents->needs_trial)
+        trial_run(&store->trial, op, contents->database, call);
     else
         store_run(op, call);
     store_bound_answer(call, began);
@@ -178,7 +180,8 @@ static struct store_call call_for(struct store *store, const struct store_conten
     return (struct store_call){.databases = store->databases,
                                .out = out,
                                .news = &store->news,
-                               .ready = contents->script == 0 && waiters_exist(store->databases) ? &store->ready : NULL,
+                               .ready =
+                                   !contents->needs_trial && waiters_exist(store->databases) ? &store->ready : NULL,
                                .awaited = out != &store->scratch,
                                .answer_bytes_max = store->answer_bytes_max,
                                .resp3 = (contents->flags & STORE_RESP3) != 0,
@@ -195,7 +198,7 @@ static bool needs_trial(void *context, const void *command, size_t size)
 {
     (void)context;
     struct store_contents contents;
-    return store_contents_read(&contents, command, size, true) && contents.script != 0;
+    return store_contents_read(&contents, command, size, true) && contents.needs_trial;
 }
 
 static void begin_trial(void *context, const struct mailraft_trial *given)
@@ -331,7 +334,7 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
                            entry->index, contents.unknown, contents.unknown_number);
     if (is_valid && !check_level(store, entry->index, contents.feature_level, err))
         return false;
-    if (!is_valid || contents.script != 0 || !take_secret(store, contents.settled.secret)) {
+    if (!is_valid || contents.needs_trial || !take_secret(store, contents.settled.secret)) {
         put_read_error(out, &contents);
     } else if ((contents.flags & STORE_TRIED) == 0) {
         struct store_call call = call_for(store, &contents, entry->time_us, out);
@@ -429,7 +432,7 @@ static void read_one(void *context, const void *query, size_t size, int64_t time
 {
     struct store *store = context;
     struct store_contents contents;
-    if (!store_contents_read(&contents, query, size, false) || contents.changes || contents.script != 0 ||
+    if (!store_contents_read(&contents, query, size, false) || contents.changes || contents.needs_trial ||
         (contents.flags & STORE_TRANSACTION) != 0) {
         put_read_error(reply, &contents);
         return;

@@ -45,7 +45,8 @@ enum store_flag {
     STORE_RESP3 = 1,       /* the client speaks RESP3, otherwise RESP2 */
     STORE_TRANSACTION = 2, /* there may be watches, and any number of operations */
     STORE_SETTLED = 4, /* the leader has prepared the request for the log (request.h). Sessions never set this ... */
-    STORE_TRIED = 8    /* ... nor this: the request holds the effects of a trial (request.h) */
+    STORE_TRIED = 8,   /* ... nor this: the request holds the effects of a trial (request.h) */
+    STORE_JOINS = 16   /* the request runs in a trial, although it has no script. This flag is never logged */
 };
 
 /* A request that is being built. Call store_request_begin(), then store_request_watch() for each watched key, then
@@ -57,6 +58,9 @@ struct store_request {
     size_t watches_at, ops_at;     /* offsets of the two counts */
 };
 
+/* Lets a complete request run in a trial, so that it keeps its place among scripts. Needs FEATURE_ANSWERS. */
+void store_request_join(struct mailraft_buffer *bytes);
+
 void store_request_begin(struct store_request *request, struct mailraft_buffer *bytes, unsigned flags);
 void store_request_watch(struct store_request *request, struct text key, uint64_t version);
 void store_request_ops(struct store_request *request);
@@ -64,6 +68,7 @@ void store_request_op(struct store_request *request, enum store_op op, const str
 
 bool store_op_is_read(enum store_op op);   /* the operation changes nothing, so it may be a query */
 bool store_op_is_script(enum store_op op); /* a request with this operation needs a trial */
+bool store_op_may_join(enum store_op op);  /* it is no script, and does not conflict with every other entry */
 bool store_op_blocks(enum store_op op);    /* the operation may wait (waiters.h) */
 
 struct store;

@@ -90,8 +90,9 @@ static void assert_number(struct caller *caller, long expected)
 /* Sends a pipeline of every kind of request. Each answer shows how many increments came before it. */
 static void say_round(struct caller *caller)
 {
-    static const char *const LINES[] = {"INCR n",    "INCR n",     "GET n", "INCR n", READ_SCRIPT, COUNT_SCRIPT,
-                                        READ_SCRIPT, COUNT_SCRIPT, "MULTI", "INCR n", "EXEC"};
+    static const char *const LINES[] = {"INCR n",     "INCR n",    "GET n",      "INCR n", READ_SCRIPT,
+                                        COUNT_SCRIPT, READ_SCRIPT, COUNT_SCRIPT, "INCR n", "GET n",
+                                        "MULTI",      "INCR n",    "EXEC"};
     for (size_t i = 0; i < sizeof LINES / sizeof *LINES; i++)
         caller_say(caller, "%s", LINES[i]);
 }
@@ -105,9 +106,12 @@ static void hear_round(struct caller *caller, long before)
     cr_assert_str_eq(caller_wait(caller), text);
     for (long i = 0; i < 5; i++)
         assert_number(caller, before + 3 + i / 2);
+    assert_number(caller, before + 6);
+    snprintf(text, sizeof text, "\"%ld\"", before + 6);
+    cr_assert_str_eq(caller_wait(caller), text);
     cr_assert_str_eq(caller_wait(caller), "OK");
     cr_assert_str_eq(caller_wait(caller), "QUEUED");
-    snprintf(text, sizeof text, "[%ld]", before + 6);
+    snprintf(text, sizeof text, "[%ld]", before + 7);
     cr_assert_str_eq(caller_wait(caller), text);
 }
 
@@ -121,9 +125,9 @@ static void count_through(fault_function *fault, bool is_at_leader)
         sim_run_us(scene.sim, sim_draw_us(scene.sim, 20 * MS));
         fault(&scene);
         for (long round = 0; round < ROUNDS; round++)
-            hear_round(caller, 6 * round);
+            hear_round(caller, 7 * round);
         sim_run_us(scene.sim, 300 * MS);
-        cr_assert_str_eq(caller_ask(caller, "INCR n"), "37", "nothing is executed later");
+        cr_assert_str_eq(caller_ask(caller, "INCR n"), "43", "nothing is executed later");
         caller_close(caller);
         sim_free(scene.sim);
     }

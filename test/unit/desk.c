@@ -142,6 +142,7 @@ static void put_request(const struct mailraft_buffer *request)
     bool is_transaction = (request->bytes[0] & STORE_TRANSACTION) != 0;
     uint32_t watches = bytes_get_u32(at);
     at += 4;
+    put("%s", (request->bytes[0] & STORE_JOINS) != 0 ? "tried " : "");
     put("%s%s", (request->bytes[0] & STORE_RESP3) != 0 ? "3:" : "", is_transaction ? "[" : "");
     for (uint32_t i = 0; i < watches; i++) {
         uint32_t size = bytes_get_u32(at);

@@ -40,7 +40,8 @@ struct session *client_session(const struct client *client);
 /* ---- The server ---- */
 
 /* Returns what the server was asked since the last call: "SET a 1; GET a; GET b behind; COUNT 7; STATUS". A transaction
- * is "[watched=5 SET a 1, GET a]". "1:" is before keys and commands in database 1, and so on. */
+ * is "[watched=5 SET a 1, GET a]". "1:" is before keys and commands in database 1, and so on. "tried" is
+ * before a command that joins a trial. */
 const char *desk_asked(void);
 
 /* All questions except STATUS are numbered from 0. Each of these answers one of them. */

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/feature.h"
 #include "base/memory.h"
 #include "desk.h"
 #include "raft/shortcut.h"
@@ -90,6 +91,35 @@ Test(queue, a_logged_query_that_the_leader_cannot_read_gets_that_error_and_spare
     desk_applies(3, "$1\r\n1\r\n");
     cr_assert_str_eq(client_hears(client), "-ERR too new\r\n:1\r\n$1\r\n1\r\n");
     cr_assert_str_eq(desk_asked(), "");
+}
+
+static void tell_level(uint32_t level)
+{
+    desk_tells(&(struct status){.view = 1, .open = true, .has_tags = true, .feature_level = level});
+}
+
+Test(queue, requests_near_a_script_join_its_trial)
+{
+    tell_level(FEATURE_ANSWERS);
+    client_says(client, "DEL a\r\n");
+    desk_applies(0, ":0\r\n");
+    client_says(client, "INCR a\r\nEVAL x 0\r\nGET a\r\nINCR a\r\nEVAL x 0\r\nDBSIZE\r\n");
+    cr_assert_str_eq(desk_asked(), "del a; tried incr a; eval x 0; tried get a; tried incr a; eval x 0");
+    for (size_t i = 1; i <= 5; i++)
+        desk_applies(i, ":1\r\n");
+    cr_assert_str_eq(desk_asked(), "dbsize");
+    desk_reads(6, ":1\r\n");
+    client_says(client, "INCR a\r\n");
+    cr_assert_str_eq(desk_asked(), "incr a");
+}
+
+Test(queue, a_command_waits_for_a_script_below_the_level_at_which_it_can_join)
+{
+    tell_level(FEATURE_TYPES);
+    client_says(client, "EVAL x 0\r\nINCR a\r\n");
+    cr_assert_str_eq(desk_asked(), "eval x 0");
+    desk_applies(0, ":1\r\n");
+    cr_assert_str_eq(desk_asked(), "incr a");
 }
 
 static void read_much(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)

@@ -193,6 +193,23 @@ Test(trial, a_transaction_of_many_small_scripts_keeps_little_for_undoing)
     buffer_fini(&request);
 }
 
+Test(trial, takes_a_command_that_joins_it_and_cannot_be_timed_out)
+{
+    struct mailraft_buffer request = {.bytes = NULL};
+    struct store_request building;
+    twins_close();
+    twins_open(0);
+    store_request_begin(&building, &request, 0);
+    store_request_ops(&building);
+    store_request_op(&building, STORE_INCR, (struct text[]){text_from("n")}, 1);
+    store_request_join(&request);
+    twins_run(&request);
+    cr_assert_str_eq(twins_answer(), ":1");
+    cr_assert_gt(twins.effects.size, 0);
+    ask("get|n", "$1 1");
+    buffer_fini(&request);
+}
+
 Test(trial, an_endless_script_leaves_no_trace)
 {
     twins_close();
