@@ -149,7 +149,10 @@ struct mailraft_trial {
     int64_t wall_offset_us;
     enum mailraft_room room;
     size_t effects_bytes_max;
-    const _Atomic bool *cancelled; /* becomes true if this node stops leading, and the trial should then end */
+
+    /* Becomes true if this node stops leading, or if the trial is slow and other entries have overtaken it. The running
+     * command should then be postponed. */
+    const _Atomic bool *cancelled;
 };
 
 enum mailraft_verdict {

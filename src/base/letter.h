@@ -461,6 +461,7 @@ struct letter {
             struct mailraft_trial given;
             struct letter_list tried, untried; /* a LETTER_PROPOSE for each command, in this order */
             struct mailraft_buffer effects;
+            int64_t took_us;
         } trial;
         struct status *status;
         struct mailraft_buffer news;

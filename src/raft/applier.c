@@ -39,9 +39,10 @@ struct applier {
     struct log *log;
     struct thread thread;
 
-    _Atomic uint64_t calls; /* of the state machine: how many have begun and how many have ended, together */
-    _Atomic uint64_t rests; /* waits for a letter, counted in the same way */
-    _Atomic bool cancelled; /* the present trial should end; written by the server's thread */
+    _Atomic uint64_t calls;         /* of the state machine: how many have begun and how many have ended, together */
+    _Atomic uint64_t rests;         /* waits for a letter, counted in the same way */
+    _Atomic bool cancelled;         /* the present trial should end; written by the server's thread */
+    _Atomic int64_t trial_began_us; /* CLOCK_NEVER: the last trial that was asked for has not begun */
 
     /* Only for the applier's thread. */
     raft_index applied_index;
@@ -410,9 +411,10 @@ static size_t try_command(struct applier *applier, struct letter *letter)
 static void run_trial(struct applier *applier, struct letter *letter)
 {
     const struct mailraft_machine *machine = applier->machine;
-    int64_t until_us = clock_now_us() + TRIAL_US;
+    int64_t began_us = clock_now_us(), until_us = began_us + TRIAL_US;
     size_t bytes = 0;
     send_off(applier);
+    applier->trial_began_us = began_us;
     applier->calls++;
     machine->trial_begin(machine->context, &letter->trial.given);
     do
@@ -420,6 +422,7 @@ static void run_trial(struct applier *applier, struct letter *letter)
     while (letter->trial.untried.first != NULL && bytes < TRIAL_BYTES && clock_now_us() < until_us);
     machine->trial_end(machine->context, &letter->trial.effects);
     applier->calls++;
+    letter->trial.took_us = clock_now_us() - began_us;
     letter->kind = LETTER_TRIED;
     pile_put(applier->answers, LANE_INNER, letter);
 }
@@ -858,6 +861,7 @@ void applier_query(struct applier *applier, struct letter_list *queries)
 void applier_try(struct applier *applier, struct letter *trial)
 {
     applier->cancelled = false;
+    applier->trial_began_us = CLOCK_NEVER;
     trial->trial.given.cancelled = &applier->cancelled;
     pile_put(applier->pile, LANE_INNER, trial);
 }
@@ -865,6 +869,11 @@ void applier_try(struct applier *applier, struct letter *trial)
 void applier_cancel_trial(struct applier *applier)
 {
     applier->cancelled = true;
+}
+
+int64_t applier_trial_began_us(const struct applier *applier)
+{
+    return applier->trial_began_us;
 }
 
 uint64_t applier_calls(const struct applier *applier)

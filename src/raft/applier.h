@@ -42,7 +42,8 @@ void applier_query(struct applier *applier, struct letter_list *queries);
  * sends the letter back as a LETTER_TRIED. The applier answers only the commands that are refused or given up. There is
  * one trial at a time. */
 void applier_try(struct applier *applier, struct letter *trial);
-void applier_cancel_trial(struct applier *applier); /* asks the state machine to end it early */
+void applier_cancel_trial(struct applier *applier);            /* asks the state machine to end it early */
+int64_t applier_trial_began_us(const struct applier *applier); /* CLOCK_NEVER: earlier letters still come first */
 
 /* Returns whether the state machine can save and load its state. */
 bool applier_has_snapshots(const struct mailraft_machine *machine);

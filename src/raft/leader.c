@@ -20,6 +20,7 @@
 #include "raft/room.h"
 #include "raft/timer.h"
 #include "raft/transfer.h"
+#include "raft/trials.h"
 #include "raft/vote.h"
 
 #define WALL_MOVED_US 50000   /* how far the wall clock may move before a TIME entry tells the others */
@@ -176,6 +177,7 @@ static int64_t next_deadline_us(const struct server *server)
     if (server->unsaved_since_us != CLOCK_NEVER)
         due_us = clock_earlier(due_us, server->unsaved_since_us + server->settings.disk_stall_us);
     due_us = clock_earlier(due_us, replication_next_us(server));
+    due_us = clock_earlier(due_us, trials_next_us(server));
     return clock_earlier(clock_earlier(due_us, machine_due_us(server)), heartbeat_next_us(server));
 }
 

@@ -249,7 +249,10 @@ struct trials {
     struct letter_list tried;   /* they have answers, and wait to learn whether their trial holds */
     raft_term term;             /* in which the present trial began; 0: there is none */
     int conflicts;              /* how many trials in a row did not hold */
-    bool exclusive;             /* no other command is logged until the next trial has run */
+    raft_index seen_index;      /* the present trial runs on the state after this entry */
+    int64_t look_us;            /* when to look whether it is slow; 0: there is no need */
+    bool was_slow;              /* the last trial was, and no other has begun since */
+    bool exclusive;             /* no other command is logged until the running trial, or else the next, has run */
     struct letter_list held;    /* these other commands, and the queries behind them */
     struct letter_list fences;  /* a LETTER_FENCE for each member that waits until earlier commands are settled */
     uint64_t last_number;       /* of the newest letter in `waiting` or `fences` */

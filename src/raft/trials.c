@@ -9,6 +9,7 @@
 #include "raft/route.h"
 
 #define CONFLICTS_MAX 2
+#define SLOW_US       20000
 
 /* A logged answer may be as large as an entry. It may take only this part of one ... */
 #define READ_SHARE  16  /* ... if its command has only read, and so can usually run again */
@@ -45,7 +46,47 @@ void trials_begin(struct server *server)
         letter_list_add(&letter->trial.untried, letter_list_take(&server->trials.waiting));
     }
     server->trials.term = server->current_term;
+    server->trials.seen_index = server->handed_index;
+    server->trials.look_us = server->trials.exclusive ? 0 : server->now_us + SLOW_US;
+    server->trials.was_slow = false;
     applier_try(server->applier, letter);
+}
+
+/* ---- Slow trials ---- */
+
+/* If the disks are full, nothing can conflict, and a script that reads must not wait for a commit. */
+static bool takes_writes(const struct server *server)
+{
+    return server->clients_room != MAILRAFT_ROOM_LAST;
+}
+
+int64_t trials_next_us(const struct server *server)
+{
+    return server->trials.look_us != 0 ? server->trials.look_us : CLOCK_NEVER;
+}
+
+/* Makes the running trial exclusive if it is slow. If other entries have come first, it is too late for that, and the
+ * trial is cancelled. */
+static void look_at_trial(struct server *server)
+{
+    struct trials *trials = &server->trials;
+    int64_t slow_us = clock_earlier(applier_trial_began_us(server->applier), server->now_us) + SLOW_US;
+    trials->look_us = slow_us > server->now_us ? slow_us : 0;
+    if (trials->look_us != 0 || !takes_writes(server))
+        return;
+    if (raft_log_last_index(&server->raft_log) == trials->seen_index)
+        trials->exclusive = true;
+    else
+        applier_cancel_trial(server->applier);
+}
+
+static void mind_slow_trials(struct server *server)
+{
+    struct trials *trials = &server->trials;
+    if (server->now_us >= trials_next_us(server))
+        look_at_trial(server);
+    if (trials->was_slow && trials->waiting.first != NULL && takes_writes(server))
+        trials->exclusive = true;
 }
 
 /* ---- Fences ---- */
@@ -183,6 +224,8 @@ void trials_tried(struct server *server)
     const struct proposer self = {.pile = server->pile};
     assert(letter->trial.effects.size <= letter->trial.given.effects_bytes_max);
     server->trials.ended++;
+    server->trials.look_us = 0;
+    server->trials.was_slow = letter->trial.took_us >= SLOW_US;
     if (!still_leads(server)) {
         route_refuse_all(server, &letter->trial.tried);
         route_refuse_all(server, &letter->trial.untried);
@@ -209,7 +252,7 @@ static void try_again(struct trials *trials)
     for (struct letter *command = trials->tried.first; command != NULL; command = command->next)
         buffer_fini(&command->answer);
     put_back(trials, &trials->tried);
-    trials->exclusive = trials->conflicts >= CONFLICTS_MAX && trials->waiting.first != NULL;
+    trials->exclusive |= trials->conflicts >= CONFLICTS_MAX && trials->waiting.first != NULL;
 }
 
 static void tell_uncertain(struct letter_list *commands, raft_index index)
@@ -246,12 +289,15 @@ static void refuse_waiting(struct server *server)
     route_refuse_all(server, &server->trials.held);
     route_refuse_all(server, &server->trials.fences);
     server->trials.exclusive = false;
+    server->trials.look_us = 0;
 }
 
 void trials_check(struct server *server)
 {
-    if (route_may_lead_others(server))
+    if (route_may_lead_others(server)) {
+        mind_slow_trials(server);
         return;
+    }
     refuse_waiting(server);
     if (server->trials.term != 0)
         applier_cancel_trial(server->applier);

@@ -12,6 +12,9 @@
  *
  * Conflicts: after two in a row, the next trial is *exclusive*. The leader holds back other commands, waits until its
  *            whole log is committed, and then begins the trial. So no entry comes between the trial and its effects.
+ * Slow:      a trial that has run for 20 ms becomes exclusive. If entries were logged behind the state that it sees, it
+ *            is cancelled instead. The trial after a slow one is exclusive. So a slow command runs to its end only once.
+ *            Holding back costs the others little, because they would have to wait for the applier anyway.
  * Backlog:   when the state machine refuses a command, those that had waited for machine_stall_us before the trial are
  *            given up. Otherwise a burst of endless scripts would block all others for hours, one timeout at a time.
  * Outcomes:  the server itself is the proposer of the effects. Their outcome becomes that of all tried commands.
@@ -39,8 +42,10 @@ void trials_settle(struct server *server);
 /* Answers a REQUEST_FENCE with our last index, as soon as no command that came before it can be logged any more. */
 void trials_fence(struct server *server, const struct proposer *proposer);
 
-/* Checks whether this node still takes commands. If not, refuses the waiting ones, and cancels the running trial. */
+/* Looks whether the running trial is slow. If this node takes no more commands, refuses the waiting ones, and cancels
+ * that trial. Called between any two letters, and at trials_next_us() at the latest. */
 void trials_check(struct server *server);
+int64_t trials_next_us(const struct server *server);
 
 /* Gives up all commands. */
 void trials_fini(struct server *server);

@@ -164,6 +164,7 @@ static void machine_trial_begin(void *context, const struct mailraft_trial *tria
 
     if (trial->room != MAILRAFT_ROOM_ENOUGH)
         the_sim->refused_us = the_sim->now_us;
+    ((struct life *)context)->trial_cancelled = trial->cancelled;
     store->trial_begin(store->context, trial);
 }
 
@@ -174,6 +175,8 @@ static enum mailraft_verdict machine_trial_run(void *context, const void *comman
     const struct mailraft_machine *store = model_of(context);
 
     thread_work(sim_draw(the_sim, 0, SCRIPT_US_MAX));
+    for (int64_t us = 0; us < the_sim->script_us && !*((struct life *)context)->trial_cancelled; us += SCRIPT_US_MAX)
+        thread_work(SCRIPT_US_MAX);
     if (the_sim->slow_scripts && sim_chance(the_sim, 0.1))
         thread_load(((struct life *)context)->machine);
     enum mailraft_verdict verdict = store->trial_run(store->context, command, size, answer);

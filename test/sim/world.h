@@ -103,7 +103,8 @@ struct life {
     /* Only with the key-value service (serving.c). */
     struct service *service;
     struct mailraft_machine serving;
-    struct clients *clients; /* accepts cables; NULL: the service is not running */
+    const _Atomic bool *trial_cancelled; /* of its last trial */
+    struct clients *clients;             /* accepts cables; NULL: the service is not running */
 };
 
 /* ---- Disks (sim_disk.c) ---- */
@@ -381,6 +382,7 @@ struct sim {
     int64_t refused_us;        /* when a leader last had a reason to leave no entry for a command */
     int64_t left_out_us;       /* when a leader last logged a mark in the place of an answer */
     bool slow_scripts;         /* a trial may take longer than an election */
+    int64_t script_us;         /* each command of a trial takes this much longer, unless it is cancelled */
     bool leases;               /* each life of a node draws the lease that it allows */
     bool suspends;             /* a pause stops the monotonic clock */
     /* Each life of a node draws its memory limit from this range. 0: no node has a limit. */
