@@ -138,8 +138,9 @@ static bool search(struct match *match, const struct run *run, size_t *byte, siz
         alive = (alive << 1 | 1) & table[each];
         if ((alive & last) == 0)
             continue;
+        size_t rest = run->word_end;
         *byte = i;
-        found = fits(match, &(size_t){run->word_end}, byte);
+        found = fits(match, &rest, byte);
         if (found || match->steps == 0)
             break;
     }
@@ -160,8 +161,10 @@ static bool matches(struct match *match, size_t depth)
         struct run run = run_at(pattern, skip_stars(pattern, at));
         if (!spend(match, run.end - at) || run.parts > size - byte || (run.parts > 0 && stars > STARS_MAX))
             return false;
-        if (run.end == pattern.size)
-            return fits(match, &run.at, &(size_t){size - run.parts});
+        if (run.end == pattern.size) {
+            byte = size - run.parts;
+            return fits(match, &run.at, &byte);
+        }
         if (!search(match, &run, &byte, depth < size ? depth : size))
             return false;
         at = run.end;
