@@ -13,12 +13,8 @@
 #include "redis/queue.h"
 #include "store/glob.h"
 
-#define AUDIENCE_BYTES_MAX (128 * 1024 * 1024) /* the memory for all subscriptions of a node */
-
-/* Each message is compared with all patterns. So those of a session may only have this many bytes, and each counts as a
- * little longer than it is. */
-#define PATTERN_BYTES_MAX  (2 * 1024 * 1024)
-#define PATTERN_BYTES_MORE 32
+#define AUDIENCE_BYTES_MAX (256 * 1024 * 1024) /* the memory for all subscriptions of a node */
+#define PATTERN_COST_BYTES 64 /* each message is compared with all patterns, so each costs at least 1 per this size */
 
 static const struct {
     const char *subscribe, *unsubscribe, *message;
@@ -41,9 +37,8 @@ struct subscription {
 
 /* The load that subscriptions put on all clients of their node. */
 struct load {
-    size_t bytes;         /* an estimate of their memory */
-    size_t cost;          /* of their patterns (glob_cost) */
-    size_t pattern_bytes; /* see PATTERN_BYTES_MAX */
+    size_t bytes; /* an estimate of their memory */
+    size_t cost;  /* of their patterns (glob_cost) */
 };
 
 /* The trees of the next two structs are sorted by names. Their values are pointers. */
@@ -141,7 +136,8 @@ static struct load load_of(enum subscription_kind kind, struct text name)
     size_t bytes = sizeof(struct subscription) + sizeof(struct topic) + 3 * name.size; /* session, topic and census */
     if (kind != SUBSCRIPTION_PATTERN)
         return (struct load){.bytes = bytes};
-    return (struct load){bytes, glob_cost(name), name.size + PATTERN_BYTES_MORE};
+    size_t cost = glob_cost(name);
+    return (struct load){bytes, cost > 0 ? cost : name.size / PATTERN_COST_BYTES};
 }
 
 static void add(struct session *session, enum subscription_kind kind, struct text name)
@@ -160,7 +156,6 @@ static void add(struct session *session, enum subscription_kind kind, struct tex
     added->session = session;
     session->subscriptions->load.bytes += load.bytes;
     session->subscriptions->load.cost += load.cost;
-    session->subscriptions->load.pattern_bytes += load.pattern_bytes;
     if (!is_sentinels(name))
         added->ticket = census_change(session->sessions, kind, name, topic->count, topic->count + 1);
     LIST_INSERT_HEAD(&topic->subscriptions, added, in_topic);
@@ -183,7 +178,6 @@ static void take_out(struct session *session, enum subscription_kind kind, struc
     struct load load = load_of(kind, name);
     session->subscriptions->load.bytes -= load.bytes;
     session->subscriptions->load.cost -= load.cost;
-    session->subscriptions->load.pattern_bytes -= load.pattern_bytes;
     if (--topic->count == 0) {
         audience->cost -= load.cost;
         LIST_REMOVE(topic, in_all);
@@ -281,17 +275,14 @@ static const char *obstacle_to(const struct session *session, enum subscription_
             continue;
         struct load load = load_of(kind, names[i]);
         added.bytes += load.bytes;
-        added.pattern_bytes += load.pattern_bytes;
         added.cost += load.cost > 0 && find(&audience->topics[kind], names[i]) == NULL ? load.cost : 0;
     }
     size_t bytes = audience->forest.bytes + session->sessions->census->forest.bytes +
                    audience->count * (sizeof(struct subscription) + sizeof(struct topic));
     if (!is_fair(own.bytes, bytes, added.bytes, AUDIENCE_BYTES_MAX))
         return NO_ROOM;
-    if (own.pattern_bytes + added.pattern_bytes > PATTERN_BYTES_MAX)
-        return "too many patterns; those of a connection may take 2 MiB";
     if (!is_fair(own.cost, audience->cost, added.cost, CHANNEL_COST_MAX))
-        return "too many patterns with text between two stars";
+        return "too many patterns that are long, or have text between two stars";
     return NULL;
 }
 

@@ -31,8 +31,8 @@ enum {
     REGISTER_FIELD_COUNT
 };
 
-#define CHANNEL_COST_MAX  8192 /* of all patterns of a process together (glob_cost) */
-#define CHANNEL_DEPTH_MIN (32 * 1024)
+#define CHANNEL_COST_MAX  65536 /* of all patterns of a process together (glob_cost) */
+#define CHANNEL_DEPTH_MIN (4 * 1024)
 
 /* Returns how many bytes of a channel's name the patterns of a process may search, given their cost together. */
 size_t channels_depth(size_t cost);

@@ -114,7 +114,7 @@ void trial_run(struct trial *trial, enum store_op op, unsigned database, struct 
     call->keyspace = databases_at(trial->databases, database);
     call->index = trial->journal.version;
     store_run(op, call);
-    if (trial->journal.changes != changes || operation->publishes)
+    if (trial->journal.changes != changes || (operation->publishes && call->out->bytes[call->answer_began] != '-'))
         add_effect(trial, op, database, call);
 }
 

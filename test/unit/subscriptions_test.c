@@ -309,7 +309,7 @@ Test(subscriptions, a_client_with_costly_patterns_is_refused_and_leaves_room_for
     serve(FEATURE_TYPES);
     struct client *hostile = client_open(), *other = client_open();
     int count = subscribe_many(hostile, costly, 100, "*");
-    cr_assert_lt(count, 10);
+    cr_assert_lt(count, 40);
     cr_assert_eq(subscribe_many(hostile, costly, count, "*"), count, "it may repeat what it has");
     cr_assert_eq(subscribe_many(other, "*:user:", 500, ":*"), 500);
     client_says(hostile, "PUNSUBSCRIBE\r\n");
@@ -317,15 +317,14 @@ Test(subscriptions, a_client_with_costly_patterns_is_refused_and_leaves_room_for
     cr_assert_gt(subscribe_many(hostile, costly, 100, "*"), 0);
 }
 
-Test(subscriptions, the_patterns_of_a_connection_have_a_limited_size)
+Test(subscriptions, long_patterns_are_limited_but_short_ones_only_by_memory)
 {
     char set[2000];
     snprintf(set, sizeof set, "[%01990d]", 0);
     serve(FEATURE_TYPES);
-    for (int i = 0; i < 2; i++) {
-        int count = subscribe_many(client_open(), set, 1100, "*");
-        cr_assert(count > 1000 && count < 1100, "%d", count);
-    }
+    int count = subscribe_many(client_open(), set, 1100, "*");
+    cr_assert(count > 1000 && count < 1100, "%d", count);
+    cr_assert_eq(subscribe_many(client_open(), "user:", 100, ":*"), 100);
 }
 
 Test(subscriptions, a_channel_that_is_too_long_to_search_is_refused_and_disconnects_nobody)
