@@ -53,6 +53,7 @@ static struct key *write_bits(struct store_call *call, const struct key *key, si
         bytes[i] = byte_at(key, offset / 8 + i);
     for (size_t i = end; i-- > offset % 8; number >>= 1)
         bytes[i / 8] = (uint8_t)((bytes[i / 8] & ~(0x80u >> i % 8)) | (number & 1) << (7 - i % 8));
+    store_count_bytes(call, offset / 8 - lesser(offset / 8, size_of(key))); /* the zeros in front */
     return keyspace_write(call->keyspace, call->arguments[0], offset / 8, (struct text){bytes, size}, call->index);
 }
 
@@ -240,6 +241,7 @@ static bool combine(struct store_call *call, enum logic logic, size_t size)
         keyspace_put(call->keyspace, name, text_from(""), false, call->index);
     else if (key_expires(key))
         keyspace_set_expiry(call->keyspace, key, KEY_STAYS, call->index);
+    store_count_bytes(call, size);
     for (size_t offset = 0; offset < size; offset += PIECE_BYTES)
         combine_piece(call, logic, offset, lesser(size - offset, PIECE_BYTES));
     store_notify(call, EVENT_STRING, "set", name);

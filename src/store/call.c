@@ -15,8 +15,7 @@
 #define RESERVE_BYTES_LEAST (16 * 1024 * 1024)
 
 #define OPENED_MAX (128 * 1024) /* collections of one operation; each may take 700 bytes */
-#define WORK_MAX   10000000
-#define UNDONE_MAX 100000 /* elements that one waiter takes; every node copies each, to be able to give it back */
+#define UNDONE_MAX 100000       /* elements that one waiter takes; every node copies each, to be able to give it back */
 
 /* An answer is in memory twice while it is sent. So it may take half of the memory limit, within these bounds. The
  * upper bound fits the largest value. */
@@ -263,19 +262,6 @@ size_t store_range(const struct collection *collection, int64_t first, int64_t l
     last = last < 0 ? last + count : last < count ? last : count - 1;
     *rank = first <= last ? (size_t)first : 0;
     return first <= last ? (size_t)(last - first + 1) : 0;
-}
-
-void store_count_work(struct store_call *call, size_t items)
-{
-    *(call->is_read ? &call->visited : &call->worked) += items < WORK_MAX ? items : WORK_MAX;
-}
-
-bool store_may_work(struct store_call *call, size_t items)
-{
-    if ((call->is_read ? call->visited : call->worked) >= WORK_MAX)
-        return store_refuse(call, "the request goes through too many keys or elements");
-    store_count_work(call, items);
-    return true;
 }
 
 bool store_may_take(struct store_call *call, const struct collection *collection, size_t rank, size_t count)

@@ -12,6 +12,7 @@
 #include "store/news.h"
 #include "store/reply.h"
 #include "store/store.h"
+#include "store/work.h"
 
 #define QUOTED(text) (int)(text).size, (text).size > 0 ? (const char *)(text).bytes : "" /* for "%.*s" */
 
@@ -55,8 +56,9 @@ struct store_call {
     uint64_t limit;               /* databases_bytes() must not grow beyond this */
     bool has_reserve;             /* every operation may also use the reserve (store_with_reserve) */
     uint64_t random;              /* random bits. For a log entry they are the same on every node */
-    uint64_t visited;             /* how many keys and items the reads of this request have searched through so far */
+    uint64_t visited;             /* the work of this request's reads so far (work.h) */
     uint64_t worked;              /* likewise for its other operations. Only this number is the same on all nodes */
+    bool is_overworked;           /* a write was refused as too much work, so the whole request must be undone */
     bool is_read;                 /* the operation is a read */
     bool is_spared;               /* the operation may use the reserve */
     struct opened *opened;        /* the collections of store_open(), the newest first */
@@ -142,11 +144,6 @@ void store_put_stored(struct store_call *call, struct text name, const struct co
 /* Turns a client's first and last index into ranks. Negative ones count from the end. Returns the length of the
  * range. */
 size_t store_range(const struct collection *collection, int64_t first, int64_t last, size_t *rank);
-
-/* Counts items that the operation is about to go through. Fails if the request has gone through ten million already.
- * Otherwise one small request could keep all nodes busy for hours. */
-bool store_may_work(struct store_call *call, size_t items);
-void store_count_work(struct store_call *call, size_t items); /* for work that is not known in advance */
 
 /* Checks that the answer has room for the `count` items that begin at `rank`. If so, the answer is never replaced by an
  * error later, because the popped items would be lost. If not, the error replaces what the operation has put so far,

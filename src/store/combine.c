@@ -243,5 +243,7 @@ void store_combine(struct store_call *call)
     job.sources = memory_new(job.key_count * sizeof *job.sources);
     if (prepare(call, &job) && combine(&job))
         put_result(call, &job);
+    if (job.is_sorted && !job.only_counts)
+        store_count_more(call, (size_t)job.found * ZSET_PUT_WORK);
     memory_free(job.sources);
 }

@@ -485,6 +485,7 @@ static void save_hits(struct store_call *call, const struct search *search)
         store_count_work(call, zset_work_of(member.name));
         collection_put(result, member);
     }
+    store_count_more(call, search->hit_count * ZSET_PUT_WORK);
     store_put_stored(call, *search->target, result, search->is_georadius ? "georadiusstore" : "geosearchstore");
 }
 

@@ -14,6 +14,8 @@
 #define US_PER_S           1000000
 #define EMBEDDED_BYTES_MAX 44 /* Redis keeps values up to this size beside the object's header ("embstr") */
 
+#define PIECES_PER_WORK 16 /* a copy shares the pieces of a large value, but its first change goes through all */
+
 /* Redis's default limits for its compact encodings. */
 #define COMPACT_COUNT_MAX      512
 #define COMPACT_ZSET_COUNT_MAX 128
@@ -170,6 +172,7 @@ void store_copy(struct store_call *call)
     if (copied && !may_copy(&to, from, name, false))
         return;
     if (copied) {
+        store_count_more(call, key_value_size(from) / PIECE_BYTES / PIECES_PER_WORK);
         keyspace_copy(from, to.keyspace, name, call->index);
         store_notify(&to, EVENT_GENERIC, "copy_to", name);
     }

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/buffer.h"
 #include "base/memory.h"
 #include "mailraft/machine.h"
 #include "store/dues.h"
@@ -133,7 +134,7 @@ static void **find_link(const struct keyspace *keyspace, uint64_t hash, struct t
         link = &((struct key *)*link)->next;
     bool found = link != NULL && *link != NULL;
     const struct journal *journal = keyspace->databases->journal;
-    if (journal != NULL)
+    if (journal != NULL && journal->looked_up != NULL)
         journal->looked_up(journal->context, keyspace_number(keyspace), name, hash ^ keyspace_number(keyspace),
                            found && !key_is_gone(keyspace, *link));
     return found ? link : NULL;
@@ -193,6 +194,14 @@ static void link_key(struct keyspace *keyspace, uint64_t hash, struct key *key)
     link_due(keyspace, hash, key);
 }
 
+static void note_removal(struct databases *databases, struct removal removal)
+{
+    if (databases->journal == NULL && removal.version > databases->versions.forgotten)
+        databases_add_removal(databases, removal);
+    else if (databases->journal != NULL && databases->journal->may_stay)
+        mailraft_buffer_put(&databases->journal->removals, &removal, sizeof removal);
+}
+
 /* Takes the key at the link out of the tables, and notes its removal. */
 static struct key *unlink_key(struct keyspace *keyspace, uint64_t hash, void **link)
 {
@@ -202,10 +211,9 @@ static struct key *unlink_key(struct keyspace *keyspace, uint64_t hash, void **l
     keyspace->digest -= key_fingerprint(key, false);
     keyspace->bytes -= key_memory_bytes(key);
     keyspace->count--;
-    if (key->version > databases->versions.forgotten && databases->journal == NULL &&
-        keyspace_number(keyspace) < DATABASE_COUNT)
-        databases_add_removal(
-            databases, (struct removal){hash ^ keyspace_number(keyspace), key->version, databases->moment.index});
+    if (keyspace_number(keyspace) < DATABASE_COUNT)
+        note_removal(databases,
+                     (struct removal){hash ^ keyspace_number(keyspace), key->version, databases->moment.index});
     announce(keyspace, key_is_gone(keyspace, key) ? KEY_EXPIRED : KEY_REMOVED, key);
     if (key->next == NULL && link == table_find(&keyspace->keys, hash))
         table_remove(&keyspace->keys, hash);
@@ -730,15 +738,28 @@ bool keyspace_add(struct keyspace *keyspace, struct key *key)
 }
 
 /* Leaves the tables of a keyspace to be freed in portions. */
-static void add_waste(const struct keyspace *keyspace)
+static void add_waste(const struct keyspace *keyspace, size_t database)
 {
     struct databases *databases = keyspace->databases;
     struct waste *waste = memory_new(sizeof *waste);
     *waste =
-        (struct waste){databases->waste, keyspace->keys, keyspace->dues, keyspace_number(keyspace),
+        (struct waste){databases->waste, keyspace->keys, keyspace->dues, database,
                        databases->walk.active ? databases->walk.cursor : (struct cursor){.database = KEYSPACE_COUNT}};
     databases->waste = waste;
     databases->waste_bytes += keyspace->bytes + TABLE_BYTES_LEAST;
+}
+
+/* Removes the keys that were changed since the journal was opened, or since their keyspace was last cleared. Otherwise
+ * a transaction that fills and clears databases again and again would keep everything that it has written. */
+static void remove_changed(struct keyspace *keyspace)
+{
+    for (const struct former *former = keyspace->databases->journal->newest; former != NULL; former = former->earlier) {
+        if (former->keyspace != keyspace)
+            continue;
+        if (former->key == NULL)
+            return;
+        keyspace_remove(keyspace, key_name(former->key));
+    }
 }
 
 void keyspace_clear(struct keyspace *keyspace)
@@ -747,10 +768,12 @@ void keyspace_clear(struct keyspace *keyspace)
     if (keyspace->count == 0)
         return; /* nobody who watches an absent key notices */
     announce(keyspace, KEYS_CLEARED, NULL);
+    if (databases->journal != NULL && databases->journal->may_stay)
+        remove_changed(keyspace);
     if (databases->journal != NULL)
         add_former(keyspace, (struct former){.cleared = *keyspace});
     else
-        add_waste(keyspace);
+        add_waste(keyspace, keyspace_number(keyspace));
     if (keyspace_number(keyspace) < DATABASE_COUNT)
         databases->versions.cleared[keyspace_number(keyspace)] = databases->versions.newest;
     *keyspace = (struct keyspace){.databases = databases};
@@ -823,7 +846,27 @@ void databases_close_journal(struct databases *databases)
     databases_undo(databases, NULL);
     databases->versions = databases->journal->versions;
     databases->moment = databases->journal->moment;
+    buffer_fini(&databases->journal->removals);
     databases->journal = NULL;
+}
+
+void databases_accept_journal(struct databases *databases)
+{
+    struct journal *journal = databases->journal;
+    assert(journal->may_stay);
+    databases->journal = NULL;
+    for (size_t at = 0; at < journal->removals.size; at += sizeof(struct removal))
+        note_removal(databases, *(const struct removal *)(const void *)(journal->removals.bytes + at));
+    buffer_fini(&journal->removals);
+    for (struct former *former; (former = journal->newest) != NULL; memory_free(former)) {
+        journal->newest = former->earlier;
+        if (former->key == NULL)
+            add_waste(&former->cleared, keyspace_number(former->keyspace));
+        else if (former->was_absent)
+            key_free(former->key);
+        else
+            release_key(former->keyspace, former->hash, former->key);
+    }
 }
 
 /* ---- Freeing what is gone ---- */

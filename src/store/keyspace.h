@@ -28,6 +28,7 @@
 #ifndef STORE_KEYSPACE_H
 #define STORE_KEYSPACE_H
 
+#include "mailraft/buffer.h"
 #include "store/key.h"
 
 #define DATABASE_COUNT        16
@@ -207,13 +208,13 @@ bool databases_walk(struct databases *databases, bool (*each)(void *context, siz
 void databases_end_walk(struct databases *databases);           /* also ends a walk that is not complete */
 size_t databases_walk_bytes(const struct databases *databases); /* memory of the keys that are kept for the walk */
 
-/* ---- Changes that will be undone, for a trial (trial.h) ----
+/* ---- Changes that can be undone, for a trial (trial.h) or a transaction ----
  *
  * While the journal is open, it keeps every key that is about to change. The caller must neither walk on nor tidy. */
 
 struct journal {
     /* Called whenever a name is looked up, and so before its key changes. id: the same for the same name and
-     * database. */
+     * database. May be NULL. */
     void (*looked_up)(void *context, size_t database, struct text name, uint64_t id, bool is_there);
     void *context;
 
@@ -223,14 +224,20 @@ struct journal {
      * databases_undo(). A key is kept only once for each version. This version must be above those of all keys. */
     uint64_t version;
 
+    bool may_stay; /* the caller may end with databases_accept_journal(), and never goes back only a part of the way */
+
     /* The keyspaces write the rest. */
-    struct former *newest;    /* a list of what was kept; NULL: nothing */
-    size_t bytes;             /* memory of this list */
-    uint64_t changes;         /* grows with every change */
-    bool met_expired;         /* a key counted as absent, although no entry has removed it yet */
-    struct versions versions; /* these two: as they were when the journal was opened */
+    struct mailraft_buffer removals; /* with may_stay: a row of struct removal, which count if the changes stay */
+    struct former *newest;           /* a list of what was kept; NULL: nothing */
+    size_t bytes;                    /* memory of this list */
+    uint64_t changes;                /* grows with every change */
+    bool met_expired;                /* a key counted as absent, although no entry has removed it yet */
+    struct versions versions;        /* these two: as they were when the journal was opened */
     struct moment moment;
 };
+
+/* Closes a journal, and lets its changes stay. Its version must be the index of the present entry. */
+void databases_accept_journal(struct databases *databases);
 
 /* Opens a journal, which is borrowed until it is closed. Meanwhile keys expire by time_us. */
 void databases_open_journal(struct databases *databases, struct journal *journal, int64_t time_us);

@@ -2,7 +2,8 @@
 #include "base/buffer.h"
 #include "store/call.h"
 
-#define BYTES_PER_WORK 256 /* moving this many bytes counts as one item for store_may_work() */
+#define BYTES_PER_WORK    256 /* moving this many bytes counts as one item for store_may_work() */
+#define COMPARED_PER_BYTE 4   /* comparing is this many times as fast as writing (store_count_bytes) */
 
 enum end { LEFT, RIGHT };
 
@@ -62,7 +63,7 @@ static void pop(struct store_call *call, struct text name, struct collection *li
     size_t rank = end == LEFT ? 0 : collection_count(list) - count;
     if (count == 0 || !store_may_take(call, list, rank, count))
         return;
-    store_count_work(call, count);
+    store_count_work(call, store_work_of_passing(call, count));
     for (size_t i = 0; i < count && call->awaited; i++) {
         struct text element = tree_read(&reader, rank_from(list, end, i)).name;
         store_put_bulk(call, element);
@@ -199,7 +200,7 @@ void store_lrange(struct store_call *call)
 {
     size_t rank, count;
     const struct collection *list = open_range(call, &rank, &count);
-    if (list == NULL || !store_may_work(call, count))
+    if (list == NULL || !store_may_work(call, store_work_of_passing(call, count)))
         return;
     struct tree_reader reader = {.tree = &list->items};
     reply_put_array(call->out, count);
@@ -235,14 +236,20 @@ struct finder {
 /* Finds the next element that is equal. */
 static bool find_next(struct finder *finder, size_t *rank)
 {
+    struct store_call *call = finder->call;
     finder->reader.tree = &finder->list->items;
-    while (finder->seen < finder->seen_max && finder->seen < collection_count(finder->list)) {
-        store_count_work(finder->call, 1);
+    size_t first = finder->seen, bytes = 0;
+    bool found = false;
+    while (!found && finder->seen < finder->seen_max && finder->seen < collection_count(finder->list)) {
         *rank = rank_from(finder->list, finder->from, finder->seen++);
-        if (text_equals(tree_read(&finder->reader, *rank).name, finder->element))
-            return true;
+        struct text element = tree_read(&finder->reader, *rank).name;
+        bytes +=
+            element.size == finder->element.size || element.size < TREE_LEAF_BYTES ? element.size : TREE_LEAF_BYTES;
+        found = text_equals(element, finder->element);
     }
-    return false;
+    store_count_work(call, store_work_of_passing(call, finder->seen) - store_work_of_passing(call, first));
+    store_count_bytes(call, bytes / COMPARED_PER_BYTE);
+    return found;
 }
 
 static uint64_t magnitude(int64_t number)
@@ -278,6 +285,7 @@ void store_lrem(struct store_call *call)
     size_t removed = 0, rank;
     for (; (most == 0 || removed < magnitude(most)) && find_next(&finder, &rank); removed++)
         collection_splice(list, finder.from == LEFT ? rank - removed : rank, 1, NULL);
+    store_count_more(call, removed);
     if (removed > 0)
         store_keep(call, call->arguments[0], list, "lrem");
     reply_put_integer(call->out, (int64_t)removed);

@@ -48,10 +48,10 @@ void store_run(enum store_op op, struct store_call *call)
     call->is_read = operation->read;
     call->is_spared = call->feature_level >= FEATURE_ANSWERS && !operation->grows && !operation->script;
     call->name = operation->name;
-    if (operation->arity < 0 ? words >= -operation->arity : words == operation->arity)
-        operation->run(call);
-    else
+    if (operation->arity < 0 ? words < -operation->arity : words != operation->arity)
         store_put_count_error(call, call->name);
+    else if (call->feature_level < FEATURE_ANSWERS || !store_op_is_costly(op) || store_may_work(call, 0))
+        operation->run(call);
     while (call->opened != NULL)
         store_close(call);
 }

@@ -185,6 +185,7 @@ static void check_op(struct store_contents *contents, struct cursor *cursor)
         take(cursor, take_u32(cursor));
     need_level(contents, operation->feature_level);
     contents->grows |= operation->grows;
+    contents->is_costly |= store_op_is_costly((enum store_op)op);
     contents->changes |= !operation->read && !operation->script;
     if (operation->script)
         contents->script = (enum store_op)op;

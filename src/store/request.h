@@ -63,6 +63,7 @@ struct store_contents {
     size_t arguments_max;            /* how many arguments the longest operation has */
     bool grows;                      /* an operation may need more memory (struct store_operation) */
     bool changes;                    /* an operation may change the data, so this is no query */
+    bool is_costly;                  /* a write may be much work (work.h) */
     enum store_op script;            /* the last operation that needs a trial; 0: there is none */
     bool needs_trial;                /* it has such an operation, or STORE_JOINS */
     unsigned database;               /* of the watch or operation that was taken last */

@@ -213,7 +213,7 @@ void store_scan_members(struct store_call *call)
 /* The keys that follow a random place. One of them is chosen at random. If it were always the first, a key would be
  * chosen more often the wider the gap before it is. */
 struct sample {
-    const struct keyspace *keyspace;
+    struct store_call *call;
     const struct key *keys[SAMPLE_KEYS];
     size_t count;
 };
@@ -222,14 +222,17 @@ struct sample {
 static bool take(void *context, struct key *key)
 {
     struct sample *sample = context;
-    if (sample->count < SAMPLE_KEYS && !key_is_gone(sample->keyspace, key))
+    store_count_work(sample->call, 1); /* millions of keys may have expired */
+    if (sample->count < SAMPLE_KEYS && !key_is_gone(sample->call->keyspace, key))
         sample->keys[sample->count++] = key;
     return sample->count < SAMPLE_KEYS;
 }
 
 void store_randomkey(struct store_call *call)
 {
-    struct sample sample = {.keyspace = call->keyspace};
+    struct sample sample = {.call = call};
+    if (!store_may_work(call, 0))
+        return;
     keyspace_walk(call->keyspace, call->random >> PLACE_SHIFT, take, &sample);
     if (sample.count == 0) /* there is no key after this place: begin again at the first */
         keyspace_walk(call->keyspace, 0, take, &sample);

@@ -148,12 +148,8 @@ static bool watched_are_unchanged(const struct store *store, struct store_conten
     return unchanged;
 }
 
-static void run_transaction(struct store *store, struct store_contents *contents, struct store_call *call)
+static void run_all(struct store *store, struct store_contents *contents, struct store_call *call)
 {
-    if (!watched_are_unchanged(store, contents)) {
-        reply_put_null_array(call->out, call->resp3);
-        return;
-    }
     uint64_t random = call->random;
     reply_put_array(call->out, contents->ops);
     for (size_t i = 0; i < contents->ops; i++) {
@@ -161,7 +157,63 @@ static void run_transaction(struct store *store, struct store_contents *contents
         run_next(store, contents, call);
         if (!call->awaited)
             buffer_clear(call->out);
+        if (call->is_overworked && (contents->flags & STORE_TRIED) == 0)
+            return;
     }
+}
+
+static void put_work_error(const struct store_contents *contents, struct mailraft_buffer *out)
+{
+    if ((contents->flags & STORE_TRANSACTION) != 0)
+        reply_put_error(out, "EXECABORT Transaction discarded because of: too much work. Nothing was changed");
+    else
+        reply_put_error(out, "ERR the request goes through too many keys or elements");
+}
+
+static void see_key(void *context, enum key_event event, size_t database, const struct key *key)
+{
+    struct store *store = context;
+    waiters_see(store->databases, &store->ready, event, database, key);
+    if (event == KEY_ADDED && database < DATABASE_COUNT)
+        news_put_event(&store->news, EVENT_NEW, "new", database, key_name(key));
+    if (event == KEY_EXPIRED && database < DATABASE_COUNT)
+        news_put_event(&store->news, EVENT_EXPIRED, "expired", database, key_name(key));
+}
+
+/* Runs all operations. If they are too much work, takes back their changes, their answers, their news, and what they
+ * mean for waiters. */
+static void run_all_or_none(struct store *store, struct store_contents *contents, struct store_call *call)
+{
+    struct journal journal = {.observer = {see_key, store}, .version = call->index, .may_stay = true};
+    struct collection ready = collection_copy(&store->ready);
+    size_t began = call->out->size, news_size = store->news.out != NULL ? store->news.out->size : 0;
+    databases_open_journal(store->databases, &journal, call->time_us);
+    run_all(store, contents, call);
+    if (!call->is_overworked) {
+        databases_accept_journal(store->databases);
+        collection_clear(&ready);
+        return;
+    }
+    databases_close_journal(store->databases);
+    collection_clear(&store->ready);
+    store->ready = ready;
+    if (store->news.out != NULL)
+        store->news.out->size = news_size;
+    channels_load_events(store->databases, &store->news);
+    call->out->size = began;
+    put_work_error(contents, call->out);
+}
+
+/* Only a transaction that can be too much work pays for a journal. A trial has its own, and its effects were allowed. */
+static void run_transaction(struct store *store, struct store_contents *contents, struct store_call *call)
+{
+    bool is_for_trial = contents->needs_trial || (contents->flags & STORE_TRIED) != 0;
+    if (!watched_are_unchanged(store, contents))
+        reply_put_null_array(call->out, call->resp3);
+    else if (contents->is_costly && !is_for_trial && call->feature_level >= FEATURE_ANSWERS)
+        run_all_or_none(store, contents, call);
+    else
+        run_all(store, contents, call);
 }
 
 static void run(struct store *store, struct store_contents *contents, struct store_call *call)
@@ -223,6 +275,11 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
     scripts_begin(store->scripts, contents.script != 0);
     run(store, &contents, &call);
     enum mailraft_verdict verdict = scripts_end(store->scripts, answer);
+    if (verdict == MAILRAFT_TRIED && store->trial.is_overworked) {
+        buffer_clear(answer);
+        put_work_error(&contents, answer);
+        verdict = MAILRAFT_REFUSED;
+    }
     if (verdict != MAILRAFT_TRIED)
         trial_undo(&store->trial, mark);
     return verdict == MAILRAFT_TRIED && store->trial.op_count == mark.op_count ? MAILRAFT_ONLY_READ : verdict;
@@ -465,16 +522,6 @@ static void snapshot_end(void *context, void *snapshot)
 {
     (void)context;
     dump_end(snapshot);
-}
-
-static void see_key(void *context, enum key_event event, size_t database, const struct key *key)
-{
-    struct store *store = context;
-    waiters_see(store->databases, &store->ready, event, database, key);
-    if (event == KEY_ADDED && database < DATABASE_COUNT)
-        news_put_event(&store->news, EVENT_NEW, "new", database, key_name(key));
-    if (event == KEY_EXPIRED && database < DATABASE_COUNT)
-        news_put_event(&store->news, EVENT_EXPIRED, "expired", database, key_name(key));
 }
 
 static void replace_databases(struct store *store, struct databases *databases)

@@ -366,6 +366,7 @@ void store_setrange(struct store_call *call)
     if (part.size > 0) {
         if (!may_lengthen(call, key, (size_t)offset, part.size))
             return;
+        store_count_bytes(call, (size_t)offset > size ? (size_t)offset - size : 0);
         if (size < (size_t)offset + part.size)
             size = (size_t)offset + part.size;
         keyspace_write(call->keyspace, call->arguments[0], (size_t)offset, part, call->index);

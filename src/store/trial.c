@@ -60,13 +60,13 @@ void trial_begin(struct trial *trial, struct databases *databases, const struct 
 }
 
 /* A command with WATCH joins only while the data are unchanged, because a trial does not remember the keys that it
- * removes. */
+ * removes. None joins after much work, because every node repeats all effects as one entry. */
 bool trial_join(struct trial *trial, const struct store_contents *command)
 {
-    if (command->watches > 0 && trial->journal.changes > 0)
+    if ((command->watches > 0 && trial->journal.changes > 0) || trial->worked >= WORK_MAX)
         return false;
     trial->commands++;
-    trial->is_full = false;
+    trial->is_full = trial->is_overworked = false;
     trial->limit = command->settled.limit;
     if (trial->commands == 1 && databases_secret(trial->databases) == NULL) {
         memcpy(trial->secret, command->settled.secret, sizeof trial->secret);
@@ -106,7 +106,7 @@ static void add_effect(struct trial *trial, enum store_op op, unsigned database,
 void trial_run(struct trial *trial, enum store_op op, unsigned database, struct store_call *call)
 {
     const struct store_operation *operation = &STORE_OPERATIONS[op];
-    uint64_t changes = trial->journal.changes;
+    uint64_t changes = trial->journal.changes, worked = call->worked;
     if (!check_room(trial, operation, call))
         return;
     trial->tried.watches_all |= operation->all_keys;
@@ -116,6 +116,8 @@ void trial_run(struct trial *trial, enum store_op op, unsigned database, struct 
     store_run(op, call);
     if (trial->journal.changes != changes || (operation->publishes && call->out->bytes[call->answer_began] != '-'))
         add_effect(trial, op, database, call);
+    trial->worked += call->worked - worked;
+    trial->is_overworked |= call->is_overworked;
 }
 
 /* ---- Waiters ---- */

@@ -22,6 +22,7 @@ struct trial {
     size_t commands;             /* how many have joined */
     size_t op_count;             /* how many operations are among the effects */
     bool is_full;                /* an operation has failed, because the effects or the journal would be too large */
+    bool is_overworked;          /* a write of the present command was too much work (work.h) */
 
     /* Only trial.c uses the rest. */
     struct journal journal;
@@ -29,6 +30,7 @@ struct trial {
     uint64_t limit;                        /* as settled for the last command */
     uint8_t secret[KEYSPACE_SECRET_BYTES]; /* as settled for the first one, if the databases have none */
     uint64_t command_version; /* the present command has changed the keys of this version, and of later ones */
+    uint64_t worked;          /* by the writes of all commands */
     size_t tree_bytes_before;
     size_t bytes_before, bytes_peak;              /* of the data */
     void *watched;                                /* Judy1 array: the ids of the watched keys */

@@ -327,6 +327,7 @@ static void copy_range(struct store_call *call, const struct collection *zset, s
         store_count_work(call, zset_work_of(member.name));
         collection_put(copy, member);
     }
+    store_count_more(call, range.count * (ZSET_PUT_WORK - 1)); /* store_zrange() has counted one */
     store_put_stored(call, call->arguments[0], copy, call->name);
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/feature.h"
 #include "check.h"
 #include "unit/bare_store.h"
 
@@ -189,6 +190,7 @@ Test(call, taking_many_or_large_elements_counts_as_work)
                  {STORE_LPOP, 2, {l, text_from("3")}},
                  {STORE_LMPOP, 5, {one, l, text_from("left"), text_from("count"), text_from("3")}},
                  {STORE_ZMPOP, 3, {one, z, text_from("min")}}};
+    bare.feature_level = FEATURE_TYPES; /* work_test.c has the counts of the present level */
     bare_ask("zadd z 2 b 3 c");
     bare_ask_op(STORE_ZADD, (struct text[]){z, one, element}, 3);
     bare_ask_op(STORE_RPUSH, (struct text[]){l, one, one, one, one, one, one, element}, 8);

@@ -1,0 +1,59 @@
+#include "store/work.h"
+
+#include "base/feature.h"
+#include "store/call.h"
+
+/* Both belong to the feature level. */
+#define BYTES_PER_ITEM  768
+#define PASSED_PER_ITEM 32
+
+#define ROW(NAME) [STORE_##NAME] = true
+
+/* clang-format off */
+static const bool IS_COSTLY[STORE_OP_LAST + 1] = {
+    ROW(SETRANGE), ROW(COPY), ROW(SETBIT), ROW(BITFIELD), ROW(BITOP), ROW(PFADD), ROW(PFMERGE), ROW(SORT),
+    ROW(LPOP), ROW(RPOP), ROW(LMPOP), ROW(BLPOP), ROW(BRPOP), ROW(BLMPOP),
+    ROW(LMOVE), ROW(BLMOVE), ROW(RPOPLPUSH), ROW(BRPOPLPUSH), ROW(LINSERT), ROW(LREM),
+    ROW(SPOP), ROW(SDIFFSTORE), ROW(SINTERSTORE), ROW(SUNIONSTORE),
+    ROW(ZDIFFSTORE), ROW(ZINTERSTORE), ROW(ZUNIONSTORE), ROW(ZRANGESTORE),
+    ROW(ZPOPMIN), ROW(ZPOPMAX), ROW(ZMPOP), ROW(BZPOPMIN), ROW(BZPOPMAX), ROW(BZMPOP),
+    ROW(ZREMRANGEBYLEX), ROW(ZREMRANGEBYRANK), ROW(ZREMRANGEBYSCORE),
+    ROW(GEORADIUS), ROW(GEORADIUSBYMEMBER), ROW(GEOSEARCHSTORE),
+    ROW(XREADGROUP), ROW(XAUTOCLAIM), ROW(XGROUP_DELCONSUMER)};
+/* clang-format on */
+
+bool store_op_is_costly(enum store_op op)
+{
+    return (unsigned)op <= STORE_OP_LAST && IS_COSTLY[op];
+}
+
+void store_count_work(struct store_call *call, size_t items)
+{
+    *(call->is_read ? &call->visited : &call->worked) += items < WORK_MAX ? items : WORK_MAX;
+}
+
+bool store_may_work(struct store_call *call, size_t items)
+{
+    if ((call->is_read ? call->visited : call->worked) >= WORK_MAX) {
+        call->is_overworked |= !call->is_read && call->feature_level >= FEATURE_ANSWERS;
+        return store_refuse(call, "the request goes through too many keys or elements");
+    }
+    store_count_work(call, items);
+    return true;
+}
+
+void store_count_more(struct store_call *call, size_t items)
+{
+    if (call->feature_level >= FEATURE_ANSWERS)
+        store_count_work(call, items);
+}
+
+void store_count_bytes(struct store_call *call, size_t bytes)
+{
+    store_count_more(call, bytes / BYTES_PER_ITEM);
+}
+
+size_t store_work_of_passing(const struct store_call *call, size_t elements)
+{
+    return call->feature_level >= FEATURE_ANSWERS ? elements / PASSED_PER_ITEM : elements;
+}

@@ -1,0 +1,36 @@
+/* work.h - counts the work of a request, so that no small request keeps all nodes busy for minutes.
+ *
+ * Work is counted in *items*. An item is about half a microsecond: finding a member, or adding one. An operation counts
+ * all work that can grow with the data or with a number among its arguments. It need not count work that is bounded by
+ * the size of its request and of its answer, nor the freeing of data, which happens only once.
+ *
+ * Limit:     no further step begins after WORK_MAX items. A step that has begun is finished, so any key can be read or
+ *            removed. An operation checks before it changes anything. store.c undoes the rest of a transaction.
+ * Reads:     have a count of their own, because only the node that answers runs them. They never decide about a write.
+ * Levels:    the count of a write decides what an entry does. So it must not depend on the node, on the shape of a
+ *            tree, or on whether anybody waits for the answer. It never changes for a level that has been released. */
+#ifndef STORE_WORK_H
+#define STORE_WORK_H
+
+#include "store/store.h"
+
+#define WORK_MAX 10000000
+
+struct store_call;
+
+/* Counts items that the operation is about to go through. If the request has reached its limit already, puts an error
+ * instead, and returns false. */
+bool store_may_work(struct store_call *call, size_t items);
+void store_count_work(struct store_call *call, size_t items); /* for work that is not known in advance */
+
+/* These two count only from FEATURE_ANSWERS on. bytes: that are written to fresh memory, or compared. */
+void store_count_more(struct store_call *call, size_t items);
+void store_count_bytes(struct store_call *call, size_t bytes);
+
+/* Returns how many items it costs to read this many neighbouring elements. */
+size_t store_work_of_passing(const struct store_call *call, size_t elements);
+
+/* Returns whether an operation is a write that counts work. Only such a one can make a transaction too much work. */
+bool store_op_is_costly(enum store_op op);
+
+#endif

@@ -1,0 +1,129 @@
+#include "store/work.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/feature.h"
+#include "check.h"
+#include "unit/twin_stores.h"
+
+#define TOO_MUCH "-EXECABORT Transaction discarded because of: too much work. Nothing was changed"
+
+static struct mailraft_buffer line;
+
+static void open_stores(void)
+{
+    twins_open(600000000);
+}
+
+static void close_stores(void)
+{
+    twins_close();
+    buffer_fini(&line);
+}
+
+TestSuite(work, .init = open_stores, .fini = close_stores);
+
+/* Runs a transaction that has the same commands many times in its middle. */
+static const char *ask_repeated(const char *first, const char *repeated, size_t times, const char *last)
+{
+    buffer_clear(&line);
+    buffer_print(&line, "%s\t", first);
+    while (times-- > 0)
+        buffer_print(&line, "%s\t", repeated);
+    mailraft_buffer_put(&line, last, strlen(last) + 1);
+    return twins_ask((const char *)line.bytes);
+}
+
+/* SORT counts 4 items for each element, and then fails at once, because "x" is no number. So this many of them reach
+ * the limit in little time. */
+#define SORTS (WORK_MAX / (4 * 5000))
+
+static void fill_long_list(void)
+{
+    ask_repeated("del|long", "rpush|long|x|x|x|x|x|x|x|x|x|x", 500, "llen|long");
+}
+
+static bool ends_with(const char *end)
+{
+    size_t size = strlen(end);
+    return twins.answer.size >= size && memcmp(twins.answer.bytes + twins.answer.size - size, end, size) == 0;
+}
+
+Test(work, a_transaction_that_is_too_much_work_changes_nothing)
+{
+    fill_long_list();
+    twins_ask("mset|a|1|b|2|c|3\trpush|l|1|2\tset|e|1|px|5000");
+    struct mailraft_standing before = twins.standing;
+    cr_assert_str_eq(
+        ask_repeated("del|b\tincr|a\trename|c|d\tlpop|l\tpersist|e\tmove|a|1", "sort|long", SORTS + 1, "set|z|1"),
+        TOO_MUCH);
+    cr_assert_eq(twins.standing.digest, before.digest);
+    cr_assert_eq(twins.standing.memory_bytes, before.memory_bytes);
+    cr_assert_eq(twins.standing.deadline_us, before.deadline_us);
+}
+
+Test(work, a_refused_transaction_gives_a_cleared_database_back)
+{
+    fill_long_list();
+    twins_ask("mset|a|1|b|2\tmove|b|1");
+    uint64_t digest = twins.standing.digest;
+    cr_assert_str_eq(ask_repeated("incr|a\tset|new|1", "sort|long", SORTS, "flushall\tset|a|5\tflushdb\tlpop|l"),
+                     TOO_MUCH);
+    cr_assert_eq(twins.standing.digest, digest);
+    cr_assert_str_eq(twins_ask("mget|a|new"), "*2 $1 1 $-1");
+}
+
+Test(work, a_transaction_that_just_reaches_the_limit_is_executed)
+{
+    fill_long_list();
+    ask_repeated("incr|a", "sort|long", SORTS - 1, "lpop|long\tincr|a");
+    cr_assert(ends_with("$1\r\nx\r\n:2\r\n"));
+}
+
+Test(work, an_entry_of_an_older_level_goes_on_behind_the_limit)
+{
+    twins.proposal.feature_level = FEATURE_TYPES;
+    fill_long_list();
+    ask_repeated("incr|a", "sort|long", SORTS, "lpop|long\tsetbit|b|80000|1\tincr|a");
+    cr_assert(ends_with("-ERR the request goes through too many keys or elements\r\n:0\r\n:2\r\n"));
+}
+
+Test(work, reads_do_not_decide_about_writes)
+{
+    fill_long_list();
+    ask_repeated("incr|a", "sort_ro|long", SORTS, "lrange|long|0|0\tlpop|long\tincr|a");
+    cr_assert(ends_with("-ERR the request goes through too many keys or elements\r\n$1\r\nx\r\n:2\r\n"));
+}
+
+Test(work, a_transaction_with_a_script_is_refused_as_a_whole)
+{
+    fill_long_list();
+    cr_assert_str_eq(ask_repeated("eval|redis.call('incr','a')|0", "sort|long", SORTS + 1, "incr|a"), TOO_MUCH);
+    cr_assert_eq(twins.effects.size, 0);
+}
+
+Test(work, a_trial_takes_no_more_requests_after_it_has_reached_the_limit)
+{
+    char script[100];
+    fill_long_list();
+    snprintf(script, sizeof script, "eval|for i=1,%d do redis.pcall('sort','long') end return 1|0", SORTS);
+    cr_assert_str_eq(twins_try((const char *[]){"eval|return 0|0", script, "eval|return 2|0", NULL}),
+                     ":0 :1 postponed");
+}
+
+/* LREM makes the first transaction run with a journal. */
+Test(work, a_transaction_that_could_be_undone_ends_like_any_other)
+{
+    uint64_t digests[2];
+    for (size_t i = 0; i < 2; i++) {
+        twins_ask("mset|a|1|b|2|c|3\trpush|l|1|2\tset|e|1|px|5000");
+        ask_repeated(i == 0 ? "lrem|none|0|x" : "del|none", "incr|a\tdel|b\tset|b|4", 2,
+                     "del|b\trename|c|d\trpush|l|3\tpersist|e\tmove|a|1");
+        digests[i] = twins.standing.digest;
+        twins_close();
+        open_stores();
+    }
+    cr_assert_eq(digests[0], digests[1]);
+}
