@@ -211,9 +211,7 @@ static void straggle_randomly(struct faults *faults, raft_id id)
                 sim_straggle(sim, id, sim->machines[i]->id, (enum channel)channel, draw_times(faults, 0, 2));
 }
 
-/* Resets the connections of a machine, and cuts it off. The others notice at once that their leader has gone. The
- * leader itself does not know whether anybody still follows it. */
-static void block(struct sim *sim, raft_id id)
+void faults_block(struct sim *sim, raft_id id)
 {
     for (int i = 0; i < sim->machine_count; i++) {
         sim_break_connection(sim, id, sim->machines[i]->id);
@@ -434,7 +432,7 @@ static bool do_to_ways(struct faults *faults, enum fault fault, const struct mac
         sim_isolate(sim, victim->id);
         break;
     case BLOCK:
-        block(sim, victim->id);
+        faults_block(sim, victim->id);
         break;
     case PARTITION:
         part(sim, NULL);

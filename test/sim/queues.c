@@ -8,6 +8,7 @@
 
 #include "base/buffer.h"
 #include "base/feature.h"
+#include "sim/twin.h"
 #include "store/request.h"
 #include "store/waiters.h"
 
@@ -330,6 +331,8 @@ static void follow_request(struct queues *queues, struct store_contents *request
     for (size_t i = 0, count; i < request->ops; i++) {
         enum store_op op = store_contents_take_op(request, arguments, &count);
 
+        if (count > 0 && text_begins(arguments[0], TWIN_PREFIX))
+            continue;
         if (op == STORE_RPUSH)
             follow_push(queues, arguments, count);
         else if (op == STORE_LPOP)

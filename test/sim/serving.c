@@ -1,5 +1,6 @@
 /* serving.c - the key-value service of each life, made like in mailraftd (mailraftd/service.h). The checker looks at
- * the entries that its state machine gets, and at its state. Clients connect by cables instead of sockets. */
+ * the entries that its state machine gets, at its answers, and at its state. Only one thread at a time may use that
+ * state. Clients connect by cables instead of sockets. */
 #include <string.h>
 
 #include "base/buffer.h"
@@ -7,6 +8,7 @@
 #include "base/feature.h"
 #include "store/store.h"
 #include "sim/queues.h"
+#include "sim/twin.h"
 #include "sim/world.h"
 
 #define LOOK_EVERY       8    /* entries between two looks at the state */
@@ -21,6 +23,26 @@
 static const struct mailraft_machine *model_of(void *context)
 {
     return service_machine(((struct life *)context)->service);
+}
+
+/* Checks that no other thread uses the state. A trial or the loading of a snapshot counts as one long call. */
+static const struct mailraft_machine *enter(struct life *life)
+{
+    if (life->in_machine != NULL && life->in_machine != the_sim->thread)
+        sim_fail("the threads %s and %s of node %d are in the state machine together", life->in_machine->name,
+                 the_sim->thread->name, life->machine->id);
+    life->in_machine = the_sim->thread;
+    return model_of(life);
+}
+
+static void leave(struct life *life)
+{
+    life->in_machine = NULL;
+}
+
+static struct moment seen_by(const struct life *life, int64_t time_us)
+{
+    return (struct moment){life->machine->ghost.applied_index, time_us};
 }
 
 static bool machine_prepare(void *context, const struct mailraft_proposal *proposal, struct mailraft_buffer *command)
@@ -45,10 +67,14 @@ static void check_shortcut(const struct machine *machine)
 
 static void machine_read(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)
 {
-    const struct mailraft_machine *store = model_of(context);
+    struct life *life = context;
+    const struct mailraft_machine *store = enter(life);
 
-    check_shortcut(((struct life *)context)->machine);
+    check_shortcut(life->machine);
     store->read(store->context, query, size, time_us, reply);
+    if (the_sim->twin != NULL)
+        twin_note_query(the_sim->twin, seen_by(life, time_us), (struct text){query, size}, reply);
+    leave(life);
 }
 
 static void put_answer(const struct mailraft_machine *store, unsigned database, enum store_op op,
@@ -87,46 +113,72 @@ static uint64_t hash_state(const struct mailraft_machine *store, int64_t time_us
     return hash == 0 ? 1 : hash;
 }
 
+/* The first node that applies an entry always computes its answer, because the twin needs it. */
+static bool apply_one(const struct mailraft_machine *store, const struct mailraft_entry *entry,
+                      struct mailraft_standing *standing, struct mailraft_error *err)
+{
+    bool is_new = the_sim->twin != NULL && entry->index > twin_index(the_sim->twin);
+    struct mailraft_buffer reply = {.bytes = NULL};
+    struct mailraft_entry copy = *entry;
+
+    if (is_new && copy.reply == NULL)
+        copy.reply = &reply;
+    entry = &copy;
+    bool is_applied = the_sim->queues != NULL ? queues_apply(the_sim->queues, store, entry, standing, err)
+                                              : store->apply(store->context, &entry, 1, standing, err);
+
+    if (is_new && is_applied)
+        twin_note_entry(the_sim->twin, entry, standing->memory_bytes);
+    buffer_fini(&reply);
+    return is_applied;
+}
+
 /* Applies the entries one by one, so that the checker sees the state after the same entries on all nodes. */
 static bool machine_apply(void *context, const struct mailraft_entry *const *entries, size_t count,
                           struct mailraft_standing *standing, struct mailraft_error *err)
 {
     struct life *life = context;
-    const struct mailraft_machine *store = model_of(context);
+    const struct mailraft_machine *store = enter(life);
 
     for (size_t i = 0; i < count; i++) {
         check_applying(life->machine, entries[i]);
-        if (the_sim->queues != NULL ? !queues_apply(the_sim->queues, store, entries[i], standing, err)
-                                    : !store->apply(store->context, &entries[i], 1, standing, err))
+        if (!apply_one(store, entries[i], standing, err))
             return false;
         if (entries[i]->index % LOOK_EVERY == 0)
             check_state(life->machine, entries[i]->index, hash_state(store, entries[i]->time_us));
     }
+    leave(life);
     return true;
 }
 
 static void *machine_snapshot_begin(void *context)
 {
-    const struct mailraft_machine *store = model_of(context);
+    const struct mailraft_machine *store = enter(context);
+    void *snapshot = store->snapshot_begin(store->context);
 
-    return store->snapshot_begin(store->context);
+    leave(context);
+    return snapshot;
 }
 
 /* The portions are so small that entries come between them. */
 static bool machine_snapshot_write(void *context, void *snapshot, size_t size, struct mailraft_buffer *bytes,
                                    bool *more, struct mailraft_error *err)
 {
-    const struct mailraft_machine *store = model_of(context);
+    const struct mailraft_machine *store = enter(context);
 
     thread_work(PORTION_US);
-    return store->snapshot_write(store->context, snapshot, size / PORTIONS_SMALLER, bytes, more, err);
+    bool is_written = store->snapshot_write(store->context, snapshot, size / PORTIONS_SMALLER, bytes, more, err);
+
+    leave(context);
+    return is_written;
 }
 
 static void machine_snapshot_end(void *context, void *snapshot)
 {
-    const struct mailraft_machine *store = model_of(context);
+    const struct mailraft_machine *store = enter(context);
 
     store->snapshot_end(store->context, snapshot);
+    leave(context);
 }
 
 /* The head of a snapshot says which entry was the last one, and its time (store/dump.h). */
@@ -134,7 +186,7 @@ static bool machine_restore(void *context, const void *bytes, size_t size, bool 
                             struct mailraft_error *err)
 {
     struct life *life = context;
-    const struct mailraft_machine *store = model_of(context);
+    const struct mailraft_machine *store = enter(life);
 
     if (last)
         thread_load(life->machine);
@@ -147,6 +199,7 @@ static bool machine_restore(void *context, const void *bytes, size_t size, bool 
     if (last) {
         check_restored(life->machine, life->restored_index);
         check_state(life->machine, life->restored_index, hash_state(store, life->restored_time_us));
+        leave(life);
     }
     return true;
 }
@@ -160,11 +213,12 @@ static bool machine_needs_trial(void *context, const void *command, size_t size)
 
 static void machine_trial_begin(void *context, const struct mailraft_trial *trial)
 {
-    const struct mailraft_machine *store = model_of(context);
+    struct life *life = context;
+    const struct mailraft_machine *store = enter(life);
 
+    life->trial = *trial;
     if (trial->room != MAILRAFT_ROOM_ENOUGH)
         the_sim->refused_us = the_sim->now_us;
-    ((struct life *)context)->trial_cancelled = trial->cancelled;
     store->trial_begin(store->context, trial);
 }
 
@@ -172,24 +226,32 @@ static void machine_trial_begin(void *context, const struct mailraft_trial *tria
 static enum mailraft_verdict machine_trial_run(void *context, const void *command, size_t size,
                                                struct mailraft_buffer *answer)
 {
-    const struct mailraft_machine *store = model_of(context);
+    struct life *life = context;
+    const struct mailraft_machine *store = enter(life);
 
     thread_work(sim_draw(the_sim, 0, SCRIPT_US_MAX));
-    for (int64_t us = 0; us < the_sim->script_us && !*((struct life *)context)->trial_cancelled; us += SCRIPT_US_MAX)
+    for (int64_t us = 0; us < the_sim->script_us && !*life->trial.cancelled; us += SCRIPT_US_MAX)
         thread_work(SCRIPT_US_MAX);
     if (the_sim->slow_scripts && sim_chance(the_sim, 0.1))
-        thread_load(((struct life *)context)->machine);
+        thread_load(life->machine);
     enum mailraft_verdict verdict = store->trial_run(store->context, command, size, answer);
     if (verdict == MAILRAFT_ONLY_READ && answer->size > READ_LOGGED_BYTES_MAX)
         the_sim->refused_us = the_sim->now_us;
+    if (the_sim->twin != NULL && (verdict == MAILRAFT_TRIED || verdict == MAILRAFT_ONLY_READ))
+        twin_note_tried(the_sim->twin, seen_by(life, life->trial.time_us), life->trial.wall_offset_us,
+                        (struct text){command, size}, answer);
     return verdict;
 }
 
 static void machine_trial_end(void *context, struct mailraft_buffer *effects)
 {
-    const struct mailraft_machine *store = model_of(context);
+    struct life *life = context;
+    const struct mailraft_machine *store = enter(life);
 
     store->trial_end(store->context, effects);
+    if (the_sim->twin != NULL && effects->size == 0)
+        twin_note_no_effects(the_sim->twin, seen_by(life, life->trial.time_us));
+    leave(life);
 }
 
 /* ---- The service ---- */

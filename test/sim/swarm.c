@@ -10,12 +10,15 @@
 #include "sim/rot.h"
 #include "sim/survivor.h"
 #include "sim/swarm_draw.h"
+#include "sim/twin.h"
 
 /* The check for a leader begins this time plus three timeouts after the last fault. By then, connections are open
  * again, the slowest call of a disk has ended, and nodes have noticed that they do not lead or follow any more. */
 #define SETTLING_US 100000
 
 #define HASTE 10 /* while there are two leaders, clients are at least this many times faster */
+
+#define BURST_SHARE 0.2 /* of the calls are followed by a burst of the rovers */
 
 #define HAND_OVER_DELAYS 8 /* how many messages follow one another at most until a leader's successor leads */
 #define LAG_ATTEMPTS     20
@@ -120,6 +123,8 @@ static void proposal_fire(struct event *event)
             users_call(swarm->users);
         else
             propose_some(swarm);
+        if (swarm->rovers != NULL && sim_chance(sim, BURST_SHARE))
+            rovers_call(swarm->rovers);
         swarm->proposal_due_us = next_proposal_us(swarm);
         if (swarm->ambush != NULL && !swarm->is_mended)
             ambush_prepare(swarm->ambush);
@@ -365,6 +370,31 @@ static void let_sleepers_lag(struct swarm *swarm)
         sim_run_us(swarm->sim, swarm->timeout_us);
 }
 
+static bool is_overtaken(struct sim *sim, void *leader)
+{
+    const struct chosen *applied = check_chosen(sim, twin_index(sim->twin));
+
+    return applied->entry->term > ((const struct machine *)leader)->ghost.term;
+}
+
+/* Cuts the leader off, and asks it as soon as its successor has applied an entry. During the faults, a cluster is
+ * seldom well enough to replace a leader before that one steps down. */
+static void ask_deposed_leader(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+    struct machine *leader = sim_machine(sim, sim_leader(sim));
+
+    if (ids_count(sim->lineup.voters) < 3)
+        return;
+    sim_trace(sim, "the leader is cut off");
+    faults_block(sim, leader->id);
+    sim_run_until(sim, swarm->timeout_us, is_overtaken, leader);
+    rovers_read_at(swarm->rovers, leader->id);
+    sim_run_us(sim, swarm->timeout_us / 4);
+    sim_heal(sim);
+    check_leader_comes(swarm);
+}
+
 /* ---- Agreement ---- */
 
 /* Whether no request waits at this node, or is on its way from there to the leader. Clients give up after a while, so
@@ -441,6 +471,7 @@ static bool run_until_idle(struct swarm *swarm, int64_t us, bool (*holds)(struct
 static void end_calls(struct swarm *swarm)
 {
     event_cancel(swarm->sim, &swarm->next_proposal);
+    rovers_rest(swarm->rovers);
     if (swarm->broadcast != NULL)
         broadcast_check(swarm->broadcast, agreement_us(swarm));
     if (swarm->workers != NULL)
@@ -608,6 +639,8 @@ static void check_liveness(struct swarm *swarm)
     if (swarm->workers != NULL)
         let_sleepers_lag(swarm);
     check_leader_stays(swarm);
+    if (swarm->rovers != NULL)
+        ask_deposed_leader(swarm);
     check_agreement(swarm);
     check_all_count(swarm);
     check_serves(swarm);
@@ -722,6 +755,8 @@ static void check_after_faults(struct swarm *swarm)
     if (swarm->broadcast != NULL)
         broadcast_check_calm(swarm->broadcast, 20 * swarm->timeout_us);
     check_all_end(swarm);
+    if (swarm->rovers != NULL)
+        twin_replay(swarm->sim->twin);
 }
 
 void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct swarm_result *result)
@@ -744,6 +779,7 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
     note_result(swarm->sim, swarm);
     if (swarm->users != NULL)
         users_free(swarm->users);
+    rovers_free(swarm->rovers);
     ambush_free(swarm->ambush);
     broadcast_free(swarm->broadcast);
     workers_free(swarm->workers);

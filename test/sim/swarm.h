@@ -9,6 +9,7 @@
  *   answer. Then new calls must succeed.
  * - The other nodes come back. They must not depose the leader, and the same conditions must hold for all nodes.
  * - In runs with queues, a follower with blocked clients falls behind until it needs a snapshot (ambush.h).
+ * - In runs with rovers, the leader is cut off, and gets reads as soon as it has a successor.
  * - The leader is told to stop, and later its successor under load. Each time, another node must lead before an
  *   election timeout could have passed.
  * - At last, all nodes are told to stop. They must end in time, and leave nothing behind.
@@ -18,6 +19,8 @@
  *             key is read at every node, and all results must be linearizable.
  * Queues:     in the seeds 2, 10, 18 and so on, more clients push to lists, pop and block (workers.h). Others publish
  *             and subscribe (broadcast.h).
+ * Rovers:     in the even seeds with leases, and in half of the other even ones, more clients use all types by all paths
+ *             (rovers.h). At the end, a second store repeats their requests in the order of the log (twin.h).
  * Members:    seeds that end in 3, 4, 8 or 9 have spare machines, and operators who change members during the faults
  *             (operators.h). Afterwards, each change must end, and each node must learn whether it is a member.
  * Format:     in the seeds 0, 1, 2, 13, 14, 15 and so on, frames stay packed, and a node refuses a damaged log.

@@ -11,8 +11,9 @@
 #define LIFE_BYTES_MAX (3 * 1024 * 1024)
 
 /* Limits for the store of a node, if it has little memory. An empty store takes 4096 bytes, and a key about 100. */
-#define STORE_BYTES_MIN 4500
-#define STORE_BYTES_MAX 7000
+#define STORE_BYTES_MIN  4500
+#define STORE_BYTES_MAX  7000
+#define ROVERS_BYTES_MAX 6000 /* added for their collections */
 
 #define CLOCK_DRIFT_MAX 50000 /* in millionths; much more than any real clock */
 
@@ -84,7 +85,8 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
     uint64_t scale = swarm->sim->stays_packed ? 1 : (uint64_t)sim_draw(swarm->sim, 2, 9);
     uint64_t snapshot_log_bytes = scale * (uint64_t)sim_draw(swarm->sim, 2000, 60000);
     uint64_t log_keep_bytes = scale * (uint64_t)sim_draw(swarm->sim, 0, 20000);
-    bool needs_features = swarm_has_scripts(swarm->sim) || swarm->workers != NULL || swarm->sim->leases;
+    bool needs_features =
+        swarm_has_scripts(swarm->sim) || swarm->workers != NULL || swarm->rovers != NULL || swarm->sim->leases;
     bool is_up_to_date = needs_features && sim_chance(swarm->sim, 0.9); /* or their calls are mostly refused */
 
     swarm->sim->feature_level_max = !is_up_to_date && sim_chance(swarm->sim, 0.3) ? FEATURE_BASIS : FEATURE_HIGHEST;
@@ -126,22 +128,26 @@ static void draw_clients(struct swarm *swarm)
     sim->slow_scripts = swarm_has_scripts(sim);
     if (sim->slow_scripts)
         users_use_scripts(swarm->users);
+    if (sim->leases || sim_flip_coin())
+        swarm->rovers = rovers_new(sim);
     if (sim->seed % 8 != 2)
         return;
     swarm->workers = workers_new(sim, 4 * swarm->timeout_us);
     swarm->broadcast = broadcast_new(sim);
 }
 
-/* In a quarter of the runs without workers, each life of a node has another memory limit, and clients reach them. */
+/* In some runs without workers, each life of a node has another memory limit, and clients reach them. */
 static void draw_memory(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
 
-    if (swarm->users == NULL || swarm->workers != NULL || !sim_chance(sim, 0.25))
+    if (swarm->users == NULL || swarm->workers != NULL || !sim_chance(sim, swarm->rovers != NULL ? 0.4 : 0.25))
         return;
+    size_t more_bytes = swarm->rovers != NULL ? (size_t)sim_draw(sim, 0, ROVERS_BYTES_MAX) : 0;
+
     users_expect_little_memory(swarm->users);
-    sim->memory_bytes_min = STORE_BYTES_MIN;
-    sim->memory_bytes_max = STORE_BYTES_MAX;
+    sim->memory_bytes_min = STORE_BYTES_MIN + more_bytes;
+    sim->memory_bytes_max = STORE_BYTES_MAX + more_bytes;
 }
 
 static void trace_swarm(const struct swarm *swarm)

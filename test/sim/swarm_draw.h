@@ -5,6 +5,7 @@
 #include "sim/ambush.h"
 #include "sim/broadcast.h"
 #include "sim/faults.h"
+#include "sim/rovers.h"
 #include "sim/swarm.h"
 #include "sim/users.h"
 #include "sim/workers.h"
@@ -23,6 +24,7 @@ struct swarm {
     struct users *users;         /* NULL: the state machine is a counter, and the test proposes directly */
     struct workers *workers;     /* NULL: no client uses lists */
     struct broadcast *broadcast; /* NULL: no client publishes or subscribes */
+    struct rovers *rovers;       /* NULL: no client uses the other types */
     int count;                   /* of machines */
     int founders;                /* the first machines; the others wait to be added */
     int64_t timeout_us;          /* longest election timeout; durations are multiples of it */

@@ -103,7 +103,8 @@ struct life {
     /* Only with the key-value service (serving.c). */
     struct service *service;
     struct mailraft_machine serving;
-    const _Atomic bool *trial_cancelled; /* of its last trial */
+    const struct sim_thread *in_machine; /* the thread that uses the state; NULL: none */
+    struct mailraft_trial trial;         /* the last one */
     struct clients *clients;             /* accepts cables; NULL: the service is not running */
 };
 
@@ -390,6 +391,7 @@ struct sim {
     uint32_t feature_level_max; /* as in conf/README.md; 0: all nodes always run the newest program */
     bool stays_packed;          /* no node allows aligned frames, so none heals (storage/segment.h) */
     struct queues *queues;      /* the checker for lists (queues.h); NULL: no client uses any */
+    struct twin *twin;          /* the checker for rovers (twin.h); NULL: there are none */
     struct cable *cables;       /* connections of clients to nodes */
     /* Proposal n is "add n", and nothing else adds. So the checker can match committed entries with proposals. */
     bool telling;

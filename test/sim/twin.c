@@ -1,0 +1,376 @@
+#include "sim/twin.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/bytes.h"
+#include "redis/commands.h"
+#include "sim/cable.h"
+#include "store/operations.h"
+#include "store/request.h"
+
+enum stage { BEFORE_ENTRY, AT_ENTRY, BEHIND_ENTRY }; /* the effects of a trial come before their entry's time */
+
+/* An entry, a query, or a command in a trial. */
+struct act {
+    raft_index index; /* its place, with the next two; 0: it has none, because its trial has not held so far */
+    enum stage stage;
+    size_t number;
+    raft_index noted_index; /* twin_index() when it was noted */
+    struct moment seen;     /* for an entry, its own index and time */
+    int64_t wall_offset_us;
+    uint32_t feature_level; /* only for an entry */
+    uint64_t limit;         /* for the memory */
+    bool is_query;
+    uint64_t hash; /* of the request; 0: the twin does not follow it, and the next three are empty */
+    char *request, *answer;
+    size_t request_size;
+};
+
+struct twin {
+    struct act *acts; /* in the order in which they were noted, until the replay */
+    size_t count, room;
+    raft_index index;
+    size_t memory_bytes;                   /* of the real store after that entry */
+    uint8_t secret[KEYSPACE_SECRET_BYTES]; /* the first one in the log */
+};
+
+/* ---- Requests ---- */
+
+uint64_t twin_hash(uint64_t hash, enum store_op op, const struct text *arguments, size_t count)
+{
+    hash = 31 * hash + op;
+    for (size_t i = 0; i < count; i++)
+        hash = 31 * hash + bytes_checksum(arguments[i].bytes, arguments[i].size);
+    return hash;
+}
+
+static void skip_watches(struct store_contents *contents)
+{
+    uint64_t version;
+
+    for (size_t i = 0; i < contents->watches; i++)
+        store_contents_take_watch(contents, &version);
+}
+
+/* Returns the hash of a request, or 0 if the twin does not follow it. */
+static uint64_t hash_request(struct store_contents contents)
+{
+    struct text arguments[TWIN_WORDS_MAX];
+    uint64_t hash = 0;
+    bool is_followed = false;
+
+    if (contents.arguments_max > TWIN_WORDS_MAX || (contents.flags & STORE_TRIED) != 0)
+        return 0;
+    skip_watches(&contents);
+    for (size_t i = 0, count; i < contents.ops; i++) {
+        enum store_op op = store_contents_take_op(&contents, arguments, &count);
+
+        hash = twin_hash(hash, op, arguments, count);
+        for (size_t j = 0; j < count; j++)
+            is_followed = is_followed || text_begins(arguments[j], TWIN_PREFIX);
+    }
+    return is_followed ? hash : 0;
+}
+
+/* ---- Noting ---- */
+
+static char *copy_of(const void *bytes, size_t size)
+{
+    char *copy = calloc(1, size + 1);
+
+    assert(copy != NULL && size > 0);
+    return memcpy(copy, bytes, size);
+}
+
+static void add_act(struct twin *twin, struct act act, struct text request, const struct mailraft_buffer *answer)
+{
+    struct store_contents contents;
+
+    if (request.size > 0 && store_contents_read(&contents, request.bytes, request.size, !act.is_query)) {
+        act.hash = hash_request(contents);
+        act.limit = contents.settled.limit;
+    }
+    if (act.hash != 0) {
+        act.request = copy_of(request.bytes, request.size);
+        act.request_size = request.size;
+        act.answer = copy_of(answer->bytes, answer->size);
+    }
+    if (twin->count == twin->room) {
+        twin->room = 2 * twin->room + 256;
+        twin->acts = realloc(twin->acts, twin->room * sizeof *twin->acts);
+        assert(twin->acts != NULL);
+    }
+    act.number = twin->count;
+    act.noted_index = twin->index;
+    twin->acts[twin->count++] = act;
+}
+
+/* Gives the commands of a trial their place. Returns the highest memory limit among them. */
+static uint64_t place_trial(struct twin *twin, struct moment seen, raft_index index, enum stage stage)
+{
+    uint64_t limit = 0;
+
+    for (size_t i = twin->count; i > 0 && twin->acts[i - 1].noted_index >= seen.index; i--) {
+        struct act *act = &twin->acts[i - 1];
+
+        if (act->index != 0 || act->seen.index != seen.index || act->seen.time_us != seen.time_us)
+            continue;
+        act->index = index;
+        act->stage = stage;
+        limit = act->limit > limit ? act->limit : limit;
+    }
+    return limit;
+}
+
+static void check_growth(const struct twin *twin, size_t memory_bytes, uint64_t limit)
+{
+    if (memory_bytes > twin->memory_bytes && memory_bytes > limit)
+        sim_fail("entry %" PRIu64 " grows the data to %zu bytes, although at most %" PRIu64 " are allowed", twin->index,
+                 memory_bytes, limit);
+}
+
+void twin_note_entry(struct twin *twin, const struct mailraft_entry *entry, size_t memory_bytes)
+{
+    struct act act = {.index = entry->index,
+                      .stage = AT_ENTRY,
+                      .seen = {entry->index, entry->time_us},
+                      .wall_offset_us = entry->wall_offset_us,
+                      .feature_level = entry->feature_level};
+    struct store_contents contents;
+
+    twin->index = entry->index;
+    add_act(twin, act, (struct text){entry->command, entry->size}, entry->reply);
+    if (entry->command != NULL && store_contents_read(&contents, entry->command, entry->size, true)) {
+        if (bytes_are_zero(twin->secret, sizeof twin->secret))
+            memcpy(twin->secret, contents.settled.secret, sizeof twin->secret);
+        bool is_tried = (contents.flags & STORE_TRIED) != 0;
+        bool has_reserve = is_tried || contents.ops > 1 || !contents.grows;
+        uint64_t limit = contents.settled.limit;
+
+        if (is_tried)
+            limit = entry->reply->size == 0 ? place_trial(twin, contents.tried.moment, entry->index, BEFORE_ENTRY) : 0;
+        check_growth(twin, memory_bytes, has_reserve ? store_with_reserve(limit) : limit);
+    }
+    twin->memory_bytes = memory_bytes;
+}
+
+void twin_note_query(struct twin *twin, struct moment seen, struct text query, const struct mailraft_buffer *answer)
+{
+    add_act(twin, (struct act){.index = seen.index, .stage = BEHIND_ENTRY, .seen = seen, .is_query = true}, query,
+            answer);
+}
+
+void twin_note_tried(struct twin *twin, struct moment seen, int64_t wall_offset_us, struct text command,
+                     const struct mailraft_buffer *answer)
+{
+    add_act(twin, (struct act){.seen = seen, .wall_offset_us = wall_offset_us}, command, answer);
+}
+
+void twin_note_no_effects(struct twin *twin, struct moment seen)
+{
+    place_trial(twin, seen, seen.index, BEHIND_ENTRY);
+}
+
+raft_index twin_index(const struct twin *twin)
+{
+    return twin->index;
+}
+
+bool twin_has_answer(const struct twin *twin, uint64_t hash, raft_index since, struct text answer)
+{
+    for (size_t i = twin->count; i > 0 && twin->acts[i - 1].noted_index >= since; i--) {
+        const struct act *act = &twin->acts[i - 1];
+
+        if (act->hash == hash && act->index != 0 && act->index >= since && text_equals(text_from(act->answer), answer))
+            return true;
+    }
+    return false;
+}
+
+/* ---- Replaying ---- */
+
+struct replay {
+    struct databases *databases;
+    const struct act *entry; /* the last one */
+    const struct act *act;
+    const char *rest; /* of the act's answer; it is not compared yet */
+    struct mailraft_buffer out;
+};
+
+static void flatten(char *text, size_t size, struct text from)
+{
+    snprintf(text, size, "%.*s", QUOTED(from));
+    for (char *end; (end = strpbrk(text, "\r\n")) != NULL;)
+        *end = ' ';
+}
+
+/* Takes the next part of the real answer. what: the command that gives this part. */
+static void expect(struct replay *replay, const char *what, struct text wanted)
+{
+    char real[200], own[200];
+
+    if (strlen(replay->rest) >= wanted.size && memcmp(replay->rest, wanted.bytes, wanted.size) == 0) {
+        replay->rest += wanted.size;
+        return;
+    }
+    flatten(real, sizeof real, text_from(replay->rest));
+    flatten(own, sizeof own, wanted);
+    sim_fail("an answer does not fit its place in the log: %s %s entry %" PRIu64 " gives \"%s\", but the twin \"%s\"",
+             what, replay->act->stage == BEHIND_ENTRY ? "behind" : "in", replay->act->index, real, own);
+}
+
+static void expect_array(struct replay *replay, const char *what, size_t count)
+{
+    char head[24];
+
+    snprintf(head, sizeof head, "*%zu\r\n", count);
+    expect(replay, what, text_from(head));
+}
+
+static bool is_refusal(const char *answer, enum store_op op)
+{
+    if (cable_begins(answer, "-OOM "))
+        return !store_op_is_read(op) && the_sim->memory_bytes_max != 0;
+    if (cable_begins(answer, "-MISCONF "))
+        return !store_op_is_read(op);
+    return cable_begins(answer, "-ERR this command or database needs feature level ");
+}
+
+static void run_op(struct replay *replay, enum store_op op, const struct text *arguments, size_t count, bool by_script)
+{
+    const struct act *act = replay->act;
+    struct store_call call = {.databases = replay->databases,
+                              .keyspace = databases_at(replay->databases, 0),
+                              .arguments = arguments,
+                              .count = count,
+                              .out = &replay->out,
+                              .awaited = true,
+                              .answer_bytes_max = SIZE_MAX / 2,
+                              .index = act->index,
+                              .time_us = act->seen.time_us,
+                              .wall_offset_us = (act->is_query ? replay->entry : act)->wall_offset_us,
+                              .feature_level = replay->entry->feature_level,
+                              .limit = UINT64_MAX};
+
+    if (is_refusal(replay->rest, op)) {
+        replay->rest += cable_replies_size(replay->rest, 1);
+        return;
+    }
+    buffer_clear(&replay->out);
+    store_run(op, &call);
+    struct text own = {replay->out.bytes, replay->out.size};
+
+    if (by_script && text_begins(own, "*-1")) /* Lua has only one kind of null */
+        own = text_from("$-1\r\n");
+    expect(replay, call.name, own);
+}
+
+static size_t count_words(struct text number)
+{
+    assert(number.size == 1);
+    return (size_t)(number.bytes[0] - '0');
+}
+
+/* Does what TWIN_SCRIPT does. arguments: the script, the number of keys, its key, its mode, and its commands. */
+static void run_script(struct replay *replay, const struct text *arguments, size_t count)
+{
+    const struct text *first = arguments + 4, *end = arguments + count;
+    size_t commands = 0;
+
+    if (text_equals_string(arguments[3], "fail")) {
+        expect(replay, "a script", text_from("-UNDONE "));
+        replay->rest = strchr(replay->rest, '\n') + 1;
+        return;
+    }
+    if (text_equals_string(arguments[3], "absent") &&
+        keyspace_find(databases_at(replay->databases, 0), arguments[2]) != NULL) {
+        expect(replay, "a script", text_from(":0\r\n"));
+        return;
+    }
+    for (const struct text *at = first; at < end; at += 1 + count_words(*at))
+        commands++;
+    expect_array(replay, "a script", commands);
+    for (const struct text *at = first; at < end; at += 1 + count_words(*at))
+        run_op(replay, command_of(at + 1, count_words(*at), &replay->out)->op, at + 2, count_words(*at) - 1, true);
+}
+
+static void run_request(struct replay *replay)
+{
+    const struct act *act = replay->act;
+    struct text arguments[TWIN_WORDS_MAX];
+    struct store_contents contents;
+
+    store_contents_read(&contents, act->request, act->request_size, !act->is_query);
+    replay->rest = act->answer;
+    if ((contents.flags & STORE_TRANSACTION) != 0)
+        expect_array(replay, "EXEC", contents.ops);
+    for (size_t i = 0, count; i < contents.ops; i++) {
+        enum store_op op = store_contents_take_op(&contents, arguments, &count);
+
+        if (store_op_is_script(op))
+            run_script(replay, arguments, count);
+        else
+            run_op(replay, op, arguments, count, false);
+    }
+}
+
+static int compare_places(const void *left, const void *right)
+{
+    const struct act *a = left, *b = right;
+
+    if (a->index != b->index)
+        return a->index < b->index ? -1 : 1;
+    return a->stage != b->stage ? (int)a->stage - (int)b->stage : (a->number > b->number) - (a->number < b->number);
+}
+
+void twin_replay(struct twin *twin)
+{
+    struct replay replay = {.databases = databases_new()};
+    size_t replayed = 0;
+
+    databases_set_secret(replay.databases, twin->secret);
+    qsort(twin->acts, twin->count, sizeof *twin->acts, compare_places);
+    for (const struct act *act = twin->acts; act < twin->acts + twin->count; act++) {
+        if (act->index == 0)
+            continue;
+        if (act->stage != BEHIND_ENTRY)
+            databases_set_moment(replay.databases, (struct moment){act->index, act->seen.time_us});
+        if (act->stage == AT_ENTRY) {
+            databases_tidy(replay.databases, INT32_MAX);
+            replay.entry = act;
+        }
+        replay.act = act;
+        if (act->hash != 0)
+            run_request(&replay);
+        replayed += act->hash != 0;
+    }
+    sim_trace(the_sim, "the twin agrees with %zu answers", replayed);
+    buffer_fini(&replay.out);
+    databases_free(replay.databases);
+}
+
+/* ---- The whole ---- */
+
+struct twin *twin_new(void)
+{
+    struct twin *twin = calloc(1, sizeof *twin);
+
+    assert(twin != NULL);
+    return twin;
+}
+
+void twin_free(struct twin *twin)
+{
+    if (twin == NULL)
+        return;
+    for (size_t i = 0; i < twin->count; i++) {
+        free(twin->acts[i].request);
+        free(twin->acts[i].answer);
+    }
+    free(twin->acts);
+    free(twin);
+}
