@@ -34,6 +34,15 @@ static void push_one(struct collection *list, enum end end, struct text element)
     collection_splice(list, end == LEFT ? 0 : collection_count(list), 0, &(struct item){.name = element});
 }
 
+/* Has the effect of push_one() for each element. */
+static void push_all(struct collection *list, enum end end, const struct text *elements, size_t count)
+{
+    struct tree_writer writer = {list->forest, &list->items, .rank = end == LEFT ? 0 : collection_count(list)};
+    for (size_t i = 0; i < count; i++)
+        tree_write(&writer, (struct item){.name = elements[end == LEFT ? count - 1 - i : i]});
+    tree_flush(&writer);
+}
+
 /* LPUSH, RPUSH, LPUSHX and RPUSHX. */
 void store_push(struct store_call *call)
 {
@@ -42,8 +51,8 @@ void store_push(struct store_call *call)
     if (list == NULL)
         return;
     bool pushes = call->op == STORE_LPUSH || call->op == STORE_RPUSH || !collection_is_empty(list);
-    for (size_t i = 1; pushes && i < call->count; i++)
-        push_one(list, end, call->arguments[i]);
+    if (pushes)
+        push_all(list, end, call->arguments + 1, call->count - 1);
     if (!pushes || store_save(call, call->arguments[0], list, PUSH_EVENTS[end]))
         reply_put_integer(call->out, (int64_t)collection_count(list));
 }

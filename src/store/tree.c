@@ -135,6 +135,13 @@ static void free_piece(struct forest *forest, const struct tree *tree)
     memory_free(tree->root);
 }
 
+static void join(uint8_t *at, const struct text *parts, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (parts[i].size > 0)
+            at = mempcpy(at, parts[i].bytes, parts[i].size);
+}
+
 /* Joins parts into a leaf. The result must consist of whole items. tally: of these items; NULL: not known yet. */
 static struct tree new_leaf(struct forest *forest, const struct text *parts, size_t count, const struct tally *tally)
 {
@@ -143,10 +150,7 @@ static struct tree new_leaf(struct forest *forest, const struct text *parts, siz
         leaf.tally.bytes += parts[i].size;
     if (leaf.tally.bytes == 0)
         return leaf;
-    uint8_t *at = new_piece(forest, &leaf);
-    for (size_t i = 0; i < count; i++)
-        if (parts[i].size > 0)
-            at = mempcpy(at, parts[i].bytes, parts[i].size);
+    join(new_piece(forest, &leaf), parts, count);
     leaf.tally = tally != NULL ? *tally : tally_of(bytes_of(&leaf));
     leaf.first_order = item_at(bytes_of(&leaf).bytes).order;
     return leaf;
@@ -295,10 +299,17 @@ struct item tree_read(struct tree_reader *reader, size_t rank)
     return item_at(reader->leaf + reader->offsets[rank - reader->first]);
 }
 
+static struct text first_name(const struct tree *tree)
+{
+    while (tree->height > 0)
+        tree = tree->root->branches;
+    return item_at(bytes_of(tree).bytes).name;
+}
+
 /* Returns whether the first item of a tree comes after this order and name. */
 static bool begins_after(const struct tree *tree, uint64_t order, struct text name)
 {
-    return tree->first_order != order ? tree->first_order > order : text_compare(tree_at(tree, 0).name, name) > 0;
+    return tree->first_order != order ? tree->first_order > order : text_compare(first_name(tree), name) > 0;
 }
 
 /* Returns the branch in which an order and a name belong. */
@@ -321,7 +332,8 @@ static void prefetch(const struct tree *tree)
     memory_prefetch(tree->root, tree->height > 0 ? piece_size(tree) : TREE_LEAF_BYTES);
 }
 
-bool tree_seek(const struct tree *tree, uint64_t order, struct text name, size_t *rank)
+/* Works like tree_seek(), but returns the bytes of the item, or NULL if it is absent. */
+static const uint8_t *seek(const struct tree *tree, uint64_t order, struct text name, size_t *rank)
 {
     *rank = 0;
     while (tree->height > 0) {
@@ -333,11 +345,24 @@ bool tree_seek(const struct tree *tree, uint64_t order, struct text name, size_t
     const uint8_t *at = tree->root != NULL ? bytes_of(tree).bytes : NULL;
     for (size_t i = 0; i < tree->tally.count; i++, ++*rank) {
         struct item item = item_at(at);
-        if (item.order > order || (item.order == order && text_compare(item.name, name) >= 0))
-            return item.order == order && text_equals(item.name, name);
+        int side = item.order == order ? text_compare(item.name, name) : item.order > order ? 1 : -1;
+        if (side >= 0)
+            return side == 0 ? at : NULL;
         at = item.value.bytes + item.value.size;
     }
-    return false;
+    return NULL;
+}
+
+bool tree_seek(const struct tree *tree, uint64_t order, struct text name, size_t *rank)
+{
+    return seek(tree, order, name, rank) != NULL;
+}
+
+struct text tree_get(const struct tree *tree, uint64_t order, struct text name)
+{
+    size_t rank;
+    const uint8_t *at = seek(tree, order, name, &rank);
+    return at != NULL ? item_at(at).value : NO_ITEM.value;
 }
 
 /* ---- Changing ---- */
@@ -498,10 +523,10 @@ void tree_splice(struct forest *forest, struct tree *tree, size_t rank, size_t c
 bool tree_put(struct forest *forest, struct tree *tree, struct item item)
 {
     size_t rank;
-    bool found = tree_seek(tree, item.order, item.name, &rank);
-    if (!found || !text_equals(tree_at(tree, rank).value, item.value))
-        tree_splice(forest, tree, rank, found, &item);
-    return !found;
+    const uint8_t *old = seek(tree, item.order, item.name, &rank);
+    if (old == NULL || !text_equals(item_at(old).value, item.value))
+        tree_splice(forest, tree, rank, old != NULL, &item);
+    return old == NULL;
 }
 
 void tree_remove(struct forest *forest, struct tree *tree, uint64_t order, struct text name)
@@ -509,6 +534,31 @@ void tree_remove(struct forest *forest, struct tree *tree, uint64_t order, struc
     size_t rank;
     if (tree_seek(tree, order, name, &rank))
         tree_splice(forest, tree, rank, 1, NULL);
+}
+
+void tree_flush(struct tree_writer *writer)
+{
+    if (writer->size == 0)
+        return;
+    struct tree leaf = new_leaf(writer->forest, &(struct text){writer->leaf, writer->size}, 1, NULL);
+    splice_root(writer->forest, writer->tree, writer->rank, 0, leaf);
+    writer->rank += leaf.tally.count;
+    writer->size = 0;
+}
+
+void tree_write(struct tree_writer *writer, struct item item)
+{
+    uint8_t head[HEAD_BYTES_MAX];
+    struct text parts[] = {put_head(head, &item), item.name, item.value};
+    size_t size = parts[0].size + item.name.size + item.value.size;
+    if (writer->size + size > TREE_LEAF_BYTES)
+        tree_flush(writer);
+    if (size > TREE_LEAF_BYTES) {
+        tree_splice(writer->forest, writer->tree, writer->rank++, 0, &item);
+        return;
+    }
+    join(writer->leaf + writer->size, parts, 3);
+    writer->size += size;
 }
 
 /* ---- Leaves as bytes ---- */

@@ -72,6 +72,9 @@ struct item tree_at(const struct tree *tree, size_t rank);
  * item of that rank has both. */
 bool tree_seek(const struct tree *tree, uint64_t order, struct text name, size_t *rank);
 
+/* Searches a sorted tree like tree_seek(), and returns the item's value. It is empty if the item is absent. */
+struct text tree_get(const struct tree *tree, uint64_t order, struct text name);
+
 /* Remembers a leaf, so that neighbours are read in constant time. Set `tree` and leave the rest zero. A reader is valid
  * until the tree changes. */
 struct tree_reader {
@@ -93,6 +96,19 @@ bool tree_put(struct forest *forest, struct tree *tree, struct item item);
 
 /* Removes an item from a sorted tree, if it is there. */
 void tree_remove(struct forest *forest, struct tree *tree, uint64_t order, struct text name);
+
+/* Inserts many neighbouring items, a whole leaf at a time. Set the first three fields, and leave the rest zero. The
+ * tree has all items only after tree_flush(). The items must not be borrowed from this tree. */
+struct tree_writer {
+    struct forest *forest;
+    struct tree *tree;
+    size_t rank; /* at which the gathered items go in */
+    size_t size; /* of these items */
+    uint8_t leaf[TREE_LEAF_BYTES];
+};
+
+void tree_write(struct tree_writer *writer, struct item item);
+void tree_flush(struct tree_writer *writer);
 
 /* ---- Leaves as bytes ---- */
 

@@ -128,6 +128,26 @@ Test(tree, splices_change_a_tree_like_an_array_and_leave_its_copies_alone)
     }
 }
 
+Test(tree, a_writer_has_the_effect_of_single_splices)
+{
+    fill(100);
+    for (int round = 0; round < 50; round++) {
+        struct tree spliced = tree_hold(&tree);
+        size_t rank = draw(tree.tally.count + 1), count = draw(100);
+        struct tree_writer writer = {&forest, &tree, .rank = rank};
+        for (size_t i = 0; i < count; i++) {
+            struct item item = {draw(2), draw_text(), draw_text()};
+            tree_write(&writer, item);
+            tree_splice(&forest, &spliced, rank + i, 0, &item);
+        }
+        tree_flush(&writer);
+        cr_assert_eq(memcmp(&tree.tally, &spliced.tally, sizeof tree.tally), 0);
+        tree_drop(&forest, &spliced);
+    }
+    for (struct tally seen = {0}; seen.count < tree.tally.count;)
+        cr_assert(tree_is_leaf(tree_next_leaf(&tree, &seen)));
+}
+
 Test(tree, the_fingerprint_depends_on_the_sequence)
 {
     fill(2);
