@@ -117,6 +117,17 @@ void reply_put_array(struct mailraft_buffer *out, size_t count)
     put_header(out, '*', (int64_t)count);
 }
 
+void reply_insert_array(struct mailraft_buffer *out, size_t at, size_t count)
+{
+    uint8_t head[HEADER_BYTES_MAX];
+    size_t end = out->size;
+    reply_put_array(out, count);
+    size_t size = out->size - end;
+    memcpy(head, out->bytes + end, size);
+    memmove(out->bytes + at + size, out->bytes + at, end - at);
+    memcpy(out->bytes + at, head, size);
+}
+
 void reply_put_map(struct mailraft_buffer *out, size_t count, bool resp3)
 {
     assert(count <= INT64_MAX / 2);

@@ -26,6 +26,9 @@ void reply_put_array(struct mailraft_buffer *out, size_t count);           /* *c
 void reply_put_map(struct mailraft_buffer *out, size_t count, bool resp3); /* *2count, or %count; count: of pairs */
 void reply_put_set(struct mailraft_buffer *out, size_t count, bool resp3); /* *count, or ~count */
 
+/* Inserts the head of an array at the offset `at`, in front of `count` elements that the caller has put already. */
+void reply_insert_array(struct mailraft_buffer *out, size_t at, size_t count);
+
 void reply_put_verbatim(struct mailraft_buffer *out, const void *bytes, size_t size, bool resp3); /* a bulk, or =txt: */
 void reply_put_bool(struct mailraft_buffer *out, bool value, bool resp3); /* :1 and :0, or #t and #f */
 

@@ -17,13 +17,25 @@ static struct ranks all_pending(const struct xgroup *group, uint64_t consumer)
     return xgroup_pending(group, consumer, 0, XID_MAX);
 }
 
-static void put_pending(const struct xgroup *group, struct xpending pending, bool with_consumer, int64_t ms)
+/* Reads and puts pending entries. It keeps the name of the last consumer, because neighbours often have the same. */
+struct lister {
+    const struct xgroup *group;
+    struct tree_reader side;
+    uint64_t consumer; /* 0: none yet */
+    struct text name;
+};
+
+static void put_pending(struct lister *lister, struct xpending pending, bool with_consumer, int64_t ms)
 {
-    struct store_call *call = group->stream->call;
+    struct store_call *call = lister->group->stream->call;
     reply_put_array(call->out, with_consumer ? 4 : 3);
     xid_put(call, pending.id);
+    if (with_consumer && pending.consumer != lister->consumer) {
+        lister->consumer = pending.consumer;
+        lister->name = xconsumer_name(lister->group, pending.consumer);
+    }
     if (with_consumer)
-        store_put_bulk(call, xconsumer_name(group, pending.consumer));
+        store_put_bulk(call, lister->name);
     reply_put_integer(call->out, ms);
     reply_put_integer(call->out, (int64_t)pending.deliveries);
 }
@@ -51,40 +63,42 @@ static bool read_filter(struct store_call *call, struct pending_filter *filter)
            xid_read_bound(call, call->arguments[at + 1], true, &filter->last);
 }
 
-/* Returns how many pending entries pass the filter. writes: it also puts them. */
-static size_t list_filtered(const struct xgroup *group, const struct pending_filter *filter, bool writes)
+/* Puts the pending entries that pass the filter, and returns their number. */
+static size_t list_filtered(const struct xgroup *group, const struct pending_filter *filter)
 {
     uint64_t consumer = filter->consumer != NULL ? xconsumer_find(group, *filter->consumer) : 0;
     if (filter->consumer != NULL && consumer == 0)
         return 0;
     struct ranks ranks = xgroup_pending(group, consumer, filter->first, filter->last);
+    struct lister lister = {group, .side.tree = &group->stream->data->side};
     int64_t count = 0;
     for (size_t i = 0; count < filter->most && goes_on(group->stream->call, i, ranks); i++) {
-        struct xpending pending = xpending_at(group, ranks.first + i);
+        struct xpending pending = xpending_read(group, &lister.side, ranks.first + i);
         int64_t idle_ms = xstream_ms_since(group->stream, pending.delivered_ms);
-        count += idle_ms >= filter->idle_ms_min;
-        if (writes && idle_ms >= filter->idle_ms_min)
-            put_pending(group, pending, true, idle_ms);
+        if (idle_ms < filter->idle_ms_min)
+            continue;
+        put_pending(&lister, pending, true, idle_ms);
+        count++;
     }
     return (size_t)count;
 }
 
-/* Returns how many consumers have pending entries. writes: it also puts them. */
-static size_t list_busy_consumers(struct store_call *call, const struct xgroup *group, bool writes)
+/* Puts the consumers that have pending entries, and returns their number. */
+static size_t list_busy_consumers(struct store_call *call, const struct xgroup *group)
 {
     struct ranks consumers = xgroup_consumers(group);
     size_t count = 0;
     for (size_t i = 0; goes_on(call, i, consumers); i++) {
         struct xconsumer consumer = xconsumer_at(group, consumers.first + i);
         size_t pending = all_pending(group, consumer.number).count;
-        count += pending > 0;
-        if (!writes || pending == 0)
+        if (pending == 0)
             continue;
         char digits[24];
         snprintf(digits, sizeof digits, "%zu", pending);
         reply_put_array(call->out, 2);
         store_put_bulk(call, consumer.name);
         reply_put_text(call->out, digits);
+        count++;
     }
     return count;
 }
@@ -102,8 +116,8 @@ static void put_summary(struct store_call *call, const struct xgroup *group)
     }
     xid_put(call, xpending_at(group, pending.first).id);
     xid_put(call, xpending_at(group, pending.first + pending.count - 1).id);
-    reply_put_array(call->out, list_busy_consumers(call, group, false));
-    list_busy_consumers(call, group, true);
+    size_t began = call->out->size;
+    reply_insert_array(call->out, began, list_busy_consumers(call, group));
 }
 
 void store_xpending(struct store_call *call)
@@ -119,8 +133,8 @@ void store_xpending(struct store_call *call)
         put_summary(call, &group);
         return;
     }
-    reply_put_array(call->out, list_filtered(&group, &filter, false));
-    list_filtered(&group, &filter, true);
+    size_t began = call->out->size;
+    reply_insert_array(call->out, began, list_filtered(&group, &filter));
 }
 
 /* ---- XINFO ---- */
@@ -206,9 +220,10 @@ static void put_full_pending(struct store_call *call, const struct xgroup *group
     put_number(call, "pel-count", all.count);
     reply_put_text(call->out, "pending");
     reply_put_array(call->out, shown.count);
+    struct lister lister = {group, .side.tree = &group->stream->data->side};
     for (size_t i = 0; goes_on(call, i, shown); i++) {
-        struct xpending pending = xpending_at(group, shown.first + i);
-        put_pending(group, pending, consumer == 0, (int64_t)pending.delivered_ms);
+        struct xpending pending = xpending_read(group, &lister.side, shown.first + i);
+        put_pending(&lister, pending, consumer == 0, (int64_t)pending.delivered_ms);
     }
 }
 

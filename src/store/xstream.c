@@ -2,8 +2,6 @@
 
 #include <endian.h>
 #include <errno.h>
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -83,10 +81,22 @@ bool xid_read_bound(struct store_call *call, struct text text, bool is_end, xid 
     return true;
 }
 
+/* Writes a number's digits in front of `end`, and returns where they begin. This is much faster than snprintf(3). */
+static char *write_before(char *end, uint64_t number)
+{
+    do {
+        *--end = (char)('0' + number % 10);
+        number /= 10;
+    } while (number > 0);
+    return end;
+}
+
 struct text xid_write(char text[XID_TEXT_MAX], xid id)
 {
-    snprintf(text, XID_TEXT_MAX, "%" PRIu64 "-%" PRIu64, ms_of(id), (uint64_t)id);
-    return text_from(text);
+    char *end = text + XID_TEXT_MAX, *dash = write_before(end, (uint64_t)id) - 1,
+         *begin = write_before(dash, ms_of(id));
+    *dash = '-';
+    return (struct text){(const uint8_t *)begin, (size_t)(end - begin)};
 }
 
 void xid_put(struct store_call *call, xid id)
@@ -138,8 +148,7 @@ static struct ranks ranks_of_orders(const struct xstream *stream, uint64_t first
 /* Returns the value of an item. An absent one is empty, so all its numbers are 0. */
 static struct text side_get(const struct xstream *stream, uint64_t order, struct text name)
 {
-    size_t rank;
-    return tree_seek(&stream->data->side, order, name, &rank) ? tree_at(&stream->data->side, rank).value : NO_TEXT;
+    return tree_get(&stream->data->side, order, name);
 }
 
 static void side_put(struct xstream *stream, uint64_t order, struct text name, struct text value)
@@ -449,18 +458,33 @@ struct ranks xgroup_pending(const struct xgroup *group, uint64_t consumer, xid f
                          pending_place(group, consumer, last));
 }
 
+static struct xpending pending_of(xid id, struct text value)
+{
+    return (struct xpending){id, text_u64(value, 0), text_u64(value, 1), text_u64(value, 2)};
+}
+
+/* Turns either of the two items of a pending entry into that entry. */
+static struct xpending pending_from(const struct xgroup *group, struct item item)
+{
+    if (item.order == order_of(group, PENDING))
+        return pending_of(xid_of(number_in_name(item, 0), number_in_name(item, 1)), item.value);
+    return xpending_find(group, xid_of(number_in_name(item, 1), number_in_name(item, 2)));
+}
+
 struct xpending xpending_at(const struct xgroup *group, size_t rank)
 {
-    struct item item = tree_at(&group->stream->data->side, rank);
-    size_t at = item.order == order_of(group, PENDING) ? 0 : 1;
-    return xpending_find(group, xid_of(number_in_name(item, at), number_in_name(item, at + 1)));
+    return pending_from(group, tree_at(&group->stream->data->side, rank));
+}
+
+struct xpending xpending_read(const struct xgroup *group, struct tree_reader *side, size_t rank)
+{
+    return pending_from(group, tree_read(side, rank));
 }
 
 struct xpending xpending_find(const struct xgroup *group, xid id)
 {
     struct xplace place = pending_place(group, 0, id);
-    struct text value = side_get(group->stream, place.order, name_of(&place));
-    return (struct xpending){id, text_u64(value, 0), text_u64(value, 1), text_u64(value, 2)};
+    return pending_of(id, side_get(group->stream, place.order, name_of(&place)));
 }
 
 void xpending_write(const struct xgroup *group, struct xpending pending)

@@ -68,7 +68,7 @@ xid xid_of(uint64_t ms, uint64_t sequence);
 bool xid_parse(struct text text, uint64_t default_sequence, xid *id);
 bool xid_read(struct store_call *call, struct text text, xid *id);
 bool xid_read_bound(struct store_call *call, struct text text, bool is_end, xid *id); /* also "-", "+" and "(id" */
-struct text xid_write(char text[XID_TEXT_MAX], xid id);
+struct text xid_write(char text[XID_TEXT_MAX], xid id); /* the result lies somewhere in `text` */
 void xid_put(struct store_call *call, xid id);
 
 /* ---- Streams ---- */
@@ -112,6 +112,8 @@ void xconsumer_remove(const struct xgroup *group, struct text name); /* with its
 
 struct ranks xgroup_pending(const struct xgroup *group, uint64_t consumer, xid first, xid last); /* consumer 0: all */
 struct xpending xpending_at(const struct xgroup *group, size_t rank);
+/* Works like xpending_at(), but is faster for neighbours. side: a reader of the side tree. */
+struct xpending xpending_read(const struct xgroup *group, struct tree_reader *side, size_t rank);
 struct xpending xpending_find(const struct xgroup *group, xid id);
 void xpending_write(const struct xgroup *group, struct xpending pending); /* takes it from its former consumer */
 bool xpending_remove(const struct xgroup *group, xid id);
