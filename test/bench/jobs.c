@@ -203,6 +203,11 @@ static void make_pending(struct job_site *site)
     drop_answers(site->client, site->size / 10);
 }
 
+static void claim_all(struct job_site *site)
+{
+    ask(site, "XAUTOCLAIM jobs group heir%ld 0 - COUNT %ld", site->steps_done, site->size);
+}
+
 /* ---- Many elements ---- */
 
 /* Writes the command's arguments behind its key: N different numbers of 7 digits. */
@@ -237,6 +242,11 @@ const struct job JOBS[] = {
      "XPENDING jobs group - + %ld worker7"},
     {"`XPENDING`, none of N entries is `IDLE`", 50000, 5, make_pending, ask_command,
      "XPENDING jobs group IDLE 3600000 - + 10"},
+    {"`XINFO CONSUMERS`, N entries are pending", 50000, 100, make_pending, ask_command, "XINFO CONSUMERS jobs group"},
+    {"`XAUTOCLAIM` of N entries", 50000, 1, make_pending, claim_all, NULL},
+    {"one `SADD` of N members", 200000, 1, write_elements, send_elements, "SADD"},
+    {"one `HSET` of N / 2 fields", 200000, 1, write_elements, send_elements, "HSET"},
+    {"one `ZADD` of N / 2 members", 200000, 1, write_elements, send_elements, "ZADD"},
     {"one `RPUSH` of N elements", 1000000, 1, write_elements, send_elements, "RPUSH"},
 };
 const size_t JOB_COUNT = sizeof JOBS / sizeof *JOBS;
