@@ -24,6 +24,8 @@ struct blocking {
     const struct collection *kept; /* XREAD takes the entries of `ready` from here; NULL: from the key */
     size_t read_first, read_end;   /* the ranks of the entries that XREAD has found at `ready` */
 
+    size_t group_at; /* the argument that names the group of an XREADGROUP that waits */
+
     size_t first_key, key_count; /* these four: from store_block(); key_count 0: the command does not wait */
     enum value_type type;
     int64_t timeout_ms;

@@ -3,24 +3,23 @@
  *              name                                  items                             side
  *     lease    process id                            its WAITING and SERVED waiters    -
  *     waiter   process id, number                    the command's arguments           its fields and answer; the undo
- *     line     kind (store_wake), 9 zeros, the key   its WAITING waiters               -
+ *     line     kind (store_wake), 9 zeros, the key   its WAITING waiters (lineup.h)      their index
  *     excerpt  kind, a serial number, 0, the key     entries of that stream            order: how many readers hold it
  *
- * In a lease or a line, a waiter is an item with its ticket as the order, and its id as the name. A reader holds an
- * excerpt if its name stands in the place of the undo. */
+ * A lease has the format of a line. A reader holds an excerpt if its name stands in the place of the undo. */
 #include "store/waiters.h"
 
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/feature.h"
 #include "base/memory.h"
+#include "store/excerpt.h"
+#include "store/lineup.h"
 #include "store/operations.h"
 
 #define PROCESS_BYTES 8
-#define ID_BYTES      16
+#define ID_BYTES      WAITER_ID_BYTES
 #define CLOSED_MS     10000
-#define EXCERPT_MS    60000 /* the longest time that an excerpt is kept, because the node of a reader may be dead */
-#define EXCERPT_STEP  (UINT64_C(1) << 48) /* between the serial numbers of one entry; the first is its index */
 
 /* Waiters work even if the data have reached their limit, because workers must be able to empty a full store. Their own
  * limit is this constant or a quarter of the data's limit, whichever is less. An element that was taken for a waiter
@@ -59,6 +58,7 @@ struct waiter {
     uint64_t fields[FIELD_COUNT];
     struct collection arguments, undo;
     struct mailraft_buffer answer;
+    size_t group_at; /* as in struct blocking; set by try_command(), and not saved */
 };
 
 /* ---- Keys ---- */
@@ -89,6 +89,12 @@ static struct collection get(const struct store_call *call, struct text name)
     return databases_collection(call->databases, TYPE_LIST, keyspace_find(keyspace_of(call), name));
 }
 
+/* Finds the key that an item of store_wake() names. */
+static const struct key *key_of(const struct store_call *call, struct item ready)
+{
+    return keyspace_find(databases_at(call->databases, ready.order / TYPE_COUNT), ready.name);
+}
+
 static void let_expire(const struct store_call *call, struct text name, int64_t after_ms)
 {
     struct key *key = keyspace_find(keyspace_of(call), name);
@@ -108,6 +114,18 @@ static struct waiter load(struct store_call *call, struct text id)
     tree_drop(waiter.arguments.forest, &waiter.arguments.side);
     collection_splice(&waiter.undo, 0, 1, NULL);
     return waiter;
+}
+
+static bool is_reader(const struct waiter *waiter)
+{
+    return waiter->fields[OP] == STORE_XREAD && waiter->call->feature_level >= FEATURE_ANSWERS;
+}
+
+/* Returns the name of the waiter's excerpt, or an empty text if it holds none. */
+static struct text excerpt_of(const struct waiter *waiter)
+{
+    struct text name = tree_at(&waiter->undo.items, 0).name;
+    return is_reader(waiter) && name.size > ID_BYTES ? name : (struct text){NULL, 0};
 }
 
 static void forget_result(struct waiter *waiter)
@@ -148,26 +166,47 @@ static struct text name_line(struct mailraft_buffer *name, uint64_t kind, struct
     return (struct text){name->bytes, name->size};
 }
 
-/* Puts a waiter into a line or a lease, or takes it out. */
-static void enlist(const struct waiter *waiter, struct text name, bool is_in)
+static struct text key_in(struct text line_or_excerpt)
 {
-    struct collection list = get(waiter->call, name);
-    struct item item = {.order = waiter->fields[TICKET], .name = waiter->id};
+    return (struct text){line_or_excerpt.bytes + ID_BYTES + 1, line_or_excerpt.size - ID_BYTES - 1};
+}
+
+/* Puts a waiter into a line or a lease, or takes it out. */
+static void enlist(const struct waiter *waiter, struct text name, bool is_in, struct wish wish)
+{
+    struct collection line = get(waiter->call, name);
     if (is_in)
-        tree_put(list.forest, &list.items, item);
+        lineup_put(&line, waiter->fields[TICKET], waiter->id, wish);
     else
-        tree_remove(list.forest, &list.items, item.order, item.name);
-    keyspace_put_collection(keyspace_of(waiter->call), name, &list, true, waiter->call->index);
-    collection_clear(&list);
+        lineup_remove(&line, waiter->fields[TICKET], waiter->id);
+    keyspace_put_collection(keyspace_of(waiter->call), name, &line, true, waiter->call->index);
+    collection_clear(&line);
+}
+
+static struct text argument_at(const struct waiter *waiter, size_t i)
+{
+    return tree_at(&waiter->arguments.items, i).name;
+}
+
+static uint64_t party_of(const struct waiter *waiter)
+{
+    if (waiter->fields[OP] == STORE_XREADGROUP && waiter->call->feature_level >= FEATURE_ANSWERS)
+        return lineup_party_of_group(&waiter->arguments, argument_at(waiter, waiter->group_at));
+    return is_reader(waiter) ? PARTY_READERS : PARTY_UNKNOWN;
 }
 
 static void enlist_in_lines(const struct waiter *waiter, bool is_in)
 {
     struct mailraft_buffer name = {.bytes = NULL};
     uint64_t kind = waiter->fields[DATABASE] * TYPE_COUNT + waiter->fields[TYPE];
-    for (size_t i = 0; i < waiter->fields[KEY_COUNT] && i < collection_count(&waiter->arguments); i++)
-        enlist(waiter, name_line(&name, kind, tree_at(&waiter->arguments.items, waiter->fields[FIRST_KEY] + i).name),
-               is_in);
+    uint64_t party = is_in ? party_of(waiter) : PARTY_UNKNOWN;
+    size_t first = waiter->fields[FIRST_KEY], count = waiter->fields[KEY_COUNT];
+    for (size_t i = 0; i < count && i < collection_count(&waiter->arguments); i++) {
+        struct wish wish = {party, 0};
+        if (party == PARTY_READERS)
+            xid_parse(argument_at(waiter, first + count + i), 0, &wish.after);
+        enlist(waiter, name_line(&name, kind, argument_at(waiter, first + i)), is_in, wish);
+    }
     buffer_fini(&name);
 }
 
@@ -180,7 +219,7 @@ static void set_state(struct waiter *waiter, enum state state)
     if ((old == WAITING) != (state == WAITING))
         enlist_in_lines(waiter, state == WAITING);
     if ((old == WAITING || old == SERVED) != is_leased)
-        enlist(waiter, lease, is_leased);
+        enlist(waiter, lease, is_leased, (struct wish){PARTY_UNKNOWN, 0});
     if (state == WAITING)
         let_expire(waiter->call, lease, STORE_LEASE_MS);
     if (state == SERVED || state == LAPSED)
@@ -188,65 +227,6 @@ static void set_state(struct waiter *waiter, enum state state)
     if (state == ANSWERED || state == CLOSED)
         collection_clear(&waiter->arguments);
     waiter->fields[STATE] = state;
-}
-
-/* ---- Excerpts ---- */
-
-/* An excerpt that is being gathered, while the waiters of one line are served. */
-struct excerpt {
-    struct mailraft_buffer name;
-    size_t first, end; /* ranks in the stream */
-    uint64_t readers;
-};
-
-static bool is_reader(const struct waiter *waiter)
-{
-    return waiter->fields[OP] == STORE_XREAD && waiter->call->feature_level >= FEATURE_ANSWERS;
-}
-
-static struct text key_in(struct text line_or_excerpt)
-{
-    return (struct text){line_or_excerpt.bytes + ID_BYTES + 1, line_or_excerpt.size - ID_BYTES - 1};
-}
-
-/* Sets *name to that of the waiter's excerpt, and returns a copy. The copy is empty if there is no excerpt (any
- * more). */
-static struct collection get_excerpt(const struct waiter *waiter, struct text *name)
-{
-    const struct store_call *call = waiter->call;
-    *name = tree_at(&waiter->undo.items, 0).name;
-    bool holds = is_reader(waiter) && name->size > ID_BYTES;
-    return databases_collection(call->databases, TYPE_STREAM, holds ? keyspace_find(keyspace_of(call), *name) : NULL);
-}
-
-/* Saves an excerpt, or removes it if it has no readers. Clears the copy. */
-static void put_excerpt(const struct store_call *call, struct text name, struct collection *entries, uint64_t readers)
-{
-    tree_splice(entries->forest, &entries->side, 0, entries->side.tally.count, &(struct item){.order = readers});
-    if (readers == 0)
-        collection_clear(entries);
-    keyspace_put_collection(keyspace_of(call), name, entries, true, call->index);
-    collection_clear(entries);
-}
-
-static void keep_excerpt(const struct store_call *call, struct item ready, const struct excerpt *excerpt)
-{
-    struct text name = {excerpt->name.bytes, excerpt->name.size};
-    const struct key *stream = keyspace_find(databases_at(call->databases, ready.order / TYPE_COUNT), ready.name);
-    struct collection entries = databases_collection(call->databases, TYPE_STREAM, stream);
-    collection_splice(&entries, excerpt->end, collection_count(&entries) - excerpt->end, NULL);
-    collection_splice(&entries, 0, excerpt->first, NULL);
-    put_excerpt(call, name, &entries, excerpt->readers);
-    let_expire(call, name, EXCERPT_MS);
-}
-
-/* Gives up the waiter's share of an excerpt. The caller then forgets the waiter's result. */
-static void release_excerpt(const struct waiter *waiter)
-{
-    struct text name;
-    struct collection entries = get_excerpt(waiter, &name);
-    if (!collection_is_empty(&entries))
-        put_excerpt(waiter->call, name, &entries, tree_at(&entries.side, 0).order - 1);
 }
 
 /* ---- Running commands ---- */
@@ -293,6 +273,7 @@ static bool try_command(struct waiter *waiter, const struct text *ready)
     if (blocking.key_count == 0)
         return true;
     forget_result(waiter);
+    waiter->group_at = blocking.group_at;
     waiter->fields[TYPE] = blocking.type;
     waiter->fields[FIRST_KEY] = blocking.first_key;
     waiter->fields[KEY_COUNT] = blocking.key_count;
@@ -303,8 +284,8 @@ static bool try_command(struct waiter *waiter, const struct text *ready)
 /* Runs the command of a lapsed waiter, on its excerpt if it has one. Returns false if it has to wait. */
 static bool try_again(struct waiter *waiter)
 {
-    struct text name;
-    struct collection entries = get_excerpt(waiter, &name);
+    struct text name = excerpt_of(waiter);
+    struct collection entries = excerpt_get(waiter->call, name);
     if (collection_is_empty(&entries))
         return try_command(waiter, NULL);
     struct text key = key_in(name);
@@ -320,7 +301,7 @@ static void begin(struct waiter *waiter, struct text head)
 {
     const struct store_call *call = waiter->call;
     set_state(waiter, CLOSED);
-    release_excerpt(waiter);
+    excerpt_release(call, excerpt_of(waiter));
     forget_result(waiter);
     waiter->fields[STATE] = LAPSED;
     waiter->fields[SEQUENCE] = text_u64(head, AWAIT_SEQUENCE);
@@ -450,7 +431,7 @@ static void take_receipt(struct store_call *call, uint64_t process, struct text 
         discard(&waiter);
         return;
     }
-    release_excerpt(&waiter);
+    excerpt_release(call, excerpt_of(&waiter));
     if (sequence == waiter.fields[SEQUENCE] && text_u64(receipt, RECEIPT_IS_DELIVERED) == 0)
         give_back(&waiter);
     forget_result(&waiter);
@@ -527,10 +508,7 @@ static bool find_entries(struct waiter *waiter, struct text key, struct excerpt 
     forget_result(waiter);
     if (blocking.read_end == 0 || !has_room_for_excerpt(waiter))
         return blocking.read_end > 0;
-    if (excerpt->readers++ == 0 || blocking.read_first < excerpt->first)
-        excerpt->first = blocking.read_first;
-    if (blocking.read_end > excerpt->end)
-        excerpt->end = blocking.read_end;
+    excerpt_add_reader(excerpt, blocking.read_first, blocking.read_end);
     collection_splice(&waiter->undo, 0, 0, &(struct item){.name = {excerpt->name.bytes, excerpt->name.size}});
     return true;
 }
@@ -559,34 +537,39 @@ static void end_offer(struct waiter *waiter, enum state next)
 
 static bool may_serve(const struct store_call *call, struct item ready)
 {
-    const struct key *key = keyspace_find(databases_at(call->databases, ready.order / TYPE_COUNT), ready.name);
+    const struct key *key = key_of(call, ready);
     return ready.order % TYPE_COUNT == TYPE_STREAM || (key != NULL && key_type(key) == ready.order % TYPE_COUNT);
 }
 
-/* Turns the name of a line into that of a new excerpt. The effects of a trial can make several in one entry. */
-static void name_excerpt(const struct store_call *call, struct mailraft_buffer *name)
+/* Begins a walk over the line of a key that is ready. name: gets the name of the line. */
+static void begin_walk(struct lineup_walk *walk, const struct store_call *call, struct item ready,
+                       struct mailraft_buffer *name)
 {
-    uint64_t serial = call->index;
-    do {
-        bytes_put_u64(name->bytes + sizeof(uint64_t), serial);
-        serial += EXCERPT_STEP;
-    } while (keyspace_find(keyspace_of(call), (struct text){name->bytes, name->size}) != NULL);
+    struct collection line = get(call, name_line(name, ready.order, ready.name));
+    struct collection entries =
+        databases_collection(call->databases, TYPE_STREAM, collection_is_empty(&line) ? NULL : key_of(call, ready));
+    lineup_walk_begin(walk, line, xstream_id_at(&(struct xstream){.data = &entries}, collection_count(&entries) - 1));
+    collection_clear(&entries);
 }
 
 static void serve_line(struct store_call *call, struct item ready, bool only_readers)
 {
     struct excerpt excerpt = {.readers = 0};
-    struct collection line = get(call, name_line(&excerpt.name, ready.order, ready.name));
-    if (!collection_is_empty(&line) && ready.order % TYPE_COUNT == TYPE_STREAM)
-        name_excerpt(call, &excerpt.name);
-    for (size_t i = 0; i < collection_count(&line) && may_serve(call, ready); i++) {
-        struct waiter waiter = load(call, tree_at(&line.items, i).name);
+    struct lineup_walk walk;
+    begin_walk(&walk, call, ready, &excerpt.name);
+    if (!collection_is_empty(&walk.line) && ready.order % TYPE_COUNT == TYPE_STREAM)
+        excerpt_name(&excerpt, call);
+    for (struct text id; lineup_walk_next(&walk, &id) && may_serve(call, ready);) {
+        struct waiter waiter = load(call, id);
         bool is_due = waiter.fields[STATE] == WAITING && (!only_readers || is_reader(&waiter));
-        end_offer(&waiter, is_due ? offer(&waiter, ready.name, &excerpt) : WAITING);
+        enum state next = is_due ? offer(&waiter, ready.name, &excerpt) : WAITING;
+        if (next == WAITING)
+            lineup_walk_miss(&walk);
+        end_offer(&waiter, next);
     }
-    collection_clear(&line);
+    lineup_walk_end(&walk);
     if (excerpt.readers > 0)
-        keep_excerpt(call, ready, &excerpt);
+        excerpt_keep(&excerpt, call, key_of(call, ready));
     buffer_fini(&excerpt.name);
 }
 
@@ -633,6 +616,14 @@ void waiters_serve(struct store_call *call)
 
 /* ---- Serving between the requests of a trial ---- */
 
+static bool is_waiting(const struct store_call *call, struct text id)
+{
+    struct collection stored = get(call, id);
+    uint64_t state = text_u64(tree_at(&stored.side, 0).name, STATE);
+    collection_clear(&stored);
+    return state == WAITING;
+}
+
 static void plan_event(struct store_call *call, struct item event, void *context)
 {
     const struct waiters_plan *plan = context;
@@ -642,11 +633,14 @@ static void plan_event(struct store_call *call, struct item event, void *context
     if (event.order % TYPE_COUNT == TYPE_STREAM)
         plan->take_step(plan->context, STORE_SERVE_READERS, database, &event.name, 1);
     struct mailraft_buffer name = {.bytes = NULL};
-    struct collection line = get(call, name_line(&name, event.order, event.name));
-    for (size_t i = 0; i < collection_count(&line) && may_serve(call, event); i++)
-        plan->take_step(plan->context, STORE_SERVE, database, (struct text[]){event.name, tree_at(&line.items, i).name},
-                        2);
-    collection_clear(&line);
+    struct lineup_walk walk;
+    begin_walk(&walk, call, event, &name);
+    for (struct text id; lineup_walk_next(&walk, &id) && may_serve(call, event);) {
+        plan->take_step(plan->context, STORE_SERVE, database, (struct text[]){event.name, id}, 2);
+        if (is_waiting(call, id))
+            lineup_walk_miss(&walk);
+    }
+    lineup_walk_end(&walk);
     buffer_fini(&name);
 }
 

@@ -2,6 +2,7 @@
  * their leases, and the readers of streams. */
 #include "store/waiters.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/buffer.h"
@@ -241,6 +242,101 @@ Test(waiters, a_trial_does_not_hold_if_a_waiter_that_it_has_served_is_gone)
     send_receipt(1);
     cr_assert_not(twins_apply_effects());
     cr_assert_str_eq(twins_ask("llen|q"), ":0");
+    twins_close();
+}
+
+/* ---- Long lines ---- */
+
+#define WORKERS 30
+
+/* Sends or repeats the XREADGROUP of worker 1, 2 and so on. Their groups g1, g2 and g0 take turns. */
+static const char *work(int number)
+{
+    char words[80];
+    snprintf(words, sizeof words, "GROUP g%d c%d COUNT 1 BLOCK 0 STREAMS s >", number % 3, number);
+    return ask((uint64_t)number, 1, STORE_XREADGROUP, words);
+}
+
+static void make_groups(void)
+{
+    twins_ask("xgroup|create|s|g0|$|mkstream\txgroup|create|s|g1|$\txgroup|create|s|g2|$\txgroup|create|s|idle|$");
+}
+
+static void start_workers(int first, int last)
+{
+    for (int number = first; number <= last; number++)
+        cr_assert_str_eq(work(number), "W");
+}
+
+/* Checks that the first workers of each group have got the entries 1-0, 2-0 and so on, and that the others wait. */
+static void check_workers(int entries)
+{
+    for (int number = 1; number <= WORKERS; number++) {
+        char answer[80];
+        snprintf(answer, sizeof answer, "A*1 *2 $1 s *1 *2 $3 %d-0 *2 $1 f $1 v", (number + 2) / 3);
+        cr_assert_str_eq(work(number), number <= 3 * entries ? answer : "W", "worker %d", number);
+    }
+}
+
+Test(waiters, each_group_of_a_long_line_is_served_in_order_whatever_the_level_was_when_its_workers_came)
+{
+    for (int old = 0; old <= WORKERS; old += 5) {
+        twins_open(SECOND);
+        twins.proposal.feature_level = FEATURE_TYPES;
+        make_groups();
+        start_workers(1, old);
+        twins.proposal.feature_level = FEATURE_ANSWERS;
+        start_workers(old + 1, WORKERS);
+        twins_ask("xadd|s|1-0|f|v\txadd|s|2-0|f|v");
+        check_workers(2);
+        cr_assert_str_eq(TRY(CALL("xadd|s|3-0|f|v"), CALL("xack|s|g2|3-0"), CALL("xadd|s|4-0|f|v")),
+                         "$3 3-0 :1 $3 4-0");
+        cr_assert(twins_apply_effects());
+        check_workers(4);
+        twins_close();
+    }
+}
+
+Test(waiters, all_workers_of_a_long_line_learn_that_their_group_or_stream_is_gone)
+{
+    twins_open(SECOND);
+    make_groups();
+    start_workers(1, WORKERS);
+    twins_ask("xgroup|destroy|s|g0");
+    for (int number = 1; number <= WORKERS; number++)
+        cr_assert(text_begins(text_from(work(number)), number % 3 == 0 ? "A-NOGROUP" : "W"));
+    twins_ask("del|s");
+    for (int number = 1; number <= WORKERS; number++)
+        cr_assert(text_begins(text_from(work(number)), number % 3 == 0 ? "A-NOGROUP" : "A-UNBLOCKED"));
+    twins_close();
+}
+
+Test(waiters, a_reader_in_a_long_line_gets_the_first_entry_behind_the_lowest_of_its_ids)
+{
+    twins_open(SECOND);
+    make_groups();
+    start_workers(1, WORKERS);
+    cr_assert_str_eq(xread(101, "BLOCK 0 STREAMS s 1-0"), "W");
+    cr_assert_str_eq(xread(102, "BLOCK 0 STREAMS t s s s 7 8 0 9"), "W");
+    cr_assert_str_eq(xread(103, FROM_NOW), "W");
+    twins_ask("xadd|s|1-0|f|v");
+    twins_ask("xadd|s|maxlen|1|2-0|f|v");
+    twins_ask("del|s");
+    cr_assert_str_eq(xread(101, "BLOCK 0 STREAMS s 1-0"), "A*1 *2 $1 s *1" ENTRY(2));
+    cr_assert_str_eq(xread(102, "BLOCK 0 STREAMS t s s s 7 8 0 9"), FIRST);
+    cr_assert_str_eq(xread(103, FROM_NOW), FIRST);
+    twins_close();
+}
+
+/* All versions must count the same memory for entries of this level. */
+Test(waiters, a_long_line_of_level_4_has_no_index)
+{
+    twins_open(SECOND);
+    twins.proposal.feature_level = FEATURE_TYPES;
+    make_groups();
+    start_workers(1, WORKERS);
+    twins_ask("xadd|s|1-0|f|v");
+    cr_assert_eq(twins.standing.memory_bytes, 21112);
     twins_close();
 }
 
