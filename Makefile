@@ -27,7 +27,7 @@ CPPFLAGS += -Isrc -Iinclude -I$(B)/generated -DMAILRAFT_VERSION='"$(VERSION)"'
 LDFLAGS  += -pthread $(if $(SANITIZE),-fsanitize=$(SANITIZE))
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
-SIM_LIBS := -lxxhash -lsodium -lJudy -llua5.1-cjson -llua5.1-bitop -llua5.1 -lmd -lm
+SIM_LIBS := -lxxhash -lsodium -lJudy -llua5.1-cjson -llua5.1-bitop -lmd -lm
 LIBS     := -ljson-c -lprotobuf-c -lssl -lcrypto -lhttp_parser -lsystemd $(SIM_LIBS)
 
 objects   = $(patsubst %.c,$(B)/%.o,$(1))
@@ -38,6 +38,8 @@ objects   = $(patsubst %.c,$(B)/%.o,$(1))
 MAINS    := src/mailraftd/main.c src/relay/main.c
 LIBRARY  := $(B)/libmailraft.a
 PROTO_O  := $(B)/generated/raft_message.pb-c.o
+LUA_O    := $(B)/generated/lua.o
+LUA_A    := $(shell $(CC) -print-file-name=liblua5.1.a 2>/dev/null)
 SIM_O    := $(call objects,$(filter-out test/sim/main.c,$(wildcard test/sim/*.c)))
 
 # Each x.c has its unit tests in x_test.c. Tests of raft/, storage/ and the simulator run on the simulator's disk, clock
@@ -176,7 +178,7 @@ sim: $(B)/sim
 	@$(B)/sim $(if $(SEED),--seed $(SEED) $(addprefix --without ,$(WITHOUT)) $(addprefix --until ,$(UNTIL)),\
 	    --seeds $(SEEDS) --first-seed $(FIRST_SEED))
 
-$(LIBRARY): $(call objects,$(filter-out $(MAINS),$(wildcard src/*/*.c))) $(PROTO_O)
+$(LIBRARY): $(call objects,$(filter-out $(MAINS),$(wildcard src/*/*.c))) $(PROTO_O) $(LUA_O)
 	@rm -f $@
 	ar qcs $@ $^
 
@@ -273,7 +275,7 @@ fuzz-corpus:
 fuzz-seeds: $(F)/seeds
 	$(F)/seeds test/fuzz/corpus
 
-$(F)/lib.a: $(FUZZ_LIBRARY_O)
+$(F)/lib.a: $(FUZZ_LIBRARY_O) $(LUA_O)
 	@rm -f $@
 	ar qcs $@ $^
 
@@ -326,6 +328,13 @@ $(B)/generated/raft_message.pb-c.c: src/mail/raft_message.proto
 $(PROTO_O): $(B)/generated/raft_message.pb-c.c
 	$(CC) $(CPPFLAGS) $(CFLAGS) -w -MMD -MP -c -o $@ $<
 
+# Debian's Lua, as one object with the libraries that scripts get. Its calls of two functions lead to
+# src/store/interning.h. Its code has a section of its own, by which src/store/ticker.c recognizes it.
+$(LUA_O): $(LUA_A)
+	@mkdir -p $(@D)
+	$(LD) -r -o $@ $(addprefix -u luaopen_,base string table math) --wrap=luaS_newlstr --wrap=luaS_resize $<
+	objcopy --rename-section .text=lua_code $@
+
 $(call objects,$(wildcard src/mail/*.c test/unit/*_test.c)): | $(B)/generated/raft_message.pb-c.c
 
 # This file changes when the compiler or its flags change. Then everything is built again.
@@ -369,7 +378,7 @@ deb:
 	rm -rf .build/deb
 	mkdir -p $(DEB_TREE)
 	cp -r Makefile README.md LICENSE bin conf conf/debian include src $(DEB_TREE)
-	cp LICENSE $(DEB_TREE)/debian/copyright
+	cat LICENSE $(wildcard /usr/share/doc/liblua5.1-0-dev/copyright) >$(DEB_TREE)/debian/copyright
 	sed -i 's/@PACKAGES@/$(addsuffix $(comma),$(RUN_PACKAGES))/' $(DEB_TREE)/debian/control
 	printf 'mailraft ($(VERSION)) unstable; urgency=medium\n\n  * Built from the source.\n\n -- %s  %s\n' \
 	    "$$(sed -n 's/^Maintainer: //p' conf/debian/control)" "$$(date -R)" >$(DEB_TREE)/debian/changelog

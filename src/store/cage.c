@@ -110,16 +110,24 @@ static void hook(lua_State *lua, lua_Debug *event)
         set_stride(lua, stride(cage));
 }
 
+/* Prepares for instructions that walk through a string or table of this size. */
+static void expect_block(struct cage *cage, size_t size)
+{
+    if (size > QUICK_BLOCK_MAX)
+        ticker_start(look, cage);
+    if (cage->lua != NULL && size > cage->largest)
+        set_stride(cage->lua, 1);
+    cage->largest = MAX(cage->largest, size);
+}
+
 static void before_growth(struct cage *cage, size_t size, size_t added)
 {
     if (added > cage->bytes_max || cage->bytes + added + sizeof(struct block) > cage->bytes_max)
         abort_task(cage, CAGE_NO_MEMORY);
     work(cage, added);
-    if (size > QUICK_BLOCK_MAX)
-        ticker_start(look, cage);
-    if (cage->lua != NULL && (size > cage->largest || cage->bytes + added > cage->collect_at))
+    expect_block(cage, size);
+    if (cage->lua != NULL && cage->bytes + added > cage->collect_at)
         set_stride(cage->lua, 1);
-    cage->largest = MAX(cage->largest, size);
 }
 
 static void *allocate(void *context, void *memory, size_t old_size, size_t size)
@@ -214,6 +222,11 @@ void cage_admit_arguments(lua_State *lua)
         if (lua_type(lua, i) == LUA_TSTRING)
             bytes += lua_objlen(lua, i);
     cage_admit(lua, bytes);
+}
+
+void cage_expect_string(lua_State *lua, size_t size)
+{
+    expect_block(cage_of(lua), size);
 }
 
 /* A coroutine inherits this stride and keeps it, because the allocator can only shorten the main thread's stride. */

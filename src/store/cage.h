@@ -37,6 +37,9 @@ void cage_admit(lua_State *lua, size_t bytes);
 /* Calls cage_admit() for all strings on the stack together. A script can pass one large string thousands of times. */
 void cage_admit_arguments(lua_State *lua);
 
+/* Must be called before Lua gets a long string. The string may exist already, so that the cage sees no allocation. */
+void cage_expect_string(lua_State *lua, size_t size);
+
 /* Must be called before a coroutine is made. */
 void cage_expect_coroutine(lua_State *lua);
 

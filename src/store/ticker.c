@@ -1,10 +1,8 @@
 #include "store/ticker.h"
 
-#include <link.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdint.h>
-#include <string.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -27,7 +25,8 @@
 #define INSTRUCTION_OF(Context) ((void)(Context), 0)
 #endif
 
-static uintptr_t lua_code, lua_code_bytes; /* written once, before the handler is installed */
+/* The linker provides the bounds of the section in which the Makefile puts Lua's code. */
+extern const char lua_code[] __asm__("__start_lua_code"), lua_code_end[] __asm__("__stop_lua_code");
 
 static _Thread_local struct {
     void (*tick)(void *context); /* NULL unless the ticker runs */
@@ -38,26 +37,13 @@ static _Thread_local struct {
 static void on_signal(int number, siginfo_t *info, void *interrupted)
 {
     (void)number, (void)info;
-    if ((uintptr_t)INSTRUCTION_OF(interrupted) - lua_code < lua_code_bytes && ticker.tick != NULL)
+    uintptr_t instruction = (uintptr_t)INSTRUCTION_OF(interrupted);
+    if (instruction >= (uintptr_t)lua_code && instruction < (uintptr_t)lua_code_end && ticker.tick != NULL)
         ticker.tick(ticker.context);
-}
-
-static int find_lua_code(struct dl_phdr_info *library, size_t size, void *context)
-{
-    (void)size, (void)context;
-    if (strstr(library->dlpi_name, "/liblua5.1.so") == NULL)
-        return 0;
-    for (size_t i = 0; i < library->dlpi_phnum; i++)
-        if (library->dlpi_phdr[i].p_type == PT_LOAD && (library->dlpi_phdr[i].p_flags & PF_X) != 0) {
-            lua_code = library->dlpi_addr + library->dlpi_phdr[i].p_vaddr;
-            lua_code_bytes = library->dlpi_phdr[i].p_memsz;
-        }
-    return 1;
 }
 
 static void install_handler(void)
 {
-    dl_iterate_phdr(find_lua_code, NULL);
     sigaction(SIGVTALRM, &(struct sigaction){.sa_sigaction = on_signal, .sa_flags = SA_SIGINFO | SA_RESTART}, NULL);
 }
 

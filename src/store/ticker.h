@@ -1,7 +1,7 @@
 /* ticker.h - interrupts a thread while it is busy inside Lua's library, where no hook may come for minutes.
  *
  * A timer sends SIGVTALRM to the thread after every few milliseconds of its processor time. The handler calls `tick`
- * only if the interrupted instruction belongs to Lua's shared library. That code holds no lock, has no global state,
+ * only if the interrupted instruction belongs to Lua's own library. That code holds no lock, has no global state,
  * and is never called back by libc. So `tick` may do all that Lua's allocator may do, and may leave by longjmp().
  *
  * Threads: each thread has its own ticker.

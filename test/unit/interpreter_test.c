@@ -338,9 +338,10 @@ Test(interpreter, crafted_collisions_can_be_stopped)
     run("local t = {} for i = 1, 2^16 do t[2^52 + i % 2^14 * (2^17 - 1) + math.floor(i / 2^14) * (2^32 - 1)] = 1 end "
         "redis.call('stop') t.grow = 1");
     cr_assert_eq(end, SCRIPT_STOPPED);
-    /* Lua hashes only every second byte of these strings. */
-    run("local t = {} for i = 1000, 6000 do t[i] = ('a'):rep(24) .. tostring(i):gsub('.', '%0a') end "
-        "local s = '{' .. ('\"%s\":\"%s\",'):format(t[1000], t[6000]):rep(2e5) "
+    /* A table hashes only every second byte of these keys. */
+    run("local t = {} "
+        "for i = 1, 1000 do t[i] = '\"' .. ('a'):rep(24) .. tostring(1000 + i):gsub('.', '%0a') .. '\":1,' end "
+        "local s = '{' .. table.concat(t) .. (t[2] .. t[500] .. t[1000]):rep(1.5e5) "
         "redis.call('stop') cjson.decode(s)");
     cr_assert_eq(end, SCRIPT_STOPPED);
     assert_reply("return 1", ":1\r\n");
