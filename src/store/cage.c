@@ -12,12 +12,14 @@
 #define STEPS_PER_LOOK    16384        /* a look is a call of must_stop() */
 #define STRIDE_MAX        128          /* instructions between two looks */
 #define STRIDE_BYTES      (8 * 1024 * 1024) /* how much memory these instructions may walk through */
-#define KEPT_BLOCK_MAX    (256 * 1024) /* a state that had a larger block is not kept, because its stride is short */
-#define SOURCE_PART_BYTES 128          /* the compiler reads this much between two looks */
+#define SOURCE_PART_BYTES 128               /* the compiler reads this much between two looks */
 
 /* A larger block, or a larger input of a foreign function, can hold enough collisions to need the ticker. */
 #define QUICK_BLOCK_MAX (64 * 1024)
 #define QUICK_INPUT_MAX 4096
+
+#define KEPT_BYTES_MAX    (64 * 1024 * 1024) /* between tasks. This also bounds the pause for collecting garbage */
+#define GARBAGE_BYTES_MIN (1024 * 1024)      /* less is not worth collecting between tasks */
 
 struct block { /* precedes each of Lua's allocations */
     LIST_ENTRY(block) link;
@@ -25,17 +27,18 @@ struct block { /* precedes each of Lua's allocations */
 
 struct cage {
     size_t bytes_max;
-    void (*furnish)(lua_State *lua, void *context);
-    void *context;
+    struct cage_owner owner;
 
     lua_State *lua; /* or NULL */
     LIST_HEAD(, block) blocks;
-    size_t bytes;      /* of all blocks, garbage included */
-    size_t largest;    /* the size of the largest block that this state ever had */
-    size_t collect_at; /* with more bytes than this, the hook collects all garbage */
+    size_t bytes;   /* of all blocks, garbage included */
+    size_t tidy_at; /* with more bytes than this, the state is tidied after a task */
 
-    /* These are valid during cage_run(). */
-    const struct script_host *host;
+    /* These are valid while a task runs. */
+    const struct script_host *host; /* otherwise NULL */
+    size_t limit;                   /* of bytes: bytes_max, plus what earlier tasks have left */
+    size_t collect_at;              /* with more bytes than this, the hook collects all garbage */
+    size_t largest;                 /* the size of the largest block that the task can reach, or QUICK_BLOCK_MAX */
     jmp_buf way_out;
     enum cage_end end;
     uintptr_t stack_top;
@@ -104,7 +107,7 @@ static void hook(lua_State *lua, lua_Debug *event)
     /* Lua's own collector falls behind large allocations, and must not be called from the allocator. */
     if (cage->bytes > cage->collect_at) {
         lua_gc(lua, LUA_GCCOLLECT, 0);
-        cage->collect_at = cage->bytes + MAX((cage->bytes_max - cage->bytes) / 4, cage->bytes_max / 32);
+        cage->collect_at = cage->bytes + MAX((cage->limit - cage->bytes) / 4, cage->bytes_max / 32);
     }
     if (lua == cage->lua)
         set_stride(lua, stride(cage));
@@ -113,16 +116,17 @@ static void hook(lua_State *lua, lua_Debug *event)
 /* Prepares for instructions that walk through a string or table of this size. */
 static void expect_block(struct cage *cage, size_t size)
 {
-    if (size > QUICK_BLOCK_MAX)
-        ticker_start(look, cage);
-    if (cage->lua != NULL && size > cage->largest)
+    if (size <= cage->largest)
+        return;
+    cage->largest = size;
+    ticker_start(look, cage);
+    if (cage->lua != NULL)
         set_stride(cage->lua, 1);
-    cage->largest = MAX(cage->largest, size);
 }
 
 static void before_growth(struct cage *cage, size_t size, size_t added)
 {
-    if (added > cage->bytes_max || cage->bytes + added + sizeof(struct block) > cage->bytes_max)
+    if (added > cage->bytes_max || cage->bytes + added + sizeof(struct block) > cage->limit)
         abort_task(cage, CAGE_NO_MEMORY);
     work(cage, added);
     expect_block(cage, size);
@@ -133,7 +137,7 @@ static void before_growth(struct cage *cage, size_t size, size_t added)
 static void *allocate(void *context, void *memory, size_t old_size, size_t size)
 {
     struct cage *cage = context;
-    if (size > old_size)
+    if (size > old_size && cage->host != NULL)
         before_growth(cage, size, size - old_size);
     struct block *block = NULL;
     if (memory != NULL) {
@@ -160,15 +164,39 @@ static void drop_state(struct cage *cage)
     }
     LIST_INIT(&cage->blocks);
     cage->lua = NULL;
-    cage->bytes = cage->largest = 0;
+    cage->bytes = cage->tidy_at = 0;
 }
 
-struct cage *cage_new(size_t bytes_max, void (*furnish)(lua_State *lua, void *context), void *context)
+/* Collects the garbage of the last task. Each collection only halves Lua's stack, buffer and table of strings. So if the
+ * task may have enlarged these, collections are repeated while they help. */
+static void collect_all(struct cage *cage)
+{
+    size_t before;
+    do {
+        before = cage->bytes;
+        lua_gc(cage->lua, LUA_GCCOLLECT, 0);
+    } while (cage->largest > before / 8 && cage->bytes < before - before / 8);
+}
+
+/* Shrinks the state between two tasks. It leaves room, so that the work is in proportion to what the tasks allocate. */
+static void tidy(struct cage *cage)
+{
+    size_t kept_max = MIN(cage->bytes_max / 2, KEPT_BYTES_MAX), goal = kept_max - kept_max / 4;
+    collect_all(cage);
+    for (int i = 0; i < CAGE_SHARES && cage->bytes > goal; i++) {
+        cage->owner.forget(cage->lua, cage->owner.context);
+        lua_gc(cage->lua, LUA_GCCOLLECT, 0);
+    }
+    cage->tidy_at = MIN(4 * cage->bytes + GARBAGE_BYTES_MIN, kept_max);
+    if (cage->bytes > goal)
+        drop_state(cage);
+}
+
+struct cage *cage_new(size_t bytes_max, struct cage_owner owner)
 {
     struct cage *cage = memory_new(sizeof *cage);
     cage->bytes_max = bytes_max;
-    cage->furnish = furnish;
-    cage->context = context;
+    cage->owner = owner;
     return cage;
 }
 
@@ -184,21 +212,26 @@ enum cage_end cage_run(struct cage *cage, const struct script_host *host, void (
     cage->end = CAGE_DONE;
     cage->stack_top = (uintptr_t)__builtin_frame_address(0);
     cage->steps = 0;
-    cage->collect_at = cage->bytes_max / 4;
+    cage->limit = cage->bytes + cage->bytes_max;
+    cage->collect_at = cage->bytes + cage->bytes_max / 4;
+    cage->largest = QUICK_BLOCK_MAX;
     if (setjmp(cage->way_out) == 0) {
         if (cage->lua == NULL) {
             cage->lua = lua_newstate(allocate, cage);
-            cage->furnish(cage->lua, cage->context);
+            cage->owner.furnish(cage->lua, cage->owner.context);
         }
         set_stride(cage->lua, stride(cage));
-        task(cage->lua, cage->context);
+        task(cage->lua, cage->owner.context);
         lua_settop(cage->lua, 0);
         /* The thread sanitizer misses the jumps of Lua's errors. This jump corrects its picture of the stack. */
         longjmp(cage->way_out, 1);
     }
     ticker_stop();
-    if (cage->end != CAGE_DONE || cage->bytes > cage->bytes_max / 8 || cage->largest > KEPT_BLOCK_MAX)
+    cage->host = NULL;
+    if (cage->end != CAGE_DONE)
         drop_state(cage);
+    else if (cage->bytes > cage->tidy_at)
+        tidy(cage);
     return cage->end;
 }
 

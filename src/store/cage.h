@@ -19,11 +19,24 @@ enum cage_end { CAGE_DONE, CAGE_STOPPED, CAGE_NO_MEMORY, CAGE_NO_STACK };
 
 struct cage;
 
-/* furnish: is called for every new state. */
-struct cage *cage_new(size_t bytes_max, void (*furnish)(lua_State *lua, void *context), void *context);
+#define CAGE_SHARES 4
+
+struct cage_owner {
+    void *context; /* the last argument of these functions, and of every task */
+
+    /* Prepares a new state. */
+    void (*furnish)(lua_State *lua, void *context);
+
+    /* Lets go of one share of what earlier tasks have left in the state. CAGE_SHARES calls in a row let go of all. It
+     * runs between two tasks, so it may not call Lua code or the cage. */
+    void (*forget)(lua_State *lua, void *context);
+};
+
+/* bytes_max: for each task. In addition, the state keeps up to half as much from earlier tasks, and at most 64 MiB. */
+struct cage *cage_new(size_t bytes_max, struct cage_owner owner);
 void cage_free(struct cage *cage);
 
-/* Calls a task, which must catch its Lua errors. Keeps the state for the next task, unless it has become large. */
+/* Calls a task, which must catch its Lua errors. Keeps the state for the next task, unless it was aborted. */
 enum cage_end cage_run(struct cage *cage, const struct script_host *host, void (*task)(lua_State *lua, void *context));
 
 /* The remaining functions are for code that runs in the cage. */
@@ -37,7 +50,7 @@ void cage_admit(lua_State *lua, size_t bytes);
 /* Calls cage_admit() for all strings on the stack together. A script can pass one large string thousands of times. */
 void cage_admit_arguments(lua_State *lua);
 
-/* Must be called before Lua gets a long string. The string may exist already, so that the cage sees no allocation. */
+/* Must be called before a task gets a long string. An earlier task may have made it, and then nothing is allocated. */
 void cage_expect_string(lua_State *lua, size_t size);
 
 /* Must be called before a coroutine is made. */

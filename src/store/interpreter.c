@@ -17,6 +17,7 @@
 
 struct interpreter {
     struct cage *cage;                     /* its state's registry maps SHAs to compiled scripts */
+    unsigned next_share;                   /* of the compiled scripts, for forget() */
     struct mailraft_buffer words, scratch; /* a command as struct text[]; its reply, or a line for the log */
 
     /* These are valid while a script is compiled or run. */
@@ -212,10 +213,24 @@ static void furnish(lua_State *lua, void *context)
     sandbox_open(lua, &interpreter->random);
 }
 
+/* Forgets the compiled scripts of one share. The shares take turns, whatever was used lately. Otherwise scripts that are
+ * called in a cycle, and do not all fit, would each be forgotten just before their next call. */
+static void forget(lua_State *lua, void *context)
+{
+    struct interpreter *interpreter = context;
+    unsigned share = interpreter->next_share++ % CAGE_SHARES;
+    for (lua_pushnil(lua); lua_next(lua, LUA_REGISTRYINDEX); lua_pop(lua, 1))
+        if (lua_isfunction(lua, -1) && (unsigned)lua_tostring(lua, -2)[0] % CAGE_SHARES == share) {
+            lua_pushvalue(lua, -2);
+            lua_pushnil(lua);
+            lua_rawset(lua, LUA_REGISTRYINDEX);
+        }
+}
+
 struct interpreter *interpreter_new(size_t memory_bytes_max)
 {
     struct interpreter *interpreter = memory_new(sizeof *interpreter);
-    interpreter->cage = cage_new(memory_bytes_max, furnish, interpreter);
+    interpreter->cage = cage_new(memory_bytes_max, (struct cage_owner){interpreter, furnish, forget});
     return interpreter;
 }
 
@@ -344,6 +359,13 @@ static void set_list(lua_State *lua, const char *name, const struct text *texts,
     sandbox_set_global(lua, name);
 }
 
+/* Makes a list garbage, because it would take room from the compiled scripts. */
+static void clear_list(lua_State *lua, const char *name)
+{
+    lua_pushboolean(lua, false);
+    sandbox_set_global(lua, name);
+}
+
 /* Turns a raised value into an error's text. Lua calls this while the place of the error is still known. */
 static int describe_error(lua_State *lua)
 {
@@ -381,9 +403,10 @@ static void run(lua_State *lua, void *context)
     lua_pushcclosure(lua, describe_error, 1);
     lua_pushlightuserdata(lua, interpreter);
     lua_pushcclosure(lua, put_answer, 1);
-    compile(lua, interpreter); /* the cage may have dropped its state since the script was loaded */
+    compile(lua, interpreter); /* the script may have been forgotten since it was loaded */
     if (interpreter->failed)
         return;
+    cage_expect_string(lua, script->body.size); /* for its constants */
     set_list(lua, "KEYS", script->arguments, 0, script->key_count);
     set_list(lua, "ARGV", script->arguments, script->key_count, script->count);
     int status = lua_pcall(lua, 0, 1, 1);
@@ -391,6 +414,8 @@ static void run(lua_State *lua, void *context)
         status = lua_pcall(lua, 1, 0, 1);
     if (status != 0)
         fail(interpreter, status == LUA_ERRRUN ? "" : "ERR ", lua_tostring(lua, -1));
+    clear_list(lua, "KEYS");
+    clear_list(lua, "ARGV");
 }
 
 static enum script_end carry_out(struct interpreter *interpreter, const struct script *script,

@@ -4,7 +4,7 @@
  * The interpreter knows nothing about the data. A script reaches them through its host.
  *
  * Isolation: a script leaves nothing behind that a later one could see, and reaches nothing outside of Lua.
- * Bounds:    every script can be stopped (cage.h), and its memory is limited.
+ * Bounds:    every script can be stopped (cage.h), and its memory is limited. So is that of the compiled scripts.
  * Threads:   one at a time. The host's functions are called on the same thread.
  * Ownership: all arguments are borrowed until the function returns. */
 #ifndef STORE_INTERPRETER_H

@@ -25,7 +25,7 @@ static void furnish(lua_State *lua, void *context)
 
 static void in_cage(void (*task)(lua_State *lua, void *context))
 {
-    struct cage *cage = cage_new(64 * 1024 * 1024, furnish, NULL);
+    struct cage *cage = cage_new(64 * 1024 * 1024, (struct cage_owner){.furnish = furnish});
     cr_assert_eq(cage_run(cage, &(struct script_host){.must_stop = never}, task), CAGE_DONE);
     cage_free(cage);
 }

@@ -93,6 +93,14 @@ static void assert_reply(const char *body, const char *expected)
     cr_assert_str_eq(reply, expected, "%s: %s", body, reply);
 }
 
+/* Returns how often a script made the interpreter call must_stop(). */
+static long looks_of(const char *body)
+{
+    run(body);
+    cr_assert_eq(end, SCRIPT_RETURNED, "%s", (const char *)out.bytes);
+    return -1 - looks_left;
+}
+
 static void assert_failure(const char *body, const char *reason)
 {
     const char *reply = run(body);
@@ -389,4 +397,58 @@ Test(interpreter, garbage_and_earlier_scripts_take_no_room)
         snprintf(body, sizeof body, "return #'%100000d'", i);
         assert_reply(body, ":100000\r\n");
     }
+}
+
+/* Calls some scripts with 2 KB of code each, and returns how many were compiled. The compiler looks very often. */
+static int count_compiled(int first, int count)
+{
+    static char body[8000];
+    int compiled = 0;
+    for (int i = first; i < first + count; i++) {
+        snprintf(body, sizeof body, "local text = '%2000d' %5000s", i, "return 1");
+        compiled += looks_of(body) > 40;
+    }
+    return compiled;
+}
+
+Test(interpreter, a_thousand_scripts_are_compiled_only_once)
+{
+    cr_assert_eq(count_compiled(0, 1000), 1000);
+    cr_assert_eq(count_compiled(0, 1000), 0);
+    assert_reply("local t = {} for i = 1, 5e4 do t[i] = i .. '' end return #(('a'):rep(5e5) .. 'b')", ":500001\r\n");
+    static uint8_t large[MEMORY_BYTES / 2];
+    script.arguments = &(struct text){large, sizeof large};
+    script.count = 1;
+    assert_reply("return 1", ":1\r\n");
+    script.count = 0;
+    cr_assert_eq(count_compiled(0, 1000), 0);
+}
+
+Test(interpreter, too_many_scripts_push_out_only_some_others)
+{
+    count_compiled(0, 1800);
+    int compiled = count_compiled(0, 1800);
+    cr_assert(compiled > 0 && compiled < 1500, "%d", compiled);
+    compiled = 0; /* new scripts take the place of old ones */
+    for (int round = 0; round < 4; round++)
+        compiled += count_compiled(2000, 300);
+    cr_assert_lt(compiled, 2 * 300);
+}
+
+Test(interpreter, compiled_scripts_leave_a_script_all_its_memory)
+{
+    count_compiled(0, 1000);
+    assert_reply("local t = {} for i = 1, 70 do t[i] = ('a'):rep(1e5 + i) end return #t", ":70\r\n");
+    assert_failure("local t = {} for i = 1, 90 do t[i] = ('a'):rep(1e5 + i) end", "memory");
+}
+
+Test(interpreter, a_large_string_of_an_earlier_script_delays_no_stop)
+{
+    static uint8_t digits[500 * 1000];
+    memset(digits, '1', sizeof digits);
+    script.arguments = &(struct text){digits, sizeof digits};
+    script.count = 1;
+    run("");
+    run("local s = ARGV[1] redis.call('stop') for i = 1, 300 do local n = s + 1 end");
+    cr_assert_eq(end, SCRIPT_STOPPED);
 }
