@@ -1,6 +1,7 @@
 #include "store/cage.h"
 
 #include <setjmp.h>
+#include <signal.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/queue.h>
@@ -12,6 +13,7 @@
 #define STEPS_PER_LOOK    16384        /* a look is a call of must_stop() */
 #define STRIDE_MAX        128          /* instructions between two looks */
 #define STRIDE_BYTES      (8 * 1024 * 1024) /* how much memory these instructions may walk through */
+#define WARY_LOOKS        64                /* follow a tick that could not look */
 #define SOURCE_PART_BYTES 128               /* the compiler reads this much between two looks */
 
 /* A larger block, or a larger input of a foreign function, can hold enough collisions to need the ticker. */
@@ -39,6 +41,8 @@ struct cage {
     size_t limit;                   /* of bytes: bytes_max, plus what earlier tasks have left */
     size_t collect_at;              /* with more bytes than this, the hook collects all garbage */
     size_t largest;                 /* the size of the largest block that the task can reach, or QUICK_BLOCK_MAX */
+    bool has_ticker;
+    volatile sig_atomic_t wary_looks; /* for this many looks, the stride is as short as without a ticker */
     jmp_buf way_out;
     enum cage_end end;
     uintptr_t stack_top;
@@ -65,9 +69,8 @@ static void abort_task(struct cage *cage, enum cage_end end)
         memset((void *)cage->foreign->bytes, 0, cage->foreign->size);
 }
 
-static void look(void *context)
+static void look(struct cage *cage)
 {
-    struct cage *cage = context;
     if (cage->host->must_stop(cage->host->context))
         abort_task(cage, CAGE_STOPPED);
 }
@@ -80,6 +83,8 @@ static void work(struct cage *cage, size_t steps)
     if (cage->steps < STEPS_PER_LOOK)
         return;
     cage->steps = 0;
+    if (cage->wary_looks > 0)
+        cage->wary_looks--;
     look(cage);
 }
 
@@ -90,10 +95,26 @@ static void set_stride(lua_State *lua, size_t instructions)
     lua_sethook(lua, hook, LUA_MASKCOUNT | LUA_MASKCALL, (int)instructions);
 }
 
-/* One instruction may walk through a whole string or table. So the stride shrinks as these grow. */
+/* One instruction may walk through a whole string or table. So the stride shrinks as these grow, unless the ticker
+ * watches for slow instructions. */
 static size_t stride(const struct cage *cage)
 {
-    return cage->largest <= STRIDE_BYTES / STRIDE_MAX ? STRIDE_MAX : MAX(STRIDE_BYTES / cage->largest, 1);
+    if (cage->largest <= STRIDE_BYTES / STRIDE_MAX || (cage->has_ticker && cage->wary_looks == 0))
+        return STRIDE_MAX;
+    return MAX(STRIDE_BYTES / cage->largest, 1);
+}
+
+/* Runs in a signal handler. A slow instruction may spend its time in libc, which we must not jump out of. Then the hook
+ * looks before the next instruction. Lua allows a signal handler to set a hook. */
+static void tick(void *context, bool in_lua)
+{
+    struct cage *cage = context;
+    if (in_lua) {
+        look(cage);
+    } else if (cage->lua != NULL) {
+        cage->wary_looks = WARY_LOOKS;
+        set_stride(cage->lua, 1);
+    }
 }
 
 static void hook(lua_State *lua, lua_Debug *event)
@@ -119,7 +140,7 @@ static void expect_block(struct cage *cage, size_t size)
     if (size <= cage->largest)
         return;
     cage->largest = size;
-    ticker_start(look, cage);
+    cage->has_ticker = ticker_start(tick, cage);
     if (cage->lua != NULL)
         set_stride(cage->lua, 1);
 }
@@ -215,6 +236,8 @@ enum cage_end cage_run(struct cage *cage, const struct script_host *host, void (
     cage->limit = cage->bytes + cage->bytes_max;
     cage->collect_at = cage->bytes + cage->bytes_max / 4;
     cage->largest = QUICK_BLOCK_MAX;
+    cage->has_ticker = false;
+    cage->wary_looks = 0;
     if (setjmp(cage->way_out) == 0) {
         if (cage->lua == NULL) {
             cage->lua = lua_newstate(allocate, cage);
@@ -272,7 +295,7 @@ int cage_call_foreign(lua_State *lua, struct text input)
 {
     struct cage *cage = cage_of(lua);
     if (input.size > QUICK_INPUT_MAX)
-        ticker_start(look, cage);
+        cage->has_ticker = ticker_start(tick, cage);
     cage->foreign = &input;
     int status = lua_pcall(lua, 1, 1, 0);
     cage->foreign = NULL;

@@ -10,16 +10,19 @@
 
 /* The thread sanitizer calls a handler later, for example within malloc(), but shows it the earlier instruction. */
 #if defined(__SANITIZE_THREAD__)
-#define SIGNALS_COME_LATE
+#define SIGNALS_COME_LATE true
 #elif defined(__has_feature)
 #if __has_feature(thread_sanitizer)
-#define SIGNALS_COME_LATE
+#define SIGNALS_COME_LATE true
 #endif
+#endif
+#ifndef SIGNALS_COME_LATE
+#define SIGNALS_COME_LATE false
 #endif
 
-#if defined(__x86_64__) && !defined(SIGNALS_COME_LATE)
+#if defined(__x86_64__)
 #define INSTRUCTION_OF(Context) ((const ucontext_t *)(Context))->uc_mcontext.gregs[REG_RIP]
-#elif defined(__aarch64__) && !defined(SIGNALS_COME_LATE)
+#elif defined(__aarch64__)
 #define INSTRUCTION_OF(Context) ((const ucontext_t *)(Context))->uc_mcontext.pc
 #else
 #define INSTRUCTION_OF(Context) ((void)(Context), 0)
@@ -29,7 +32,7 @@
 extern const char lua_code[] __asm__("__start_lua_code"), lua_code_end[] __asm__("__stop_lua_code");
 
 static _Thread_local struct {
-    void (*tick)(void *context); /* NULL unless the ticker runs */
+    void (*tick)(void *context, bool in_lua); /* NULL unless the ticker runs */
     void *context;
     timer_t timer;
 } ticker;
@@ -38,8 +41,8 @@ static void on_signal(int number, siginfo_t *info, void *interrupted)
 {
     (void)number, (void)info;
     uintptr_t instruction = (uintptr_t)INSTRUCTION_OF(interrupted);
-    if (instruction >= (uintptr_t)lua_code && instruction < (uintptr_t)lua_code_end && ticker.tick != NULL)
-        ticker.tick(ticker.context);
+    if (ticker.tick != NULL)
+        ticker.tick(ticker.context, instruction >= (uintptr_t)lua_code && instruction < (uintptr_t)lua_code_end);
 }
 
 static void install_handler(void)
@@ -56,19 +59,22 @@ static void unblock_signal(void)
     pthread_sigmask(SIG_UNBLOCK, &signals, NULL);
 }
 
-void ticker_start(void (*tick)(void *context), void *context)
+bool ticker_start(void (*tick)(void *context, bool in_lua), void *context)
 {
+    if (SIGNALS_COME_LATE)
+        return false;
     if (ticker.tick != NULL)
-        return;
+        return true;
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, install_handler);
     struct sigevent event = {.sigev_notify = SIGEV_THREAD_ID, .sigev_signo = SIGVTALRM, ._sigev_un._tid = gettid()};
     if (timer_create(CLOCK_THREAD_CPUTIME_ID, &event, &ticker.timer) != 0)
-        return;
+        return false;
     ticker.tick = tick;
     ticker.context = context;
     unblock_signal();
     timer_settime(ticker.timer, 0, &(struct itimerspec){{0, TICK_NS}, {0, TICK_NS}}, NULL);
+    return true;
 }
 
 void ticker_stop(void)

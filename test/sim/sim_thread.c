@@ -349,9 +349,10 @@ void wake_all(struct wake *wake)
 }
 
 /* No ticks come, because real time must not change a run. */
-void ticker_start(void (*tick)(void *context), void *context)
+bool ticker_start(void (*tick)(void *context, bool in_lua), void *context)
 {
     (void)tick, (void)context;
+    return false;
 }
 
 void ticker_stop(void)

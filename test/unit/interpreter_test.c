@@ -354,6 +354,12 @@ Test(interpreter, crafted_collisions_can_be_stopped)
     cr_assert_eq(end, SCRIPT_STOPPED);
     assert_reply("return 1", ":1\r\n");
 }
+
+Test(interpreter, a_large_string_does_not_slow_down_other_instructions)
+{
+    long alone = looks_of("for i = 1, 1e6 do end");
+    cr_assert_lt(looks_of("local s = ('a'):rep(3e6) for i = 1, 1e6 do end"), 8 * alone);
+}
 #endif
 
 Test(interpreter, a_script_that_exceeds_a_bound_fails)
