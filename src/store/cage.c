@@ -13,7 +13,7 @@
 #define STEPS_PER_LOOK    16384        /* a look is a call of must_stop() */
 #define STRIDE_MAX        128          /* instructions between two looks */
 #define STRIDE_BYTES      (8 * 1024 * 1024) /* how much memory these instructions may walk through */
-#define WARY_LOOKS        64                /* follow a tick that could not look */
+#define WARY_LOOKS        64                /* with a short stride, after a tick outside of Lua */
 #define SOURCE_PART_BYTES 128               /* the compiler reads this much between two looks */
 
 /* A larger block, or a larger input of a foreign function, can hold enough collisions to need the ticker. */
@@ -188,8 +188,8 @@ static void drop_state(struct cage *cage)
     cage->bytes = cage->tidy_at = 0;
 }
 
-/* Collects the garbage of the last task. Each collection only halves Lua's stack, buffer and table of strings. So if the
- * task may have enlarged these, collections are repeated while they help. */
+/* Collects the garbage of the last task. Each collection only halves Lua's stack, buffer and table of strings. So if
+ * the task may have enlarged these, collections are repeated while they help. */
 static void collect_all(struct cage *cage)
 {
     size_t before;

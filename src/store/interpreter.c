@@ -213,8 +213,8 @@ static void furnish(lua_State *lua, void *context)
     sandbox_open(lua, &interpreter->random);
 }
 
-/* Forgets the compiled scripts of one share. The shares take turns, whatever was used lately. Otherwise scripts that are
- * called in a cycle, and do not all fit, would each be forgotten just before their next call. */
+/* Forgets the compiled scripts of one share. The shares take turns, whatever was used lately. Otherwise scripts that
+ * are called in a cycle, and do not all fit, would each be forgotten just before their next call. */
 static void forget(lua_State *lua, void *context)
 {
     struct interpreter *interpreter = context;

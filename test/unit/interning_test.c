@@ -35,7 +35,7 @@ static void run(lua_State *lua, const char *source)
     cr_assert_eq(luaL_dostring(lua, source), 0, "%s", lua_tostring(lua, -1));
 }
 
-/* Checks that the table is consistent, and that Lua finds each string in it. Returns the length of the longest chain. */
+/* Checks that the table is consistent, and that Lua finds each string in it. Returns the longest chain's length. */
 static size_t walk_table(lua_State *lua)
 {
     const struct string_table *table = interning_table(lua);
