@@ -211,8 +211,8 @@ struct mailraft_machine {
      * Other entries may come between the trial and its effects. So apply must check that the trial still *holds*: the
      * data that it has read must be unchanged. If the trial holds, apply carries out the effects and gives no answer.
      * Otherwise apply changes nothing and gives an answer that is not empty, and the leader tries the commands again. A
-     * trial must hold if apply has got no entry between. Large answers take entries of their own, which apply does not
-     * get, so the index of the effects does not tell this. */
+     * trial must hold if apply has got no entry between. Large effects and answers take entries of their own, which
+     * apply does not get, so the index of the effects does not tell this. apply always gets the effects as a whole. */
 
     /* Returns whether a prepared command needs a trial. */
     bool (*needs_trial)(void *context, const void *command, size_t size);

@@ -38,10 +38,11 @@ enum entry_kind {
     ENTRY_CONFIG = 2,  /* the members of the cluster. Payload: see raft/configuration.h */
     ENTRY_COMMAND = 3, /* a command for the state machine, as its `prepare` made it */
     ENTRY_TIME = 4,    /* tells the state machine that time has passed. Payload: as that of ENTRY_NO_OP */
-    ENTRY_TAGGED = 5,  /* a command that another member has forwarded. Payload of this and the next two: see tag.h */
+    ENTRY_TAGGED = 5,  /* a command that another member has forwarded. Payload of this and the next three: see tag.h */
     ENTRY_TRIAL = 6,   /* the effects of a trial, and the answers to the forwarded commands in it */
     ENTRY_ANSWERS = 7, /* answers that do not fit into the ENTRY_TRIAL behind it. The state machine never sees it */
-    ENTRY_KIND_LAST = ENTRY_ANSWERS
+    ENTRY_EFFECTS = 8, /* a part of the effects of the next ENTRY_TRIAL */
+    ENTRY_KIND_LAST = ENTRY_EFFECTS
 };
 
 struct entry_block {

@@ -263,7 +263,7 @@ struct proposer {
     bool is_impatient; /* it has named VIEW_HERE */
     bool is_tagged;    /* that member looks for the command in its own log, by its tag (tag.h) */
     bool must_log;     /* if the command is forwarded, its trial must leave an entry (raft/tags.h) */
-    bool is_left_out;  /* the answer from the command's last trial is not in the log (raft/trials.h) */
+    bool is_left_out;  /* the answer from the command's last trial is not in the log (raft/trial_log.h) */
 };
 
 /* A view is the number of the present route from this node to the leader (raft/route.h). A new leader, term or

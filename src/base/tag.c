@@ -1,10 +1,20 @@
 #include "base/tag.h"
 
+#include "base/buffer.h"
 #include "base/bytes.h"
 
 #define LEFT_OUT UINT32_MAX /* in the place of an answer's size */
 
+#define TRIAL_BYTES_LEAST (16 * 1024 * 1024)
+#define TRIAL_BYTES_MOST  (256 * 1024 * 1024)
+
 /* ---- Writing ---- */
+
+size_t trial_bytes_max(uint64_t memory_bytes_max)
+{
+    uint64_t quarter = memory_bytes_max / 4;
+    return quarter < TRIAL_BYTES_LEAST ? TRIAL_BYTES_LEAST : quarter < TRIAL_BYTES_MOST ? quarter : TRIAL_BYTES_MOST;
+}
 
 static void put_size(struct mailraft_buffer *payload, size_t size)
 {
@@ -62,6 +72,20 @@ const uint8_t *entry_command(const struct entry *entry, size_t *size)
     *size = layout_of(entry).command_size;
     bool may_be_empty = entry->kind == ENTRY_COMMAND || entry->kind == ENTRY_TAGGED;
     return *size > 0 || may_be_empty ? entry_payload(entry) : NULL;
+}
+
+bool entry_is_part(const struct entry *entry)
+{
+    return entry->kind == ENTRY_ANSWERS || entry->kind == ENTRY_EFFECTS;
+}
+
+bool effects_join(struct mailraft_buffer *effects, const struct entry *entry)
+{
+    if (entry->kind == ENTRY_EFFECTS)
+        mailraft_buffer_put(effects, entry_payload(entry), entry_payload_size(entry));
+    else if (entry->kind != ENTRY_TRIAL && effects->size > 0)
+        buffer_fini(effects);
+    return entry->kind == ENTRY_TRIAL && effects->size > 0;
 }
 
 static struct tag tag_at(const uint8_t *bytes)

@@ -10,10 +10,13 @@
  *
  *                ENTRY_TAGGED     the command; its tag
  *                ENTRY_TRIAL      the effects, which may be empty; any number of answers; u32 size of these answers
- *                ENTRY_ANSWERS    any number of answers, which belong to the next ENTRY_TRIAL. They are void if an
- *                entry
- *                                 of another kind comes first
+ *                ENTRY_ANSWERS    any number of answers
+ *                ENTRY_EFFECTS    the next bytes of the effects
  *
+ * Parts:     a large trial takes several entries in a row: any number of ENTRY_ANSWERS, any number of ENTRY_EFFECTS,
+ *            and an ENTRY_TRIAL. The first two kinds are its *parts*. If there are ENTRY_EFFECTS, the ENTRY_TRIAL has
+ *            no effects of its own. The parts count with the ENTRY_TRIAL, and are void if an entry of another kind
+ *            comes first. Each term begins with such an entry.
  * Errors:    no correct leader writes any other payload. If there is one, it counts as empty, on all nodes alike.
  * Ownership: everything that is read points into the entry. */
 #ifndef BASE_TAG_H
@@ -37,6 +40,10 @@ struct tagged_answer { /* or a part of one */
     bool is_left_out; /* this is a mark, and size is 0 */
 };
 
+/* Returns how large the effects of a trial may be: a quarter of the state's limit, but 16 to 256 MiB. Each node needs
+ * up to twice that much memory while it applies them. */
+size_t trial_bytes_max(uint64_t memory_bytes_max);
+
 /* Turns a command into the payload of an ENTRY_TAGGED. */
 void tag_put(struct mailraft_buffer *command, struct tag tag);
 
@@ -48,6 +55,14 @@ void tagged_answers_append(struct mailraft_buffer *effects, const struct mailraf
 
 /* Returns the command that an entry of any kind has for the state machine. NULL: it has none, and *size is 0. */
 const uint8_t *entry_command(const struct entry *entry, size_t *size);
+
+/* Returns whether an entry is a part of a trial. The state machine never gets such an entry. */
+bool entry_is_part(const struct entry *entry);
+
+/* Joins the parts of effects. Call it for one entry after the other, with the same buffer. An ENTRY_EFFECTS is appended
+ * to it. Returns true if the entry completes the effects, which are then its command: the caller must empty the buffer
+ * after use. Any other entry empties the buffer. */
+bool effects_join(struct mailraft_buffer *effects, const struct entry *entry);
 
 /* Returns the tag of an ENTRY_TAGGED. */
 struct tag tag_of(const struct entry *entry);

@@ -285,7 +285,7 @@ static void fail(struct applier *applier, struct mailraft_error *err)
     pile_put(applier->answers, LANE_CONTROL, letter);
 }
 
-/* Applies a part of the batch. False: the state machine does not know one of the entries. */
+/* Applies a run of the batch. False: the state machine does not know one of the entries. */
 static bool run(struct applier *applier, size_t from, size_t to)
 {
     const struct mailraft_machine *machine = applier->machine;
@@ -316,13 +316,14 @@ static void note_digest(struct applier *applier, const struct entry *entry)
     applier->digest = (struct digest){applier->standing.digest != 0 ? entry->index : 0, applier->standing.digest};
 }
 
-/* Applies a batch in parts. A part ends with an entry for which a proposer waits, so that at most one large answer is
- * written at a time, or with one at which the digest is noted. An ENTRY_ANSWERS is left out, because a trial must hold
- * if only its own answers come between it and its effects. */
+/* Applies a batch in runs. A run ends with an entry for which a proposer waits, so that at most one large answer is
+ * written at a time, with one whose effects were joined, or with one at which the digest is noted. The parts of a trial
+ * are left out, because it must hold if only they come between it and its last entry. */
 static void apply(struct applier *applier, struct letter *letter)
 {
     const struct batch *batch = letter->entries;
     struct wait *wait = letter->waits, *waits_end = letter->waits + letter->wait_count;
+    struct mailraft_buffer effects = {.bytes = NULL};
     size_t done = 0;
     make_room(applier, batch->count);
     for (size_t i = 0; i < batch->count; i++)
@@ -330,20 +331,28 @@ static void apply(struct applier *applier, struct letter *letter)
     for (size_t i = 0; i < batch->count && !applier->ends; i++) {
         if (i % MAILRAFT_PREFETCH_MAX == 0)
             prefetch(applier, i, batch->count - i);
-        if (batch->list[i]->kind == ENTRY_ANSWERS) {
+        bool joined = effects_join(&effects, batch->list[i]);
+        if (entry_is_part(batch->list[i])) {
             run(applier, done, i);
             done = i + 1;
+            entry_drop(batch->list[i]); /* the state may need this memory */
+            batch->list[i] = NULL;
             continue;
+        }
+        if (joined) {
+            applier->entries[i].command = effects.bytes;
+            applier->entries[i].size = effects.size;
         }
         bool awaited = wait < waits_end && wait->index == batch->list[i]->index;
         bool noted = batch->list[i]->time_us / 1000000 > applier->noted_second;
-        if (!awaited && !noted && i + 1 < batch->count)
+        if (!awaited && !noted && !joined && i + 1 < batch->count)
             continue;
         if (awaited && applier->entries[i].command != NULL)
             applier->entries[i].reply = &applier->answer;
         if (!run(applier, done, i + 1))
             break;
         done = i + 1;
+        buffer_fini(&effects);
         if (noted)
             note_digest(applier, batch->list[i]);
         if (awaited && wait->replies.first != NULL)
@@ -351,6 +360,7 @@ static void apply(struct applier *applier, struct letter *letter)
         else if (awaited)
             send_reply(applier, wait++, OUTCOME_APPLIED);
     }
+    buffer_fini(&effects);
     for (; wait < waits_end; wait++) /* the state machine has failed */
         applier_reply(&wait->proposer, OUTCOME_UNCERTAIN, wait->index, NO_ONE, NULL);
     if (applier->news.size > 0)

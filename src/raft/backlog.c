@@ -33,8 +33,10 @@ void backlog_report(struct server *server)
     server->backlog = (struct backlog){.due_us = server->now_us + server->settings.heartbeat_us / 2,
                                        .applied_index = server->applied_index,
                                        .rests = applier_rests(server->applier),
-                                       .trials = server->trials.ended};
-    bool is_busy = is_applier_busy(server, &before), has_applied = before.applied_index != server->applied_index;
+                                       .trials = server->trials.ended,
+                                       .parts = server->parts != NULL ? server->parts->count : 0};
+    bool is_busy = is_applier_busy(server, &before);
+    bool has_applied = before.applied_index != server->applied_index || before.parts != server->backlog.parts;
     server->backlog.moved_us = has_applied || server->pending_count == 0 ? server->now_us : before.moved_us;
     if (!is_busy && !has_applied && before.trials == server->trials.ended && !is_committing(server))
         return;

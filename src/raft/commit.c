@@ -39,9 +39,37 @@ static void hand_over(struct server *server, struct batch *entries)
     applier_apply(server->applier, entries, waits, wait_count);
 }
 
+/* Hands over the next committed entries, except for parts of effects at their end. Takes over the batch. */
+static void take(struct server *server, struct batch *entries)
+{
+    size_t ready = entries->count;
+    while (ready > 0 && entries->list[ready - 1]->kind == ENTRY_EFFECTS)
+        ready--;
+    if (server->parts == NULL && ready == entries->count) {
+        hand_over(server, entries);
+        return;
+    }
+    for (size_t i = 0; i < entries->count; i++) {
+        if (server->parts == NULL)
+            server->parts = batch_new();
+        batch_add(server->parts, entry_hold(entries->list[i]));
+        if (i + 1 == ready) {
+            hand_over(server, server->parts);
+            server->parts = NULL;
+        }
+    }
+    batch_free(entries);
+}
+
+/* Returns the first entry that has not been taken. */
+static raft_index next_index(const struct server *server)
+{
+    return server->handed_index + (server->parts != NULL ? server->parts->count : 0) + 1;
+}
+
 static void read_old(struct server *server)
 {
-    struct run place = raft_log_place(&server->raft_log, server->handed_index + 1, server->commit_index);
+    struct run place = raft_log_place(&server->raft_log, next_index(server), server->commit_index);
     server->apply_read_number = server_read_entries(server, &place, COMMIT_BATCH_BYTES);
 }
 
@@ -49,11 +77,11 @@ static void hand_over_all(struct server *server)
 {
     struct raft_log *log = &server->raft_log;
     raft_index handed_index = server->handed_index;
-    while (server->handed_index < server->commit_index && server->apply_read_number == 0 &&
+    while (next_index(server) <= server->commit_index && server->apply_read_number == 0 &&
            server->applying_bytes < COMMIT_AHEAD_BYTES) {
-        raft_index next = server->handed_index + 1;
+        raft_index next = next_index(server);
         if (raft_log_has(log, next))
-            hand_over(server, raft_log_slice(log, next, server->commit_index, COMMIT_BATCH_BYTES));
+            take(server, raft_log_slice(log, next, server->commit_index, COMMIT_BATCH_BYTES));
         else
             read_old(server);
     }
@@ -98,7 +126,7 @@ void commit_read(struct server *server)
     struct batch *entries = server->letter->entries;
     server->letter->entries = NULL;
     if (entries != NULL) {
-        hand_over(server, entries);
+        take(server, entries);
         reads_hand_over(server);
     }
     hand_over_all(server);
@@ -116,6 +144,7 @@ void commit_load(struct server *server, struct snapshot *snapshot)
     server->apply_read_number = 0;
     server->wall_offset_us = snapshot->wall_offset_us;
     server->loads++;
+    server_drop_parts(server);
     applier_load(server->applier, snapshot);
 }
 

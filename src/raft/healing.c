@@ -126,6 +126,7 @@ static void cut_log(struct server *server, raft_index lost_index)
     for (size_t i = 0; i < sizeof beyond / sizeof *beyond; i++)
         *beyond[i] = *beyond[i] < last ? *beyond[i] : last;
     server->apply_read_number = 0;
+    server_drop_parts(server);
     server->unsaved_since_us = CLOCK_NEVER;
     server->answer_owed = false;
     membership_adopt(server);

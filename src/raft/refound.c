@@ -22,6 +22,7 @@ struct refounding {
     struct folder folder;
     struct storage_opened *opened;      /* the folder's snapshot and log; zeros: there are none */
     struct snapshot head;               /* describes the state that the machine has */
+    struct mailraft_buffer effects;     /* the parts of a trial that the log has brought so far */
     char temporary[DISK_PATH_MAX + 32]; /* the path of the new snapshot before step 4 */
 };
 
@@ -109,10 +110,12 @@ static bool apply(struct refounding *work, struct entry *entry, struct mailraft_
     }
     if (head->config == NULL)
         return error_raise(err, &DAMAGED_ERROR, "The log in %s does not begin with its members", work->folder.path);
-    if (entry->kind == ENTRY_ANSWERS)
+    bool joined = effects_join(&work->effects, entry);
+    if (entry_is_part(entry))
         return true;
-    size_t size;
-    const uint8_t *command = entry_command(entry, &size);
+    size_t size = work->effects.size;
+    const uint8_t *command = joined ? work->effects.bytes : entry_command(entry, &size);
+    buffer_clear(&work->effects); /* the bytes stay until the next entry */
     const struct mailraft_entry *shown = &(struct mailraft_entry){.index = entry->index,
                                                                   .time_us = entry->time_us,
                                                                   .wall_offset_us = head->wall_offset_us,
@@ -307,6 +310,7 @@ static bool refound(const struct node_settings *settings, const char *backup, bo
     work->opened = memory_new(sizeof *work->opened);
     snprintf(work->temporary, sizeof work->temporary, "%s/snapshot/" SNAPSHOT_WRITING ".tmp", settings->data_dir);
     bool good = run(work, backup, only_plans, err);
+    buffer_fini(&work->effects);
     snapshot_fini(&work->head);
     storage_opened_free(work->opened);
     folder_close(&work->folder);

@@ -40,6 +40,7 @@ void room_decide(struct server *server)
     if (decided == server->clients_room)
         return;
     server->clients_room = decided;
+    server->clients_room_since_us = server->now_us;
     log_decision(server);
 }
 

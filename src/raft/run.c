@@ -130,6 +130,7 @@ void server_fini(struct server *server)
     proposals_abandon(server);
     reads_abandon(server);
     trials_fini(server);
+    server_drop_parts(server);
     forward_fini(server);
     dispatch_fini(server);
     tags_fini(server);

@@ -209,6 +209,12 @@ void server_discard(const struct server *server, struct mailraft_buffer *bytes)
     buffer_fini(bytes);
 }
 
+void server_drop_parts(struct server *server)
+{
+    batch_free(server->parts);
+    server->parts = NULL;
+}
+
 void server_answer(struct server *server, struct message *answer)
 {
     answer->round = server->message->round;

@@ -178,7 +178,7 @@ struct backlog {
     int64_t due_us;   /* of the next look */
     int64_t moved_us; /* the last look at which entries had been applied, or none waited for their commit */
     raft_index applied_index;
-    uint64_t rests, trials;
+    uint64_t rests, trials, parts;
 };
 
 enum outsider_kind { OUTSIDER_NOT, OUTSIDER_NEW, OUTSIDER_LOST };
@@ -243,6 +243,17 @@ struct scrub {
     int64_t took_us;       /* how long that one took */
 };
 
+/* How the present trial is logged (trial_log.h). */
+struct trial_log {
+    bool has_parts;                 /* it is logged in parts if it is large */
+    size_t bytes_max;               /* of its effects */
+    raft_index part_index;          /* of its newest part, while more have to follow; otherwise 0 */
+    struct mailraft_buffer effects; /* until their last part is logged ... */
+    size_t effects_done;            /* ... and how many of these bytes are */
+    const struct letter *command;   /* the one in trials.tried whose answer comes next; NULL: none ... */
+    size_t answer_done;             /* ... and how many bytes of that answer are logged */
+};
+
 /* Commands that need a trial (trials.h). The lists hold a LETTER_PROPOSE for each, in the order of arrival. */
 struct trials {
     struct letter_list waiting; /* for the next trial */
@@ -258,6 +269,7 @@ struct trials {
     uint64_t last_number;       /* of the newest letter in `waiting` or `fences` */
     uint64_t first_number;      /* of the first command of the present trial */
     uint64_t ended;             /* how many trials the applier has run */
+    struct trial_log log;
 };
 
 /* This node's observations since the last known leader began (evidence.h). */
@@ -332,7 +344,8 @@ struct server {
 
     /* Committed entries on their way to the state machine (commit.h). */
     raft_index handed_index;     /* last entry given to the applier */
-    raft_index applied_index;    /* last entry that it has applied */
+    struct batch *parts;         /* the ENTRY_EFFECTS behind that one, which wait for the rest; NULL: none */
+    raft_index applied_index;    /* last entry that the applier has applied */
     raft_index awaited_index;    /* last entry given to it for which a proposer waits */
     size_t applying_bytes;       /* of the entries between applied_index and handed_index */
     uint64_t apply_read_number;  /* request to the log reader for entries to apply; 0: none */
@@ -419,7 +432,8 @@ struct server {
     struct round_mark round_marks[ROUND_MARK_COUNT]; /* some older rounds; a ring */
     size_t round_marks_set;                          /* how many marks were ever set in this term */
     raft_index term_begin_index;                     /* first entry of our term */
-    enum mailraft_room clients_room;                 /* what clients may write (room.h) */
+    enum mailraft_room clients_room;                 /* what clients may write (room.h) ... */
+    int64_t clients_room_since_us;                   /* ... and when that last changed; 0: never */
 
     /* Leader: a planned hand-over (transfer.h). */
     raft_id successor_id;     /* 0: none is planned */
@@ -543,6 +557,9 @@ void server_forward(struct server *server, raft_id to, struct message *message, 
 /* Throws away the bytes of an answer. Freeing many can take 100 ms, so the clients' thread has to do it. For this, it
  * gets them as a reply to nobody. */
 void server_discard(const struct server *server, struct mailraft_buffer *bytes);
+
+/* Forgets the parts of effects that wait for the applier. If still needed, they are read from the log again. */
+void server_drop_parts(struct server *server);
 
 /* Starts FINISHING, for least_us at least. A second call changes nothing. */
 void server_finish(struct server *server, int64_t least_us);

@@ -52,7 +52,7 @@ bool tags_find(struct server *server, const struct entry *entry, struct wait *wa
 {
     if (entry->kind == ENTRY_TRIAL)
         return find_tried(server, entry, wait);
-    if (entry->kind == ENTRY_ANSWERS) {
+    if (entry_is_part(entry)) {
         collect_answers(server, entry);
         return false;
     }

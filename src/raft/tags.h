@@ -15,7 +15,7 @@
  *            effects. A proposer that sends more behind a trial therefore sets must_log.
  * Limits:    the log tells nothing if this node skips entries by loading a snapshot, has wrong data, or was removed.
  *            Then only the leader's answer counts. The same holds for a command whose answer was left out of the
- *            log (trials.h). Commands have no tags until FORMAT_TAGS is committed. */
+ *            log (trial_log.h). Commands have no tags until FORMAT_TAGS is committed. */
 #ifndef RAFT_TAGS_H
 #define RAFT_TAGS_H
 

@@ -1,19 +1,12 @@
 #include "raft/trials.h"
 
-#include <assert.h>
-
-#include "base/tag.h"
-#include "raft/entries.h"
 #include "raft/proposals.h"
 #include "raft/reads.h"
 #include "raft/route.h"
+#include "raft/trial_log.h"
 
 #define CONFLICTS_MAX 2
 #define SLOW_US       20000
-
-/* A logged answer may be as large as an entry. It may take only this part of one ... */
-#define READ_SHARE  16  /* ... if its command has only read, and so can usually run again */
-#define SHORT_SHARE 256 /* ... while the disks are short of room */
 
 /* ---- Beginning ---- */
 
@@ -38,8 +31,7 @@ void trials_begin(struct server *server)
     letter->trial.given = (struct mailraft_trial){.time_us = cluster_time_now(&server->time, server->now_us),
                                                   .wall_offset_us = server->wall_offset_us,
                                                   .room = server->clients_room,
-                                                  .effects_bytes_max = server->settings.entry_bytes_max -
-                                                                       ENTRY_HEAD_BYTES - TRIAL_TAIL_BYTES};
+                                                  .effects_bytes_max = trial_log_plan(server)};
     server->trials.first_number = server->trials.waiting.first->number;
     while (is_next_ready(server)) {
         server->trials.waiting.first->proposer.stopwatch.since_us = server->now_us;
@@ -142,111 +134,6 @@ static void release_held(struct server *server)
             reads_take_forwarded(server, held->request.bytes, held->request.size, &held->proposer, true);
 }
 
-static size_t logged_bytes_max(const struct server *server, const struct letter *command)
-{
-    size_t most = server->settings.entry_bytes_max;
-    if (server->clients_room != MAILRAFT_ROOM_ENOUGH)
-        return most / SHORT_SHARE;
-    return command->has_only_read ? most / READ_SHARE : most;
-}
-
-/* Decides which answers stay out of the log. */
-static void choose_answers(struct server *server, bool has_effects)
-{
-    for (struct letter *command = server->trials.tried.first; command != NULL; command = command->next) {
-        command->has_only_read |= !has_effects;
-        command->proposer.is_left_out = command->answer.size > logged_bytes_max(server, command) ||
-                                        (command->has_only_read && !command->proposer.must_log);
-    }
-}
-
-/* Returns whether the log must show that a command has run. */
-static bool needs_tag(const struct letter *command)
-{
-    return command->proposer.is_tagged && !(command->has_only_read && command->proposer.is_left_out);
-}
-
-/* Returns whether a trial that has only read must be logged all the same. If the disks are short of room, it is not,
- * because reads must go on. */
-static bool must_log(const struct server *server)
-{
-    for (const struct letter *command = server->trials.tried.first; command != NULL; command = command->next)
-        if (needs_tag(command))
-            return server->clients_room == MAILRAFT_ROOM_ENOUGH;
-    return false;
-}
-
-static void log_answers(struct server *server, struct mailraft_buffer *answers)
-{
-    entries_append(server, ENTRY_ANSWERS, answers->bytes, answers->size);
-    buffer_clear(answers);
-}
-
-/* Adds a command's answer to `answers`, or a mark in its place. Logs them whenever they fill an entry. */
-static void add_answer(struct server *server, const struct letter *command, struct mailraft_buffer *answers)
-{
-    size_t most = server->settings.entry_bytes_max - ENTRY_HEAD_BYTES, done = 0;
-    struct tagged_answer part = {.tag = {command->proposer.link.incarnation, command->proposer.number},
-                                 .is_left_out = command->proposer.is_left_out};
-    size_t size = part.is_left_out ? 0 : command->answer.size;
-    do {
-        if (answers->size + TAGGED_ANSWER_HEAD_BYTES >= most)
-            log_answers(server, answers);
-        size_t left = size - done, room = most - answers->size - TAGGED_ANSWER_HEAD_BYTES;
-        part.bytes = left > 0 ? command->answer.bytes + done : NULL;
-        part.size = left < room ? left : room;
-        tagged_answer_put(answers, &part);
-        done += part.size;
-    } while (done < size);
-}
-
-/* Logs the effects of a trial, and the answers to its tagged commands. */
-static void log_trial(struct server *server, struct mailraft_buffer *effects, const struct proposer *self)
-{
-    struct mailraft_buffer answers = {.bytes = NULL};
-    for (const struct letter *command = server->trials.tried.first; command != NULL; command = command->next)
-        if (needs_tag(command))
-            add_answer(server, command, &answers);
-    if (answers.size == 0) {
-        proposals_log(server, ENTRY_COMMAND, effects, self);
-        return;
-    }
-    if (ENTRY_HEAD_BYTES + effects->size + answers.size + TRIAL_TAIL_BYTES > server->settings.entry_bytes_max)
-        log_answers(server, &answers);
-    tagged_answers_append(effects, &answers);
-    proposals_log(server, ENTRY_TRIAL, effects, self);
-    buffer_fini(&answers);
-}
-
-void trials_tried(struct server *server)
-{
-    struct letter *letter = server->letter;
-    const struct proposer self = {.pile = server->pile};
-    assert(letter->trial.effects.size <= letter->trial.given.effects_bytes_max);
-    server->trials.ended++;
-    server->trials.look_us = 0;
-    server->trials.was_slow = letter->trial.took_us >= SLOW_US;
-    if (!still_leads(server)) {
-        route_refuse_all(server, &letter->trial.tried);
-        route_refuse_all(server, &letter->trial.untried);
-        server->trials.term = 0;
-        answer_fences(server);
-        return;
-    }
-    for (struct letter *command = letter->trial.tried.first; command != NULL; command = command->next)
-        stopwatch_lap(&command->proposer.stopwatch, LAP_APPLY, server->now_us);
-    letter_list_join(&server->trials.tried, &letter->trial.tried);
-    put_back(&server->trials, &letter->trial.untried);
-    choose_answers(server, letter->trial.effects.size > 0);
-    if (letter->trial.effects.size > 0 || must_log(server))
-        log_trial(server, &letter->trial.effects, &self);
-    else
-        reads_confirm(server, &self);
-    release_held(server);
-}
-
-/* ---- Outcomes ---- */
-
 static void try_again(struct trials *trials)
 {
     for (struct letter *command = trials->tried.first; command != NULL; command = command->next)
@@ -254,6 +141,55 @@ static void try_again(struct trials *trials)
     put_back(trials, &trials->tried);
     trials->exclusive |= trials->conflicts >= CONFLICTS_MAX && trials->waiting.first != NULL;
 }
+
+static void end_trial(struct server *server)
+{
+    server->trials.term = 0;
+    answer_fences(server);
+}
+
+/* Logs the trial, or its next part. Other commands are held back until its last entry. */
+static void log_trial(struct server *server)
+{
+    enum trial_logging logging = trial_log_go_on(server);
+    if (logging == TRIAL_UNFINISHED) {
+        server->trials.exclusive = true;
+        return;
+    }
+    release_held(server);
+    if (logging == TRIAL_GIVEN_UP) {
+        try_again(&server->trials);
+        end_trial(server);
+    }
+}
+
+void trials_tried(struct server *server)
+{
+    struct letter *letter = server->letter;
+    const struct proposer self = {.pile = server->pile};
+    server->trials.ended++;
+    server->trials.look_us = 0;
+    server->trials.was_slow = letter->trial.took_us >= SLOW_US;
+    if (!still_leads(server)) {
+        route_refuse_all(server, &letter->trial.tried);
+        route_refuse_all(server, &letter->trial.untried);
+        server_discard(server, &letter->trial.effects);
+        end_trial(server);
+        return;
+    }
+    for (struct letter *command = letter->trial.tried.first; command != NULL; command = command->next)
+        stopwatch_lap(&command->proposer.stopwatch, LAP_APPLY, server->now_us);
+    letter_list_join(&server->trials.tried, &letter->trial.tried);
+    put_back(&server->trials, &letter->trial.untried);
+    if (trial_log_begin(server, &letter->trial.effects)) {
+        log_trial(server);
+        return;
+    }
+    reads_confirm(server, &self);
+    release_held(server);
+}
+
+/* ---- Outcomes ---- */
 
 static void tell_uncertain(struct letter_list *commands, raft_index index)
 {
@@ -277,8 +213,7 @@ void trials_settle(struct server *server)
         try_again(trials);
     else
         route_refuse_all(server, &trials->tried);
-    trials->term = 0;
-    answer_fences(server);
+    end_trial(server);
 }
 
 /* ---- The end of leadership ---- */
@@ -292,12 +227,25 @@ static void refuse_waiting(struct server *server)
     server->trials.look_us = 0;
 }
 
+/* A trial whose last entry is not logged has certainly no effect. */
+static void refuse_unfinished(struct server *server)
+{
+    if (server->trials.log.part_index == 0)
+        return;
+    trial_log_end(server);
+    route_refuse_all(server, &server->trials.tried);
+    server->trials.term = 0;
+}
+
 void trials_check(struct server *server)
 {
     if (route_may_lead_others(server)) {
+        if (server->trials.log.part_index != 0)
+            log_trial(server);
         mind_slow_trials(server);
         return;
     }
+    refuse_unfinished(server);
     refuse_waiting(server);
     if (server->trials.term != 0)
         applier_cancel_trial(server->applier);
@@ -305,6 +253,7 @@ void trials_check(struct server *server)
 
 void trials_fini(struct server *server)
 {
+    refuse_unfinished(server);
     tell_uncertain(&server->trials.tried, 0);
     refuse_waiting(server);
 }

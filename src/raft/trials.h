@@ -8,7 +8,7 @@
  *                           +-- no effects --> a majority confirms that we lead ---------+
  *
  * There is one trial at a time, for all commands that have gathered. So they keep their order, never conflict with each
- * other, and share one entry. Other commands are logged meanwhile, and may overtake them.
+ * other, and are logged together. Other commands are logged meanwhile, and may overtake them.
  *
  * Conflicts: after two in a row, the next trial is *exclusive*. The leader holds back other commands, waits until its
  *            whole log is committed, and then begins the trial. So no entry comes between the trial and its effects.
@@ -18,11 +18,7 @@
  * Backlog:   when the state machine refuses a command, those that had waited for machine_stall_us before the trial are
  *            given up. Otherwise a burst of endless scripts would block all others for hours, one timeout at a time.
  * Outcomes:  the server itself is the proposer of the effects. Their outcome becomes that of all tried commands.
- * Answers:   other nodes run no trials. So the answers to tagged commands are logged with the effects, and before them
- *            if they do not fit (base/tag.h). A command that has only read is logged only if it demands that.
- * Bounds:    an answer that is larger than an entry is *left out*, because it would stall the followers and fill the
- *            disks. The limit is lower for a command that has only read, and while the disks are short of room. A
- *            command with effects then leaves a mark, and any other leaves nothing.
+ * Logging:   trial_log.h. While a large trial is logged in parts, other commands are held back.
  * Source:    Kung and Robinson, "On Optimistic Methods for Concurrency Control" (1981). */
 #ifndef RAFT_TRIALS_H
 #define RAFT_TRIALS_H
@@ -42,8 +38,8 @@ void trials_settle(struct server *server);
 /* Answers a REQUEST_FENCE with our last index, as soon as no command that came before it can be logged any more. */
 void trials_fence(struct server *server, const struct proposer *proposer);
 
-/* Looks whether the running trial is slow. If this node takes no more commands, refuses the waiting ones, and cancels
- * that trial. Called between any two letters, and at trials_next_us() at the latest. */
+/* Looks whether the running trial is slow, or logs its next part. If this node takes no more commands, refuses the
+ * waiting ones, and cancels that trial. Called between any two letters, and at trials_next_us() at the latest. */
 void trials_check(struct server *server);
 int64_t trials_next_us(const struct server *server);
 

@@ -8,13 +8,10 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
+#include "base/tag.h"
 #include "store/interpreter.h"
 
 #define MIB ((size_t)1024 * 1024)
-
-/* Lua may take a quarter as much memory as the data, within these bounds. */
-#define LUA_BYTES_MIN (16 * MIB)
-#define LUA_BYTES_MAX (64 * MIB)
 
 #define EVALUATED_BYTES_MAX (8 * MIB)
 #define LIMIT_SHARE         16 /* of the data's limit: the most for EVALUATED */
@@ -369,12 +366,9 @@ enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffe
 struct scripts *scripts_new(const struct script_settings *settings, struct trial *trial, size_t memory_bytes_max)
 {
     struct scripts *scripts = memory_new(sizeof *scripts);
-    size_t quarter = memory_bytes_max / 4;
     scripts->settings = *settings;
     scripts->trial = trial;
-    scripts->lua_bytes_max = quarter < LUA_BYTES_MIN   ? LUA_BYTES_MIN
-                             : quarter < LUA_BYTES_MAX ? quarter
-                                                       : LUA_BYTES_MAX;
+    scripts->lua_bytes_max = trial_bytes_max(memory_bytes_max);
     scripts->interpreter = interpreter_new(scripts->lua_bytes_max);
     scripts->host = (struct script_host){scripts, call_command, must_stop, log_line};
     return scripts;

@@ -104,6 +104,20 @@ static void begin_endless(struct cluster *cluster, redisContext *client)
     cluster_expect(cluster, cluster->leader, "text=\"I loop\"");
 }
 
+Test(scripts, may_change_more_than_an_entry_holds)
+{
+    const char *fill = "for i = 1, ARGV[1] do redis.call('RPUSH', 'jobs', string.rep('j', 10000)) end return 0";
+    struct cluster *cluster = serving_start(3, STEADY ",\"max_entry_bytes\":1048576,\"max_memory_bytes\":67108864");
+    int leader = cluster_settle(cluster), follower = leader % 3 + 1;
+    cr_assert_not_null(strstr(serving_ask_node(cluster, follower, "EVAL %s 0 1700", fill), "too large"));
+    cr_assert_str_eq(serving_ask_node(cluster, follower, "EVAL %s 0 1500", fill), "0");
+    cr_assert_eq(cluster_settle(cluster), leader);
+    cluster_stop(cluster, leader);
+    cluster_settle(cluster);
+    assert_answer_of(cluster, follower, "1500", "LLEN jobs");
+    cluster_free(cluster);
+}
+
 Test(scripts, that_are_endless_time_out_and_delay_no_heartbeat)
 {
     struct cluster *cluster = serving_start(3, STEADY);

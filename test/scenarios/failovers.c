@@ -10,7 +10,7 @@
 
 #define SEEDS       40
 #define ROUNDS      6
-#define LARGE_BYTES 4080  /* can be logged, but needs two entries of the simulator */
+#define LARGE_BYTES 4080  /* can be logged, but needs several entries of the simulator */
 #define HUGE_BYTES  10000 /* is too large to be logged */
 
 #define COUNT_SCRIPT "EVAL \"return redis.call('INCR', 'n')\" 0"

@@ -63,3 +63,144 @@ Test(scripts, a_slow_one_is_not_spoiled_by_a_late_write)
     caller_close(other);
     sim_free(sim);
 }
+
+/* ---- Large effects ---- */
+
+#define LARGE_BYTES 30000 /* some sixty parts */
+
+/* Appends to a key in small pieces, so a part that is lost or doubled shows in the value. */
+#define LARGE_SCRIPT                                                                                                   \
+    "EVAL \"for i = 1, 30 do redis.call('APPEND', 'large', string.rep(i %% 10, 1000)) end "                            \
+    "return redis.call('INCR', 'n')\" 0"
+
+static struct sim *open_cluster(uint64_t seed, uint64_t segment_bytes)
+{
+    struct sim *sim = sim_new(seed);
+    sim_log_keep(sim);
+    sim_serve(sim, 5 * SECOND);
+    for (raft_id id = 1; id <= 3; id++) {
+        struct node_settings settings;
+        sim_configure(&settings, id, 3);
+        settings.trial_bytes_max = 2 * LARGE_BYTES;
+        settings.segment_bytes = segment_bytes;
+        settings.snapshot_log_bytes = 64 * 1024; /* snapshots become due between the parts */
+        sim_add_node(sim, &settings);
+    }
+    served_settle(sim);
+    return sim;
+}
+
+static bool has_parts(struct sim *sim, void *context)
+{
+    const struct batch *parts = sim_server(sim, *(raft_id *)context)->parts;
+    return parts != NULL && parts->count >= 3;
+}
+
+static void run_until_parts(struct sim *sim, raft_id id)
+{
+    cr_assert(sim_run_until(sim, SECOND, has_parts, &id));
+}
+
+static void assert_runs(struct sim *sim, struct caller *caller, long runs)
+{
+    cr_assert_eq(served_count(sim, "n"), runs);
+    cr_assert_eq(atol(caller_ask(caller, "STRLEN large")), runs * LARGE_BYTES);
+}
+
+Test(scripts, large_effects_count_once_whichever_node_dies_between_their_parts)
+{
+    for (uint64_t seed = 1; seed <= 12; seed++) {
+        struct sim *sim = open_cluster(seed, 64 * 1024);
+        raft_id node = sim_leader(sim) % 3 + 1, victim = seed % 2 == 0 ? sim_leader(sim) : node % 3 + 1;
+        struct caller *caller = caller_open(sim, node);
+        caller_say(caller, LARGE_SCRIPT);
+        caller_say(caller, LARGE_SCRIPT);
+        run_until_parts(sim, victim);
+        sim_run_us(sim, sim_draw_us(sim, 200 * MS));
+        sim_power_cut(sim, victim);
+        cr_assert_str_eq(caller_wait(caller), "1");
+        sim_restart(sim, victim);
+        cr_assert_str_eq(caller_wait(caller), "2");
+        assert_runs(sim, caller, 2);
+        caller_close(caller);
+        sim_free(sim);
+    }
+}
+
+Test(scripts, a_follower_forgets_its_parts_when_it_loads_a_snapshot)
+{
+    struct sim *sim = open_cluster(1, 64 * 1024);
+    raft_id follower = sim_leader(sim) % 3 + 1;
+    struct caller *caller = caller_open(sim, sim_leader(sim));
+    caller_say(caller, LARGE_SCRIPT);
+    run_until_parts(sim, follower);
+    sim_isolate(sim, follower);
+    cr_assert_str_eq(caller_wait(caller), "1");
+    cr_assert_str_eq(caller_ask(caller, LARGE_SCRIPT), "2");
+    sim_run_us(sim, 2 * SECOND);
+    sim_heal(sim);
+    cr_assert_str_eq(caller_ask(caller, LARGE_SCRIPT), "3");
+    assert_runs(sim, caller, 3);
+    cr_assert(sim_log_has(sim, follower, "Got a snapshot of the leader"));
+    caller_close(caller);
+    sim_free(sim);
+}
+
+Test(scripts, other_writes_wait_for_the_last_part)
+{
+    struct sim *sim = open_cluster(1, 64 * 1024);
+    struct caller *caller = caller_open(sim, 1), *other = caller_open(sim, 2);
+    caller_say(caller, LARGE_SCRIPT);
+    run_until_parts(sim, sim_leader(sim));
+    cr_assert_str_eq(caller_ask(other, "INCR n"), "2");
+    cr_assert_str_eq(caller_wait(caller), "1");
+    caller_close(caller);
+    caller_close(other);
+    sim_free(sim);
+}
+
+Test(scripts, large_effects_begin_again_behind_a_change_of_members)
+{
+    struct sim *sim = open_cluster(1, 64 * 1024);
+    raft_id leader = sim_leader(sim);
+    struct caller *caller = caller_open(sim, leader), *admin = caller_open(sim, leader);
+    caller_say(caller, LARGE_SCRIPT);
+    run_until_parts(sim, leader);
+    cr_assert_str_eq(caller_ask(admin, "RAFT REMOVE %d", leader % 3 + 1), "OK");
+    cr_assert_str_eq(caller_wait(caller), "1");
+    cr_assert_eq(atol(caller_ask(caller, "STRLEN large")), LARGE_BYTES);
+    caller_close(caller);
+    caller_close(admin);
+    sim_free(sim);
+}
+
+static void fill_disks(struct sim *sim, bool full)
+{
+    for (raft_id id = 1; id <= 3; id++)
+        sim_disk_fill(sim, id, full);
+}
+
+/* The parts need more than two files of the log, and no third one can be made. */
+Test(scripts, effects_that_the_disks_cannot_take_are_refused_and_leave_room_to_delete)
+{
+    for (uint64_t seed = 1; seed <= 6; seed++) {
+        struct sim *sim = open_cluster(seed, 112 * 1024);
+        struct caller *caller = caller_open(sim, (raft_id)(seed % 3 + 1));
+        caller_ask(caller, "SET old x");
+        sim_run_us(sim, SECOND);
+        fill_disks(sim, true);
+        const char *answer = caller_ask(caller, LARGE_SCRIPT);
+        cr_assert_not_null(strstr(answer, "MISCONF"), "%s", answer);
+        cr_assert_str_eq(caller_ask(caller, "GET n"), "nil");
+        cr_assert_str_eq(caller_ask(caller, "DEL old"), "1");
+        fill_disks(sim, false);
+        sim_run_us(sim, 3 * SECOND);
+        answer = caller_ask(caller, LARGE_SCRIPT);
+        cr_assert_not_null(strstr(answer, "too large"), "%s", answer);
+        sim_run_us(sim, 60 * SECOND);
+        cr_assert_str_eq(caller_ask(caller, LARGE_SCRIPT), "1");
+        assert_runs(sim, caller, 1);
+        caller_close(caller);
+        sim_free(sim);
+    }
+}

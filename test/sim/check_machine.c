@@ -185,10 +185,14 @@ void check_digests(const struct machine *machine, const struct server *server)
         sim_fail("node %d finds that the nodes hold different data, but they do not", machine->id);
 }
 
-/* Returns the last entry before the next one that a state machine gets. It gets none that holds only answers. */
-static raft_index skip_answers(raft_index index)
+static bool is_part(const struct chosen *chosen)
 {
-    while (check_chosen(the_sim, index + 1) != NULL && check_chosen(the_sim, index + 1)->entry->kind == ENTRY_ANSWERS)
+    return chosen != NULL && (chosen->entry->kind == ENTRY_ANSWERS || chosen->entry->kind == ENTRY_EFFECTS);
+}
+
+raft_index check_skip_parts(raft_index index)
+{
+    while (is_part(check_chosen(the_sim, index + 1)))
         index++;
     return index;
 }
@@ -197,7 +201,7 @@ void check_applying(struct machine *machine, const struct mailraft_entry *entry)
 {
     const struct chosen *chosen = check_chosen(the_sim, entry->index);
 
-    if (entry->index != skip_answers(machine->ghost.applied_index) + 1)
+    if (entry->index != check_skip_parts(machine->ghost.applied_index) + 1)
         sim_fail("the state machine of node %d gets entry %" PRIu64 " after entry %" PRIu64, machine->id, entry->index,
                  machine->ghost.applied_index);
     machine->ghost.applied_index = entry->index;
@@ -224,7 +228,7 @@ void check_applied(struct machine *machine, const struct counter *counter)
 
 void check_restored(struct machine *machine, raft_index index)
 {
-    if (skip_answers(index) <= machine->ghost.applied_index)
+    if (check_skip_parts(index) <= machine->ghost.applied_index)
         sim_fail("node %d loads a snapshot up to entry %" PRIu64 ", but has applied entries up to %" PRIu64,
                  machine->id, index, machine->ghost.applied_index);
     machine->ghost.applied_index = index;

@@ -3,7 +3,7 @@
  * - Log matching: if two disks have an entry with the same index and term, all entries before it are the same, too.
  * - A frame builds on a durable frame. No durable frame is lost. No committed entry is removed from a log.
  * - A snapshot ends with a committed entry, and has the newest list of members up to there that was committed. A log
- *   begins behind an entry that a durable snapshot holds.
+ *   begins behind an entry that a durable snapshot holds. No snapshot ends between the parts of a trial's effects.
  * - Only a log on a rotten disk (rot.h) may lose entries. Its node owes them from then on (check_debt.c).
  *
  * This is a second implementation of the formats in storage/segment.h, storage/snapshot.h and base/entry.h, so that
@@ -89,9 +89,26 @@ static void keep_command(struct known *known, const uint8_t *end)
     }
 }
 
+/* Returns the size of the effects in the ENTRY_EFFECTS right before an entry. Copies them to `into`, unless it is NULL.
+ * `into` points behind their place. */
+static size_t parts_before(const struct sim *sim, raft_index index, raft_term term, char *into)
+{
+    const struct known *part;
+    size_t size = 0;
+
+    while ((part = known_find(sim, --index, term)) != NULL && part->kind == ENTRY_EFFECTS) {
+        size += part->payload_size;
+        if (into != NULL)
+            memcpy(into - size, part->payload, part->payload_size);
+    }
+    return size;
+}
+
 static struct known *known_new(struct sim *sim, const uint8_t *bytes, uint32_t length)
 {
-    struct known *known = calloc(1, sizeof *known + length - ENTRY_HEAD + 1);
+    bool is_trial = bytes_get_u32(bytes + 12) == ENTRY_TRIAL;
+    size_t parts_size = is_trial ? parts_before(sim, bytes_get_u64(bytes + 24), bytes_get_u64(bytes + 16), NULL) : 0;
+    struct known *known = calloc(1, sizeof *known + parts_size + length - ENTRY_HEAD + 1);
 
     assert(known != NULL);
     known->checksum = bytes_get_u64(bytes);
@@ -102,6 +119,12 @@ static struct known *known_new(struct sim *sim, const uint8_t *bytes, uint32_t l
     known->payload_size = length - ENTRY_HEAD;
     keep_command(known, bytes + length);
     memcpy(known->payload, bytes + ENTRY_HEAD, known->payload_size);
+    if (parts_size > 0) {
+        if (known->payload_size > 0)
+            sim_fail("entry %" PRIu64 " has effects of its own, although parts come before it", known->index);
+        known->kind = ENTRY_COMMAND;
+        known->payload_size = parts_before(sim, known->index, known->term, known->payload + parts_size);
+    }
     known_reserve(sim, known->index);
     known->next = sim->known[known->index];
     sim->known[known->index] = known;
@@ -181,6 +204,8 @@ static void take_snapshot(struct machine *machine, const char *path, raft_index 
     if (chosen == NULL || chosen->entry->term != term)
         sim_fail("node %d has a snapshot up to entry %" PRIu64 " of term %" PRIu64 ", which is not committed",
                  machine->id, index, term);
+    if (chosen->entry->kind == ENTRY_EFFECTS)
+        sim_fail("node %d has a snapshot that ends between the parts of a trial, at %" PRIu64, machine->id, index);
     if (!machine->disk.decayed)
         check_config(machine, path, index);
     for (raft_index i = machine->ghost.log.snapshot_index + 1; i <= index; i++)

@@ -148,6 +148,7 @@ void sim_configure(struct node_settings *settings, raft_id id, int count)
         .segment_bytes = 32 * 1024,
         .log_cache_bytes = 8 * 1024,
         .entry_bytes_max = 4 * 1024,
+        .trial_bytes_max = 8 * 1024,
         .snapshot_log_bytes = UINT64_MAX,
         .fast_failover = true,
         .about = "version=simulated",

@@ -15,7 +15,7 @@
 #define PORTIONS_SMALLER 300  /* how many times smaller portions of a snapshot are */
 #define SCRIPT_US_MAX    2000 /* how long a command takes in a trial */
 
-/* A command that has only read is not logged if its answer is larger: a sixteenth of an entry (raft/trials.h). */
+/* A command that has only read is not logged if its answer is larger: a sixteenth of an entry (raft/trial_log.h). */
 #define READ_LOGGED_BYTES_MAX 256
 
 /* ---- The machine ---- */
@@ -61,7 +61,8 @@ static void check_shortcut(const struct machine *machine)
 {
     const struct server *server = sim_server(the_sim, machine->id);
 
-    if (strcmp(the_sim->thread->name, "clients") == 0 && machine->ghost.applied_index < server->commit_index)
+    if (strcmp(the_sim->thread->name, "clients") == 0 &&
+        check_skip_parts(machine->ghost.applied_index) < server->commit_index)
         sim_fail("node %d answers a query by the shortcut, but has not applied all committed entries", machine->id);
 }
 

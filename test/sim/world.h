@@ -505,6 +505,8 @@ void check_applied(struct machine *machine, const struct counter *counter);
 void check_restored(struct machine *machine, raft_index index); /* its machine has loaded a snapshot up to this entry */
 struct count check_count_on_disk(const struct machine *machine); /* after all entries that it has */
 void check_machine_fini(struct sim *sim);
+/* Returns the last entry before the next one that a state machine gets. It gets no parts of trials. */
+raft_index check_skip_parts(raft_index index);
 
 void check_state(struct machine *machine, raft_index index, uint64_t hash); /* state of its machine after this entry */
 

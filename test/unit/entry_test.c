@@ -176,7 +176,7 @@ Test(entry, impossible_numbers_are_refused_even_with_a_correct_checksum)
         const char *reason;
     } TABLE[] = {
         {12, 4, 0, "an entry has the unknown kind 0"},
-        {12, 4, ENTRY_KIND_LAST + 1, "an entry has the unknown kind 8"},
+        {12, 4, ENTRY_KIND_LAST + 1, "an entry has the unknown kind 9"},
         {12, 4, UINT32_MAX, "an entry has the unknown kind 4294967295"},
         {16, 8, 0, "the index or the term of an entry is out of range: 17@0"},
         {16, 8, INT64_MAX, "the index or the term of an entry is out of range: 17@9223372036854775807"},

@@ -47,13 +47,17 @@ static void encode_old_members(raft_index index, struct mailraft_buffer *payload
     configuration_encode(&configuration, payload);
 }
 
-/* Entry N has the time N. Entry 2 says that the wall clock is 500 ahead. */
+/* Entry N has the time N. Entry 2 says that the wall clock is 500 ahead. Entries 6 to 8 are one trial. */
 static struct entry *old_entry(raft_index index)
 {
     uint8_t offset[8];
     bytes_put_u64(offset, 500);
     if (index == 2)
         return entry_new(ENTRY_NO_OP, LOG_TERM, index, (int64_t)index, offset, sizeof offset);
+    if (index == 6 || index == 7)
+        return entry_new(ENTRY_EFFECTS, LOG_TERM, index, (int64_t)index, index == 6 ? "add " : "3", index == 6 ? 4 : 1);
+    if (index == 8)
+        return entry_new(ENTRY_TRIAL, LOG_TERM, index, (int64_t)index, "\0\0\0\0", 4);
     if (index > 1 && index < LAST_INDEX)
         return entry_new(ENTRY_COMMAND, LOG_TERM, index, (int64_t)index, "add 1", 5);
     struct mailraft_buffer payload = {.bytes = NULL};

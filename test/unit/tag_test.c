@@ -58,6 +58,27 @@ Test(tag, a_trial_has_its_effects_and_then_its_answers)
     buffer_fini(&answers);
 }
 
+static bool join(struct mailraft_buffer *effects, enum entry_kind kind, const char *payload, size_t size)
+{
+    struct entry *entry = entry_of(kind, payload, size);
+    bool joined = effects_join(effects, entry);
+    entry_drop(entry);
+    return joined;
+}
+
+Test(tag, parts_of_effects_count_with_their_trial_unless_another_entry_comes_first)
+{
+    struct mailraft_buffer effects = {.bytes = NULL};
+    cr_assert_not(join(&effects, ENTRY_EFFECTS, "void", 4));
+    cr_assert_not(join(&effects, ENTRY_NO_OP, "", 0));
+    cr_assert_not(join(&effects, ENTRY_TRIAL, "\0\0\0\0", 4));
+    cr_assert_not(join(&effects, ENTRY_EFFECTS, "eff", 3));
+    cr_assert_not(join(&effects, ENTRY_EFFECTS, "ects", 4));
+    cr_assert(join(&effects, ENTRY_TRIAL, "\0\0\0\0", 4));
+    cr_assert(effects.size == 7 && memcmp(effects.bytes, "effects", 7) == 0);
+    buffer_fini(&effects);
+}
+
 Test(tag, a_payload_that_is_too_short_for_its_sizes_counts_as_empty)
 {
     static const char HUGE_ANSWER[] = "\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\376\377\377\377x";

@@ -192,7 +192,7 @@ Test(trials, are_exclusive_after_two_conflicts_and_keep_held_requests_in_order)
     stage_close(sim);
 }
 
-/* ---- Logged answers. An entry has at most 4 KiB, which the letter m adds to an answer ---- */
+/* ---- Logged answers. A trial may log 8 KiB, which the letter n adds to an answer ---- */
 
 /* Returns the answers in the last entry, as text: "7:2 8:mark" for the numbers of their tags and their sizes. */
 static const char *logged_answers(struct sim *sim)
@@ -210,10 +210,10 @@ static const char *logged_answers(struct sim *sim)
     return text;
 }
 
-Test(trials, log_a_mark_for_an_answer_that_is_larger_than_an_entry)
+Test(trials, log_a_mark_for_an_answer_that_is_larger_than_the_effects_may_be)
 {
     struct sim *sim = open_leader();
-    forward(sim, 3, 1, REQUEST_TAGGED, 7, "*m");
+    forward(sim, 3, 1, REQUEST_TAGGED, 7, "*n");
     cr_assert_str_eq(stage_log(sim), "11");
     cr_assert_str_eq(logged_answers(sim), "7:mark");
     stage_close(sim);
@@ -253,7 +253,7 @@ Test(trials, an_answer_that_is_not_in_the_log_is_sent_although_too_much_waits_fo
 {
     struct sim *sim = open_leader();
     struct server *server = stage_server(sim);
-    forward(sim, 3, 1, REQUEST_TAGGED, 7, "*m");
+    forward(sim, 3, 1, REQUEST_TAGGED, 7, "*n");
     server->peers[server_find(server, 3)].answers_bytes = DISPATCH_WAITING_MAX + 1;
     stage_acknowledge(sim, 2, 1, 2);
     const char *text = answered_to(sim, 3);
