@@ -236,6 +236,7 @@ const struct job JOBS[] = {
     {"N loaded scripts are called in turn", 1000, 3, load_scripts, call_scripts, NULL},
     {"`XADD`, N workers of one group wait", 2000, 50, start_workers, feed_worker, "XADD jobs * job 1"},
     {"`XADD` in a script, N workers wait", 2000, 50, start_workers, feed_worker, "EVAL %s 1 jobs"},
+    {"`XLEN` of N entries: what any query costs", 50000, 100, make_pending, ask_command, "XLEN jobs"},
     {"`XPENDING`, summary of N entries", 50000, 100, make_pending, ask_command, "XPENDING jobs group"},
     {"`XPENDING`, all N entries", 50000, 1, make_pending, ask_command, "XPENDING jobs group - + %ld"},
     {"`XPENDING`, one consumer's share of N entries", 50000, 20, make_pending, ask_command,
