@@ -88,6 +88,24 @@ static inline const uint8_t *skip(const uint8_t *at, size_t count)
     return at;
 }
 
+/* Returns the first 8 bytes of a name as a number. If two names have different numbers, these sort like the names. */
+static inline uint64_t prefix_of(struct text name)
+{
+    if (name.size >= sizeof(uint64_t))
+        return __builtin_bswap64(bytes_get_u64(name.bytes));
+    uint64_t prefix = 0;
+    for (size_t i = 0; i < name.size; i++)
+        prefix |= (uint64_t)name.bytes[i] << (56 - 8 * i);
+    return prefix;
+}
+
+/* Works like text_compare(), but is faster for the names in streams, which consist of numbers. */
+static inline int compare_names(struct text a, struct text b)
+{
+    uint64_t of_a = prefix_of(a), of_b = prefix_of(b);
+    return of_a == of_b ? text_compare(a, b) : of_a > of_b ? 1 : -1;
+}
+
 /* ---- Tallies ---- */
 
 static void add_tally(struct tally *tally, struct tally more)
@@ -152,7 +170,9 @@ static struct tree new_leaf(struct forest *forest, const struct text *parts, siz
         return leaf;
     join(new_piece(forest, &leaf), parts, count);
     leaf.tally = tally != NULL ? *tally : tally_of(bytes_of(&leaf));
-    leaf.first_order = item_at(bytes_of(&leaf).bytes).order;
+    struct item first = item_at(bytes_of(&leaf).bytes);
+    leaf.first_order = first.order;
+    leaf.first_hint = (float)prefix_of(first.name);
     return leaf;
 }
 
@@ -164,6 +184,7 @@ static void sum_up(struct tree *fork)
         add_tally(&tally, fork->root->branches[i].tally);
     fork->tally = tally;
     fork->first_order = fork->root->branches->first_order;
+    fork->first_hint = fork->root->branches->first_hint;
 }
 
 /* Makes a tree of some branches, and takes them over. */
@@ -171,7 +192,7 @@ static struct tree new_fork(struct forest *forest, const struct tree *branches, 
 {
     if (count == 0)
         return (struct tree){.root = NULL};
-    struct tree fork = {.height = branches->height + 1, .width = (uint32_t)count};
+    struct tree fork = {.height = (uint16_t)(branches->height + 1), .width = (uint16_t)count};
     memcpy(new_piece(forest, &fork), branches, count * sizeof *branches);
     sum_up(&fork);
     return fork;
@@ -309,7 +330,10 @@ static struct text first_name(const struct tree *tree)
 /* Returns whether the first item of a tree comes after this order and name. */
 static bool begins_after(const struct tree *tree, uint64_t order, struct text name)
 {
-    return tree->first_order != order ? tree->first_order > order : text_compare(first_name(tree), name) > 0;
+    if (tree->first_order != order)
+        return tree->first_order > order;
+    float hint = (float)prefix_of(name); /* rounding never reverses two numbers */
+    return tree->first_hint != hint ? tree->first_hint > hint : compare_names(first_name(tree), name) > 0;
 }
 
 /* Returns the branch in which an order and a name belong. */
@@ -345,7 +369,7 @@ static const uint8_t *seek(const struct tree *tree, uint64_t order, struct text 
     const uint8_t *at = tree->root != NULL ? bytes_of(tree).bytes : NULL;
     for (size_t i = 0; i < tree->tally.count; i++, ++*rank) {
         struct item item = item_at(at);
-        int side = item.order == order ? text_compare(item.name, name) : item.order > order ? 1 : -1;
+        int side = item.order == order ? compare_names(item.name, name) : item.order > order ? 1 : -1;
         if (side >= 0)
             return side == 0 ? at : NULL;
         at = item.value.bytes + item.value.size;

@@ -44,7 +44,8 @@ struct tree {
     struct tally tally;
     struct tree_piece *root;
     uint64_t first_order;   /* of its first item */
-    uint32_t height, width; /* 0: the root is a leaf; otherwise it has `width` branches */
+    float first_hint;       /* roughly the name of that item, so that a search seldom has to load it */
+    uint16_t height, width; /* 0: the root is a leaf; otherwise it has `width` branches */
 };
 
 /* The memory of all trees of a store. All zeros: there is none. */

@@ -169,6 +169,23 @@ Test(tree, sorted_items_are_found_by_order_and_name)
         }
 }
 
+Test(tree, names_of_one_order_are_sorted_wherever_they_begin_to_differ)
+{
+    static const uint8_t BYTES[] = {0, 0, 0, 1, 255};
+    for (int i = 0; i < ITEMS_MAX; i++) {
+        uint8_t name[12];
+        for (size_t at = 0; at < sizeof name; at++)
+            name[at] = BYTES[draw(sizeof BYTES)];
+        tree_put(&forest, &tree, (struct item){1, {name, draw(sizeof name + 1)}, {noise, 100}});
+    }
+    for (size_t i = 0, rank; i < tree.tally.count; i++) {
+        struct text name = tree_at(&tree, i).name;
+        cr_assert(i == 0 || text_compare(tree_at(&tree, i - 1).name, name) < 0);
+        cr_assert(tree_seek(&tree, 1, name, &rank));
+        cr_assert_eq(rank, i);
+    }
+}
+
 Test(tree, a_tree_that_is_thinned_out_becomes_low_and_small)
 {
     fill(20000);
