@@ -116,7 +116,7 @@ Test(scripts, large_effects_count_once_whichever_node_dies_between_their_parts)
         caller_say(caller, LARGE_SCRIPT);
         caller_say(caller, LARGE_SCRIPT);
         run_until_parts(sim, victim);
-        sim_run_us(sim, sim_draw_us(sim, 200 * MS));
+        sim_run_us(sim, sim_draw_us(sim, (int64_t)seed * 4 * MS));
         sim_power_cut(sim, victim);
         cr_assert_str_eq(caller_wait(caller), "1");
         sim_restart(sim, victim);
