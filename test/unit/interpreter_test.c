@@ -20,7 +20,8 @@ static struct interpreter *interpreter;
 static struct script script;
 static struct mailraft_buffer out;
 static enum script_end end;
-static long looks_left; /* until must_stop() says yes; negative: it never does */
+static long looks_left;       /* until must_stop() says yes; negative: it never does */
+static long looks_until_stop; /* after the command `stop` */
 static char logged[64];
 
 /* The command `stop` makes the script stop soon. Any other command's last word is its reply. */
@@ -29,7 +30,7 @@ static void call(void *context, const struct text *words, size_t count, bool res
     (void)context, (void)resp3;
     struct text text = words[count - 1];
     if (text_equals(text, bare_text("stop"))) {
-        looks_left = 10;
+        looks_left = looks_until_stop;
         text = bare_text("+OK");
     }
     mailraft_buffer_put(reply, text.bytes, text.size);
@@ -51,6 +52,7 @@ static void log_line(void *context, int level, struct text line)
 static void set_up(void)
 {
     interpreter = interpreter_new(MEMORY_BYTES);
+    looks_until_stop = 10;
     script = (struct script){.answer_bytes_max = 256 * 1024};
 }
 
@@ -346,10 +348,11 @@ Test(interpreter, crafted_collisions_can_be_stopped)
     run("local t = {} for i = 1, 2^16 do t[2^52 + i % 2^14 * (2^17 - 1) + math.floor(i / 2^14) * (2^32 - 1)] = 1 end "
         "redis.call('stop') t.grow = 1");
     cr_assert_eq(end, SCRIPT_STOPPED);
-    /* A table hashes only every second byte of these keys. */
+    /* A table hashes only every second byte of these keys. Their table takes some looks while it grows. */
+    looks_until_stop = 25;
     run("local t = {} "
         "for i = 1, 1000 do t[i] = '\"' .. ('a'):rep(24) .. tostring(1000 + i):gsub('.', '%0a') .. '\":1,' end "
-        "local s = '{' .. table.concat(t) .. (t[2] .. t[500] .. t[1000]):rep(1.5e5) "
+        "local s = '{' .. table.concat(t):rep(420) .. '\"a\":1}' "
         "redis.call('stop') cjson.decode(s)");
     cr_assert_eq(end, SCRIPT_STOPPED);
     assert_reply("return 1", ":1\r\n");
