@@ -22,6 +22,10 @@
 #define ANSWER_BYTES_MIN ((size_t)16 * 1024 * 1024)
 #define ANSWER_BYTES_MAX ((size_t)KEYSPACE_VALUE_MAX + 1024)
 
+/* An operation's answer may have only this size after the request has built and dropped twice its limit. Otherwise a
+ * transaction could build one oversized answer after the other for hours. */
+#define SHORT_ANSWER_BYTES 1024
+
 #define ITEM_ANSWER_BYTES 32 /* counted for each item in an answer, in addition to its name */
 
 struct opened {
@@ -371,16 +375,19 @@ size_t store_answer_bytes_max(uint64_t memory_bytes_max)
     return half < ANSWER_BYTES_MIN ? ANSWER_BYTES_MIN : half < ANSWER_BYTES_MAX ? (size_t)half : ANSWER_BYTES_MAX;
 }
 
-static bool is_wanted(struct store_call *call, size_t size)
+bool store_may_put(struct store_call *call, size_t size)
 {
-    if (!call->must_answer && call->out->size + size > call->answer_bytes_max)
+    size_t end = call->out->size + size;
+    bool is_worth_it =
+        call->dropped_bytes / 2 < call->answer_bytes_max || end <= call->answer_began + SHORT_ANSWER_BYTES;
+    if (!call->must_answer && (end > call->answer_bytes_max || !is_worth_it))
         call->too_large = true;
     return !call->too_large && call->awaited;
 }
 
 bool store_put_bulk(struct store_call *call, struct text text)
 {
-    if (!is_wanted(call, text.size))
+    if (!store_may_put(call, text.size))
         return false;
     reply_put_bulk(call->out, text.bytes, text.size);
     return true;
@@ -403,7 +410,7 @@ struct text store_write_score(char text[STORE_SCORE_MAX], double score)
 void store_put_double(struct store_call *call, double number)
 {
     char text[STORE_SCORE_MAX];
-    if (!is_wanted(call, 0))
+    if (!store_may_put(call, 0))
         return;
     store_write_score(text, number);
     if (call->resp3)
@@ -423,7 +430,7 @@ void store_put_value(struct store_call *call, const struct key *key)
 
 void store_put_part(struct store_call *call, const struct key *key, size_t offset, size_t size)
 {
-    if (!is_wanted(call, size))
+    if (!store_may_put(call, size))
         return;
     reply_begin_bulk(call->out, size);
     for (size_t end = offset + size; offset < end;) {
@@ -444,6 +451,7 @@ void store_bound_answer(struct store_call *call, size_t began)
     if (!call->too_large && call->out->size <= call->answer_bytes_max)
         return;
     call->too_large = false;
+    call->dropped_bytes += call->out->size - began;
     call->out->size = began;
     reply_put_error(call->out, "ERR the answer is larger than %zu bytes", call->answer_bytes_max);
 }

@@ -48,6 +48,7 @@ struct store_call {
                                    * error, so the operation may stop putting more */
     bool too_large;               /* the operation has left out a part of its reply for this reason */
     size_t answer_began;          /* where the reply of this operation begins in `out` */
+    size_t dropped_bytes;         /* of this request's replies that were replaced by such an error */
     bool must_answer;             /* the reply may exceed answer_bytes_max, because it holds popped items */
     size_t taken_bytes;           /* popped so far in this request (store_may_take); the same on all nodes */
     bool resp3;                   /* the client speaks RESP3, otherwise RESP2 */
@@ -189,6 +190,9 @@ void store_wake(struct collection *ready, size_t database, struct text name, enu
 
 /* Returns the size limit of one answer, given the store's memory limit. */
 size_t store_answer_bytes_max(uint64_t memory_bytes_max);
+
+/* Returns whether it is worth putting this many more bytes. It is not if the reply will be thrown away or replaced. */
+bool store_may_put(struct store_call *call, size_t size);
 
 /* Puts a bulk string. Saves the work if the reply will be thrown away or replaced, and then returns false. */
 bool store_put_bulk(struct store_call *call, struct text text);

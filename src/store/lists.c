@@ -4,6 +4,7 @@
 
 #define BYTES_PER_WORK    256 /* moving this many bytes counts as one item for store_may_work() */
 #define COMPARED_PER_BYTE 4   /* comparing is this many times as fast as writing (store_count_bytes) */
+#define RANKS_PER_WORK    8   /* of those that LPOS writes */
 
 enum end { LEFT, RIGHT };
 
@@ -338,6 +339,7 @@ void store_lpos(struct store_call *call)
             reply_put_integer(&ranks, (int64_t)rank);
             found++;
         }
+    store_count_more(call, found / RANKS_PER_WORK);
     if (options.count >= 0)
         reply_put_array(call->out, found);
     else if (found == 0)

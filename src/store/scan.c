@@ -48,9 +48,7 @@ static bool visit(struct search *search, struct text name)
 
 static void collect(struct search *search, struct text text)
 {
-    struct store_call *call = search->call;
-    call->too_large |= call->out->size + search->names.size + text.size > call->answer_bytes_max;
-    if (!call->too_large)
+    if (store_may_put(search->call, search->names.size + text.size))
         reply_put_bulk(&search->names, text.bytes, text.size);
     search->found++;
 }
@@ -240,8 +238,7 @@ void store_randomkey(struct store_call *call)
         reply_put_null(call->out, call->resp3);
         return;
     }
-    struct text name = key_name(sample.keys[call->random % sample.count]);
-    reply_put_bulk(call->out, name.bytes, name.size);
+    store_put_bulk(call, key_name(sample.keys[call->random % sample.count]));
 }
 
 /* ---- HRANDFIELD, SRANDMEMBER and ZRANDMEMBER ---- */

@@ -520,6 +520,8 @@ static void put_entry(struct store_call *call, xid id, struct text fields)
 {
     struct text field;
     size_t count = 0;
+    if (!store_may_put(call, fields.size))
+        return;
     for (struct text row = fields; take_field(&row, &field);)
         count++;
     if (call->is_read) /* a write's work must not depend on whether this node answers it */

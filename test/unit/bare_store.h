@@ -19,6 +19,8 @@ extern uint64_t bare_hash_mask;
 /* Expired keys stay in memory, as if there were too many to remove at once. bare_open() sets it to false. */
 extern bool bare_untidy;
 
+extern uint64_t bare_work; /* what the last operation has counted (store/work.h) */
+
 void bare_open(void);
 void bare_close(void);
 void bare_select(size_t number); /* the next operations use this database */

@@ -25,6 +25,7 @@ static void apply(const struct mailraft_buffer *bytes)
     const struct mailraft_entry *entries[] = {&entry};
     cr_assert(twins.follower.apply(twins.follower.context, entries, 1, &standing, &err));
     entry.reply = &twins.answer;
+    entry.news = twins.news;
     cr_assert(twins.leader.apply(twins.leader.context, entries, 1, &twins.standing, &err));
     cr_assert_eq(standing.digest, twins.standing.digest);
     cr_assert_eq(standing.memory_bytes, twins.standing.memory_bytes);

@@ -14,6 +14,7 @@ struct twins {
     uint64_t index;                    /* of that entry */
     struct mailraft_buffer effects;    /* of the last trial */
     struct mailraft_buffer answer;     /* the last one, in RESP */
+    struct mailraft_buffer *news;      /* tests may set it to get the leader's news */
 };
 extern struct twins twins;
 

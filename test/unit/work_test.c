@@ -6,6 +6,8 @@
 #include "base/buffer.h"
 #include "base/feature.h"
 #include "check.h"
+#include "store/waiters.h"
+#include "unit/bare_store.h"
 #include "unit/twin_stores.h"
 
 #define TOO_MUCH "-EXECABORT Transaction discarded because of: too much work. Nothing was changed"
@@ -73,6 +75,94 @@ Test(work, a_refused_transaction_gives_a_cleared_database_back)
                      TOO_MUCH);
     cr_assert_eq(twins.standing.digest, digest);
     cr_assert_str_eq(twins_ask("mget|a|new"), "*2 $1 1 $-1");
+}
+
+/* Runs one of the operations that only sessions can name. */
+static const char *ask_inner(enum store_op op, const struct text *arguments, size_t count)
+{
+    struct store_request request;
+    buffer_clear(&line);
+    store_request_begin(&request, &line, 0);
+    store_request_ops(&request);
+    store_request_op(&request, op, arguments, count);
+    twins_run(&line);
+    return twins_answer();
+}
+
+Test(work, a_refused_transaction_tells_nobody_and_wakes_nobody)
+{
+    struct mailraft_buffer news = {.bytes = NULL};
+    uint64_t head[AWAIT_FIELD_COUNT] = {1, [AWAIT_SEQUENCE] = 1, [AWAIT_OP] = STORE_BLPOP};
+    fill_long_list();
+    ask_inner(STORE_SET_EVENTS, (struct text[]){text_from("KEAn")}, 1);
+    ask_inner(STORE_AWAIT, (struct text[]){text_from_u64s(head, AWAIT_FIELD_COUNT), text_from("q"), text_from("0")}, 3);
+    cr_assert_eq(twins.answer.bytes[0], 'W');
+    uint64_t digest = twins.standing.digest;
+    twins.news = &news;
+    cr_assert_str_eq(ask_repeated("publish|c|m\trpush|q|job", "sort|long", SORTS + 1, "del|long"), TOO_MUCH);
+    cr_assert_eq(twins.standing.digest, digest);
+    cr_assert_eq(news.size, 0);
+    twins_ask("rpush|q|job\tlrem|q|0|other");
+    cr_assert_gt(news.size, 0);
+    cr_assert_str_eq(twins_ask("llen|q"), ":0");
+    buffer_fini(&news);
+}
+
+Test(work, a_snapshot_shows_neither_a_refused_transaction_nor_an_executed_one)
+{
+    struct mailraft_buffer bytes = {.bytes = NULL};
+    struct mailraft_standing restored;
+    struct mailraft_error err;
+    fill_long_list();
+    twins_ask("mset|a|1|b|2|c|3|d|4|e|5\tmove|d|1");
+    uint64_t digest = twins.standing.digest;
+    void *snapshot = twins.leader.snapshot_begin(twins.leader.context);
+    cr_assert_str_eq(ask_repeated("incr|a\tdel|b", "sort|long", SORTS, "flushall\tlpop|long"), TOO_MUCH);
+    twins_ask("incr|a\tdel|b\tlpop|long\trename|c|f\tset|new|1\tflushall\tset|e|6\tflushdb\tset|a|7");
+    for (bool more = true; more;)
+        cr_assert(twins.leader.snapshot_write(twins.leader.context, snapshot, SIZE_MAX, &bytes, &more, &err));
+    twins.leader.snapshot_end(twins.leader.context, snapshot);
+    cr_assert(twins.follower.restore(twins.follower.context, bytes.bytes, bytes.size, true, true, &err));
+    cr_assert(twins.follower.apply(twins.follower.context, NULL, 0, &restored, &err));
+    cr_assert_eq(restored.digest, digest);
+    buffer_fini(&bytes);
+}
+
+Test(work, a_journal_does_not_keep_what_its_transaction_has_written_and_cleared)
+{
+    struct journal journal = {.version = 2, .may_stay = true};
+    bare_open();
+    databases_open_journal(bare.databases, &journal, bare.time_us);
+    for (size_t i = 0; i < 2 * DATABASE_COUNT; i++) {
+        bare_select(i % DATABASE_COUNT);
+        keyspace_write(bare.keyspace, text_from("k"), 1000000, text_from("x"), journal.version);
+        keyspace_clear(bare.keyspace);
+    }
+    cr_assert_lt(journal.bytes, 1000000);
+    databases_accept_journal(bare.databases);
+    bare_close();
+}
+
+/* An answer that grows too large is replaced by an error, which makes room for the next one. */
+Test(work, a_transaction_does_not_build_one_oversized_answer_after_the_other)
+{
+    const struct text name = text_from("k"), names[] = {name, name, name};
+    size_t built = 0;
+    bare_open();
+    bare_ask("setrange k 9999 x");
+    struct store_call call = bare;
+    call.arguments = names;
+    call.count = 3;
+    call.answer_bytes_max = 25000;
+    buffer_clear(call.out);
+    for (int i = 0; i < 50; i++) {
+        size_t began = call.out->size;
+        store_run(STORE_MGET, &call);
+        built += call.out->size - began;
+        store_bound_answer(&call, began);
+    }
+    cr_assert_lt(built, 4 * call.answer_bytes_max);
+    bare_close();
 }
 
 Test(work, a_transaction_that_just_reaches_the_limit_is_executed)
