@@ -265,10 +265,10 @@ static xid claim_from(struct xclaim *claim, xid first, int64_t most)
     before.data = store_open_copy(before.call, before.data);
     struct xgroup group = xgroup_find(&before, claim->group.name);
     struct ranks pending = xgroup_pending(&group, 0, first, XID_MAX);
-    struct tree_reader side = {.tree = &before.data->side};
+    struct xpending_reader reader = xpending_reader_of(&group);
     size_t looks = 0, looks_max = ranks_limit(pending, most * LOOKS_PER_CLAIM).count;
     for (; looks < looks_max && most > 0; looks++)
-        most -= claim_entry(claim, xpending_read(&group, &side, pending.first + looks));
+        most -= claim_entry(claim, xpending_read(&reader, pending.first + looks));
     store_count_work(before.call, looks * XPENDING_WORK);
     return looks < pending.count ? xpending_at(&group, pending.first + looks).id : 0;
 }

@@ -19,20 +19,19 @@ static struct ranks all_pending(const struct xgroup *group, uint64_t consumer)
 
 /* Reads and puts pending entries. It keeps the name of the last consumer, because neighbours often have the same. */
 struct lister {
-    const struct xgroup *group;
-    struct tree_reader side;
+    struct xpending_reader reader;
     uint64_t consumer; /* 0: none yet */
     struct text name;
 };
 
 static void put_pending(struct lister *lister, struct xpending pending, bool with_consumer, int64_t ms)
 {
-    struct store_call *call = lister->group->stream->call;
+    struct store_call *call = lister->reader.group->stream->call;
     reply_put_array(call->out, with_consumer ? 4 : 3);
     xid_put(call, pending.id);
     if (with_consumer && pending.consumer != lister->consumer) {
         lister->consumer = pending.consumer;
-        lister->name = xconsumer_name(lister->group, pending.consumer);
+        lister->name = xconsumer_name(lister->reader.group, pending.consumer);
     }
     if (with_consumer)
         store_put_bulk(call, lister->name);
@@ -70,10 +69,10 @@ static size_t list_filtered(const struct xgroup *group, const struct pending_fil
     if (filter->consumer != NULL && consumer == 0)
         return 0;
     struct ranks ranks = xgroup_pending(group, consumer, filter->first, filter->last);
-    struct lister lister = {group, .side.tree = &group->stream->data->side};
+    struct lister lister = {.reader = xpending_reader_of(group)};
     int64_t count = 0;
     for (size_t i = 0; count < filter->most && goes_on(group->stream->call, i, ranks); i++) {
-        struct xpending pending = xpending_read(group, &lister.side, ranks.first + i);
+        struct xpending pending = xpending_read(&lister.reader, ranks.first + i);
         int64_t idle_ms = xstream_ms_since(group->stream, pending.delivered_ms);
         if (idle_ms < filter->idle_ms_min)
             continue;
@@ -220,9 +219,9 @@ static void put_full_pending(struct store_call *call, const struct xgroup *group
     put_number(call, "pel-count", all.count);
     reply_put_text(call->out, "pending");
     reply_put_array(call->out, shown.count);
-    struct lister lister = {group, .side.tree = &group->stream->data->side};
+    struct lister lister = {.reader = xpending_reader_of(group)};
     for (size_t i = 0; goes_on(call, i, shown); i++) {
-        struct xpending pending = xpending_read(group, &lister.side, shown.first + i);
+        struct xpending pending = xpending_read(&lister.reader, shown.first + i);
         put_pending(&lister, pending, consumer == 0, (int64_t)pending.delivered_ms);
     }
 }

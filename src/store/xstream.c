@@ -463,22 +463,39 @@ static struct xpending pending_of(xid id, struct text value)
     return (struct xpending){id, text_u64(value, 0), text_u64(value, 1), text_u64(value, 2)};
 }
 
-/* Turns either of the two items of a pending entry into that entry. */
-static struct xpending pending_from(const struct xgroup *group, struct item item)
+/* Returns the id in either of the two items of a pending entry. */
+static xid pending_id(const struct xgroup *group, struct item item)
 {
-    if (item.order == order_of(group, PENDING))
-        return pending_of(xid_of(number_in_name(item, 0), number_in_name(item, 1)), item.value);
-    return xpending_find(group, xid_of(number_in_name(item, 1), number_in_name(item, 2)));
+    size_t at = item.order == order_of(group, PENDING) ? 0 : 1;
+    return xid_of(number_in_name(item, at), number_in_name(item, at + 1));
 }
 
 struct xpending xpending_at(const struct xgroup *group, size_t rank)
 {
-    return pending_from(group, tree_at(&group->stream->data->side, rank));
+    return xpending_find(group, pending_id(group, tree_at(&group->stream->data->side, rank)));
 }
 
-struct xpending xpending_read(const struct xgroup *group, struct tree_reader *side, size_t rank)
+struct xpending_reader xpending_reader_of(const struct xgroup *group)
 {
-    return pending_from(group, tree_read(side, rank));
+    const struct tree *side = &group->stream->data->side;
+    return (struct xpending_reader){group, .listed.tree = side, .found.tree = side};
+}
+
+/* The item of a consumer has only the id. A consumer often takes several entries at once, so the item with the values
+ * may follow the one that was found last. That saves a search. */
+struct xpending xpending_read(struct xpending_reader *reader, size_t rank)
+{
+    const struct xgroup *group = reader->group;
+    struct item item = tree_read(&reader->listed, rank);
+    xid id = pending_id(group, item);
+    if (item.order == order_of(group, PENDING))
+        return pending_of(id, item.value);
+    struct xplace place = pending_place(group, 0, id);
+    item = tree_read(&reader->found, ++reader->found_rank);
+    if ((item.order != place.order || pending_id(group, item) != id) &&
+        !tree_seek(reader->found.tree, place.order, name_of(&place), &reader->found_rank))
+        return pending_of(id, NO_TEXT);
+    return pending_of(id, tree_read(&reader->found, reader->found_rank).value);
 }
 
 struct xpending xpending_find(const struct xgroup *group, xid id)

@@ -112,11 +112,19 @@ void xconsumer_remove(const struct xgroup *group, struct text name); /* with its
 
 struct ranks xgroup_pending(const struct xgroup *group, uint64_t consumer, xid first, xid last); /* consumer 0: all */
 struct xpending xpending_at(const struct xgroup *group, size_t rank);
-/* Works like xpending_at(), but is faster for neighbours. side: a reader of the side tree. */
-struct xpending xpending_read(const struct xgroup *group, struct tree_reader *side, size_t rank);
 struct xpending xpending_find(const struct xgroup *group, xid id);
 void xpending_write(const struct xgroup *group, struct xpending pending); /* takes it from its former consumer */
 bool xpending_remove(const struct xgroup *group, xid id);
+
+/* Reads pending entries like xpending_at(), but is faster for neighbours. It is valid until the stream changes. */
+struct xpending_reader {
+    const struct xgroup *group;
+    struct tree_reader listed, found; /* of the given ranks; of the items that a consumer's items lead to */
+    size_t found_rank;
+};
+
+struct xpending_reader xpending_reader_of(const struct xgroup *group);
+struct xpending xpending_read(struct xpending_reader *reader, size_t rank);
 
 /* ---- Answers ---- */
 

@@ -102,6 +102,18 @@ Test(streams, reports_show_when_and_how_often_entries_were_delivered)
                   "$9 seen-time :1800003600007 $9 pel-count :1 $7 pending *1 *3 $3 0-1 :1800003600005 :2");
 }
 
+Test(streams, the_pending_entries_of_a_consumer_have_their_own_counts_with_and_without_gaps)
+{
+    add_entries(5);
+    bare_ask("xgroup create a g 0");
+    bare_ask("xreadgroup group g u streams a >");
+    bare_ask("xclaim a g u 0 0-2 retrycount 2");
+    bare_ask("xclaim a g v 0 0-3 retrycount 3");
+    bare_ask("xclaim a g u 0 0-4 retrycount 4");
+    assert_answer("xpending a g - + 9 u",
+                  "*4 *4 $3 0-1 $1 u :0 :1 *4 $3 0-2 $1 u :0 :2 *4 $3 0-4 $1 u :0 :4 *4 $3 0-5 $1 u :0 :1");
+}
+
 Test(streams, a_read_without_room_for_its_last_key_delivers_nothing)
 {
     add_entries(100);
