@@ -6,8 +6,9 @@
 #include "store/call.h"
 #include "store/glob.h"
 
-#define STEPS_PER_ITEM  16        /* this many steps of glob_match() count as one visited item */
-#define NAMES_STEPS_MAX 200000000 /* for matching the pattern of PUBSUB CHANNELS against all names */
+#define STEPS_PER_ITEM    16        /* this many steps of glob_match() count as one visited item */
+#define PATTERNS_PER_ITEM 8         /* of the work of PUBLISH; belongs to the feature level */
+#define NAMES_STEPS_MAX   200000000 /* for matching the pattern of PUBSUB CHANNELS against all names */
 
 #define EVENTS_KEY    "notify-keyspace-events"
 #define USUAL_EVENTS  "g$lshzxetd" /* the letter A stands for these */
@@ -140,6 +141,13 @@ static void add_receivers(struct survey *survey, const struct collection *counts
     }
 }
 
+/* Counts the patterns that a message is matched against. Every node does this, although only one matches them. */
+static void count_patterns(struct survey *survey, const struct collection *counts)
+{
+    size_t patterns = first_of(counts, SUBSCRIPTION_PATTERN + 1) - first_of(counts, SUBSCRIPTION_PATTERN);
+    store_count_more(survey->call, patterns / PATTERNS_PER_ITEM);
+}
+
 static void gather_names(struct survey *survey, const struct collection *counts)
 {
     struct tree_reader reader = {.tree = &counts->items};
@@ -174,6 +182,8 @@ void store_publish(struct store_call *call)
     bool is_shard = call->op == STORE_SPUBLISH;
     if (!is_shard && !check_length(call))
         return;
+    if (!is_shard)
+        take_survey(&(struct survey){.call = call, .visit = count_patterns});
     struct survey survey = {.call = call,
                             .visit = is_shard ? add_subscribers : add_receivers,
                             .kind = is_shard ? SUBSCRIPTION_SHARD : SUBSCRIPTION_CHANNEL,

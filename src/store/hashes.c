@@ -99,6 +99,7 @@ static struct text counter_of(const struct store_call *call, const struct collec
 
 static bool save_counter(struct store_call *call, struct collection *hash, const char *text, size_t size)
 {
+    store_count_digits(call, size);
     collection_put(hash, (struct item){0, call->arguments[1], {(const uint8_t *)text, size}});
     return store_save(call, call->arguments[0], hash, call->name);
 }
@@ -132,7 +133,9 @@ void store_hincrbyfloat(struct store_call *call)
     if (!read_finite(call, call->arguments[2], &increment) || (hash = open_hash(call)) == NULL)
         return;
     char text[NUMBER_FLOAT_MAX];
-    if (!number_read_float(counter_of(call, hash), &number))
+    struct text counter = counter_of(call, hash);
+    store_count_digits(call, counter.size);
+    if (!number_read_float(counter, &number))
         store_refuse(call, "hash value is not a float");
     else if (!number_add_floats(number, increment, &number))
         store_refuse(call, "increment would produce NaN or Infinity");

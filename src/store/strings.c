@@ -435,6 +435,7 @@ void store_decrby(struct store_call *call)
 
 static bool read_float(struct store_call *call, struct text argument, number_float *number)
 {
+    store_count_digits(call, argument.size);
     if (number_read_float(argument, number))
         return true;
     reply_put_error(call->out, "ERR value is not a valid float");
@@ -456,6 +457,7 @@ void store_incrbyfloat(struct store_call *call)
     }
     char text[NUMBER_FLOAT_MAX];
     size_t size = number_write_float(text, number);
+    store_count_digits(call, size);
     if (put_number(call, key, text, size))
         reply_put_bulk(call->out, text, size);
 }

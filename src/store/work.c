@@ -2,16 +2,19 @@
 
 #include "base/feature.h"
 #include "store/call.h"
+#include "store/number.h"
 
-/* Both belong to the feature level. */
-#define BYTES_PER_ITEM  768
-#define PASSED_PER_ITEM 32
+/* These belong to the feature level. */
+#define BYTES_PER_ITEM       768
+#define PASSED_PER_ITEM      32
+#define DIGIT_PAIRS_PER_ITEM 16384 /* the time for converting a number grows with the square of its length */
 
 #define ROW(NAME) [STORE_##NAME] = true
 
 /* clang-format off */
 static const bool IS_COSTLY[STORE_OP_LAST + 1] = {
     ROW(SETRANGE), ROW(COPY), ROW(SETBIT), ROW(BITFIELD), ROW(BITOP), ROW(PFADD), ROW(PFMERGE), ROW(SORT),
+    ROW(INCRBYFLOAT), ROW(HINCRBYFLOAT), ROW(PUBLISH),
     ROW(LPOP), ROW(RPOP), ROW(LMPOP), ROW(BLPOP), ROW(BRPOP), ROW(BLMPOP),
     ROW(LMOVE), ROW(BLMOVE), ROW(RPOPLPUSH), ROW(BRPOPLPUSH), ROW(LINSERT), ROW(LREM),
     ROW(SPOP), ROW(SDIFFSTORE), ROW(SINTERSTORE), ROW(SUNIONSTORE),
@@ -51,6 +54,12 @@ void store_count_more(struct store_call *call, size_t items)
 void store_count_bytes(struct store_call *call, size_t bytes)
 {
     store_count_more(call, bytes / BYTES_PER_ITEM);
+}
+
+void store_count_digits(struct store_call *call, size_t digits)
+{
+    if (digits < NUMBER_FLOAT_MAX) /* a longer text is refused unread */
+        store_count_more(call, digits * digits / DIGIT_PAIRS_PER_ITEM);
 }
 
 size_t store_work_of_passing(const struct store_call *call, size_t elements)

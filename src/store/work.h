@@ -27,6 +27,9 @@ void store_count_work(struct store_call *call, size_t items); /* for work that i
 void store_count_more(struct store_call *call, size_t items);
 void store_count_bytes(struct store_call *call, size_t bytes);
 
+/* Counts the work of reading or writing a number with this many digits, from FEATURE_ANSWERS on. */
+void store_count_digits(struct store_call *call, size_t digits);
+
 /* Returns how many items it costs to read this many neighbouring elements. */
 size_t store_work_of_passing(const struct store_call *call, size_t elements);
 

@@ -14,7 +14,7 @@
 struct store_call bare;
 uint64_t bare_hash_mask;
 bool bare_untidy;
-uint64_t bare_work;
+uint64_t bare_worked, bare_visited;
 
 static struct mailraft_buffer out;
 static char answer[1024 * 1024];
@@ -85,8 +85,9 @@ void bare_run(enum store_op op, const struct text *arguments, size_t count)
     call.count = count;
     buffer_clear(&out);
     store_run(op, &call);
-    bare_work = call.worked - bare.worked + call.visited - bare.visited;
-    cr_assert(call.worked == bare.worked || store_op_is_costly(op), "%s counts work", operation->name);
+    bare_worked = call.worked - bare.worked;
+    bare_visited = call.visited - bare.visited;
+    cr_assert(bare_worked == 0 || store_op_is_costly(op), "%s counts work", operation->name);
     cr_assert(!operation->read || (keyspace_count(bare.keyspace) == keys && databases_bytes(bare.databases) == bytes));
     keys += op == STORE_SMOVE; /* it may add a key, although Redis does not count it as growing */
     cr_assert(operation->grows || keyspace_count(bare.keyspace) <= keys);

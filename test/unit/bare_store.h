@@ -19,7 +19,7 @@ extern uint64_t bare_hash_mask;
 /* Expired keys stay in memory, as if there were too many to remove at once. bare_open() sets it to false. */
 extern bool bare_untidy;
 
-extern uint64_t bare_work; /* what the last operation has counted (store/work.h) */
+extern uint64_t bare_worked, bare_visited; /* what the last operation has counted (store/work.h) */
 
 void bare_open(void);
 void bare_close(void);

@@ -4,6 +4,7 @@
 
 #include "base/feature.h"
 #include "check.h"
+#include "store/channels.h"
 #include "unit/bare_store.h"
 
 /* clang-format off */
@@ -11,22 +12,22 @@
 /* The work of these is bounded by the size of their request and of their answer, times the height of a tree. An
  * argument may cost a constant more, such as hashing one piece of a string. Freeing data is paid for by making them. */
 static const char BOUNDED[] =
-    " get set setnx setex psetex getset getdel getex append strlen getrange substr incr decr incrby decrby incrbyfloat"
+    " get set setnx setex psetex getset getdel getex append strlen getrange substr incr decr incrby decrby"
     " mget mset msetnx delex delifeq getbit bitfield_ro"
     " del unlink exists type rename renamenx touch dbsize flushdb flushall object time move"
     " expire pexpire expireat pexpireat expiretime pexpiretime ttl pttl persist"
     " llen lindex lpush lpushx rpush rpushx lset ltrim"
-    " hlen hdel hexists hget hincrby hincrbyfloat hmget hmset hset hsetnx hstrlen"
+    " hlen hdel hexists hget hincrby hmget hmset hset hsetnx hstrlen"
     " scard srem sadd sismember smismember smove"
     " zcard zrem zadd zcount zincrby zlexcount zmscore zrank zrevrank zscore geoadd geodist geohash geopos"
     " xlen xack xadd xclaim xdel xsetid xtrim xgroup|create xgroup|createconsumer xgroup|destroy xgroup|setid"
     " spublish pubsub|numsub pubsub|shardnumsub literal versions state peek register set-events get-events ";
 
-/* These have other limits. Scripts have script_timeout_ms. Subscriptions are limited when they are made, and
- * channels.c counts the matching. The command of each waiter is a request with a count of its own. */
+/* These have other limits. Scripts have script_timeout_ms. PUBSUB has a limit of steps, and
+ * counts each name. The command of each waiter is a request with a count of its own. */
 static const char LIMITED_ELSEWHERE[] =
     " eval evalsha eval_ro evalsha_ro script|load script|exists script|flush script|kill"
-    " publish pubsub|channels pubsub|numpat pubsub|shardchannels await attend serve serve-readers ";
+    " pubsub|channels pubsub|numpat pubsub|shardchannels await attend serve serve-readers ";
 
 /* The count of these grows with the data of fill(). # stands for their size. */
 static const char *const GROWING[] = {
@@ -48,7 +49,8 @@ static const char *const GROWING[] = {
     "geosearch g frommember 1 byradius 9 km", "geosearchstore new g frommember 1 byradius 9 km",
     "xrange x - +", "xrevrange x + -", "xread streams x 0", "xreadgroup group 1 c streams x 0", "xpending x 1 - + #",
     "xautoclaim x 1 d 0 0 count #", "xgroup delconsumer x 1 c", "xinfo consumers x 1", "xinfo groups x",
-    "xinfo stream x full count #"};
+    "xinfo stream x full count #",
+    "incrbyfloat new 1e#", "hincrbyfloat new f 1e#", "publish c m"};
 
 /* These count a fixed amount for each key. */
 static const char *const FIXED[] = {"pfadd new x", "pfcount new", "pfmerge new none"};
@@ -68,6 +70,16 @@ static void ask_with(const char *pattern, size_t number)
     for (; *pattern != '\0'; pattern++)
         at += *pattern == '#' ? sprintf(at, "%zu", number) : sprintf(at, "%c", *pattern);
     cr_assert_neq(bare_ask(words)[0], '-', "%s", words);
+}
+
+static void subscribe_to_patterns(size_t count)
+{
+    for (uint64_t i = 1; i <= count; i++) {
+        uint64_t head[REGISTER_FIELD_COUNT] = {1, bare.index, i == 1}, name = i, row[] = {SUBSCRIPTION_PATTERN, 1};
+        struct text arguments[] = {text_from_u64s(head, REGISTER_FIELD_COUNT), text_from_u64s(&name, 1),
+                                   text_from_u64s(row, 2)};
+        cr_assert_str_eq(bare_ask_op(STORE_REGISTER, arguments, 3), ":1");
+    }
 }
 
 /* Fills database 1 with keys whose sizes grow with `size`. Database 2 gets that many keys, which have expired. */
@@ -93,6 +105,7 @@ static void fill(size_t size)
     bare_ask_op(STORE_RPUSH, (struct text[]){text_from("e"), element}, 2);
     bare_ask_op(STORE_ZADD, (struct text[]){text_from("y"), text_from("0"), element}, 3);
     bare_ask_op(STORE_ZADD, (struct text[]){text_from("y"), text_from("0"), {zeros, element.size + 1}}, 3);
+    subscribe_to_patterns(size);
     bare_select(2);
     for (size_t i = 1; i <= size; i++)
         ask_with("set # v px 1", i);
@@ -125,7 +138,7 @@ static uint64_t work_of(const char *pattern, size_t size)
     }
     bare_select(STORE_OPERATIONS[op_of(pattern)].all_keys ? 2 : 0);
     ask_with(pattern, size);
-    return bare_work;
+    return STORE_OPERATIONS[op_of(pattern)].read ? bare_visited : bare_worked;
 }
 
 static size_t times_named(const char *list, const char *name)
@@ -162,8 +175,10 @@ Test(work_table, the_count_grows_with_the_work_and_is_the_same_if_nobody_waits)
         uint64_t large = work_of(GROWING[i], 600);
         cr_expect(small[i] > 0 && large >= 3 * small[i], "%s: %zu, then %zu", GROWING[i], (size_t)small[i],
                   (size_t)large);
+        uint64_t worked = bare_worked;
         bare.awaited = false;
-        cr_expect(STORE_OPERATIONS[op_of(GROWING[i])].read || work_of(GROWING[i], 600) == large, "%s", GROWING[i]);
+        work_of(GROWING[i], 600);
+        cr_expect(bare_worked == worked, "%s", GROWING[i]);
         bare.awaited = true;
     }
     for (size_t i = 0; i < COUNT_OF(FIXED); i++)
