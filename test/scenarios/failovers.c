@@ -341,8 +341,8 @@ Test(failovers, a_script_that_only_reads_runs_again_if_its_huge_answer_is_lost)
 /* Some scripts take longer than the clients' timeout, and all others wait behind them. */
 Test(failovers, clients_behind_a_long_pipeline_wait_as_long_as_the_leader_works)
 {
-    for (raft_id step = 0; step < 3; step++) {
-        struct sim *sim = served_cluster_patient(1, 3, 150 * MS);
+    for (raft_id step = 0; step < 9; step++) {
+        struct sim *sim = served_cluster_patient(1 + (uint64_t)step / 3, 3, 150 * MS);
         struct caller *busy[16], *waiting = caller_open(sim, (sim_leader(sim) + step - 1) % 3 + 1);
         sim->slow_scripts = true;
         for (int i = 0; i < 16; i++) {
