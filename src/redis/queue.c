@@ -279,12 +279,14 @@ static bool script_follows(const struct exchange *exchange)
     return false;
 }
 
-/* Returns whether a request without a script joins a trial. Only small ones do, because a trial logs their answers. */
+/* Returns whether a request without a script joins a trial. A trial logs its answer, so the request and the
+ * latest answers must be small. */
 static bool joins_trial(const struct exchange *exchange)
 {
     const struct session *session = exchange->session;
     bool is_behind_trial = session->commands_in_flight > 0 && session->has_sent_script;
-    if (!exchange->may_join || (!is_behind_trial && session->commands_in_flight + session->queries_in_flight > 0))
+    if (!exchange->may_join || exchange->was_dropped ||
+        (!is_behind_trial && session->commands_in_flight + session->queries_in_flight > 0))
         return false;
     if (session->sessions->status.feature_level < FEATURE_ANSWERS || exchange->bytes.size > ANSWER_SMALL ||
         session->answer_bytes > ANSWER_SMALL || (exchange->needs != NEEDS_COMMAND && !may_log(exchange)))
@@ -796,7 +798,11 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
         refuse_too_large(exchange);
         break;
     case OUTCOME_DROPPED:
-        give_up(exchange, false, "the leader has dropped the script, because others took too long");
+        exchange->was_dropped = true;
+        if (exchange->may_join) /* it has no script, so it need not wait behind those of others */
+            ask_again(exchange);
+        else
+            give_up(exchange, false, "the leader has dropped the script, because others took too long");
         break;
     }
 }

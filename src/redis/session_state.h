@@ -90,6 +90,7 @@ struct exchange {
     bool is_begun;            /* such a command may have reached the store */
     bool has_script;          /* the command needs a trial at the leader */
     bool may_join;            /* the request may run in a trial, between scripts (queue.h) */
+    bool was_dropped;         /* ... but the leader has dropped it there, so it does not join again */
     bool is_message;          /* it holds a message for a subscriber, and had no request */
     bool is_kept;             /* it holds an answer that had to wait for earlier ones */
     uint64_t ticket;          /* of the last change of subscriptions that it must not overtake (precedence.h) */

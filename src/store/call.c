@@ -378,8 +378,8 @@ size_t store_answer_bytes_max(uint64_t memory_bytes_max)
 bool store_may_put(struct store_call *call, size_t size)
 {
     size_t end = call->out->size + size;
-    bool is_worth_it =
-        call->dropped_bytes / 2 < call->answer_bytes_max || end <= call->answer_began + SHORT_ANSWER_BYTES;
+    bool is_worth_it = call->dropped_bytes[call->is_read] / 2 < call->answer_bytes_max ||
+                       end <= call->answer_began + SHORT_ANSWER_BYTES;
     if (!call->must_answer && (end > call->answer_bytes_max || !is_worth_it))
         call->too_large = true;
     return !call->too_large && call->awaited;
@@ -451,7 +451,7 @@ void store_bound_answer(struct store_call *call, size_t began)
     if (!call->too_large && call->out->size <= call->answer_bytes_max)
         return;
     call->too_large = false;
-    call->dropped_bytes += call->out->size - began;
+    call->dropped_bytes[call->is_read] += call->out->size - began;
     call->out->size = began;
     reply_put_error(call->out, "ERR the answer is larger than %zu bytes", call->answer_bytes_max);
 }
@@ -498,7 +498,8 @@ uint64_t store_with_reserve(uint64_t limit)
 static bool has_room(const struct store_call *call, size_t bytes)
 {
     size_t held = databases_bytes(call->databases);
-    uint64_t limit = call->has_reserve || call->is_spared ? store_with_reserve(call->limit) : call->limit;
+    uint64_t reserve = store_with_reserve(call->limit) - call->limit;
+    uint64_t limit = call->limit + (call->is_spared ? reserve : reserve / 4 * call->reserve_quarters);
     if (held > limit || bytes > limit - held)
         return false;
     databases_limit_waste(call->databases, limit - held - bytes);

@@ -48,7 +48,7 @@ struct store_call {
                                    * error, so the operation may stop putting more */
     bool too_large;               /* the operation has left out a part of its reply for this reason */
     size_t answer_began;          /* where the reply of this operation begins in `out` */
-    size_t dropped_bytes;         /* of this request's replies that were replaced by such an error */
+    size_t dropped_bytes[2];      /* of this request's replies that were replaced by such an error, by is_read */
     bool must_answer;             /* the reply may exceed answer_bytes_max, because it holds popped items */
     size_t taken_bytes;           /* popped so far in this request (store_may_take); the same on all nodes */
     bool resp3;                   /* the client speaks RESP3, otherwise RESP2 */
@@ -57,13 +57,14 @@ struct store_call {
     int64_t wall_offset_us;       /* add it to time_us to get the wall clock's time */
     uint32_t feature_level;       /* the level in force (base/feature.h) */
     uint64_t limit;               /* databases_bytes() must not grow beyond this */
-    bool has_reserve;             /* every operation may also use the reserve (store_with_reserve) */
+    unsigned reserve_quarters;    /* every operation may also use this much of the reserve (store_with_reserve) */
     uint64_t random;              /* random bits. For a log entry they are the same on every node */
     uint64_t visited;             /* the work of this request's reads so far (work.h) */
     uint64_t worked;              /* likewise for its other operations. Only this number is the same on all nodes */
     bool is_overworked;           /* a write was refused as too much work, so the whole request must be undone */
     bool is_read;                 /* the operation is a read */
-    bool is_spared;               /* the operation may use the reserve */
+    bool is_spared;               /* the operation may use the whole reserve */
+    bool is_repeated;             /* a trial has run the operation, and its client has got that answer */
     struct opened *opened;        /* the collections of store_open(), the newest first */
     struct news *news;            /* may be NULL, like the next one */
     struct collection *ready;     /* see store_wake() */

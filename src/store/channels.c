@@ -180,7 +180,7 @@ static bool check_length(struct store_call *call)
 void store_publish(struct store_call *call)
 {
     bool is_shard = call->op == STORE_SPUBLISH;
-    if (!is_shard && !check_length(call))
+    if (!is_shard && !call->is_repeated && !check_length(call))
         return;
     if (!is_shard)
         take_survey(&(struct survey){.call = call, .visit = count_patterns});

@@ -750,7 +750,8 @@ static void add_waste(const struct keyspace *keyspace, size_t database)
 }
 
 /* Removes the keys that were changed since the journal was opened, or since their keyspace was last cleared. Otherwise
- * a transaction that fills and clears databases again and again would keep everything that it has written. */
+ * a transaction that fills and clears databases again and again would keep everything that it has written.
+ * A removal adds to the journal only in front of where this walk began. */
 static void remove_changed(struct keyspace *keyspace)
 {
     for (const struct former *former = keyspace->databases->journal->newest; former != NULL; former = former->earlier) {

@@ -16,6 +16,11 @@
 #define EVALUATED_BYTES_MAX (8 * MIB)
 #define LIMIT_SHARE         16 /* of the data's limit: the most for EVALUATED */
 
+/* How much of the memory's reserve (call.h) a script may use. */
+#define QUARTERS_IDLE 1 /* its first write needed no memory, but has changed nothing */
+#define QUARTERS_LOAD 2 /* to become known, because a worker may have to load it before it can empty the store */
+#define QUARTERS_ALL  4
+
 #define LINES_PER_SECOND 100 /* of redis.log(); more could push the node's own lines out of the log */
 #define LINE_BYTES_SHOWN 500
 
@@ -72,15 +77,15 @@ static bool may_call(const struct scripts *scripts, const struct store_operation
     return false;
 }
 
-static bool is_write(enum store_op op)
+/* As in Redis, a script goes on at the limit if its first write is allowed there. A worker's script begins by taking a
+ * job. A first write that changes nothing opens less of the reserve, because producers' scripts may begin with one. */
+static void note_write(struct scripts *scripts, const struct store_operation *operation, bool has_changed)
 {
-    return !STORE_OPERATIONS[op].read && !STORE_OPERATIONS[op].publishes;
-}
-
-/* As in Redis, a script goes on at the limit if its first write is allowed there. Workers' scripts begin in that way. */
-static bool opens_reserve(enum store_op op)
-{
-    return is_write(op) && !STORE_OPERATIONS[op].grows;
+    if (operation->read || operation->publishes || scripts->has_written)
+        return;
+    scripts->has_written = true;
+    if (!operation->grows && scripts->call.reserve_quarters == 0)
+        scripts->call.reserve_quarters = has_changed ? QUARTERS_ALL : QUARTERS_IDLE;
 }
 
 static void call_command(void *context, const struct text *words, size_t count, bool resp3, struct mailraft_buffer *out)
@@ -98,9 +103,9 @@ static void call_command(void *context, const struct text *words, size_t count, 
     call.random = store_next_random(&scripts->call.random);
     if (op == STORE_TIME) /* a script may wait for it in a loop */
         call.time_us += clock_now_us() - scripts->trial_began_us;
+    size_t op_count = scripts->trial->op_count;
     trial_run(scripts->trial, op, scripts->database, &call);
-    scripts->call.has_reserve |= !scripts->has_written && opens_reserve(op);
-    scripts->has_written |= is_write(op);
+    note_write(scripts, &STORE_OPERATIONS[op], scripts->trial->op_count > op_count);
     store_bound_answer(&call, began);
 }
 
@@ -145,15 +150,14 @@ static const struct key *find(struct scripts *scripts, struct text sha)
     return loaded != NULL ? loaded : find_in(scripts, KEYSPACE_EVALUATED);
 }
 
-/* Runs STORE_SET for scripts->script, or STORE_FLUSHDB. Returns false after putting an error, and puts nothing else.
- * Scripts may take half of the reserve, because a worker may have to load one before it can empty the store. */
+/* Runs STORE_SET for scripts->script, or STORE_FLUSHDB. Returns false after putting an error, and puts nothing else. */
 static bool change(struct scripts *scripts, enum store_op op, unsigned keyspace, struct store_call call)
 {
     const struct text arguments[] = {name_of(&scripts->script), scripts->script.body};
     size_t began = call.out->size;
     call.arguments = arguments;
     call.count = op == STORE_SET ? 2 : 0;
-    call.limit += (store_with_reserve(call.limit) - call.limit) / 2;
+    call.reserve_quarters = QUARTERS_LOAD;
     trial_run(scripts->trial, op, keyspace, &call);
     if (call.out->bytes[began] == '-')
         return false;
@@ -221,7 +225,7 @@ static void execute(struct scripts *scripts, bool read_only, struct store_call *
     scripts->may_write = !read_only && (flags & SCRIPT_NO_WRITES) == 0;
     scripts->call = *call;
     scripts->call.answer_bytes_max = scripts->lua_bytes_max;
-    scripts->call.has_reserve = (flags & SCRIPT_ALLOW_OOM) != 0;
+    scripts->call.reserve_quarters = (flags & SCRIPT_ALLOW_OOM) != 0 ? QUARTERS_ALL : 0;
     scripts->has_written = false;
     struct trial_mark mark = trial_mark(scripts->trial);
     if (interpreter_run(scripts->interpreter, &scripts->script, &scripts->host, call->out) != SCRIPT_RETURNED)
@@ -333,7 +337,6 @@ void scripts_run(struct scripts *scripts, enum store_op op, unsigned database, s
     if (must_stop(scripts))
         return;
     scripts->database = database;
-    call->scripts = scripts;
     if (STORE_OPERATIONS[op].script)
         store_run(op, call);
     else

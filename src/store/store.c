@@ -270,6 +270,7 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
         return MAILRAFT_POSTPONED;
     struct store_call call = call_for(store, &contents, store->trial.given.time_us, answer);
     call.wall_offset_us = store->trial.given.wall_offset_us;
+    call.scripts = store->scripts;
     trial_serve(&store->trial, call);
     struct trial_mark mark = trial_mark(&store->trial);
     scripts_begin(store->scripts, contents.script != 0);
@@ -318,6 +319,7 @@ static void repeat_trial(struct store *store, struct store_contents *contents, u
     call.index = index;
     call.wall_offset_us = contents->tried.wall_offset_us;
     call.limit = UINT64_MAX;
+    call.is_repeated = true;
     contents->watches = 0;
     run(store, contents, &call);
 }

@@ -245,7 +245,7 @@ static void run(struct waiter *waiter, uint64_t op, const struct collection *arg
     call.out = &waiter->answer;
     call.awaited = call.awaited || !is_reader(waiter);
     call.answer_bytes_max = ANSWER_BYTES_MAX;
-    call.visited = call.worked = call.taken_bytes = call.dropped_bytes = 0;
+    call.visited = call.worked = call.taken_bytes = call.dropped_bytes[false] = call.dropped_bytes[true] = 0;
     call.limit = blocking != NULL ? waiter->fields[LIMIT] : UINT64_MAX;
     call.blocking = blocking;
     if (blocking != NULL ? store_op_blocks((enum store_op)op)

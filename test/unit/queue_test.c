@@ -113,6 +113,18 @@ Test(queue, requests_near_a_script_join_its_trial)
     cr_assert_str_eq(desk_asked(), "incr a");
 }
 
+Test(queue, a_command_that_is_dropped_with_a_script_is_sent_again_by_itself)
+{
+    tell_level(FEATURE_ANSWERS);
+    client_says(client, "INCR a\r\nEVAL x 0\r\n");
+    cr_assert_str_eq(desk_asked(), "tried incr a; eval x 0");
+    desk_reply(0, OUTCOME_DROPPED, 0, "");
+    desk_reply(1, OUTCOME_DROPPED, 0, "");
+    cr_assert_str_eq(desk_asked(), "incr a");
+    desk_applies(2, ":1\r\n");
+    cr_assert_eq(strncmp(client_hears(client), ":1\r\n-CLUSTERDOWN", 16), 0);
+}
+
 Test(queue, a_command_waits_for_a_script_below_the_level_at_which_it_can_join)
 {
     tell_level(FEATURE_TYPES);

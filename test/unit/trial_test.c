@@ -160,16 +160,19 @@ Test(trial, a_full_store_has_a_reserve_for_what_redis_allows_at_its_limit)
     ask("expire|q|99", "-OOM");
 }
 
-Test(trial, loaded_scripts_leave_half_of_the_reserve_to_workers)
+Test(trial, producers_and_loaded_scripts_leave_half_of_the_reserve_to_workers)
 {
     char command[100];
     ask(EVAL("for i = 1, 99 do redis.call('rpush', 'q', string.rep('x', 1000)) end"), "$-1");
     twins.proposal.memory_bytes_max = twins.standing.memory_bytes;
-    int loaded = 0;
+    int pushed = 0, loaded = 0;
+    while (twins_ask(EVAL("redis.call('del', 'absent') return redis.call('rpush', 'q', 'job')"))[0] == ':')
+        pushed++;
+    cr_assert_gt(pushed, 50);
     do
         snprintf(command, sizeof command, "script|load|return %d", loaded++);
     while (twins_ask(command)[0] == '$');
-    cr_assert_gt(loaded, 50);
+    cr_assert_gt(loaded, 25);
     cr_assert_leq(twins.standing.memory_bytes, twins.proposal.memory_bytes_max * 9 / 8);
     ask(EVAL(TAKE_JOB) "|1", ":1");
 }

@@ -162,6 +162,11 @@ Test(work, a_transaction_does_not_build_one_oversized_answer_after_the_other)
         store_bound_answer(&call, began);
     }
     cr_assert_lt(built, 4 * call.answer_bytes_max);
+    call.count = 1;
+    size_t began = call.out->size;
+    store_run(STORE_GETDEL, &call);
+    store_bound_answer(&call, began);
+    cr_assert_gt(call.out->size, began + 10000, "a write still gets its answer");
     bare_close();
 }
 
