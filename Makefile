@@ -27,7 +27,9 @@ CPPFLAGS += -Isrc -Iinclude -I$(B)/generated -DMAILRAFT_VERSION='"$(VERSION)"'
 LDFLAGS  += -pthread $(if $(SANITIZE),-fsanitize=$(SANITIZE))
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
-SIM_LIBS := -lxxhash -lsodium -lJudy -llua5.1-cjson -llua5.1-bitop -lmd -lm
+# These two need Lua, which is only in the programs that run scripts.
+LUA_LIBS := -Wl,--push-state,--as-needed -llua5.1-cjson -llua5.1-bitop -Wl,--pop-state
+SIM_LIBS := -lxxhash -lsodium -lJudy $(LUA_LIBS) -lmd -lm
 LIBS     := -ljson-c -lprotobuf-c -lssl -lcrypto -lhttp_parser -lsystemd $(SIM_LIBS)
 
 objects   = $(patsubst %.c,$(B)/%.o,$(1))
