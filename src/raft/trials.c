@@ -72,12 +72,13 @@ static void look_at_trial(struct server *server)
         applier_cancel_trial(server->applier);
 }
 
+/* Holding back begins only when the slow trial is settled. In the gap, the leader can log the time, for expiry. */
 static void mind_slow_trials(struct server *server)
 {
     struct trials *trials = &server->trials;
     if (server->now_us >= trials_next_us(server))
         look_at_trial(server);
-    if (trials->was_slow && trials->waiting.first != NULL && takes_writes(server))
+    if (trials->was_slow && trials->term == 0 && trials->waiting.first != NULL && takes_writes(server))
         trials->exclusive = true;
 }
 

@@ -47,6 +47,28 @@ Test(scripts, a_slow_one_on_a_busy_key_runs_once)
     }
 }
 
+/* Nobody writes, so only an entry for the time lets the key expire. */
+Test(scripts, slow_ones_in_a_row_do_not_keep_a_key_from_expiring)
+{
+    struct sim *sim = served_cluster(1, 3);
+    struct caller *readers[] = {caller_open(sim, sim_leader(sim)), caller_open(sim, sim_leader(sim))};
+    struct caller *other = caller_open(sim, 1);
+    cr_assert_str_eq(caller_ask(other, "EVAL \"return 1\" 0"), "1");
+    cr_assert_str_eq(caller_ask(other, "SET lock x PX 300"), "OK");
+    sim->script_us = 30 * MS;
+    caller_say(readers[1], "EVAL \"return 1\" 0");
+    for (int i = 0; i < 30; i++) {
+        caller_say(readers[i % 2], "EVAL \"return 1\" 0");
+        cr_assert_str_eq(caller_wait(readers[(i + 1) % 2]), "1");
+    }
+    cr_assert_eq(sim_server(sim, sim_leader(sim))->machine_deadline_us, MAILRAFT_NO_DEADLINE, "the key is gone");
+    cr_assert_str_eq(caller_ask(other, "EXISTS lock"), "0");
+    caller_close(readers[0]);
+    caller_close(readers[1]);
+    caller_close(other);
+    sim_free(sim);
+}
+
 /* No entry has come when the trial is found to be slow. Then it goes on, and later commands wait. */
 Test(scripts, a_slow_one_is_not_spoiled_by_a_late_write)
 {
