@@ -30,7 +30,7 @@
 /* The formats of Raft's own entries, requests and files. They are apart from the feature level, because that one
  * belongs to the state machine, and may stay at 1 for ever. A format is used only when its CONFIG entry is
  * committed. */
-#define FORMAT_TAGS    1 /* a forwarded command is logged with a tag (base/tag.h) */
+#define FORMAT_TAGS    1 /* forwarded commands have tags, and trials may have parts (base/tag.h) */
 #define FORMAT_HEALING 2 /* frames are aligned (storage/segment.h), and damage is healed (healing.h) */
 #define FORMAT_HIGHEST FORMAT_HEALING
 

@@ -359,7 +359,11 @@ enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffe
         reply_put_error(answer, "ERR the script took too long, and was undone; script_timeout_ms is %" PRId64,
                         scripts->settings.timeout_us / 1000);
     else
-        reply_put_error(answer, "ERR the script's commands are too large for the log or the memory, and were undone");
+        reply_put_error(
+            answer,
+            "ERR the script's commands are too large for the log or the memory, and were undone; the log now "
+            "takes %zu bytes, and less than usual until a minute after full disks",
+            scripts->trial->given.effects_bytes_max);
     if (state != RUNS && scripts->settings.log != NULL)
         log_warn(scripts->settings.log, "Stopped a script sha=%s cause=\"%s\"", scripts->script.sha,
                  state == KILLED ? "SCRIPT KILL" : "script_timeout_ms");

@@ -204,7 +204,7 @@ static void run_all_or_none(struct store *store, struct store_contents *contents
     put_work_error(contents, call->out);
 }
 
-/* Only a transaction that can be too much work pays for a journal. A trial has its own, and its effects were allowed. */
+/* Only a transaction that can be too much work pays for a journal. A trial has its own, and its effects none. */
 static void run_transaction(struct store *store, struct store_contents *contents, struct store_call *call)
 {
     bool is_for_trial = contents->needs_trial || (contents->flags & STORE_TRIED) != 0;

@@ -46,8 +46,8 @@ struct faults_count faults_count(const struct faults *faults);
 
 void faults_trace(const struct faults *faults); /* writes what was decided to the trace */
 
-/* Resets the connections of a machine, and cuts it off until sim_heal(). The others notice at once that their leader has
- * gone. The leader itself does not know whether anybody still follows it. */
+/* Resets the connections of a machine, and cuts it off until sim_heal(). The others notice at once that their leader
+ * has gone. The leader itself does not know whether anybody still follows it. */
 void faults_block(struct sim *sim, raft_id id);
 
 #endif

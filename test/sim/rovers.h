@@ -3,8 +3,8 @@
  *
  * Bursts:  several rovers use the two keys of one type within a short time, so that their calls meet. Some bursts come
  *          just when such a key expires.
- * Checked: each answer is one that the twin has noted for this request. Its place is not before any entry that some node
- *          had applied when the call was made. So a stale answer is found even if its keys have not changed. */
+ * Checked: each answer is one that the twin has noted for this request. Its place is not before any entry that some
+ *          node had applied when the call was made. So a stale answer is found even if its keys have not changed. */
 #ifndef SIM_ROVERS_H
 #define SIM_ROVERS_H
 

@@ -19,8 +19,8 @@
  *             key is read at every node, and all results must be linearizable.
  * Queues:     in the seeds 2, 10, 18 and so on, more clients push to lists, pop and block (workers.h). Others publish
  *             and subscribe (broadcast.h).
- * Rovers:     in the even seeds with leases, and in half of the other even ones, more clients use all types by all paths
- *             (rovers.h). At the end, a second store repeats their requests in the order of the log (twin.h).
+ * Rovers:     in the even seeds with leases, and in half of the other even ones, more clients use all types by all
+ *             paths (rovers.h). At the end, a second store repeats their requests in log order (twin.h).
  * Members:    seeds that end in 3, 4, 8 or 9 have spare machines, and operators who change members during the faults
  *             (operators.h). Afterwards, each change must end, and each node must learn whether it is a member.
  * Format:     in the seeds 0, 1, 2, 13, 14, 15 and so on, frames stay packed, and a node refuses a damaged log.

@@ -6,8 +6,8 @@
  *
  * Places:   a logged request has the place of its entry. So do the commands of a trial that holds, in their order. A
  *           query, or a trial without effects, comes behind the last entry that its node has applied.
- * Refusals: if the real store refuses a command for lack of room or of a feature level, the twin leaves it out. So later
- *           answers show it if a part of the command took effect.
+ * Refusals: if the real store refuses a command for lack of room or of a feature level, the twin leaves it out. So
+ *           later answers show it if a part of the command took effect.
  * Memory:   no entry of any client may grow the data beyond the limit and its reserve. A single command that Redis
  *           refuses at its limit has no reserve.
  * Errors:   a function that finds a violation calls sim_fail(). */

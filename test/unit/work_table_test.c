@@ -1,4 +1,4 @@
-/* Goes through store/operations.def. Each operation must count its work, or be known to need no count (store/work.h). */
+/* Goes through store/operations.def. Each operation must count its work, or be known to need none (store/work.h). */
 #include <stdio.h>
 #include <string.h>
 
