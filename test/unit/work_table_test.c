@@ -182,7 +182,7 @@ Test(work_table, the_count_grows_with_the_work_and_is_the_same_if_nobody_waits)
         bare.awaited = true;
     }
     for (size_t i = 0; i < COUNT_OF(FIXED); i++)
-        cr_expect_gt(work_of(FIXED[i], 0), 0, "%s", FIXED[i]);
+        cr_expect(work_of(FIXED[i], 0) > 0, "%s", FIXED[i]);
 }
 
 /* These counts decide what an entry does, so they stay as they are once their level is released. */
