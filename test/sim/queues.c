@@ -56,7 +56,7 @@ struct pop {
 struct list {
     char key[SIM_KEY_TEXT_MAX];
     int elements[LENGTH_MAX], length;
-    int filling; /* lists serve their calls in the order in which they were filled */
+    int filling; /* lists serve their calls in the order in which an entry has first filled them */
     bool is_changed;
 };
 
@@ -69,7 +69,7 @@ struct queues {
     struct call calls[CALLS_MAX];
     struct pop pops[CALLS_MAX];
     struct waiter_id given_up[CALLS_MAX]; /* a receipt may overtake its call */
-    int call_count, pop_count, given_up_count, fillings;
+    int call_count, pop_count, given_up_count, fillings, served_filling;
     bool is_pushed[CALLS_MAX * QUEUES_PUSH_MAX], is_delivered[CALLS_MAX * QUEUES_PUSH_MAX];
     void (*follow)(void *context, struct text news); /* NULL: no other checker follows the log */
     void *follow_context;
@@ -94,7 +94,7 @@ static void put(struct queues *queues, int to, int element, bool in_front)
     struct list *list = &queues->lists[to];
 
     assert(list->length < LENGTH_MAX);
-    if (list->length == 0)
+    if (list->length == 0 && list->filling <= queues->served_filling)
         list->filling = ++queues->fillings;
     if (in_front)
         memmove(list->elements + 1, list->elements, (size_t)list->length * sizeof element);
@@ -360,7 +360,6 @@ static void follow_time(struct queues *queues, const struct mailraft_entry *entr
 /* request: NULL if the entry has none that takes effect. */
 static void follow_entry(struct queues *queues, struct store_contents *request, struct text news)
 {
-    int filling = queues->fillings;
     struct call *call;
 
     TAILQ_FOREACH (call, &queues->line, in_line)
@@ -368,8 +367,8 @@ static void follow_entry(struct queues *queues, struct store_contents *request, 
     if (request != NULL)
         follow_request(queues, request);
     lapse(queues, news);
-    while (filling < queues->fillings)
-        serve_line(queues, ++filling);
+    while (queues->served_filling < queues->fillings)
+        serve_line(queues, ++queues->served_filling);
     if (queues->follow != NULL)
         queues->follow(queues->follow_context, news);
 }
