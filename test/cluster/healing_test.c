@@ -132,12 +132,16 @@ static long find_piece(const char *path, int number)
     return damage_find(path, text);
 }
 
-/* Damages the block in which a piece begins. The log must have one file. */
+/* Damages the block in which a piece begins. A flipped bit is in the piece itself, because a follower may have written
+ * the next piece into the same block. The log must have one file. */
 static void damage_piece(struct cluster *cluster, int id, int number, enum damage damage)
 {
     char path[CLUSTER_PATH_MAX];
     damage_log_path(cluster, id, 1, path);
-    damage_block(path, find_piece(path, number) / DISK_PAGE, damage);
+    if (damage == DAMAGE_BIT)
+        damage_flip_bit(path, find_piece(path, number));
+    else
+        damage_block(path, find_piece(path, number) / DISK_PAGE, damage);
 }
 
 /* Finds the files of a node that match a pattern. There must be some. The caller frees them. */
@@ -156,7 +160,8 @@ static void damage_snapshot(struct cluster *cluster, int id)
     globfree(&files);
 }
 
-/* Runs mailraftd in the cluster's folder. It must end with this status and print this text. Returns the line with the text, which is valid until the next call. */
+/* Runs mailraftd in the cluster's folder. It must end with this status and print this text. Returns the line with
+ * the text, which is valid until the next call. */
 static const char *run(struct cluster *cluster, const char *arguments, int status, const char *text)
 {
     static char line[1200];
