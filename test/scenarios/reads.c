@@ -81,12 +81,12 @@ Test(reads, a_leader_that_is_cut_off_answers_no_script_that_only_reads)
     struct caller *reader = caller_open(sim, old), *writer = caller_open(sim, old % 3 + 1);
     const char *read = "EVAL \"return redis.call('GET', 'a')\" 0";
     cr_assert_str_eq(caller_ask(writer, "SET a old"), "OK");
-    cr_assert_str_eq(caller_ask(reader, read), "\"old\"");
+    cr_assert_str_eq(caller_ask(reader, "%s", read), "\"old\"");
     cr_assert_str_eq(caller_ask(writer, "GET a"), "\"old\"");
     cut_off(sim, old, CUT_BOTH_WAYS);
     sim_pause(sim, old); /* otherwise it would step down before the others have written */
     cr_assert_str_eq(caller_ask(writer, "SET a new"), "OK");
-    caller_say(reader, read);
+    caller_say(reader, "%s", read);
     sim_resume(sim, old);
     sim_run_us(sim, SECOND);
     sim_heal(sim);
