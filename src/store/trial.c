@@ -24,7 +24,7 @@ static bool has_room_to_watch(struct trial *trial, struct text name)
     return !trial->tried.watches_all;
 }
 
-/* Of the waiters' keys, only those of served waiters are watched. A client that begins to wait is no conflict. */
+/* Watches a key that was looked up. take_step() watches served waiters, so a new waiter causes no conflict. */
 static void watch(void *context, size_t database, struct text name, uint64_t id, bool is_there)
 {
     struct trial *trial = context;
