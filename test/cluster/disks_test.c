@@ -133,11 +133,12 @@ static bool all_are_short(struct cluster *cluster, void *context)
     return true;
 }
 
-/* Equal logs fill equal disks at almost the same time. */
+/* Equal logs fill equal disks at almost the same time. A follower that lags puts several entries into one frame, and so
+ * needs fewer blocks. WAIT prevents that. */
 Test(disks, full_disks_of_all_nodes_stop_only_writes_until_there_is_room)
 {
-    struct cluster *cluster = serving_new(3, STEADY ",\"segment_bytes\":262144,\"max_entry_bytes\":32768");
-    if (!mount_disks(cluster, "size=850k")) { /* two files of the log, and never a third one */
+    struct cluster *cluster = serving_new(3, STEADY ",\"segment_bytes\":1048576,\"max_entry_bytes\":65536");
+    if (!mount_disks(cluster, "size=3200k")) { /* two files of the log, and never a third one */
         int why = errno;
         cluster_free(cluster);
         cr_skip_test("skipped: may not mount a tmpfs: %s", strerror(why));
@@ -147,8 +148,10 @@ Test(disks, full_disks_of_all_nodes_stop_only_writes_until_there_is_room)
     int leader = cluster_settle(cluster), count = 0;
     redisContext *context = serving_connect(cluster, leader % 3 + 1);
     const char *answer;
-    while (strcmp(answer = serving_ask(context, "SET %d %01000d", count, count), "OK") == 0)
-        cr_assert_lt(++count, 10000);
+    while (strcmp(answer = serving_ask(context, "SET %d %020000d", count, count), "OK") == 0) {
+        assert_answer(context, "2", "WAIT 2 0");
+        cr_assert_lt(++count, 1000);
+    }
     cr_assert_eq(strncmp(answer, "-MISCONF ", 9), 0, "%s", answer);
     assert_answer(context, "1", "DEL 0");
     cluster_wait(cluster, "three full disks", all_are_short, context);
