@@ -33,7 +33,9 @@ static void kill_etcd(void *context, int id)
     etcd_kill(context, id);
 }
 
-/* Returns how many milliseconds nobody accepted writes. */
+/* Returns the milliseconds from the kill until the client's pause ends. The write that is on its way at the kill is
+ * acknowledged before the pause, after it, or never. So the pause is the longer one of two waits: for that write, or
+ * for the next. */
 static double write_over_kill(struct write_client *writer, const struct cluster *cluster, int leader)
 {
     for (int i = 0; i < WRITES; i++) {
@@ -44,10 +46,10 @@ static double write_over_kill(struct write_client *writer, const struct cluster 
     usleep((useconds_t)random_between(0, KILL_WITHIN_US));
     int64_t killed_us = clock_now_us();
     cluster->kill(cluster->context, leader);
-    writer_end(writer); /* this write began before the kill, so its result does not matter */
-    double ms = (double)(writer_persist(writer) - killed_us) / 1000;
+    int64_t first_us = writer_end(writer) ? clock_now_us() - killed_us : 0;
+    int64_t both_us = writer_persist(writer) - killed_us;
     writer_fini(writer);
-    return ms;
+    return (double)(first_us > both_us - first_us ? first_us : both_us) / 1000;
 }
 
 /* ---- Our nodes ---- */
@@ -158,8 +160,8 @@ void service_failover_print(struct service_failover *failover)
 {
     bench_say("\n### Failover, as a client sees it\n\n"
               "One client writes to three nodes all the time, with a pause of 1 ms after each write. The time begins "
-              "when the leader is killed with SIGKILL. It ends when a write is acknowledged that the client began "
-              "after this. All times are in milliseconds.\n");
+              "when the leader is killed with SIGKILL. It ends with the first acknowledgement after the pause. "
+              "All times are in milliseconds.\n");
     printf("| | failovers | median | mean | 99 %% within | longest |\n|---|---|---|---|---|---|\n");
     print_failover("mailraft, client connected to another node", &failover->elsewhere_ms);
     print_failover("mailraft, client connected to the leader; it then tries the next address", &failover->at_leader_ms);
