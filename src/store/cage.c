@@ -16,6 +16,10 @@
 #define WARY_LOOKS        64                /* with a short stride, after a tick outside of Lua */
 #define SOURCE_PART_BYTES 128               /* the compiler reads this much between two looks */
 
+/* A task that must stop is aborted if it cannot be unwound within this many looks or ticks: some 30 ms. */
+#define LATE_LOOKS_MAX 1024
+#define LATE_TICKS_MAX 16
+
 /* A larger block, or a larger input of a foreign function, can hold enough collisions to need the ticker. */
 #define QUICK_BLOCK_MAX (64 * 1024)
 #define QUICK_INPUT_MAX 4096
@@ -43,12 +47,15 @@ struct cage {
     size_t largest;                 /* the size of the largest block that the task can reach, or QUICK_BLOCK_MAX */
     bool has_ticker;
     volatile sig_atomic_t wary_looks; /* for this many looks, the stride is as short as without a ticker */
+    volatile sig_atomic_t late_looks; /* since must_stop() has said yes; 0: it has not */
     jmp_buf way_out;
     enum cage_end end;
     uintptr_t stack_top;
     size_t steps;               /* since the last look */
     const struct text *foreign; /* the input of cage_call_foreign() while that runs, otherwise NULL */
 };
+
+void luaD_throw(lua_State *lua, int status); /* an inner function of Lua 5.1 */
 
 static struct cage *cage_of(lua_State *lua)
 {
@@ -69,10 +76,31 @@ static void abort_task(struct cage *cage, enum cage_end end)
         memset((void *)cage->foreign->bytes, 0, cage->foreign->size);
 }
 
-static void look(struct cage *cage)
+/* Raises an error if the task must stop. A script may catch it, but gets the next one at its next instruction or call.
+ * The error counts as a lack of memory, because any other would run the handler of xpcall(), and without hooks. */
+static void unwind(struct cage *cage, lua_State *lua)
 {
-    if (cage->host->must_stop(cage->host->context))
+    if (cage->late_looks > 0 && cage->foreign == NULL)
+        luaD_throw(lua, LUA_ERRMEM);
+}
+
+static void hook(lua_State *lua, lua_Debug *event);
+
+static void set_stride(lua_State *lua, size_t instructions)
+{
+    lua_sethook(lua, hook, LUA_MASKCOUNT | LUA_MASKCALL, (int)instructions);
+}
+
+/* weight: as how many looks this one counts if the task must stop. */
+static void look(struct cage *cage, int weight)
+{
+    if (cage->end != CAGE_DONE || !cage->host->must_stop(cage->host->context))
+        return;
+    cage->late_looks += weight;
+    if (cage->late_looks > LATE_LOOKS_MAX)
         abort_task(cage, CAGE_STOPPED);
+    else if (cage->lua != NULL)
+        set_stride(cage->lua, 1);
 }
 
 static void work(struct cage *cage, size_t steps)
@@ -85,14 +113,7 @@ static void work(struct cage *cage, size_t steps)
     cage->steps = 0;
     if (cage->wary_looks > 0)
         cage->wary_looks--;
-    look(cage);
-}
-
-static void hook(lua_State *lua, lua_Debug *event);
-
-static void set_stride(lua_State *lua, size_t instructions)
-{
-    lua_sethook(lua, hook, LUA_MASKCOUNT | LUA_MASKCALL, (int)instructions);
+    look(cage, 1);
 }
 
 /* One instruction may walk through a whole string or table. So the stride shrinks as these grow, unless the ticker
@@ -110,7 +131,7 @@ static void tick(void *context, bool in_lua)
 {
     struct cage *cage = context;
     if (in_lua) {
-        look(cage);
+        look(cage, LATE_LOOKS_MAX / LATE_TICKS_MAX);
     } else if (cage->lua != NULL) {
         cage->wary_looks = WARY_LOOKS;
         set_stride(cage->lua, 1);
@@ -120,11 +141,10 @@ static void tick(void *context, bool in_lua)
 static void hook(lua_State *lua, lua_Debug *event)
 {
     struct cage *cage = cage_of(lua);
-    if (event->event != LUA_HOOKCOUNT) {
-        work(cage, STEPS_PER_LOOK / stride(cage));
+    work(cage, event->event == LUA_HOOKCOUNT ? STEPS_PER_LOOK : STEPS_PER_LOOK / stride(cage));
+    unwind(cage, lua);
+    if (event->event != LUA_HOOKCOUNT)
         return;
-    }
-    work(cage, STEPS_PER_LOOK);
     /* Lua's own collector falls behind large allocations, and must not be called from the allocator. */
     if (cage->bytes > cage->collect_at) {
         lua_gc(lua, LUA_GCCOLLECT, 0);
@@ -237,7 +257,7 @@ enum cage_end cage_run(struct cage *cage, const struct script_host *host, void (
     cage->collect_at = cage->bytes + cage->bytes_max / 4;
     cage->largest = QUICK_BLOCK_MAX;
     cage->has_ticker = false;
-    cage->wary_looks = 0;
+    cage->wary_looks = cage->late_looks = 0;
     if (setjmp(cage->way_out) == 0) {
         if (cage->lua == NULL) {
             cage->lua = lua_newstate(allocate, cage);
@@ -255,12 +275,16 @@ enum cage_end cage_run(struct cage *cage, const struct script_host *host, void (
         drop_state(cage);
     else if (cage->bytes > cage->tidy_at)
         tidy(cage);
-    return cage->end;
+    return cage->late_looks > 0 ? CAGE_STOPPED : cage->end;
 }
 
 void cage_work(lua_State *lua, size_t steps)
 {
-    work(cage_of(lua), steps);
+    struct cage *cage = cage_of(lua);
+    lua_Debug function;
+    work(cage, steps);
+    if (cage->late_looks > 0 && lua_getstack(lua, 0, &function)) /* outside of a function, nobody catches errors */
+        unwind(cage, lua);
 }
 
 void cage_admit(lua_State *lua, size_t bytes)
@@ -268,7 +292,7 @@ void cage_admit(lua_State *lua, size_t bytes)
     struct cage *cage = cage_of(lua);
     if (bytes > cage->bytes_max)
         abort_task(cage, CAGE_NO_MEMORY);
-    work(cage, bytes);
+    cage_work(lua, bytes);
 }
 
 void cage_admit_arguments(lua_State *lua)
@@ -320,7 +344,8 @@ static const char *read_source(lua_State *lua, void *context, size_t *size)
     *size = MIN(source->rest.size, SOURCE_PART_BYTES);
     if (*size == 0)
         return NULL;
-    cage_work(lua, *size * (STEPS_PER_LOOK / SOURCE_PART_BYTES));
+    work(cage_of(lua), *size * (STEPS_PER_LOOK / SOURCE_PART_BYTES));
+    unwind(cage_of(lua), lua); /* lua_load() catches the error */
     const uint8_t *part = source->rest.bytes;
     source->rest = (struct text){part + *size, source->rest.size - *size};
     return (const char *)part;

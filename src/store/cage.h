@@ -1,10 +1,11 @@
 /* cage.h - holds a Lua state, and bounds its time, its memory and its use of the C stack.
  *
- * A script can catch every Lua error. So the cage raises none when a bound is reached. It aborts instead: it jumps out
- * of Lua, and frees all of the state's memory. The next cage_run() makes a new state.
+ * A task that needs too much memory or stack is *aborted*: the cage jumps out of Lua, and frees all of the state's
+ * memory. The next cage_run() makes a new state. A task that must stop is *unwound*: it gets Lua errors until it has
+ * ended, and the state stays. It is aborted only if it does not soon reach a place where an error is safe.
  *
- * Ownership: every call of Lua or of cage_work() may abort. So code in the cage must keep nothing in local variables
- *            that would have to be freed.
+ * Ownership: every call of Lua or of cage_work() may abort or unwind. So code in the cage must keep nothing in local
+ *            variables that would have to be freed.
  * Limits:    the cage gets control between Lua's instructions, and when Lua calls or allocates. Keys or strings
  *            that were crafted to collide can keep Lua busy for minutes without any of these. So a ticker interrupts
  *            Lua once the data are large enough for that (ticker.h). Only cage_call_foreign() delays an abort. */

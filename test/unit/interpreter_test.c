@@ -53,6 +53,7 @@ static void set_up(void)
 {
     interpreter = interpreter_new(MEMORY_BYTES);
     looks_until_stop = 10;
+    logged[0] = '\0';
     script = (struct script){.answer_bytes_max = 256 * 1024};
 }
 
@@ -431,6 +432,34 @@ Test(interpreter, a_thousand_scripts_are_compiled_only_once)
     assert_reply("return 1", ":1\r\n");
     script.count = 0;
     cr_assert_eq(count_compiled(0, 1000), 0);
+}
+
+Test(interpreter, a_stopped_script_leaves_the_others_compiled_and_calls_nothing_more)
+{
+    static const char *const SLOW[] = {
+        "spin()",
+        "while true do pcall(spin) say() end",
+        "xpcall(spin, say) say()",
+        "xpcall(coroutine.wrap(spin), say) say()",
+        "coroutine.wrap(function() while true do coroutine.resume(coroutine.create(spin)) say() end end)()",
+        "table.sort({spin, spin, spin}, pcall) say()",
+        "pcall(string.find, ('a'):rep(1e4), '.-.-.-.-b$') say()",
+        "loadstring('return a' .. (' or a'):rep(1e4)) say()",
+        "while true do cjson.decode('[' .. ('[],'):rep(1e4) .. '1]') end",
+        "local t = {} for i = 1, 60 do t = {t, t} end return t",
+    };
+    count_compiled(0, 100);
+    for (size_t i = 0; i < COUNT(SLOW); i++) {
+        char body[256];
+        snprintf(body, sizeof body,
+                 "local function spin() while true do end end local function say() redis.log(0, 'late') end "
+                 "redis.call('stop') %s",
+                 SLOW[i]);
+        assert_reply(body, "");
+        cr_assert_eq(end, SCRIPT_STOPPED, "%s", SLOW[i]);
+        cr_assert_str_eq(logged, "", "%s", SLOW[i]);
+        cr_assert_eq(count_compiled(0, 100), 0, "%s", SLOW[i]);
+    }
 }
 
 Test(interpreter, too_many_scripts_push_out_only_some_others)
