@@ -221,7 +221,8 @@ struct mailraft_machine {
     void (*trial_begin)(void *context, const struct mailraft_trial *trial);
 
     /* Runs a command on the state that the trial's earlier commands have left, and appends its answer to `answer`,
-     * which is empty. The first command may be postponed only if the trial is cancelled. */
+     * which is empty. The first command may be postponed if the trial is cancelled, or once if it will take long. The
+     * leader then holds back other commands for the next trial. */
     enum mailraft_verdict (*trial_run)(void *context, const void *command, size_t size, struct mailraft_buffer *answer);
 
     /* Puts the state back as it was, and appends the command for the log to `effects`, which is empty. If `effects`

@@ -170,7 +170,8 @@ void trials_tried(struct server *server)
     const struct proposer self = {.pile = server->pile};
     server->trials.ended++;
     server->trials.look_us = 0;
-    server->trials.was_slow = letter->trial.took_us >= SLOW_US;
+    bool is_postponed = letter->trial.tried.first == NULL && letter->trial.untried.first != NULL;
+    server->trials.was_slow = letter->trial.took_us >= SLOW_US || is_postponed;
     if (!still_leads(server)) {
         route_refuse_all(server, &letter->trial.tried);
         route_refuse_all(server, &letter->trial.untried);

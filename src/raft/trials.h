@@ -14,6 +14,7 @@
  *            whole log is committed, and then begins the trial. So no entry comes between the trial and its effects.
  * Slow:      a trial that has run for 20 ms becomes exclusive. If entries were logged behind the state that it sees, it
  *            is cancelled instead. The trial after a slow one is exclusive. So a slow command ends only once.
+ *            A trial counts as slow, too, if the state machine postpones its first command, to announce a long one.
  *            Holding back costs the others little, because they would have to wait for the applier anyway.
  * Backlog:   when the state machine refuses a command, those that had waited for machine_stall_us before the trial are
  *            given up. Otherwise a burst of endless scripts would block all others for hours, one timeout at a time.

@@ -3,8 +3,10 @@
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdatomic.h>
+#include <sys/param.h>
 
 #include "base/buffer.h"
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
@@ -20,6 +22,10 @@
 #define QUARTERS_IDLE 1 /* its first write needed no memory, but has changed nothing */
 #define QUARTERS_LOAD 2 /* to become known, because a worker may have to load it before it can empty the store */
 #define QUARTERS_ALL  4
+
+#define LONG_ITEMS  40000 /* a command with this much work (work.h) is long: some 20 ms */
+#define EARLY_US    20000 /* a trial that has run for longer is not postponed for a long command */
+#define LONG_PLACES 251   /* for scripts with long commands */
 
 #define LINES_PER_SECOND 100 /* of redis.log(); more could push the node's own lines out of the log */
 #define LINE_BYTES_SHOWN 500
@@ -39,11 +45,15 @@ struct scripts {
     int64_t line_second; /* in which redis.log() has written ... */
     int line_count;      /* ... this many lines */
 
+    bool was_postponed;                 /* the first request of the last trial */
+    bool is_protected;                  /* this trial follows such a one, so other writes wait for it */
+    uint64_t long_scripts[LONG_PLACES]; /* the beginnings of their SHA-1s, each at the place that it chooses */
+
     /* The script that runs. */
     struct script script;
     struct store_call call; /* for its commands */
     unsigned database;
-    bool may_write, has_written;
+    bool may_write, has_written, has_long_command;
 };
 
 /* ---- The interpreter's host ---- */
@@ -88,6 +98,31 @@ static void note_write(struct scripts *scripts, const struct store_operation *op
         scripts->call.reserve_quarters = has_changed ? QUARTERS_ALL : QUARTERS_IDLE;
 }
 
+/* Returns whether a request should be postponed, and not run a long command now. */
+static bool should_postpone(const struct scripts *scripts)
+{
+    return !scripts->is_protected && clock_now_us() - scripts->trial_began_us < EARLY_US;
+}
+
+/* Runs a command of a script. If a long one would have to be postponed, the command starts close to the limit of work.
+ * Then it gives up at its first check after LONG_ITEMS. */
+static void run_command(struct scripts *scripts, enum store_op op, struct store_call *call)
+{
+    bool must_be_short = should_postpone(scripts);
+    if (must_be_short) {
+        call->visited = MAX(call->visited, WORK_MAX - LONG_ITEMS);
+        call->worked = MAX(call->worked, WORK_MAX - LONG_ITEMS);
+    }
+    uint64_t items_before = call->visited + call->worked;
+    size_t began = call->out->size;
+    trial_run(scripts->trial, op, scripts->database, call);
+    if (call->visited + call->worked - items_before < LONG_ITEMS)
+        return;
+    scripts->has_long_command = true;
+    if (must_be_short && call->out->bytes[began] == '-')
+        stop(scripts, CANCELLED);
+}
+
 static void call_command(void *context, const struct text *words, size_t count, bool resp3, struct mailraft_buffer *out)
 {
     struct scripts *scripts = context;
@@ -104,7 +139,7 @@ static void call_command(void *context, const struct text *words, size_t count, 
     if (op == STORE_TIME) /* a script may wait for it in a loop */
         call.time_us += clock_now_us() - scripts->trial_began_us;
     size_t op_count = scripts->trial->op_count;
-    trial_run(scripts->trial, op, scripts->database, &call);
+    run_command(scripts, op, &call);
     note_write(scripts, &STORE_OPERATIONS[op], scripts->trial->op_count > op_count);
     store_bound_answer(&call, began);
 }
@@ -222,16 +257,24 @@ static void execute(struct scripts *scripts, bool read_only, struct store_call *
     unsigned flags = scripts->script.flags;
     if (!check_flags(flags, read_only, call))
         return;
+    uint64_t name = bytes_get_u64((const uint8_t *)scripts->script.sha);
+    uint64_t *place = &scripts->long_scripts[name % LONG_PLACES];
+    if (*place == name && should_postpone(scripts) && stop(scripts, CANCELLED))
+        return;
     scripts->may_write = !read_only && (flags & SCRIPT_NO_WRITES) == 0;
     scripts->call = *call;
     scripts->call.answer_bytes_max = scripts->lua_bytes_max;
     scripts->call.reserve_quarters = (flags & SCRIPT_ALLOW_OOM) != 0 ? QUARTERS_ALL : 0;
-    scripts->has_written = false;
+    scripts->has_written = scripts->has_long_command = false;
     struct trial_mark mark = trial_mark(scripts->trial);
     if (interpreter_run(scripts->interpreter, &scripts->script, &scripts->host, call->out) != SCRIPT_RETURNED)
         trial_undo(scripts->trial, mark);
     else
         trial_forget(scripts->trial, mark);
+    if (scripts->has_long_command)
+        *place = name;
+    else if (*place == name && scripts->state == RUNS)
+        *place = 0;
 }
 
 static void eval(struct scripts *scripts, bool read_only, struct store_call *call)
@@ -307,8 +350,11 @@ void scripts_kill(struct scripts *scripts, struct mailraft_buffer *out)
 void scripts_begin(struct scripts *scripts, bool has_script)
 {
     int64_t now_us = clock_now_us();
-    if (scripts->trial->commands == 1)
+    if (scripts->trial->commands == 1) {
         scripts->trial_began_us = now_us;
+        scripts->is_protected = scripts->was_postponed;
+        scripts->was_postponed = false;
+    }
     scripts->deadline_us = now_us + scripts->settings.timeout_us;
     scripts->script = (struct script){.sha = "none"};
     scripts->state = has_script ? RUNS : IDLE;
@@ -351,6 +397,7 @@ enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffe
     if (state == RUNS && !scripts->trial->is_full)
         return MAILRAFT_TRIED;
     buffer_clear(answer);
+    scripts->was_postponed = state == CANCELLED && scripts->trial->commands == 1;
     if (state == CANCELLED || (state == RUNS && scripts->trial->commands > 1))
         return MAILRAFT_POSTPONED;
     if (state == KILLED)

@@ -200,15 +200,24 @@ static void apply(const void *command, size_t size, bool plain)
     buffer_fini(&reply);
 }
 
-static void try_command(const struct mailraft_buffer *command, bool plain)
+/* Returns false if the command was postponed. */
+static bool try_once(const struct mailraft_buffer *command, struct mailraft_buffer *answer)
 {
     static const _Atomic bool cancelled = false;
     const struct mailraft_trial trial = {time_us, wall_offset_us, MAILRAFT_ROOM_ENOUGH, EFFECTS_MAX, &cancelled};
+
+    buffer_clear(&effects);
+    machines[0].trial_begin(machines[0].context, &trial);
+    enum mailraft_verdict verdict = machines[0].trial_run(machines[0].context, command->bytes, command->size, answer);
+    machines[0].trial_end(machines[0].context, &effects);
+    return verdict != MAILRAFT_POSTPONED;
+}
+
+static void try_command(const struct mailraft_buffer *command, bool plain)
+{
     struct mailraft_buffer answer = {.bytes = NULL};
 
-    machines[0].trial_begin(machines[0].context, &trial);
-    assert(machines[0].trial_run(machines[0].context, command->bytes, command->size, &answer) != MAILRAFT_POSTPONED);
-    machines[0].trial_end(machines[0].context, &effects);
+    assert(try_once(command, &answer) || try_once(command, &answer));
     assert(effects.size <= EFFECTS_MAX);
     check_answer(&answer, plain);
     buffer_fini(&answer);

@@ -86,6 +86,63 @@ Test(scripts, a_slow_one_is_not_spoiled_by_a_late_write)
     sim_free(sim);
 }
 
+/* ---- Long commands ---- */
+
+/* The clock stands still in a script, so only their count of work makes these long. PFCOUNT checks that count at each
+ * key, and LCS only before it begins. */
+#define STEPWISE_COMMAND "redis.pcall('PFCOUNT', ('k'):rep(500):byte(1, -1))"
+#define ONE_STEP_COMMAND "redis.pcall('LCS', 'text', 'text', 'LEN')"
+
+struct runs {
+    int begun, ended; /* how often a script has reached its long command, and has passed it */
+};
+
+/* Calls a script that adds a command's answer to a key, while another client keeps changing that key. */
+static struct runs run_on_a_busy_key(struct sim *sim, const char *command, long answer)
+{
+    raft_id leader = sim_leader(sim);
+    struct caller *caller = caller_open(sim, leader % 3 + 1);
+    long before = served_count(sim, "n");
+    sim_log_clear(sim, leader);
+    caller_say(
+        caller,
+        "EVAL \"redis.log(2, 'begun') local n = %s redis.log(2, 'ended') return redis.call('INCRBY', 'n', n)\" 0",
+        command);
+    long count = count_meanwhile(sim, caller);
+    cr_assert_geq(atol(caller_wait(caller)), before + answer);
+    cr_assert_eq(served_count(sim, "n"), before + count + answer);
+    caller_close(caller);
+    return (struct runs){sim_log_count(sim, leader, "\"begun\""), sim_log_count(sim, leader, "\"ended\"")};
+}
+
+Test(scripts, a_long_command_on_a_busy_key_is_given_up_early_and_then_runs_once)
+{
+    for (uint64_t seed = 1; seed <= 6; seed++) {
+        struct sim *sim = served_cluster(seed, 3);
+        sim_log_keep(sim);
+        struct runs first = run_on_a_busy_key(sim, STEPWISE_COMMAND " + 7", 7);
+        cr_assert_eq(first.begun, 2);
+        cr_assert_eq(first.ended, 1);
+        cr_assert_eq(run_on_a_busy_key(sim, STEPWISE_COMMAND " + 7", 7).begun, 1);
+        sim_free(sim);
+    }
+}
+
+Test(scripts, writes_wait_from_the_start_only_if_the_last_run_had_a_long_command)
+{
+    struct sim *sim = served_cluster(1, 3);
+    struct caller *caller = caller_open(sim, 1);
+    sim_log_keep(sim);
+    cr_assert_str_eq(caller_ask(caller, "SETRANGE text 3299 x"), "3300");
+    run_on_a_busy_key(sim, ONE_STEP_COMMAND, 3300);
+    cr_assert_eq(run_on_a_busy_key(sim, ONE_STEP_COMMAND, 3300).begun, 1);
+    cr_assert_str_eq(caller_ask(caller, "SET text x"), "OK");
+    cr_assert_eq(run_on_a_busy_key(sim, ONE_STEP_COMMAND, 1).begun, 1);
+    cr_assert_gt(run_on_a_busy_key(sim, ONE_STEP_COMMAND, 1).begun, 1, "it is quick now, so writes overtake it");
+    caller_close(caller);
+    sim_free(sim);
+}
+
 /* ---- Large effects ---- */
 
 #define LARGE_BYTES 30000 /* some sixty parts */

@@ -75,13 +75,24 @@ static void begin_trial(void)
     twins.leader.trial_begin(twins.leader.context, &trial);
 }
 
-static void try_command(void)
+/* Returns false if the command was postponed. */
+static bool try_command(void)
 {
     struct mailraft_buffer answer = {.bytes = NULL};
-    if (twins.leader.trial_run(twins.leader.context, command.bytes, command.size, &answer) == MAILRAFT_POSTPONED)
+    enum mailraft_verdict verdict = twins.leader.trial_run(twins.leader.context, command.bytes, command.size, &answer);
+    if (verdict == MAILRAFT_POSTPONED)
         mailraft_buffer_put(&answer, "postponed\n", 10);
     mailraft_buffer_put(&twins.answer, answer.bytes, answer.size);
     buffer_fini(&answer);
+    return verdict != MAILRAFT_POSTPONED;
+}
+
+static bool try_alone(void)
+{
+    begin_trial();
+    bool has_run = try_command();
+    twins.leader.trial_end(twins.leader.context, &twins.effects);
+    return has_run;
 }
 
 bool twins_apply_effects(void)
@@ -100,9 +111,7 @@ void twins_run(const struct mailraft_buffer *bytes)
     } else if (!twins.leader.needs_trial(twins.leader.context, command.bytes, command.size)) {
         apply(&command);
     } else {
-        begin_trial();
-        try_command();
-        twins.leader.trial_end(twins.leader.context, &twins.effects);
+        cr_assert(try_alone() || try_alone(), "a command is postponed only once");
         cr_assert(twins.effects.size == 0 || twins_apply_effects());
     }
 }
