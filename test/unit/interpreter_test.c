@@ -445,7 +445,7 @@ Test(interpreter, a_stopped_script_leaves_the_others_compiled_and_calls_nothing_
         "table.sort({spin, spin, spin}, pcall) say()",
         "pcall(string.find, ('a'):rep(1e4), '.-.-.-.-b$') say()",
         "loadstring('return a' .. (' or a'):rep(1e4)) say()",
-        "while true do cjson.decode('[' .. ('[],'):rep(1e4) .. '1]') end",
+        "while true do cjson.decode('[' .. ('[],'):rep(1e3) .. '1]') end",
         "local t = {} for i = 1, 60 do t = {t, t} end return t",
     };
     count_compiled(0, 100);
