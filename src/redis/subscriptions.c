@@ -14,7 +14,12 @@
 #include "store/glob.h"
 
 #define AUDIENCE_BYTES_MAX (256 * 1024 * 1024) /* the memory for all subscriptions of a node */
-#define PATTERN_COST_BYTES 64 /* each message is compared with all patterns, so each costs at least 1 per this size */
+
+/* The steps of glob_match() that a session's patterns may take (subscriptions.h). */
+#define STEPS_PER_MESSAGE 32768
+#define STEPS_PER_BYTE    128 /* of the channel's name */
+#define STEPS_PER_US      32  /* about a twentieth of the thread's time; for all sessions in debt together */
+#define DEBT_MAX          (256 * 1000 * 1000)
 
 static const struct {
     const char *subscribe, *unsubscribe, *message;
@@ -35,16 +40,20 @@ struct subscription {
     uint64_t ticket; /* logged messages are delivered once this is confirmed (census.h); 0: never (Sentinel's names) */
 };
 
-/* The load that subscriptions put on all clients of their node. */
-struct load {
-    size_t bytes; /* an estimate of their memory */
-    size_t cost;  /* of their patterns (glob_cost) */
+/* The steps that each session has been granted since the node started. */
+struct allowance {
+    uint64_t granted;
+    uint64_t lapsed;    /* granted before the present message. A session cannot save these up */
+    int64_t matched_us; /* when the newest message was through. The time of matching earns no steps */
+    size_t debtors;     /* sessions that the newest message has left in debt */
 };
 
 /* The trees of the next two structs are sorted by names. Their values are pointers. */
 struct subscriptions {
     struct tree names[SUBSCRIPTION_KIND_COUNT]; /* of struct subscription */
-    struct load load;
+    size_t bytes;                               /* an estimate of their memory */
+    uint64_t spent;   /* steps, on the scale of allowance.granted. What exceeds that number is the session's debt */
+    uint64_t owed_at; /* allowance.granted when the session last counted as a debtor */
 };
 
 struct audience {
@@ -52,8 +61,8 @@ struct audience {
     struct tree topics[SUBSCRIPTION_KIND_COUNT]; /* of struct topic */
     struct forest forest;                        /* also for the trees of the sessions */
     size_t count;                                /* of all subscriptions */
-    size_t cost;                                 /* of all patterns, each counted once */
-    struct mailraft_buffer message;              /* for tell() */
+    struct allowance allowance;
+    struct mailraft_buffer message; /* for tell() */
 };
 
 /* ---- Who has subscribed to what ---- */
@@ -131,22 +140,16 @@ static bool is_sentinels(struct text name)
     return false;
 }
 
-static struct load load_of(enum subscription_kind kind, struct text name)
+static size_t bytes_of(struct text name)
 {
-    size_t bytes = sizeof(struct subscription) + sizeof(struct topic) + 3 * name.size; /* session, topic and census */
-    if (kind != SUBSCRIPTION_PATTERN)
-        return (struct load){.bytes = bytes};
-    size_t cost = glob_cost(name);
-    return (struct load){bytes, cost > 0 ? cost : name.size / PATTERN_COST_BYTES};
+    return sizeof(struct subscription) + sizeof(struct topic) + 3 * name.size; /* session, topic and census */
 }
 
 static void add(struct session *session, enum subscription_kind kind, struct text name)
 {
     struct audience *audience = session->sessions->audience;
     struct topic *topic = find(&audience->topics[kind], name);
-    struct load load = load_of(kind, name);
     if (topic == NULL) {
-        audience->cost += load.cost;
         topic = insert(audience, &audience->topics[kind], name, sizeof *topic);
         LIST_INSERT_HEAD(&audience->all, topic, in_all);
     }
@@ -154,8 +157,7 @@ static void add(struct session *session, enum subscription_kind kind, struct tex
         session->subscriptions = memory_new(sizeof *session->subscriptions);
     struct subscription *added = insert(audience, &session->subscriptions->names[kind], name, sizeof *added);
     added->session = session;
-    session->subscriptions->load.bytes += load.bytes;
-    session->subscriptions->load.cost += load.cost;
+    session->subscriptions->bytes += bytes_of(name);
     if (!is_sentinels(name))
         added->ticket = census_change(session->sessions, kind, name, topic->count, topic->count + 1);
     LIST_INSERT_HEAD(&topic->subscriptions, added, in_topic);
@@ -175,11 +177,8 @@ static void take_out(struct session *session, enum subscription_kind kind, struc
         census_change(session->sessions, kind, name, topic->count, topic->count - 1);
     LIST_REMOVE(subscription, in_topic);
     audience->count--;
-    struct load load = load_of(kind, name);
-    session->subscriptions->load.bytes -= load.bytes;
-    session->subscriptions->load.cost -= load.cost;
+    session->subscriptions->bytes -= bytes_of(name);
     if (--topic->count == 0) {
-        audience->cost -= load.cost;
         LIST_REMOVE(topic, in_all);
         erase(audience, &audience->topics[kind], name);
     }
@@ -254,43 +253,26 @@ static enum subscription_kind kind_of(struct text command)
     return kind;
 }
 
-/* Returns whether a session may add to its part of a budget. It must leave as much free as it then has, so that one
- * client never uses up what the others need. */
-static bool is_fair(size_t own, size_t all, size_t added, size_t budget)
+/* Returns whether the session may subscribe to these names. It must leave as much memory free as it then has, so that
+ * one client never uses up what the others need. */
+static bool has_room(const struct session *session, enum subscription_kind kind, const struct text *names, size_t count)
 {
-    return added == 0 || (all + added) + (own + added) <= budget;
-}
-
-/* Returns why the session may not subscribe to these names, or NULL. */
-static const char *obstacle_to(const struct session *session, enum subscription_kind kind, const struct text *names,
-                               size_t count)
-{
-    static const char NO_ROOM[] = "too many subscriptions, or the name is too long";
     const struct audience *audience = session->sessions->audience;
-    struct load added = {.bytes = 0}, own = session->subscriptions != NULL ? session->subscriptions->load : added;
+    size_t added = 0, own = session->subscriptions != NULL ? session->subscriptions->bytes : 0;
     for (size_t i = 0; i < count; i++) {
         if (names[i].size > census_name_bytes_max(session->sessions))
-            return NO_ROOM;
-        if (subscription_of(session, kind, names[i]) != NULL)
-            continue;
-        struct load load = load_of(kind, names[i]);
-        added.bytes += load.bytes;
-        added.cost += load.cost > 0 && find(&audience->topics[kind], names[i]) == NULL ? load.cost : 0;
+            return false;
+        added += subscription_of(session, kind, names[i]) == NULL ? bytes_of(names[i]) : 0;
     }
-    size_t bytes = audience->forest.bytes + session->sessions->census->forest.bytes +
-                   audience->count * (sizeof(struct subscription) + sizeof(struct topic));
-    if (!is_fair(own.bytes, bytes, added.bytes, AUDIENCE_BYTES_MAX))
-        return NO_ROOM;
-    if (!is_fair(own.cost, audience->cost, added.cost, CHANNEL_COST_MAX))
-        return "too many patterns that are long, or have text between two stars";
-    return NULL;
+    size_t all = audience->forest.bytes + session->sessions->census->forest.bytes +
+                 audience->count * (sizeof(struct subscription) + sizeof(struct topic));
+    return added == 0 || (all + added) + (own + added) <= AUDIENCE_BYTES_MAX;
 }
 
 static void subscribe(struct session *session, enum subscription_kind kind, const struct text *names, size_t count)
 {
-    const char *obstacle = obstacle_to(session, kind, names, count);
-    if (obstacle != NULL) {
-        reply_put_error(session_reply(session), "ERR %s", obstacle);
+    if (!has_room(session, kind, names, count)) {
+        reply_put_error(session_reply(session), "ERR too many subscriptions, or the name is too long");
         return;
     }
     for (size_t i = 0; i < count; i++) {
@@ -420,52 +402,87 @@ static void tell(struct session *session, enum subscription_kind kind, struct te
         disconnect(session, "too many messages wait behind its commands or answers");
 }
 
-/* Returns the first subscription to a topic that the delivery is for, or NULL. */
-static const struct subscription *first_for(const struct delivery *delivery, struct item topic)
+static void tell_all(const struct topic *topic, enum subscription_kind kind, struct text name,
+                     const struct delivery *delivery)
 {
-    const struct subscription *each = LIST_FIRST(&((const struct topic *)pointer_of(topic))->subscriptions);
-    while (each != NULL && !is_for(delivery, each))
-        each = LIST_NEXT(each, in_topic);
-    return each;
-}
-
-/* Returns how far patterns search the channel's name. Only confirmed patterns count, because the store knew no others
- * when it accepted the message. */
-static size_t depth_for(const struct delivery *delivery, const struct tree *patterns)
-{
-    struct tree_reader reader = {.tree = patterns};
-    size_t cost = 0;
-    for (size_t i = 0; delivery->channel.size > CHANNEL_DEPTH_MIN && i < patterns->tally.count; i++) {
-        struct item pattern = tree_read(&reader, i);
-        cost += first_for(delivery, pattern) != NULL ? glob_cost(pattern.name) : 0;
-    }
-    return channels_depth(cost);
-}
-
-static void deliver_by_pattern(struct item pattern, const struct delivery *delivery, size_t depth)
-{
-    const struct subscription *each = first_for(delivery, pattern);
-    size_t steps = SIZE_MAX;
-    if (each == NULL || !glob_match_within(pattern.name, delivery->channel, depth, &steps))
-        return;
-    for (; each != NULL; each = LIST_NEXT(each, in_topic))
+    const struct subscription *each;
+    LIST_FOREACH (each, &topic->subscriptions, in_topic)
         if (is_for(delivery, each))
-            tell(each->session, SUBSCRIPTION_PATTERN, pattern.name, delivery);
+            tell(each->session, kind, name, delivery);
+}
+
+static void grant_steps(struct allowance *allowance, struct text channel)
+{
+    uint64_t earned = (uint64_t)(clock_now_us() - allowance->matched_us) * STEPS_PER_US;
+    uint64_t lapsed = allowance->granted + earned / (allowance->debtors > 0 ? allowance->debtors : 1);
+    allowance->granted = lapsed + STEPS_PER_MESSAGE + STEPS_PER_BYTE * channel.size;
+    allowance->lapsed = lapsed;
+    allowance->debtors = 0;
+}
+
+/* Matches a pattern at the expense of a session, and sets *matches. Returns false if the session's steps run out. */
+static bool match_for(const struct session *session, struct text pattern, struct text channel, bool *matches)
+{
+    struct allowance *allowance = &session->sessions->audience->allowance;
+    struct subscriptions *own = session->subscriptions;
+    uint64_t end = allowance->granted + DEBT_MAX;
+    own->spent = (own->spent > allowance->lapsed ? own->spent : allowance->lapsed) + GLOB_VISIT_STEPS;
+    if (own->spent >= end)
+        return false;
+    size_t steps = end - own->spent;
+    *matches = glob_match(pattern, channel, &steps);
+    own->spent = end - steps;
+    if (own->spent > allowance->granted && own->owed_at != allowance->granted) {
+        own->owed_at = allowance->granted;
+        allowance->debtors++;
+    }
+    return steps > 0;
+}
+
+/* Delivers a message if a pattern matches. The pattern's newest subscriber pays for the match. If it cannot, it is
+ * disconnected, and the next one pays. Returns whether all that were asked could pay. */
+static bool deliver_by_pattern(struct item pattern, const struct delivery *delivery)
+{
+    const struct topic *topic = pointer_of(pattern);
+    const struct subscription *payer = LIST_FIRST(&topic->subscriptions);
+    bool matches = false;
+    for (; payer != NULL && !match_for(payer->session, pattern.name, delivery->channel, &matches);
+         payer = LIST_NEXT(payer, in_topic))
+        if (!payer->session->closing)
+            disconnect(payer->session, "its patterns take too long to match");
+    if (matches)
+        tell_all(topic, SUBSCRIPTION_PATTERN, pattern.name, delivery);
+    return payer == LIST_FIRST(&topic->subscriptions);
+}
+
+/* Ends the subscriptions of all closing sessions, so that the next messages do not meet their patterns. */
+static void forget_closing(struct sessions *sessions)
+{
+    struct session *session;
+    TAILQ_FOREACH (session, &sessions->all, in_all)
+        if (session->closing)
+            subscriptions_forget(session);
 }
 
 static void deliver(struct sessions *sessions, enum subscription_kind kind, const struct delivery *delivery)
 {
     const struct topic *topic = find(&sessions->audience->topics[kind], delivery->channel);
-    const struct subscription *each = topic != NULL ? LIST_FIRST(&topic->subscriptions) : NULL;
-    for (; each != NULL; each = LIST_NEXT(each, in_topic))
-        if (is_for(delivery, each))
-            tell(each->session, kind, delivery->channel, delivery);
-    if (kind == SUBSCRIPTION_SHARD)
+    if (topic != NULL)
+        tell_all(topic, kind, delivery->channel, delivery);
+    const struct tree *patterns = &sessions->audience->topics[SUBSCRIPTION_PATTERN];
+    if (kind == SUBSCRIPTION_SHARD || patterns->tally.count == 0)
         return;
-    struct tree_reader reader = {.tree = &sessions->audience->topics[SUBSCRIPTION_PATTERN]};
-    size_t depth = depth_for(delivery, reader.tree);
-    for (size_t i = 0; i < reader.tree->tally.count; i++)
-        deliver_by_pattern(tree_read(&reader, i), delivery, depth);
+    struct tree_reader reader = {.tree = patterns};
+    bool is_paid = true;
+    grant_steps(&sessions->audience->allowance, delivery->channel);
+    for (size_t i = 0; i < patterns->tally.count;) {
+        struct item pattern = tree_read(&reader, i);
+        is_paid &= deliver_by_pattern(pattern, delivery);
+        i = glob_next(patterns, i, pattern, delivery->channel);
+    }
+    sessions->audience->allowance.matched_us = clock_now_us();
+    if (!is_paid)
+        forget_closing(sessions);
 }
 
 void subscriptions_take_report(struct sessions *sessions, const struct report *report)

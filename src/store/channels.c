@@ -6,9 +6,14 @@
 #include "store/call.h"
 #include "store/glob.h"
 
-#define STEPS_PER_ITEM    16        /* this many steps of glob_match() count as one visited item */
-#define PATTERNS_PER_ITEM 8         /* of the work of PUBLISH; belongs to the feature level */
-#define NAMES_STEPS_MAX   200000000 /* for matching the pattern of PUBSUB CHANNELS against all names */
+#define STEPS_PER_ITEM  16        /* this many steps of glob_match() count as one visited item */
+#define NAMES_STEPS_MAX 200000000 /* for matching the pattern of PUBSUB CHANNELS against all names */
+
+/* Counting receivers may take this many steps at once, which is a second or two. They come back with the cluster's
+ * time, about as fast as a thread can take them. So only messages that were logged together use them up. */
+#define RECEIVERS_STEPS_MAX    (1000 * 1000 * 1000)
+#define RECEIVERS_STEPS_PER_US 512
+#define RECEIVERS_STEPS_LEAST  4096 /* for the patterns of each process, even if the steps are used up */
 
 #define EVENTS_KEY    "notify-keyspace-events"
 #define USUAL_EVENTS  "g$lshzxetd" /* the letter A stands for these */
@@ -73,7 +78,6 @@ struct survey {
     const struct text *subject; /* a channel; for gather_names() a pattern, or NULL */
     size_t steps;               /* that are left for glob_match() */
     uint64_t sum;
-    size_t depth; /* the smallest that find_depth() has seen */
     struct collection *names;
 };
 
@@ -95,9 +99,7 @@ static bool visit_process(void *context, struct key *key)
  * registrations. */
 static void take_survey(struct survey *survey)
 {
-    size_t steps = survey->steps;
     keyspace_walk(databases_at(survey->call->databases, KEYSPACE_SUBSCRIPTIONS), 0, visit_process, survey);
-    survey->call->visited += (steps - survey->steps) / STEPS_PER_ITEM;
 }
 
 static void add_subscribers(struct survey *survey, const struct collection *counts)
@@ -105,47 +107,29 @@ static void add_subscribers(struct survey *survey, const struct collection *coun
     survey->sum += count_of(counts, survey->kind, *survey->subject);
 }
 
-size_t channels_depth(size_t cost)
+static void match_patterns(struct survey *survey, const struct tree *patterns, size_t i, size_t end)
 {
-    return cost > 0 ? (size_t)CHANNEL_COST_MAX * CHANNEL_DEPTH_MIN / cost : SIZE_MAX;
-}
-
-/* Returns how far the patterns of a process search the survey's channel. */
-static size_t depth_of(const struct survey *survey, const struct collection *counts)
-{
-    if (survey->subject->size <= CHANNEL_DEPTH_MIN)
-        return SIZE_MAX;
-    struct tree_reader reader = {.tree = &counts->items};
-    size_t cost = 0, end = first_of(counts, SUBSCRIPTION_PATTERN + 1);
-    for (size_t i = first_of(counts, SUBSCRIPTION_PATTERN); i < end; i++)
-        cost += glob_cost(tree_read(&reader, i).name);
-    return channels_depth(cost);
-}
-
-static void find_depth(struct survey *survey, const struct collection *counts)
-{
-    size_t depth = depth_of(survey, counts);
-    survey->depth = depth < survey->depth ? depth : survey->depth;
-}
-
-static void add_receivers(struct survey *survey, const struct collection *counts)
-{
-    struct tree_reader reader = {.tree = &counts->items};
-    size_t end = first_of(counts, SUBSCRIPTION_PATTERN + 1), depth = depth_of(survey, counts);
-    add_subscribers(survey, counts);
-    for (size_t i = first_of(counts, SUBSCRIPTION_PATTERN); i < end; i++) {
+    struct tree_reader reader = {.tree = patterns};
+    while (i < end && survey->steps > GLOB_VISIT_STEPS) {
         struct item pattern = tree_read(&reader, i);
-        survey->call->visited++;
-        if (glob_match_within(pattern.name, *survey->subject, depth, &survey->steps))
+        survey->steps -= GLOB_VISIT_STEPS;
+        if (glob_match(pattern.name, *survey->subject, &survey->steps))
             survey->sum += text_u64(pattern.value, 0);
+        i = glob_next(patterns, i, pattern, *survey->subject);
     }
 }
 
-/* Counts the patterns that a message is matched against. Every node does this, although only one matches them. */
-static void count_patterns(struct survey *survey, const struct collection *counts)
+/* Patterns that begin like the channel go first. They are the likeliest to match, and steps may run out. */
+static void add_receivers(struct survey *survey, const struct collection *counts)
 {
-    size_t patterns = first_of(counts, SUBSCRIPTION_PATTERN + 1) - first_of(counts, SUBSCRIPTION_PATTERN);
-    store_count_more(survey->call, patterns / PATTERNS_PER_ITEM);
+    size_t middle;
+    struct text first_byte = {survey->subject->bytes, survey->subject->size > 0};
+    tree_seek(&counts->items, SUBSCRIPTION_PATTERN, first_byte, &middle);
+    add_subscribers(survey, counts);
+    if (survey->steps < RECEIVERS_STEPS_LEAST)
+        survey->steps = RECEIVERS_STEPS_LEAST;
+    match_patterns(survey, &counts->items, middle, first_of(counts, SUBSCRIPTION_PATTERN + 1));
+    match_patterns(survey, &counts->items, first_of(counts, SUBSCRIPTION_PATTERN), middle);
 }
 
 static void gather_names(struct survey *survey, const struct collection *counts)
@@ -161,39 +145,32 @@ static void gather_names(struct survey *survey, const struct collection *counts)
 
 /* ---- Commands ---- */
 
-/* Checks that all patterns would search the whole name of the call's channel. Every node checks this. */
-static bool check_length(struct store_call *call)
+static uint64_t count_receivers(struct store_call *call)
 {
-    struct survey survey = {.call = call, .visit = find_depth, .subject = &call->arguments[0], .depth = SIZE_MAX};
-    if (call->feature_level >= FEATURE_ANSWERS && survey.subject->size > CHANNEL_DEPTH_MIN)
-        take_survey(&survey);
-    if (survey.subject->size <= survey.depth)
-        return true;
-    reply_put_error(call->out,
-                    "ERR the channel's name is too long for the subscribed patterns; the limit is now %zu bytes",
-                    survey.depth);
-    return false;
+    bool is_shard = call->op == STORE_SPUBLISH;
+    uint64_t earned = (uint64_t)call->time_us * RECEIVERS_STEPS_PER_US, end = earned + RECEIVERS_STEPS_MAX;
+    uint64_t matched = call->news != NULL && call->news->matched > earned ? call->news->matched : earned;
+    size_t steps = matched < end ? end - matched : 0; /* an entry's time may lie before that of an earlier trial */
+    struct survey survey = {.call = call,
+                            .visit = is_shard ? add_subscribers : add_receivers,
+                            .kind = is_shard ? SUBSCRIPTION_SHARD : SUBSCRIPTION_CHANNEL,
+                            .subject = &call->arguments[0],
+                            .steps = steps};
+    take_survey(&survey);
+    if (call->news != NULL && survey.steps < steps)
+        call->news->matched = matched + (steps - survey.steps);
+    return survey.sum;
 }
 
 /* Publishes a message, and counts its receivers. Counting must not fail, because only one node counts, and the others
  * publish anyway. */
 void store_publish(struct store_call *call)
 {
-    bool is_shard = call->op == STORE_SPUBLISH;
-    if (!is_shard && !call->is_repeated && !check_length(call))
-        return;
-    if (!is_shard)
-        take_survey(&(struct survey){.call = call, .visit = count_patterns});
-    struct survey survey = {.call = call,
-                            .visit = is_shard ? add_subscribers : add_receivers,
-                            .kind = is_shard ? SUBSCRIPTION_SHARD : SUBSCRIPTION_CHANNEL,
-                            .subject = &call->arguments[0],
-                            .steps = SIZE_MAX};
-    news_put(call->news,
-             (struct report){is_shard ? REPORT_SHARD_MESSAGE : REPORT_MESSAGE, call->arguments[0], call->arguments[1]});
-    if (call->awaited)
-        take_survey(&survey);
-    reply_put_integer(call->out, (int64_t)survey.sum);
+    enum report_kind kind = call->op == STORE_SPUBLISH ? REPORT_SHARD_MESSAGE : REPORT_MESSAGE;
+    if (kind == REPORT_MESSAGE)
+        store_count_more(call, 1); /* for finding the patterns */
+    news_put(call->news, (struct report){kind, call->arguments[0], call->arguments[1]});
+    reply_put_integer(call->out, call->awaited ? (int64_t)count_receivers(call) : 0);
 }
 
 void store_pubsub_numsub(struct store_call *call)
@@ -219,6 +196,7 @@ static const struct collection *open_names(struct store_call *call, enum subscri
                             .steps = NAMES_STEPS_MAX,
                             .names = store_open_new(call, TYPE_HASH)};
     take_survey(&survey);
+    call->visited += (NAMES_STEPS_MAX - survey.steps) / STEPS_PER_ITEM;
     if (survey.steps > 0)
         return survey.names;
     store_refuse(call, "the pattern takes too long to match");

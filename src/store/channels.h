@@ -5,9 +5,10 @@
  * Counts:    each process with subscribers has a key in KEYSPACE_SUBSCRIPTIONS, which expires after STORE_LEASE_MS. Its
  *            items are sorted. Their order is a kind, their name a channel or a pattern, and their value the number of
  *            subscribers (u64). A last item of the order SUBSCRIPTION_KIND_COUNT holds the newest serial number.
- * Patterns:  each process limits the cost of its patterns, so a name of CHANNEL_DEPTH_MIN bytes is always matched in
- *            full. A longer name is searched only up to channels_depth(), both for the count and for the delivery. From
- *            FEATURE_ANSWERS on, PUBLISH refuses a name that some process would not search to its end.
+ * Patterns:  matching never refuses a PUBLISH, and is not work of its request, because other clients have brought the
+ *            patterns. Their node disconnects a client whose patterns take too many steps (redis/subscriptions.h).
+ *            Until then, the node that counts receivers protects itself: it leaves out patterns when it has used up its
+ *            steps. That changes only an answer.
  * Format:    STORE_REGISTER changes and renews that key. Its first argument is a row of u64, with the fields below.
  *            Pairs of arguments follow: a name, and a row of its kind and its new count. The answer is 1, and the first
  *            argument becomes the subject of a REPORT_SUBSCRIBED. Or the answer is 0 and nothing happens, because the
@@ -30,12 +31,6 @@ enum {
     REGISTER_TICKET, /* only the process itself reads this */
     REGISTER_FIELD_COUNT
 };
-
-#define CHANNEL_COST_MAX  65536 /* of all patterns of a process together (glob_cost) */
-#define CHANNEL_DEPTH_MIN (4 * 1024)
-
-/* Returns how many bytes of a channel's name the patterns of a process may search, given their cost together. */
-size_t channels_depth(size_t cost);
 
 bool channels_are_events(struct text letters); /* returns whether notify-keyspace-events may have this value */
 

@@ -2,9 +2,11 @@
 
 #include <string.h>
 
-#define STARS_MAX      1000 /* with something behind them. Redis gives up beyond this */
-#define WORD_PARTS     64   /* search() follows this many parts of a run at once, with one bit for each */
-#define BYTES_PER_COST 64   /* see glob_cost() */
+#define STARS_MAX        1000 /* with something behind them. Redis gives up beyond this */
+#define WORD_PARTS       64   /* search() follows this many parts of a run at once, with one bit for each */
+#define SKIPPED_PER_STEP 16   /* memchr() passes this many bytes in the time of a step, once it is under way */
+#define PREFIX_MAX       255  /* glob_next() compares this many bytes */
+#define SPECIAL          "*?[\\"
 
 /* A *part* of a pattern matches one byte. A *run* is a row of parts that ends at a star, or with the pattern. */
 struct run {
@@ -115,21 +117,25 @@ static size_t skip_to(struct text string, size_t at, uint8_t byte)
     return found != NULL ? (size_t)(found - string.bytes) : string.size;
 }
 
-/* Finds the first place from *byte on where the run fits, and moves *byte behind that place. The run's first parts must
- * lie before `end`. This is the shift-and algorithm: bit i of `alive` says that the first i + 1 parts match the last
+/* Finds the first place from *byte on where the run fits, and moves *byte behind that place.
+ * This is the shift-and algorithm: bit i of `alive` says that the first i + 1 parts match the last
  * i + 1 bytes. Its table is filled as bytes occur, because most strings are short. */
-static bool search(struct match *match, const struct run *run, size_t *byte, size_t end)
+static bool search(struct match *match, const struct run *run, size_t *byte)
 {
     uint64_t table[UINT8_MAX + 1], alive = 0;
     bool is_known[UINT8_MAX + 1] = {false};
     uint64_t last = UINT64_C(1) << ((run->parts < WORD_PARTS ? run->parts : WORD_PARTS) - 1);
-    struct text string = {match->string.bytes, end};
+    struct text string = match->string;
     uint8_t first = match->pattern.bytes[run->at];
     bool is_plain = first != '?' && first != '[' && first != '\\', found = false;
-    size_t from = *byte, i = from;
-    while (i < end) {
-        if (is_plain && alive == 0 && string.bytes[i] != first && (i = skip_to(string, i, first)) == end)
-            break;
+    size_t from = *byte, i = from, skipped = 0;
+    while (i < string.size) {
+        if (is_plain && alive == 0 && string.bytes[i] != first) {
+            size_t next = skip_to(string, i, first);
+            skipped += next - i > SKIPPED_PER_STEP ? next - i - SKIPPED_PER_STEP : 0;
+            if ((i = next) == string.size)
+                break;
+        }
         uint8_t each = string.bytes[i++];
         if (!is_known[each]) {
             table[each] = parts_for(match, run, each);
@@ -144,12 +150,12 @@ static bool search(struct match *match, const struct run *run, size_t *byte, siz
         if (found || match->steps == 0)
             break;
     }
-    return spend(match, i - from) && found;
+    return spend(match, i - from - skipped + skipped / SKIPPED_PER_STEP) && found;
 }
 
 /* The first run must fit at the string's beginning, and the last one at its end. Each run between them takes the first
  * place where it fits, because a later place would only leave less to the runs behind it. */
-static bool matches(struct match *match, size_t depth)
+static bool matches(struct match *match)
 {
     struct text pattern = match->pattern;
     size_t at = 0, byte = 0, size = match->string.size;
@@ -165,35 +171,42 @@ static bool matches(struct match *match, size_t depth)
             byte = size - run.parts;
             return fits(match, &run.at, &byte);
         }
-        if (!search(match, &run, &byte, depth < size ? depth : size))
+        if (!search(match, &run, &byte))
             return false;
         at = run.end;
     }
 }
 
-bool glob_match_within(struct text pattern, struct text string, size_t depth, size_t *steps)
+bool glob_match(struct text pattern, struct text string, size_t *steps)
 {
     if (string.size == 0)
         return pattern.size == 0;
     struct match match = {pattern, string, *steps};
-    bool does = matches(&match, depth);
+    bool does = matches(&match);
     *steps = match.steps;
     return does;
 }
 
-bool glob_match(struct text pattern, struct text string, size_t *steps)
+static bool is_special(uint8_t byte)
 {
-    return glob_match_within(pattern, string, SIZE_MAX, steps);
+    return memchr(SPECIAL, byte, sizeof SPECIAL - 1) != NULL;
 }
 
-size_t glob_cost(struct text pattern)
+size_t glob_next(const struct tree *patterns, size_t rank, struct item pattern, struct text string)
 {
-    size_t most = 0;
-    struct run run = run_at(pattern, 0);
-    while ((run = run_at(pattern, skip_stars(pattern, run.end))).end < pattern.size)
-        if (1 + run.end - run.word_end > most)
-            most = 1 + run.end - run.word_end;
-    return most > 0 ? most + pattern.size / BYTES_PER_COST : 0;
+    uint8_t next[PREFIX_MAX + 1];
+    size_t at = 0, end = pattern.name.size < PREFIX_MAX ? pattern.name.size : PREFIX_MAX;
+    for (; at < end && !is_special(pattern.name.bytes[at]) && is_at(string, at, (char)pattern.name.bytes[at]); at++)
+        next[at] = string.bytes[at];
+    if (at == end || is_special(pattern.name.bytes[at]) || pattern.name.bytes[at] == UINT8_MAX)
+        return rank + 1;
+    uint8_t missed = pattern.name.bytes[at];
+    next[at] = at < string.size && string.bytes[at] > missed ? string.bytes[at] : UINT8_MAX;
+    for (const char *each = SPECIAL; *each != '\0'; each++)
+        if (*each > missed && *each < next[at])
+            next[at] = (uint8_t)*each;
+    tree_seek(patterns, pattern.order, (struct text){next, at + 1}, &rank);
+    return rank;
 }
 
 bool glob_match_name(struct text pattern, const char *name)

@@ -14,26 +14,24 @@
  * Time:      only text between two stars is searched for. So the time for a pattern such as a*b does not depend on the
  *            string's size. A search is linear in that size if the text stands for at most 64 bytes. Otherwise it may
  *            take as many steps as the product of both sizes. Clients choose both, and so many steps can take minutes.
- *            So the caller limits the steps, or the pattern's cost. */
+ *            So the caller limits the steps. */
 #ifndef STORE_GLOB_H
 #define STORE_GLOB_H
 
-#include "store/text.h"
+#include "store/tree.h"
 
 #define GLOB_NAME_PATTERN_MAX 1000
+#define GLOB_VISIT_STEPS      16 /* fetching a pattern from a tree takes about as long as this many steps */
 
 /* Returns whether the string matches. *steps: how many bytes of the pattern and the string the call may look at,
- * repetitions included. It subtracts those that it has looked at. If there are not enough, *steps becomes 0, and the
- * result is false. One search through the string may end before the call notices that. */
+ * repetitions included. Bytes that a search skips count less. The call subtracts what it has taken. If there are not
+ * enough steps, *steps becomes 0, and the result is false. One search through the string may end before the call
+ * notices that. */
 bool glob_match(struct text pattern, struct text string, size_t *steps);
 
-/* Does the same, but searches only the string's first `depth` bytes for text between two stars. */
-bool glob_match_within(struct text pattern, struct text string, size_t depth, size_t *steps);
-
-/* Returns about how many steps the pattern may take for each byte of a long string. That is 0 without text between two
- * stars. Otherwise it is 1, plus what the longest such text has beyond 64 bytes, plus 1 for each 64 bytes of the
- * pattern. The meaning of logged entries depends on this number (channels.h), so it must not change. */
-size_t glob_cost(struct text pattern);
+/* Returns the rank of the next pattern in a sorted tree that is worth matching. Skips patterns that begin with plain
+ * bytes which the string does not begin with. pattern: the item at `rank`. */
+size_t glob_next(const struct tree *patterns, size_t rank, struct item pattern, struct text string);
 
 /* Matches a name of ours, such as that of a command. A pattern of more than GLOB_NAME_PATTERN_MAX bytes matches
  * none. */

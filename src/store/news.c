@@ -3,19 +3,20 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/bytes.h"
+
+#define HEAD_BYTES 9
 
 void news_put(const struct news *news, struct report report)
 {
     if (news == NULL || news->out == NULL)
         return;
-    bool was_full = news->out->size > NEWS_BYTES_MAX;
-    if (was_full && report.kind < REPORT_GAP)
-        return;
-    mailraft_buffer_put(news->out, &report, sizeof report);
+    uint8_t head[HEAD_BYTES] = {(uint8_t)report.kind};
+    bytes_put_u32(head + 1, (uint32_t)report.subject.size);
+    bytes_put_u32(head + 5, (uint32_t)report.body.size);
+    mailraft_buffer_put(news->out, head, sizeof head);
     mailraft_buffer_put(news->out, report.subject.bytes, report.subject.size);
     mailraft_buffer_put(news->out, report.body.bytes, report.body.size);
-    if (!was_full && news->out->size > NEWS_BYTES_MAX)
-        news_put(news, (struct report){.kind = REPORT_GAP});
 }
 
 static void put_notification(const struct news *news, const char *kind, size_t database, struct text about,
@@ -43,10 +44,10 @@ bool news_take(struct text *row, struct report *report)
 {
     if (row->size == 0)
         return false;
-    memcpy(report, row->bytes, sizeof *report);
-    report->subject.bytes = row->bytes + sizeof *report;
-    report->body.bytes = report->subject.bytes + report->subject.size;
-    size_t size = sizeof *report + report->subject.size + report->body.size;
+    report->kind = (enum report_kind)row->bytes[0];
+    report->subject = (struct text){row->bytes + HEAD_BYTES, bytes_get_u32(row->bytes + 1)};
+    report->body = (struct text){report->subject.bytes + report->subject.size, bytes_get_u32(row->bytes + 5)};
+    size_t size = HEAD_BYTES + report->subject.size + report->body.size;
     *row = (struct text){row->bytes + size, row->size - size};
     return true;
 }

@@ -3,20 +3,21 @@
  * Every node applies the same entries, so all nodes get the same news in the same order. News are not part of the
  * state: a node that loads a snapshot misses some.
  *
- * Format:    a row of reports, which never leaves the process. Each is a struct report, followed by its two texts. */
+ * Size:      no report is ever left out. A message is as large as its part of the entry, and a notification names a key
+ *            that the entry names or removes. The applier waits while its news are unhandled.
+ * Format:    a row of reports, which never leaves the process. Each has its kind (u8), the sizes of its two texts (u32),
+ *            and these texts. */
 #ifndef STORE_NEWS_H
 #define STORE_NEWS_H
 
 #include "mailraft/buffer.h"
 #include "store/text.h"
 
-#define NEWS_BYTES_MAX (128 * 1024 * 1024) /* a row that grows beyond this gets a REPORT_GAP */
-
 enum report_kind {
     REPORT_MESSAGE,       /* subject: the channel; body: the message */
     REPORT_SHARD_MESSAGE, /* likewise, from SPUBLISH */
     REPORT_SUBSCRIBED,    /* a node's subscriptions count from here on (channels.h) */
-    REPORT_GAP,           /* reports of the kinds above may be missing from here to the end of the row */
+    REPORT_GAP,           /* a snapshot has skipped reports; never in a row */
     REPORT_WAKE           /* subject: the id of a waiter that should ask again (waiters.h) */
 };
 
@@ -41,6 +42,7 @@ enum event_class {
 struct news {
     struct mailraft_buffer *out; /* NULL: nobody listens, or no entry is being applied */
     char events[24];             /* the letters of notify-keyspace-events, with A spelled out */
+    uint64_t matched;            /* channels.c: how far this node has used up its steps for counting receivers */
 };
 
 /* Both do nothing if `news` is NULL. */

@@ -152,7 +152,7 @@ static void go_through_snapshot(void)
 void drawn_compare(const char *const *grammar, int count)
 {
     static struct mailraft_buffer line, reports;
-    static struct news news = {&reports, "Eg$lshzt"};
+    static struct news news = {.out = &reports, .events = "Eg$lshzt"};
     struct real_redis redis;
     real_redis_start(&redis);
     commands = fdopen(real_redis_connect(&redis), "r");

@@ -7,6 +7,7 @@
 #include "base/feature.h"
 #include "base/memory.h"
 #include "redis/errand.h"
+#include "unit/bare_store.h"
 #include "unit/beside_redis.h"
 
 #define MEMORY_BYTES (256 * 1024 * 1024)
@@ -302,59 +303,87 @@ Test(subscriptions, a_long_channel_is_matched_against_all_patterns)
     cr_assert_not(client_is_closing(ends) || client_is_closing(inner));
 }
 
-Test(subscriptions, a_client_with_costly_patterns_is_refused_and_leaves_room_for_others)
+Test(subscriptions, a_connection_may_have_very_many_patterns_and_no_channel_is_too_long_for_them)
 {
-    char costly[1100];
-    snprintf(costly, sizeof costly, "*%01000d", 0);
-    serve(FEATURE_TYPES);
-    struct client *hostile = client_open(), *other = client_open();
-    int count = subscribe_many(hostile, costly, 100, "*");
-    cr_assert_lt(count, 40);
-    cr_assert_eq(subscribe_many(hostile, costly, count, "*"), count, "it may repeat what it has");
-    cr_assert_eq(subscribe_many(other, "*:user:", 500, ":*"), 500);
-    client_says(hostile, "PUNSUBSCRIBE\r\n");
-    client_hears(hostile);
-    cr_assert_gt(subscribe_many(hostile, costly, 100, "*"), 0);
-}
-
-Test(subscriptions, long_patterns_are_limited_but_short_ones_only_by_memory)
-{
-    char set[2000];
-    snprintf(set, sizeof set, "[%01990d]", 0);
-    serve(FEATURE_TYPES);
-    int count = subscribe_many(client_open(), set, 1100, "*");
-    cr_assert(count > 1000 && count < 1100, "%d", count);
-    cr_assert_eq(subscribe_many(client_open(), "user:", 100, ":*"), 100);
-}
-
-Test(subscriptions, a_channel_that_is_too_long_to_search_is_refused_and_disconnects_nobody)
-{
-    static uint8_t key[400000];
+    struct mailraft_buffer lines = {.bytes = NULL};
+    struct client *client = client_open();
     serve(FEATURE_ANSWERS);
-    struct client *client = subscriber("PSUBSCRIBE *end\r\n");
-    cr_assert_eq(subscribe_many(client, "*:user:", 100, ":*"), 100);
-    cr_assert_str_eq(publish_long(400000, ":user:99:end"), ":2\r\n");
-    client_hears(client);
-    cr_assert_eq(subscribe_many(client, "*:user:", 1000, ":*"), 1000);
-    cr_assert_not_null(strstr(publish_long(400000, ":user:99:end"), "-ERR the channel's name is too long"));
-    cr_assert_str_eq(client_hears(client), "");
-    memcpy(key + sizeof key - 3, "end", 3);
-    report_message((struct text){key, sizeof key}, text_from("set"));
+    for (int i = 0; i < 40000; i++)
+        buffer_print(&lines, "%s *user:%d:*%s", i % 100 == 0 ? "PSUBSCRIBE" : "", i, i % 100 == 99 ? "\r\n" : "");
+    for (size_t at = 0; at < lines.size; client_hears(client)) {
+        size_t size = (size_t)((uint8_t *)memchr(lines.bytes + at, '\n', lines.size - at) + 1 - (lines.bytes + at));
+        client_says_bytes(client, lines.bytes + at, size);
+        at += size;
+    }
+    buffer_fini(&lines);
+    cr_assert_eq(subscriptions_count(client_session(client), SUBSCRIPTION_PATTERN), 40000);
+    cr_assert_str_eq(publish_long(8000, "user:39999:in"), ":1\r\n");
     cr_assert_not_null(strstr(client_hears(client), "pmessage"));
     cr_assert_not(client_is_closing(client));
 }
 
-Test(subscriptions, news_that_grow_too_large_end_with_a_gap_but_still_wake_waiters)
+/* Each message runs up a debt of 97 million steps. They come in one row, so no time passes between them. */
+Test(subscriptions, a_client_whose_patterns_take_too_long_is_disconnected_and_nobody_else)
 {
-    struct mailraft_buffer out = {memory_resize(NULL, NEWS_BYTES_MAX + 4096), NEWS_BYTES_MAX, NEWS_BYTES_MAX + 4096};
-    struct report report;
+    static uint8_t channel[100000];
+    struct letter *letter = letter_new(LETTER_NEWS);
+    serve(FEATURE_ANSWERS);
+    struct client *other = subscriber("PSUBSCRIBE *?a?*\r\n"), *costly = client_open();
+    cr_assert_eq(subscribe_many(costly, "*?", 1100, "*"), 1100);
+    client_says(costly, "PSUBSCRIBE *?a?*\r\n"); /* now it pays for this one, when it has no steps left */
+    memset(channel, 'a', sizeof channel);
     for (int i = 0; i < 3; i++)
-        news_put(&(struct news){.out = &out}, (struct report){.kind = i < 2 ? REPORT_MESSAGE : REPORT_WAKE});
-    struct text row = {out.bytes + NEWS_BYTES_MAX, out.size - NEWS_BYTES_MAX};
-    cr_assert(news_take(&row, &report) && report.kind == REPORT_MESSAGE);
-    cr_assert(news_take(&row, &report) && report.kind == REPORT_GAP);
-    cr_assert(news_take(&row, &report) && report.kind == REPORT_WAKE);
-    buffer_fini(&out);
+        news_put(&(struct news){.out = &letter->news},
+                 (struct report){REPORT_MESSAGE, {channel, sizeof channel}, text_from(i < 2 ? "early" : "last")});
+    hand_over(letter);
+    cr_assert_eq(subscriptions_topic_count(desk_sessions(), SUBSCRIPTION_PATTERN), 1);
+    const char *heard = client_hears(costly);
+    cr_assert(strstr(heard, "early") != NULL && strstr(heard, "last") == NULL);
+    cr_assert(client_is_closing(costly));
+    cr_assert_not_null(strstr(client_hears(other), "last"));
+    cr_assert_not(client_is_closing(other));
+    cr_assert_str_eq(desk_answers("PUBLISH aaa x\r\n"), ":1\r\n");
+}
+
+Test(subscriptions, counting_receivers_takes_steps_of_the_node_and_none_of_the_request)
+{
+    uint64_t head[REGISTER_FIELD_COUNT] = {1, 1, true}, row[] = {SUBSCRIPTION_PATTERN, 1};
+    struct text arguments[] = {text_from_u64s(head, REGISTER_FIELD_COUNT), text_from("*?b*"), text_from_u64s(row, 2),
+                               text_from("a*"), text_from_u64s(row, 2)};
+    uint8_t channel[10000];
+    struct text message[] = {{memset(channel, 'a', sizeof channel), sizeof channel}, text_from("x")};
+    struct news news = {.out = NULL};
+    bare_open();
+    struct news *own = bare.news;
+    bare.news = &news;
+    channel[sizeof channel - 1] = 'b';
+    bare_ask_op(STORE_REGISTER, arguments, 5);
+    cr_assert_str_eq(bare_ask("publish ab x"), ":2");
+    uint64_t matched = news.matched;
+    cr_assert_str_eq(bare_ask_op(STORE_PUBLISH, message, 2), ":2");
+    cr_assert_gt(news.matched, matched + sizeof channel);
+    cr_assert_eq(bare_worked + bare_visited, 1);
+    news.matched += 1000 * 1000 * 1000;
+    cr_assert_str_eq(bare_ask_op(STORE_PUBLISH, message, 2), ":1", "only the long search is left out");
+    bare.time_us += 1000;
+    cr_assert_str_eq(bare_ask_op(STORE_PUBLISH, message, 2), ":2");
+    bare.news = own;
+    bare_close();
+}
+
+Test(subscriptions, many_messages_at_once_do_not_concern_the_subscribers_of_other_channels)
+{
+    static const uint8_t BODY[1024 * 1024];
+    struct letter *letter = letter_new(LETTER_NEWS);
+    struct news news = {.out = &letter->news};
+    serve(FEATURE_TYPES);
+    struct client *client = subscriber("SUBSCRIBE a\r\n");
+    for (int i = 0; i < 130; i++)
+        news_put(&news, (struct report){REPORT_MESSAGE, text_from("b"), {BODY, sizeof BODY}});
+    news_put(&news, (struct report){REPORT_MESSAGE, text_from("a"), text_from("x")});
+    hand_over(letter);
+    cr_assert_str_eq(client_hears(client), MESSAGE);
+    cr_assert_not(client_is_closing(client));
 }
 
 /* ---- Sentinel's messages ---- */

@@ -4,7 +4,6 @@
 
 #include "base/feature.h"
 #include "check.h"
-#include "store/channels.h"
 #include "unit/bare_store.h"
 
 /* clang-format off */
@@ -50,10 +49,10 @@ static const char *const GROWING[] = {
     "xrange x - +", "xrevrange x + -", "xread streams x 0", "xreadgroup group 1 c streams x 0", "xpending x 1 - + #",
     "xautoclaim x 1 d 0 0 count #", "xgroup delconsumer x 1 c", "xinfo consumers x 1", "xinfo groups x",
     "xinfo stream x full count #",
-    "incrbyfloat new 1e#", "hincrbyfloat new f 1e#", "publish c m"};
+    "incrbyfloat new 1e#", "hincrbyfloat new f 1e#"};
 
-/* These count a fixed amount for each key. */
-static const char *const FIXED[] = {"pfadd new x", "pfcount new", "pfmerge new none"};
+/* These count a fixed amount for each key or message. */
+static const char *const FIXED[] = {"pfadd new x", "pfcount new", "pfmerge new none", "publish c m"};
 
 /* These take one element, but share the code and the limit of the pops above. */
 static const char SINGLE_POPS[] = " blpop brpop ";
@@ -70,16 +69,6 @@ static void ask_with(const char *pattern, size_t number)
     for (; *pattern != '\0'; pattern++)
         at += *pattern == '#' ? sprintf(at, "%zu", number) : sprintf(at, "%c", *pattern);
     cr_assert_neq(bare_ask(words)[0], '-', "%s", words);
-}
-
-static void subscribe_to_patterns(size_t count)
-{
-    for (uint64_t i = 1; i <= count; i++) {
-        uint64_t head[REGISTER_FIELD_COUNT] = {1, bare.index, i == 1}, name = i, row[] = {SUBSCRIPTION_PATTERN, 1};
-        struct text arguments[] = {text_from_u64s(head, REGISTER_FIELD_COUNT), text_from_u64s(&name, 1),
-                                   text_from_u64s(row, 2)};
-        cr_assert_str_eq(bare_ask_op(STORE_REGISTER, arguments, 3), ":1");
-    }
 }
 
 /* Fills database 1 with keys whose sizes grow with `size`. Database 2 gets that many keys, which have expired. */
@@ -105,7 +94,6 @@ static void fill(size_t size)
     bare_ask_op(STORE_RPUSH, (struct text[]){text_from("e"), element}, 2);
     bare_ask_op(STORE_ZADD, (struct text[]){text_from("y"), text_from("0"), element}, 3);
     bare_ask_op(STORE_ZADD, (struct text[]){text_from("y"), text_from("0"), {zeros, element.size + 1}}, 3);
-    subscribe_to_patterns(size);
     bare_select(2);
     for (size_t i = 1; i <= size; i++)
         ask_with("set # v px 1", i);
