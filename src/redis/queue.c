@@ -606,7 +606,8 @@ bool queue_push(struct session *session, struct mailraft_buffer *message)
     if (first == NULL || (session->exchange_count == 1 && (first->list == &sessions->timers || first->is_repeatable)))
         return sessions->connection.push(session->connection, message);
     size_t room = sessions->settings.flight_bytes_max;
-    if (session->message_bytes > room / 4 * 3 || sessions->message_bytes > 4 * room)
+    bool has_little = session->message_bytes + message->size <= ANSWER_SMALL; /* so others have filled the room */
+    if (session->message_bytes > room / 4 * 3 || (sessions->message_bytes > 4 * room && !has_little))
         return false;
     struct exchange *exchange = queue_put(session);
     exchange->silent = false;

@@ -263,6 +263,21 @@ Test(subscriptions, messages_pass_a_blocked_command_and_do_not_pile_up_behind_ot
     cr_assert(client_is_closing(waiting));
 }
 
+Test(subscriptions, a_small_message_may_wait_although_those_of_others_fill_the_room)
+{
+    static const uint8_t BODY[5 * DESK_FLIGHT_MAX];
+    serve(FEATURE_TYPES);
+    struct client *full = subscriber("HELLO 3\r\nSUBSCRIBE b\r\n"), *client = subscriber("HELLO 3\r\nSUBSCRIBE a\r\n");
+    lead(2, NO_ONE);
+    client_says(full, "GET a\r\n");
+    client_says(client, "GET a\r\n");
+    report_message(text_from("b"), (struct text){BODY, sizeof BODY});
+    report_message(text_from("a"), text_from("x"));
+    cr_assert_not(client_session(client)->closing);
+    report_message(text_from("a"), (struct text){BODY, sizeof BODY});
+    cr_assert(client_session(client)->closing);
+}
+
 /* Subscribes to patterns that differ in a number, until one is refused. Returns how many were accepted. */
 static int subscribe_many(struct client *client, const char *before, int count, const char *behind)
 {
