@@ -90,8 +90,7 @@ bool collection_find_score(const struct collection *zset, struct text name, doub
 
 /* ---- Adding members ---- */
 
-/* Returns a member as an item of the tree that is sorted by hashes. score: memory for that item's value. */
-static struct item hashed_item(const struct collection *collection, struct item member, uint64_t *score)
+struct item collection_hashed_item(const struct collection *collection, struct item member, uint64_t *score)
 {
     *score = member.order;
     return (struct item){hash_of(collection, member.name), member.name,
@@ -102,14 +101,14 @@ static bool put_hashed(struct collection *collection, struct item member)
 {
     uint64_t score;
     return tree_put(collection->forest, collection->type == TYPE_ZSET ? &collection->side : &collection->items,
-                    hashed_item(collection, member, &score));
+                    collection_hashed_item(collection, member, &score));
 }
 
 /* Puts a member into both trees of a hashed sorted set. */
 static bool put_scored(struct collection *zset, struct item member)
 {
     uint64_t score;
-    struct item hashed = hashed_item(zset, member, &score);
+    struct item hashed = collection_hashed_item(zset, member, &score);
     size_t rank;
     bool found = tree_seek(&zset->side, hashed.order, member.name, &rank);
     if (found)

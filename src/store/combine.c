@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "store/builder.h"
 #include "store/zsets.h"
 
 struct source {
@@ -23,9 +24,10 @@ struct combining {
     size_t first_key, key_count; /* among the arguments */
     struct source *sources;      /* one for each key */
     struct collection *result;
-    int64_t found, limit;  /* of members, if it only counts; limit 0: none */
-    size_t name_bytes;     /* of the result's members */
-    size_t replaced_bytes; /* of the key that the result will replace */
+    struct builder builder; /* of the result */
+    int64_t found, limit;   /* of members, if it only counts; limit 0: none */
+    size_t name_bytes;      /* of the result's members */
+    size_t replaced_bytes;  /* of the key that the result will replace */
 };
 
 /* ---- Arguments ---- */
@@ -124,8 +126,14 @@ static double aggregate(const struct combining *job, double so_far, double score
 static bool keep(struct combining *job, struct text name, double score)
 {
     job->found++;
-    if (!job->only_counts && collection_put(job->result, (struct item){.order = order_of_score(score), .name = name}))
+    if (job->only_counts)
+        return true;
+    if (builder_put(&job->builder, (struct item){.order = order_of_score(score), .name = name})) {
         job->name_bytes += name.size;
+        store_count_more(job->call, job->is_sorted ? ZSET_PUT_WORK : 0);
+    } else if (job->builder.count == 0) { /* a small result is searched from end to end */
+        store_count_more(job->call, store_work_of_passing(job->call, collection_count(job->result)));
+    }
     size_t bytes = key_tree_bytes_for(job->result);
     if (job->stores)
         return bytes <= job->replaced_bytes || store_may_grow(job->call, bytes - job->replaced_bytes);
@@ -135,9 +143,9 @@ static bool keep(struct combining *job, struct text name, double score)
 
 static bool unite(struct combining *job, struct text name, double score)
 {
-    size_t rank;
-    if (job->is_sorted && collection_find(job->result, name, &rank))
-        score = aggregate(job, score_of_order(tree_at(&job->result->items, rank).order), score);
+    double so_far;
+    if (job->is_sorted && builder_find_score(&job->builder, name, &so_far))
+        score = aggregate(job, so_far, score);
     return keep(job, name, score);
 }
 
@@ -145,15 +153,17 @@ static bool unite(struct combining *job, struct text name, double score)
  * keeps it if no other source has it. */
 static bool sift(struct combining *job, struct text name, double score)
 {
-    for (size_t i = 1, rank; i < job->key_count; i++) {
+    for (size_t i = 1; i < job->key_count; i++) {
         const struct source *other = &job->sources[i];
         if (!store_may_work(job->call, zset_work_of(name)))
             return false;
-        bool found = collection_find(other->members, name, &rank);
+        double other_score = 1;
+        bool found = other->members->type == TYPE_ZSET ? collection_find_score(other->members, name, &other_score)
+                                                       : collection_find(other->members, name, NULL);
         if (found != (job->kind == INTERSECTION))
             return true;
         if (found && job->is_sorted)
-            score = aggregate(job, score, weigh(other, tree_at(&other->members->items, rank)));
+            score = aggregate(job, score, other->weight * other_score);
     }
     return keep(job, name, score);
 }
@@ -161,7 +171,8 @@ static bool sift(struct combining *job, struct text name, double score)
 static bool subtract(struct combining *job, struct text name, double score)
 {
     (void)score;
-    collection_remove(job->result, name);
+    if (collection_remove(job->result, name))
+        store_count_more(job->call, REMOVAL_WORK);
     return true;
 }
 
@@ -241,9 +252,12 @@ void store_combine(struct store_call *call)
     job.result = store_open_new(call, job.is_sorted ? TYPE_ZSET : TYPE_SET);
     job.replaced_bytes = job.stores ? key_memory_bytes(keyspace_find(call->keyspace, call->arguments[0])) : 0;
     job.sources = memory_new(job.key_count * sizeof *job.sources);
-    if (prepare(call, &job) && combine(&job))
+    job.builder.result = job.result;
+    if (prepare(call, &job) && combine(&job)) {
+        builder_end(&job.builder);
         put_result(call, &job);
-    if (job.is_sorted && !job.only_counts)
-        store_count_more(call, (size_t)job.found * ZSET_PUT_WORK);
+    } else {
+        builder_abandon(&job.builder);
+    }
     memory_free(job.sources);
 }

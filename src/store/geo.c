@@ -12,6 +12,7 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "store/number.h"
+#include "store/builder.h"
 #include "store/zsets.h"
 
 /* A fused multiply-add would round differently. gcc lacks this pragma, but fuses nothing with -std=c11. */
@@ -405,7 +406,7 @@ static void add_hit(struct search *search, struct hit hit)
 }
 
 /* Searches the square at x, y in a grid whose squares are `side` columns wide. */
-static void search_square(struct store_call *call, struct search *search, int64_t x, int64_t y, int64_t side)
+static bool search_square(struct store_call *call, struct search *search, int64_t x, int64_t y, int64_t side)
 {
     struct tree_reader reader = {.tree = &search->zset->items};
     int64_t first = interleave(x * side, y * side);
@@ -413,10 +414,13 @@ static void search_square(struct store_call *call, struct search *search, int64_
     size_t end = zset_count_below(search->zset, order_of_score((double)(first + side * side)));
     for (; rank < end && (!search->any || search->hit_count < (size_t)search->count); rank++) {
         struct item member = tree_read(&reader, rank);
+        if (!store_work_fits(call, 1))
+            return false;
         store_count_work(call, 1);
         if (covers(search, place_of(member)))
             add_hit(search, (struct hit){search->direction * distance_to(search, member), rank});
     }
+    return true;
 }
 
 /* Returns by how many degrees a place in the area can differ from the centre, with a margin for rounding. */
@@ -429,7 +433,7 @@ static struct place reach_of(const struct search *search)
 }
 
 /* Searches a few squares that cover the area. Columns wrap around, and GRID is added to keep them positive. */
-static void search_area(struct store_call *call, struct search *search)
+static bool search_area(struct store_call *call, struct search *search)
 {
     struct place centre = search->centre, reach = reach_of(search);
     int64_t west = GRID + line_of(centre.longitude - reach.longitude, LONGITUDE_MAX);
@@ -442,10 +446,12 @@ static void search_area(struct store_call *call, struct search *search)
     int64_t around = GRID / side;
     for (int64_t y = south / side; y <= north / side; y++)
         for (int64_t x = west / side; x <= east / side && x < west / side + around; x++) {
-            search_square(call, search, x % around, y, side);
-            if (x % around == 0) /* the eastern edge is the same meridian */
-                search_square(call, search, around, y, side);
+            bool is_at_edge = x % around == 0; /* the eastern edge is the same meridian */
+            if (!search_square(call, search, x % around, y, side) ||
+                (is_at_edge && !search_square(call, search, around, y, side)))
+                return false;
         }
+    return true;
 }
 
 static int compare_hits(const void *left, const void *right)
@@ -477,16 +483,29 @@ static void put_hits(struct store_call *call, const struct search *search)
 
 static void save_hits(struct store_call *call, const struct search *search)
 {
-    struct collection *result = store_open_new(call, TYPE_ZSET);
+    struct builder copy = {.result = store_open_new(call, TYPE_ZSET)};
     for (size_t i = 0; i < search->hit_count; i++) {
         struct item member = tree_at(&search->zset->items, search->hits[i].rank);
         if (search->stores_distance)
             member.order = order_of_score(distance_to(search, member));
-        store_count_work(call, zset_work_of(member.name));
-        collection_put(result, member);
+        if (!zset_copy_member(call, &copy, member))
+            return;
     }
-    store_count_more(call, search->hit_count * ZSET_PUT_WORK);
-    store_put_stored(call, *search->target, result, search->is_georadius ? "georadiusstore" : "geosearchstore");
+    builder_end(&copy);
+    store_put_stored(call, *search->target, copy.result, search->is_georadius ? "georadiusstore" : "geosearchstore");
+}
+
+static void use_hits(struct store_call *call, struct search *search)
+{
+    store_count_more(call, search->hit_count); /* for sorting */
+    if (search->hit_count > 0)
+        qsort(search->hits, search->hit_count, sizeof *search->hits, compare_hits);
+    if (search->count > 0 && search->hit_count > (size_t)search->count)
+        search->hit_count = (size_t)search->count;
+    if (search->target != NULL)
+        save_hits(call, search);
+    else
+        put_hits(call, search);
 }
 
 /* GEOSEARCH, GEOSEARCHSTORE, and the four forms of GEORADIUS. */
@@ -498,14 +517,7 @@ void store_geosearch(struct store_call *call)
     search.zset = store_open(call, *take(call, &search, 1), TYPE_ZSET);
     if (search.zset == NULL || !read_search(call, &search) || !store_may_work(call, 0))
         return;
-    search_area(call, &search);
-    if (search.hit_count > 0)
-        qsort(search.hits, search.hit_count, sizeof *search.hits, compare_hits);
-    if (search.count > 0 && search.hit_count > (size_t)search.count)
-        search.hit_count = (size_t)search.count;
-    if (search.target != NULL)
-        save_hits(call, &search);
-    else
-        put_hits(call, &search);
+    if (search_area(call, &search) && store_work_fits(call, search.hit_count))
+        use_hits(call, &search);
     memory_free(search.hits);
 }

@@ -293,8 +293,11 @@ void store_lrem(struct store_call *call)
     struct finder finder = {call, store_open_copy(call, list), call->arguments[2], most < 0 ? RIGHT : LEFT,
                             .seen_max = SIZE_MAX};
     size_t removed = 0, rank;
-    for (; (most == 0 || removed < magnitude(most)) && find_next(&finder, &rank); removed++)
+    for (; (most == 0 || removed < magnitude(most)) && find_next(&finder, &rank); removed++) {
+        if (!store_work_fits(call, removed))
+            return;
         collection_splice(list, finder.from == LEFT ? rank - removed : rank, 1, NULL);
+    }
     store_count_more(call, removed);
     if (removed > 0)
         store_keep(call, call->arguments[0], list, "lrem");

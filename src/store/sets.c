@@ -103,8 +103,10 @@ void store_spop(struct store_call *call)
     if ((call->count > 1 && !read_pop_count(call, &wanted)) || (set = open_set(call)) == NULL)
         return;
     size_t count = (size_t)wanted < collection_count(set) ? (size_t)wanted : collection_count(set);
-    if (!store_may_work(call, count))
+    size_t drawn = count < collection_count(set) ? count : 0; /* a whole set is taken at once */
+    if (!store_work_fits(call, drawn * REMOVAL_WORK) || !store_may_work(call, count))
         return;
+    store_count_more(call, drawn * (REMOVAL_WORK - 1));
     if (call->count > 1)
         reply_put_set(call->out, count, call->resp3);
     else if (count == 0)

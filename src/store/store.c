@@ -30,6 +30,7 @@ struct store {
     size_t memory_bytes_max;  /* as given to store_new() */
     struct scripts *scripts;  /* NULL: not enabled */
     size_t answer_bytes_max;  /* for the answer to one request */
+    uint64_t work_max;        /* likewise for its work (work.h) */
     uint32_t feature_highest; /* the highest feature level that this program knows */
     atomic_bool has_secret;   /* the databases have one. Written by the machine's thread; `prepare` reads it */
 
@@ -236,6 +237,7 @@ static struct store_call call_for(struct store *store, const struct store_conten
                                    !contents->needs_trial && waiters_exist(store->databases) ? &store->ready : NULL,
                                .awaited = out != &store->scratch,
                                .answer_bytes_max = store->answer_bytes_max,
+                               .work_max = store->work_max,
                                .resp3 = (contents->flags & STORE_RESP3) != 0,
                                .time_us = time_us,
                                .wall_offset_us = store->last.wall_offset_us,
@@ -562,10 +564,17 @@ struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest)
     struct store *store = memory_new(sizeof *store);
     store->memory_bytes_max = memory_bytes_max;
     store->answer_bytes_max = store_answer_bytes_max(memory_bytes_max);
+    store->work_max = WORK_MAX;
     store->feature_highest = feature_highest;
     atomic_init(&store->has_secret, false);
     replace_databases(store, databases_new());
     return store;
+}
+
+void store_limit_work(struct store *store, uint64_t items)
+{
+    assert(items > 0 && items <= WORK_MAX);
+    store->work_max = items;
 }
 
 void store_enable_scripts(struct store *store, const struct script_settings *settings)

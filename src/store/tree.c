@@ -597,6 +597,12 @@ struct text tree_next_leaf(const struct tree *tree, struct tally *seen)
     return leaf;
 }
 
+size_t tree_item_bytes(struct item item)
+{
+    uint8_t head[HEAD_BYTES_MAX];
+    return put_head(head, &item).size + item.name.size + item.value.size;
+}
+
 void tree_flatten(const struct tree *tree, uint8_t *bytes)
 {
     if (tree->height == 0 && tree->root != NULL)

@@ -117,6 +117,7 @@ void tree_flush(struct tree_writer *writer);
  * it to *seen. */
 struct text tree_next_leaf(const struct tree *tree, struct tally *seen);
 
+size_t tree_item_bytes(struct item item);                   /* what it adds to tally.bytes */
 void tree_flatten(const struct tree *tree, uint8_t *bytes); /* writes all items: tally.bytes */
 
 bool tree_is_leaf(struct text bytes); /* checks bytes from outside */

@@ -35,14 +35,32 @@ void store_count_work(struct store_call *call, size_t items)
     *(call->is_read ? &call->visited : &call->worked) += items < WORK_MAX ? items : WORK_MAX;
 }
 
+static uint64_t work_left(const struct store_call *call)
+{
+    uint64_t done = call->is_read ? call->visited : call->worked;
+    return done < call->work_max ? call->work_max - done : 0;
+}
+
+static bool refuse(struct store_call *call)
+{
+    call->is_overworked |= !call->is_read && call->feature_level >= FEATURE_ANSWERS;
+    return store_refuse(call, "the request goes through too many keys or elements");
+}
+
 bool store_may_work(struct store_call *call, size_t items)
 {
-    if ((call->is_read ? call->visited : call->worked) >= WORK_MAX) {
-        call->is_overworked |= !call->is_read && call->feature_level >= FEATURE_ANSWERS;
-        return store_refuse(call, "the request goes through too many keys or elements");
-    }
+    if (work_left(call) == 0)
+        return refuse(call);
     store_count_work(call, items);
     return true;
+}
+
+bool store_work_fits(struct store_call *call, size_t items)
+{
+    if (call->feature_level < FEATURE_ANSWERS || call->is_repeated || items <= work_left(call))
+        return true;
+    call->out->size = call->answer_began;
+    return refuse(call);
 }
 
 void store_count_more(struct store_call *call, size_t items)

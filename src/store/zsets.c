@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/feature.h"
+#include "store/builder.h"
 #include "store/number.h"
 
 #define BYTES_PER_WORK 256 /* hashing this many bytes counts as one item for store_may_work() */
@@ -264,13 +266,21 @@ void store_zcount(struct store_call *call)
         reply_put_integer(call->out, (int64_t)range.count);
 }
 
+/* Returns how many members collection_remove_ranks() goes through: the removed ones, or the others if fewer. */
+static size_t handled_in_removal(const struct collection *zset, struct range range)
+{
+    size_t kept = collection_count(zset) - range.count;
+    return kept < range.count ? kept : range.count;
+}
+
 static void remove_range(struct store_call *call, struct text name, struct collection *zset, struct range range,
                          const char *event)
 {
     if (range.count == 0)
         return;
     size_t before = zset->items.tally.bytes;
-    collection_remove_ranks(zset, range.rank, range.count); /* hashes the removed members, or the others if fewer */
+    store_count_more(call, handled_in_removal(zset, range) * (REMOVAL_WORK - 1)); /* the caller has counted one */
+    collection_remove_ranks(zset, range.rank, range.count);
     size_t kept = zset->items.tally.bytes;
     store_count_work(call, (collection_count(zset) < range.count ? kept : before - kept) / BYTES_PER_WORK);
     store_keep(call, name, zset, event);
@@ -281,7 +291,8 @@ void store_zremrange(struct store_call *call)
 {
     struct range range;
     struct collection *zset = open_range(call, call->arguments, measure_of(call), false, &range);
-    if (zset == NULL || !store_may_work(call, range.count))
+    if (zset == NULL || !store_work_fits(call, handled_in_removal(zset, range) * REMOVAL_WORK) ||
+        !store_may_work(call, range.count))
         return;
     remove_range(call, call->arguments[0], zset, range, call->name);
     reply_put_integer(call->out, (int64_t)range.count);
@@ -318,17 +329,27 @@ void zset_put_all(struct store_call *call, const struct collection *zset, bool w
     put_range(call, zset, (struct range){.count = collection_count(zset)}, layout_of(call, with_scores));
 }
 
+bool zset_copy_member(struct store_call *call, struct builder *copy, struct item member)
+{
+    if (!store_work_fits(call, zset_work_of(member.name) + ZSET_PUT_WORK)) {
+        builder_abandon(copy);
+        return false;
+    }
+    store_count_work(call, zset_work_of(member.name));
+    store_count_more(call, ZSET_PUT_WORK);
+    builder_put(copy, member);
+    return true;
+}
+
 static void copy_range(struct store_call *call, const struct collection *zset, struct range range)
 {
     struct tree_reader reader = {.tree = &zset->items};
-    struct collection *copy = store_open_new(call, TYPE_ZSET);
-    for (size_t i = 0; i < range.count; i++) {
-        struct item member = tree_read(&reader, range.rank + i);
-        store_count_work(call, zset_work_of(member.name));
-        collection_put(copy, member);
-    }
-    store_count_more(call, range.count * (ZSET_PUT_WORK - 1)); /* store_zrange() has counted one */
-    store_put_stored(call, call->arguments[0], copy, call->name);
+    struct builder copy = {.result = store_open_new(call, TYPE_ZSET)};
+    for (size_t i = 0; i < range.count; i++)
+        if (!zset_copy_member(call, &copy, tree_read(&reader, range.rank + i)))
+            return;
+    builder_end(&copy);
+    store_put_stored(call, call->arguments[0], copy.result, call->name);
 }
 
 struct listing {
@@ -375,7 +396,8 @@ void store_zrange(struct store_call *call)
         return;
     if (listing.by != BY_RANK)
         narrow(&range, (size_t)listing.offset, (size_t)listing.limit);
-    if (!store_may_work(call, range.count))
+    bool counts_later = listing.stores && call->feature_level >= FEATURE_ANSWERS; /* in zset_copy_member() */
+    if (!store_may_work(call, counts_later ? 0 : range.count))
         return;
     if (listing.stores)
         copy_range(call, zset, range);
@@ -403,7 +425,8 @@ static void pop(struct store_call *call, struct text name, struct collection *zs
 {
     struct range range = {0, collection_count(zset), popping.from_end};
     narrow(&range, 0, (size_t)popping.count);
-    if (!store_may_take(call, zset, range.rank, range.count))
+    if (!store_work_fits(call, handled_in_removal(zset, range) * REMOVAL_WORK) ||
+        !store_may_take(call, zset, range.rank, range.count))
         return;
     store_count_work(call, range.count);
     put_range(call, zset, range, layout);

@@ -20,11 +20,16 @@ bool zset_read_adding(const struct store_call *call, struct zset_adding *adding)
 void zset_add(struct store_call *call, const struct zset_adding *adding); /* does the rest, and puts the reply */
 
 size_t zset_count_below(const struct collection *zset, uint64_t order); /* of the members with a lower order */
-/* Putting a member into a sorted set costs this many items beyond zset_work_of(). They are counted when the command
- * has its result, so they limit only the later commands of a transaction. */
-#define ZSET_PUT_WORK 2
+
+#define ZSET_PUT_WORK 1 /* a member of a new sorted set costs this many items more, for its second tree */
 
 size_t zset_work_of(struct text name); /* the cost of hashing or copying a member, for store_may_work() */
+
+struct builder;
+
+/* Counts the work for a member, and puts it into a copy. If that is too much work, abandons the copy, and puts an
+ * error. */
+bool zset_copy_member(struct store_call *call, struct builder *copy, struct item member);
 
 void zset_put_all(struct store_call *call, const struct collection *zset, bool with_scores);
 

@@ -38,6 +38,7 @@ void bare_open(void)
         .out = &out,
         .awaited = true,
         .answer_bytes_max = SIZE_MAX,
+        .work_max = WORK_MAX,
         .index = 1,
         .time_us = BARE_NOW_US,
         .wall_offset_us = BARE_LEAD_US,

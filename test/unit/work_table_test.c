@@ -186,8 +186,12 @@ Test(work_table, each_level_keeps_its_counts)
                  {"lpop l #", 320, 10},
                  {"lrem l 0 none", 320, 10},
                  {"lrem l 0 1", 320, 11},
-                 {"zunionstore new 1 z", 320, 960},
-                 {"zrangestore new z 0 -1", 640, 960},
+                 {"zunionstore new 1 z", 320, 640},
+                 {"zdiffstore new 2 z y", 362, 682},
+                 {"spop s 100", 100, 200},
+                 {"zpopmin z 100", 104, 204},
+                 {"zremrangebyrank z 0 299", 300, 320},
+                 {"zrangestore new z 0 -1", 640, 640},
                  {"geosearchstore new g frommember 1 byradius 9 km", 640, 1280}};
     fill(320);
     for (size_t i = 0; i < COUNT_OF(CASES); i++) {
@@ -196,4 +200,60 @@ Test(work_table, each_level_keeps_its_counts)
         bare.feature_level = FEATURE_ANSWERS;
         cr_expect_eq(work_of(CASES[i].pattern, 320), CASES[i].at_answers, "%s", CASES[i].pattern);
     }
+}
+
+/* Each of these is one step, which would take long on a large key. Level 4 finishes the step whatever it costs. */
+Test(work_table, a_single_command_stops_at_the_limit_and_changes_nothing)
+{
+    static const char *const COMMANDS[] = {"zrangestore z z 0 -1",
+                                           "geosearchstore z g frommember 1 byradius 9 km",
+                                           "georadius g 1 1 9 km count 1 store z",
+                                           "zremrangebyrank z 0 149",
+                                           "zpopmax z 150",
+                                           "zmpop 1 z min count 150",
+                                           "spop s 150",
+                                           "lrem same 0 x"};
+    fill(320);
+    bare_select(1);
+    bare_untidy = false;
+    for (size_t i = 0; i < 320; i++)
+        bare_ask("rpush same x");
+    uint64_t digest = databases_digest(bare.databases);
+    bare.work_max = 200;
+    for (size_t i = 0; i < COUNT_OF(COMMANDS); i++) {
+        assert_answer(COMMANDS[i], "-ERR the request goes through too many keys or elements");
+        cr_expect_leq(bare_worked, bare.work_max, "%s", COMMANDS[i]);
+        cr_expect_eq(databases_digest(bare.databases), digest, "%s", COMMANDS[i]);
+    }
+    bare.feature_level = FEATURE_TYPES;
+    for (size_t i = 1; i < COUNT_OF(COMMANDS); i++)
+        cr_expect_neq(bare_ask(COMMANDS[i])[0], '-', "%s", COMMANDS[i]);
+}
+
+Test(work_table, a_union_beyond_the_limit_leaves_its_target_alone)
+{
+    fill(320);
+    bare_select(1);
+    bare.work_max = 500;
+    assert_answer("zunionstore y 2 z s", "-ERR the request goes through too many keys or elements");
+    cr_assert_eq(bare_worked, bare.work_max);
+    assert_answer("zcard y", ":2");
+}
+
+Test(work_table, searching_a_small_result_counts)
+{
+    for (size_t i = 0; i < 96; i++)
+        ask_with("sadd s #", i);
+    assert_answer("sunionstore new s s", ":96");
+    cr_assert_eq(bare_worked, 96 + 96 * 4);
+}
+
+Test(work_table, a_key_of_any_size_can_be_emptied)
+{
+    fill(320);
+    bare_select(1);
+    bare.work_max = 10;
+    assert_answer("zremrangebyrank z 0 -3", ":318");
+    assert_answer("zremrangebyscore g -inf inf", ":320");
+    cr_assert_eq(strncmp(bare_ask("spop s 320"), "*320 ", 5), 0);
 }

@@ -1,0 +1,31 @@
+/* builder.h - builds a new set or sorted set from many members, several times as fast as collection_put() does.
+ *
+ * The builder gathers the members in an array, sorts them, and writes whole leaves. The result has the same items as if
+ * collection_put() had put each member, so no feature level can tell the difference.
+ *
+ * Memory:    up to 60 bytes for each different member, until builder_end().
+ * Ownership: the names are borrowed until builder_end(). */
+#ifndef STORE_BUILDER_H
+#define STORE_BUILDER_H
+
+#include "store/collection.h"
+
+/* Set `result` to an empty collection, and leave the rest zero. */
+struct builder {
+    struct collection *result; /* its tallies always have the right count and bytes, but it must not be read yet */
+
+    /* A result that is not hashed takes its members directly, and these stay zero. */
+    struct collection first; /* owns the names of the members that came until the result was hashed */
+    struct gathered *members;
+    size_t count;
+    uint64_t *slots;   /* a hash table. A slot has the upper half of a member's hash, and its index + 1; 0: free */
+    size_t slot_count; /* a power of two. `members` has room for three quarters as many */
+};
+
+bool builder_put(struct builder *builder, struct item member); /* works like collection_put() */
+bool builder_find_score(const struct builder *builder, struct text name, double *score);
+
+void builder_end(struct builder *builder);     /* completes the result. The owner must call this or the next one */
+void builder_abandon(struct builder *builder); /* empties the result */
+
+#endif
