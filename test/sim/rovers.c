@@ -11,14 +11,15 @@
 #include "sim/twin.h"
 #include "store/reply.h"
 
-#define ROVERS       4
-#define CALLS_MAX    6 /* that one rover waits for */
-#define COMMANDS_MAX 3 /* in a script or a transaction */
-#define BURST_MAX    8 /* calls */
-#define GAP_US_MAX   1500
-#define SPAN_MS_MAX  30 /* until a key expires */
-#define MEMBERS      16 /* different names in a collection */
-#define WORD_MAX     70 /* bytes. A few such words fill a leaf of a tree */
+#define ROVERS         4
+#define CALLS_MAX      6 /* that one rover waits for */
+#define COMMANDS_MAX   3 /* in a script or a transaction */
+#define BURST_MAX      8 /* calls */
+#define GAP_US_MAX     1500
+#define SPAN_MS_MAX    30 /* until a key expires */
+#define WORK_LIMIT_MAX 40 /* items; a collection has up to MEMBERS */
+#define MEMBERS        16 /* different names in a collection */
+#define WORD_MAX       70 /* bytes. A few such words fill a leaf of a tree */
 
 /* In a command, K is one of the type's two keys, M a member, V a new value, N a small number and T a time to live. */
 struct type {
@@ -26,32 +27,42 @@ struct type {
     const char *add;       /* makes the key exist */
     const char *reads[3];  /* the first one shows all that the key holds */
     const char *writes[8]; /* these two end with NULL if they are shorter */
+    const char *costly;    /* counts work for each element; NULL: there is no such write */
 };
 
 static const struct type TYPES[] = {
-    {"string", "SET K V", {"GET K", "MGET K K"}, {"SET K V NX PX T", "GETDEL K", "GETEX K PX T", "MSETNX K V K V"}},
+    {"string",
+     "SET K V",
+     {"GET K", "MGET K K"},
+     {"SET K V NX PX T", "GETDEL K", "GETEX K PX T", "MSETNX K V K V"},
+     NULL},
     {"list",
      "RPUSH K V V",
      {"LRANGE K 0 -1", "LLEN K"},
-     {"LPOP K N", "LMOVE K K LEFT RIGHT", "LSET K N V", "LTRIM K N 12"}},
+     {"LPOP K N", "LMOVE K K LEFT RIGHT", "LSET K N V", "LTRIM K N 12"},
+     "SORT K ALPHA LIMIT 0 6 STORE K"},
     {"hash",
      "HSET K M V M V M V",
      {"HGETALL K", "HMGET K M M"},
-     {"HDEL K M M", "HSETNX K M V", "HINCRBY K count N", "HSET K M V"}},
+     {"HDEL K M M", "HSETNX K M V", "HINCRBY K count N", "HSET K M V"},
+     NULL},
     {"set",
      "SADD K M M M M",
      {"SMEMBERS K", "SINTER K K", "SCARD K"},
-     {"SREM K M M", "SPOP K", "SMOVE K K M", "SUNIONSTORE K K K"}},
+     {"SREM K M M", "SPOP K", "SMOVE K K M", "SUNIONSTORE K K K"},
+     "SUNIONSTORE K K K K"},
     {"zset",
      "ZADD K N M N M N M",
      {"ZRANGE K 0 -1 WITHSCORES", "ZRANK K M"},
-     {"ZREM K M", "ZINCRBY K N M", "ZPOPMIN K N", "ZREMRANGEBYSCORE K N N", "ZUNIONSTORE K 2 K K AGGREGATE MAX"}},
+     {"ZREM K M", "ZINCRBY K N M", "ZPOPMIN K N", "ZREMRANGEBYSCORE K N N", "ZUNIONSTORE K 2 K K AGGREGATE MAX"},
+     "ZRANGESTORE K K 0 -1"},
     {"stream",
      "XADD K MAXLEN 12 * M V",
      {"XRANGE K - +", "XPENDING K group - + 20", "XLEN K"},
      {"XGROUP CREATE K group 0 MKSTREAM", "XGROUP CREATE K group 0", "XREADGROUP GROUP group M COUNT 2 STREAMS K >",
       "XREADGROUP GROUP group M STREAMS K >", "XAUTOCLAIM K group M 0 0 COUNT 2", "XGROUP DELCONSUMER K group M",
-      "XTRIM K MAXLEN N"}},
+      "XTRIM K MAXLEN N"},
+     NULL},
 };
 static const struct type ANY_TYPE = {
     .reads = {"EXISTS K", "PTTL K"},
@@ -228,6 +239,9 @@ static const char *draw_from(struct sim *sim, const char *const *commands, int64
 static const char *draw_command(const struct rovers *rovers)
 {
     struct sim *sim = rovers->sim;
+
+    if (sim->work_max != 0 && rovers->type->costly != NULL && rovers->read_share < 0.5 && sim_chance(sim, 0.4))
+        return rovers->type->costly;
     const struct type *type = sim_chance(sim, 0.25) ? &ANY_TYPE : rovers->type;
 
     if (sim_chance(sim, rovers->read_share))
@@ -299,7 +313,7 @@ static void next_call_fire(struct event *event)
     struct rovers *rovers = (struct rovers *)event;
     struct sim *sim = rovers->sim;
     const char *commands[COMMANDS_MAX];
-    int64_t count = sim_chance(sim, 0.25) ? sim_draw(sim, 2, COMMANDS_MAX + 1) : 1;
+    int64_t count = sim_chance(sim, sim->work_max != 0 ? 0.6 : 0.25) ? sim_draw(sim, 2, COMMANDS_MAX + 1) : 1;
 
     for (int64_t i = 0; i < count; i++)
         commands[i] = draw_command(rovers);
@@ -367,6 +381,13 @@ struct rovers *rovers_new(struct sim *sim)
         rovers->list[i].rovers = rovers;
     sim->twin = twin_new();
     return rovers;
+}
+
+void rovers_limit_work(struct rovers *rovers)
+{
+    rovers->sim->work_max = (uint64_t)sim_draw(rovers->sim, 2, WORK_LIMIT_MAX + 1);
+    while (rovers->favourite->costly == NULL)
+        rovers->favourite = &TYPES[sim_draw(rovers->sim, 0, LENGTH(TYPES))];
 }
 
 void rovers_free(struct rovers *rovers)

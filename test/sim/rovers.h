@@ -13,6 +13,10 @@
 struct rovers *rovers_new(struct sim *sim); /* also makes sim->twin */
 void rovers_free(struct rovers *rovers);    /* NULL is fine, as for the next function */
 
+/* Gives all stores a small limit of work, and lets the rovers reach it. Call it before any node starts. The other
+ * clients must use no costly operation (store/work.h). */
+void rovers_limit_work(struct rovers *rovers);
+
 void rovers_rest(struct rovers *rovers);                  /* cancels the rest of a burst */
 void rovers_call(struct rovers *rovers);                  /* begins a burst, unless one is under way */
 void rovers_read_at(struct rovers *rovers, raft_id node); /* two rovers go to this node, and read in different ways */

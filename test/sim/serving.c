@@ -241,6 +241,8 @@ static enum mailraft_verdict machine_trial_run(void *context, const void *comman
     if (the_sim->twin != NULL && (verdict == MAILRAFT_TRIED || verdict == MAILRAFT_ONLY_READ))
         twin_note_tried(the_sim->twin, seen_by(life, life->trial.time_us), life->trial.wall_offset_us,
                         (struct text){command, size}, answer);
+    if (the_sim->twin != NULL && verdict == MAILRAFT_REFUSED)
+        twin_note_refused(the_sim->twin, (struct text){command, size}, answer);
     return verdict;
 }
 
@@ -295,6 +297,8 @@ void serving_begin(struct life *life)
 
     configure(&settings, node);
     life->service = service_new(&settings);
+    if (the_sim->work_max != 0)
+        store_limit_work(model_of(life)->context, the_sim->work_max);
     life->serving = (struct mailraft_machine){.size = sizeof life->serving,
                                               .context = life,
                                               .prepare = machine_prepare,

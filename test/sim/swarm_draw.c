@@ -130,6 +130,8 @@ static void draw_clients(struct swarm *swarm)
         users_use_scripts(swarm->users);
     if (sim->leases || sim_flip_coin())
         swarm->rovers = rovers_new(sim);
+    if (swarm->rovers != NULL && sim->seed % 8 != 2 && sim->seed % 11 == 4)
+        rovers_limit_work(swarm->rovers);
     if (sim->seed % 8 != 2)
         return;
     swarm->workers = workers_new(sim, 4 * swarm->timeout_us);

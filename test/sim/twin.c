@@ -7,10 +7,14 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
+#include "base/feature.h"
 #include "redis/commands.h"
 #include "sim/cable.h"
 #include "store/operations.h"
 #include "store/request.h"
+
+#define TOO_MUCH      "-ERR the request goes through too many keys or elements"
+#define TOO_MUCH_EXEC "-EXECABORT Transaction discarded because of: too much work"
 
 enum stage { BEFORE_ENTRY, AT_ENTRY, BEHIND_ENTRY }; /* the effects of a trial come before their entry's time */
 
@@ -25,7 +29,8 @@ struct act {
     uint32_t feature_level; /* only for an entry */
     uint64_t limit;         /* for the memory */
     bool is_query;
-    uint64_t hash; /* of the request; 0: the twin does not follow it, and the next three are empty */
+    bool is_refused; /* by a trial, so it never gets a place */
+    uint64_t hash;   /* of the request; 0: the twin does not follow it, and the next three are empty */
     char *request, *answer;
     size_t request_size;
 };
@@ -117,7 +122,7 @@ static uint64_t place_trial(struct twin *twin, struct moment seen, raft_index in
     for (size_t i = twin->count; i > 0 && twin->acts[i - 1].noted_index >= seen.index; i--) {
         struct act *act = &twin->acts[i - 1];
 
-        if (act->index != 0 || act->seen.index != seen.index || act->seen.time_us != seen.time_us)
+        if (act->index != 0 || act->is_refused || act->seen.index != seen.index || act->seen.time_us != seen.time_us)
             continue;
         act->index = index;
         act->stage = stage;
@@ -170,6 +175,14 @@ void twin_note_tried(struct twin *twin, struct moment seen, int64_t wall_offset_
     add_act(twin, (struct act){.seen = seen, .wall_offset_us = wall_offset_us}, command, answer);
 }
 
+void twin_note_refused(struct twin *twin, struct text command, const struct mailraft_buffer *answer)
+{
+    struct text error = {answer->bytes, answer->size};
+
+    if (the_sim->work_max != 0 && (text_begins(error, TOO_MUCH) || text_begins(error, TOO_MUCH_EXEC)))
+        add_act(twin, (struct act){.is_refused = true}, command, answer);
+}
+
 void twin_note_no_effects(struct twin *twin, struct moment seen)
 {
     place_trial(twin, seen, seen.index, BEHIND_ENTRY);
@@ -184,8 +197,9 @@ bool twin_has_answer(const struct twin *twin, uint64_t hash, raft_index since, s
 {
     for (size_t i = twin->count; i > 0 && twin->acts[i - 1].noted_index >= since; i--) {
         const struct act *act = &twin->acts[i - 1];
+        bool is_in_time = act->is_refused || (act->index != 0 && act->index >= since);
 
-        if (act->hash == hash && act->index != 0 && act->index >= since && text_equals(text_from(act->answer), answer))
+        if (act->hash == hash && is_in_time && text_equals(text_from(act->answer), answer))
             return true;
     }
     return false;
@@ -198,6 +212,7 @@ struct replay {
     const struct act *entry; /* the last one */
     const struct act *act;
     const char *rest; /* of the act's answer; it is not compared yet */
+    uint64_t worked;  /* by the act so far, without its scripts */
     struct mailraft_buffer out;
 };
 
@@ -231,8 +246,13 @@ static void expect_array(struct replay *replay, const char *what, size_t count)
     expect(replay, what, text_from(head));
 }
 
-static bool is_refusal(const char *answer, enum store_op op)
+static bool is_refusal(const struct replay *replay, enum store_op op)
 {
+    const char *answer = replay->rest;
+
+    if (cable_begins(answer, TOO_MUCH))
+        return the_sim->work_max != 0 && (store_op_is_read(op) || answer == replay->act->answer ||
+                                          replay->entry->feature_level < FEATURE_ANSWERS);
     if (cable_begins(answer, "-OOM "))
         return !store_op_is_read(op) && the_sim->memory_bytes_max != 0;
     if (cable_begins(answer, "-MISCONF "))
@@ -250,18 +270,24 @@ static void run_op(struct replay *replay, enum store_op op, const struct text *a
                               .out = &replay->out,
                               .awaited = true,
                               .answer_bytes_max = SIZE_MAX / 2,
+                              .worked = by_script ? 0 : replay->worked,
+                              .work_max = the_sim->work_max != 0 ? the_sim->work_max : WORK_MAX,
                               .index = act->index,
                               .time_us = act->seen.time_us,
                               .wall_offset_us = (act->is_query ? replay->entry : act)->wall_offset_us,
                               .feature_level = replay->entry->feature_level,
                               .limit = UINT64_MAX};
 
-    if (is_refusal(replay->rest, op)) {
+    if (is_refusal(replay, op)) {
         replay->rest += cable_replies_size(replay->rest, 1);
         return;
     }
     buffer_clear(&replay->out);
     store_run(op, &call);
+    if (call.is_overworked)
+        sim_fail("%s in entry %" PRIu64 " is too much work, but its request is not refused", call.name, act->index);
+    if (!by_script)
+        replay->worked = call.worked;
     struct text own = {replay->out.bytes, replay->out.size};
 
     if (by_script && text_begins(own, "*-1")) /* Lua has only one kind of null */
@@ -306,6 +332,9 @@ static void run_request(struct replay *replay)
 
     store_contents_read(&contents, act->request, act->request_size, !act->is_query);
     replay->rest = act->answer;
+    replay->worked = 0;
+    if (the_sim->work_max != 0 && cable_begins(act->answer, TOO_MUCH_EXEC))
+        return;
     if ((contents.flags & STORE_TRANSACTION) != 0)
         expect_array(replay, "EXEC", contents.ops);
     for (size_t i = 0, count; i < contents.ops; i++) {

@@ -8,6 +8,8 @@
  *           query, or a trial without effects, comes behind the last entry that its node has applied.
  * Refusals: if the real store refuses a command for lack of room or of a feature level, the twin leaves it out. So
  *           later answers show it if a part of the command took effect.
+ * Work:     the twin also leaves out a request that is refused as too much work. It counts the work of all other
+ *           requests, which must stay within the limit. So a transaction must not go on behind a write that is refused.
  * Memory:   no entry of any client may grow the data beyond the limit and its reserve. A single command that Redis
  *           refuses at its limit has no reserve.
  * Errors:   a function that finds a violation calls sim_fail(). */
@@ -44,6 +46,8 @@ void twin_note_entry(struct twin *twin, const struct mailraft_entry *entry, size
 void twin_note_query(struct twin *twin, struct moment seen, struct text query, const struct mailraft_buffer *answer);
 void twin_note_tried(struct twin *twin, struct moment seen, int64_t wall_offset_us, struct text command,
                      const struct mailraft_buffer *answer);
+/* Notes a command that a trial has refused. Its answer is valid without a place, if it says "too much work". */
+void twin_note_refused(struct twin *twin, struct text command, const struct mailraft_buffer *answer);
 void twin_note_no_effects(struct twin *twin, struct moment seen); /* the trial has ended without any */
 
 /* ---- What clients get ---- */
