@@ -1,17 +1,13 @@
 /* mailraftd - runs one member of a cluster.
  *
- * Arguments, signals and exit statuses are handled here and nowhere below. The main thread becomes the server's thread.
- * The thread "signals" waits for signals, which all other threads block. SIGTERM and SIGINT ask the node to stop.
- * SIGHUP reloads the credentials. */
+ * Exit statuses are chosen here and nowhere below. The main thread becomes the server's thread. */
 #include <errno.h>
 #include <fcntl.h>
-#include <getopt.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <malloc.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,38 +15,14 @@
 #include <unistd.h>
 
 #include "admin/http.h"
-#include "base/thread.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/memory_limit.h"
 #include "mailraftd/new_cluster.h"
+#include "mailraftd/options.h"
 #include "mailraftd/service.h"
+#include "mailraftd/signals.h"
 #include "mailraftd/supervisor.h"
 #include "mailraftd/verify.h"
-
-static const char USAGE[] =
-    "usage: mailraftd [--id N] [--rejoin-empty] [--reach ID=ADDRESS]... CONFIG.json\n"
-    "                                                run a member of a cluster\n"
-    "       mailraftd [--id N] --check CONFIG.json   only check the config\n"
-    "       mailraftd --verify PATH                  check a snapshot, or the data_dir of a stopped node\n"
-    "       mailraftd [--id N] --restore FILE CONFIG.json\n"
-    "                                                make a new cluster from a backup, if data_dir has no data\n"
-    "       mailraftd [--id N] --force-new-cluster [--yes] CONFIG.json\n"
-    "                                                make this stopped node the only member of a new cluster\n"
-    "       mailraftd --help | --version\n"
-    "\n"
-    "  --id N              be member N, even if the config names another. So all members can share one file\n"
-    "  --rejoin-empty      let this member rejoin its cluster although its data_dir was lost. It has forgotten its\n"
-    "                      promises, so the leader first removes the lost folder from the cluster\n"
-    "  --reach ID=ADDRESS  connect to member ID at this address, such as that of a tunnel or relay, and not at its\n"
-    "                      peer address\n"
-    "  --yes               let --force-new-cluster do its work. Otherwise it only prints its plan\n"
-    "\n"
-    "The state log goes to standard output, one line per event. SIGTERM and SIGINT stop the node. A leader first\n"
-    "hands over to a follower. SIGHUP reloads the certificate, the password and the secret.\n"
-    "\n"
-    "Exit status: 0 done, or stopped by a signal; 1 could not start or continue; 2 wrong arguments or config;\n"
-    "3 data_dir or backup refused (in use, damaged, or of another node or cluster); 4 a write or sync failed, or\n"
-    "the disk is full.\n";
 
 enum exit_status {
     STATUS_STOPPED = 0,
@@ -58,19 +30,6 @@ enum exit_status {
     STATUS_CONFIG = 2,
     STATUS_DATA_DIR_REFUSED = 3,
     STATUS_WRITE_FAILED = 4
-};
-
-struct program_options {
-    raft_id id; /* 0: the config's counts */
-    bool check, rejoin_empty, force_new_cluster, yes, help, version;
-    const char *path;   /* of the config */
-    const char *verify; /* what to verify; NULL: nothing */
-    const char *backup; /* what to restore; NULL: nothing */
-    int redirection_count;
-    struct redirection { /* --reach */
-        raft_id id;
-        struct address address;
-    } redirections[MEMBERS_MAX];
 };
 
 #define LAST_WORDS_MS 200 /* how long a process that ends waits until it can write to stderr */
@@ -117,139 +76,6 @@ static int die_of(const struct mailraft_error *err)
     return die(STATUS_FAILED, "Unexpected problem: %s", err->message);
 }
 
-/* ---- Arguments ---- */
-
-static bool parse_id(const char *text, raft_id *id)
-{
-    char *end;
-    errno = 0;
-    long number = strtol(text, &end, 10);
-    if (text[0] < '1' || text[0] > '9' || *end != '\0' || errno != 0 || number > INT32_MAX)
-        return false;
-    *id = (raft_id)number;
-    return true;
-}
-
-/* text: "ID=HOST:PORT" */
-static bool parse_redirection(const char *text, struct program_options *options, struct mailraft_error *err)
-{
-    if (options->redirection_count == MEMBERS_MAX)
-        return error_raise(err, &CONFIG_ERROR, "--reach was given more than %d times", MEMBERS_MAX);
-    struct redirection *redirection = &options->redirections[options->redirection_count];
-    char id[12] = "";
-    size_t length = strcspn(text, "=");
-    if (length < sizeof id && text[length] == '=')
-        memcpy(id, text, length);
-    if (!parse_id(id, &redirection->id) || !address_parse(text + length + 1, &redirection->address))
-        return error_raise(err, &CONFIG_ERROR, "--reach \"%.80s\" is not right; write ID=HOST:PORT, or ID=[IPV6]:PORT",
-                           text);
-    options->redirection_count++;
-    return true;
-}
-
-/* Larger than any character. So optopt shows whether a wrong option was short or long. No short ones exist. */
-enum {
-    OPTION_ID = 256,
-    OPTION_CHECK,
-    OPTION_REJOIN_EMPTY,
-    OPTION_REACH,
-    OPTION_VERIFY,
-    OPTION_RESTORE,
-    OPTION_FORCE_NEW_CLUSTER,
-    OPTION_YES,
-    OPTION_HELP,
-    OPTION_VERSION
-};
-
-/* Names a wrong option. A short one comes from optopt, because optind may not have moved past its argument yet. */
-static bool refuse_option(char **arguments, struct mailraft_error *err)
-{
-    if (optopt >= OPTION_ID)
-        return error_raise(err, &CONFIG_ERROR, "%.80s takes no value; see mailraftd --help", arguments[optind - 1]);
-    if (optopt != 0)
-        return error_raise(err, &CONFIG_ERROR, "unknown option -%c; see mailraftd --help", optopt);
-    return error_raise(err, &CONFIG_ERROR, "unknown option %.80s; see mailraftd --help", arguments[optind - 1]);
-}
-
-static bool parse_option(int option, char **arguments, struct program_options *options, struct mailraft_error *err)
-{
-    switch (option) {
-    case OPTION_ID:
-        return parse_id(optarg, &options->id) ||
-               error_raise(err, &CONFIG_ERROR, "--id \"%.40s\" is not right; write a whole number from 1 to 2147483647",
-                           optarg);
-    case OPTION_CHECK:
-        options->check = true;
-        return true;
-    case OPTION_REJOIN_EMPTY:
-        options->rejoin_empty = true;
-        return true;
-    case OPTION_REACH:
-        return parse_redirection(optarg, options, err);
-    case OPTION_VERIFY:
-        options->verify = optarg;
-        return true;
-    case OPTION_RESTORE:
-        options->backup = optarg;
-        return true;
-    case OPTION_FORCE_NEW_CLUSTER:
-        options->force_new_cluster = true;
-        return true;
-    case OPTION_YES:
-        options->yes = true;
-        return true;
-    case OPTION_HELP:
-        options->help = true;
-        return true;
-    case OPTION_VERSION:
-        options->version = true;
-        return true;
-    case ':':
-        return error_raise(err, &CONFIG_ERROR, "%s needs a value; see mailraftd --help", arguments[optind - 1]);
-    default:
-        return refuse_option(arguments, err);
-    }
-}
-
-static bool parse_arguments(int count, char **arguments, struct program_options *options, struct mailraft_error *err)
-{
-    static const struct option LONG[] = {{"id", required_argument, NULL, OPTION_ID},
-                                         {"check", no_argument, NULL, OPTION_CHECK},
-                                         {"rejoin-empty", no_argument, NULL, OPTION_REJOIN_EMPTY},
-                                         {"reach", required_argument, NULL, OPTION_REACH},
-                                         {"verify", required_argument, NULL, OPTION_VERIFY},
-                                         {"restore", required_argument, NULL, OPTION_RESTORE},
-                                         {"force-new-cluster", no_argument, NULL, OPTION_FORCE_NEW_CLUSTER},
-                                         {"yes", no_argument, NULL, OPTION_YES},
-                                         {"help", no_argument, NULL, OPTION_HELP},
-                                         {"version", no_argument, NULL, OPTION_VERSION},
-                                         {NULL, 0, NULL, 0}};
-    int option;
-    while ((option = getopt_long(count, arguments, ":", LONG, NULL)) != -1)
-        if (!parse_option(option, arguments, options, err))
-            return false;
-    if (options->help || options->version)
-        return true;
-    if (options->check + (options->verify != NULL) + (options->backup != NULL) + options->force_new_cluster > 1)
-        return error_raise(err, &CONFIG_ERROR, "use only one of --check, --verify, --restore and --force-new-cluster");
-    if (options->yes && !options->force_new_cluster)
-        return error_raise(err, &CONFIG_ERROR, "--yes needs --force-new-cluster; see mailraftd --help");
-    if (options->verify != NULL)
-        return optind == count ||
-               error_raise(err, &CONFIG_ERROR, "unexpected argument \"%.80s\" after --verify; see mailraftd --help",
-                           arguments[optind]);
-    if (optind == count)
-        return error_raise(err, &CONFIG_ERROR, "missing config file; see mailraftd --help");
-    if (optind < count - 1)
-        return error_raise(err, &CONFIG_ERROR,
-                           "unexpected argument \"%.80s\" after the config file; see mailraftd --help",
-                           arguments[optind + 1]);
-    options->path = arguments[optind];
-    return true;
-}
-
-/* ---- The process ---- */
-
 /* Opens /dev/null for each standard descriptor that the process was started without. Otherwise the next file to be
  * opened would get its number, and log lines could be written into the data folder. */
 static bool fill_standard_descriptors(struct mailraft_error *err)
@@ -258,82 +84,6 @@ static bool fill_standard_descriptors(struct mailraft_error *err)
         if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", O_RDWR) != fd)
             return error_raise_os(err, &SERVER_ERROR, "Couldn't open /dev/null in the place of descriptor %d", fd);
     return true;
-}
-
-static struct log *aborting_log; /* for on_abort(); NULL: not open */
-
-/* Writes the log before a failed assert ends the process, because its last lines tell what led to it. */
-static void on_abort(int signal)
-{
-    if (aborting_log != NULL)
-        log_drain(aborting_log);
-    raise(signal); /* abort() would do this, but a watchdog sends the signal only once */
-}
-
-struct signal_waiter {
-    const struct config *config;
-    struct node *node;
-    struct log *log;
-    atomic_bool ended; /* the node has stopped, and the next signal ends the waiter's thread */
-};
-
-static sigset_t awaited_signals(void)
-{
-    sigset_t signals;
-    sigemptyset(&signals);
-    sigaddset(&signals, SIGTERM);
-    sigaddset(&signals, SIGINT);
-    sigaddset(&signals, SIGHUP);
-    sigaddset(&signals, SIGUSR1);
-    sigaddset(&signals, SIGUSR2);
-    return signals;
-}
-
-static void take_signal(const struct signal_waiter *waiter, int signal)
-{
-    if (signal == SIGTERM || signal == SIGINT) {
-        node_stop(waiter->node);
-        supervisor_notify_stopping();
-    } else if (signal == SIGHUP) {
-        credentials_reload(waiter->config, waiter->log);
-    } else { /* a program wants us to open our log again */
-        log_info(waiter->log, "Ignored %s", signal == SIGUSR1 ? "SIGUSR1" : "SIGUSR2");
-    }
-}
-
-static void signal_waiter_main(void *context)
-{
-    const struct signal_waiter *waiter = context;
-    const struct timespec period = {.tv_nsec = SUPERVISOR_PERIOD_US * 1000};
-    sigset_t signals = awaited_signals();
-    struct timespec wait = {.tv_sec = 1}; /* the node's first line should come before any warning */
-    struct supervisor supervisor = {0};
-    int64_t warned_s = 0;
-    for (;;) {
-        int signal = sigtimedwait(&signals, NULL, supervisor_exists() ? &period : &wait);
-        if (waiter->ended)
-            return;
-        if (signal > 0)
-            take_signal(waiter, signal);
-        if (signal == SIGHUP) /* the certificate may be another one */
-            warned_s = 0;
-        supervisor_notify(&supervisor, waiter->config->node.board);
-        wait.tv_sec = credentials_warn(waiter->config, &warned_s, waiter->log);
-    }
-}
-
-/* Blocks the signals that the thread "signals" waits for. Must come before the first thread is started, because threads
- * inherit this. */
-static void prepare_signals(void)
-{
-    sigset_t signals = awaited_signals();
-    sigaddset(&signals, SIGCONT); /* for clock_holdups() */
-    pthread_sigmask(SIG_BLOCK, &signals, NULL);
-    /* We start no processes. But if we are the first process of a container, others become our children when their
-     * parents end. Then the kernel must not keep them as zombies after their end. */
-    sigaction(SIGCHLD, &(struct sigaction){.sa_handler = SIG_IGN}, NULL);
-    /* SA_RESETHAND: the handler raises the signal again, and this must end the process. */
-    sigaction(SIGABRT, &(struct sigaction){.sa_handler = on_abort, .sa_flags = (int)SA_RESETHAND}, NULL);
 }
 
 /* Allows as many open files as possible, because every connection is one. */
@@ -355,28 +105,6 @@ static void save_addresses(void)
         mallopt(M_ARENA_MAX, 1);
 }
 
-/* Runs the node until it stops, and a thread that waits for signals. */
-static bool run_node(const struct config *config, struct node *node, struct log *log, struct mailraft_error *err)
-{
-    struct signal_waiter waiter = {.config = config, .node = node, .log = log};
-    struct thread thread;
-    if (!thread_start(&thread, "signals", signal_waiter_main, &waiter, err))
-        return false;
-    bool good = node_run(node, err);
-    waiter.ended = true;
-    kill(getpid(), SIGTERM); /* wakes the waiter; all other threads block it */
-    thread_join(&thread);
-    return good;
-}
-
-/* Returns whether a signal to stop has come. Only valid while the thread "signals" does not run. */
-static bool told_to_stop(void *nothing)
-{
-    (void)nothing;
-    sigset_t pending;
-    return sigpending(&pending) == 0 && (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1);
-}
-
 /* Gives the node a board. The server publishes its status only for the admin port or systemd. A probe needs a status
  * that is newer than the last heartbeat. */
 static void set_board(struct config *config)
@@ -395,7 +123,7 @@ static bool start_admin(const struct config *config, struct log *log, struct htt
 {
     const struct clients_settings *clients = &config->service.clients;
     const struct clients_settings settings = {
-        .listen = config->listen_admin, .port = {.tls = clients->port.tls}, .interrupted = told_to_stop};
+        .listen = config->listen_admin, .port = {.tls = clients->port.tls}, .interrupted = signals_told_to_stop};
     const struct facts facts = {.id = config->node.id,
                                 .cluster_name = config->node.cluster_name,
                                 .data_dir = config->node.data_dir,
@@ -408,7 +136,7 @@ static bool start_admin(const struct config *config, struct log *log, struct htt
 /* Runs the node with its service. *stuck: a thread could not be joined, and may still use the service and the log. */
 static bool run_service(struct config *config, struct log *log, bool *stuck, struct mailraft_error *err)
 {
-    config->service.clients.interrupted = told_to_stop;
+    config->service.clients.interrupted = signals_told_to_stop;
     config->service.admin_files = config->listen_admin.port != 0 ? HTTP_FILES_MAX : 0;
     set_board(config);
     struct service *service = service_new(&config->service);
@@ -417,7 +145,7 @@ static bool run_service(struct config *config, struct log *log, bool *stuck, str
     struct node *node = node_new(&config->node, log);
     struct http *http = NULL;
     bool started = start_admin(config, log, &http, err) && service_start(service, node, log, err);
-    bool good = started ? run_node(config, node, log, err) : told_to_stop(NULL);
+    bool good = started ? signals_run_node(config, node, log, err) : signals_told_to_stop(NULL);
     http_stop(http);
     service_stop(service);
     *stuck = node_is_stuck(node);
@@ -432,7 +160,7 @@ static bool run(struct config *config, struct mailraft_error *err)
     struct log *log = log_open(STDOUT_FILENO, config->node.id, config->log_level, err);
     if (log == NULL)
         return false;
-    aborting_log = log;
+    signals_drain_on_abort(log);
     bool stuck;
     bool good = run_service(config, log, &stuck, err);
     sigaction(SIGABRT, &(struct sigaction){.sa_handler = SIG_DFL}, NULL);
@@ -526,10 +254,10 @@ int main(int count, char **arguments)
     static struct address reach[MEMBERS_MAX];
     struct mailraft_error err = {0};
     sigaction(SIGPIPE, &(struct sigaction){.sa_handler = SIG_IGN}, NULL); /* before anything is printed */
-    if (!fill_standard_descriptors(&err) || !parse_arguments(count, arguments, &options, &err))
+    if (!fill_standard_descriptors(&err) || !options_parse(count, arguments, &options, &err))
         return die_of(&err);
     if (options.help || options.version) {
-        fputs(options.help ? USAGE : "mailraftd " MAILRAFT_VERSION "\n", stdout);
+        fputs(options.help ? OPTIONS_USAGE : "mailraftd " MAILRAFT_VERSION "\n", stdout);
         return end_of_answer();
     }
     if (options.verify != NULL)
@@ -544,7 +272,7 @@ int main(int count, char **arguments)
         bool only_plans = options.force_new_cluster && !options.yes;
         return new_cluster(&config, options.backup, only_plans, &err) ? end_of_answer() : die_of(&err);
     }
-    prepare_signals();
+    signals_prepare();
     save_addresses();
     raise_file_limit();
     return run(&config, &err) ? STATUS_STOPPED : die_of(&err);

@@ -1,0 +1,25 @@
+/* options.h - the command line of mailraftd. */
+#ifndef MAILRAFTD_OPTIONS_H
+#define MAILRAFTD_OPTIONS_H
+
+#include "mailraftd/config.h"
+
+extern const char OPTIONS_USAGE[]; /* what --help prints */
+
+struct program_options {
+    raft_id id; /* 0: the config's counts */
+    bool check, rejoin_empty, force_new_cluster, yes, help, version;
+    const char *path;   /* of the config */
+    const char *verify; /* what to verify; NULL: nothing */
+    const char *backup; /* what to restore; NULL: nothing */
+    int redirection_count;
+    struct redirection { /* --reach */
+        raft_id id;
+        struct address address;
+    } redirections[MEMBERS_MAX];
+};
+
+/* Fills options, which must be all zeros. Its texts point into the arguments. Raises CONFIG_ERROR. */
+bool options_parse(int count, char **arguments, struct program_options *options, struct mailraft_error *err);
+
+#endif

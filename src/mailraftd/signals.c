@@ -1,0 +1,108 @@
+#include "mailraftd/signals.h"
+
+#include <signal.h>
+#include <stdatomic.h>
+#include <unistd.h>
+
+#include "base/thread.h"
+#include "mailraftd/credentials.h"
+#include "mailraftd/supervisor.h"
+
+static struct log *aborting_log; /* for on_abort(); NULL: not open */
+
+/* Writes the log before a failed assert ends the process, because its last lines tell what led to it. */
+static void on_abort(int signal)
+{
+    if (aborting_log != NULL)
+        log_drain(aborting_log);
+    raise(signal); /* abort() would do this, but a watchdog sends the signal only once */
+}
+
+void signals_drain_on_abort(struct log *log)
+{
+    aborting_log = log;
+}
+
+struct signal_waiter {
+    const struct config *config;
+    struct node *node;
+    struct log *log;
+    atomic_bool ended; /* the node has stopped, and the next signal ends the waiter's thread */
+};
+
+static sigset_t awaited_signals(void)
+{
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGHUP);
+    sigaddset(&signals, SIGUSR1);
+    sigaddset(&signals, SIGUSR2);
+    return signals;
+}
+
+static void take_signal(const struct signal_waiter *waiter, int signal)
+{
+    if (signal == SIGTERM || signal == SIGINT) {
+        node_stop(waiter->node);
+        supervisor_notify_stopping();
+    } else if (signal == SIGHUP) {
+        credentials_reload(waiter->config, waiter->log);
+    } else { /* a program wants us to open our log again */
+        log_info(waiter->log, "Ignored %s", signal == SIGUSR1 ? "SIGUSR1" : "SIGUSR2");
+    }
+}
+
+static void signal_waiter_main(void *context)
+{
+    const struct signal_waiter *waiter = context;
+    const struct timespec period = {.tv_nsec = SUPERVISOR_PERIOD_US * 1000};
+    sigset_t signals = awaited_signals();
+    struct timespec wait = {.tv_sec = 1}; /* the node's first line should come before any warning */
+    struct supervisor supervisor = {0};
+    int64_t warned_s = 0;
+    for (;;) {
+        int signal = sigtimedwait(&signals, NULL, supervisor_exists() ? &period : &wait);
+        if (waiter->ended)
+            return;
+        if (signal > 0)
+            take_signal(waiter, signal);
+        if (signal == SIGHUP) /* the certificate may be another one */
+            warned_s = 0;
+        supervisor_notify(&supervisor, waiter->config->node.board);
+        wait.tv_sec = credentials_warn(waiter->config, &warned_s, waiter->log);
+    }
+}
+
+void signals_prepare(void)
+{
+    sigset_t signals = awaited_signals();
+    sigaddset(&signals, SIGCONT); /* for clock_holdups() */
+    pthread_sigmask(SIG_BLOCK, &signals, NULL);
+    /* We start no processes. But if we are the first process of a container, others become our children when their
+     * parents end. Then the kernel must not keep them as zombies after their end. */
+    sigaction(SIGCHLD, &(struct sigaction){.sa_handler = SIG_IGN}, NULL);
+    /* SA_RESETHAND: the handler raises the signal again, and this must end the process. */
+    sigaction(SIGABRT, &(struct sigaction){.sa_handler = on_abort, .sa_flags = (int)SA_RESETHAND}, NULL);
+}
+
+bool signals_run_node(const struct config *config, struct node *node, struct log *log, struct mailraft_error *err)
+{
+    struct signal_waiter waiter = {.config = config, .node = node, .log = log};
+    struct thread thread;
+    if (!thread_start(&thread, "signals", signal_waiter_main, &waiter, err))
+        return false;
+    bool good = node_run(node, err);
+    waiter.ended = true;
+    kill(getpid(), SIGTERM); /* wakes the waiter; all other threads block it */
+    thread_join(&thread);
+    return good;
+}
+
+bool signals_told_to_stop(void *nothing)
+{
+    (void)nothing;
+    sigset_t pending;
+    return sigpending(&pending) == 0 && (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1);
+}
