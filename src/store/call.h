@@ -62,6 +62,7 @@ struct store_call {
     uint64_t visited;             /* the work of this request's reads so far (work.h) */
     uint64_t worked;              /* likewise for its other operations. Only this number is the same on all nodes */
     uint64_t work_max;            /* the limit for each of these two */
+    bool *gave_way;               /* NULL, or the operation must be short. It sets this instead of being long */
     bool is_overworked;           /* a write was refused as too much work, so the whole request must be undone */
     bool is_read;                 /* the operation is a read */
     bool is_spared;               /* the operation may use the whole reserve */

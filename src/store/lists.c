@@ -2,9 +2,10 @@
 #include "base/buffer.h"
 #include "store/call.h"
 
-#define BYTES_PER_WORK    256 /* moving this many bytes counts as one item for store_may_work() */
-#define COMPARED_PER_BYTE 4   /* comparing is this many times as fast as writing (store_count_bytes) */
-#define RANKS_PER_WORK    8   /* of those that LPOS writes */
+#define LOOK_ELEMENTS     4096 /* a search looks this often whether it must give way */
+#define BYTES_PER_WORK    256  /* moving this many bytes counts as one item for store_may_work() */
+#define COMPARED_PER_BYTE 4    /* comparing is this many times as fast as writing (store_count_bytes) */
+#define RANKS_PER_WORK    8    /* of those that LPOS writes */
 
 enum end { LEFT, RIGHT };
 
@@ -256,6 +257,9 @@ static bool find_next(struct finder *finder, size_t *rank)
         bytes +=
             element.size == finder->element.size || element.size < TREE_LEAF_BYTES ? element.size : TREE_LEAF_BYTES;
         found = text_equals(element, finder->element);
+        if (finder->seen % LOOK_ELEMENTS == 0 &&
+            store_gives_way(call, store_work_of_passing(call, finder->seen - first)))
+            break;
     }
     store_count_work(call, store_work_of_passing(call, finder->seen) - store_work_of_passing(call, first));
     store_count_bytes(call, bytes / COMPARED_PER_BYTE);

@@ -55,7 +55,7 @@ static void collect(struct search *search, struct text text)
 
 static bool goes_on(const struct search *search)
 {
-    return search->left > 0 && search->steps > 0 && !search->call->too_large;
+    return search->left > 0 && search->steps > 0 && !search->call->too_large && !store_gives_way(search->call, 0);
 }
 
 static bool visit_key(void *context, struct key *key)

@@ -3,7 +3,6 @@
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdatomic.h>
-#include <sys/param.h>
 
 #include "base/buffer.h"
 #include "base/bytes.h"
@@ -23,7 +22,6 @@
 #define QUARTERS_LOAD 2 /* to become known, because a worker may have to load it before it can empty the store */
 #define QUARTERS_ALL  4
 
-#define LONG_ITEMS  40000 /* a command with this much work (work.h) is long: some 20 ms */
 #define EARLY_US    20000 /* a trial that has run for longer is not postponed for a long command */
 #define LONG_PLACES 251   /* for scripts with long commands */
 
@@ -104,22 +102,16 @@ static bool should_postpone(const struct scripts *scripts)
     return !scripts->is_protected && clock_now_us() - scripts->trial_began_us < EARLY_US;
 }
 
-/* Runs a command of a script. If a long one would have to be postponed, the command starts close to the limit of work.
- * Then it gives up at its first check after LONG_ITEMS. */
+/* Runs a command of a script. If a long one would have to be postponed, the command is asked to be short. */
 static void run_command(struct scripts *scripts, enum store_op op, struct store_call *call)
 {
-    bool must_be_short = should_postpone(scripts);
-    if (must_be_short) {
-        call->visited = MAX(call->visited, WORK_MAX - LONG_ITEMS);
-        call->worked = MAX(call->worked, WORK_MAX - LONG_ITEMS);
-    }
+    bool gave_way = false;
     uint64_t items_before = call->visited + call->worked;
-    size_t began = call->out->size;
+    call->gave_way = should_postpone(scripts) ? &gave_way : NULL;
     trial_run(scripts->trial, op, scripts->database, call);
-    if (call->visited + call->worked - items_before < LONG_ITEMS)
-        return;
-    scripts->has_long_command = true;
-    if (must_be_short && call->out->bytes[began] == '-')
+    call->gave_way = NULL;
+    scripts->has_long_command |= gave_way || call->visited + call->worked - items_before >= WORK_LONG;
+    if (gave_way)
         stop(scripts, CANCELLED);
 }
 

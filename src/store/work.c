@@ -41,6 +41,14 @@ static uint64_t work_left(const struct store_call *call)
     return done < call->work_max ? call->work_max - done : 0;
 }
 
+bool store_gives_way(const struct store_call *call, size_t items)
+{
+    if (call->gave_way == NULL || (items <= WORK_LONG && call->visited + call->worked + items <= WORK_LONG))
+        return false;
+    *call->gave_way = true;
+    return true;
+}
+
 static bool refuse(struct store_call *call)
 {
     call->is_overworked |= !call->is_read && call->feature_level >= FEATURE_ANSWERS;
@@ -49,7 +57,7 @@ static bool refuse(struct store_call *call)
 
 bool store_may_work(struct store_call *call, size_t items)
 {
-    if (work_left(call) == 0)
+    if (work_left(call) == 0 || store_gives_way(call, items))
         return refuse(call);
     store_count_work(call, items);
     return true;
@@ -57,7 +65,9 @@ bool store_may_work(struct store_call *call, size_t items)
 
 bool store_work_fits(struct store_call *call, size_t items)
 {
-    if (call->feature_level < FEATURE_ANSWERS || call->is_repeated || items <= work_left(call))
+    if (call->feature_level < FEATURE_ANSWERS || call->is_repeated)
+        return true;
+    if (items <= work_left(call) && !store_gives_way(call, items))
         return true;
     call->out->size = call->answer_began;
     return refuse(call);

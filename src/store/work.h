@@ -7,6 +7,8 @@
  * Limit:     no further step begins after WORK_MAX items. A step that has begun is finished, so any key can be read or
  *            removed as a whole. A step that builds or thins out a collection must fit into the limit. An operation
  *            checks before it changes anything. store.c undoes the rest of a transaction.
+ * Long:      a script may ask an operation to be short (scripts.h). The operation then *gives way*: it fails at the
+ *            first check that would take the request beyond WORK_LONG items.
  * Reads:     have a count of their own, because only the node that answers runs them. They never decide about a write.
  * Levels:    the count of a write decides what an entry does. So it must not depend on the node, on the shape of a
  *            tree, or on whether anybody waits for the answer. It never changes for a level that has been released. */
@@ -16,7 +18,8 @@
 #include "store/store.h"
 
 #define WORK_MAX     10000000
-#define REMOVAL_WORK 2 /* items for removing one member from a set or a sorted set, from FEATURE_ANSWERS on */
+#define WORK_LONG    40000 /* some 20 ms */
+#define REMOVAL_WORK 2     /* items for removing one member from a set or a sorted set, from FEATURE_ANSWERS on */
 
 struct store_call;
 
@@ -28,6 +31,10 @@ void store_count_work(struct store_call *call, size_t items); /* for work that i
 /* Checks, from FEATURE_ANSWERS on, that this many more items stay within the limit. Counts nothing. If they do not,
  * replaces the operation's reply by an error, and returns false. */
 bool store_work_fits(struct store_call *call, size_t items);
+
+/* Returns whether the operation must give way before this many more items. Its reply is then thrown away. The two checks
+ * above include this one. A search that they do not limit calls it as it goes. */
+bool store_gives_way(const struct store_call *call, size_t items);
 
 /* These two count only from FEATURE_ANSWERS on. bytes: that are written to fresh memory, or compared. */
 void store_count_more(struct store_call *call, size_t items);

@@ -134,7 +134,7 @@ Test(scripts, writes_wait_from_the_start_only_if_the_last_run_had_a_long_command
     struct caller *caller = caller_open(sim, 1);
     sim_log_keep(sim);
     cr_assert_str_eq(caller_ask(caller, "SETRANGE text 3299 x"), "3300");
-    run_on_a_busy_key(sim, ONE_STEP_COMMAND, 3300);
+    cr_assert_eq(run_on_a_busy_key(sim, ONE_STEP_COMMAND, 3300).ended, 1);
     cr_assert_eq(run_on_a_busy_key(sim, ONE_STEP_COMMAND, 3300).begun, 1);
     cr_assert_str_eq(caller_ask(caller, "SET text x"), "OK");
     cr_assert_eq(run_on_a_busy_key(sim, ONE_STEP_COMMAND, 1).begun, 1);

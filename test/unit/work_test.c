@@ -222,3 +222,55 @@ Test(work, a_transaction_that_could_be_undone_ends_like_any_other)
     }
     cr_assert_eq(digests[0], digests[1]);
 }
+
+static void call_50000_times(const char *arguments)
+{
+    for (int first = 0; first < 50000; first += 1000) {
+        char script[100];
+        snprintf(script, sizeof script, "eval|for i = %d, %d do redis.call(%s) end|0", first, first + 999, arguments);
+        twins_ask(script);
+    }
+}
+
+/* Each of these gives way at first, so that the script is postponed. The script must never see that as an error. */
+Test(work, a_script_gets_the_answer_of_a_long_command)
+{
+    static const char *const ROWS[][2] = {{"'zrangestore','copy','z',0,-1", ":50000"},
+                                          {"'zunionstore','copy',1,'z'", ":50000"},
+                                          {"'geosearchstore','copy','z','frommember',0,'byradius',1,'km'", ":50000"},
+                                          {"'zremrangebyrank','z',5000,-5001", ":40000"},
+                                          {"'lrem','l',0,'x'", ":50000"}};
+    call_50000_times("'zadd', 'z', 1, i");
+    ask_repeated("del|l", "rpush|l|x|x|x|x|x|x|x|x|x|x", 5000, "llen|l");
+    for (size_t i = 0; i < sizeof ROWS / sizeof ROWS[0]; i++) {
+        char script[200];
+        snprintf(script, sizeof script, "eval|return redis.pcall(%s)|0", ROWS[i][0]);
+        const char *answer = twins_ask(script);
+        cr_assert(strstr(answer, ROWS[i][1]) != NULL, "%s: %s", script, answer);
+    }
+}
+
+/* A trial that the machine has delayed is not postponed, so there are several tries. Each has a new script, because one
+ * that is known to be long is postponed before it starts. */
+static void assert_postponed_once(const char *expression, const char *answer)
+{
+    char script[100];
+    const char *const commands[] = {script, NULL};
+    int tries = 0;
+    do {
+        cr_assert_lt(tries, 20, "%s is never postponed", expression);
+        snprintf(script, sizeof script, "eval|return %s -- %d|0", expression, tries++);
+    } while (strcmp(twins_try(commands), "postponed") != 0);
+    cr_assert_str_eq(twins_try(commands), answer);
+}
+
+Test(work, a_long_search_in_a_script_gives_way_before_its_end)
+{
+    twins_ask("rpush|l|x");
+    for (int i = 0; i < 300; i++)
+        twins_ask("eval|redis.call('rpush', 'l', ('k'):rep(5000):byte(1, -1))|0");
+    call_50000_times("'set', i, 1");
+    assert_postponed_once("#redis.call('keys', '*')", ":50001");
+    assert_postponed_once("redis.call('lrem', 'l', 0, 'y')", ":0");
+    cr_assert_str_eq(twins_try((const char *const[]){"eval|return redis.call('lpos', 'l', 'x')|0", NULL}), ":0");
+}
