@@ -182,11 +182,6 @@ static void put_uncertain(struct session *session, const uint8_t *refusal, size_
                     size > 3 ? (int)size - 3 : 0, size > 3 ? (const char *)refusal + 1 : "");
 }
 
-static bool is_disk_refusal(const uint8_t *answer, size_t size)
-{
-    return text_begins((struct text){answer, size}, "-MISCONF");
-}
-
 /* Writes a request into exchange->bytes that has only the head of blocked->request. */
 static void put_head(struct blocked *blocked, enum store_op op)
 {
@@ -212,7 +207,7 @@ static void ask_later(struct blocked *blocked)
 
 static void take_brief_answer(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
-    if (is_disk_refusal(bytes, size)) {
+    if (store_is_disk_refusal((struct text){bytes, size})) {
         ask_later(context);
         return;
     }
@@ -264,7 +259,7 @@ static void take_answer(struct session *session, void *context, const uint8_t *b
         fall_asleep(blocked, text_u64((struct text){bytes + 1, size - 1}, 0));
     else if (size > 0 && !blocked->exchange->is_begun)
         mailraft_buffer_put(session_reply(session), bytes, size);
-    else if (is_disk_refusal(bytes, size))
+    else if (store_is_disk_refusal((struct text){bytes, size}))
         peek(blocked, bytes, size);
     else
         put_uncertain(session, bytes, size);

@@ -744,7 +744,7 @@ static bool answers_logged(const struct letter *letter)
 {
     struct text answer = {letter->reply.bytes.bytes, letter->reply.bytes.size};
     return letter->reply.outcome == OUTCOME_APPLIED ||
-           (letter->reply.outcome == OUTCOME_REFUSED && !text_begins(answer, "-MISCONF"));
+           (letter->reply.outcome == OUTCOME_REFUSED && !store_is_disk_refusal(answer));
 }
 
 /* Returns the outcome that a reply reports, or OUTCOME_UNCERTAIN if the reply does not fit the request. Replies may

@@ -472,6 +472,11 @@ uint64_t store_next_random(uint64_t *state)
 
 /* ---- Room ---- */
 
+bool store_is_disk_refusal(struct text answer)
+{
+    return text_begins(answer, "-MISCONF");
+}
+
 bool store_check_disks(enum mailraft_room room, bool grows, size_t size, struct mailraft_buffer *out)
 {
     if (room == MAILRAFT_ROOM_LAST)

@@ -66,6 +66,8 @@ void store_request_watch(struct store_request *request, struct text key, uint64_
 void store_request_ops(struct store_request *request);
 void store_request_op(struct store_request *request, enum store_op op, const struct text *arguments, size_t count);
 
+bool store_is_disk_refusal(struct text answer); /* the command was refused because the disks lack room */
+
 bool store_op_is_read(enum store_op op);   /* the operation changes nothing, so it may be a query */
 bool store_op_is_script(enum store_op op); /* a request with this operation needs a trial */
 bool store_op_may_join(enum store_op op);  /* it is no script, and does not conflict with every other entry */
