@@ -102,6 +102,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has completed no scrub in the last 24 hours."
 
+      - alert: MailraftReloadFailed
+        expr: mailraft_credentials_reload_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not load its changed credentials. Read its log."
+
       - alert: MailraftCertificateExpires
         expr: mailraft_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
         labels: {severity: warning}

@@ -74,7 +74,11 @@ static void put_process(struct mailraft_buffer *out, const struct facts *facts)
     put_seconds(out, "process_cpu_seconds_total", user_us + system_us, "Processor time of the process.");
     if (facts->certificate_expiry_s != NULL)
         put_seconds(out, "mailraft_certificate_expiry_timestamp_seconds", *facts->certificate_expiry_s * 1000000,
-                    "When this node's certificate expires.");
+                    "When the first certificate in this node's chain expires.");
+    put(out, "mailraft_credentials_reload_failed", facts->board->reload_failed,
+        "1 if the changed config, certificates or passwords could not be loaded.");
+    put(out, "mailraft_passwords", facts->board->passwords, "Passwords that clients may use: 2 during a change.");
+    put(out, "mailraft_cluster_secrets", facts->board->secrets, "Secrets that peers may use: 2 during a change.");
     FILE *file = fopen("/proc/self/statm", "re");
     if (file == NULL)
         return;

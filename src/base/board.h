@@ -28,6 +28,10 @@ struct board {         /* all zeros at first */
     struct histogram syncs, round_trips;
     _Atomic uint64_t leader_changes[CHANGE_CAUSE_COUNT];
 
+    /* The thread "signals" writes these. */
+    _Atomic uint64_t passwords, secrets; /* how many are in force */
+    _Atomic bool reload_failed;
+
     /* The clients' thread writes these. */
     _Atomic uint64_t clients, connections, failed_logins;
     struct command_times {

@@ -183,6 +183,18 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'mailraft_credentials_reload_failed{job="mailraft",instance="a"}', values: 1x6 0}
+      - {series: 'mailraft_credentials_reload_failed{job="mailraft",instance="brief"}', values: 0x4 1 1 0}
+    alert_rule_test:
+      - alertname: MailraftReloadFailed
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: warning}
+            exp_annotations: {summary: "a could not load its changed credentials. Read its log."}
+      - {alertname: MailraftReloadFailed, eval_time: 7m, exp_alerts: []}
+
+  - interval: 1m
+    input_series:
       - {series: 'mailraft_certificate_expiry_timestamp_seconds{job="mailraft",instance="a"}', values: 1200000}
       - {series: 'mailraft_certificate_expiry_timestamp_seconds{job="mailraft",instance="good"}', values: 1220000}
     alert_rule_test:
