@@ -1,18 +1,20 @@
 #include "base/secret.h"
 
+#include <assert.h>
 #include <sodium.h>
 #include <string.h>
 
 #include "base/memory.h"
 #include "base/thread.h"
 
-struct secret_hash {
-    uint8_t bytes[crypto_hash_sha256_BYTES]; /* zeros: not set */
+struct secret_hashes {
+    int count; /* 0: not set */
+    uint8_t list[SECRET_VALUES_MAX][crypto_hash_sha256_BYTES];
 };
 
 struct secret {
-    struct mutex mutex; /* guards the hash */
-    struct secret_hash hash;
+    struct mutex mutex; /* guards the hashes */
+    struct secret_hashes hashes;
 };
 
 _Static_assert(crypto_auth_KEYBYTES == crypto_hash_sha256_BYTES, "the hash is the key of proofs");
@@ -20,6 +22,8 @@ _Static_assert(crypto_auth_BYTES == SECRET_PROOF_BYTES, "a proof fits");
 
 struct secret *secret_new(void)
 {
+    int started = sodium_init();
+    assert(started >= 0);
     struct secret *secret = memory_new(sizeof *secret);
     mutex_init(&secret->mutex);
     return secret;
@@ -31,41 +35,66 @@ void secret_free(struct secret *secret)
     memory_free(secret);
 }
 
-static struct secret_hash hash_of(struct secret *secret)
+static struct secret_hashes hashes_of(struct secret *secret)
 {
     mutex_lock(&secret->mutex);
-    struct secret_hash hash = secret->hash;
+    struct secret_hashes hashes = secret->hashes;
     mutex_unlock(&secret->mutex);
-    return hash;
+    return hashes;
+}
+
+void secret_set_all(struct secret *secret, const char *const *texts, int count)
+{
+    assert(count >= 1 && count <= SECRET_VALUES_MAX);
+    struct secret_hashes hashes = {.count = count};
+    for (int i = 0; i < count; i++)
+        crypto_hash_sha256(hashes.list[i], (const uint8_t *)texts[i], strlen(texts[i]));
+    mutex_lock(&secret->mutex);
+    secret->hashes = hashes;
+    mutex_unlock(&secret->mutex);
 }
 
 void secret_set(struct secret *secret, const char *text)
 {
-    struct secret_hash hash;
-    crypto_hash_sha256(hash.bytes, (const uint8_t *)text, strlen(text));
-    mutex_lock(&secret->mutex);
-    secret->hash = hash;
-    mutex_unlock(&secret->mutex);
+    secret_set_all(secret, &text, 1);
+}
+
+int secret_count(struct secret *secret)
+{
+    return secret != NULL ? hashes_of(secret).count : 0;
 }
 
 bool secret_is_set(struct secret *secret)
 {
-    return secret != NULL && !sodium_is_zero(hash_of(secret).bytes, sizeof(struct secret_hash));
+    return secret_count(secret) > 0;
 }
 
 bool secret_matches(struct secret *secret, const void *guess, size_t size)
 {
-    struct secret_hash hash;
-    crypto_hash_sha256(hash.bytes, guess, size);
-    return crypto_verify_32(hash.bytes, hash_of(secret).bytes) == 0;
+    struct secret_hashes hashes = hashes_of(secret);
+    uint8_t hash[crypto_hash_sha256_BYTES];
+    crypto_hash_sha256(hash, guess, size);
+    bool matches = false;
+    for (int i = 0; i < hashes.count; i++)
+        matches |= crypto_verify_32(hash, hashes.list[i]) == 0;
+    return matches;
 }
 
-void secret_prove(struct secret *secret, const void *message, size_t size, uint8_t proof[SECRET_PROOF_BYTES])
+void secret_prove(struct secret *secret, int value, const void *message, size_t size, uint8_t proof[SECRET_PROOF_BYTES])
 {
-    crypto_auth(proof, message, size, hash_of(secret).bytes);
+    struct secret_hashes hashes = hashes_of(secret);
+    assert(hashes.count > 0);
+    crypto_auth(proof, message, size, hashes.list[value % hashes.count]);
 }
 
-bool secret_verify(struct secret *secret, const void *message, size_t size, const uint8_t proof[SECRET_PROOF_BYTES])
+bool secret_verify(struct secret *secret, const void *message, size_t size, const uint8_t proof[SECRET_PROOF_BYTES],
+                   int *value)
 {
-    return crypto_auth_verify(proof, message, size, hash_of(secret).bytes) == 0;
+    struct secret_hashes hashes = hashes_of(secret);
+    for (int i = 0; i < hashes.count; i++)
+        if (crypto_auth_verify(proof, message, size, hashes.list[i]) == 0) {
+            *value = i;
+            return true;
+        }
+    return false;
 }

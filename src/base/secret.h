@@ -1,5 +1,6 @@
 /* secret.h - a password or a shared secret, which can be replaced while the node runs.
  *
+ * A secret may have several values, such as an old and a new one during a change. Each of them is accepted.
  * Comparisons use the secret's SHA-256, so their duration says nothing about the secret or its length.
  * Threads:   any thread may call any function between new and free. */
 #ifndef BASE_SECRET_H
@@ -10,19 +11,28 @@
 #include <stdint.h>
 
 #define SECRET_PROOF_BYTES 32
+#define SECRET_VALUES_MAX  4
 
 struct secret;
 
 struct secret *secret_new(void); /* not set yet */
 void secret_free(struct secret *secret);
 
-void secret_set(struct secret *secret, const char *text); /* text: not empty */
+/* Replaces all values at once, with 1 to SECRET_VALUES_MAX texts. */
+void secret_set_all(struct secret *secret, const char *const *texts, int count);
+void secret_set(struct secret *secret, const char *text); /* to this one value */
+int secret_count(struct secret *secret);                  /* of its values; 0 for NULL */
 bool secret_is_set(struct secret *secret);                /* false for NULL */
 
 bool secret_matches(struct secret *secret, const void *guess, size_t size);
 
-/* Writes a proof for a message: its HMAC-SHA-512-256 (RFC 2104). Nobody can make it without the secret. */
-void secret_prove(struct secret *secret, const void *message, size_t size, uint8_t proof[SECRET_PROOF_BYTES]);
-bool secret_verify(struct secret *secret, const void *message, size_t size, const uint8_t proof[SECRET_PROOF_BYTES]);
+/* Writes a proof for a message: its HMAC-SHA-512-256 (RFC 2104). Nobody can make it without the secret.
+ * value: which one to use, from 0. The numbers wrap around, because another thread may just have removed a value. */
+void secret_prove(struct secret *secret, int value, const void *message, size_t size,
+                  uint8_t proof[SECRET_PROOF_BYTES]);
+
+/* Returns whether a proof was made with one of the values. If so, sets *value to its number. */
+bool secret_verify(struct secret *secret, const void *message, size_t size, const uint8_t proof[SECRET_PROOF_BYTES],
+                   int *value);
 
 #endif

@@ -8,7 +8,8 @@
 #include "mail/wire.h"
 
 enum verdict { VERDICT_GOOD, VERDICT_WRONG_HOST, VERDICT_WRONG_PROOF };
-#define VERDICT_BYTES (1 + SECRET_PROOF_BYTES)
+#define VERDICT_BYTES     (1 + SECRET_PROOF_BYTES)
+#define VERDICT_BYTES_MAX (1 + SECRET_VALUES_MAX * SECRET_PROOF_BYTES)
 
 /* ---- Hellos ---- */
 
@@ -71,13 +72,24 @@ static struct claim claim_of(const struct handshake *handshake, bool is_ours)
     return claim;
 }
 
+/* Returns how many proofs a good verdict has: ours, or that of the other end. */
+static size_t count_proofs(const struct handshake *handshake, bool is_ours)
+{
+    uint32_t count = (is_ours ? handshake->ours : handshake->theirs)->secret_count;
+    if (handshake->calls != is_ours || handshake->ours->secret_count == 0 || handshake->theirs->secret_count == 0)
+        return 1;
+    return count < SECRET_VALUES_MAX ? count : SECRET_VALUES_MAX;
+}
+
 bool handshake_approve(const struct handshake *handshake, struct mailraft_error *err)
 {
-    uint8_t verdict[VERDICT_BYTES] = {VERDICT_GOOD};
+    uint8_t verdict[VERDICT_BYTES_MAX] = {VERDICT_GOOD};
     struct claim claim = claim_of(handshake, true);
-    if (handshake->ours->has_secret)
-        secret_prove(handshake->self->secret, &claim, sizeof claim, verdict + 1);
-    return write_part(handshake->stream, verdict, sizeof verdict, err);
+    size_t count = count_proofs(handshake, true);
+    for (size_t i = 0; handshake->ours->has_secret && i < count; i++)
+        secret_prove(handshake->self->secret, handshake->shared_value + (int)i, &claim, sizeof claim,
+                     verdict + 1 + i * SECRET_PROOF_BYTES);
+    return write_part(handshake->stream, verdict, 1 + count * SECRET_PROOF_BYTES, err);
 }
 
 static void refuse(const struct handshake *handshake, enum verdict reason)
@@ -113,17 +125,32 @@ static bool check_host(const struct handshake *handshake, struct mailraft_error 
                        known.list[0].host, handshake->theirs->sender);
 }
 
-static bool hear_verdict(const struct handshake *handshake, struct mailraft_error *err)
+/* Returns whether one of the other end's proofs fits a value of our secret, and notes that value. */
+static bool find_shared_value(struct handshake *handshake, const uint8_t *proofs, size_t count)
 {
-    uint8_t verdict[VERDICT_BYTES];
-    if (!read_part(handshake->stream, verdict, sizeof verdict, clock_now_us() + HANDSHAKE_US, handshake->stop, err))
+    struct claim claim = claim_of(handshake, false);
+    for (size_t i = 0; i < count; i++)
+        if (secret_verify(handshake->self->secret, &claim, sizeof claim, proofs + i * SECRET_PROOF_BYTES,
+                          &handshake->shared_value))
+            return true;
+    return false;
+}
+
+static bool hear_verdict(struct handshake *handshake, struct mailraft_error *err)
+{
+    uint8_t verdict[VERDICT_BYTES_MAX];
+    int64_t deadline_us = clock_now_us() + HANDSHAKE_US;
+    if (!read_part(handshake->stream, verdict, VERDICT_BYTES, deadline_us, handshake->stop, err))
         return false;
     if (verdict[0] == VERDICT_WRONG_HOST)
         return error_raise(err, &PROTOCOL_ERROR,
                            "it refuses our certificate, which does not name the host by which it knows this node");
-    struct claim claim = claim_of(handshake, false);
+    size_t count = verdict[0] == VERDICT_GOOD ? count_proofs(handshake, false) : 1;
+    if (count > 1 && !read_part(handshake->stream, verdict + VERDICT_BYTES, (count - 1) * SECRET_PROOF_BYTES,
+                                deadline_us, handshake->stop, err))
+        return false;
     if (verdict[0] == VERDICT_GOOD &&
-        (!handshake->ours->has_secret || secret_verify(handshake->self->secret, &claim, sizeof claim, verdict + 1)))
+        (!handshake->ours->has_secret || find_shared_value(handshake, verdict + 1, count)))
         return true;
     if (!handshake->calls)
         refuse(handshake, VERDICT_WRONG_PROOF);
@@ -137,7 +164,7 @@ bool handshake_needs_proofs(const struct handshake *handshake)
            theirs->needs_tls;
 }
 
-bool handshake_authenticate(const struct handshake *handshake, struct mailraft_error *err)
+bool handshake_authenticate(struct handshake *handshake, struct mailraft_error *err)
 {
     if (!check_settings(handshake, err))
         return false;

@@ -8,7 +8,10 @@
  *                 1  32 bytes  with 0 and a secret: the sender's proof. Otherwise zeros
  *
  *            A proof covers both challenges, both ids, the direction and the TLS connection. So it is of no use on
- *            another connection. Without TLS, nothing protects the messages that follow. */
+ *            another connection. Without TLS, nothing protects the messages that follow.
+ * Changes:   a secret may have several values, and the ends need one in common. If both hellos count their values, the
+ *            caller's good verdict goes on with a proof for each further value. The acceptor answers with one proof,
+ *            for a value that the caller has proved. An older program gets only the proof for the first value. */
 #ifndef MAIL_HANDSHAKE_H
 #define MAIL_HANDSHAKE_H
 
@@ -31,13 +34,14 @@ struct handshake { /* one end of a connection, after both hellos */
     const struct bell *stop; /* ends the waits; NULL: none */
     bool calls;              /* this end is the caller */
     const struct hello *ours, *theirs;
+    int shared_value; /* the value of our secret that the other end has proved; 0 at first */
 };
 
 bool handshake_needs_proofs(const struct handshake *handshake);
 
 /* Checks that the other end is who its hello says. Otherwise raises PROTOCOL_ERROR, and so does the other end. An
  * acceptor that keeps the connection must then call handshake_approve(). */
-bool handshake_authenticate(const struct handshake *handshake, struct mailraft_error *err);
+bool handshake_authenticate(struct handshake *handshake, struct mailraft_error *err);
 bool handshake_approve(const struct handshake *handshake, struct mailraft_error *err);
 
 #endif

@@ -115,6 +115,7 @@ void hello_make(struct hello *hello, struct speaker *self, raft_id receiver, enu
         .admin = self->addresses.admin,
         .needs_tls = self->port.required,
         .has_secret = secret_is_set(self->secret),
+        .secret_count = (uint32_t)secret_count(self->secret),
     };
     if (hello->has_secret)
         random_bytes(hello->challenge, sizeof hello->challenge);

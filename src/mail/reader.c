@@ -25,7 +25,7 @@ struct reader {
 static bool admit(struct arrival *arrival, const struct hello *ours, const struct hello *theirs,
                   struct mailraft_error *err)
 {
-    const struct handshake handshake = {arrival->stream, &arrival->shared->self, NULL, false, ours, theirs};
+    struct handshake handshake = {arrival->stream, &arrival->shared->self, NULL, false, ours, theirs, 0};
     if (!handshake_needs_proofs(&handshake))
         return arrivals_admit(arrival, theirs, err) && handshake_say(arrival->stream, ours, err);
     return handshake_say(arrival->stream, ours, err) && handshake_authenticate(&handshake, err) &&

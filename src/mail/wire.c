@@ -188,6 +188,7 @@ struct frame *wire_write_hello(const struct hello *hello)
     hello_packet.memory_bytes_max = said.memory_bytes_max;
     hello_packet.lease_us = said.lease_us;
     hello_packet.challenge = (ProtobufCBinaryData){said.has_secret ? sizeof said.challenge : 0, said.challenge};
+    hello_packet.secret_count = said.secret_count;
     hello_packet.needs_tls = said.needs_tls;
     char peer[ADDRESS_TEXT_MAX], client[ADDRESS_TEXT_MAX], admin[ADDRESS_TEXT_MAX];
     hello_packet.peer = write_address(&said.peer, peer);
@@ -474,6 +475,7 @@ bool wire_read_hello(const uint8_t *rest, size_t size, struct hello *hello, stru
         .lease_us = said->lease_us,
         .needs_tls = said->needs_tls,
         .has_secret = said->challenge.len > 0,
+        .secret_count = said->secret_count,
     };
     if (hello->has_secret)
         memcpy(hello->challenge, said->challenge.data, CHALLENGE_BYTES);

@@ -134,7 +134,7 @@ static bool shake_hands(struct writer *writer, struct stream *stream, struct hel
     bool said = handshake_say(stream, &ours, err); /* if not, an alert of TLS may have come that says why */
     if (!handshake_hear(stream, theirs, clock_now_us() + HANDSHAKE_US, stop, err))
         return error_prefix(err, "no answer to our hello");
-    const struct handshake handshake = {stream, self, stop, true, &ours, theirs};
+    struct handshake handshake = {stream, self, stop, true, &ours, theirs, 0};
     uint32_t version;
     return said && hello_check(theirs, self, &version, err) && hello_check_answer(theirs, &ours, err) &&
            (!handshake_needs_proofs(&handshake) || handshake_authenticate(&handshake, err));

@@ -1,6 +1,7 @@
 #include "store/keyspace.h"
 
 #include <assert.h>
+#include <sodium.h>
 #include <string.h>
 
 #include "base/buffer.h"
@@ -308,6 +309,8 @@ static void **find_living(struct keyspace *keyspace, uint64_t hash, struct text 
 
 struct databases *databases_new(void)
 {
+    int started = sodium_init(); /* for text_hash() */
+    assert(started >= 0);
     struct databases *databases = memory_new(sizeof *databases);
     for (size_t i = 0; i < KEYSPACE_COUNT; i++)
         databases->keyspaces[i].databases = databases;

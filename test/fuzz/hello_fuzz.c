@@ -106,7 +106,7 @@ static void make_verdict(struct hello ours, const struct hello *theirs, unsigned
 static bool admits(const struct hello *ours, const struct hello *theirs, bool calls, const uint8_t *verdict,
                    size_t size)
 {
-    struct handshake handshake = {memory_stream_new(verdict, size), &self, NULL, calls, ours, theirs};
+    struct handshake handshake = {memory_stream_new(verdict, size), &self, NULL, calls, ours, theirs, 0};
     struct mailraft_error err;
     bool admitted = !handshake_needs_proofs(&handshake) || handshake_authenticate(&handshake, &err);
     const struct mailraft_buffer *said = memory_stream_written(handshake.stream);
@@ -168,6 +168,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
         fuzz_reach(answer);
         assert(hello.sender == 2 && hello.channel == CHANNEL_BULK && hello.connection == 7);
     }
+    hello.secret_count = hello.secret_count > 0; /* the other end that we play has one value */
     check_verdict(&ours, &hello, &input);
     return 0;
 }

@@ -113,7 +113,7 @@ static bool is_accepted(const struct hello *one, const struct hello *two, struct
     prover.stream = caller;
     prover.self = post_two();
     cr_assert(handshake_approve(&prover, &err), "%s", err.message);
-    return handshake_authenticate(&(struct handshake){called, post_two(), NULL, false, one, two}, &err);
+    return handshake_authenticate(&(struct handshake){called, post_two(), NULL, false, one, two, 0}, &err);
 }
 
 Test(handshake, a_proof_cannot_be_replayed_reflected_or_passed_on)
@@ -133,5 +133,62 @@ Test(handshake, a_proof_cannot_be_replayed_reflected_or_passed_on)
         cr_assert_str_eq(err.message, "it has another cluster.secret than this node");
     }
     cr_assert(is_accepted(&one, &two, (struct handshake){.calls = true, .ours = &two, .theirs = &one}));
+    secret_free(secret);
+}
+
+struct handshake_end {
+    const char *values[SECRET_VALUES_MAX + 1];
+    bool is_old; /* its hello does not count the values */
+};
+
+static void set_values(struct secret *secret, const struct handshake_end *end)
+{
+    int count = 0;
+    while (end->values[count] != NULL)
+        count++;
+    secret_set_all(secret, end->values, count);
+}
+
+static struct hello hello_of(struct secret *secret, const struct handshake_end *end)
+{
+    set_values(secret, end);
+    struct hello hello = post_hello(1);
+    if (end->is_old)
+        hello.secret_count = 0;
+    return hello;
+}
+
+Test(handshake, the_ends_need_one_value_of_the_secret_in_common)
+{
+    static const struct {
+        struct handshake_end caller, acceptor;
+        bool fits;
+    } PAIRS[] = {
+        {{.values = {"a", "b"}}, {.values = {"a"}}, true},
+        {{.values = {"a", "b"}}, {.values = {"b"}}, true},
+        {{.values = {"b"}}, {.values = {"a", "b"}}, true},
+        {{.values = {"a", "b", "c", "d"}}, {.values = {"e", "f", "g", "d"}}, true},
+        {{.values = {"a", "b"}}, {.values = {"a"}, .is_old = true}, true},
+        {{.values = {"b"}, .is_old = true}, {.values = {"a", "b"}}, true},
+        {{.values = {"a", "b"}}, {.values = {"c", "d"}}, false},
+    };
+    struct secret *secret = post_two()->secret = secret_new();
+    for (size_t i = 0; i < sizeof PAIRS / sizeof *PAIRS; i++) {
+        struct hello one = hello_of(secret, &PAIRS[i].acceptor), two = hello_of(secret, &PAIRS[i].caller);
+        one.sender = 1;
+        struct handshake calling = {caller, post_two(), NULL, true, &two, &one, 0};
+        struct handshake accepting = {called, post_two(), NULL, false, &one, &two, 0};
+        cr_assert(handshake_approve(&calling, &err), "%s", err.message);
+        set_values(secret, &PAIRS[i].acceptor);
+        cr_assert_eq(handshake_authenticate(&accepting, &err), PAIRS[i].fits, "pair %zu", i);
+        if (!PAIRS[i].fits)
+            continue;
+        cr_assert(handshake_approve(&accepting, &err), "%s", err.message);
+        set_values(secret, &PAIRS[i].caller);
+        cr_assert(handshake_authenticate(&calling, &err), "pair %zu: %s", i, err.message);
+        /* That call has sent the caller's verdict again. The acceptor must take all of it, and no more. */
+        set_values(secret, &PAIRS[i].acceptor);
+        cr_assert(handshake_authenticate(&accepting, &err), "pair %zu: %s", i, err.message);
+    }
     secret_free(secret);
 }
