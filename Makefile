@@ -29,7 +29,8 @@ export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
 # These two need Lua, which is only in the programs that run scripts.
 LUA_LIBS := -Wl,--push-state,--as-needed -llua5.1-cjson -llua5.1-bitop -Wl,--pop-state
-SIM_LIBS := -lxxhash -lsodium -lJudy $(LUA_LIBS) -lmd -lm
+# libJudy is linked statically, because a shared one may ignore the JudyMalloc() of src/store/dues.c.
+SIM_LIBS := -lxxhash -lsodium -l:libJudy.a $(LUA_LIBS) -lmd -lm
 LIBS     := -ljson-c -lprotobuf-c -lssl -lcrypto -lhttp_parser -lsystemd $(SIM_LIBS)
 
 objects   = $(patsubst %.c,$(B)/%.o,$(1))
@@ -72,7 +73,7 @@ RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev lib
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm \
                   python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl \
                   ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz
-FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-14-dev openssl
+FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-dev openssl
 DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
 BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2-client openssl
 
@@ -380,7 +381,8 @@ deb:
 	rm -rf .build/deb
 	mkdir -p $(DEB_TREE)
 	cp -r Makefile README.md LICENSE bin conf conf/debian include src $(DEB_TREE)
-	cat LICENSE $(wildcard /usr/share/doc/liblua5.1-0-dev/copyright) >$(DEB_TREE)/debian/copyright
+	cat LICENSE $(wildcard $(patsubst %,/usr/share/doc/%/copyright,liblua5.1-0-dev libjudy-dev)) \
+	    >$(DEB_TREE)/debian/copyright
 	sed -i 's/@PACKAGES@/$(addsuffix $(comma),$(RUN_PACKAGES))/' $(DEB_TREE)/debian/control
 	printf 'mailraft ($(VERSION)) unstable; urgency=medium\n\n  * Built from the source.\n\n -- %s  %s\n' \
 	    "$$(sed -n 's/^Maintainer: //p' conf/debian/control)" "$$(date -R)" >$(DEB_TREE)/debian/changelog

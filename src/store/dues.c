@@ -53,7 +53,10 @@ bool dues_first(void *dues, int64_t *time_ms, uint64_t *hash)
  *
  * libJudy calls the four functions below for memory. It has its own, but a program that links with it may replace them.
  * Ours use base/memory.h, for two reasons: if memory runs out, the process ends there, and Judy arrays never see a
- * failure. And the simulator can free the memory of a node that it has killed. */
+ * failure. And the simulator can free the memory of a node that it has killed.
+ *
+ * This needs the static library. A shared one that was linked with -Bsymbolic-functions, which is Ubuntu's default,
+ * always calls its own functions. Without memory, Judy1Set() would then lose a key's expiry in silence. */
 
 /* Returns the address of that many words, which are not zeroed. */
 Word_t JudyMalloc(Word_t words)

@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "check.h"
 #include "mailraft/machine.h"
+#include "store/dues.h"
 #include "store/fingerprint.h"
 #include "store/table.h"
 #include "unit/bare_store.h"
@@ -1036,17 +1037,22 @@ Test(keyspace, a_hundred_thousand_keys_come_and_go)
     cr_assert_eq(keyspace_count(keyspace), 0);
 }
 
-/* libJudy has its own JudyMalloc() and JudyFree(). The program's must take their place. */
+static const void *file_of(uintptr_t address)
+{
+    Dl_info found;
+    cr_assert_neq(dladdr((const void *)address, &found), 0);
+    return found.dli_fbase;
+}
+
+/* libJudy has its own JudyMalloc() and JudyFree(). Those of store/dues.c are sure to take their place only if the
+ * library is part of this program, because a shared library may have bound its calls to its own functions. */
 Test(keyspace, judy_arrays_take_their_memory_from_this_program)
 {
-    static const char here;
-    Dl_info found, own;
-    void *malloc_of_judy = dlsym(RTLD_DEFAULT, "JudyMalloc"), *free_of_judy = dlsym(RTLD_DEFAULT, "JudyFree");
-    cr_assert_neq(dladdr(&here, &own), 0);
-    cr_assert_neq(dladdr(malloc_of_judy, &found), 0);
-    cr_assert_eq(found.dli_fbase, own.dli_fbase);
-    cr_assert_neq(dladdr(free_of_judy, &found), 0);
-    cr_assert_eq(found.dli_fbase, own.dli_fbase);
+    const void *own = file_of((uintptr_t)dues_add);
+    cr_assert_eq(file_of((uintptr_t)JudyLIns), own);
+    cr_assert_eq(file_of((uintptr_t)Judy1Set), own);
+    cr_assert_eq(file_of((uintptr_t)JudyMalloc), own);
+    cr_assert_eq(file_of((uintptr_t)JudyFree), own);
 }
 
 Test(keyspace, a_judy_array_works_with_this_programs_memory)
