@@ -19,6 +19,7 @@
 #include "mailraftd/memory_limit.h"
 #include "mailraftd/new_cluster.h"
 #include "mailraftd/options.h"
+#include "mailraftd/owner.h"
 #include "mailraftd/service.h"
 #include "mailraftd/signals.h"
 #include "mailraftd/supervisor.h"
@@ -241,6 +242,7 @@ static int check(const struct config *config, const char *path)
     char peer[ADDRESS_TEXT_MAX], client[ADDRESS_TEXT_MAX] = "none";
     if (self->client.port != 0)
         address_format(&self->client, client, sizeof client);
+    owner_warn(config);
     printf("%s: good id=%d cluster=%s members=%d peer=%s client=%s data_dir=%s\n", path, config->node.id,
            config->node.cluster_name, members->count, address_format(&self->peer, peer, sizeof peer), client,
            config->node.data_dir);

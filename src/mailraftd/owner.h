@@ -1,0 +1,15 @@
+/* owner.h - finds out for --check whether the user of a service could use a config that root can use.
+ *
+ * Root may open every file, so its check says little about a node that runs as another user. That user is taken to be
+ * the owner of data_dir. A fault is only a warning, because root may also run the node itself.
+ * Threads:   call it before any thread is started, because it forks. */
+#ifndef MAILRAFTD_OWNER_H
+#define MAILRAFTD_OWNER_H
+
+#include "mailraftd/config.h"
+
+/* Warns on stderr if the owner of data_dir cannot read the config or its credentials, or cannot use a file in data_dir.
+ * Does nothing unless this process is root's, and data_dir belongs to another user. */
+void owner_warn(const struct config *config);
+
+#endif
