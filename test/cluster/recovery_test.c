@@ -1,4 +1,4 @@
-/* Tests of --restore and --force-new-cluster with real processes. They take the steps of conf/README.md. */
+/* Tests of --restore and --force-new-cluster with real processes. recipes_test.c takes the manual's steps. */
 #include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -76,27 +76,6 @@ static int hand_over(struct cluster *cluster, int founder)
     uint64_t term = cluster->leader_term;
     cluster_stop(cluster, founder);
     return cluster_later_leader(cluster, term);
-}
-
-Test(way_back, a_backup_undoes_a_mistaken_flushall)
-{
-    struct cluster *cluster = serving_start(3, STEADY);
-    char backup[CLUSTER_PATH_MAX];
-    assert_answer_of(cluster, 1, "OK", "SET lease 7 EX 1000");
-    back_up(cluster, cluster_settle(cluster), backup);
-    assert_answer_of(cluster, 1, "OK", "FLUSHALL");
-    for (int id = 1; id <= 3; id++)
-        cluster_stop(cluster, id);
-    move_folder_away(cluster, 1);
-    start_founder(cluster, 1, run(cluster, 1, "--restore", backup, 0, FOUNDED));
-    join_empty(cluster, 2, 1);
-    assert_answer_of(cluster, 1, "8", "INCR lease");
-    join_empty(cluster, 3, 1);
-    int leader = hand_over(cluster, 1);
-    assert_answer_of(cluster, leader, "9", "INCR lease");
-    long left_s = strtol(serving_ask_node(cluster, leader, "TTL lease"), NULL, 10);
-    cr_assert(left_s > 700 && left_s <= 1001, "%ld", left_s);
-    cluster_free(cluster);
 }
 
 Test(way_back, a_restore_that_is_repeated_keeps_the_newer_data)
