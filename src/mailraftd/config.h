@@ -41,6 +41,7 @@ struct config {
     struct tls_files tls_files; /* empty: there is no TLS */
     bool tls_optional;
     struct config_secret password, cluster_secret;
+    struct credentials *credentials; /* what was loaded, and from which files */
 };
 
 /* Reads and checks a config. Opens no other file and no socket, and creates nothing.

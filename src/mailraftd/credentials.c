@@ -1,79 +1,129 @@
 #include "mailraftd/credentials.h"
 
+#include <errno.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "mailraftd/secret_file.h"
 
-#define DAY_S  (24 * 60 * 60)
-#define LOOK_S 600 /* the longest pause between two looks at the wall clock, which may jump */
+#define DAY_S (24 * 60 * 60)
 
-/* Reads a secret from its file, if it has one. Line ends at the end of the file do not count. */
-static bool read_secret(const char *key, struct config_secret *secret, int least, struct mailraft_error *err)
+/* The files that credentials come from. The secrets are first, so that their numbers also index SECRETS. */
+enum source {
+    SOURCE_PASSWORD,
+    SOURCE_SECRET,
+    SOURCE_CERTIFICATE,
+    SOURCE_KEY,
+    SOURCE_AUTHORITIES,
+    SOURCE_CONFIG,
+    SOURCE_COUNT
+};
+
+static const struct {
+    const char *key;
+    int least; /* bytes */
+} SECRETS[] = {[SOURCE_PASSWORD] = {"requirepass", 1}, [SOURCE_SECRET] = {"cluster.secret", CONFIG_CLUSTER_SECRET_MIN}};
+#define SECRET_COUNT 2
+
+struct stamps { /* differ if a file was written, replaced or removed, or has other permissions */
+    struct {
+        int64_t os_errno, device, inode, size, changed_s, changed_ns;
+    } of[SOURCE_COUNT];
+};
+
+struct credentials {
+    /* These describe the credentials in force. */
+    struct secret_file secrets[SECRET_COUNT];
+    struct stamps loaded;
+    bool oddities_logged;
+    int64_t warned_s; /* when the last warning about the expiry was due; 0: there was none */
+
+    char paths[SOURCE_CONFIG][DISK_PATH_MAX]; /* as the last valid config names them; "": none */
+    struct stamps seen;                       /* at the last look ... */
+    int64_t seen_us;                          /* ... which was at this time */
+    struct mailraft_error failure;            /* of the last reload; no class: it succeeded */
+};
+
+/* ---- Files ---- */
+
+static void note_paths(struct credentials *credentials, const struct config *config)
 {
-    if (secret->file[0] == '\0')
-        return true;
-    char text[2 * CONFIG_SECRET_MAX] = "";
-    size_t size = 0;
-    struct disk_file *file = disk_open(secret->file, DISK_READ, err);
-    bool good = file != NULL && disk_read(file, 0, text, sizeof text - 1, &size, err);
-    disk_close(file);
-    if (!good) {
-        err->class = &CONFIG_ERROR;
-        return error_prefix(err, "%s.file", key);
+    strcpy(credentials->paths[SOURCE_PASSWORD], config->password.file);
+    strcpy(credentials->paths[SOURCE_SECRET], config->cluster_secret.file);
+    strcpy(credentials->paths[SOURCE_CERTIFICATE], config->tls_files.certificate);
+    strcpy(credentials->paths[SOURCE_KEY], config->tls_files.key);
+    strcpy(credentials->paths[SOURCE_AUTHORITIES], config->tls_files.authorities);
+}
+
+static struct stamps take_stamps(const struct config *config)
+{
+    struct stamps stamps = {0};
+    for (int i = 0; i < SOURCE_COUNT; i++) {
+        const char *path = i == SOURCE_CONFIG ? config->path : config->credentials->paths[i];
+        struct stat status = {0};
+        if (path[0] != '\0' && stat(path, &status) != 0)
+            stamps.of[i].os_errno = errno;
+        stamps.of[i].device = (int64_t)status.st_dev;
+        stamps.of[i].inode = (int64_t)status.st_ino;
+        stamps.of[i].size = status.st_size;
+        stamps.of[i].changed_s = status.st_ctim.tv_sec;
+        stamps.of[i].changed_ns = status.st_ctim.tv_nsec;
     }
-    size_t length = strcspn(text, "\r\n");
-    if (length < (size_t)least || length > CONFIG_SECRET_MAX || length + strspn(text + length, "\r\n") != size)
-        return error_raise(err, &CONFIG_ERROR, "%s.file: %s must hold one line of %d to %d bytes", key, secret->file,
-                           least, CONFIG_SECRET_MAX);
-    memcpy(secret->text, text, length);
+    return stamps;
+}
+
+static bool same_stamps(const struct stamps *one, const struct stamps *other)
+{
+    return memcmp(one, other, sizeof *one) == 0;
+}
+
+/* ---- Loading ---- */
+
+struct reading { /* credentials that are not in force yet */
+    struct config config;
+    struct stamps stamps; /* from before the files were read */
+    struct secret_file secrets[SECRET_COUNT];
+};
+
+static bool read_secrets(const struct config *config, struct secret_file secrets[SECRET_COUNT],
+                         struct mailraft_error *err)
+{
+    const struct config_secret *settings[SECRET_COUNT] = {&config->password, &config->cluster_secret};
+    for (int i = 0; i < SECRET_COUNT; i++)
+        if (!secret_file_read(SECRETS[i].key, settings[i], SECRETS[i].least, &secrets[i], err))
+            return false;
     return true;
 }
 
-/* Refuses a change that would leave a port unprotected, or would take effect only after a restart. */
-static bool check_change(const struct config *config, const struct config *wanted, struct mailraft_error *err)
+/* Loads the certificates, and puts them in force together with the secrets. */
+static bool apply(const struct config *config, const struct tls_files *files,
+                  const struct secret_file secrets[SECRET_COUNT], struct mailraft_error *err)
 {
-    const struct tls_port *clients = &config->service.clients.port, *wanted_clients = &wanted->service.clients.port;
-    if ((secret_is_set(config->service.sessions.password) && wanted->password.text[0] == '\0') ||
-        (secret_is_set(config->node.secret) && wanted->cluster_secret.text[0] == '\0'))
-        return error_raise(err, &CONFIG_ERROR, "removing requirepass or cluster.secret needs a restart");
-    if ((clients->tls != NULL) != (wanted->tls_files.certificate[0] != '\0') || clients->used != wanted_clients->used ||
-        clients->checks_others != wanted_clients->checks_others || config->node.port.used != wanted->node.port.used ||
-        config->tls_optional != wanted->tls_optional)
-        return error_raise(err, &CONFIG_ERROR, "changing tls needs a restart, except for its files");
-    return true;
-}
-
-static void take_secret(struct secret *secret, struct config_secret *wanted)
-{
-    if (wanted->text[0] != '\0')
-        secret_set(secret, wanted->text);
-}
-
-/* Loads the credentials that `wanted` names into those of `config`. */
-static bool load(const struct config *config, struct config *wanted, struct mailraft_error *err)
-{
-    struct tls *tls = config->node.port.tls;
-    if (!read_secret("requirepass", &wanted->password, 1, err) ||
-        !read_secret("cluster.secret", &wanted->cluster_secret, CONFIG_CLUSTER_SECRET_MIN, err) ||
-        (wanted != config && (!check_change(config, wanted, err) || !credentials_check(wanted, err))) ||
-        (tls != NULL && !tls_load(tls, &wanted->tls_files, err)))
+    if (config->node.port.tls != NULL && !tls_load(config->node.port.tls, files, err))
         return false;
-    take_secret(config->service.sessions.password, &wanted->password);
-    take_secret(config->node.secret, &wanted->cluster_secret);
+    secret_file_apply(&secrets[SOURCE_PASSWORD], config->service.sessions.password);
+    secret_file_apply(&secrets[SOURCE_SECRET], config->node.secret);
     return true;
 }
 
 bool credentials_open(struct config *config, struct mailraft_error *err)
 {
+    struct credentials *credentials = config->credentials = memory_new(sizeof *credentials);
     config->service.sessions.password = secret_new();
     config->node.secret = secret_new();
     if (config->tls_files.certificate[0] != '\0') {
         config->node.port.tls = config->service.clients.port.tls = tls_new();
         config->service.sessions.certificate_expiry_s = tls_expiry_s(config->node.port.tls);
     }
-    return load(config, config, err);
+    note_paths(credentials, config);
+    credentials->loaded = credentials->seen = take_stamps(config);
+    credentials->seen_us = clock_now_us();
+    return read_secrets(config, credentials->secrets, err) &&
+           apply(config, &config->tls_files, credentials->secrets, err);
 }
 
 bool credentials_check(const struct config *config, struct mailraft_error *err)
@@ -84,43 +134,180 @@ bool credentials_check(const struct config *config, struct mailraft_error *err)
            tls_check(&config->tls_files, config->node.port.used ? host : NULL, err);
 }
 
+void credentials_publish(const struct config *config)
+{
+    struct board *board = config->node.board;
+    board->passwords = (uint64_t)config->credentials->secrets[SOURCE_PASSWORD].lines;
+    board->secrets = (uint64_t)config->credentials->secrets[SOURCE_SECRET].lines;
+    board->reload_failed = config->credentials->failure.class != NULL;
+}
+
+/* ---- Warnings ---- */
+
+/* Reports what an operator may not expect of the secrets in force. log: NULL for standard error. */
+static void report_oddities(const struct credentials *credentials, struct log *log)
+{
+    for (int i = 0; i < SECRET_COUNT; i++) {
+        const struct secret_file *file = &credentials->secrets[i];
+        const char *const oddities[] = {
+            file->has_mark ? "begins with a byte order mark, which counts as part of the value: save it without one"
+                           : NULL,
+            file->has_blanks ? "has a space or tab at the end of a line, which counts as part of the value: remove it"
+                             : NULL,
+            file->lines > 1 ? "has two lines, and each is accepted: remove the old one when the change is done" : NULL,
+        };
+        for (size_t j = 0; j < sizeof oddities / sizeof *oddities; j++)
+            if (oddities[j] != NULL && log != NULL)
+                log_warn(log, "The file of %s %s", SECRETS[i].key, oddities[j]);
+            else if (oddities[j] != NULL)
+                fprintf(stderr, "mailraftd: warning: the file of %s %s\n", SECRETS[i].key, oddities[j]);
+    }
+}
+
+void credentials_print_warnings(const struct config *config)
+{
+    report_oddities(config->credentials, NULL);
+}
+
+static void log_expiry(struct log *log, const struct tls *tls, int days)
+{
+    char date[32], subject[2 * TLS_SUBJECT_MAX];
+    struct tm parts;
+    time_t expiry_s = *tls_expiry_s(tls);
+    strftime(date, sizeof date, "%FT%TZ", gmtime_r(&expiry_s, &parts));
+    line_escape(tls_expiring(tls), subject, sizeof subject);
+    if (days > 0)
+        log_warn(log, "The certificate expires soon within_days=%d expires=%s subject=\"%s\"", days, date, subject);
+    else
+        log_error(log, "The certificate has expired expires=%s subject=\"%s\"", date, subject);
+}
+
+/* Logs the warnings that are due, each once for the credentials in force. */
+static void warn(const struct config *config, struct log *log)
+{
+    static const int DAYS[] = {0, 1, 7, 30};
+    struct credentials *credentials = config->credentials;
+    const struct tls *tls = config->node.port.tls;
+    if (!credentials->oddities_logged)
+        report_oddities(credentials, log);
+    credentials->oddities_logged = true;
+    for (size_t i = 0; tls != NULL && i < sizeof DAYS / sizeof *DAYS; i++) {
+        int64_t due_s = *tls_expiry_s(tls) - DAYS[i] * DAY_S;
+        if (clock_wall_us() / 1000000 < due_s)
+            continue;
+        if (credentials->warned_s != due_s)
+            log_expiry(log, tls, DAYS[i]);
+        credentials->warned_s = due_s;
+        break;
+    }
+}
+
+/* ---- Reloading ---- */
+
+/* Refuses a change that would leave a port unprotected, or would take effect only after a restart. */
+static bool check_change(const struct config *config, const struct reading *reading, struct mailraft_error *err)
+{
+    const struct config *wanted = &reading->config;
+    const struct tls_port *clients = &config->service.clients.port, *wanted_clients = &wanted->service.clients.port;
+    for (int i = 0; i < SECRET_COUNT; i++)
+        if (config->credentials->secrets[i].count > 0 && reading->secrets[i].count == 0)
+            return error_raise(err, &CONFIG_ERROR, "removing requirepass or cluster.secret needs a restart");
+    if ((clients->tls != NULL) != (wanted->tls_files.certificate[0] != '\0') || clients->used != wanted_clients->used ||
+        clients->checks_others != wanted_clients->checks_others || config->node.port.used != wanted->node.port.used ||
+        config->tls_optional != wanted->tls_optional)
+        return error_raise(err, &CONFIG_ERROR, "changing tls needs a restart, except for its files");
+    return true;
+}
+
+/* Refuses a secret whose writer may have stopped halfway, for example at a full disk. The sign is a file that has lost
+ * its last line end, and was not replaced as a whole. */
+static bool check_whole(const struct credentials *credentials, const struct reading *reading,
+                        struct mailraft_error *err)
+{
+    for (int i = 0; i < SECRET_COUNT; i++)
+        if (credentials->secrets[i].is_ended && !reading->secrets[i].is_ended &&
+            credentials->loaded.of[i].inode == reading->stamps.of[i].inode)
+            return error_raise(err, &CONFIG_ERROR, "%s.file: %s may be cut off; end its last line, or send SIGHUP",
+                               SECRETS[i].key, credentials->paths[i]);
+    return true;
+}
+
+/* Reads and checks the config and all files that it names. From now on, these are the files to watch. */
+static bool read_all(const struct config *config, struct reading *reading, struct mailraft_error *err)
+{
+    struct stamps before = reading->stamps = take_stamps(config);
+    if (!config_read(config->path, config->node.id, &reading->config, err))
+        return false;
+    note_paths(config->credentials, &reading->config);
+    reading->stamps = take_stamps(config);
+    reading->stamps.of[SOURCE_CONFIG] = before.of[SOURCE_CONFIG];
+    return read_secrets(&reading->config, reading->secrets, err) && check_change(config, reading, err) &&
+           credentials_check(&reading->config, err);
+}
+
+static void note_success(const struct config *config, const struct reading *reading, struct log *log)
+{
+    struct credentials *credentials = config->credentials;
+    memcpy(credentials->secrets, reading->secrets, sizeof credentials->secrets);
+    credentials->loaded = reading->stamps;
+    credentials->failure.class = NULL;
+    credentials->oddities_logged = false;
+    credentials->warned_s = 0;
+    credentials_publish(config);
+    log_info(log, "Reloaded the credentials certificate=%d password=%d secret=%d", config->node.port.tls != NULL,
+             reading->secrets[SOURCE_PASSWORD].lines, reading->secrets[SOURCE_SECRET].lines);
+}
+
+/* asked: the operator has sent a signal, and expects an answer. Otherwise each reason is logged only once. */
+static void note_failure(const struct config *config, const struct mailraft_error *err, bool asked, struct log *log)
+{
+    struct mailraft_error *failure = &config->credentials->failure;
+    bool is_known = failure->class != NULL && strcmp(failure->message, err->message) == 0;
+    *failure = *err;
+    credentials_publish(config);
+    if (asked || !is_known)
+        log_error(log, "Kept the old credentials: %s", err->message);
+}
+
 void credentials_reload(const struct config *config, struct log *log)
 {
     struct mailraft_error err;
-    struct config *wanted = memory_new(sizeof *wanted);
-    if (config_read(config->path, config->node.id, wanted, &err) && load(config, wanted, &err))
-        log_info(log, "Reloaded the credentials certificate=%d password=%d secret=%d", config->node.port.tls != NULL,
-                 secret_is_set(config->service.sessions.password), secret_is_set(config->node.secret));
+    struct reading *reading = memory_new(sizeof *reading);
+    if (read_all(config, reading, &err) && apply(config, &reading->config.tls_files, reading->secrets, &err))
+        note_success(config, reading, log);
     else
-        log_error(log, "Kept the old credentials: %s", err.message);
-    memory_free(wanted);
+        note_failure(config, &err, true, log);
+    memory_free(reading);
+    warn(config, log);
 }
 
-static void log_expiry(struct log *log, time_t expiry_s, int days)
+/* Reloads files that have rested since the last look. Leaves them to a later look if one changes meanwhile, or if the
+ * config names a file that was not watched yet. */
+static void reload_rested(const struct config *config, struct log *log)
 {
-    char date[32];
-    struct tm parts;
-    strftime(date, sizeof date, "%FT%TZ", gmtime_r(&expiry_s, &parts));
-    if (days > 0)
-        log_warn(log, "The certificate expires soon within_days=%d expires=%s", days, date);
-    else
-        log_error(log, "The certificate has expired expires=%s", date);
-}
-
-int64_t credentials_warn(const struct config *config, int64_t *warned_s, struct log *log)
-{
-    static const int DAYS[] = {0, 1, 7, 30};
-    int64_t now_s = clock_wall_us() / 1000000, wait_s = LOOK_S;
-    for (size_t i = 0; config->node.port.tls != NULL && i < sizeof DAYS / sizeof *DAYS; i++) {
-        int64_t expiry_s = *tls_expiry_s(config->node.port.tls), due_s = expiry_s - DAYS[i] * DAY_S;
-        if (now_s < due_s) {
-            wait_s = due_s - now_s < LOOK_S ? due_s - now_s : LOOK_S;
-            continue;
-        }
-        if (*warned_s != due_s)
-            log_expiry(log, expiry_s, DAYS[i]);
-        *warned_s = due_s;
-        break;
+    struct mailraft_error err;
+    struct reading *reading = memory_new(sizeof *reading);
+    bool good = read_all(config, reading, &err) && check_whole(config->credentials, reading, &err);
+    struct stamps after = take_stamps(config);
+    if (same_stamps(&after, &config->credentials->seen)) {
+        if (good && apply(config, &reading->config.tls_files, reading->secrets, &err))
+            note_success(config, reading, log);
+        else
+            note_failure(config, &err, false, log);
     }
-    return wait_s;
+    memory_free(reading);
+}
+
+void credentials_watch(const struct config *config, struct log *log)
+{
+    struct credentials *credentials = config->credentials;
+    if (clock_now_us() - credentials->seen_us < CREDENTIALS_PERIOD_S * 1000000)
+        return;
+    struct stamps stamps = take_stamps(config);
+    bool is_due = credentials->failure.class != NULL || !same_stamps(&stamps, &credentials->loaded);
+    if (is_due && same_stamps(&stamps, &credentials->seen))
+        reload_rested(config, log);
+    credentials->seen = stamps;
+    credentials->seen_us = clock_now_us();
+    warn(config, log);
 }

@@ -1,11 +1,15 @@
 /* credentials.h - loads the certificate, the clients' password and the cluster's secret that a config names.
  *
+ * Changes:   the node notices changed files by stat(2), which follows symbolic links as Kubernetes swaps them. It reads
+ *            them when none has changed for a whole period, because a writer may be halfway through.
  * Threads:   one at a time. The node's threads use the loaded credentials meanwhile.
  * Ownership: the config's settings point to the credentials, which last as long as the process. */
 #ifndef MAILRAFTD_CREDENTIALS_H
 #define MAILRAFTD_CREDENTIALS_H
 
 #include "mailraftd/config.h"
+
+#define CREDENTIALS_PERIOD_S 1 /* between two looks at the files */
 
 /* Loads the credentials for the first time. Raises CONFIG_ERROR. */
 bool credentials_open(struct config *config, struct mailraft_error *err);
@@ -14,11 +18,17 @@ bool credentials_open(struct config *config, struct mailraft_error *err);
  * clock may be wrong while a machine boots. Raises CONFIG_ERROR. */
 bool credentials_check(const struct config *config, struct mailraft_error *err);
 
+/* Prints a line on standard error for each oddity in the files of the password and the secret. */
+void credentials_print_warnings(const struct config *config);
+
 /* Reads the config's file again, and replaces all credentials, or none if one is wrong. Logs the outcome. */
 void credentials_reload(const struct config *config, struct log *log);
 
-/* Warns 30, 7 and 1 days before the certificate expires, and when it has. Returns in how many seconds to call again.
- * *warned_s: when the last warning was due; 0 at first. */
-int64_t credentials_warn(const struct config *config, int64_t *warned_s, struct log *log);
+/* Reloads the credentials if files have changed, and tries again after a failure. Warns 30, 7 and 1 days before the
+ * chain of certificates expires, and when it has. Call this at least once per period; further calls do nothing. */
+void credentials_watch(const struct config *config, struct log *log);
+
+/* Puts the figures about the credentials on the node's board. Later reloads do this themselves. */
+void credentials_publish(const struct config *config);
 
 #endif

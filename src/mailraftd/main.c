@@ -117,6 +117,7 @@ static void set_board(struct config *config)
     if (has_admin && config->node.heartbeat_us / 2 < board.period_us)
         board.period_us = config->node.heartbeat_us / 2;
     config->node.board = config->service.sessions.board = &board;
+    credentials_publish(config);
 }
 
 /* Starts to serve HTTP, if the config has an address for it. */
@@ -243,6 +244,7 @@ static int check(const struct config *config, const char *path)
     if (self->client.port != 0)
         address_format(&self->client, client, sizeof client);
     owner_warn(config);
+    credentials_print_warnings(config);
     printf("%s: good id=%d cluster=%s members=%d peer=%s client=%s data_dir=%s\n", path, config->node.id,
            config->node.cluster_name, members->count, address_format(&self->peer, peer, sizeof peer), client,
            config->node.data_dir);

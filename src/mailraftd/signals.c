@@ -59,19 +59,16 @@ static void signal_waiter_main(void *context)
     const struct signal_waiter *waiter = context;
     const struct timespec period = {.tv_nsec = SUPERVISOR_PERIOD_US * 1000};
     sigset_t signals = awaited_signals();
-    struct timespec wait = {.tv_sec = 1}; /* the node's first line should come before any warning */
+    const struct timespec wait = {.tv_sec = CREDENTIALS_PERIOD_S};
     struct supervisor supervisor = {0};
-    int64_t warned_s = 0;
     for (;;) {
         int signal = sigtimedwait(&signals, NULL, supervisor_exists() ? &period : &wait);
         if (waiter->ended)
             return;
         if (signal > 0)
             take_signal(waiter, signal);
-        if (signal == SIGHUP) /* the certificate may be another one */
-            warned_s = 0;
         supervisor_notify(&supervisor, waiter->config->node.board);
-        wait.tv_sec = credentials_warn(waiter->config, &warned_s, waiter->log);
+        credentials_watch(waiter->config, waiter->log);
     }
 }
 

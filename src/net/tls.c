@@ -1,13 +1,16 @@
 #include "net/tls.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <openssl/err.h>
+#include <openssl/provider.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
 #include "base/thread.h"
@@ -35,14 +38,19 @@
 #endif
 
 struct tls {
-    BIO_METHOD *method; /* send_some() and receive_some() */
+    BIO_METHOD *method;           /* send_some() and receive_some() */
+    OSSL_LIB_CTX *empty_library;  /* has no algorithms, for check_message() */
+    OSSL_PROVIDER *null_provider; /* keeps OpenSSL from loading its default provider into that */
     _Atomic int64_t expiry_s;
-    struct mutex mutex; /* guards the pointer below */
-    SSL_CTX *context;   /* NULL: nothing is loaded */
+    char expiring[TLS_SUBJECT_MAX]; /* the subject of the certificate that expires then */
+    struct mutex mutex;             /* guards the pointer below */
+    SSL_CTX *context;               /* NULL: nothing is loaded */
 };
 
 struct tls_socket {
+    const struct tls *tls;
     SSL *ssl;
+    OSSL_LIB_CTX *usual_library; /* the thread's, which end_call() restores; NULL: it was not replaced */
     int fd;
     int reads;           /* during the present call of OpenSSL */
     int key_updates;     /* during that call */
@@ -144,23 +152,37 @@ static const char *refusal_of_chain(const uint8_t *body, size_t size, bool is_1_
 }
 
 /* Looks at a message before OpenSSL parses it. No other callback comes that early, but this one cannot return an error.
- * So it refuses a message by overwriting the body, which leaves OpenSSL nothing to parse. judge() then fails. */
+ * So after a refusal, the thread has no algorithms for the rest of the call: see OSSL_LIB_CTX_set0_default(3) and
+ * OSSL_PROVIDER-null(7). OpenSSL can then neither decode a key nor derive one, and judge() fails. */
 static void check_message(int is_ours, int version, int type, const void *bytes, size_t size, SSL *ssl, void *nothing)
 {
     (void)nothing;
-    if (is_ours || type != SSL3_RT_HANDSHAKE || size < SSL3_HM_HEADER_LENGTH)
-        return;
     struct tls_socket *socket = BIO_get_data(SSL_get_rbio(ssl));
-    uint8_t *message = (uint8_t *)bytes, *body = message + SSL3_HM_HEADER_LENGTH;
-    size -= SSL3_HM_HEADER_LENGTH;
+    if (is_ours || type != SSL3_RT_HANDSHAKE || size < SSL3_HM_HEADER_LENGTH || socket->refusal != NULL)
+        return;
+    const uint8_t *message = bytes;
+    uint8_t finished;
     if (message[0] == SSL3_MT_CERTIFICATE)
-        socket->refusal = refusal_of_chain(body, size, version == TLS1_3_VERSION);
+        socket->refusal =
+            refusal_of_chain(message + SSL3_HM_HEADER_LENGTH, size - SSL3_HM_HEADER_LENGTH, version == TLS1_3_VERSION);
     else if (message[0] == SSL3_MT_KEY_UPDATE && ++socket->key_updates > KEY_UPDATES_MAX)
         socket->refusal = "it sent too many key updates";
-    else if (message[0] == SSL3_MT_CLIENT_HELLO && SSL_get_peer_finished(ssl, body, 0) > 0)
+    else if (message[0] == SSL3_MT_CLIENT_HELLO && SSL_get_peer_finished(ssl, &finished, sizeof finished) > 0)
         socket->refusal = "it tried to renegotiate"; /* OpenSSL alone would decline, but any number of times */
     if (socket->refusal != NULL)
-        memset(body, 0xff, size);
+        socket->usual_library = OSSL_LIB_CTX_set0_default(socket->tls->empty_library);
+}
+
+/* Keeps a refused chain away from our authorities, because OpenSSL caches what it finds out about them. */
+static int verify_unless_refused(X509_STORE_CTX *check, void *nothing)
+{
+    (void)nothing;
+    const SSL *ssl = X509_STORE_CTX_get_ex_data(check, SSL_get_ex_data_X509_STORE_CTX_idx());
+    const struct tls_socket *socket = BIO_get_data(SSL_get_rbio(ssl));
+    if (socket->refusal == NULL)
+        return X509_verify_cert(check) > 0;
+    X509_STORE_CTX_set_error(check, X509_V_ERR_CERT_REJECTED);
+    return 0;
 }
 
 /* ---- Certificates ---- */
@@ -169,6 +191,9 @@ struct tls *tls_new(void)
 {
     struct tls *tls = memory_new(sizeof *tls);
     mutex_init(&tls->mutex);
+    tls->empty_library = OSSL_LIB_CTX_new();
+    tls->null_provider = tls->empty_library != NULL ? OSSL_PROVIDER_load(tls->empty_library, "null") : NULL;
+    assert(tls->null_provider != NULL); /* it is built in, so only a lack of memory could fail */
     tls->method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "socket");
     BIO_meth_set_write(tls->method, send_some);
     BIO_meth_set_read(tls->method, receive_some);
@@ -182,6 +207,8 @@ void tls_free(struct tls *tls)
         return;
     SSL_CTX_free(tls->context);
     BIO_meth_free(tls->method);
+    OSSL_PROVIDER_unload(tls->null_provider);
+    OSSL_LIB_CTX_free(tls->empty_library);
     mutex_fini(&tls->mutex);
     memory_free(tls);
 }
@@ -207,6 +234,7 @@ static bool configure(SSL_CTX *context, struct mailraft_error *err)
     SSL_CTX_set_num_tickets(context, 0);
     SSL_CTX_set_client_hello_cb(context, check_hello, NULL);
     SSL_CTX_set_msg_callback(context, check_message);
+    SSL_CTX_set_cert_verify_callback(context, verify_unless_refused, NULL);
     SSL_CTX_set_options(context, SSL_OP_NO_RX_CERTIFICATE_COMPRESSION); /* check_message() must see the chain */
     SSL_CTX_set_read_ahead(context, 1);
     SSL_CTX_set_default_passwd_cb_userdata(context, ""); /* otherwise OpenSSL asks the terminal for a passphrase */
@@ -246,14 +274,21 @@ static bool check_dates(const SSL_CTX *context, const char *path, struct mailraf
                                      place > 0 ? "has expired" : "is not valid yet");
 }
 
+static bool names_domain(X509 *certificate, const char *host, size_t length)
+{
+    return X509_check_host(certificate, host, length, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT, NULL) == 1;
+}
+
 static bool names(X509 *certificate, const char *host)
 {
     if (certificate == NULL || host[0] == '\0' || host[0] == '.') /* in OpenSSL, ".x" matches any subdomain */
         return false;
     int found = X509_check_ip_asc(certificate, host, 0);
-    if (found == -2) /* the host is no IP address */
-        found = X509_check_host(certificate, host, 0, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT, NULL);
-    return found == 1;
+    if (found != -2) /* the host is an IP address */
+        return found == 1;
+    size_t length = strlen(host);
+    return names_domain(certificate, host, length) ||
+           (host[length - 1] == '.' && names_domain(certificate, host, length - 1)); /* certificates omit a final dot */
 }
 
 static bool check_as_peer(SSL_CTX *context, const char *path, const char *host, struct mailraft_error *err)
@@ -284,6 +319,50 @@ bool tls_check(const struct tls_files *files, const char *peer_host, struct mail
     return good;
 }
 
+static int64_t end_of(const X509 *certificate)
+{
+    struct tm end = {0};
+    ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end);
+    return timegm(&end);
+}
+
+static int go_on_anyway(int is_good, X509_STORE_CTX *check)
+{
+    (void)is_good, (void)check;
+    return 1;
+}
+
+/* Builds our chain as a peer would at this time, as far as our files allow, even if the chain is not valid. Returns
+ * its certificate that expires first, which stays the context's. */
+static const X509 *first_to_expire(SSL_CTX *context, int64_t time_s)
+{
+    X509 *first = SSL_CTX_get0_certificate(context);
+    X509_STORE_CTX *check = X509_STORE_CTX_new();
+    STACK_OF(X509) *sent = NULL;
+    SSL_CTX_get0_chain_certs(context, &sent);
+    if (check != NULL && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), first, sent)) {
+        X509_STORE_CTX_set_time(check, 0, (time_t)time_s);
+        X509_STORE_CTX_set_verify_cb(check, go_on_anyway);
+        X509_verify_cert(check);
+        STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(check);
+        for (int i = 0; i < sk_X509_num(chain); i++)
+            if (end_of(sk_X509_value(chain, i)) < end_of(first))
+                first = sk_X509_value(chain, i);
+    }
+    X509_STORE_CTX_free(check);
+    return first;
+}
+
+/* Finds when our chain ends. If the files also hold a renewed certificate of an authority, that one takes over. */
+static void note_expiry(struct tls *tls, SSL_CTX *context)
+{
+    const X509 *first = first_to_expire(context, clock_wall_us() / 1000000);
+    for (const X509 *next; end_of(next = first_to_expire(context, end_of(first) + 1)) > end_of(first);)
+        first = next;
+    tls->expiry_s = end_of(first);
+    X509_NAME_oneline(X509_get_subject_name(first), tls->expiring, sizeof tls->expiring);
+}
+
 bool tls_load(struct tls *tls, const struct tls_files *files, struct mailraft_error *err)
 {
     ERR_clear_error();
@@ -292,9 +371,7 @@ bool tls_load(struct tls *tls, const struct tls_files *files, struct mailraft_er
         SSL_CTX_free(context);
         return false;
     }
-    struct tm expiry = {0};
-    ASN1_TIME_to_tm(X509_get0_notAfter(SSL_CTX_get0_certificate(context)), &expiry);
-    tls->expiry_s = timegm(&expiry);
+    note_expiry(tls, context);
     mutex_lock(&tls->mutex);
     SSL_CTX *old = tls->context;
     tls->context = context;
@@ -306,6 +383,11 @@ bool tls_load(struct tls *tls, const struct tls_files *files, struct mailraft_er
 const _Atomic int64_t *tls_expiry_s(const struct tls *tls)
 {
     return &tls->expiry_s;
+}
+
+const char *tls_expiring(const struct tls *tls)
+{
+    return tls->expiring;
 }
 
 /* ---- Connections ---- */
@@ -336,7 +418,7 @@ struct tls_socket *tls_socket_new(const struct tls_port *port, enum tls_role rol
         return NULL;
     }
     struct tls_socket *socket = memory_new(sizeof *socket);
-    *socket = (struct tls_socket){.ssl = ssl, .fd = fd};
+    *socket = (struct tls_socket){.tls = port->tls, .ssl = ssl, .fd = fd};
     BIO_set_data(bio, socket);
     SSL_set_bio(ssl, bio, bio);
     set_role(ssl, role, port->checks_others);
@@ -362,6 +444,15 @@ static SSL *begin_call(struct tls_socket *socket)
     socket->reads = socket->key_updates = 0;
     socket->flags = MSG_DONTWAIT;
     return socket->ssl;
+}
+
+/* Ends a call of OpenSSL, and passes on what it has returned. */
+static int end_call(struct tls_socket *socket, int returned)
+{
+    if (socket->usual_library != NULL)
+        OSSL_LIB_CTX_set0_default(socket->usual_library);
+    socket->usual_library = NULL;
+    return returned;
 }
 
 static bool raise_failure(const struct tls_socket *socket, struct mailraft_error *err)
@@ -400,7 +491,7 @@ static enum tls_result judge(struct tls_socket *socket, int returned, struct mai
 
 enum tls_result tls_shake_hands(struct tls_socket *socket, struct mailraft_error *err)
 {
-    return judge(socket, SSL_do_handshake(begin_call(socket)), err);
+    return judge(socket, end_call(socket, SSL_do_handshake(begin_call(socket))), err);
 }
 
 bool tls_is_established(const struct tls_socket *socket)
@@ -420,7 +511,7 @@ enum tls_result tls_read(struct tls_socket *socket, void *bytes, size_t size, in
     SSL *ssl = begin_call(socket);
     socket->flags = flags;
     *got = 0;
-    return judge(socket, SSL_read_ex(ssl, bytes, size, got), err);
+    return judge(socket, end_call(socket, SSL_read_ex(ssl, bytes, size, got)), err);
 }
 
 bool tls_has_pending(const struct tls_socket *socket)
@@ -452,7 +543,7 @@ bool tls_write(struct tls_socket *socket, const struct iovec *parts, size_t coun
     uint8_t record[RECORD_BYTES];
     size_t size, sent;
     for (*written = 0; *written < TURN_BYTES && (size = gather(parts, count, *written, record)) > 0; *written += sent)
-        if (!SSL_write_ex(begin_call(socket), record, size, &sent))
+        if (!end_call(socket, SSL_write_ex(begin_call(socket), record, size, &sent)))
             return SSL_get_error(socket->ssl, 0) == SSL_ERROR_WANT_WRITE || raise_failure(socket, err);
     return true;
 }
@@ -460,7 +551,7 @@ bool tls_write(struct tls_socket *socket, const struct iovec *parts, size_t coun
 void tls_say_goodbye(struct tls_socket *socket)
 {
     if (tls_is_established(socket))
-        SSL_shutdown(begin_call(socket));
+        end_call(socket, SSL_shutdown(begin_call(socket)));
 }
 
 bool tls_names(const struct tls_socket *socket, const char *host)

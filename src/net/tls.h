@@ -15,6 +15,7 @@
 
 #define TLS_FIRST_BYTE    0x16 /* of every handshake */
 #define TLS_BINDING_BYTES 32
+#define TLS_SUBJECT_MAX   128
 
 struct tls_files { /* in PEM */
     char certificate[DISK_PATH_MAX], key[DISK_PATH_MAX], authorities[DISK_PATH_MAX];
@@ -38,8 +39,12 @@ bool tls_load(struct tls *tls, const struct tls_files *files, struct mailraft_er
  * checks that peers with the same authorities would accept it for this host. Raises CONFIG_ERROR. */
 bool tls_check(const struct tls_files *files, const char *peer_host, struct mailraft_error *err);
 
-/* Returns when the certificate expires, in seconds since 1970. tls_load() changes the value. */
+/* Returns when the first certificate of our chain expires, in seconds since 1970. The chain includes the authority that
+ * it ends in. tls_load() changes the value. */
 const _Atomic int64_t *tls_expiry_s(const struct tls *tls);
+
+/* Returns the subject of that certificate. Only for the thread that calls tls_load(). */
+const char *tls_expiring(const struct tls *tls);
 
 /* ---- Connections ---- */
 
@@ -81,7 +86,8 @@ bool tls_write(struct tls_socket *socket, const struct iovec *parts, size_t coun
 
 void tls_say_goodbye(struct tls_socket *socket); /* sends close_notify, if the socket has room */
 
-/* Returns whether a subjectAltName of the other end's certificate is this host name or IP address. */
+/* Returns whether a subjectAltName of the other end's certificate is this host name or IP address. A name may have a
+ * final dot. */
 bool tls_names(const struct tls_socket *socket, const char *host);
 
 /* Writes bytes that only the two ends of this connection know (RFC 9266). */
