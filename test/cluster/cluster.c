@@ -79,7 +79,7 @@ void cluster_write_config(struct cluster *cluster, int id, const int *ports, con
         write_member(file, &cluster->nodes[i], ports[i], i > 0 ? "," : "");
     fputc(']', file);
     if (cluster->secret != NULL)
-        fprintf(file, ",\"secret\":\"%s\"", cluster->secret);
+        fprintf(file, cluster->secret[0] == '{' ? ",\"secret\":%s" : ",\"secret\":\"%s\"", cluster->secret);
     fprintf(file, ",\"birth\":\"%s\"}%s%s}\n", cluster->birth, settings != NULL ? "," : "",
             settings != NULL ? settings : "");
     cr_assert_eq(fclose(file), 0);

@@ -50,7 +50,7 @@ struct cluster {
     int count;
     const char *program; /* the environment variable with the path of the program; default: MAILRAFTD */
     const char *birth;   /* for configs that are written from now on; default: "all" */
-    const char *secret;  /* cluster.secret in those configs; default: NULL, none */
+    const char *secret;  /* cluster.secret in those configs: a text or {...}; default: NULL, none */
     int listed;          /* those configs list the nodes 1 to this one; default: all */
     int64_t wait_ms;     /* deadline for everything that the test waits for; default: PROCESS_WAIT_MS */
     char folder[64];

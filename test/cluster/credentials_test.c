@@ -1,8 +1,10 @@
 /* Tests of TLS, passwords and the cluster's secret, with real processes. */
+#include <limits.h>
 #include <openssl/err.h>
 #include <openssl/ocsp.h>
 #include <openssl/ssl.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -38,6 +40,18 @@ static void write_file(const char *name, const char *text)
     cluster_path(cluster, name, path);
     FILE *file = fopen(path, "w");
     cr_assert(file != NULL && fputs(text, file) >= 0 && fclose(file) == 0);
+}
+
+/* Runs shell commands in the cluster's folder. $2 is the repository. */
+__attribute__((format(printf, 1, 2))) static void shell(const char *format, ...)
+{
+    char commands[2048] = "cd $1; ", here[PATH_MAX];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(commands + strlen(commands), sizeof commands - strlen(commands), format, arguments);
+    va_end(arguments);
+    cr_assert_not_null(getcwd(here, sizeof here));
+    process_run((const char *[]){"/bin/sh", "-ec", commands, "sh", cluster->folder, here, NULL});
 }
 
 static void prepare(int count, const char *settings)
@@ -476,18 +490,18 @@ Test(credentials, sighup_replaces_all_credentials_and_closes_no_connection)
 
 static void assert_kept(const char *reason)
 {
-    const char *line = hang_up(1, "Kept the old credentials: ");
-    cr_assert_not_null(strstr(line, reason), "%s", line);
+    const char *line = hang_up(1, reason); /* the node may have noticed an earlier state of the files, too */
+    cr_assert_not_null(strstr(line, "Kept the old credentials: "), "%s", line);
 }
 
-static void assert_no_start(const char *reason)
+static void assert_check_says(const char *reason, int status)
 {
     char path[CLUSTER_PATH_MAX];
     struct process check = {0};
     cluster_path(cluster, "node1.json", path);
     process_start(&check, "check", (const char *[]){getenv("MAILRAFTD"), "--check", path, NULL}, NULL);
     cr_assert_null(strstr(process_expect_error(&check, reason), "sesame"));
-    cr_assert_eq(process_await_end(&check), 2);
+    cr_assert_eq(process_await_end(&check), status);
     process_fini(&check);
 }
 
@@ -500,6 +514,9 @@ Test(credentials, a_wrong_file_prevents_a_start_and_changes_nothing_in_a_running
         {"node1.crt", "", "node1.crt must hold a certificate in PEM"},
         {"password", "\n", "password must hold one line of 1 to 512 bytes"},
         {"password", "sesame\nsesame\n", "password must hold one line of 1 to 512 bytes"},
+        {"password", "sesame\nb\nc\n", "or two different ones"},
+        {"password", "sesame\n \n", "or two different ones"},
+        {"password", "\xef\xbb\xbf\nsesame\n", "or two different ones"},
         {"node1.json", "{\"requirepass\":\"sesame\"", "the file ends"},
     };
     start(1, WITH_TLS("") PASSWORD_FILE);
@@ -509,18 +526,19 @@ Test(credentials, a_wrong_file_prevents_a_start_and_changes_nothing_in_a_running
     assert_kept("node1.crt has expired");
     cluster_make_certificates(cluster, "$a cp client.key node1.key");
     assert_kept("key values mismatch");
-    cluster_make_certificates(cluster, NULL);
     cluster_write_configs(cluster, WITH_TLS(""));
+    cluster_make_certificates(cluster, NULL);
     assert_kept("removing requirepass or cluster.secret needs a restart");
     cluster_write_configs(cluster, ONLY_PEERS PASSWORD_FILE);
     assert_kept("changing tls needs a restart");
     cluster_write_configs(cluster, "\"requirepass\":{\"file\":\"missing\"}");
-    assert_no_start("No such file");
+    assert_check_says("No such file", 2);
+    write_file("ca.crt", ""); /* the files must never be right, or the node would take them */
     cluster_write_configs(cluster, WITH_TLS("") PASSWORD_FILE);
     for (size_t i = 0; i < sizeof WRONG / sizeof *WRONG; i++) {
         write_file(WRONG[i][0], WRONG[i][1]);
         assert_kept(WRONG[i][2]);
-        assert_no_start(WRONG[i][2]);
+        assert_check_says(WRONG[i][2], 2);
     }
     SSL_free(ask(client, "AUTH sesame\r\n", "+OK\r\n"));
     finish();
@@ -540,6 +558,13 @@ Test(credentials, sighup_does_not_wait_for_a_named_pipe)
     finish();
 }
 
+static long hours_left(void)
+{
+    const char *field = strstr(serving_ask_node(cluster, 1, "INFO server"), "tls_cert_expires_in_seconds:");
+    cr_assert_not_null(field);
+    return (atol(strchr(field, ':') + 1) + 1800) / 3600;
+}
+
 Test(credentials, info_and_the_log_tell_when_the_certificate_expires)
 {
     static const int DAYS[] = {30, 7, 1};
@@ -549,13 +574,218 @@ Test(credentials, info_and_the_log_tell_when_the_certificate_expires)
     cluster_expect(cluster, 1, "The certificate has expired expires=");
     cluster_settle(cluster);
     for (int i = 0; i < 3; i++) {
-        char edit[32];
+        char edit[32], warning[64];
         snprintf(edit, sizeof edit, "s/ 365 / %d /", DAYS[i]);
         cluster_make_certificates(cluster, edit);
-        cr_assert_eq(line_number(hang_up(1, "The certificate expires soon"), "within_days"), (uint64_t)DAYS[i]);
-        const char *field = strstr(serving_ask_node(cluster, 1, "INFO server"), "tls_cert_expires_in_seconds:");
-        cr_assert_not_null(field);
-        cr_assert_eq((atol(strchr(field, ':') + 1) + 1800) / 3600, DAYS[i] * 24);
+        snprintf(warning, sizeof warning, "The certificate expires soon within_days=%d ", DAYS[i]);
+        hang_up(1, warning);
+        cr_assert_eq(hours_left(), DAYS[i] * 24);
+    }
+    finish();
+}
+
+Test(credentials, the_expiry_is_that_of_the_whole_chain)
+{
+    static const struct {
+        const char *middle, *roots;
+        int days;
+        const char *subject;
+    } CHAINS[] = {
+        {"middle2", "root9", 2, "/CN=middle"},
+        {"middle20", "root9", 9, "/CN=root"},
+        {"middle20", "namesake root40", 20, "/CN=middle"},
+        {"middle20", "root9 root12", 12, "/CN=root"},
+    };
+    prepare(1, ONLY_PEERS);
+    shell("exec 2>&1; cp ca.key root.key; cp client.key middle.key\n"
+          "make() { name=$1 days=$2 subject=$3 key=$4; shift 4\n"
+          "    openssl req -x509 -out $name -days $days -subj /CN=$subject -key $key.key \"$@\"; }\n"
+          "for n in 9 12 40; do make root$n $n root root; done\n"
+          "for n in 2 20; do make middle$n $n middle middle -CA root9 -CAkey root.key; done\n"
+          "make namesake 1 root node1\n"
+          "make leaf 365 node node1 -CA middle2 -CAkey middle.key -addext subjectAltName=IP:127.0.0.1");
+    for (size_t i = 0; i < sizeof CHAINS / sizeof *CHAINS; i++) {
+        shell("cat leaf %s >node1.crt; cat %s >ca.crt", CHAINS[i].middle, CHAINS[i].roots);
+        cluster_start_node(cluster, 1, NULL);
+        cluster_settle(cluster);
+        const char *line = hang_up(1, "The certificate expires soon");
+        cr_assert_not_null(strstr(line, CHAINS[i].subject), "%s", line);
+        cr_assert_eq(hours_left(), CHAINS[i].days * 24, "chain %zu", i);
+        cluster_stop(cluster, 1);
+    }
+    finish();
+}
+
+Test(credentials, a_host_name_with_a_final_dot_fits_its_certificate)
+{
+    prepare(1, NULL);
+    cluster_node(cluster, 1)->host = "localhost.";
+    cluster_write_configs(cluster, ONLY_PEERS ",\"trusted_network\":true");
+    shell("cd $2; $MAILRAFTD --check $1/node1.json");
+    cluster_node(cluster, 1)->host = "localhos.";
+    cluster_write_configs(cluster, ONLY_PEERS ",\"trusted_network\":true");
+    assert_check_says("it does not name localhos.", 2);
+    finish();
+}
+
+/* ---- Changes without a gap, and without a signal ---- */
+
+/* Runs a step of the manual's recipe on the files "password" and "secret". */
+static void run_recipe(int step)
+{
+    shell("line=$(sed -n '/^### Renewing them/,/^### From/s/^    //p' $2/conf/README.md | sed -n %dp); eval "
+          "\"${line:?}\"",
+          step);
+}
+
+/* Gives a node these two files as Kubernetes does: in a new folder, to which it then turns a symbolic link. */
+static void mount_files(int id)
+{
+    shell("mkdir -p mount%d; cd mount%d; new=$(mktemp -d ..XXXXXX); cp ../password ../secret $new\n"
+          "ln -s $new ..next; mv -T ..next ..data; [ -L secret ] || ln -s ..data/password ..data/secret .",
+          id, id);
+}
+
+static void prepare_mounts(int count, const char *settings)
+{
+    cluster = serving_new(count, NULL);
+    cluster->secret = "{\"file\":\"mount{id}/secret\"}";
+    write_file("password", "sesame");
+    write_file("secret", SECRET);
+    for (int id = 1; id <= count; id++) {
+        cluster_node(cluster, id)->admin_port = port_hold(&cluster_node(cluster, id)->admin_port_holder);
+        mount_files(id);
+    }
+    cluster_write_configs(cluster, settings);
+}
+
+static bool has_metric(struct cluster *nodes, void *line)
+{
+    static const char REQUEST[] = "GET /metrics HTTP/1.0\r\n\r\n";
+    static char page[256 * 1024];
+    int fd = plain_connect((uint16_t)cluster_node(nodes, 1)->admin_port);
+    plain_write(fd, REQUEST, strlen(REQUEST));
+    page[plain_read(fd, page, sizeof page - 1)] = '\0';
+    close(fd);
+    return strstr(page, line) != NULL;
+}
+
+static void await_metric(const char *name, int value)
+{
+    char line[100];
+    snprintf(line, sizeof line, "\nmailraft_%s %d\n", name, value);
+    cluster_wait(cluster, line, has_metric, line);
+}
+
+static bool logs_in(const char *password)
+{
+    return strcmp(serving_ask_node(cluster, 1, "AUTH %s", password), "OK") == 0;
+}
+
+Test(credentials, the_recipe_changes_the_secret_while_clients_write_and_nodes_restart)
+{
+    prepare_mounts(3, STEADY);
+    for (int id = 1; id <= 3; id++)
+        cluster_start_node(cluster, id, NULL);
+    cluster_settle(cluster);
+    cluster_await_birth(cluster);
+    struct load *load = load_start(cluster, 3);
+    for (int step = 1; step <= 2; step++) {
+        run_recipe(step);
+        for (int id = 1; id <= 3; id++) {
+            mount_files(id);
+            process_signal(&cluster_node(cluster, id)->process, SIGHUP); /* only saves time */
+            cluster_expect(cluster, id, "Reloaded the credentials certificate=0 password=0 secret=%d", 3 - step);
+            int next = id % 3 + 1;
+            cluster_assert_never(cluster, next, "another cluster.secret");
+            cluster_stop(cluster, next);
+            load_await(load, 3); /* the other two need each other now */
+            cluster_start_node(cluster, next, NULL);
+            cluster_expect(cluster, next, "Connected to %d", id);
+            cluster_expect(cluster, id, "Connected to %d", next);
+            cluster_settle(cluster);
+        }
+    }
+    load_end(load, 1);
+    for (int id = 1; id <= 3; id++)
+        cluster_assert_never(cluster, id, "another cluster.secret");
+    cluster_stop(cluster, 1);
+    write_file("secret", SECRET);
+    mount_files(1);
+    cluster_start_node(cluster, 1, NULL);
+    cluster_expect(cluster, 1, "it has another cluster.secret");
+    finish();
+}
+
+Test(credentials, the_recipe_changes_the_password_in_a_secret_of_kubernetes)
+{
+    char path[CLUSTER_PATH_MAX], password[65];
+    prepare_mounts(1, "\"requirepass\":{\"file\":\"mount{id}/password\"}");
+    cluster_start_node(cluster, 1, NULL);
+    cluster_settle(cluster);
+    await_metric("passwords", 1);
+    redisContext *client = serving_connect(cluster, 1);
+    assert_answer(client, "OK", "AUTH sesame");
+    run_recipe(1);
+    mount_files(1);
+    cluster_expect(cluster, 1, "Reloaded the credentials certificate=0 password=2 secret=2");
+    cluster_expect(cluster, 1, "The file of requirepass has two lines");
+    await_metric("cluster_secrets", 2);
+    run_recipe(2);
+    cluster_path(cluster, "password", path);
+    FILE *file = fopen(path, "r");
+    cr_assert(file != NULL && fscanf(file, "%64s", password) == 1 && fclose(file) == 0);
+    cr_assert(logs_in("sesame") && logs_in(password) && !logs_in(""));
+    mount_files(1);
+    await_metric("passwords", 1);
+    cr_assert(!logs_in("sesame") && logs_in(password));
+    assert_answer(client, "PONG", "PING");
+    redisFree(client);
+    finish();
+}
+
+Test(credentials, half_written_files_are_not_taken_and_the_alarm_ends_with_them)
+{
+    prepare_mounts(1, ONLY_PEERS PASSWORD_FILE);
+    write_file("password", "sesame\n");
+    cluster_make_certificates(cluster, NULL);
+    cluster_start_node(cluster, 1, NULL);
+    cluster_settle(cluster);
+    await_metric("credentials_reload_failed", 0);
+    write_file("password", "");
+    cluster_expect(cluster, 1, "Kept the old credentials: requirepass.file: ");
+    await_metric("credentials_reload_failed", 1);
+    write_file("password", "new-ses");
+    cr_assert_not_null(strstr(cluster_expect(cluster, 1, "Kept the old credentials: "), "may be cut off"));
+    cr_assert(logs_in("sesame") && !logs_in("new-ses"));
+    shell("cp node1.key old.key");
+    cluster_make_certificates(cluster, "s/ 365 / 6 /; $a mv node1.key new.key; mv old.key node1.key");
+    write_file("password", "new-sesame\n");
+    cluster_expect(cluster, 1, "key values mismatch");
+    cr_assert(logs_in("sesame"));
+    shell("mv new.key node1.key");
+    cluster_expect(cluster, 1, "Reloaded the credentials");
+    cluster_expect(cluster, 1, "The certificate expires soon within_days=7 ");
+    await_metric("credentials_reload_failed", 0);
+    cr_assert(logs_in("new-sesame") && !logs_in("sesame"));
+    finish();
+}
+
+Test(credentials, invisible_bytes_in_a_password_file_are_named_and_both_forms_work)
+{
+    static const char *const FILES[][3] = {
+        {"\xef\xbb\xbfsesame\r\n", "\xef\xbb\xbfsesame", "file of requirepass begins with a byte order mark"},
+        {"sesame \t\n\n", "sesame \t", "file of requirepass has a space or tab at the end of a line"},
+    };
+    cluster = serving_new(1, STEADY PASSWORD_FILE);
+    for (size_t i = 0; i < sizeof FILES / sizeof *FILES; i++) {
+        write_file("password", FILES[i][0]);
+        assert_check_says(FILES[i][2], 0);
+        cluster_start_node(cluster, 1, NULL);
+        cluster_expect(cluster, 1, "%s", FILES[i][2]);
+        cr_assert(logs_in(FILES[i][1]) && logs_in("sesame") && !logs_in("sesame "));
+        cluster_assert_never(cluster, 1, "sesame");
+        cluster_stop(cluster, 1);
     }
     finish();
 }
