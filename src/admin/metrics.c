@@ -112,6 +112,21 @@ static void put_leader_changes(struct mailraft_buffer *out, const struct board *
                      (uint64_t)board->leader_changes[i]);
 }
 
+/* Without a leader, only the members that are known to be unfit are listed, because the others' state is unknown. */
+static void put_states(struct mailraft_buffer *out, const struct status *status, bool leads)
+{
+    bool has_head = false;
+    for (const struct member_status *each = status->members; each < status->members + status->member_count; each++) {
+        if (!leads && (strcmp(each->state, "connected") == 0 || strcmp(each->state, "down") == 0))
+            continue;
+        if (!has_head)
+            put_head(out, "mailraft_member_state",
+                     "The member's state, as in RAFT MEMBERS. A node without a leader lists only unfit members.");
+        has_head = true;
+        buffer_print(out, "mailraft_member_state{member=\"%" PRId32 "\",state=\"%s\"} 1\n", each->id, each->state);
+    }
+}
+
 static void put_members(struct mailraft_buffer *out, const struct facts *facts)
 {
     const struct status *status = facts->status;
@@ -119,9 +134,7 @@ static void put_members(struct mailraft_buffer *out, const struct facts *facts)
     put_head(out, "mailraft_member_up", "1 if the member answers heartbeats. Only the leader reports this.");
     for (const struct member_status *each = status->members; each < end; each++)
         buffer_print(out, "mailraft_member_up{member=\"%" PRId32 "\"} %d\n", each->id, each->connected);
-    put_head(out, "mailraft_member_state", "The member's state, as in RAFT MEMBERS. Only the leader reports this.");
-    for (const struct member_status *each = status->members; each < end; each++)
-        buffer_print(out, "mailraft_member_state{member=\"%" PRId32 "\",state=\"%s\"} 1\n", each->id, each->state);
+    put_states(out, status, true);
     put_head(out, "mailraft_member_lag_entries", "How many entries the member lacks. Only the leader reports this.");
     for (const struct member_status *each = status->members; each < end; each++)
         buffer_print(out, "mailraft_member_lag_entries{member=\"%" PRId32 "\"} %" PRIu64 "\n", each->id,
@@ -191,6 +204,8 @@ int page_metrics(const struct facts *facts, struct mailraft_buffer *body)
     put_raft(body, facts);
     if (leads)
         put_members(body, facts);
+    else if (!has_leader && strcmp(facts->status->role, "LEADER") != 0)
+        put_states(body, facts->status, false);
     put_disk(body, facts);
     put_damage(body, &facts->status->vitals);
     put_service(body, facts);

@@ -1,5 +1,6 @@
 #include "base/diary.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -7,10 +8,13 @@
 #include "base/bytes.h"
 #include "base/memory.h"
 
-#define STEPS_FIRST    12 /* steps of a term that always stay */
-#define STEPS_MAX      32
-#define TERM_NOTES_MAX (DIARY_NOTES_MAX / 2)
-#define TIME_MAX_US    (UINT64_C(1) << 60) /* a few such times can be added without an overflow */
+#define STEPS_FIRST        12 /* steps of a term that always stay */
+#define STEPS_MAX          32
+#define TERM_NOTES_MAX     (DIARY_NOTES_MAX / 2)
+#define TIME_MAX_US        (UINT64_C(1) << 60) /* a few such times can be added without an overflow */
+#define STANDSTILL_KEPT_US 1000000
+
+static_assert(NOTE_KIND_LAST - NOTE_PLAIN_LAST <= RESIGNATION_UNANSWERED, "older programs refuse higher resignations");
 
 void diary_fini(struct diary *diary)
 {
@@ -57,6 +61,12 @@ static void append(struct diary *diary, const struct note *note)
     diary->notes[diary->count++] = *note;
 }
 
+void diary_copy(struct diary *copy, const struct diary *diary)
+{
+    for (size_t i = 0; i < diary->count; i++)
+        append(copy, &diary->notes[i]);
+}
+
 void diary_add(struct diary *diary, struct note note, const char *format, ...)
 {
     va_list arguments;
@@ -67,10 +77,16 @@ void diary_add(struct diary *diary, struct note note, const char *format, ...)
         append(diary, &note);
 }
 
+static bool is_outlasted(const struct note *note, int64_t until_us)
+{
+    bool is_standstill = note->kind == NOTE_PAUSED || note->kind == NOTE_STALLED;
+    return note->kind != NOTE_RESIGNED && note->at_us + (is_standstill ? STANDSTILL_KEPT_US : 0) <= until_us;
+}
+
 void diary_dismiss(struct diary *diary, raft_term term, int64_t until_us)
 {
     for (size_t i = diary->count; i-- > 0 && diary->notes[i].kind != NOTE_LEADER;)
-        if (diary->notes[i].term == term && diary->notes[i].at_us <= until_us && diary->notes[i].kind != NOTE_RESIGNED)
+        if (diary->notes[i].term == term && is_outlasted(&diary->notes[i], until_us))
             remove_note(diary, i);
 }
 
@@ -89,8 +105,9 @@ void diary_write(const struct diary *diary, int64_t now_us, struct mailraft_buff
     for (size_t i = 0; i < diary->count; i++) {
         const struct note *note = &diary->notes[i];
         uint8_t at[NOTE_BYTES] = {0};
-        bytes_put_u32(at, note->kind);
-        bytes_put_u32(at + 4, note->resignation);
+        bool is_plain = note->kind <= NOTE_PLAIN_LAST;
+        bytes_put_u32(at, is_plain ? note->kind : NOTE_STEP);
+        bytes_put_u32(at + 4, is_plain ? (uint32_t)note->resignation : (uint32_t)note->kind - NOTE_PLAIN_LAST);
         bytes_put_u32(at + 8, (uint32_t)note->peer);
         bytes_put_u64(at + 12, note->term);
         bytes_put_u64(at + 20, (uint64_t)(now_us - note->at_us));
@@ -104,12 +121,16 @@ static bool read_note(struct diary *diary, int64_t written_us, const uint8_t *at
 {
     uint32_t kind = bytes_get_u32(at), resignation = bytes_get_u32(at + 4), peer = bytes_get_u32(at + 8);
     uint64_t term = bytes_get_u64(at + 12), age_us = bytes_get_u64(at + 20), value_us = bytes_get_u64(at + 28);
-    if (kind > NOTE_KIND_LAST || resignation > RESIGNATION_LAST || peer > INT32_MAX || term >= INT64_MAX ||
+    if (kind > NOTE_PLAIN_LAST || resignation > RESIGNATION_LAST || peer > INT32_MAX || term >= INT64_MAX ||
         age_us > TIME_MAX_US || value_us > TIME_MAX_US || at[NOTE_BYTES - 1] != 0)
         return false;
     for (const uint8_t *letter = at + 36; *letter != 0; letter++)
         if (*letter < ' ' || *letter > '~')
             return false;
+    if (kind == NOTE_STEP && resignation != RESIGNATION_NONE) {
+        kind = NOTE_PLAIN_LAST + resignation <= NOTE_KIND_LAST ? NOTE_PLAIN_LAST + resignation : NOTE_STEP;
+        resignation = RESIGNATION_NONE;
+    }
     struct note note = {kind, resignation, (raft_id)peer, term, written_us - (int64_t)age_us, (int64_t)value_us, ""};
     memcpy(note.text, at + 36, sizeof note.text);
     append(diary, &note);

@@ -5,7 +5,9 @@
  *            term of the leader before it.
  * Bounds:    a full diary forgets its oldest term as a whole. A long election keeps its first and its last steps.
  * Format:    notes follow one another. Each has kind, resignation and peer as u32, then term, age and value as u64,
- *            all little-endian, and then its text in NOTE_TEXT_MAX bytes.
+ *            all little-endian, and then its text in NOTE_TEXT_MAX bytes. Older programs refuse a diary with a kind
+ *            above NOTE_PLAIN_LAST. So such a note is written as a NOTE_STEP, and its resignation says how far its kind
+ *            is above that one. A reader that does not know the kind takes the note for a step.
  * Threads:   the functions work on the caller's data only. */
 #ifndef BASE_DIARY_H
 #define BASE_DIARY_H
@@ -27,10 +29,17 @@ enum note_kind {
     NOTE_SILENT,     /* the peer's heartbeats stopped; value: the cluster's time of the last one, or 0 if they had been
                       * irregular, or if this node was late itself */
     NOTE_HEARD,      /* a message of the peer ended a silence */
-    NOTE_CLOSED,     /* the connection of the peer closed while it led */
+    NOTE_CLOSED,     /* the connection of the peer closed while it or this node led; value: 1 if it led, and its
+                      * heartbeats had been regular */
     NOTE_RESTARTED,  /* the peer has a new process, and the old one was last heard in this term */
     NOTE_SLOW_SYNC,  /* value: how long it took */
-    NOTE_KIND_LAST = NOTE_SLOW_SYNC
+    NOTE_PLAIN_LAST = NOTE_SLOW_SYNC,
+    NOTE_PAUSED,   /* this node did not lead, and a signal had stopped it; value: for how long, at most */
+    NOTE_STALLED,  /* like NOTE_PAUSED, but the reason is unknown */
+    NOTE_ABSENT,   /* the peer had stopped answering us long before our majority did */
+    NOTE_UNLISTED, /* the answers of the peer did not count, because the cluster does not list its data folder */
+    NOTE_UNFIT,    /* the peer cannot help to elect a leader at present (raft/fitness.h); peer 0: too many cannot */
+    NOTE_KIND_LAST = NOTE_UNFIT
 };
 
 struct note {
@@ -48,11 +57,13 @@ struct diary { /* all zeros: empty */
     struct note *notes; /* in the order in which they were added */
 };
 
-void diary_fini(struct diary *diary); /* the diary is empty afterwards */
+void diary_fini(struct diary *diary);                           /* the diary is empty afterwards */
+void diary_copy(struct diary *copy, const struct diary *diary); /* the copy must be empty */
 void diary_add(struct diary *diary, struct note note, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
 /* Removes the notes of a term up to a time, because its leader has outlasted them. Notes about who led or resigned
- * stay. */
+ * stay. A note about this node's standstill stays a second longer, because the heartbeats that have piled up during it
+ * do not prove that the leader has outlasted it. */
 void diary_dismiss(struct diary *diary, raft_term term, int64_t until_us);
 
 /* Returns the first note that matches, or NULL. */

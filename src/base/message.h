@@ -118,7 +118,7 @@ struct message {
     uint32_t round_trip_max_us; /* in a heartbeat: the longest recent round trip between the leader and a follower */
     int64_t time_us;            /* the cluster's time when the message was sent (raft/cluster_time.h) */
 
-    /* RESPONSE_APPEND_ENTRIES. */
+    /* RESPONSE_APPEND_ENTRIES. A RESPONSE_PRE_VOTE has room, is_damaged and wants_snapshot, too (raft/fitness.h). */
     bool entries_appended;     /* the sender has the entry before the new ones, which prev_index and prev_term named */
     raft_index match_index;    /* up to here the sender's log is on disk, and proven to be the same as the leader's */
     raft_index rejected_index; /* if entries_appended is false: prev_index of the request ... */

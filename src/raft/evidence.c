@@ -1,5 +1,6 @@
 #include "raft/evidence.h"
 
+#include "raft/fitness.h"
 #include "raft/heartbeat.h"
 #include "raft/quorum.h"
 
@@ -41,6 +42,7 @@ static void note_leader(struct server *server)
 void evidence_review(struct server *server)
 {
     struct diary *diary = &server->diary;
+    fitness_review(server);
     if (server->leader_id == NO_ONE)
         return;
     if (server->current_term != server->evidence.term)
@@ -72,6 +74,12 @@ static void note_stall(struct server *server, int64_t sent_us)
         evidence->stall = RESIGNATION_STALLED;
 }
 
+static void measure_holdups(struct server *server)
+{
+    server->evidence.holdups = clock_holdups();
+    server->evidence.holdups_us = server->now_us;
+}
+
 static void watch_heartbeats(struct server *server)
 {
     struct evidence *evidence = &server->evidence;
@@ -80,17 +88,43 @@ static void watch_heartbeats(struct server *server)
         if (server->now_us - evidence->stall_ended_us >= PILE_STALL_US) /* not for each letter that has piled up */
             note_stall(server, sent_us);
     } else if (server->now_us - evidence->holdups_us >= server->settings.heartbeat_us) {
-        evidence->holdups = clock_holdups();
-        evidence->holdups_us = server->now_us;
+        measure_holdups(server);
     }
+}
+
+/* Notes that this node, which does not lead, has stood still. A long wait alone does not show that, because no mail may
+ * have come. The kernel must report a pause, or the wait must have ended far behind its deadline. */
+static void watch_waits(struct server *server)
+{
+    struct evidence *evidence = &server->evidence;
+    if (server->now_us - evidence->holdups_us < server->settings.heartbeat_us)
+        return;
+    uint64_t pauses = evidence->holdups.pauses;
+    int64_t waited_us = server->now_us - evidence->awake_us;
+    bool measured = evidence->holdups_us != 0;
+    measure_holdups(server);
+    if (!measured || waited_us < server->settings.election_timeout_min_us)
+        return;
+    if (evidence->holdups.pauses != pauses)
+        diary_add(&server->diary, server_note(server, NOTE_PAUSED, 0, waited_us),
+                  "was paused by a signal for up to %" PRId64 " ms", waited_us / 1000);
+    else if (!server->waiting && server->stop_phase == RUNNING &&
+             server->now_us - server->election_deadline_us >= server->settings.heartbeat_us)
+        diary_add(&server->diary, server_note(server, NOTE_STALLED, 0, waited_us),
+                  "has stood still for up to %" PRId64 " ms", waited_us / 1000);
+}
+
+/* Returns whether the leader's messages have been handled in time, for a whole timeout before the last one. */
+static bool was_regular(const struct server *server)
+{
+    return server->heard_us - server->evidence.irregular_us > server->settings.election_timeout_max_us;
 }
 
 static void note_timeout(struct server *server)
 {
     const struct evidence *evidence = &server->evidence;
     bool punctual = server->now_us - server->election_deadline_us < server->settings.heartbeat_us;
-    bool regular = server->heard_us - evidence->irregular_us > server->settings.election_timeout_max_us;
-    int64_t time_us = punctual && regular ? evidence->heartbeat_time_us : 0;
+    int64_t time_us = punctual && was_regular(server) ? evidence->heartbeat_time_us : 0;
     diary_add(&server->diary, server_note(server, NOTE_SILENT, server->leader_id, time_us),
               "has not heard node %d for %" PRId64 " ms", server->leader_id,
               (server->now_us - server->heard_us) / 1000);
@@ -101,6 +135,9 @@ void evidence_watch(struct server *server)
     const struct letter *letter = server->letter;
     if (server->role == LEADER)
         watch_heartbeats(server);
+    else
+        watch_waits(server);
+    server->evidence.awake_us = server->now_us;
     if (letter == NULL) {
         if (server->role == FOLLOWER && server->leader_id != NO_ONE && !server->leader_silent && !server->waiting &&
             server->stop_phase == RUNNING && server->now_us >= server->election_deadline_us)
@@ -151,7 +188,9 @@ void evidence_message(struct server *server)
     const struct message *message = server->message;
     if (server->letter->kept)
         return;
-    hear(server, &server->peers[server_find(server, message->server_id)]);
+    struct peer *peer = &server->peers[server_find(server, message->server_id)];
+    hear(server, peer);
+    fitness_hear(server, peer);
     if (message->type_of_message == REQUEST_APPEND_ENTRIES && message->curr_term == server->evidence.term)
         server->evidence.heartbeat_time_us = message->time_us;
     if (message->resignation != RESIGNATION_NONE)
@@ -162,12 +201,15 @@ void evidence_message(struct server *server)
 }
 
 /* A connection that closes after a silence says nothing about the cause of that silence. */
-void evidence_closed(struct server *server, const struct peer *peer)
+void evidence_closed(struct server *server, struct peer *peer)
 {
+    if (server->now_us - peer->spoke_us < server->settings.election_timeout_min_us)
+        peer->closed_us = server->now_us;
     if (peer->id != server->evidence.leader_id)
         return;
     bool sudden = server->now_us - server->heard_us < server->settings.election_timeout_min_us;
-    diary_add(&server->diary, server_note(server, sudden ? NOTE_CLOSED : NOTE_STEP, peer->id, 0),
+    diary_add(&server->diary,
+              server_note(server, sudden ? NOTE_CLOSED : NOTE_STEP, peer->id, sudden && was_regular(server)),
               "sees the connection of node %d close", peer->id);
 }
 
@@ -212,6 +254,30 @@ static enum resignation silence_reason(const struct server *server, int64_t foll
                                                                                      : RESIGNATION_UNKNOWN;
 }
 
+/* Notes what we saw of a follower that has stopped answering. This cannot be noted when it happens, because the note
+ * would be dismissed while the other followers still answer. */
+static void note_departure(struct server *server, const struct peer *peer, int64_t followed_us)
+{
+    struct note closed = server_note(server, NOTE_CLOSED, peer->id, 0);
+    closed.at_us = peer->closed_us;
+    bool never_came = peer->answered_round == server->earlier_rounds && !peer->connected[CHANNEL_URGENT];
+    if (peer->closed_us >= peer->answered_sent_us)
+        diary_add(&server->diary, closed, "sees the connection of node %d close", peer->id);
+    else if (peer->answered_sent_us < followed_us - server->settings.election_timeout_min_us ||
+             (never_came && peer->answered_sent_us < followed_us))
+        diary_add(&server->diary, server_note(server, NOTE_ABSENT, peer->id, 0), "had been without node %d before",
+                  peer->id);
+}
+
+static void note_unlisted(struct server *server)
+{
+    for (int i = 0; i < server->peer_count; i++)
+        if (i != server->self && quorum_is_voter(server, i) && !quorum_counts(server, i) &&
+            server->peers[i].connected[CHANNEL_URGENT])
+            diary_add(&server->diary, server_note(server, NOTE_UNLISTED, server->peers[i].id, 0),
+                      "cannot count node %d, whose data folder the cluster does not know", server->peers[i].id);
+}
+
 static void note_silences(struct server *server, int64_t followed_us)
 {
     const struct evidence *evidence = &server->evidence;
@@ -226,14 +292,20 @@ static void note_silences(struct server *server, int64_t followed_us)
         int64_t time_us = cluster_time_now(&server->time, server->now_us) - silent_us;
         diary_add(&server->diary, server_note(server, NOTE_UNANSWERED, peer->id, time_us > 0 ? time_us : 0),
                   "has had no answer from node %d for %" PRId64 " ms", peer->id, silent_us / 1000);
+        note_departure(server, peer, followed_us);
     }
 }
 
 void evidence_resign(struct server *server, bool hands_over)
 {
     int64_t followed_us = heartbeat_quorum_us(server);
-    if (find(server, NOTE_RESIGNED, server->settings.id) != NULL || followed_us == QUORUM_NONE)
+    if (find(server, NOTE_RESIGNED, server->settings.id) != NULL)
         return;
+    note_unlisted(server);
+    if (followed_us == QUORUM_NONE) { /* no answer can make a majority any more */
+        note_resignation(server, server->settings.id, server->current_term, RESIGNATION_UNANSWERED);
+        return;
+    }
     bool followed = server->now_us - followed_us < server->settings.election_timeout_min_us;
     note_silences(server, followed_us);
     note_resignation(server, server->settings.id, server->current_term,
@@ -257,7 +329,11 @@ static struct letter *write_diary(const struct server *server, uint64_t round)
 {
     struct letter *letter = letter_new(LETTER_MESSAGE);
     int64_t wall_us = clock_wall_us();
-    diary_write(&server->diary, clock_now_us(), &letter->large);
+    struct diary diary = {.count = 0};
+    diary_copy(&diary, &server->diary);
+    fitness_note(server, &diary);
+    diary_write(&diary, clock_now_us(), &letter->large);
+    diary_fini(&diary);
     letter->message = (struct message){.type_of_message = RESPONSE_DIARY,
                                        .curr_term = server->current_term,
                                        .server_id = server->settings.id,

@@ -13,8 +13,8 @@
 void evidence_review(struct server *server);  /* before each wait: notes a new leader, and dismisses false alarms */
 void evidence_watch(struct server *server);   /* after each wait, with or without a letter */
 void evidence_message(struct server *server); /* the present message is acceptable */
-void evidence_closed(struct server *server, const struct peer *peer); /* its urgent connection has closed */
-void evidence_restarted(struct server *server, struct peer *peer);    /* a new process of it has connected */
+void evidence_closed(struct server *server, struct peer *peer);    /* its urgent connection has closed */
+void evidence_restarted(struct server *server, struct peer *peer); /* a new process of it has connected */
 
 /* Notes why we give up the lead. Only the first call in a term counts. */
 void evidence_resign(struct server *server, bool hands_over);

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "raft/digest.h"
+#include "raft/fitness.h"
 #include "raft/healing.h"
 #include "raft/lease.h"
 #include "raft/membership.h"
@@ -53,16 +54,16 @@ bool route_is_same(const struct route *left, const struct route *right)
            left->connection == right->connection && left->has_tags == right->has_tags;
 }
 
-/* Returns the word for a member's state that RAFT MEMBERS shows. Only a leader knows more than its connections. */
+/* Returns the word for a member's state that RAFT MEMBERS shows. */
 static const char *state_of(const struct server *server, int position, bool connected)
 {
     const struct peer *peer = &server->peers[position];
+    if (server->role != LEADER)
+        return fitness_state(server, position);
     if (!connected)
         return "down";
-    if (position == server->self ? healing_is_due(server) : server->role == LEADER && peer->is_damaged)
+    if (position == server->self ? healing_is_due(server) : peer->is_damaged)
         return "damaged";
-    if (server->role != LEADER)
-        return "connected";
     if (position == server->self)
         return server->room == MAILRAFT_ROOM_ENOUGH ? "ok" : "disk-full";
     if (!quorum_is_listed(server, position))

@@ -88,6 +88,17 @@ struct install {
 
 typedef uint64_t peer_set; /* one bit for each position in server->peers */
 
+/* Whether a member can help to elect a leader (fitness.h). */
+enum fitness {
+    FITNESS_FIT, /* as far as we know */
+    FITNESS_DOWN,
+    FITNESS_OTHER_CLUSTER,
+    FITNESS_LOST_FOLDER,
+    FITNESS_DAMAGED,
+    FITNESS_WRONG_DATA,
+    FITNESS_DISK_FULL
+};
+
 /* Another node, as this server knows it. Most peers are members (roster.h). */
 struct peer {
     raft_id id;                         /* 0: this position is free */
@@ -107,6 +118,13 @@ struct peer {
     int64_t tell_us;                    /* ... and when to tell it again */
     int64_t spoke_us;                   /* when its last message arrived ... */
     raft_term spoke_term;               /* ... and evidence.term then, if it or we led that term; otherwise 0 */
+    int64_t closed_us;                  /* when its urgent connection last closed right after a message; 0: never */
+
+    /* From its answers to our candidacy (fitness.h). */
+    int64_t fitness_us;           /* when the last one arrived */
+    uint64_t fitness_incarnation; /* the process that last answered a pre-vote ... */
+    enum fitness fitness;         /* ... what it said of itself ... */
+    bool is_ahead;                /* ... and whether it refused because our log is behind */
 
     uint64_t rescue_read_number; /* request to the log reader for entries that it lacks (rescue.h); 0: none */
 
@@ -279,10 +297,12 @@ struct evidence {
     int64_t heartbeat_time_us; /* the cluster's time in its last message */
     int64_t irregular_us;      /* when one of its messages last came late */
 
+    int64_t awake_us;       /* when our last wait ended; 0: none has */
+    struct holdups holdups; /* as they were while we were punctual ... */
+    int64_t holdups_us;     /* ... at this time; 0: never */
+
     /* If we are that leader. */
     int64_t review_us;      /* when to look for false alarms again */
-    struct holdups holdups; /* as they were while our heartbeats were punctual ... */
-    int64_t holdups_us;     /* ... at this time; 0: never */
     enum resignation stall; /* why our heartbeats were last overdue; RESIGNATION_NONE: they never were */
     int64_t stall_began_us, stall_ended_us;
 };
@@ -475,6 +495,11 @@ struct server {
     /* For RAFT WHY (evidence.h). */
     struct diary diary;
     struct evidence evidence;
+
+    /* Lost data folders (fitness.h). */
+    bool known_by_other_folder; /* the last candidate that named a folder for us named another one */
+    int64_t fitness_due_us;     /* when to look for them again; 0: we have a leader */
+    peer_set lost_logged;       /* those that we found at the last look */
 
     /* Stopping. */
     enum stop_phase stop_phase;

@@ -1,6 +1,7 @@
 #include "raft/vote.h"
 
 #include "raft/evidence.h"
+#include "raft/fitness.h"
 #include "raft/healing.h"
 #include "raft/heartbeat.h"
 #include "raft/lease.h"
@@ -96,6 +97,7 @@ void vote_answer_pre_vote(struct server *server)
     response.vote_granted = response.refusal == REFUSAL_NONE;
     /* A granted answer names the term that was asked about, because it promises nothing in ours. */
     response.curr_term = response.vote_granted ? server->message->curr_term : server->current_term;
+    fitness_tell(server, &response);
     answer(server, &response, "pre-vote", LOG_DEBUG);
     if (response.refusal == REFUSAL_LOG_BEHIND)
         rescue_offer(server);

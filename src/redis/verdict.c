@@ -73,6 +73,113 @@ static bool is_gone(const struct change *change)
            (find(change, ANY_NODE, NOTE_SILENT, id) || find(change, ANY_NODE, NOTE_CLOSED, id));
 }
 
+/* ---- The followers ---- */
+
+/* What became of a follower that the old leader has missed. */
+enum fate {
+    FATE_UNKNOWN,
+    FATE_SILENT_THEN_RESTARTED, /* no explanation: the restart may have been an attempt to cure the silence */
+    FATE_UNLISTED,
+    FATE_RESTARTED,
+    FATE_RESET,
+    FATE_CLOSED,
+    FATE_PAUSED,
+    FATE_STALLED,
+    FATE_ABSENT
+};
+
+static const char *const FATES[] = {
+    [FATE_UNKNOWN] = "fell silent",
+    [FATE_SILENT_THEN_RESTARTED] = "fell silent and was started again later",
+    [FATE_UNLISTED] = "came back without the data folder that the cluster knows",
+    [FATE_RESTARTED] = "was killed, crashed or was stopped, and was started again",
+    [FATE_RESET] = "ran on, but its connection was reset",
+    [FATE_CLOSED] = "closed its connection (its process ended, or else the network reset the connection)",
+    [FATE_PAUSED] = "was paused by a signal",
+    [FATE_STALLED] = "stood still for an unknown reason",
+    [FATE_ABSENT] = "had stopped answering earlier",
+};
+
+/* Returns by how much the times of two nodes may be wrong against each other. Both must have answered. */
+static int64_t blur_us(const struct change *change, raft_id one, raft_id other)
+{
+    return testimony_of(change, one)->blur_us + testimony_of(change, other)->blur_us;
+}
+
+/* Returns whether the present process of a follower knew the old leader before this time of that leader's diary. */
+static bool has_run_since(const struct change *change, raft_id id, int64_t at_us)
+{
+    const struct note *followed = find(change, id, NOTE_LEADER, change->old->peer);
+    return followed != NULL && followed->at_us + blur_us(change, id, change->old->peer) < at_us;
+}
+
+/* Returns how a follower stood still during the timeout before the old leader missed it, or FATE_UNKNOWN. */
+static enum fate standstill_of(const struct change *change, const struct note *unanswered, int64_t timeout_us)
+{
+    const struct testimony *testimony = testimony_of(change, unanswered->peer);
+    for (size_t i = 0; testimony != NULL && i < testimony->diary.count; i++) {
+        const struct note *note = &testimony->diary.notes[i];
+        if ((note->kind == NOTE_PAUSED || note->kind == NOTE_STALLED) &&
+            note->at_us - note->value_us < unanswered->at_us - timeout_us / 2 &&
+            note->at_us > unanswered->at_us - timeout_us / 2)
+            return note->kind == NOTE_PAUSED ? FATE_PAUSED : FATE_STALLED;
+    }
+    return FATE_UNKNOWN;
+}
+
+/* missed: a NOTE_UNANSWERED or NOTE_UNLISTED of the old leader. */
+static enum fate fate_of(const struct change *change, const struct note *missed, int64_t timeout_us)
+{
+    raft_id leader_id = change->old->peer, id = missed->peer;
+    if (missed->kind == NOTE_UNLISTED)
+        return FATE_UNLISTED;
+    const struct note *closed = find(change, leader_id, NOTE_CLOSED, id);
+    bool restarted = find(change, leader_id, NOTE_RESTARTED, id) != NULL;
+    enum fate standstill = standstill_of(change, missed, timeout_us);
+    if (standstill != FATE_UNKNOWN)
+        return standstill;
+    if (closed != NULL)
+        return has_run_since(change, id, closed->at_us) ? FATE_RESET : restarted ? FATE_RESTARTED : FATE_CLOSED;
+    if (find(change, leader_id, NOTE_ABSENT, id) != NULL)
+        return FATE_ABSENT;
+    return restarted ? FATE_SILENT_THEN_RESTARTED : FATE_UNKNOWN;
+}
+
+static bool is_missed(const struct change *change, const struct note *note)
+{
+    if (note->term != change->old->term)
+        return false;
+    return note->kind == NOTE_UNLISTED ||
+           (note->kind == NOTE_UNANSWERED && find(change, change->old->peer, NOTE_UNLISTED, note->peer) == NULL);
+}
+
+/* The followers that the old leader has missed. */
+struct missed {
+    int count;
+    int seen;                     /* how many have a fate other than FATE_UNKNOWN */
+    int explained;                /* how many have a fate that explains their silence */
+    struct mailraft_buffer fates; /* "node 2 was paused by a signal; node 3 fell silent", without a final zero */
+};
+
+static struct missed find_missed(const struct change *change, const struct note *resigned)
+{
+    struct missed missed = {.count = 0};
+    const struct testimony *leader = testimony_of(change, change->old->peer);
+    if (leader == NULL || resigned == NULL || resigned->resignation != RESIGNATION_UNANSWERED)
+        return missed;
+    for (size_t i = 0; i < leader->diary.count; i++) {
+        const struct note *note = &leader->diary.notes[i];
+        if (!is_missed(change, note))
+            continue;
+        enum fate fate = fate_of(change, note, resigned->value_us);
+        buffer_print(&missed.fates, "%snode %d %s", missed.count > 0 ? "; " : "", note->peer, FATES[fate]);
+        missed.count++;
+        missed.seen += fate != FATE_UNKNOWN;
+        missed.explained += fate != FATE_UNKNOWN && fate != FATE_SILENT_THEN_RESTARTED;
+    }
+    return missed;
+}
+
 /* ---- The cause ---- */
 
 /* Returns in which direction the link failed, given that the successor missed heartbeats that were sent. The successor
@@ -82,7 +189,9 @@ static const char *direction_of(const struct change *change, const struct note *
     raft_id old_id = change->old->peer, next_id = change->next->peer;
     const struct note *back = find(change, old_id, NOTE_HEARD, next_id);
     const struct note *forth = find(change, next_id, NOTE_HEARD, old_id);
-    int64_t margin_us = timeout_us / 2 + testimony_of(change, old_id)->blur_us + testimony_of(change, next_id)->blur_us;
+    int64_t margin_us = timeout_us / 2 + blur_us(change, old_id, next_id);
+    if (forth != NULL && forth->at_us - silent->at_us < timeout_us / 10)
+        return NULL; /* the successor may have stood still until its timeout, while the heartbeats waited for it */
     if (back != NULL && back->at_us - silent->at_us > margin_us)
         return "the network lost or held up messages both ways between it and its successor";
     if (back != NULL && forth != NULL && llabs(back->at_us - silent->at_us) < timeout_us / 2 &&
@@ -91,7 +200,8 @@ static const char *direction_of(const struct change *change, const struct note *
     return "the network lost or held up its heartbeats";
 }
 
-/* Returns what the network did to a leader that sent its heartbeats in time, or NULL if that is not proven. */
+/* Returns what the network did to a leader that sent its heartbeats in time, or NULL if that is not proven. Both ends of
+ * the link must have run all the time. A process that starts later gets the heartbeats that have waited for it. */
 static const char *network_reason(const struct change *change, int64_t timeout_us)
 {
     if (change->next == NULL)
@@ -100,13 +210,24 @@ static const char *network_reason(const struct change *change, int64_t timeout_u
     const struct note *silent = find(change, change->next->peer, NOTE_SILENT, change->old->peer);
     if (unanswered == NULL || silent == NULL || silent->value_us == 0)
         return NULL;
+    enum fate fate = fate_of(change, unanswered, timeout_us);
+    if ((fate != FATE_UNKNOWN && fate != FATE_ABSENT) ||
+        !has_run_since(change, change->next->peer, unanswered->at_us - timeout_us))
+        return NULL;
     int64_t in_vain_us = silent->value_us - unanswered->value_us; /* how long the successor's answers were lost */
     if (in_vain_us >= timeout_us)
         return "the network lost or held up messages one way: its heartbeats arrived, but the answers did not";
     return in_vain_us < timeout_us / 2 ? direction_of(change, silent, timeout_us) : NULL;
 }
 
-/* Returns the cause, or NULL if it is not proven. */
+/* Returns whether the connection closed while the old leader still led, and its process lives to tell of that. */
+static bool was_reset(const struct change *change, const struct note *closed)
+{
+    const struct note *own = find(change, change->old->peer, NOTE_RESIGNED, change->old->peer);
+    return own != NULL && closed->value_us == 1 && closed->at_us < own->at_us;
+}
+
+/* Returns the cause, unless it lies with the followers. NULL: none is proven. */
 static const char *reason_of(const struct change *change, const struct note *resigned)
 {
     raft_id id = change->old->peer, noticer = change->next && change->next->peer != id ? change->next->peer : ANY_NODE;
@@ -116,10 +237,11 @@ static const char *reason_of(const struct change *change, const struct note *res
         return "its disk was slow: a write did not end within disk_stall_ms";
     if (REASONS[resignation] != NULL)
         return REASONS[resignation];
-    if (find(change, noticer, NOTE_CLOSED, id) == NULL)
+    const struct note *closed = find(change, noticer, NOTE_CLOSED, id);
+    if (closed == NULL)
         return resignation == RESIGNATION_UNANSWERED ? network_reason(change, resigned->value_us) : NULL;
     if (resigned != NULL)
-        return NULL;
+        return was_reset(change, closed) ? "its connection to a follower was reset, although its process ran on" : NULL;
     if (find(change, noticer, NOTE_RESTARTED, id) != NULL)
         return "its process ended, as by a kill or a crash: its connection closed, and it was started again";
     return "its connection closed suddenly: its process ended, or else the network reset the connection";
@@ -140,6 +262,24 @@ static const char *what_is_known(const struct change *change, const struct note 
                                             : "it fell silent";
 }
 
+static void put_cause(struct mailraft_buffer *lines, const struct change *change)
+{
+    const struct note *resigned = find(change, ANY_NODE, NOTE_RESIGNED, change->old->peer);
+    const char *reason = reason_of(change, resigned);
+    struct missed missed = find_missed(change, resigned);
+    int size = (int)missed.fates.size;
+    const char *fates = (const char *)missed.fates.bytes;
+    if (reason != NULL)
+        buffer_print(lines, " because %s.\n", reason);
+    else if (missed.count > 0 && missed.explained == missed.count)
+        buffer_print(lines, " because it lost its majority: %.*s.\n", size, fates);
+    else if (missed.seen > 0)
+        buffer_print(lines, ", and the cause is unknown: %s (%.*s).\n", what_is_known(change, resigned), size, fates);
+    else
+        buffer_print(lines, ", and the cause is unknown: %s.\n", what_is_known(change, resigned));
+    buffer_fini(&missed.fates);
+}
+
 static void put_sentence(struct mailraft_buffer *lines, const struct change *change)
 {
     const struct note *old = change->old, *next = change->next;
@@ -155,12 +295,7 @@ static void put_sentence(struct mailraft_buffer *lines, const struct change *cha
         buffer_print(lines, "Node %d had to be elected again in term %" PRIu64, old->peer, next->term);
     else
         buffer_print(lines, "Node %d was replaced by node %d in term %" PRIu64, old->peer, next->peer, next->term);
-    const struct note *resigned = find(change, ANY_NODE, NOTE_RESIGNED, old->peer);
-    const char *reason = reason_of(change, resigned);
-    if (reason != NULL)
-        buffer_print(lines, " because %s.\n", reason);
-    else
-        buffer_print(lines, ", and the cause is unknown: %s.\n", what_is_known(change, resigned));
+    put_cause(lines, change);
 }
 
 /* ---- The steps ---- */
@@ -183,6 +318,8 @@ static int compare_steps(const void *left, const void *right)
 static bool belongs(const struct change *change, const struct diary *diary, const struct note *note)
 {
     raft_term next_term = change->next != NULL ? change->next->term : 0;
+    if (note->kind == NOTE_UNFIT)
+        return false;
     if (note->kind == NOTE_LEADER)
         return note->term == next_term;
     if (note->term != 0)
@@ -221,7 +358,7 @@ static void put_steps(struct mailraft_buffer *lines, const struct change *change
     memory_free(steps);
 }
 
-void verdict_put(struct mailraft_buffer *lines, const struct inquiry *inquiry)
+static void put_change(struct mailraft_buffer *lines, const struct inquiry *inquiry)
 {
     const struct note *newest = leader_before(inquiry, inquiry->term != 0 ? inquiry->term + 1 : UINT64_MAX);
     if (newest == NULL || newest->term < inquiry->term) {
@@ -233,4 +370,32 @@ void verdict_put(struct mailraft_buffer *lines, const struct inquiry *inquiry)
         change = (struct change){inquiry, leader_before(inquiry, newest->term), newest};
     put_sentence(lines, &change);
     put_steps(lines, &change);
+}
+
+/* ---- The present ---- */
+
+/* Returns whether one of the first `count` diaries has a NOTE_UNFIT about this peer. */
+static bool is_reported(const struct inquiry *inquiry, size_t count, raft_id peer)
+{
+    for (size_t i = 0; i < count; i++)
+        if (diary_find(&inquiry->testimonies[i]->diary, NOTE_UNFIT, 0, peer) != NULL)
+            return true;
+    return false;
+}
+
+static void put_unfit(struct mailraft_buffer *lines, const struct inquiry *inquiry)
+{
+    for (size_t i = 0; i < inquiry->count; i++)
+        for (size_t j = 0; j < inquiry->testimonies[i]->diary.count; j++) {
+            const struct note *note = &inquiry->testimonies[i]->diary.notes[j];
+            if (note->kind == NOTE_UNFIT && !is_reported(inquiry, i, note->peer))
+                buffer_print(lines, "Node %d %s.\n", inquiry->testimonies[i]->id, note->text);
+        }
+}
+
+void verdict_put(struct mailraft_buffer *lines, const struct inquiry *inquiry)
+{
+    put_change(lines, inquiry);
+    if (inquiry->leaderless)
+        put_unfit(lines, inquiry);
 }

@@ -22,7 +22,8 @@ struct inquiry {
     const struct testimony *testimonies[MEMBERS_MAX + 1];
 };
 
-/* Appends a sentence with the cause, and then the steps. Each line ends with a line feed. */
+/* Appends a sentence with the cause, and then the steps. Without a leader, sentences follow about the members that
+ * cannot help to elect one. Each line ends with a line feed. */
 void verdict_put(struct mailraft_buffer *lines, const struct inquiry *inquiry);
 
 #endif

@@ -1,5 +1,5 @@
-/* Tests of RAFT WHY with ten causes of a change of leader. No answer may name a wrong cause, and eight must be exact.
- * A busy machine can blur the evidence, so these eight have several attempts. */
+/* Tests of RAFT WHY with twelve causes of a change of leader. No answer may name a wrong cause, and ten must be exact.
+ * A busy machine can blur the evidence, so these ten have several attempts. */
 #include <pthread.h>
 #include <sched.h>
 #include <stdatomic.h>
@@ -107,6 +107,42 @@ static void pause_leader(void)
 Test(why, names_a_paused_process, .timeout = 180)
 {
     assert_named(pause_leader, "its process was paused", "it stood still");
+}
+
+static void strike_followers(void (*strike)(struct cluster *, int), void (*revive)(struct cluster *, int))
+{
+    for (int id = leader % 3 + 1; id != leader; id = id % 3 + 1)
+        strike(cluster, id);
+    cluster_expect(cluster, leader, EVENT_LEADER_TO_FOLLOWER);
+    for (int id = leader % 3 + 1; id != leader; id = id % 3 + 1)
+        revive(cluster, id);
+    cluster_later_leader(cluster, term);
+    cluster_settle(cluster);
+}
+
+static void start_again(struct cluster *whole, int id)
+{
+    cluster_start_node(whole, id, NULL);
+}
+
+static void kill_followers(void)
+{
+    strike_followers(cluster_kill, start_again);
+}
+
+Test(why, names_killed_followers, .timeout = 180)
+{
+    assert_named(kill_followers, "and was started again; node", "its process ended");
+}
+
+static void pause_followers(void)
+{
+    strike_followers(cluster_pause, cluster_resume);
+}
+
+Test(why, names_paused_followers, .timeout = 180)
+{
+    assert_named(pause_followers, "was paused by a signal; node", "it lost its majority");
 }
 
 static void stop_leader(void)

@@ -381,6 +381,15 @@ void sim_resume(struct sim *sim, raft_id id)
     network_resume(sim, life);
 }
 
+void sim_continue(struct sim *sim, raft_id id)
+{
+    struct life *life = sim_machine(sim, id)->life;
+
+    if (life != NULL)
+        life->continued++;
+    sim_resume(sim, id);
+}
+
 bool sim_lives(const struct sim *sim, raft_id id)
 {
     return sim_machine(sim, id)->life != NULL;

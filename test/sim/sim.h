@@ -46,6 +46,8 @@ void sim_power_cut(struct sim *sim, raft_id id); /* also loses random parts of u
 void sim_restart(struct sim *sim, raft_id id);   /* starts a new life; the old one must have ended */
 void sim_pause(struct sim *sim, raft_id id);     /* like SIGSTOP; mail waits in the sockets */
 void sim_resume(struct sim *sim, raft_id id); /* like SIGCONT; waiting mail arrives after due timers, within a few ms */
+/* Like sim_resume(), but the process can tell that a signal had stopped it (clock_holdups). */
+void sim_continue(struct sim *sim, raft_id id);
 
 /* Sets how far the wall clock of a machine is ahead. Default: 0. */
 void sim_set_wall_clock(struct sim *sim, raft_id id, int64_t lead_us);

@@ -73,7 +73,9 @@ void sim_set_wall_clock(struct sim *sim, raft_id id, int64_t lead_us)
 
 struct holdups clock_holdups(void)
 {
-    return (struct holdups){0, 0}; /* like a kernel that does not say */
+    bool lives = the_sim != NULL && the_sim->life != NULL;
+
+    return (struct holdups){0, lives ? the_sim->life->continued : 0}; /* like a kernel that counts no waits */
 }
 
 void clock_cpu_us(int64_t *user_us, int64_t *system_us)

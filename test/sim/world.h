@@ -86,6 +86,7 @@ struct life {
     /* After a pause, waiting mail arrives until this time. Later mail must not overtake it. */
     int64_t mail_in_us;
     int roles_since_mail;                    /* changes of role since one of its threads last waited */
+    uint64_t continued;                      /* how often it got SIGCONT (sim_continue) */
     int64_t resumed_us;                      /* end of the last pause, or begin of the life */
     int64_t promised_us;                     /* the server's, after its last step */
     bool has_several_to_remove, has_removed; /* files of the log (trap.h) */

@@ -1,6 +1,7 @@
 /* Tests of diaries that come from other nodes. scenarios/why.c tests how they are written. */
 #include "base/diary.h"
 
+#include "base/bytes.h"
 #include "check.h"
 
 Test(diary, is_read_by_another_clock_and_refused_if_damaged)
@@ -26,4 +27,23 @@ Test(diary, is_read_by_another_clock_and_refused_if_damaged)
     cr_assert(!diary_read(&diary, 1000, &bytes));
     cr_assert_eq(diary.count, 0);
     buffer_fini(&bytes);
+}
+
+Test(diary, new_kinds_travel_as_steps_that_older_programs_accept)
+{
+    for (enum note_kind kind = NOTE_PLAIN_LAST + 1; kind <= NOTE_KIND_LAST; kind++) {
+        struct diary diary = {0};
+        struct mailraft_buffer bytes = {0};
+        diary_add(&diary, (struct note){.kind = kind}, "new");
+        diary_write(&diary, 0, &bytes);
+        cr_assert_eq(bytes_get_u32(bytes.bytes), NOTE_STEP);
+        cr_assert(bytes_get_u32(bytes.bytes + 4) <= RESIGNATION_UNANSWERED);
+        cr_assert(diary_read(&diary, 0, &bytes));
+        cr_assert_eq(diary.notes[0].kind, kind);
+        bytes_put_u32(bytes.bytes + 4, RESIGNATION_UNANSWERED); /* a kind of a later program */
+        cr_assert(diary_read(&diary, 0, &bytes));
+        cr_assert_eq(diary.notes[0].kind, NOTE_STEP);
+        diary_fini(&diary);
+        buffer_fini(&bytes);
+    }
 }

@@ -50,6 +50,15 @@ Test(pages, metrics_show_damage_and_the_scrub_if_it_is_on)
     check_page(page_metrics, 200, "\nmailraft_damaged 1\n# HELP mailraft_memory_used_bytes");
 }
 
+Test(pages, a_node_without_a_leader_reports_only_the_unfit_members)
+{
+    status = (struct status){.view = 1, .role = "CANDIDATE", .member_count = 3};
+    status.members[0] = (struct member_status){.id = 1, .state = "connected"};
+    status.members[1] = (struct member_status){.id = 2, .state = "lost-folder"};
+    status.members[2] = (struct member_status){.id = 3, .state = "down"};
+    check_page(page_metrics, 200, "gauge\nmailraft_member_state{member=\"2\",state=\"lost-folder\"} 1\n# HELP");
+}
+
 Test(pages, a_bucket_counts_all_durations_up_to_its_limit)
 {
     static const int64_t DURATIONS_US[] = {-1, 0, 1, 64, 65, 128, 1 << 24, (1 << 24) + 1, 1000000000};
