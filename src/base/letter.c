@@ -122,6 +122,10 @@ static void free_contents(struct letter *letter)
     case LETTER_PART_READ:
         buffer_fini(&letter->part.bytes);
         break;
+    case LETTER_FETCHED:
+        buffer_fini(&letter->fetch.bytes);
+        memory_free(letter->fetch.failure);
+        break;
     case LETTER_PORTION_SAVED:
     case LETTER_ROOM:
     case LETTER_FAILED:

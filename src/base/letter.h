@@ -83,7 +83,8 @@ enum letter_kind {
     LETTER_REPLICAS,      /* on how many other members is the entry at this index durable? [index, proposer, view] */
     LETTER_ADMIN,         /* an operator's request about the members (admin.h) [request, proposer, view] */
     LETTER_STATUS_WANTED, /* the watcher wants a LETTER_STATUS */
-    LETTER_SAVE_WANTED,   /* a client wants a snapshot of this node's state [index: its last write] */
+    LETTER_SAVE_WANTED,   /* a client wants a snapshot of this node's state [index: committed; it should hold it] */
+    LETTER_FETCH,         /* a client wants a part of the snapshot's file. The keeper gets this, too [number, fetch] */
 
     /* Among the requests that wait in the server. */
     LETTER_CONFIRM, /* does this node still lead? [proposer] */
@@ -132,8 +133,9 @@ enum letter_kind {
     LETTER_REPLY, /* what became of a request [number: the proposer's, reply] */
 
     /* To the watcher (struct node_settings, raft/settings.h), in the inner lane. */
-    LETTER_STATUS, /* the route to the leader has changed, or the watcher has asked [status] */
-    LETTER_NEWS,   /* from the state machine (struct mailraft_entry). Empty: a snapshot has skipped some [news] */
+    LETTER_STATUS,  /* the route to the leader has changed, or the watcher has asked [status] */
+    LETTER_FETCHED, /* the keeper's answer to LETTER_FETCH [number, fetch] */
+    LETTER_NEWS,    /* from the state machine (struct mailraft_entry). Empty: a snapshot has skipped some [news] */
     /* LETTER_FLOWING: the requests of this node take long, but the work that delays them moves (raft/backlog.h) */
     /* LETTER_MESSAGE: a RESPONSE_DIARY of this node or another one */
 };
@@ -166,6 +168,17 @@ struct part {
     uint64_t offset;     /* in the file */
     uint64_t file_bytes; /* size of the whole file */
     struct mailraft_buffer bytes;
+};
+
+/* A part of a snapshot's file, on its way to a client. */
+struct fetch {
+    uint64_t transfer;  /* chosen by the client; all parts of one transfer come from the same file */
+    uint64_t offset;    /* in the file; 0: the transfer begins, with the newest snapshot */
+    struct pile *asker; /* where the answer goes; must not be freed before the node */
+
+    /* The answer. */
+    struct mailraft_buffer bytes;   /* empty: the file ends at the offset, and so does the transfer */
+    struct mailraft_error *failure; /* NULL: none */
 };
 
 enum step_result {
@@ -428,6 +441,7 @@ struct letter {
             struct mailraft_error *failure; /* the snapshot is given up, and this is the reason; NULL: it is not */
         } portion;
         struct part part;
+        struct fetch fetch;
         struct scrub_step scrub;
         struct storage_opened *opened;
         struct {

@@ -266,15 +266,19 @@ int main(int count, char **arguments)
     }
     if (options.verify != NULL)
         return verify(options.verify, &err) ? end_of_answer() : die(STATUS_DATA_DIR_REFUSED, "%s", err.message);
+    if (options.path == NULL)
+        return backup(&options.backup, NULL, &err) ? end_of_answer() : die_of(&err);
     if (!config_read(options.path, options.id, &config, &err) || !redirect(&config, &options, reach, &err) ||
         !credentials_open(&config, &err))
         return die_of(&err);
+    if (options.backup.target != NULL)
+        return backup(&options.backup, &config, &err) ? end_of_answer() : die_of(&err);
     if (options.check)
         return credentials_check(&config, &err) ? check(&config, options.path) : die_of(&err);
     complete_config(&config, &options);
-    if (options.backup != NULL || options.force_new_cluster) {
+    if (options.restore != NULL || options.force_new_cluster) {
         bool only_plans = options.force_new_cluster && !options.yes;
-        return new_cluster(&config, options.backup, only_plans, &err) ? end_of_answer() : die_of(&err);
+        return new_cluster(&config, options.restore, only_plans, &err) ? end_of_answer() : die_of(&err);
     }
     signals_prepare();
     save_addresses();

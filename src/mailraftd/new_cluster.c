@@ -2,9 +2,13 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/memory.h"
+#include "mailraftd/verify.h"
 #include "raft/refound.h"
 
 static void print_old_data(const char *path, const struct refound_report *report)
@@ -60,15 +64,49 @@ static void print_report(const struct node_settings *node, const char *backup, b
             node->id, id_format(report->founded.uuid.bytes, uuid), report->founded.index, report->founded.term);
 }
 
+/* Returns the name that the backup has in the data folder, which is one of `names`, or NULL. Compares files and not
+ * paths, because a link or standard input may lead there. */
+static const char *find_guest(const char *data_dir, const struct disk_names *names, const char *backup)
+{
+    char path[2 * DISK_PATH_MAX];
+    struct stat wanted, found;
+    if ((strcmp(backup, "-") == 0 ? fstat(STDIN_FILENO, &wanted) : stat(backup, &wanted)) != 0)
+        return NULL;
+    for (size_t i = 0; i < names->count; i++) {
+        snprintf(path, sizeof path, "%s/%s", data_dir, names->names[i]);
+        if (stat(path, &found) == 0 && found.st_dev == wanted.st_dev && found.st_ino == wanted.st_ino)
+            return names->names[i];
+    }
+    return NULL;
+}
+
+static bool restore(const struct node_settings *node, const char *backup, struct refound_report *report,
+                    struct mailraft_error *err)
+{
+    struct snapshot_source source;
+    struct disk_names names;
+    if (!verify_open_source(backup, &source, err))
+        return false;
+    bool is_listed = disk_list(node->data_dir, &names, err); /* the folder may be missing */
+    bool good =
+        refound_from_backup(node, &source, is_listed ? find_guest(node->data_dir, &names, backup) : NULL, report, err);
+    if (good)
+        print_report(node, source.path, false, report);
+    if (is_listed)
+        disk_names_free(&names);
+    verify_close_source(&source);
+    return good;
+}
+
 bool new_cluster(struct config *config, const char *backup, bool only_plans, struct mailraft_error *err)
 {
     struct refound_report *report = memory_new(sizeof *report);
     struct service *service = service_new(&config->service);
     config->node.machine = service_machine(service);
-    bool good = backup != NULL ? refound_from_backup(&config->node, backup, report, err)
+    bool good = backup != NULL ? restore(&config->node, backup, report, err)
                                : refound_from_folder(&config->node, only_plans, report, err);
-    if (good)
-        print_report(&config->node, backup, only_plans, report);
+    if (good && backup == NULL)
+        print_report(&config->node, NULL, only_plans, report);
     service_free(service);
     memory_free(report);
     return good;

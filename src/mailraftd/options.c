@@ -9,6 +9,9 @@ const char OPTIONS_USAGE[] =
     "usage: mailraftd [--id N] [--rejoin-empty] [--reach ID=ADDRESS]... CONFIG.json\n"
     "                                                run a member of a cluster\n"
     "       mailraftd [--id N] --check CONFIG.json   only check the config\n"
+    "       mailraftd [--id N] --backup TARGET [OPTION]... CONFIG.json\n"
+    "       mailraftd --backup TARGET --node HOST:PORT [OPTION]...\n"
+    "                                                fetch a backup from a running node into a file or a folder\n"
     "       mailraftd --verify PATH                  check a snapshot, or the data_dir of a stopped node\n"
     "       mailraftd [--id N] --restore FILE CONFIG.json\n"
     "                                                make a new cluster from a backup, if data_dir has no data\n"
@@ -23,6 +26,18 @@ const char OPTIONS_USAGE[] =
     "                      peer address\n"
     "  --yes               let --force-new-cluster do its work. Otherwise it only prints its plan\n"
     "\n"
+    "Options of --backup:\n"
+    "  --node HOST:PORT      the node's address for clients\n"
+    "  --password-file FILE  log in with this password. Default: that of the config; without one, $REDISCLI_AUTH\n"
+    "  --tls-ca FILE         use TLS, and trust these authorities\n"
+    "  --tls-cert FILE --tls-key FILE\n"
+    "                        show this client certificate\n"
+    "  --metrics-file FILE   note the time of success here. Default for a folder: mailraft.prom in it\n"
+    "  --timeout SECONDS     wait at most this long for each answer of the node. Default: 600\n"
+    "  --allow-stale         take old data if the node cannot catch up with a leader\n"
+    "\n"
+    "As TARGET, - is standard output. As PATH or FILE of --verify and --restore, it is standard input.\n"
+    "\n"
     "The state log goes to standard output, one line per event. SIGTERM and SIGINT stop the node. A leader first\n"
     "hands over to a follower. SIGHUP reloads the certificate, the password and the secret.\n"
     "\n"
@@ -30,14 +45,14 @@ const char OPTIONS_USAGE[] =
     "3 data_dir or backup refused (in use, damaged, or of another node or cluster); 4 a write or sync failed, or\n"
     "the disk is full.\n";
 
-static bool parse_id(const char *text, raft_id *id)
+static bool parse_positive(const char *text, int32_t *result)
 {
     char *end;
     errno = 0;
     long number = strtol(text, &end, 10);
     if (text[0] < '1' || text[0] > '9' || *end != '\0' || errno != 0 || number > INT32_MAX)
         return false;
-    *id = (raft_id)number;
+    *result = (int32_t)number;
     return true;
 }
 
@@ -51,7 +66,7 @@ static bool parse_redirection(const char *text, struct program_options *options,
     size_t length = strcspn(text, "=");
     if (length < sizeof id && text[length] == '=')
         memcpy(id, text, length);
-    if (!parse_id(id, &redirection->id) || !address_parse(text + length + 1, &redirection->address))
+    if (!parse_positive(id, &redirection->id) || !address_parse(text + length + 1, &redirection->address))
         return error_raise(err, &CONFIG_ERROR, "--reach \"%.80s\" is not right; write ID=HOST:PORT, or ID=[IPV6]:PORT",
                            text);
     options->redirection_count++;
@@ -69,7 +84,17 @@ enum {
     OPTION_FORCE_NEW_CLUSTER,
     OPTION_YES,
     OPTION_HELP,
-    OPTION_VERSION
+    OPTION_VERSION,
+    OPTION_BACKUP,
+    /* The rest needs --backup. */
+    OPTION_NODE,
+    OPTION_PASSWORD_FILE,
+    OPTION_TLS_CA,
+    OPTION_TLS_CERT,
+    OPTION_TLS_KEY,
+    OPTION_METRICS_FILE,
+    OPTION_TIMEOUT,
+    OPTION_ALLOW_STALE
 };
 
 /* Names a wrong option. A short one comes from optopt, because optind may not have moved past its argument yet. */
@@ -82,11 +107,43 @@ static bool refuse_option(char **arguments, struct mailraft_error *err)
     return error_raise(err, &CONFIG_ERROR, "unknown option %.80s; see mailraftd --help", arguments[optind - 1]);
 }
 
+static bool parse_backup_option(int option, struct backup_settings *backup, struct mailraft_error *err)
+{
+    switch (option) {
+    case OPTION_NODE:
+        return address_parse(optarg, &backup->client.address) ||
+               error_raise(err, &CONFIG_ERROR, "--node \"%.80s\" is not right; write HOST:PORT, or [IPV6]:PORT",
+                           optarg);
+    case OPTION_PASSWORD_FILE:
+        backup->password_file = optarg;
+        return true;
+    case OPTION_TLS_CA:
+        backup->client.authorities = optarg;
+        return true;
+    case OPTION_TLS_CERT:
+        backup->client.certificate = optarg;
+        return true;
+    case OPTION_TLS_KEY:
+        backup->client.key = optarg;
+        return true;
+    case OPTION_METRICS_FILE:
+        backup->metrics_file = optarg;
+        return true;
+    case OPTION_TIMEOUT:
+        return parse_positive(optarg, &backup->client.timeout_s) ||
+               error_raise(err, &CONFIG_ERROR, "--timeout \"%.40s\" is not right; write a whole number of seconds",
+                           optarg);
+    default:
+        backup->allows_stale = true;
+        return true;
+    }
+}
+
 static bool parse_option(int option, char **arguments, struct program_options *options, struct mailraft_error *err)
 {
     switch (option) {
     case OPTION_ID:
-        return parse_id(optarg, &options->id) ||
+        return parse_positive(optarg, &options->id) ||
                error_raise(err, &CONFIG_ERROR, "--id \"%.40s\" is not right; write a whole number from 1 to 2147483647",
                            optarg);
     case OPTION_CHECK:
@@ -101,7 +158,10 @@ static bool parse_option(int option, char **arguments, struct program_options *o
         options->verify = optarg;
         return true;
     case OPTION_RESTORE:
-        options->backup = optarg;
+        options->restore = optarg;
+        return true;
+    case OPTION_BACKUP:
+        options->backup.target = optarg;
         return true;
     case OPTION_FORCE_NEW_CLUSTER:
         options->force_new_cluster = true;
@@ -134,21 +194,43 @@ bool options_parse(int count, char **arguments, struct program_options *options,
                                          {"yes", no_argument, NULL, OPTION_YES},
                                          {"help", no_argument, NULL, OPTION_HELP},
                                          {"version", no_argument, NULL, OPTION_VERSION},
+                                         {"backup", required_argument, NULL, OPTION_BACKUP},
+                                         {"node", required_argument, NULL, OPTION_NODE},
+                                         {"password-file", required_argument, NULL, OPTION_PASSWORD_FILE},
+                                         {"tls-ca", required_argument, NULL, OPTION_TLS_CA},
+                                         {"tls-cert", required_argument, NULL, OPTION_TLS_CERT},
+                                         {"tls-key", required_argument, NULL, OPTION_TLS_KEY},
+                                         {"metrics-file", required_argument, NULL, OPTION_METRICS_FILE},
+                                         {"timeout", required_argument, NULL, OPTION_TIMEOUT},
+                                         {"allow-stale", no_argument, NULL, OPTION_ALLOW_STALE},
                                          {NULL, 0, NULL, 0}};
-    int option;
-    while ((option = getopt_long(count, arguments, ":", LONG, NULL)) != -1)
-        if (!parse_option(option, arguments, options, err))
+    int option, row;
+    while ((option = getopt_long(count, arguments, ":", LONG, &row)) != -1) {
+        if (option > OPTION_BACKUP)
+            options->backup_option = LONG[row].name;
+        if (option > OPTION_BACKUP ? !parse_backup_option(option, &options->backup, err)
+                                   : !parse_option(option, arguments, options, err))
             return false;
+    }
     if (options->help || options->version)
         return true;
-    if (options->check + (options->verify != NULL) + (options->backup != NULL) + options->force_new_cluster > 1)
+    int tasks = options->check + (options->verify != NULL) + (options->restore != NULL) + options->force_new_cluster;
+    if (tasks > 1)
         return error_raise(err, &CONFIG_ERROR, "use only one of --check, --verify, --restore and --force-new-cluster");
+    if (options->backup.target != NULL && tasks > 0)
+        return error_raise(err, &CONFIG_ERROR,
+                           "--backup excludes --check, --verify, --restore and --force-new-cluster");
+    if (options->backup.target == NULL && options->backup_option != NULL)
+        return error_raise(err, &CONFIG_ERROR, "--%s needs --backup; see mailraftd --help", options->backup_option);
     if (options->yes && !options->force_new_cluster)
         return error_raise(err, &CONFIG_ERROR, "--yes needs --force-new-cluster; see mailraftd --help");
     if (options->verify != NULL)
         return optind == count ||
                error_raise(err, &CONFIG_ERROR, "unexpected argument \"%.80s\" after --verify; see mailraftd --help",
                            arguments[optind]);
+    if (optind == count && options->backup.target != NULL)
+        return options->backup.client.address.port != 0 ||
+               error_raise(err, &CONFIG_ERROR, "--backup needs a config file or --node; see mailraftd --help");
     if (optind == count)
         return error_raise(err, &CONFIG_ERROR, "missing config file; see mailraftd --help");
     if (optind < count - 1)

@@ -2,16 +2,18 @@
 #ifndef MAILRAFTD_OPTIONS_H
 #define MAILRAFTD_OPTIONS_H
 
-#include "mailraftd/config.h"
+#include "mailraftd/backup.h"
 
 extern const char OPTIONS_USAGE[]; /* what --help prints */
 
 struct program_options {
     raft_id id; /* 0: the config's counts */
     bool check, rejoin_empty, force_new_cluster, yes, help, version;
-    const char *path;   /* of the config */
-    const char *verify; /* what to verify; NULL: nothing */
-    const char *backup; /* what to restore; NULL: nothing */
+    const char *path;              /* of the config; NULL: there is none */
+    const char *verify;            /* what to verify; NULL: nothing */
+    const char *restore;           /* what to restore; NULL: nothing */
+    struct backup_settings backup; /* target NULL: none is wanted */
+    const char *backup_option;     /* one of the given options that only --backup knows; NULL: none */
     int redirection_count;
     struct redirection { /* --reach */
         raft_id id;

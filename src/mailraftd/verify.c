@@ -1,74 +1,93 @@
 #include "mailraftd/verify.h"
 
+#include <assert.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 
+#include "base/bytes.h"
+#include "base/feature.h"
 #include "base/memory.h"
+#include "mailraftd/config.h"
+#include "raft/refound.h"
 #include "storage/ballot.h"
 #include "storage/identity.h"
 #include "storage/recovery.h"
-#include "storage/snapshot.h"
-#include "store/dump.h"
+#include "store/keyspace.h"
+#include "store/store.h"
 
 /* ---- A snapshot ---- */
 
-/* Loads all portions. Returns the data, or NULL. */
-static struct databases *load_data(struct snapshot_reader *reader, struct mailraft_error *err)
+static bool read_pipe(void *context, void *bytes, size_t size, size_t *got, struct mailraft_error *err)
 {
-    struct load *load = load_begin();
-    struct dump_head head;
-    const uint8_t *bytes;
-    size_t size;
-    bool last = false;
-    while (!last) {
-        if (!snapshot_reader_next(reader, &bytes, &size, &last, err)) {
-            load_abandon(load);
-            return NULL;
-        }
-        if (!load_read(load, bytes, size, err)) {
-            load_abandon(load);
-            error_prefix(err, "%s", reader->path);
-            return NULL;
-        }
-    }
-    struct databases *databases = load_end(load, &head, err);
-    if (databases == NULL)
-        error_prefix(err, "%s", reader->path);
-    return databases;
+    *got = fread(bytes, 1, size, context);
+    return !ferror(context) || error_raise_os(err, &DAMAGED_ERROR, "Couldn't read the backup");
 }
 
-static void print_snapshot(const char *path, const struct snapshot *snapshot, const struct databases *databases,
-                           uint64_t file_bytes)
+bool verify_open_source(const char *path, struct snapshot_source *source, struct mailraft_error *err)
+{
+    struct stat status;
+    *source = (struct snapshot_source){.path = path};
+    if (strcmp(path, "-") == 0)
+        *source = (struct snapshot_source){.path = "standard input", .read = read_pipe, .context = stdin};
+    else if (stat(path, &status) == 0 && S_ISFIFO(status.st_mode))
+        *source = (struct snapshot_source){.path = path, .read = read_pipe, .context = fopen(path, "re")};
+    return source->read == NULL || source->context != NULL ||
+           error_raise_os(err, &DAMAGED_ERROR, "Couldn't open %s", path);
+}
+
+void verify_close_source(struct snapshot_source *source)
+{
+    if (source->context != NULL && source->context != stdin)
+        fclose(source->context);
+}
+
+static size_t count_keys(const struct mailraft_machine *machine, int64_t time_us)
+{
+    struct mailraft_buffer query = {.bytes = NULL}, state = {.bytes = NULL};
+    struct store_request request;
+    store_request_begin(&request, &query, 0);
+    store_request_ops(&request);
+    store_request_op(&request, STORE_STATE, NULL, 0);
+    machine->read(machine->context, query.bytes, query.size, time_us, &state);
+    assert(state.size == (1 + 2 * DATABASE_COUNT) * sizeof(uint64_t));
+    size_t keys = 0;
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        keys += bytes_get_u64(state.bytes + (1 + 2 * i) * sizeof(uint64_t));
+    buffer_fini(&query);
+    buffer_fini(&state);
+    return keys;
+}
+
+static void print_snapshot(const char *path, const struct snapshot *snapshot, size_t keys)
 {
     char uuid[ID_TEXT_MAX], written[32];
     time_t written_s = (time_t)(snapshot->written_us / 1000000);
     struct tm date;
-    size_t keys = 0;
-    for (size_t i = 0; i < DATABASE_COUNT; i++)
-        keys += keyspace_count(databases_at(databases, i));
     strftime(written, sizeof written, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&written_s, &date));
     printf("%s: good snapshot cluster_uuid=%s index=%" PRIu64 " term=%" PRIu64 " written=%s keys=%zu bytes=%" PRIu64
            "\n",
            path, id_format(snapshot->cluster_uuid.bytes, uuid), snapshot->index, snapshot->term, written, keys,
-           file_bytes);
+           snapshot->file_bytes);
 }
 
 static bool verify_snapshot(const char *path, struct mailraft_error *err)
 {
-    struct snapshot snapshot;
-    struct snapshot_reader *reader = memory_new(sizeof *reader);
-    struct databases *databases = NULL;
-    if (snapshot_reader_open(reader, NULL, path, "", &snapshot, err)) {
-        databases = load_data(reader, err);
-        if (databases != NULL)
-            print_snapshot(path, &snapshot, databases, reader->size);
-        snapshot_fini(&snapshot);
-    }
-    bool good = databases != NULL;
-    databases_free(databases);
-    snapshot_reader_close(reader);
-    memory_free(reader);
+    struct snapshot_source source;
+    if (!verify_open_source(path, &source, err))
+        return false;
+    struct snapshot snapshot = {.index = 0};
+    struct store *store = store_new(CONFIG_CACHE_BYTES_MAX, FEATURE_HIGHEST);
+    struct mailraft_machine machine = store_machine(store);
+    bool good = refound_load_backup(&machine, FEATURE_HIGHEST, &source, &snapshot, err);
+    if (good)
+        print_snapshot(source.path, &snapshot, count_keys(&machine, snapshot.time_us));
+    snapshot_fini(&snapshot);
+    store_free(store);
+    verify_close_source(&source);
     return good;
 }
 
@@ -145,6 +164,8 @@ bool verify(const char *path, struct mailraft_error *err)
 {
     char name[DISK_PATH_MAX + 16];
     bool is_folder;
+    if (strcmp(path, "-") == 0)
+        return verify_snapshot(path, err);
     snprintf(name, sizeof name, "%s/identity", path);
     return disk_exists(name, &is_folder, err) && (is_folder ? verify_folder(path, err) : verify_snapshot(path, err));
 }

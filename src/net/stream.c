@@ -135,7 +135,7 @@ static bool is_connected_to_itself(int fd)
 static bool await_connection(int fd, const char *name, int64_t deadline_us, const struct bell *stop,
                              struct mailraft_error *err)
 {
-    struct pollfd fds[] = {{.fd = fd, .events = POLLOUT}, {.fd = stop->fd, .events = POLLIN}};
+    struct pollfd fds[] = {{.fd = fd, .events = POLLOUT}, {.fd = stop != NULL ? stop->fd : -1, .events = POLLIN}};
     if (poll_until(fds, 2, deadline_us) == 0)
         return error_raise(err, &CONNECT_ERROR, "Couldn't connect to %s: no answer in time", name);
     if (fds[0].revents == 0)

@@ -47,7 +47,8 @@ struct stream *stream_accept(struct stream *listener, struct mailraft_error *err
 
 /* Connects. Returns NULL and CONNECT_ERROR if that fails, the deadline passes or the bell rings. The kernel holds only
  * a few bytes that it cannot send yet. So poll(2) reports even a slow stream often enough to see that it moves. Refuses
- * a connection whose two ends are the same socket. TCP can make one if nobody listens on a local port. */
+ * a connection whose two ends are the same socket. TCP can make one if nobody listens on a local port.
+ * stop: may be NULL. */
 struct stream *stream_connect(const struct endpoint *to, int64_t deadline_us, const struct bell *stop,
                               struct mailraft_error *err);
 

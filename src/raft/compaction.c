@@ -151,17 +151,29 @@ void compaction_ask(struct server *server)
     raft_index last = raft_log_last_index(&server->raft_log);
     compaction->status.asked = true;
     compaction->asked_index = server->letter->index > last ? server->letter->index : last;
+    if (server->letter->index > compaction->owed_index)
+        compaction->owed_index = server->letter->index;
     if (compaction->asked_us == 0)
         compaction->asked_us = server->now_us + server->settings.election_timeout_max_us;
+}
+
+/* Returns whether a client's snapshot would lack a committed entry, and we can expect to get that entry. */
+static bool catches_up(const struct server *server)
+{
+    return server->handed_index < server->compaction.owed_index && server->leader_id != NO_ONE &&
+           server->room == MAILRAFT_ROOM_ENOUGH;
 }
 
 static void save_if_asked(struct server *server)
 {
     struct compaction *compaction = &server->compaction;
-    if (compaction->asked_us == 0 || compaction->status.saving ||
+    if (compaction->asked_us != 0 && catches_up(server))
+        compaction->asked_us = server->now_us + server->settings.election_timeout_max_us;
+    if (compaction->asked_us == 0 || compaction->status.saving || server_loads(server) ||
         (server->handed_index < compaction->asked_index && server->now_us < compaction->asked_us))
         return;
     compaction->asked_us = 0;
+    compaction->owed_index = 0;
     compaction_save(server);
 }
 

@@ -329,6 +329,9 @@ static enum mail open_letter(struct server *server)
     case LETTER_SAVE_WANTED:
         compaction_ask(server);
         break;
+    case LETTER_FETCH:
+        keeper_fetch(server->keeper, letter->number, &letter->fetch);
+        break;
     case LETTER_DIARIES_WANTED:
         evidence_gather(server);
         break;

@@ -33,7 +33,7 @@ void node_propose(struct node *node, const void *request, size_t size, const str
                   struct credit *credit);
 
 /* Hands the server many letters of clients at once, in their order: LETTER_PROPOSE, LETTER_READ, LETTER_REPLICAS,
- * LETTER_ADMIN, LETTER_STATUS_WANTED and LETTER_SAVE_WANTED. Empties the list. A LETTER_DIARIES_WANTED must be alone in
+ * LETTER_ADMIN, LETTER_STATUS_WANTED, LETTER_SAVE_WANTED and LETTER_FETCH. Empties the list. A LETTER_DIARIES_WANTED must be alone in
  * its list, and may come only after the first LETTER_STATUS. It takes the control lane, so that a server whose disk
  * hangs still answers it. A LETTER_PROPOSE that `overtakes` must be alone, too. It takes the inner lane. */
 void node_ask(struct node *node, struct letter_list *letters);

@@ -19,6 +19,7 @@
 struct refounding {
     const struct node_settings *settings;
     struct refound_report *report;
+    const char *guest; /* see refound_from_backup() */
     struct folder folder;
     struct storage_opened *opened;      /* the folder's snapshot and log; zeros: there are none */
     struct snapshot head;               /* describes the state that the machine has */
@@ -49,7 +50,8 @@ static bool open_folder(struct refounding *work, struct mailraft_error *err)
                                        .owner = {.node_id = node->id},
                                        .pid = node->pid,
                                        .segment_bytes = node->segment_bytes,
-                                       .refounds = true};
+                                       .refounds = true,
+                                       .guest = work->guest};
     snprintf(settings.owner.cluster_name, sizeof settings.owner.cluster_name, "%s", node->cluster_name);
     if (!folder_open(&work->folder, &settings, err))
         return false;
@@ -80,16 +82,18 @@ static bool has_data(const struct refounding *work)
 
 /* ---- Step 1: loading ---- */
 
-static bool load_snapshot(struct refounding *work, const char *path, struct mailraft_error *err)
+static bool load_snapshot(const struct mailraft_machine *machine, const struct snapshot_source *source,
+                          struct snapshot *head, struct mailraft_error *err)
 {
-    const struct mailraft_machine *machine = work->settings->machine;
     struct snapshot_reader *reader = memory_new(sizeof *reader);
     const uint8_t *bytes;
     size_t size;
-    bool good = snapshot_reader_open(reader, NULL, path, "", &work->head, err);
+    bool good = snapshot_reader_open_source(reader, source, head, err);
     for (bool first = true, last = false; good && !last; first = false)
         good = snapshot_reader_next(reader, &bytes, &size, &last, err) &&
-               (machine->restore(machine->context, bytes, size, first, last, err) || error_prefix(err, "%s", path));
+               (machine->restore(machine->context, bytes, size, first, last, err) ||
+                error_prefix(err, "%s", source->path));
+    head->file_bytes = reader->offset;
     snapshot_reader_close(reader);
     memory_free(reader);
     if (!good && folder_is_to_blame(err->os_errno))
@@ -132,8 +136,8 @@ static bool load_folder(struct refounding *work, struct mailraft_error *err)
 {
     const struct snapshot *snapshot = &work->opened->snapshot;
     char path[DISK_PATH_MAX];
-    bool good = snapshot->index == 0 ||
-                load_snapshot(work, snapshot_path(work->folder.path, snapshot->index, snapshot->term, path), err);
+    struct snapshot_source source = {.path = snapshot_path(work->folder.path, snapshot->index, snapshot->term, path)};
+    bool good = snapshot->index == 0 || load_snapshot(work->settings->machine, &source, &work->head, err);
     while (good && work->head.index < work->opened->terms.last_index) {
         struct run run = *catalog_find(&work->opened->catalog, work->head.index + 1);
         run.first = work->head.index + 1;
@@ -146,18 +150,32 @@ static bool load_folder(struct refounding *work, struct mailraft_error *err)
     return good;
 }
 
-/* Decodes the newest CONFIG entry of what was loaded. */
-static bool read_members(const struct refounding *work, struct configuration *configuration, struct mailraft_error *err)
+static bool decode_members(const struct snapshot *head, uint32_t feature_highest, struct configuration *configuration,
+                           struct mailraft_error *err)
 {
-    if (!configuration_decode(work->head.config, configuration, err)) {
+    if (!configuration_decode(head->config, configuration, err)) {
         err->class = &DAMAGED_ERROR;
         return false;
     }
-    return configuration->feature_level <= work->settings->feature_highest ||
+    return configuration->feature_level <= feature_highest ||
            error_raise(err, &DAMAGED_ERROR,
                        "The data uses feature level %" PRIu32 ", and this version of mailraft knows level %" PRIu32
                        "; use version %s or a later one",
-                       configuration->feature_level, work->settings->feature_highest, configuration->version);
+                       configuration->feature_level, feature_highest, configuration->version);
+}
+
+/* Decodes the newest CONFIG entry of what was loaded. */
+static bool read_members(const struct refounding *work, struct configuration *configuration, struct mailraft_error *err)
+{
+    return decode_members(&work->head, work->settings->feature_highest, configuration, err);
+}
+
+bool refound_load_backup(const struct mailraft_machine *machine, uint32_t feature_highest,
+                         const struct snapshot_source *backup, struct snapshot *head, struct mailraft_error *err)
+{
+    struct configuration configuration;
+    return load_snapshot(machine, backup, head, err) &&
+           (decode_members(head, feature_highest, &configuration, err) || error_prefix(err, "%s", backup->path));
 }
 
 static bool report_old_data(struct refounding *work, struct mailraft_error *err)
@@ -263,19 +281,20 @@ static bool found(struct refounding *work, struct mailraft_error *err)
     return apply_configuration(work, err) && write_snapshot(work, err) && publish(work, err) && complete(work, err);
 }
 
-static bool restore(struct refounding *work, const char *backup, struct mailraft_error *err)
+static bool restore(struct refounding *work, const struct snapshot_source *backup, struct mailraft_error *err)
 {
     if (has_data(work))
         return true;
-    if (!load_snapshot(work, backup, err) || !report_old_data(work, err) ||
-        (work->folder.lock == NULL && !open_folder(work, err)))
+    if (!refound_load_backup(work->settings->machine, work->settings->feature_highest, backup, &work->head, err) ||
+        !report_old_data(work, err) || (work->folder.lock == NULL && !open_folder(work, err)))
         return false;
     if (has_data(work))
         return error_raise(err, &LOCKED_ERROR, "data_dir %s was used while the backup was read", work->folder.path);
     return found(work, err);
 }
 
-static bool run(struct refounding *work, const char *backup, bool only_plans, struct mailraft_error *err)
+static bool run(struct refounding *work, const struct snapshot_source *backup, bool only_plans,
+                struct mailraft_error *err)
 {
     if (!applier_has_snapshots(work->settings->machine))
         return error_raise(err, &CONFIG_ERROR, "A new cluster needs a snapshot, and this state machine writes none");
@@ -300,13 +319,14 @@ static bool run(struct refounding *work, const char *backup, bool only_plans, st
     return load_folder(work, err) && report_old_data(work, err) && (only_plans || found(work, err));
 }
 
-static bool refound(const struct node_settings *settings, const char *backup, bool only_plans,
-                    struct refound_report *report, struct mailraft_error *err)
+static bool refound(const struct node_settings *settings, const struct snapshot_source *backup, const char *guest,
+                    bool only_plans, struct refound_report *report, struct mailraft_error *err)
 {
     struct refounding *work = memory_new(sizeof *work);
     memset(report, 0, sizeof *report);
     work->settings = settings;
     work->report = report;
+    work->guest = guest;
     work->opened = memory_new(sizeof *work->opened);
     snprintf(work->temporary, sizeof work->temporary, "%s/snapshot/" SNAPSHOT_WRITING ".tmp", settings->data_dir);
     bool good = run(work, backup, only_plans, err);
@@ -318,14 +338,14 @@ static bool refound(const struct node_settings *settings, const char *backup, bo
     return good;
 }
 
-bool refound_from_backup(const struct node_settings *settings, const char *backup, struct refound_report *report,
-                         struct mailraft_error *err)
+bool refound_from_backup(const struct node_settings *settings, const struct snapshot_source *backup, const char *guest,
+                         struct refound_report *report, struct mailraft_error *err)
 {
-    return refound(settings, backup, false, report, err);
+    return refound(settings, backup, guest, false, report, err);
 }
 
 bool refound_from_folder(const struct node_settings *settings, bool only_plans, struct refound_report *report,
                          struct mailraft_error *err)
 {
-    return refound(settings, NULL, only_plans, report, err);
+    return refound(settings, NULL, NULL, only_plans, report, err);
 }

@@ -21,6 +21,7 @@
 
 #include "raft/configuration.h"
 #include "raft/settings.h"
+#include "storage/snapshot.h"
 
 #define REFOUND_INDEX_GAP ((raft_index)1 << 40) /* four months of 100,000 entries per second */
 #define REFOUND_TERM_GAP  ((raft_term)1 << 20)
@@ -43,11 +44,17 @@ struct refound_report {
     bool is_cut; /* the survivor had later entries, but its files are damaged there */
 };
 
-/* Both functions need an empty settings->machine, and leave the state in it. */
+/* All functions need an empty state machine, and leave the state in it. */
 
-/* Makes the data folder from a snapshot's file. Does nothing if the folder has data. */
-bool refound_from_backup(const struct node_settings *settings, const char *backup, struct refound_report *report,
-                         struct mailraft_error *err);
+/* Loads a backup, and makes all checks that decide whether it can be restored. Fills in *head, which must be all zeros,
+ * and which the caller frees (snapshot_fini) even after a failure. feature_highest: as in struct node_settings. */
+bool refound_load_backup(const struct mailraft_machine *machine, uint32_t feature_highest,
+                         const struct snapshot_source *backup, struct snapshot *head, struct mailraft_error *err);
+
+/* Makes the data folder from a snapshot. Does nothing if the folder has data. guest: the backup's name in the data
+ * folder, where it stays; NULL: it is elsewhere. */
+bool refound_from_backup(const struct node_settings *settings, const struct snapshot_source *backup, const char *guest,
+                         struct refound_report *report, struct mailraft_error *err);
 
 /* Turns a survivor's data folder into that of a new cluster. only_plans: ends after step 1. */
 bool refound_from_folder(const struct node_settings *settings, bool only_plans, struct refound_report *report,

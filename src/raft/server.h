@@ -223,6 +223,7 @@ struct compaction {
     raft_index due_index;          /* a snapshot is due once this entry is applied; 0: it would free too little */
     raft_index asked_index;        /* a client wants a snapshot with this entry ... */
     int64_t asked_us;              /* ... and we wait for the entry until this time; 0: no request waits */
+    raft_index owed_index;         /* that time moves on while we catch up with this entry, which is committed */
     int64_t checked_us;            /* when the last snapshot began that this node has completed; 0: none */
     int64_t failed_us;             /* when a snapshot was last given up; 0: never */
     uint64_t spare_bytes;          /* how much of the disk the scribe leaves to the next snapshot */

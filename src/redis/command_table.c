@@ -90,7 +90,9 @@ static const struct command OBJECT_SUBCOMMANDS[] = {
 
 static const struct command RAFT_SUBCOMMANDS[] = {
     {"raft|add", -3, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_add},
+    {"raft|backup", 2, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_backup},
     {"raft|cancel", 2, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_cancel},
+    {"raft|fetch", 4, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_fetch},
     {"raft|help", 2, "loading stale", NO_KEYS, "@slow", .run = run_help},
     {"raft|members", 2, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_members},
     {"raft|remove", 3, "admin noscript no_multi", NO_KEYS, "@admin @slow @dangerous", .run = run_raft_remove},

@@ -40,7 +40,8 @@ local_command run_raft_add, run_raft_cancel, run_raft_members, run_raft_remove, 
 void raft_take_diary(struct sessions *sessions, const struct letter *letter); /* a RESPONSE_DIARY, for RAFT WHY */
 
 /* saving.c: snapshots */
-local_command run_bgsave, run_save, run_lastsave;
+local_command run_bgsave, run_save, run_lastsave, run_raft_backup, run_raft_fetch;
+void saving_take_part(struct sessions *sessions, const struct letter *letter); /* a LETTER_FETCHED */
 
 /* sentinel.c: SENTINEL */
 local_command run_sentinel_ckquorum, run_sentinel_get_master_addr_by_name, run_sentinel_master, run_sentinel_masters,

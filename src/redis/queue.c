@@ -880,6 +880,8 @@ void queue_time_out(struct exchange *exchange, int64_t now_us)
 
 void queue_recall(struct sessions *sessions, const struct letter *letter)
 {
+    if (letter->kind == LETTER_FETCH) /* it has no proposer */
+        return;
     struct exchange *exchange = end_flight(sessions, letter->proposer.number); /* 0 if the letter asks for the status */
     if (exchange != NULL)
         hold(exchange);

@@ -1,36 +1,121 @@
-/* saving.c - BGSAVE, SAVE and LASTSAVE: snapshots of this node's data, in snapshot/ of its data folder.
+/* saving.c - BGSAVE, SAVE, LASTSAVE, RAFT BACKUP and RAFT FETCH: snapshots of this node's data, in snapshot/ of its
+ * data folder.
  *
  * A client that wants to know when its BGSAVE is complete looks at LASTSAVE, as with Redis. SAVE waits for it. Nobody
- * else has to wait. */
+ * else has to wait.
+ *
+ * A snapshot should hold all writes that were acknowledged before the command. So the session first asks the leader for
+ * a read index (dissertation, section 6.4), and the server begins when it has that entry. Without a leader, SAVE and
+ * BGSAVE save what this node has, and RAFT BACKUP fails. */
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "redis/local_commands.h"
+#include "redis/queue.h"
+#include "store/number.h"
 
-#define LOOK_EVERY_US 10000 /* while SAVE waits */
+#define LOOK_EVERY_US 10000    /* while SAVE waits */
+#define FETCH_US      60000000 /* how long the keeper may take for a part */
 
 static const struct snapshot_status *newest(const struct session *session)
 {
     return &session->sessions->status.snapshot;
 }
 
-/* Asks the server for a snapshot that holds the client's own writes. */
-static void begin(struct session *session)
+/* ---- Waiting for the snapshot ---- */
+
+static void answer(struct session *session)
 {
-    struct letter *letter = letter_new(LETTER_SAVE_WANTED);
-    letter->index = session->last_index;
-    letter_list_add(&session->sessions->letters, letter);
+    struct mailraft_buffer *reply = session_reply(session);
+    bool is_backup = session->save_kind == SAVE_BACKUP;
+    if (newest(session)->failed)
+        reply_put_error(reply, "ERR the snapshot failed, and this node's log says why");
+    else if (newest(session)->index < session->save_index && (is_backup || session->sessions->status.open))
+        reply_put_error(reply, "CLUSTERDOWN this node could not catch up with the leader, so its snapshot is old");
+    else if (is_backup)
+        reply_put_integer(reply, (int64_t)session->save_index);
+    else
+        reply_put_simple(reply, "OK");
 }
 
-/* ---- BGSAVE ---- */
+static void look_again(struct session *session);
 
-static void begin_in_background(struct session *session, void *context, const uint8_t *bytes, size_t size)
+static void look(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)bytes, (void)size;
-    if (newest(session)->saving || newest(session)->asked) {
+    if (newest(session)->ended == session->saves_before || newest(session)->asked)
+        session_await_time(session, clock_now_us() + LOOK_EVERY_US, look_again);
+    else
+        answer(session);
+}
+
+static void look_again(struct session *session)
+{
+    session_ask_status(session, look, NULL, NULL);
+}
+
+/* ---- Asking for the snapshot ---- */
+
+static void begin(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context, (void)bytes, (void)size;
+    bool is_background = session->save_kind == SAVE_BACKGROUND;
+    if (is_background && (newest(session)->saving || newest(session)->asked)) {
         reply_put_error(session_reply(session), "ERR Background save already in progress");
         return;
     }
-    begin(session);
-    reply_put_simple(session_reply(session), "Background saving started");
+    struct letter *letter = letter_new(LETTER_SAVE_WANTED);
+    letter->index = session->save_index;
+    letter_list_add(&session->sessions->letters, letter);
+    session->saves_before = newest(session)->ended;
+    if (is_background)
+        reply_put_simple(session_reply(session), "Background saving started");
+    else
+        look_again(session);
+}
+
+/* bytes: the leader's answer to STORE_VERSIONS, which names the last entry that it had applied (keyspace_watched). */
+static void take_read_index(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context;
+    bool has_index = bytes != NULL && size == sizeof(uint64_t);
+    if (!has_index && session->save_kind == SAVE_BACKUP) {
+        reply_put_error(session_reply(session), "CLUSTERDOWN the leader has not named its newest entry");
+        return;
+    }
+    raft_index index = has_index ? bytes_get_u64(bytes) >> 1 : 0;
+    session->save_index = index > session->last_index ? index : session->last_index;
+    session_ask_status(session, begin, NULL, NULL);
+}
+
+static void ask_read_index(struct session *session)
+{
+    const struct text any_key = text_from("save");
+    if (session->save_kind == SAVE_BACKUP)
+        session_ask_store(session, STORE_VERSIONS, &any_key, 1, take_read_index, NULL, NULL);
+    else if (queue_may_ask(session))
+        session_try_store(session, STORE_VERSIONS, &any_key, 1, take_read_index, NULL, NULL);
+    else if (session->sessions->status.open)
+        session_await_time(session, clock_now_us() + LOOK_EVERY_US, ask_read_index);
+    else
+        take_read_index(session, NULL, NULL, 0);
+}
+
+static void take_turn_of_bgsave(struct session *session)
+{
+    session->save_kind = SAVE_BACKGROUND;
+    ask_read_index(session);
+}
+
+static void take_turn_of_save(struct session *session)
+{
+    session->save_kind = SAVE_PLAIN;
+    ask_read_index(session);
+}
+
+static void take_turn_of_backup(struct session *session)
+{
+    session->save_kind = SAVE_BACKUP;
+    ask_read_index(session);
 }
 
 /* Accepts SCHEDULE, and ignores it. In Redis, the snapshot then waits until the log has been rewritten, which never
@@ -40,46 +125,62 @@ void run_bgsave(struct session *session, const struct text *arguments, size_t co
     if (count > 2 || (count == 2 && !text_is(arguments[1], "schedule")))
         reply_put_error(session_reply(session), "ERR syntax error");
     else
-        session_ask_status(session, begin_in_background, NULL, NULL);
-}
-
-/* ---- SAVE ---- */
-
-static void look_again(struct session *session);
-
-static void look(struct session *session, void *context, const uint8_t *bytes, size_t size)
-{
-    (void)context, (void)bytes, (void)size;
-    if (newest(session)->ended == session->saves_before || newest(session)->asked)
-        session_await_time(session, clock_now_us() + LOOK_EVERY_US, look_again);
-    else if (newest(session)->failed)
-        reply_put_error(session_reply(session), "ERR the snapshot failed, and this node's log says why");
-    else
-        reply_put_simple(session_reply(session), "OK");
-}
-
-static void look_again(struct session *session)
-{
-    session_ask_status(session, look, NULL, NULL);
-}
-
-static void begin_and_wait(struct session *session, void *context, const uint8_t *bytes, size_t size)
-{
-    (void)context, (void)bytes, (void)size;
-    session->saves_before = newest(session)->ended;
-    begin(session);
-    look_again(session);
-}
-
-static void take_turn(struct session *session)
-{
-    session_ask_status(session, begin_and_wait, NULL, NULL);
+        session_await_turn(session, take_turn_of_bgsave);
 }
 
 void run_save(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
-    session_await_turn(session, take_turn);
+    session_await_turn(session, take_turn_of_save);
+}
+
+/* Answers with the read index. So the client can check that the file which it fetches holds that entry. */
+void run_raft_backup(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    session_await_turn(session, take_turn_of_backup);
+}
+
+/* ---- RAFT FETCH transfer offset ---- */
+
+/* bytes: a struct fetch, or NULL if none has come in time. */
+static void put_part(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context, (void)size;
+    const struct fetch *fetch = (const void *)bytes;
+    if (fetch == NULL)
+        reply_put_error(session_reply(session), "ERR this node's disk does not answer");
+    else if (fetch->failure != NULL)
+        reply_put_error(session_reply(session), "ERR %s", fetch->failure->message);
+    else
+        reply_put_bulk(session_reply(session), fetch->bytes.bytes, fetch->bytes.size);
+}
+
+void run_raft_fetch(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)count;
+    int64_t transfer, offset;
+    if (!number_read(arguments[2], &transfer) || !number_read(arguments[3], &offset) || offset < 0) {
+        reply_put_error(session_reply(session), "ERR value is not an integer or out of range");
+        return;
+    }
+    session_await_time(session, clock_now_us() + FETCH_US, NULL);
+    session->current->then = (struct continuation){.finish = put_part};
+    struct letter *letter = letter_new(LETTER_FETCH);
+    letter->number = session->current->arrival;
+    letter->fetch =
+        (struct fetch){.transfer = (uint64_t)transfer, .offset = (uint64_t)offset, .asker = session->sessions->pile};
+    letter_list_add(&session->sessions->letters, letter);
+}
+
+void saving_take_part(struct sessions *sessions, const struct letter *letter)
+{
+    struct exchange *exchange;
+    TAILQ_FOREACH (exchange, &sessions->timers, in_list)
+        if (exchange->arrival == letter->number) {
+            queue_finish(exchange, (const uint8_t *)&letter->fetch, sizeof letter->fetch);
+            return;
+        }
 }
 
 /* ---- LASTSAVE ---- */

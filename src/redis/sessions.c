@@ -294,6 +294,8 @@ static void take_letter(void *context, struct letter *letter)
         take_news(sessions, (struct text){letter->news.bytes, letter->news.size});
     else if (letter->kind == LETTER_MESSAGE)
         raft_take_diary(sessions, letter);
+    else if (letter->kind == LETTER_FETCHED)
+        saving_take_part(sessions, letter);
     else if (letter->kind == LETTER_FLOWING)
         sessions->flowing_us = clock_now_us();
     letter_free(letter);

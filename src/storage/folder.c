@@ -39,10 +39,13 @@ static bool is_our_name(const char *name)
 
 /* Refuses a folder that has other people's files in it but no identity. Once there is an identity, operators may keep
  * files of their own beside it. */
-static bool check_names(const struct folder *folder, struct mailraft_error *err)
+static bool check_names(const struct folder *folder, const char *guest, struct mailraft_error *err)
 {
     struct disk_names names;
     bool identity;
+    if (guest != NULL && (is_our_name(guest) || strcmp(guest, "founding") == 0))
+        return error_raise(err, &LOCKED_ERROR, "data_dir %s needs the name %s for itself; rename that file",
+                           folder->path, guest);
     if (!has(folder, "identity", &identity, err))
         return false;
     if (identity)
@@ -50,7 +53,7 @@ static bool check_names(const struct folder *folder, struct mailraft_error *err)
     if (!disk_list(folder->path, &names, err))
         return false;
     size_t i = 0;
-    while (i < names.count && is_our_name(names.names[i]))
+    while (i < names.count && (is_our_name(names.names[i]) || (guest != NULL && strcmp(names.names[i], guest) == 0)))
         i++;
     bool ours = i == names.count;
     if (!ours)
@@ -292,10 +295,10 @@ bool folder_open(struct folder *folder, const struct folder_settings *settings, 
     assert(settings->path[0] == '/');
     *folder = (struct folder){.made = false};
     snprintf(folder->path, sizeof folder->path, "%s", settings->path);
-    if (disk_make_folder(folder->path, err) && check_names(folder, err) && take_lock(folder, settings->pid, err) &&
-        make_missing(folder, settings, err) && check_owner(folder, &settings->owner, err) &&
-        check_founding(folder, settings->refounds, err) && open_ballot(folder, err) &&
-        disk_sync_folder(folder->path, err) && ballot_renew(&folder->ballot, err))
+    if (disk_make_folder(folder->path, err) && check_names(folder, settings->guest, err) &&
+        take_lock(folder, settings->pid, err) && make_missing(folder, settings, err) &&
+        check_owner(folder, &settings->owner, err) && check_founding(folder, settings->refounds, err) &&
+        open_ballot(folder, err) && disk_sync_folder(folder->path, err) && ballot_renew(&folder->ballot, err))
         return true;
     folder_close(folder);
     if (folder_is_to_blame(err->os_errno))

@@ -46,6 +46,7 @@ struct folder_settings {
     int32_t pid;            /* of this process */
     uint64_t segment_bytes; /* limits the size of the first segment (segment_size) */
     bool refounds;          /* the caller can complete an interrupted founding */
+    const char *guest;      /* the name of a file that may lie in a folder without an identity; NULL: none */
 };
 
 /* Opens the folder. If it is missing, makes it together with its parents, and draws its data id. The caller finds the

@@ -17,6 +17,7 @@
 #define PORTION_HEAD_BYTES 8
 #define SUM_BYTES          8
 #define BYTES_BEFORE_SYNC  (1024 * 1024)
+#define STREAM_STEP_BYTES  (64 * 1024)
 #define SET_ASIDE          ".damaged"
 
 /* ---- Names ---- */
@@ -288,11 +289,39 @@ static bool refuse(const struct snapshot_reader *reader, const char *why, struct
                        why, reader->advice);
 }
 
+/* Appends the next bytes of the stream to the buffer. It takes small steps, because a damaged length must not cost more
+ * memory than the stream has bytes. */
+static bool read_stream(struct snapshot_reader *reader, size_t size, struct mailraft_error *err)
+{
+    uint8_t step[STREAM_STEP_BYTES];
+    for (size_t got; size > 0; size -= got) {
+        size_t wanted = size < sizeof step ? size : sizeof step;
+        if (!reader->stream->read(reader->stream->context, step, wanted, &got, err))
+            return false;
+        if (got < wanted)
+            return refuse(reader, "it ends too early", err);
+        mailraft_buffer_put(&reader->buffer, step, got);
+        reader->offset += got;
+    }
+    return true;
+}
+
+static bool check_end(struct snapshot_reader *reader, struct mailraft_error *err)
+{
+    uint8_t byte;
+    size_t left = reader->stream == NULL && reader->offset != reader->size;
+    if (reader->stream != NULL && !reader->stream->read(reader->stream->context, &byte, 1, &left, err))
+        return false;
+    return left == 0 || refuse(reader, "something follows the last portion", err);
+}
+
 /* Appends the next bytes of the file to the buffer. */
 static bool read_more(struct snapshot_reader *reader, size_t size, struct mailraft_error *err)
 {
     struct mailraft_buffer *buffer = &reader->buffer;
     size_t got;
+    if (reader->stream != NULL)
+        return read_stream(reader, size, err);
     if (size > reader->size - reader->offset)
         return refuse(reader, "it ends too early", err);
     if (buffer->room < buffer->size + size) {
@@ -382,6 +411,20 @@ bool snapshot_reader_open(struct snapshot_reader *reader, struct disk_file *file
     return false;
 }
 
+bool snapshot_reader_open_source(struct snapshot_reader *reader, const struct snapshot_source *source,
+                                 struct snapshot *snapshot, struct mailraft_error *err)
+{
+    if (source->read == NULL)
+        return snapshot_reader_open(reader, NULL, source->path, "", snapshot, err);
+    *reader = (struct snapshot_reader){.advice = "", .stream = source};
+    snprintf(reader->path, sizeof reader->path, "%s", source->path);
+    bool good = read_head(reader, snapshot, err);
+    reader->checksum = 0;
+    if (!good)
+        snapshot_reader_close(reader);
+    return good;
+}
+
 bool snapshot_reader_next(struct snapshot_reader *reader, const uint8_t **bytes, size_t *size, bool *last,
                           struct mailraft_error *err)
 {
@@ -395,7 +438,7 @@ bool snapshot_reader_next(struct snapshot_reader *reader, const uint8_t **bytes,
     if (!read_more(reader, *size, err) || !check_buffer(reader, err))
         return false;
     *bytes = buffer->bytes + 8 + PORTION_HEAD_BYTES;
-    return !*last || reader->offset == reader->size || refuse(reader, "something follows the last portion", err);
+    return !*last || check_end(reader, err);
 }
 
 bool snapshot_reader_check(struct snapshot_reader *reader, struct mailraft_error *err)

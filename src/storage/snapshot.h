@@ -99,13 +99,22 @@ void snapshot_writer_close(struct snapshot_writer *writer); /* harmless if it is
 /* Advice for the operator if the damaged file is in the node's own data folder. */
 #define SNAPSHOT_ADVICE "; " DATA_DIR_ADVICE
 
+/* A snapshot outside of a data folder: a file, or a stream such as a pipe. */
+struct snapshot_source {
+    const char *path; /* of a stream: its name in messages */
+    /* Reads the stream's next bytes. *got is less than size only at its end. NULL: the source is a file. */
+    bool (*read)(void *context, void *bytes, size_t size, size_t *got, struct mailraft_error *err);
+    void *context;
+};
+
 struct snapshot_reader {
     char path[DISK_PATH_MAX];
     const char *advice;
-    struct disk_file *file; /* NULL: the reader is closed */
-    uint64_t size, offset;  /* of the file; of the next portion */
-    uint64_t checksum;      /* the last one */
-    bool is_newer;          /* opening failed because a newer mailraft wrote the file */
+    struct disk_file *file;               /* NULL: the reader is closed, or has a stream */
+    const struct snapshot_source *stream; /* borrowed; NULL: none */
+    uint64_t size, offset;                /* of the file, or 0 for a stream; of the next portion */
+    uint64_t checksum;                    /* the last one */
+    bool is_newer;                        /* opening failed because a newer mailraft wrote the file */
     struct mailraft_buffer buffer;
 };
 
@@ -114,6 +123,10 @@ struct snapshot_reader {
  * appended to messages about damage, and is SNAPSHOT_ADVICE or "". */
 bool snapshot_reader_open(struct snapshot_reader *reader, struct disk_file *file, const char *path, const char *advice,
                           struct snapshot *snapshot, struct mailraft_error *err);
+
+/* Does the same for a source, which the reader borrows. */
+bool snapshot_reader_open_source(struct snapshot_reader *reader, const struct snapshot_source *source,
+                                 struct snapshot *snapshot, struct mailraft_error *err);
 
 /* Reads the next portion. Its bytes are valid until the next call. */
 bool snapshot_reader_next(struct snapshot_reader *reader, const uint8_t **bytes, size_t *size, bool *last,

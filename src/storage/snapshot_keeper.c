@@ -12,12 +12,14 @@
 
 #define SCRUB_BYTES (256 * 1024) /* a step of the scrub reads portions until it has this much */
 
-#define SENT_MAX 4 /* how many different snapshots can be on their way to followers */
+#define SENT_MAX    4 /* how many different snapshots can be on their way to followers */
+#define FETCHED_MAX 4 /* how many transfers to clients can run at once */
 
 /* A snapshot that is being sent. Its file stays open, so it can be read after a newer one has replaced it. */
 struct sent {
     struct snapshot snapshot; /* index 0: none */
     int64_t read_us;          /* when a part was last wanted */
+    uint64_t transfer;        /* only for a client: see struct fetch */
 };
 
 struct snapshot_keeper {
@@ -31,9 +33,9 @@ struct snapshot_keeper {
     struct snapshot_writer writer;
     struct part received; /* the leader's: which one, and how much is there. index 0: none */
     struct disk_file *receiving;
-    int64_t received_us; /* when its last part came */
-    struct sent sent[SENT_MAX];
-    struct snapshot_reader scrubbed; /* the newest snapshot, while the scrub reads it */
+    int64_t received_us;                      /* when its last part came */
+    struct sent sent[SENT_MAX + FETCHED_MAX]; /* first those for followers, then those for clients */
+    struct snapshot_reader scrubbed;          /* the newest snapshot, while the scrub reads it */
 };
 
 /* ---- Names ---- */
@@ -267,6 +269,20 @@ static struct sent *open_sent(struct snapshot_keeper *keeper, raft_index index)
     return sent;
 }
 
+/* Reads the part at an offset, which is inside the file. */
+static bool read_bytes(struct sent *sent, uint64_t offset, struct mailraft_buffer *bytes, struct mailraft_error *err)
+{
+    sent->read_us = clock_now_us();
+    uint64_t left = sent->snapshot.file_bytes - offset;
+    size_t size = left < SNAPSHOT_PART_BYTES ? (size_t)left : SNAPSHOT_PART_BYTES, got;
+    *bytes = (struct mailraft_buffer){memory_resize(NULL, size), size, size};
+    if (disk_read(sent->snapshot.file, offset, bytes->bytes, size, &got, err) &&
+        (got == size || error_raise(err, &DAMAGED_ERROR, "the snapshot's file has shrunk")))
+        return true;
+    buffer_fini(bytes);
+    return false;
+}
+
 /* Reads a part. Returns false if that snapshot is gone, or cannot be read. */
 static bool read_part(struct snapshot_keeper *keeper, const struct part *wanted, struct part *part)
 {
@@ -275,15 +291,8 @@ static bool read_part(struct snapshot_keeper *keeper, const struct part *wanted,
     if (sent == NULL || wanted->offset >= sent->snapshot.file_bytes)
         return false;
     const struct snapshot *snapshot = &sent->snapshot;
-    sent->read_us = clock_now_us();
-    uint64_t left = snapshot->file_bytes - wanted->offset;
-    size_t size = left < SNAPSHOT_PART_BYTES ? (size_t)left : SNAPSHOT_PART_BYTES, got;
-    *part = (struct part){
-        snapshot->index, snapshot->term, wanted->offset, snapshot->file_bytes, {memory_resize(NULL, size), size, size}};
-    if (disk_read(snapshot->file, part->offset, part->bytes.bytes, size, &got, &err) && got == size)
-        return true;
-    buffer_fini(&part->bytes);
-    return false;
+    *part = (struct part){snapshot->index, snapshot->term, wanted->offset, snapshot->file_bytes, {.bytes = NULL}};
+    return read_bytes(sent, part->offset, &part->bytes, &err);
 }
 
 static void answer_part(struct snapshot_keeper *keeper, const struct letter *request)
@@ -293,6 +302,52 @@ static void answer_part(struct snapshot_keeper *keeper, const struct letter *req
     if (!read_part(keeper, &request->part, &letter->part))
         letter->part = (struct part){.index = 0};
     pile_put(keeper->answers, LANE_INNER, letter);
+}
+
+/* Returns the place of a client's transfer, or else the place that was not used for the longest time. */
+static struct sent *find_fetched(struct snapshot_keeper *keeper, uint64_t transfer)
+{
+    struct sent *first = keeper->sent + SENT_MAX, *oldest = first;
+    for (struct sent *sent = first; sent < first + FETCHED_MAX; sent++) {
+        if (sent->snapshot.index > 0 && sent->transfer == transfer)
+            return sent;
+        if (sent->read_us < oldest->read_us)
+            oldest = sent;
+    }
+    return oldest;
+}
+
+static bool fetch_part(struct snapshot_keeper *keeper, struct fetch *fetch, struct mailraft_error *err)
+{
+    struct sent *sent = find_fetched(keeper, fetch->transfer);
+    if (fetch->offset == 0) {
+        stop_sending(sent);
+        sent->transfer = fetch->transfer;
+        if (!snapshot_find(keeper->data_dir, &sent->snapshot, err))
+            return false;
+        if (sent->snapshot.index == 0)
+            return error_raise(err, &SERVER_ERROR, "this node has no snapshot");
+    }
+    if (sent->snapshot.index == 0 || sent->transfer != fetch->transfer)
+        return error_raise(err, &SERVER_ERROR,
+                           "no such transfer: it has paused for a minute, more than %d ran at once, or the node has "
+                           "restarted",
+                           FETCHED_MAX);
+    if (fetch->offset < sent->snapshot.file_bytes)
+        return read_bytes(sent, fetch->offset, &fetch->bytes, err);
+    stop_sending(sent);
+    return true;
+}
+
+static void answer_fetch(struct snapshot_keeper *keeper, const struct letter *request)
+{
+    struct mailraft_error err;
+    struct letter *letter = letter_new(LETTER_FETCHED);
+    letter->number = request->number;
+    letter->fetch = request->fetch;
+    if (!fetch_part(keeper, &letter->fetch, &err))
+        letter->fetch.failure = copy_error(&err);
+    pile_put(request->fetch.asker, LANE_INNER, letter);
 }
 
 static void check_newest(struct snapshot_keeper *keeper)
@@ -370,7 +425,7 @@ static bool end_transfers(struct snapshot_keeper *keeper, int64_t since_us)
         remove_temporary(keeper, RECEIVING);
     }
     bool others = keeper->receiving != NULL;
-    for (struct sent *sent = keeper->sent; sent < keeper->sent + SENT_MAX; sent++) {
+    for (struct sent *sent = keeper->sent; sent < keeper->sent + SENT_MAX + FETCHED_MAX; sent++) {
         if (sent->read_us < since_us)
             stop_sending(sent);
         others = others || sent->snapshot.index > 0;
@@ -405,6 +460,8 @@ static void keeper_main(void *context)
             save_part(keeper, &letter->part);
         else if (letter->kind == LETTER_CHECK)
             check_newest(keeper);
+        else if (letter->kind == LETTER_FETCH)
+            answer_fetch(keeper, letter);
         else
             answer_part(keeper, letter);
         letter_free(letter);
@@ -464,6 +521,14 @@ void keeper_read_part(struct snapshot_keeper *keeper, uint64_t number, const str
     struct letter *letter = letter_new(LETTER_READ_PART);
     letter->number = number;
     letter->part = (struct part){.index = part->index, .term = part->term, .offset = part->offset};
+    pile_put(keeper->pile, LANE_INNER, letter);
+}
+
+void keeper_fetch(struct snapshot_keeper *keeper, uint64_t number, const struct fetch *fetch)
+{
+    struct letter *letter = letter_new(LETTER_FETCH);
+    letter->number = number;
+    letter->fetch = (struct fetch){.transfer = fetch->transfer, .offset = fetch->offset, .asker = fetch->asker};
     pile_put(keeper->pile, LANE_INNER, letter);
 }
 

@@ -12,6 +12,8 @@
  *            that all older ones are gone. If that failed, it says why. The file is removed then, and the node goes on.
  * Sent:      keeper_read_part() is answered by a LETTER_PART_READ. The keeper leaves the file open. So it can go on
  *            sending a snapshot after a newer one has replaced it.
+ * Fetched:   keeper_fetch() does the same for a client, and is answered by a LETTER_FETCHED. Each transfer has an
+ *            open file of its own, because two snapshots may have the same index and yet differ in their bytes.
  * Scrub:     each LETTER_SCRUB checks the next portions of the newest snapshot, past the kernel's cache, and comes back
  *            as a LETTER_SCRUBBED. The check is done as soon as a newer snapshot has replaced the file.
  * Stalled:   a transfer in either direction is given up after a minute without a part.
@@ -40,6 +42,9 @@ void keeper_save_part(struct snapshot_keeper *keeper, struct part *part);
 
 /* Asks for the part at part->offset of the snapshot that it names. index 0: of the newest one, from the beginning. */
 void keeper_read_part(struct snapshot_keeper *keeper, uint64_t number, const struct part *part);
+
+/* Asks for a part for a client. The answer goes to fetch->asker, with this number. */
+void keeper_fetch(struct snapshot_keeper *keeper, uint64_t number, const struct fetch *fetch);
 
 /* Checks the whole newest snapshot, before any later portion can replace it. Only damage is answered, by a
  * LETTER_SNAPSHOT_BAD. */

@@ -279,10 +279,7 @@ Test(http, metrics_come_over_https_pass_promtool_and_cover_the_alert_rules)
           "    curl -qfsS --noproxy '*' --cacert $1/ca.crt https://127.0.0.1:%d/$page >$1/$page\n"
           "done; python3 -m json.tool $1/status",
           cluster->nodes[0].admin_port);
-    shell(cluster,
-          "sed -n '/# mailraft-backup DATA_DIR/,/^$/{s/redis-cli/& -p %d/; s/mailraftd/$MAILRAFTD/; p}' conf/README.md"
-          " >$1/backup; sh -e $1/backup $1/data1 $1",
-          cluster->nodes[0].client_port);
+    shell(cluster, "$MAILRAFTD --backup $1 $1/node1.json");
     shell(cluster, TOOLS "promtool check metrics <$1/metrics");
     shell(cluster, "names=$(grep -o 'mailraft_[a-z_]*' conf/alerts.yml)\n"
                    "for name in $names; do grep -q \"^$name[ {]\" $1/metrics $1/mailraft.prom; done");

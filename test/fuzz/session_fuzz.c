@@ -268,6 +268,10 @@ static void answer(unsigned how)
     } else if (question->kind == LETTER_SAVE_WANTED) {
         desk.status.snapshot.ended++;
         desk.status.snapshot.failed = how % 8 != 0;
+    } else if (question->kind == LETTER_FETCH) {
+        reply = letter_new(LETTER_FETCHED);
+        reply->number = question->number;
+        desk.calls.letter(desk.calls.context, reply);
     } else if (question->kind != LETTER_DIARIES_WANTED) {
         reply = letter_new(LETTER_REPLY);
         reply->number = question->proposer.number;

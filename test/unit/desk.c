@@ -176,7 +176,7 @@ static void on_ask(void *context, struct letter_list *letters)
         if (letter->kind == LETTER_STATUS_WANTED) {
             put("STATUS");
         } else if (letter->kind == LETTER_SAVE_WANTED) {
-            put("SAVE");
+            put("SAVE %llu", (unsigned long long)letter->index);
         } else if (letter->kind == LETTER_ADMIN) {
             put("ADMIN");
             note(letter);

@@ -171,7 +171,7 @@ static enum ending run(bool (*work)(void))
 
 static bool restore(void)
 {
-    return refound_from_backup(&settings, BACKUP, &report, &err);
+    return refound_from_backup(&settings, &(struct snapshot_source){.path = BACKUP}, NULL, &report, &err);
 }
 
 static bool plan(void)

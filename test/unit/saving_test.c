@@ -1,4 +1,5 @@
-/* BGSAVE, SAVE and LASTSAVE. */
+/* BGSAVE, SAVE, LASTSAVE and RAFT BACKUP. */
+#include "base/bytes.h"
 #include "unit/desk.h"
 
 #define LOOK_US 20000 /* SAVE looks at least this often whether the snapshot is complete */
@@ -23,18 +24,38 @@ static void tell(bool saving, uint64_t ended, bool failed)
     desk_tells(&status);
 }
 
+/* Lets the leader answer a question with its read index. */
+static void name_index(size_t question, raft_index index)
+{
+    uint8_t watched[8];
+    bytes_put_u64(watched, index << 1 | 1);
+    desk_asked();
+    desk_reply_bytes(question, OUTCOME_READ, 0, watched, sizeof watched);
+}
+
+/* Lets a snapshot with this last entry begin and end. Returns the client's answer. */
+static const char *write_snapshot(raft_index index)
+{
+    tell(false, status.snapshot.ended, false);
+    status.snapshot.index = index;
+    tell(false, status.snapshot.ended + 1, false);
+    return client_hears(client);
+}
+
 Test(saving, bgsave_begins_a_snapshot_and_lastsave_tells_when_the_newest_was_begun)
 {
     client_says(client, "BGSAVE\r\n");
+    name_index(0, 41);
     cr_assert_str_eq(desk_asked(), "STATUS");
     tell(false, 0, false);
     cr_assert_str_eq(client_hears(client), "+Background saving started\r\n");
-    cr_assert_str_eq(desk_asked(), "SAVE");
+    cr_assert_str_eq(desk_asked(), "SAVE 41");
     client_says(client, "LASTSAVE\r\n");
     status.snapshot.saved_us = 1800000000999999;
     tell(false, 1, false);
     cr_assert_str_eq(client_hears(client), ":1800000000\r\n");
     client_says(client, "BGSAVE SCHEDULE\r\n");
+    name_index(1, 41);
     tell(true, 1, false);
     cr_assert_str_eq(client_hears(client), "-ERR Background save already in progress\r\n");
     client_says(client, "BGSAVE NOW\r\n");
@@ -45,16 +66,52 @@ Test(saving, save_waits_until_the_snapshot_is_durable_or_given_up)
 {
     for (int i = 0; i < 2; i++) {
         client_says(client, "SAVE\r\n");
+        name_index((size_t)i, 41);
         tell(false, 7, false);
         tell(true, 7, false);
         desk_pass(LOOK_US);
         tell(true, 7, false);
         cr_assert_str_eq(client_hears(client), "");
         desk_pass(LOOK_US);
+        status.snapshot.index = 41;
         tell(false, 8, i == 1);
         cr_assert_str_eq(client_hears(client),
                          i == 0 ? "+OK\r\n" : "-ERR the snapshot failed, and this node's log says why\r\n");
     }
+}
+
+Test(saving, a_snapshot_without_the_read_index_is_no_success)
+{
+    static const char OLD[] = "-CLUSTERDOWN this node could not catch up with the leader, so its snapshot is old\r\n";
+    client_says(client, "SAVE\r\n");
+    name_index(0, 41);
+    cr_assert_str_eq(write_snapshot(40), OLD);
+    client_says(client, "RAFT BACKUP\r\n");
+    name_index(1, 41);
+    cr_assert_str_eq(write_snapshot(42), ":41\r\n");
+    client_says(client, "RAFT BACKUP\r\n");
+    name_index(2, 50);
+    status.open = false;
+    cr_assert_str_eq(write_snapshot(49), OLD);
+}
+
+Test(saving, without_a_leader_save_takes_what_is_there_and_raft_backup_fails)
+{
+    status.open = false;
+    desk_tells(&status);
+    client_says(client, "SAVE\r\n");
+    cr_assert_str_eq(write_snapshot(3), "+OK\r\n");
+    client_says(client, "RAFT BACKUP\r\n");
+    desk_pass(DESK_TIMEOUT_US + 1);
+    cr_assert_str_eq(client_hears(client), "-CLUSTERDOWN no answer from a leader within 3600000 ms; not executed\r\n");
+}
+
+Test(saving, bgsave_works_in_a_transaction)
+{
+    client_says(client, "MULTI\r\nBGSAVE\r\nEXEC\r\n");
+    name_index(0, 41);
+    tell(false, 0, false);
+    cr_assert_str_eq(desk_asked(), "STATUS; SAVE 41; [LITERAL +Background saving started]");
 }
 
 Test(saving, save_is_not_allowed_in_a_transaction)

@@ -245,3 +245,39 @@ Test(snapshot_keeper, a_snapshot_goes_to_a_follower_in_parts_and_is_checked_ther
 {
     play(send);
 }
+
+/* ---- On the way to a client ---- */
+
+/* Returns the size of a part, or -1 if it was refused. */
+static long fetch(uint64_t transfer, uint64_t offset)
+{
+    keeper_fetch(scene.leader, 77, &(struct fetch){.transfer = transfer, .offset = offset, .asker = scene.server});
+    struct letter *letter = expect(scene.server, LANE_INNER, LETTER_FETCHED);
+    long size = letter->fetch.failure != NULL ? -1 : (long)letter->fetch.bytes.size;
+    cr_assert_eq(letter->number, 77);
+    letter_free(letter);
+    return size;
+}
+
+static void fetch_while_replaced(void)
+{
+    cr_assert_eq(fetch(1, 0), -1, "there is none yet");
+    save(5);
+    cr_assert_eq(fetch(1, 0), SNAPSHOT_PART_BYTES);
+    long rest = fetch(1, SNAPSHOT_PART_BYTES);
+    cr_assert_gt(rest, SNAPSHOT_PART_BYTES / 2);
+    give(5, 100, true, NULL); /* a small one with the same name */
+    cr_assert(is_written() && is_saved(5));
+    long small = fetch(2, 0);
+    cr_assert(small > 100 && small < 1000);
+    cr_assert_eq(fetch(1, SNAPSHOT_PART_BYTES), rest);
+    cr_assert_eq(fetch(3, 1), -1, "it has not begun");
+    cr_assert_eq(fetch(1, SNAPSHOT_PART_BYTES + (uint64_t)rest), 0);
+    cr_assert_eq(fetch(1, 1), -1, "it has ended");
+    cr_assert_eq(fetch(2, 1), small - 1);
+}
+
+Test(snapshot_keeper, a_client_keeps_its_file_while_another_one_replaces_it)
+{
+    play(fetch_while_replaced);
+}

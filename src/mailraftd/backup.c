@@ -1,0 +1,279 @@
+#include "mailraftd/backup.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/random.h"
+#include "mailraftd/draft.h"
+#include "storage/snapshot.h"
+
+#define TIMEOUT_S     600
+#define LOOK_EVERY_NS 50000000 /* while a stale snapshot is written */
+
+struct backup {
+    struct backup_settings settings; /* with all defaults */
+    char password[CONFIG_SECRET_MAX + 3], path[DISK_PATH_MAX], metrics_file[DISK_PATH_MAX];
+    time_t began_s;
+    struct node_client *client;
+    struct client_reply reply; /* the node's last one */
+    raft_index needed_index;   /* the snapshot must hold this entry; 0: it is stale */
+
+    char transfer[24];           /* the number by which the node knows the file that we fetch */
+    uint64_t fetched_bytes;      /* up to the end of `part` */
+    struct mailraft_buffer part; /* the newest one, which is not written yet ... */
+    size_t checked_bytes;        /* ... and how much of it the reader has taken */
+    bool has_ended;              /* the node has no more parts */
+    struct draft draft;
+    struct snapshot head;
+};
+
+/* ---- Settings ---- */
+
+static bool take_config(struct client_settings *client, const struct config *config, struct mailraft_error *err)
+{
+    const struct members *members = &config->node.members;
+    const struct tls_port *port = &config->service.clients.port;
+    if (client->address.port == 0)
+        client->address = members->list[members_find(members, config->node.id)].client;
+    if (config->password.text[0] != '\0')
+        client->password = config->password.text;
+    if (port->used && client->authorities == NULL)
+        client->authorities = config->tls_files.authorities;
+    if (port->used && port->checks_others && client->certificate == NULL && client->key == NULL) {
+        client->certificate = config->tls_files.certificate;
+        client->key = config->tls_files.key;
+    }
+    return client->address.port != 0 ||
+           error_raise(err, &CONFIG_ERROR, "node %d has no address for clients; name another one with --node",
+                       config->node.id);
+}
+
+static bool read_password(struct backup *work, struct mailraft_error *err)
+{
+    const char *path = work->settings.password_file;
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return error_raise_os(err, &CONFIG_ERROR, "Couldn't open %s", path);
+    bool has_line = fgets(work->password, sizeof work->password, file) != NULL;
+    fclose(file);
+    work->password[has_line ? strcspn(work->password, "\r\n") : 0] = '\0';
+    work->settings.client.password = work->password;
+    return work->password[0] != '\0' || error_raise(err, &CONFIG_ERROR, "%s has no password in its first line", path);
+}
+
+static bool complete_client(struct backup *work, const struct config *config, struct mailraft_error *err)
+{
+    struct client_settings *client = &work->settings.client;
+    const char *password = getenv("REDISCLI_AUTH");
+    if (config == NULL && password != NULL && password[0] != '\0')
+        client->password = password;
+    if (client->timeout_s == 0)
+        client->timeout_s = TIMEOUT_S;
+    if (config != NULL && !take_config(client, config, err))
+        return false;
+    if ((client->certificate == NULL) != (client->key == NULL) || (client->key != NULL && client->authorities == NULL))
+        return error_raise(err, &CONFIG_ERROR, "a client certificate needs --tls-cert, --tls-key and --tls-ca");
+    return work->settings.password_file == NULL || read_password(work, err);
+}
+
+static bool choose_paths(struct backup *work, struct mailraft_error *err)
+{
+    struct backup_settings *settings = &work->settings;
+    bool is_output = strcmp(settings->target, "-") == 0;
+    struct stat status;
+    if (settings->target[0] == '\0' || strlen(settings->target) > DISK_PATH_MAX - 64)
+        return error_raise(err, &CONFIG_ERROR, "--backup needs the path of a file or a folder, or -");
+    if (is_output && isatty(STDOUT_FILENO))
+        return error_raise(err, &CONFIG_ERROR, "standard output is a terminal, which would spoil the backup");
+    if (is_output || stat(settings->target, &status) != 0 || !S_ISDIR(status.st_mode)) {
+        snprintf(work->path, sizeof work->path, "%s", settings->target);
+        return true;
+    }
+    char date[32];
+    struct tm parts;
+    strftime(date, sizeof date, "%Y-%m-%dT%H%M%SZ", gmtime_r(&work->began_s, &parts));
+    snprintf(work->path, sizeof work->path, "%s/%s-%.6s.snap", settings->target, date, work->transfer);
+    snprintf(work->metrics_file, sizeof work->metrics_file, "%s/mailraft.prom", settings->target);
+    if (settings->metrics_file == NULL)
+        settings->metrics_file = work->metrics_file;
+    return true;
+}
+
+/* ---- Step 1: the snapshot ---- */
+
+static const char *reply_text(const struct backup *work)
+{
+    return (const char *)work->reply.bytes.bytes;
+}
+
+static bool is_error(const struct backup *work, const char *beginning)
+{
+    return work->reply.type == '-' && strncmp(reply_text(work), beginning, strlen(beginning)) == 0;
+}
+
+static bool refuse(const struct backup *work, const char *advice, struct mailraft_error *err)
+{
+    return error_raise(err, &SERVER_ERROR, "No backup was made. The node says: %.300s%s", reply_text(work), advice);
+}
+
+/* Sends a command that may be repeated. A node without a leader answers CLUSTERDOWN before it closes a connection. */
+static bool ask(struct backup *work, const char *const *words, struct mailraft_error *err)
+{
+    return client_ask(work->client, words, &work->reply, err) &&
+           (!is_error(work, "CLUSTERDOWN") || client_ask(work->client, words, &work->reply, err));
+}
+
+/* Lets the node save what it has. SAVE would not do, because it may take longer than such a node keeps a connection. */
+static bool save_stale(struct backup *work, struct mailraft_error *err)
+{
+    int64_t deadline_us = clock_now_us() + (int64_t)work->settings.client.timeout_s * 1000000;
+    if (!ask(work, (const char *[]){"BGSAVE", NULL}, err))
+        return false;
+    if (work->reply.type != '+' && !is_error(work, "ERR Background save already"))
+        return refuse(work, "", err);
+    do {
+        if (clock_now_us() > deadline_us)
+            return error_raise(err, &SERVER_ERROR, "The node has not written a snapshot within --timeout");
+        nanosleep(&(struct timespec){.tv_nsec = LOOK_EVERY_NS}, NULL);
+        if (!ask(work, (const char *[]){"INFO", "persistence", NULL}, err))
+            return false;
+    } while (strstr(reply_text(work), "rdb_bgsave_in_progress:0") == NULL);
+    return strstr(reply_text(work), "rdb_last_bgsave_status:ok") != NULL ||
+           error_raise(err, &SERVER_ERROR, "The snapshot failed, and the node's log says why");
+}
+
+static bool save(struct backup *work, struct mailraft_error *err)
+{
+    if (!client_ask(work->client, (const char *[]){"RAFT", "BACKUP", NULL}, &work->reply, err))
+        return false;
+    if (work->reply.type == ':') {
+        work->needed_index = strtoull(reply_text(work), NULL, 10);
+        return true;
+    }
+    if (is_error(work, "NOAUTH"))
+        return refuse(work, " Use --password-file", err);
+    if (!is_error(work, "CLUSTERDOWN"))
+        return refuse(work, "", err);
+    if (work->settings.allows_stale)
+        return save_stale(work, err);
+    return refuse(work, ". Its data may be old. Ask another node, or take old data with --allow-stale", err);
+}
+
+/* ---- Steps 2 and 3: the file ---- */
+
+/* Fetches the next part. If there is one, writes the part before it. */
+static bool fetch_part(struct backup *work, struct mailraft_error *err)
+{
+    char offset[24];
+    snprintf(offset, sizeof offset, "%" PRIu64, work->fetched_bytes);
+    if (!ask(work, (const char *[]){"RAFT", "FETCH", work->transfer, offset, NULL}, err))
+        return false;
+    if (work->reply.type != '$')
+        return refuse(work, "", err);
+    struct mailraft_buffer previous = work->part;
+    work->has_ended = work->reply.bytes.size == 0;
+    if (work->has_ended)
+        return true;
+    work->part = work->reply.bytes;
+    work->reply.bytes = previous;
+    work->fetched_bytes += work->part.size;
+    work->checked_bytes = 0;
+    return draft_write(&work->draft, previous.bytes, previous.size, err);
+}
+
+static bool read_fetched(void *context, void *bytes, size_t size, size_t *got, struct mailraft_error *err)
+{
+    struct backup *work = context;
+    for (*got = 0; *got < size && !work->has_ended;) {
+        size_t left = work->part.size - work->checked_bytes, step = left < size - *got ? left : size - *got;
+        if (left == 0 && !fetch_part(work, err))
+            return false;
+        if (left > 0)
+            memcpy((uint8_t *)bytes + *got, work->part.bytes + work->checked_bytes, step);
+        work->checked_bytes += step;
+        *got += step;
+    }
+    return true;
+}
+
+/* Reads a whole snapshot, and leaves its head in work->head. */
+static bool check(struct backup *work, const struct snapshot_source *source, struct mailraft_error *err)
+{
+    struct snapshot_reader *reader = memory_new(sizeof *reader);
+    snapshot_fini(&work->head);
+    work->head = (struct snapshot){.index = 0};
+    bool good = snapshot_reader_open_source(reader, source, &work->head, err);
+    if (good && work->head.index < work->needed_index)
+        good = error_raise(err, &SERVER_ERROR, "The node has sent an older snapshot than the one that it has written");
+    good = good && snapshot_reader_check(reader, err);
+    snapshot_reader_close(reader);
+    memory_free(reader);
+    return good;
+}
+
+static bool write_backup(struct backup *work, struct mailraft_error *err)
+{
+    struct draft *draft = &work->draft;
+    const struct snapshot_source fetched = {.path = "The node's snapshot", .read = read_fetched, .context = work};
+    if (!draft_open(draft, work->path, 0600, err))
+        return false;
+    bool good = save(work, err) && check(work, &fetched, err) &&
+                draft_write(draft, work->part.bytes, work->part.size, err) && draft_sync(draft, err) &&
+                (draft->is_stream || check(work, &(struct snapshot_source){.path = draft->temporary}, err)) &&
+                draft_publish(draft, err);
+    draft_close(draft);
+    return good;
+}
+
+/* ---- Step 4: reporting ---- */
+
+static void print_backup(const struct backup *work)
+{
+    char uuid[ID_TEXT_MAX];
+    fprintf(work->draft.is_stream ? stderr : stdout,
+            "%s: %s backup cluster_uuid=%s index=%" PRIu64 " term=%" PRIu64 " bytes=%" PRIu64 "\n", work->draft.path,
+            work->needed_index > 0 ? "good" : "stale", id_format(work->head.cluster_uuid.bytes, uuid), work->head.index,
+            work->head.term, work->fetched_bytes);
+}
+
+static bool write_metric(struct backup *work, struct mailraft_error *err)
+{
+    char text[64];
+    int length = snprintf(text, sizeof text, "mailraft_backup_timestamp_seconds %" PRId64 "\n", (int64_t)work->began_s);
+    struct draft *draft = &work->draft;
+    if (!draft_open(draft, work->settings.metrics_file, 0644, err)) /* the node exporter is another user */
+        return false;
+    bool good = draft_write(draft, text, (size_t)length, err) && draft_sync(draft, err) && draft_publish(draft, err);
+    draft_close(draft);
+    return good;
+}
+
+bool backup(const struct backup_settings *settings, const struct config *config, struct mailraft_error *err)
+{
+    struct backup *work = memory_new(sizeof *work);
+    uint64_t transfer;
+    random_bytes(&transfer, sizeof transfer);
+    snprintf(work->transfer, sizeof work->transfer, "%" PRIu64, transfer >> 1);
+    work->settings = *settings;
+    work->began_s = (time_t)(clock_wall_us() / 1000000);
+    bool good = complete_client(work, config, err) && choose_paths(work, err) &&
+                (work->client = client_new(&work->settings.client, err)) != NULL && write_backup(work, err);
+    if (good)
+        print_backup(work);
+    if (good && work->needed_index > 0 && work->settings.metrics_file != NULL)
+        good = write_metric(work, err) || error_prefix(err, "The backup is complete, but the alert will not know");
+    client_free(work->client);
+    buffer_fini(&work->reply.bytes);
+    buffer_fini(&work->part);
+    snapshot_fini(&work->head);
+    memory_free(work);
+    return good;
+}

@@ -1,0 +1,27 @@
+/* backup.h - mailraftd --backup: lets a running node write a snapshot, and fetches it over the port for clients.
+ *
+ * Order:     1. RAFT BACKUP makes a snapshot with all acknowledged writes, and names an entry that it must hold.
+ *            2. RAFT FETCH brings the file in parts. Its checksums are checked as they come. The last part is held back
+ *               until all is checked, so a reader of a pipe never gets the whole of a bad file.
+ *            3. A file is synced, read again, and then gets its name.
+ *            4. The metric for the alert is written, unless the data is stale.
+ * Memory:    the data is not loaded, because the node beside this process may need all the memory.
+ * Errors:    those of client.h and draft.h. SERVER_ERROR if the node refuses, and DAMAGED_ERROR for a bad snapshot. */
+#ifndef MAILRAFTD_BACKUP_H
+#define MAILRAFTD_BACKUP_H
+
+#include "mailraftd/client.h"
+#include "mailraftd/config.h"
+
+struct backup_settings { /* from the command line; zeros: not given */
+    const char *target;  /* a file, a folder, or "-" */
+    struct client_settings client;
+    const char *password_file, *metrics_file;
+    bool allows_stale;
+};
+
+/* Makes the backup, and prints one line about it. config: supplies what the settings lack, and its credentials are
+ * open; may be NULL. */
+bool backup(const struct backup_settings *settings, const struct config *config, struct mailraft_error *err);
+
+#endif

@@ -1,0 +1,231 @@
+/* Tests of --backup with real processes, and of --verify and --restore with its results. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/feature.h"
+#include "base/memory.h"
+#include "check.h"
+#include "cluster/serving.h"
+#include "raft/configuration.h"
+#include "storage/snapshot.h"
+
+#define VALUES      30           /* so the file has several parts */
+#define KEYS        (VALUES + 1) /* serving_start() makes one */
+#define VALUE_BYTES 100000
+
+TestSuite(backup, .timeout = 240);
+
+/* Runs a script in the cluster's folder. mailraftd is in its path, and $readme is the manual. `fails STATUS TEXT ...`
+ * runs a command that must end with this status and print this text. */
+__attribute__((format(printf, 2, 3))) static void shell(const struct cluster *cluster, const char *format, ...)
+{
+    static const char FRAME[] =
+        "exec >&2; readme=$PWD/conf/README.md; PATH=$(dirname \"$(realpath \"$MAILRAFTD\")\"):$PATH; cd \"$1\"\n"
+        "fails() { local s=0; \"${@:3}\" 2>said || s=$?; cat said >&2; test $s = $1; grep -q -- \"$2\" said; }\n"
+        "set -exo pipefail; eval \"$0\"";
+    char script[2000];
+    va_list values;
+    va_start(values, format);
+    vsnprintf(script, sizeof script, format, values);
+    va_end(values);
+    struct process bash = {0};
+    process_start(&bash, "bash", (const char *[]){"bash", "-c", FRAME, script, cluster->folder, NULL}, NULL);
+    int status = process_await_end(&bash);
+    cr_assert_eq(status, 0, "%s", bash.printed[1].text);
+    process_fini(&bash);
+}
+
+static void fill(struct cluster *cluster, int id)
+{
+    static char value[VALUE_BYTES + 1];
+    redisContext *client = serving_connect(cluster, id);
+    for (int i = 0; i < VALUES; i++) {
+        memset(value, 'a' + i, VALUE_BYTES);
+        assert_answer(client, "OK", "SET key%d %s", i, value);
+    }
+    redisFree(client);
+}
+
+Test(backup, the_lines_of_the_manual_work_with_tls_and_a_password)
+{
+    struct cluster *cluster = serving_start_guarded(2);
+    cr_assert_eq(serving_cli(cluster, "0", "INCR", "count"), 1);
+    shell(cluster,
+          "echo \"$REDISCLI_AUTH\" >password; unset REDISCLI_AUTH; mkdir nightly\n"
+          "touch -d '20 days ago' nightly/old.snap\n"
+          "sed -n '/^## Snapshots and backups/,/^## Restore/s/^    //p' $readme | sed 's/^15 3 . . . mailraft //;"
+          "s, /backup, nightly,g; s,/etc/mailraft/mailraft.json,node1.json,;"
+          "s/raft1:6379/localhost:%d/; s/raft2:6379/127.0.0.1:%d/' >lines\n"
+          "test $(grep -c -- --backup lines) = 3; . ./lines\n"
+          "for file in nightly/*.snap today.snap; do\n"
+          "    mailraftd --verify $file | grep ' keys=2 '; test $(stat -c %%a $file) = 600\n"
+          "done\n"
+          "test $(ls nightly | wc -l) = 2; test $(stat -c %%a nightly/mailraft.prom) = 644\n"
+          "read name time <nightly/mailraft.prom; test $name = mailraft_backup_timestamp_seconds\n"
+          "test $(($(date +%%s) - time)) -lt 240",
+          cluster->nodes[0].client_port, cluster->nodes[1].client_port);
+    shell(cluster,
+          "mkdir none; try='mailraftd --backup none --node localhost:%d'; echo wrong >wrong\n"
+          "$try --tls-ca ca.crt; rm none/*; unset REDISCLI_AUTH\n"
+          "fails 1 'Use --password-file' $try --tls-ca ca.crt\n"
+          "fails 1 WRONGPASS $try --tls-ca ca.crt --password-file wrong\n"
+          "fails 1 'certificate of .* was refused' $try --tls-ca client.crt --password-file password\n"
+          "fails 1 TLS $try --password-file password\n"
+          "test -z \"$(ls none)\"",
+          cluster->nodes[0].client_port);
+    cluster_free(cluster);
+}
+
+Test(backup, shows_a_client_certificate_and_checks_the_name_of_the_node)
+{
+    struct cluster *cluster = serving_new(1, STEADY "," WITH_TLS(",\"client_certificates\":true"));
+    cluster_make_certificates(cluster, "s/DNS:raft$id/IP:127.0.0.1/");
+    cluster_start_node(cluster, 1, NULL);
+    cluster_await_birth(cluster);
+    shell(cluster,
+          "shown='--tls-cert client.crt --tls-key client.key'\n"
+          "mailraftd --backup a.snap $shown node1.json | grep 'a.snap: good backup'\n"
+          "fails 1 'hostname mismatch' mailraftd --backup b.snap $shown --node localhost:%d node1.json\n"
+          "fails 1 '127.0.0.1' mailraftd --backup b.snap --node 127.0.0.1:%d --tls-ca ca.crt\n"
+          "test \"$(echo *.snap*)\" = a.snap",
+          cluster->nodes[0].client_port, cluster->nodes[0].client_port);
+    cluster_free(cluster);
+}
+
+Test(backup, holds_what_a_follower_has_missed_and_old_data_only_on_request)
+{
+    struct cluster *cluster = serving_start(3, STEADY ",\"client_timeout_ms\":30000");
+    int leader = cluster_settle(cluster), follower = leader % 3 + 1;
+    cluster_stop(cluster, follower);
+    fill(cluster, leader);
+    cluster_start_node(cluster, follower, NULL);
+    cluster_expect(cluster, follower, "Clients connect to");
+    shell(cluster, "mailraftd --backup - node%d.json | mailraftd --verify - | grep ' keys=%d '", follower, KEYS);
+    for (int id = 1; id <= 3; id++)
+        cluster_kill(cluster, id);
+    cluster_write_configs(cluster, STEADY ",\"client_timeout_ms\":500");
+    cluster_start_node(cluster, follower, NULL);
+    cluster_expect(cluster, follower, "Clients connect to");
+    shell(cluster,
+          "mkdir kept; fails 1 --allow-stale mailraftd --backup kept node%d.json; test -z \"$(ls kept)\"\n"
+          "mailraftd --backup kept --allow-stale node%d.json | grep ': stale backup'\n"
+          "mailraftd --verify kept/* | grep ' keys=%d '; test ! -e kept/mailraft.prom",
+          follower, follower, KEYS);
+    cluster_free(cluster);
+}
+
+/* The reader of the pipe holds the transfer up after its first byte. */
+Test(backup, outlasts_a_newer_snapshot_and_a_closed_connection)
+{
+    struct cluster *cluster = serving_start(1, STEADY);
+    fill(cluster, 1);
+    shell(cluster,
+          "cli='redis-cli -e -p %d'\n"
+          "mailraftd --backup - node1.json | {\n"
+          "    dd bs=1 count=1; { $cli FLUSHALL; $cli SAVE; $cli CLIENT KILL TYPE normal | grep -v '^0'; } >&2; cat\n"
+          "} | mailraftd --verify - | grep ' keys=%d '",
+          cluster->nodes[0].client_port, KEYS);
+    cluster_free(cluster);
+}
+
+Test(backup, that_fails_leaves_the_last_one_and_the_metric_alone)
+{
+    struct cluster *cluster = serving_start(1, STEADY);
+    fill(cluster, 1);
+    static const char TRY[] = "mailraftd --backup kept/b.snap --metrics-file kept/b.prom node1.json";
+    shell(cluster, "mkdir kept; echo old >kept/b.snap; (ulimit -f 1500; fails 4 'File too large' %s)", TRY);
+    cluster_pause(cluster, 1);
+    shell(cluster,
+          "fails 1 'has not answered within 1 seconds' %s --timeout 1\n"
+          "%s & until ls kept/*.part 2>/dev/null; do sleep 0.01; done; kill $!; wait $! || test $? = 143\n"
+          "test $(ls kept) = b.snap; test $(cat kept/b.snap) = old",
+          TRY, TRY);
+    cluster_resume(cluster, 1);
+    shell(cluster, "%s; mailraftd --verify kept/b.snap; grep timestamp kept/b.prom", TRY);
+    cluster_free(cluster);
+}
+
+Test(backup, is_restored_from_a_pipe_and_from_inside_the_data_folder)
+{
+    struct cluster *origin = serving_start(1, STEADY);
+    fill(origin, 1);
+    shell(origin, "mailraftd --backup b.snap node1.json");
+    static const char *const WAYS[] = {
+        "cat $b | mailraftd --restore - node1.json", "mailraftd --restore <(cat $b) node1.json",
+        "mkdir data1; cp $b data1; touch data1/other\n"
+        "fails 3 'contains other' mailraftd --restore data1/b.snap node1.json; rm data1/other\n"
+        "mv data1/b.snap data1/lock; fails 3 rename mailraftd --restore data1/lock node1.json\n"
+        "mv data1/lock data1/b.snap; mailraftd --restore data1/b.snap node1.json; cmp $b data1/b.snap"};
+    for (size_t i = 0; i < sizeof WAYS / sizeof *WAYS; i++) {
+        struct cluster *copy = serving_new(1, STEADY);
+        shell(copy, "b=%s/b.snap; %s", origin->folder, WAYS[i]);
+        copy->first_term = (uint64_t)1 << 20;
+        cluster_start_node(copy, 1, NULL);
+        cluster_settle(copy);
+        assert_answer_of(copy, 1, "31", "DBSIZE");
+        cluster_free(copy);
+    }
+    cluster_free(origin);
+}
+
+/* Copies b.snap to newer.snap, with right checksums, but with a feature level that this version does not know. */
+static void write_newer_backup(const struct cluster *cluster)
+{
+    char path[CLUSTER_PATH_MAX];
+    static struct snapshot_reader reader;
+    static struct configuration configuration;
+    struct snapshot_writer writer;
+    struct snapshot head;
+    struct mailraft_error err;
+    struct mailraft_buffer bytes = {.bytes = NULL};
+    cluster_path(cluster, "b.snap", path);
+    cr_assert(snapshot_reader_open(&reader, NULL, path, "", &head, &err));
+    cr_assert(configuration_decode(head.config, &configuration, &err));
+    configuration.feature_level = FEATURE_HIGHEST + 1;
+    configuration_encode(&configuration, &bytes);
+    entry_drop(head.config);
+    head.config = entry_new(ENTRY_CONFIG, head.term, head.index, head.time_us, bytes.bytes, bytes.size);
+    cluster_path(cluster, "newer.snap", path);
+    cr_assert(snapshot_writer_open(&writer, path, &head, &err));
+    for (bool last = false; !last;) {
+        const uint8_t *portion;
+        size_t size;
+        cr_assert(snapshot_reader_next(&reader, &portion, &size, &last, &err));
+        buffer_clear(&bytes);
+        mailraft_buffer_put(&bytes, portion, size);
+        cr_assert(snapshot_writer_add(&writer, &bytes, last, &err));
+    }
+    snapshot_writer_close(&writer);
+    snapshot_reader_close(&reader);
+    snapshot_fini(&head);
+    buffer_fini(&bytes);
+}
+
+Test(backup, verify_and_restore_refuse_the_same_files)
+{
+    struct cluster *cluster = serving_start(1, STEADY);
+    shell(cluster, "mailraftd --backup b.snap node1.json");
+    cluster_stop(cluster, 1);
+    write_newer_backup(cluster);
+    shell(cluster, "rm -r data1; head -c -1 b.snap >short.snap; (cat b.snap; echo) >long.snap\n"
+                   "for case in 'newer:feature level' 'short:ends too early' 'long:something follows'; do\n"
+                   "    file=${case%%:*}.snap\n"
+                   "    for from in $file -; do\n"
+                   "        fails 3 \"${case#*:}\" mailraftd --verify $from <$file\n"
+                   "        fails 3 \"${case#*:}\" mailraftd --restore $from node1.json <$file\n"
+                   "    done\n"
+                   "done; test ! -e data1");
+    cluster_free(cluster);
+}
+
+Test(backup, wrong_arguments_are_named)
+{
+    struct cluster *cluster = cluster_new(1, NULL);
+    shell(cluster, "fails 2 'needs a config file or --node' mailraftd --backup b\n"
+                   "fails 2 '--allow-stale needs --backup' mailraftd --allow-stale node1.json\n"
+                   "fails 2 excludes mailraftd --backup b --check node1.json\n"
+                   "fails 2 HOST:PORT mailraftd --backup b --node 6379\n"
+                   "fails 2 'no address for clients' mailraftd --backup b node1.json");
+    cluster_free(cluster);
+}
