@@ -66,7 +66,7 @@ groups:
         annotations:
           summary: "The log of {{ $labels.instance }} has no room to grow."
 
-      # The backup script of README.md writes this metric for the node exporter.
+      # mailraftd --backup writes this metric for the node exporter.
       - alert: MailraftBackupOld
         expr: time() - mailraft_backup_timestamp_seconds > 26 * 3600 or absent(mailraft_backup_timestamp_seconds)
         for: 10m
