@@ -8,8 +8,6 @@
 #include "store/call.h"
 #include "store/number.h"
 
-#define NAMES_MAX 1024 /* in one COMMAND INFO, because the facts about a command are much longer than its name */
-
 /* ---- Key specifications ---- */
 
 #define SPECS_MAX 3
@@ -199,7 +197,7 @@ void run_command_info(struct session *session, const struct text *arguments, siz
         run_command(session, arguments, count);
         return;
     }
-    if (count - 2 > NAMES_MAX) {
+    if (count - 2 > COMMAND_NAMES_MAX) {
         reply_put_error(reply, "ERR too many commands are named");
         return;
     }

@@ -36,6 +36,8 @@ static const struct command CLIENT_SUBCOMMANDS[] = {
 
 static const struct command COMMAND_SUBCOMMANDS[] = {
     {"command|count", 2, "loading stale", NO_KEYS, "@slow @connection", .run = run_command_count},
+    {"command|docs", -2, "loading stale", NO_KEYS, "@slow @connection",
+     .tips = "nondeterministic_output_order", .run = run_command_docs},
     {"command|getkeys", -4, "loading stale", NO_KEYS, "@slow @connection", .run = run_command_getkeys},
     {"command|getkeysandflags", -4, "loading stale", NO_KEYS, "@slow @connection", .run = run_command_getkeysandflags},
     {"command|help", 2, "loading stale", NO_KEYS, "@slow @connection", .run = run_help},

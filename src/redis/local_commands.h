@@ -25,6 +25,12 @@ local_command run_client_id, run_client_getname, run_client_setname, run_client_
 local_command run_command, run_command_count, run_command_getkeys, run_command_getkeysandflags, run_command_info,
     run_command_list, run_help;
 
+/* command_docs.c */
+local_command run_command_docs;
+
+/* COMMAND INFO and DOCS take at most this many names, because each answer is much longer than its name. */
+#define COMMAND_NAMES_MAX 1024
+
 /* config_commands.c: CONFIG */
 local_command run_config_get, run_config_set, run_config_resetstat, run_config_rewrite;
 

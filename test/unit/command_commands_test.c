@@ -146,6 +146,50 @@ Test(command_commands, every_fact_about_a_command_is_that_of_redis)
     real_redis_stop(&redis);
 }
 
+/* ---- DOCS ---- */
+
+Test(command_commands, command_docs_explains_the_commands_that_it_knows)
+{
+    check("COMMAND DOCS nosuch GET client|nosuch\r\n",
+          "*2\r\n$3\r\nget\r\n*10\r\n$7\r\nsummary\r\n$16\r\nReturns a string\r\n$5\r\nsince\r\n$5\r\n1.0.0\r\n"
+          "$5\r\ngroup\r\n$6\r\nstring\r\n$10\r\ncomplexity\r\n$4\r\nO(1)\r\n"
+          "$9\r\narguments\r\n*1\r\n*4\r\n$4\r\nname\r\n$3\r\nkey\r\n$4\r\ntype\r\n$3\r\nkey\r\n");
+    cr_assert_not_null(
+        strstr(desk_answers("HELLO 3\r\nCOMMAND DOCS client|id\r\n"), "\r\n%1\r\n$9\r\nclient|id\r\n%4\r\n"));
+    cr_assert_not_null(strstr(desk_answers("COMMAND DOCS object\r\n"), "subcommands\r\n*10\r\n$15\r\nobject|encoding"));
+}
+
+Test(command_commands, command_docs_describes_choices_blocks_and_repeated_tokens)
+{
+    cr_assert_not_null(strstr(desk_answers("COMMAND DOCS flushdb\r\n"),
+                              "$5\r\noneof\r\n$5\r\nflags\r\n*1\r\n+optional\r\n$9\r\narguments\r\n*2\r\n*6\r\n$4\r\n"
+                              "name\r\n$5\r\nASYNC\r\n$4\r\ntype\r\n$10\r\npure-token\r\n$5\r\ntoken\r\n$5\r\nASYNC"));
+    cr_assert_not_null(strstr(desk_answers("COMMAND DOCS zadd\r\n"),
+                              "$5\r\nblock\r\n$5\r\nflags\r\n*1\r\n+multiple\r\n$9\r\narguments\r\n*2\r\n*4\r\n$4\r\n"
+                              "name\r\n$5\r\nscore\r\n$4\r\ntype\r\n$6\r\ndouble\r\n"));
+    cr_assert_not_null(strstr(desk_answers("COMMAND DOCS sort\r\n"),
+                              "$3\r\nGET\r\n$5\r\nflags\r\n*3\r\n+optional\r\n+multiple\r\n+multiple_token\r\n"));
+}
+
+static void check_docs_of_all(const char *docs, const struct command *commands)
+{
+    for (const struct command *each = commands; each && each->name; each++) {
+        char head[80];
+        snprintf(head, sizeof head, "\r\n%s\r\n%%", each->name);
+        cr_assert_not_null(strstr(docs, head), "%s needs a row in redis/command_docs.def", each->name);
+        check_docs_of_all(docs, each->subcommands);
+    }
+}
+
+Test(command_commands, command_docs_has_every_command_and_no_other)
+{
+    char count[32];
+    snprintf(count, sizeof count, "modules\r\n*0\r\n%%%zu\r\n", COMMAND_COUNT);
+    const char *docs = desk_answers("HELLO 3\r\nCOMMAND DOCS\r\n");
+    check_docs_of_all(docs, COMMANDS);
+    cr_assert_not_null(strstr(docs, count));
+}
+
 /* ---- LIST ---- */
 
 Test(command_commands, command_list_can_be_filtered)
