@@ -81,6 +81,15 @@
 #include "mailraft/buffer.h"
 #include "mailraft/error.h"
 
+/* A function of the wrong type is an error in every file that includes this header. Older compilers only warn, so a
+ * machine that was written for an earlier form of struct mailraft_machine would be called with the wrong arguments.
+ * src/README.md says how to upgrade such a machine. */
+#if defined(__clang__)
+#pragma clang diagnostic error "-Wincompatible-function-pointer-types"
+#elif defined(__GNUC__)
+#pragma GCC diagnostic error "-Wincompatible-pointer-types"
+#endif
+
 #define MAILRAFT_RANDOM_BYTES 32
 #define MAILRAFT_PREFETCH_MAX 32
 #define MAILRAFT_NO_DEADLINE  INT64_MAX

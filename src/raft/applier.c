@@ -27,6 +27,7 @@
 #define KEPT_BYTES_LEAST    (1024 * 1024)      /* entries never wait for a snapshot that keeps less than this */
 #define LOG_BYTES_FREE      (64 * 1024 * 1024) /* during a snapshot, the log may grow by this and half of the state */
 #define OWED_BYTES_MAX      (16 * 1024 * 1024) /* entries wait if they are this far ahead of that pace */
+#define MACHINE_BYTES_MAX   4095               /* of struct mailraft_machine; no object has so low an address */
 
 struct applier {
     const struct mailraft_machine *machine; /* NULL: none */
@@ -809,6 +810,16 @@ static void applier_free(struct applier *applier)
     buffer_fini(&applier->answer);
     credit_abandon(applier->credit);
     memory_free(applier);
+}
+
+/* The earlier struct began with `context`, so a positional initializer puts an address into `size`. A size of 0 is
+ * valid: the machine has none of the later functions. */
+bool applier_check_machine(const struct mailraft_machine *machine, struct mailraft_error *err)
+{
+    return machine == NULL || machine->size <= MACHINE_BYTES_MAX ||
+           error_raise(err, &CONFIG_ERROR,
+                       "This program's state machine was written for an earlier machine.h: its first field is not "
+                       "sizeof(struct mailraft_machine). src/README.md says how to upgrade it");
 }
 
 struct applier *applier_start(const struct node_settings *settings, struct snapshot_keeper *keeper,

@@ -45,6 +45,9 @@ void applier_try(struct applier *applier, struct letter *trial);
 void applier_cancel_trial(struct applier *applier);            /* asks the state machine to end it early */
 int64_t applier_trial_began_us(const struct applier *applier); /* CLOCK_NEVER: earlier letters still come first */
 
+/* Raises CONFIG_ERROR if the state machine was written for the machine.h that had no `size`. machine: may be NULL. */
+bool applier_check_machine(const struct mailraft_machine *machine, struct mailraft_error *err);
+
 /* Returns whether the state machine can save and load its state. */
 bool applier_has_snapshots(const struct mailraft_machine *machine);
 

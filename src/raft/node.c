@@ -327,7 +327,7 @@ static void stop_threads(struct node *node)
 bool node_run(struct node *node, struct mailraft_error *err)
 {
     err->class = NULL;
-    if (!start_scribe(node, err))
+    if (!applier_check_machine(node->settings.machine, err) || !start_scribe(node, err))
         return false;
     struct letter *opened = await_storage(node, err);
     bool good = opened != NULL ? serve(node, opened->opened, err) : err->class == NULL;

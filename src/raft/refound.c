@@ -296,6 +296,8 @@ static bool restore(struct refounding *work, const struct snapshot_source *backu
 static bool run(struct refounding *work, const struct snapshot_source *backup, bool only_plans,
                 struct mailraft_error *err)
 {
+    if (!applier_check_machine(work->settings->machine, err))
+        return false;
     if (!applier_has_snapshots(work->settings->machine))
         return error_raise(err, &CONFIG_ERROR, "A new cluster needs a snapshot, and this state machine writes none");
     if (!open_folder_if_made(work, err))
