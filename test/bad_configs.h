@@ -24,6 +24,9 @@
 #define TLS_WITH(more)      ",'tls':{'cert_file':'c','key_file':'k','ca_file':'a'" more "}"
 #define EXPOSED             ",'listen':{'peer':'0.0.0.0:1','client':'0.0.0.0:2'}"
 
+#define SIZE_RIGHT(range)                                                                                              \
+    "is not right; write " range                                                                                       \
+    " bytes, as a whole number with an optional unit: k, m or g (powers of 1000), or kb, mb or gb (powers of 1024)"
 #define NAME_RIGHT "is no name; write 1 to 64 printable ASCII characters without spaces and quotes"
 #define SIXTEEN    "aaaaaaaaaaaaaaaa"
 
@@ -36,7 +39,7 @@ static const struct bad_config {
     {"{'id':1", "line 1, column 8: the file ends where a comma or } should be"},
     {"{'id':1,'id':2}", "line 1, column 9: this key appears twice in its object"},
     {"{'id':1,'\\u0069d':2}", "line 1, column 9: this key appears twice in its object"},
-    {"{`id`:1}", "line 1, column 2: ` where a key in double quotes should be"},
+    {"{`id`:1}", "line 1, column 2: ` where a key in double quotes should be; JSON has only double quotes"},
     {"{\n  'id': NaN}", "line 2, column 9: N where a value should be"},
     {"{'id':Infinity}", "line 1, column 7: I where a value should be"},
     {"{'id':-Infinity}", "line 1, column 8: I where a digit should be"},
@@ -48,10 +51,27 @@ static const struct bad_config {
     {"{'id':True}", "line 1, column 7: T where a value should be"},
     {"{'id' 1}", "line 1, column 7: 1 where a colon should be"},
     {"{id:1}", "line 1, column 2: i where a key in double quotes should be"},
-    {"{'id':1,}", "line 1, column 9: } where a key in double quotes should be"},
-    {"[1,]", "line 1, column 4: ] where a value should be"},
+    {"{'id':1,}", "line 1, column 9: } where a key in double quotes should be; there is a comma too many"},
+    {"[1,]", "line 1, column 4: ] where a value should be; there is a comma too many"},
+    {"[1,\r\n ,2]", "line 2, column 2: , where a value should be; there is a comma too many"},
+    {"{},", "line 1, column 3: , where the end of the file should be; there is a comma too many"},
     {"[1 2]", "line 1, column 4: 2 where a comma or ] should be"},
-    {"/* an id */{'id':1}", "line 1, column 1: / where a value should be"},
+    {"/* an id */{'id':1}", "line 1, column 1: / where a value should be; JSON allows no comments"},
+    {"{'id':1 // ours\n}", "line 1, column 9: / where a comma or } should be; JSON allows no comments"},
+    {"{\n# ours\n}", "line 2, column 1: # where a key in double quotes should be; JSON allows no comments"},
+    {"{'a':/var}", "line 1, column 6: / where a value should be"},
+    {"{'a':64mb}",
+     "line 1, column 8: m where a comma or } should be; a size with a unit needs double quotes, as in '64mb'"},
+    {"{'a':\xe2\x80\x9cx\xe2\x80\x9d}",
+     "line 1, column 6: byte 0xe2 where a value should be; this is a curly quote; write a straight one: '"},
+    {"{'a':'x\xe2\x80\x9d\n}",
+     "line 1, column 9: the line ends within a string; its closing quote is missing, or is a curly one"},
+    {"{'a':\xc2\xa0[]}", "line 1, column 6: byte 0xc2 where a value should be; this is a no-break space or another "
+                         "special one; write a plain space"},
+    {"{}\xe2\x80\x8b",
+     "line 1, column 3: byte 0xe2 where the end of the file should be; this is an invisible character; remove it"},
+    {"{'a':\x93x\x94}", "line 1, column 6: byte 0x93 where a value should be; save the file as UTF-8"},
+    {"\xff\xfe{", "line 1, column 1: the file is in UTF-16 or UTF-32; save it as UTF-8"},
     {"{} {}", "line 1, column 4: { where the end of the file should be"},
     {"{'a':'\t'}", "line 1, column 7: a control character in a string; write it as \\n, \\t or \\uNNNN"},
     {"{'a':'\\x'}", "line 1, column 7: this escape stands for no character"},
@@ -64,7 +84,8 @@ static const struct bad_config {
     {"{'a':'\xed\xa0\x80'}", "line 1, column 7: this is not UTF-8"},
     {"{'a':'\xf4\x90\x80\x80'}", "line 1, column 7: this is not UTF-8"},
     {"{'a':'\xe2\x82'}", "line 1, column 7: this is not UTF-8"},
-    {"\xef\xbb\xbf{}", "line 1, column 1: byte 0xef where a value should be"},
+    {"\xef\xbb\xbf\xef\xbb\xbf{}", "line 1, column 1: byte 0xef where a value should be; this is a byte order mark, "
+                                   "which only the first character may be; remove it"},
     {"{'a':'", "line 1, column 7: the file ends within a string"},
     {"[[[[[[[[[[[[[[[[[]]]]]]]]]]]]]]]]]", "line 1, column 17: too many arrays and objects within each other"},
 
@@ -97,6 +118,13 @@ static const struct bad_config {
      "data_dir: '' is no folder; write a path, such as 'data/{id}'"},
     {"{'id':1,'data_dir':7," CLUSTER_OF(THREE_MEMBERS) "}",
      "data_dir: 7 is no folder; write a path, such as 'data/{id}'"},
+
+    {"{'id':1,'data_dir':'$MAILRAFT_UNSET/d'," CLUSTER_OF(THREE_MEMBERS) "}",
+     "data_dir: '$MAILRAFT_UNSET/d' begins with a variable that is not set; write the whole path, or put ./ before it "
+     "if it is a name"},
+    {WITH(",'requirepass':{'file':'~no-such-user/p'}"),
+     "requirepass.file: '~no-such-user/p' begins with the home folder of an unknown user; write the whole path, or put "
+     "./ before it if it is a name"},
 
     /* cluster */
     {"{'id':1,'data_dir':'d','cluster':[]}", "cluster: [] must be an object: {...}"},
@@ -197,16 +225,18 @@ static const struct bad_config {
      "log_cache_bytes: -1 is not right; write a whole number from 65536 to 1099511627776"},
     {WITH(",'max_entry_bytes':32767"),
      "max_entry_bytes: 32767 is not right; write a whole number from 32768 to 67108864"},
-    {WITH(",'max_entry_bytes':'1M'"),
-     "max_entry_bytes: '1M' is not right; write a whole number from 32768 to 67108864"},
+    {WITH(",'max_entry_bytes':'32k'"), "max_entry_bytes: '32k' " SIZE_RIGHT("32768 to 67108864")},
+    {WITH(",'log_keep_bytes':''"), "log_keep_bytes: '' " SIZE_RIGHT("0 to 1099511627776")},
+    {WITH(",'log_keep_bytes':'mb'"), "log_keep_bytes: 'mb' " SIZE_RIGHT("0 to 1099511627776")},
+    {WITH(",'log_keep_bytes':'17179869185gb'"), "log_keep_bytes: '17179869185gb' " SIZE_RIGHT("0 to 1099511627776")},
     {WITH(",'max_entry_bytes':67108865"),
      "max_entry_bytes: 67108865 is not right; write a whole number from 32768 to 67108864"},
     {WITH(",'max_entry_bytes':67108864"),
-     "max_entry_bytes: 67108864 is too large; with segment_bytes at 67108864 it must be at most 67100600"},
+     "max_entry_bytes: 67108864 is too large; with segment_bytes at 67108864 it must be at most 67100608"},
     {WITH(",'segment_bytes':65536,'max_entry_bytes':2097152"),
-     "max_entry_bytes: 2097152 is too large; with segment_bytes at 65536 it must be at most 57272"},
-    {WITH(",'segment_bytes':66047,'max_entry_bytes':57273"),
-     "max_entry_bytes: 57273 is too large; with segment_bytes at 66047 it must be at most 57272"},
+     "max_entry_bytes: 2097152 is too large; with segment_bytes at 65536 it must be at most 57280"},
+    {WITH(",'segment_bytes':66047,'max_entry_bytes':57281"),
+     "max_entry_bytes: 57281 is too large; with segment_bytes at 66047 it must be at most 57280"},
     {WITH(",'snapshot_log_bytes':65535"),
      "snapshot_log_bytes: 65535 is not right; write a whole number from 65536 to 1099511627776"},
     {WITH(",'scrub_interval_ms':-1"), "scrub_interval_ms: -1 is not right; write a whole number from 0 to 604800000"},
@@ -223,8 +253,8 @@ static const struct bad_config {
     {WITH(",'client_output_bytes':1048575"),
      "client_output_bytes: 1048575 is not right; write a whole number from 1048576 to 1099511627776"},
     {WITH(",'max_clients':0"), "max_clients: 0 is not right; write a whole number from 1 to 1000000"},
-    {WITH(",'max_memory_bytes':'1G'"),
-     "max_memory_bytes: '1G' is not right; write a whole number from 1048576 to 1099511627776"},
+    {WITH(",'max_memory_bytes':'1.5gb'"), "max_memory_bytes: '1.5gb' " SIZE_RIGHT("1048576 to 1099511627776")},
+    {WITH(",'max_clients':'1k'"), "max_clients: '1k' is not right; write a whole number from 1 to 1000000"},
     {WITH(",'max_request_bytes':4095"),
      "max_request_bytes: 4095 is not right; write a whole number from 4096 to 67108864"},
     {WITH(",'max_request_bytes':16776193"),

@@ -2,11 +2,10 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <libgen.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include <json-c/json.h>
 
@@ -26,8 +25,10 @@
 #define ENTRY_BYTES_MIN     (32 * 1024) /* room for the CONFIG entry of 31 members with very long addresses */
 #define ENTRY_BYTES_USUAL   (16 * MIB)  /* room for a transaction of 100,000 small commands, and more */
 #define SCRIPT_TIMEOUT_US   5000000
-#define REQUEST_HEADS_BYTES 1024                 /* the most that an entry holds beside the arguments of a request */
-#define WHOLE_PATH_MAX      (DISK_PATH_MAX - 64) /* leaves room for the names of files in data_dir */
+#define REQUEST_HEADS_BYTES 1024 /* the most that an entry holds beside the arguments of a request */
+#define FIRST_HEAD_BYTES    64   /* of a frame in the first release */
+
+#define BYTE_ORDER_MARK "\xef\xbb\xbf" /* Windows editors begin a file in UTF-8 with it */
 
 #define SCRUB_INTERVAL_MS_MAX (7 * 24 * 3600 * 1000) /* a week */
 
@@ -38,6 +39,7 @@
 
 enum kind {
     WHOLE,        /* a whole number */
+    SIZE,         /* a whole number of bytes, or a text such as "64mb" */
     MILLISECONDS, /* a whole number, kept in microseconds */
     FLAG,         /* true or false */
     ADDRESS,      /* "host:port" */
@@ -56,6 +58,7 @@ enum kind {
 /* Errors continue like this after a wrong value. The conversions get the setting's min and max. */
 static const char *const WRONG[] = {
     [WHOLE] = "is not right; write a whole number from %" PRId64 " to %" PRId64,
+    [SIZE] = "is not right; write a whole number from %" PRId64 " to %" PRId64,
     [MILLISECONDS] = "is not right; write a whole number from %" PRId64 " to %" PRId64,
     [FLAG] = "must be true or false",
     [ADDRESS] = "is not an address; write \"host:port\", with a port from 1 to 65535",
@@ -67,6 +70,10 @@ static const char *const WRONG[] = {
     [PATH] = "is no file; write a path, such as \"node{id}.crt\"",
     [DATA_DIR] = "is no folder; write a path, such as \"data/{id}\"",
 };
+
+static const char WRONG_SIZE_TEXT[] =
+    "is not right; write %" PRId64 " to %" PRId64
+    " bytes, as a whole number with an optional unit: k, m or g (powers of 1000), or kb, mb or gb (powers of 1024)";
 
 /* A key that an object in the file may have. To add a setting, add a row to the table of its object. A number's row is:
  * name, kind, field, min, max, initial value. */
@@ -144,11 +151,11 @@ static const struct config_key TOP[] = {
     {"fast_failover", FLAG, TO(node.fast_failover), .initial = true},
     {"reads", READS, TO(reads_by_lease)},
     {"lease_ms", MILLISECONDS, TO(node.lease_us), 1, CONFIG_TIMEOUT_MS_MAX},
-    {"segment_bytes", WHOLE, TO(node.segment_bytes), 64 * 1024, 1024 * MIB, 64 * MIB},
-    {"log_cache_bytes", WHOLE, TO(node.log_cache_bytes), 64 * 1024, CONFIG_CACHE_BYTES_MAX, 8 * MIB},
-    {"max_entry_bytes", WHOLE, TO(node.entry_bytes_max), ENTRY_BYTES_MIN, 64 * MIB},
-    {"snapshot_log_bytes", WHOLE, TO(node.snapshot_log_bytes), 64 * 1024, CONFIG_CACHE_BYTES_MAX, 64 * MIB},
-    {"log_keep_bytes", WHOLE, TO(node.log_keep_bytes), 0, CONFIG_CACHE_BYTES_MAX, 64 * MIB},
+    {"segment_bytes", SIZE, TO(node.segment_bytes), 64 * 1024, 1024 * MIB, 64 * MIB},
+    {"log_cache_bytes", SIZE, TO(node.log_cache_bytes), 64 * 1024, CONFIG_CACHE_BYTES_MAX, 8 * MIB},
+    {"max_entry_bytes", SIZE, TO(node.entry_bytes_max), ENTRY_BYTES_MIN, 64 * MIB},
+    {"snapshot_log_bytes", SIZE, TO(node.snapshot_log_bytes), 64 * 1024, CONFIG_CACHE_BYTES_MAX, 64 * MIB},
+    {"log_keep_bytes", SIZE, TO(node.log_keep_bytes), 0, CONFIG_CACHE_BYTES_MAX, 64 * MIB},
     {"scrub_interval_ms", MILLISECONDS, TO(node.scrub_interval_us), 0, SCRUB_INTERVAL_MS_MAX, 600000},
     {"disk_stall_ms", MILLISECONDS, TO(node.disk_stall_us), 10, CONFIG_TIMEOUT_MS_MAX, 1000},
     {"machine_stall_ms", MILLISECONDS, TO(node.machine_stall_us), 10, CONFIG_TIMEOUT_MS_MAX, 10000},
@@ -156,10 +163,10 @@ static const struct config_key TOP[] = {
     {"feature_level_max", WHOLE, TO(node.feature_allowed), FEATURE_BASIS, FEATURE_HIGHEST},
     {"client_timeout_ms", MILLISECONDS, TO(service.sessions.client_timeout_us), 1, CONFIG_CLIENT_MS_MAX, 5000},
     {"client_stall_ms", MILLISECONDS, TO(service.clients.client_stall_us), 1, CONFIG_CLIENT_MS_MAX, 30000},
-    {"client_output_bytes", WHOLE, TO(service.clients.output_bytes_max), MIB, CONFIG_CACHE_BYTES_MAX, 64 * MIB},
-    {"max_request_bytes", WHOLE, TO(service.sessions.request_bytes_max), 4096, 64 * MIB},
+    {"client_output_bytes", SIZE, TO(service.clients.output_bytes_max), MIB, CONFIG_CACHE_BYTES_MAX, 64 * MIB},
+    {"max_request_bytes", SIZE, TO(service.sessions.request_bytes_max), 4096, 64 * MIB},
     {"max_clients", WHOLE, TO(service.clients.connections_max), 1, CONFIG_CLIENTS_MAX, 10000},
-    {"max_memory_bytes", WHOLE, TO(node.memory_bytes_max), MIB, CONFIG_CACHE_BYTES_MAX},
+    {"max_memory_bytes", SIZE, TO(node.memory_bytes_max), MIB, CONFIG_CACHE_BYTES_MAX},
     {"debug_commands", FLAG, TO(service.sessions.debug_commands)},
     {"trusted_network", FLAG, TO(trusted_network)},
     {"requirepass", SECRET, TO(password), 1, CONFIG_SECRET_MAX},
@@ -240,6 +247,27 @@ static bool put_name(const char *text, char name[CLUSTER_NAME_MAX])
     return text[0] != '\0' && snprintf(name, CLUSTER_NAME_MAX, "%s", text) < CLUSTER_NAME_MAX;
 }
 
+/* Returns the bytes of a size as redis.conf writes it, or -1 if the text is none. */
+static int64_t size_of(const char *text)
+{
+    static const struct {
+        const char *name;
+        int64_t bytes;
+    } UNITS[] = {{"", 1},        {"b", 1},    {"k", 1000},       {"kb", 1024},
+                 {"m", 1000000}, {"mb", MIB}, {"g", 1000000000}, {"gb", 1024 * MIB}};
+    size_t digits = strspn(text, "0123456789");
+    int64_t number = strtoll(text, NULL, 10);
+    for (size_t i = 0; digits > 0 && i < sizeof UNITS / sizeof *UNITS; i++)
+        if (strcasecmp(text + digits, UNITS[i].name) == 0 && number <= INT64_MAX / UNITS[i].bytes)
+            return number * UNITS[i].bytes;
+    return -1;
+}
+
+static bool is_size_text(const struct config_key *key, struct json_object *value)
+{
+    return key->kind == SIZE && json_object_is_type(value, json_type_string);
+}
+
 /* Stores a value in its field. Returns false if the value is wrong. */
 static bool put_value(const struct config_key *key, struct json_object *value, void *field)
 {
@@ -263,11 +291,15 @@ static bool put_value(const struct config_key *key, struct json_object *value, v
     case NAME:
         return put_name(text, field);
     case PATH:
-        return text[0] != '\0' && snprintf(field, key->size, "%s", text) < WHOLE_PATH_MAX;
+        return text[0] != '\0' && snprintf(field, key->size, "%s", text) < CONFIG_PATH_MAX;
     case DATA_DIR:
         return text[0] != '\0';
     default:
-        if (!json_object_is_type(value, json_type_int) || number < key->min || number > key->max)
+        if (is_size_text(key, value))
+            number = size_of(text);
+        else if (!json_object_is_type(value, json_type_int))
+            return false;
+        if (number < key->min || number > key->max)
             return false;
         put_number(key, number, field);
         return true;
@@ -321,7 +353,8 @@ static bool read_value(const char *path, struct json_object *value, const struct
     if (key->kind == SECRET)
         return read_secret(path, value, key, field, err);
     if (!put_value(key, value, field))
-        return refuse(path, value, err, WRONG[key->kind], key->min, key->max);
+        return refuse(path, value, err, is_size_text(key, value) ? WRONG_SIZE_TEXT : WRONG[key->kind], key->min,
+                      key->max);
     if (key->kind == REACHABLE && !address_is_one_machine(field))
         return refuse(path, value, err,
                       "leads others to no machine; write the member's own address, and what it is to bind in "
@@ -452,6 +485,13 @@ static int64_t largest_entry(int64_t segment_bytes)
     return (segment_bytes - SEGMENT_DATA_OFFSET) / FRAME_BORDER * FRAME_BORDER - FRAME_HEAD_BYTES;
 }
 
+/* Returns the limit for max_entry_bytes. It is that of the first release, whose frames had a shorter head. A segment
+ * grows a little if its entry needs that (segment_size). */
+static int64_t entry_limit(int64_t segment_bytes)
+{
+    return largest_entry(segment_bytes) + FRAME_HEAD_BYTES - FIRST_HEAD_BYTES;
+}
+
 static bool check_numbers(const struct config *config, struct mailraft_error *err)
 {
     const struct node_settings *node = &config->node;
@@ -466,7 +506,7 @@ static bool check_numbers(const struct config *config, struct mailraft_error *er
     } LIMITS[] = {
         {"heartbeat_ms", node->heartbeat_us / 1000, min_ms / 2, "slow", "election_timeout_ms.min", min_ms},
         {"lease_ms", node->lease_us / 1000, min_ms, "long", "election_timeout_ms.min", min_ms},
-        {"max_entry_bytes", entry_bytes, largest_entry(segment_bytes), "large", "segment_bytes", segment_bytes},
+        {"max_entry_bytes", entry_bytes, entry_limit(segment_bytes), "large", "segment_bytes", segment_bytes},
         {"max_request_bytes", (int64_t)config->service.sessions.request_bytes_max, entry_bytes - REQUEST_HEADS_BYTES,
          "large", "max_entry_bytes", entry_bytes},
         {"script_timeout_ms", config->service.sessions.script_timeout_us / 1000, node->machine_stall_us / 2000, "long",
@@ -586,35 +626,6 @@ bool config_fit_memory(struct config *config, uint64_t available)
 
 /* ---- Paths ---- */
 
-/* Finds the folder that a file is in: absolute, and without symbolic links. */
-static bool folder_of(const char *path, char folder[PATH_MAX], struct mailraft_error *err)
-{
-    char *copy = memory_new(strlen(path) + 1);
-    const char *name = dirname(strcpy(copy, path));
-    bool good = realpath(name, folder) != NULL ||
-                error_raise_os(err, &CONFIG_ERROR, "Couldn't find the folder \"%.200s\"", name);
-    memory_free(copy);
-    return good;
-}
-
-/* Joins the folder and a path as the config has it, with the id in the place of each {id}. Returns false if the result
- * is too long. Each "../" at the beginning takes a part off the folder, which is right because there are no symbolic
- * links in it. */
-static bool expand(char *folder, const char *text, raft_id id, char whole[WHOLE_PATH_MAX])
-{
-    if (text[0] == '/' || strcmp(folder, "/") == 0)
-        folder[0] = '\0';
-    for (; strncmp(text, "./", 2) == 0 || strncmp(text, "../", 3) == 0; text = strchr(text, '/') + 1)
-        if (text[1] == '.' && folder[0] != '\0')
-            *strrchr(folder, '/') = '\0';
-    int length = snprintf(whole, WHOLE_PATH_MAX, "%s%s", folder, text[0] == '/' ? "" : "/");
-    for (const char *mark; length < WHOLE_PATH_MAX && (mark = strstr(text, "{id}")) != NULL; text = mark + 4)
-        length += snprintf(whole + length, (size_t)(WHOLE_PATH_MAX - length), "%.*s%d", (int)(mark - text), text, id);
-    if (length < WHOLE_PATH_MAX)
-        length += snprintf(whole + length, (size_t)(WHOLE_PATH_MAX - length), "%s", text);
-    return length < WHOLE_PATH_MAX;
-}
-
 /* Makes all paths absolute. path: the config's, because a relative one starts from its folder. */
 static bool set_paths(struct json_object *object, const char *path, struct config *config, struct mailraft_error *err)
 {
@@ -630,14 +641,11 @@ static bool set_paths(struct json_object *object, const char *path, struct confi
         {"tls.key_file", config->tls_files.key},     {"tls.ca_file", config->tls_files.authorities},
         {"requirepass.file", config->password.file}, {"cluster.secret.file", config->cluster_secret.file},
     };
+    config->paths = (struct config_paths){.config_file = path, .id = config->node.id};
     for (size_t i = 0; i < sizeof PATHS / sizeof *PATHS; i++) {
-        char folder[PATH_MAX], copy[DISK_PATH_MAX];
-        const char *text = i == 0 ? data_dir : strcpy(copy, PATHS[i].field);
-        if (!folder_of(path, folder, err))
+        const char *text = i == 0 ? data_dir : PATHS[i].field;
+        if (text[0] != '\0' && !config_path_resolve(&config->paths, PATHS[i].key, text, PATHS[i].field, err))
             return false;
-        if (text[0] != '\0' && !expand(folder, text, config->node.id, PATHS[i].field))
-            return error_raise(err, &CONFIG_ERROR, "%s: is too long; the whole path must be shorter than %d bytes",
-                               PATHS[i].key, WHOLE_PATH_MAX);
     }
     return true;
 }
@@ -669,6 +677,10 @@ static bool read_json(const char *text, size_t size, const char *path, raft_id i
 {
     if (size > CONFIG_BYTES_MAX)
         return error_raise(err, &CONFIG_ERROR, "is larger than %d bytes", CONFIG_BYTES_MAX);
+    if (strncmp(text, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0) {
+        text += strlen(BYTE_ORDER_MARK);
+        size -= strlen(BYTE_ORDER_MARK);
+    }
     if (!json_strict_check(text, size, err))
         return false;
     struct json_object *object = json_tokener_parse(text);

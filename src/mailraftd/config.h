@@ -1,13 +1,14 @@
 /* config.h - reads the JSON file that a node is started with.
  *
  * Settings:  the tables in config.c define them, and conf/README.md explains them. Any other key is refused, and so is
- *            anything that is not plain JSON (json_strict.h).
+ *            anything that is not plain JSON (json_strict.h), apart from a byte order mark.
  * Errors:    CONFIG_ERROR. Its message is one line: the file, the path of the key ("cluster.members[1].peer"), the
  *            value, and what would be right. */
 #ifndef MAILRAFTD_CONFIG_H
 #define MAILRAFTD_CONFIG_H
 
 #include "base/line.h"
+#include "mailraftd/config_path.h"
 #include "mailraftd/service.h"
 
 #define CONFIG_BYTES_MAX (1024 * 1024) /* of the file */
@@ -36,6 +37,7 @@ struct config {
     bool trusted_network;            /* clients on other machines may be served even if a port is unprotected */
     bool reads_by_lease;             /* otherwise node.lease_us is 0 */
     enum log_level log_level;
+    struct config_paths paths; /* has the warning about paths */
 
     /* credentials.h loads these, and points the settings above to the results. */
     struct tls_files tls_files; /* empty: there is no TLS */
@@ -45,8 +47,7 @@ struct config {
 };
 
 /* Reads and checks a config. Opens no other file and no socket, and creates nothing.
- * id: from the command line, overrides the file's; 0: the file's counts. In paths, {id} is replaced by the id, and a
- * relative path starts from the config's folder. */
+ * id: from the command line, overrides the file's; 0: the file's counts. Paths become absolute (config_path.h). */
 bool config_read(const char *path, raft_id id, struct config *config, struct mailraft_error *err);
 
 /* Completes a config that was read: if it has no max_memory_bytes, chooses one that fits into the memory that this

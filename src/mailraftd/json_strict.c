@@ -42,9 +42,66 @@ static bool wrong(const struct json_scan *scan, size_t at, const char *what)
     return error_raise(scan->err, &CONFIG_ERROR, "line %zu, column %zu: %s", line, column, what);
 }
 
+static bool is_digit(int byte)
+{
+    return byte >= '0' && byte <= '9';
+}
+
+static bool is_space(int byte)
+{
+    return byte == ' ' || byte == '\t' || byte == '\n' || byte == '\r';
+}
+
+/* Returns the last byte before the next one that is no space, or END. */
+static int byte_before(const struct json_scan *scan)
+{
+    size_t at = scan->at;
+    while (at > 0 && is_space(byte_at(scan, at - 1)))
+        at--;
+    return at > 0 ? byte_at(scan, at - 1) : END;
+}
+
+/* Returns the usual mistake that explains why the next character is wrong, or NULL. */
+static const char *likely_cause(const struct json_scan *scan)
+{
+    static const char QUOTE[] = "this is a curly quote; write a straight one: \"",
+                      SPACE[] = "this is a no-break space or another special one; write a plain space",
+                      INVISIBLE[] = "this is an invisible character; remove it";
+    static const struct {
+        int32_t first, last;
+        const char *cause;
+    } CHARACTERS[] = {
+        {'\'', '\'', "JSON has only double quotes"},
+        {0x1a, 0x1a, INVISIBLE},
+        {0xa0, 0xa0, SPACE},
+        {0x2000, 0x200a, SPACE},
+        {0x200b, 0x200f, INVISIBLE},
+        {0x2018, 0x201f, QUOTE},
+        {0x202f, 0x202f, SPACE},
+        {0x2060, 0x2060, INVISIBLE},
+        {0x3000, 0x3000, SPACE},
+        {0xfeff, 0xfeff, "this is a byte order mark, which only the first character may be; remove it"},
+    };
+    int byte = peek(scan), next = byte_at(scan, scan->at + 1), before = byte_before(scan);
+    if (byte == END)
+        return NULL;
+    if (byte == '#' || (byte == '/' && (next == '/' || next == '*')))
+        return "JSON allows no comments";
+    if ((before == ',' && (byte == '}' || byte == ']')) || (byte == ',' && (before == ',' || scan->depth == 0)))
+        return "there is a comma too many";
+    if (is_digit(before) && byte != 0 && strchr("kmgKMG", byte) != NULL)
+        return "a size with a unit needs double quotes, as in \"64mb\"";
+    size_t length;
+    int32_t character = bytes_get_utf8((const uint8_t *)scan->text + scan->at, scan->size - scan->at, &length);
+    for (size_t i = 0; i < sizeof CHARACTERS / sizeof *CHARACTERS; i++)
+        if (character >= CHARACTERS[i].first && character <= CHARACTERS[i].last)
+            return CHARACTERS[i].cause;
+    return character < 0 ? "save the file as UTF-8" : NULL;
+}
+
 static bool wrong_expected(const struct json_scan *scan, const char *expected)
 {
-    char what[120];
+    char what[200];
     int byte = peek(scan);
     if (byte == END)
         snprintf(what, sizeof what, "the file ends where %s should be", expected);
@@ -52,6 +109,9 @@ static bool wrong_expected(const struct json_scan *scan, const char *expected)
         snprintf(what, sizeof what, "%c where %s should be", byte, expected);
     else
         snprintf(what, sizeof what, "byte 0x%02x where %s should be", (unsigned)byte, expected);
+    const char *cause = likely_cause(scan);
+    if (cause != NULL)
+        snprintf(what + strlen(what), sizeof what - strlen(what), "; %s", cause);
     return wrong(scan, scan->at, what);
 }
 
@@ -108,6 +168,9 @@ static bool scan_string(struct json_scan *scan)
         int byte = peek(scan);
         if (byte == END)
             return wrong(scan, scan->at, "the file ends within a string");
+        if (byte == '\n' || byte == '\r')
+            return wrong(scan, scan->at,
+                         "the line ends within a string; its closing quote is missing, or is a curly one");
         if (byte < ' ')
             return wrong(scan, scan->at, "a control character in a string; write it as \\n, \\t or \\uNNNN");
         size_t length;
@@ -137,11 +200,6 @@ static bool same_text(const struct json_scan *scan, size_t one, size_t other)
 }
 
 /* ---- Numbers and words ---- */
-
-static bool is_digit(int byte)
-{
-    return byte >= '0' && byte <= '9';
-}
 
 static bool scan_digits(struct json_scan *scan)
 {
@@ -191,7 +249,7 @@ static bool scan_word(struct json_scan *scan)
 
 static void skip_space(struct json_scan *scan)
 {
-    while (peek(scan) == ' ' || peek(scan) == '\t' || peek(scan) == '\n' || peek(scan) == '\r')
+    while (is_space(peek(scan)))
         scan->at++;
 }
 
@@ -257,8 +315,18 @@ static bool scan_value(struct json_scan *scan)
     return good;
 }
 
+/* Recognizes UTF-16 and UTF-32 by a byte order mark, or by the zeros around a first character in ASCII. */
+static bool is_wide(const struct json_scan *scan)
+{
+    int first = byte_at(scan, 0), second = byte_at(scan, 1);
+    return (first == 0xff && second == 0xfe) || (first == 0xfe && second == 0xff) ||
+           (first > 0 && second == 0 && byte_at(scan, 3) == 0) || (first == 0 && byte_at(scan, 3) > 0);
+}
+
 bool json_strict_check(const char *text, size_t size, struct mailraft_error *err)
 {
     struct json_scan scan = {.text = text, .size = size, .err = err};
+    if (is_wide(&scan))
+        return wrong(&scan, 0, "the file is in UTF-16 or UTF-32; save it as UTF-8");
     return scan_value(&scan) && (scan.at == size || wrong_expected(&scan, "the end of the file"));
 }

@@ -16,7 +16,8 @@
 #define JSON_DIGITS_MAX 18 /* digits of a number before its point; this many always fit in 64 bits */
 
 /* Returns true if the text is plain JSON. Otherwise raises CONFIG_ERROR with the line and column of the first byte that
- * is wrong. Both count from 1, columns in characters. The text need not end with a zero. */
+ * is wrong. Both count from 1, columns in characters. The message also names a usual mistake, such as a comment. The
+ * text need not end with a zero. */
 bool json_strict_check(const char *text, size_t size, struct mailraft_error *err);
 
 #endif

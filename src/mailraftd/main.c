@@ -221,6 +221,8 @@ static void complete_config(struct config *config, const struct program_options 
              MAILRAFT_VERSION, getpid(), config->node.memory_bytes_max, memory.bytes,
              line_escape(memory.source, source, sizeof source),
              line_escape(realpath(path, real) != NULL ? real : path, shown, sizeof shown));
+    if (config->paths.warning[0] != '\0')
+        config->node.warnings[2] = config->paths.warning;
     if (config_peers_exposed(config))
         config->node.warnings[0] =
             "What peers say to each other is neither encrypted nor authenticated: let only trusted "
@@ -273,6 +275,8 @@ int main(int count, char **arguments)
         return die_of(&err);
     if (options.backup.target != NULL)
         return backup(&options.backup, &config, &err) ? end_of_answer() : die_of(&err);
+    if (config.paths.warning[0] != '\0' && (options.check || options.restore != NULL || options.force_new_cluster))
+        fprintf(stderr, "mailraftd: warning: %s\n", config.paths.warning); /* there is no state log */
     if (options.check)
         return credentials_check(&config, &err) ? check(&config, options.path) : die_of(&err);
     complete_config(&config, &options);

@@ -61,7 +61,8 @@ static void check_node(const struct node_settings *node)
     assert(node->election_timeout_min_us < node->election_timeout_max_us);
     assert(node->heartbeat_us > 0 && 2 * node->heartbeat_us <= node->election_timeout_min_us);
     assert(node->entry_bytes_max <= MAILBOX_ENTRY_BYTES_MAX && node->entry_bytes_max <= ENTRY_BYTES_MAX);
-    assert(SEGMENT_DATA_OFFSET + frame_bytes(node->entry_bytes_max) <= node->segment_bytes);
+    assert(node->entry_bytes_max + 8256 <= node->segment_bytes);
+    assert(segment_size(2, node->segment_bytes, node->entry_bytes_max) < node->segment_bytes + 2 * DISK_PAGE);
     assert(node->log_cache_bytes <= CONFIG_CACHE_BYTES_MAX);
     assert(node->disk_stall_us > 0);
     assert(node->memory_bytes_max <= CONFIG_CACHE_BYTES_MAX); /* 0: main.c chooses it */
@@ -149,10 +150,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
     char *text = memory_new(size + 1);
     struct mailraft_error err, strict_err;
 
-    if (size > 0)
-        memcpy(text, bytes, size);
     memory_disk_clear();
     memory_disk_put(PATH, bytes, size);
+    if (size >= 3 && memcmp(bytes, "\xef\xbb\xbf", 3) == 0) { /* a byte order mark is no part of the JSON */
+        bytes += 3;
+        size -= 3;
+    }
+    if (size > 0)
+        memcpy(text, bytes, size);
     uint8_t *exact = fuzz_copy(bytes, size);
     bool strict = json_strict_check((const char *)exact, size, &strict_err);
     memory_free(exact);

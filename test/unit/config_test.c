@@ -289,6 +289,42 @@ Test(config, the_largest_entry_that_fits_into_a_segment_is_accepted)
     }
 }
 
+Test(config, an_entry_may_be_8256_bytes_smaller_than_a_segment)
+{
+    cr_assert_eq(read_good(WITH(",'segment_bytes':1048576,'max_entry_bytes':1040320"), 0)->node.entry_bytes_max,
+                 1040320);
+}
+
+Test(config, a_byte_order_mark_and_the_line_ends_of_windows_are_accepted)
+{
+    cr_assert_eq(read_good("\xef\xbb\xbf" WITH(",\r\n'max_clients':7\r\n") "\r\n", 0)->service.clients.connections_max,
+                 7);
+}
+
+Test(config, a_file_in_utf16_without_a_byte_order_mark_is_recognized)
+{
+    write_bytes("{\0}\0", 4);
+    cr_assert_str_eq(refusal(0), "line 1, column 1: the file is in UTF-16 or UTF-32; save it as UTF-8");
+    write_bytes("\0{\0}", 4);
+    cr_assert_str_eq(refusal(0), "line 1, column 1: the file is in UTF-16 or UTF-32; save it as UTF-8");
+}
+
+Test(config, every_size_may_have_a_unit_of_redis)
+{
+    struct config *config = read_good(WITH(",'segment_bytes':'32mb','log_cache_bytes':'100k','max_entry_bytes':'2M',"
+                                           "'snapshot_log_bytes':'1g','log_keep_bytes':'7','max_request_bytes':'8Kb',"
+                                           "'client_output_bytes':'2000000b','max_memory_bytes':'3GB'"),
+                                      0);
+    cr_assert_eq(config->node.segment_bytes, 33554432);
+    cr_assert_eq(config->node.log_cache_bytes, 100000);
+    cr_assert_eq(config->node.entry_bytes_max, 2000000);
+    cr_assert_eq(config->node.snapshot_log_bytes, 1000000000);
+    cr_assert_eq(config->node.log_keep_bytes, 7);
+    cr_assert_eq(config->service.sessions.request_bytes_max, 8192);
+    cr_assert_eq(config->service.clients.output_bytes_max, 2000000);
+    cr_assert_eq(config->node.memory_bytes_max, 3221225472);
+}
+
 Test(config, birth_by_all_can_be_written_out)
 {
     static const char TEXT[] =
