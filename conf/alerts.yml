@@ -16,6 +16,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no leader, and serves no clients."
 
+      # Nodes report another cluster only if they reach it. The uuids show one in any case.
+      - alert: MailraftTwoClusters
+        expr: >
+          max by (job) (mailraft_other_cluster_serves) == 1
+          or count by (job) (
+            count by (job, uuid) (mailraft_cluster_info and on (job, instance) mailraft_has_leader == 1)) > 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Two clusters have the name of {{ $labels.job }}. Keep one of them."
+
       # Each node counts the changes that it sees, so the counts of the nodes must not be added.
       - alert: MailraftLeaderChangesOften
         expr: >

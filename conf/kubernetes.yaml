@@ -5,10 +5,16 @@
 #   kubectl apply -f kubernetes.yaml
 #
 # Clients connect to mailraft:6379. Sentinel clients in another namespace need full host names in "client".
+#
+# Begin a rolling update only while all pods are ready: Kubernetes stops the last pod first, whatever the others do.
+#
+# A pod that has lost its volume stays unready. To take it back, set "option" to --rejoin-empty, apply this file, and
+# delete that pod. When it is ready, set "option" back. Unlike a change of `args`, this restarts no other pod.
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: mailraft}
 data:
+  option: "--" # one more argument for pods that start; "--" is none
   mailraft.json: |
     {
         "data_dir": "/var/lib/mailraft",
@@ -73,12 +79,14 @@ spec:
       containers:
         - name: mailraft
           image: mailraft
-          args: [--id, $(ID)]
+          args: [--id, $(ID), $(OPTION)]
           env:
             - name: ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            - name: OPTION
+              valueFrom: {configMapKeyRef: {name: mailraft, key: option}}
           livenessProbe: {httpGet: {path: /livez, port: 8101}, timeoutSeconds: 5}
-          readinessProbe: {httpGet: {path: /readyz, port: 8101}, periodSeconds: 2}
+          readinessProbe: {httpGet: {path: /healthz, port: 8101}, periodSeconds: 2}
           resources: {requests: {cpu: 500m}, limits: {memory: 1Gi}} # max_memory_bytes follows this limit
           securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts:

@@ -27,11 +27,13 @@ static bool follows(const struct facts *facts)
     return strcmp(facts->status->role, "FOLLOWER") == 0 && health_has_leader(facts);
 }
 
-enum { LOCAL_CHECK_COUNT = 3, CHECK_COUNT = 8 }; /* /livez runs only the local checks, which come first */
+enum probe { LIVE = 1, READY = 2, HEALTHY = 4 };
+enum { CHECK_COUNT = 11 };
 
 struct checks {
     struct check {
         const char *name;
+        unsigned probes; /* those that run it */
         bool passes;
         const char *failure;
     } list[CHECK_COUNT];
@@ -42,22 +44,28 @@ static struct checks check(const struct facts *facts)
     const struct status *status = facts->status;
     int64_t published_us = facts->board->published_us;
     struct checks checks = {{
-        {"loop", published_us == 0 || clock_now_us() - published_us < LOOP_STALL_US, "the server's loop stands still"},
-        {"machine", !status->vitals.machine_hangs, "a command has taken longer than machine_stall_ms"},
-        {"disk", status->vitals.disk_owes_us < DISK_STALL_US, "the disk does not answer"},
-        {"started", published_us != 0, "the node still reads its log"},
-        {"port", facts->clients_max > 0, "the node has no address for clients"},
-        {"member", !status->excluded, "the node is not a member of the cluster"},
-        {"data", !status->parted, "the node's data is wrong, and is being replaced"},
-        {"leader", health_has_leader(facts), "no leader answers this node"},
+        {"loop", LIVE | READY | HEALTHY, published_us == 0 || clock_now_us() - published_us < LOOP_STALL_US,
+         "the server's loop stands still"},
+        {"machine", LIVE | READY | HEALTHY, !status->vitals.machine_hangs,
+         "a command has taken longer than machine_stall_ms"},
+        {"disk", LIVE | READY | HEALTHY, status->vitals.disk_owes_us < DISK_STALL_US, "the disk does not answer"},
+        {"started", READY | HEALTHY, published_us != 0, "the node still reads its log"},
+        {"port", READY, facts->clients_max > 0, "the node has no address for clients"},
+        {"member", READY | HEALTHY, !status->excluded, "the node is not a member of the cluster"},
+        {"data", READY | HEALTHY, !status->parted, "the node's data is wrong, and is being replaced"},
+        {"leader", READY, health_has_leader(facts), "no leader answers this node"},
+        {"cluster", READY | HEALTHY, !status->vitals.yields_to_namesake, "another cluster has the same name"},
+        {"vote", HEALTHY, status->vitals.is_counted, "the node's data folder is new or lost, or its log is damaged"},
+        {"log", HEALTHY, clock_now_us() < status->vitals.caught_up_until_us,
+         "the node has not caught up with a leader"},
     }};
     return checks;
 }
 
-static bool all_pass(const struct checks *checks, int count)
+static bool all_pass(const struct checks *checks, enum probe probe)
 {
-    for (int i = 0; i < count; i++)
-        if (!checks->list[i].passes)
+    for (int i = 0; i < CHECK_COUNT; i++)
+        if ((checks->list[i].probes & probe) != 0 && !checks->list[i].passes)
             return false;
     return true;
 }
@@ -81,25 +89,33 @@ int page_replica(const struct facts *facts, struct mailraft_buffer *body)
 }
 
 /* Lists the checks in the format of Kubernetes and etcd. */
-static int put_checks(const struct facts *facts, int count, struct mailraft_buffer *body)
+static int put_checks(const struct facts *facts, enum probe probe, struct mailraft_buffer *body)
 {
     const struct checks checks = check(facts);
-    for (const struct check *each = checks.list; each < checks.list + count; each++)
+    for (const struct check *each = checks.list; each < checks.list + CHECK_COUNT; each++) {
+        if ((each->probes & probe) == 0)
+            continue;
         if (!each->passes)
             buffer_print(body, "[-]%s failed: %s\n", each->name, each->failure);
         else if (facts->verbose)
             buffer_print(body, "[+]%s ok\n", each->name);
-    return put_verdict(all_pass(&checks, count), "failed", body);
+    }
+    return put_verdict(all_pass(&checks, probe), "failed", body);
 }
 
 int page_livez(const struct facts *facts, struct mailraft_buffer *body)
 {
-    return put_checks(facts, LOCAL_CHECK_COUNT, body);
+    return put_checks(facts, LIVE, body);
 }
 
 int page_readyz(const struct facts *facts, struct mailraft_buffer *body)
 {
-    return put_checks(facts, CHECK_COUNT, body);
+    return put_checks(facts, READY, body);
+}
+
+int page_healthz(const struct facts *facts, struct mailraft_buffer *body)
+{
+    return put_checks(facts, HEALTHY, body);
 }
 
 /* ---- JSON ---- */
@@ -132,8 +148,9 @@ static void add_health(struct json_object *object, const struct facts *facts)
     struct json_object *results = json_object_new_object();
     add_flag(object, "leader", health_leads(facts));
     add_flag(object, "replica", follows(facts));
-    add_flag(object, "live", all_pass(&checks, LOCAL_CHECK_COUNT));
-    add_flag(object, "ready", all_pass(&checks, CHECK_COUNT));
+    add_flag(object, "live", all_pass(&checks, LIVE));
+    add_flag(object, "ready", all_pass(&checks, READY));
+    add_flag(object, "healthy", all_pass(&checks, HEALTHY));
     for (int i = 0; i < CHECK_COUNT; i++)
         add_flag(results, checks.list[i].name, checks.list[i].passes);
     json_object_object_add(object, "checks", results);
@@ -161,6 +178,9 @@ int page_status(const struct facts *facts, struct mailraft_buffer *body)
     struct json_object *object = json_object_new_object();
     add_text(object, "version", MAILRAFT_VERSION);
     add_text(object, "cluster", facts->cluster_name);
+    char uuid[ID_TEXT_MAX];
+    if (!cluster_uuid_is_none(&status->vitals.cluster_uuid))
+        add_text(object, "cluster_uuid", id_format(status->vitals.cluster_uuid.bytes, uuid));
     add_number(object, "id", (uint64_t)facts->id);
     add_text(object, "role", status->role);
     add_number(object, "term", status->term);

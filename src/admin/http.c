@@ -23,6 +23,7 @@ static const struct page {
     {"/replica", TEXT, page_replica},
     {"/livez", TEXT, page_livez},
     {"/readyz", TEXT, page_readyz},
+    {"/healthz", TEXT, page_healthz},
     {"/status", "application/json", page_status},
     {"/metrics", "text/plain; version=0.0.4; charset=utf-8", page_metrics},
     {NULL, NULL, NULL},

@@ -103,6 +103,17 @@ static void put_raft(struct mailraft_buffer *out, const struct facts *facts)
                   "Time from a heartbeat of this node to a follower's answer.");
 }
 
+static void put_cluster(struct mailraft_buffer *out, const struct vitals *vitals)
+{
+    char uuid[ID_TEXT_MAX];
+    put(out, "mailraft_other_cluster_serves", vitals->namesake_serves,
+        "1 if this node meets another cluster that has the same name, and serves clients.");
+    if (cluster_uuid_is_none(&vitals->cluster_uuid))
+        return;
+    put_head(out, "mailraft_cluster_info", "The uuid of this node's cluster.");
+    buffer_print(out, "mailraft_cluster_info{uuid=\"%s\"} 1\n", id_format(vitals->cluster_uuid.bytes, uuid));
+}
+
 static void put_leader_changes(struct mailraft_buffer *out, const struct board *board)
 {
     static const char *const CAUSES[CHANGE_CAUSE_COUNT] = {"handover", "connection_closed", "silence", "stepped_down"};
@@ -202,6 +213,7 @@ int page_metrics(const struct facts *facts, struct mailraft_buffer *body)
     if (facts->status->view == 0)
         return 200; /* the node is still starting, and zeros would raise false alerts */
     put_raft(body, facts);
+    put_cluster(body, &facts->status->vitals);
     if (leads)
         put_members(body, facts);
     else if (!has_leader && strcmp(facts->status->role, "LEADER") != 0)

@@ -65,6 +65,7 @@ enum letter_kind {
     LETTER_DISCONNECTED,   /* such a connection has closed; all its messages came before this letter [link] */
     LETTER_REACHED,        /* this node has opened a connection to another member [link, hello] */
     LETTER_LOST,           /* such a connection has closed [link] */
+    LETTER_NAMESAKE,       /* the mailbox has refused a node of another cluster with our name [link: peer, hello] */
     LETTER_FLOWING,        /* a large request or reply takes long over this connection, but it moves [link] */
     LETTER_ENTRIES_READ,   /* the answer to LETTER_READ_ENTRIES [number, entries, range] */
     LETTER_PART_READ,      /* the answer to LETTER_READ_PART [number, part: index 0: that snapshot is gone] */
@@ -248,6 +249,16 @@ struct storage_opened {
 
 void storage_opened_free(struct storage_opened *opened); /* frees everything in it, too; NULL is fine */
 
+/* What a node says about its service to clients, for other clusters with the same name (raft/namesakes.h). Hellos
+ * carry these numbers. */
+enum stance {
+    STANCE_NONE,        /* it is starting, or its program is older */
+    STANCE_IDLE,        /* it has no leader */
+    STANCE_FOUNDS,      /* it has founded a cluster on old data, and has not led it yet */
+    STANCE_SERVES,      /* its cluster has several voters, and a leader */
+    STANCE_SERVES_ALONE /* it is the only voter, so it leads or is about to */
+};
+
 /* The facts that another member tells about itself on a new connection. */
 struct introduction {
     struct data_id data_id;
@@ -258,6 +269,7 @@ struct introduction {
     uint32_t version_highest;         /* of the protocol (mail/hello.h) */
     uint32_t lease_us;                /* the longest lease that it allows (raft/lease.h); 0: none */
     uint32_t format_allowed;          /* the highest format that it lets the cluster use (raft/configuration.h) */
+    uint32_t stance;                  /* enum stance, or a number of a later program */
 };
 
 #define VERSION_DIARIES 2 /* this version of the protocol adds REQUEST_DIARY, RESPONSE_DIARY, and laps in replies */
@@ -352,6 +364,12 @@ struct vitals {
     int64_t scrubbed_us;        /* when its last pass ended, by the wall clock; 0: none has */
     int64_t scrub_took_us;      /* how long that pass took */
     int64_t letter_wait_us; /* the longest time that a letter has waited for the server, in the last minute or two */
+
+    bool is_counted;                  /* the cluster lists our folder, and no damage limits our vote */
+    int64_t caught_up_until_us;       /* see raft/catchup.h */
+    struct cluster_uuid cluster_uuid; /* zeros: not known yet */
+    bool namesake_serves;             /* another cluster with our name serves clients (raft/namesakes.h) ... */
+    bool yields_to_namesake;          /* ... and whether such a cluster makes this node unready */
 };
 
 /* How a server is, and whether its clients can reach the leader. */
@@ -372,8 +390,9 @@ struct status {
     bool has_lease;            /* this node leads, and reads without a round trip */
     struct digest digest;      /* this node's newest */
     struct snapshot_status snapshot;
-    struct vitals vitals;           /* only in a status on the board (board.h) */
-    bool excluded;                  /* this node is not a member: it was removed, or has not been added yet */
+    struct vitals vitals; /* only in a status on the board (board.h) */
+    bool excluded;        /* this node is not a member: it was removed, or has not been added yet */
+    bool holds_back;      /* it does not begin to lead, because another cluster has its name (raft/namesakes.h) */
     raft_id joining_id, leaving_id; /* the change that is under way (raft/configuration.h) */
     struct members configured;      /* the members of the newest CONFIG entry; count 0: there is none */
     int member_count;

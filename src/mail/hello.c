@@ -49,6 +49,13 @@ void speaker_set_feature_level(struct speaker *self, uint32_t level)
     mutex_unlock(&self->mutex);
 }
 
+void speaker_set_stance(struct speaker *self, enum stance stance)
+{
+    mutex_lock(&self->mutex);
+    self->stance = stance;
+    mutex_unlock(&self->mutex);
+}
+
 void speaker_set_members(struct speaker *self, const struct members *members)
 {
     mutex_lock(&self->mutex);
@@ -82,6 +89,14 @@ static uint32_t get_feature_level(struct speaker *self)
     return level;
 }
 
+static enum stance get_stance(struct speaker *self)
+{
+    mutex_lock(&self->mutex);
+    enum stance stance = self->stance;
+    mutex_unlock(&self->mutex);
+    return stance;
+}
+
 static struct cluster_uuid get_uuid(struct speaker *self)
 {
     mutex_lock(&self->mutex);
@@ -110,6 +125,7 @@ void hello_make(struct hello *hello, struct speaker *self, raft_id receiver, enu
         .feature_level = get_feature_level(self),
         .memory_bytes_max = self->memory_bytes_max,
         .lease_us = self->lease_us,
+        .stance = get_stance(self),
         .peer = self->addresses.peer,
         .client = self->addresses.client,
         .admin = self->addresses.admin,
@@ -133,6 +149,7 @@ struct introduction hello_introduction(const struct hello *hello)
         .lease_us = hello->lease_us,
         .version_highest = hello->version_highest,
         .format_allowed = hello->format_allowed,
+        .stance = hello->stance,
     };
 }
 

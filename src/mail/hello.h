@@ -6,7 +6,8 @@
  *            3. The acceptor checks this hello (hello_check), and that the member has no newer connection (arrivals.h).
  *               If all is well, the acceptor answers with a hello of its own, which repeats the channel and the number
  *               of the connection. Otherwise it closes the connection, and logs the reason. A caller from
- *               another cluster of the same name first gets an answer, so that it can log the reason, too.
+ *               another cluster of the same name first gets an answer, so that it can log the reason, too
+ *               (namesake.h).
  *            4. The caller checks the answer in the same way. If it is bad, the caller closes the connection, logs the
  *               reason, and tries again later.
  *            5. From then on only the caller sends (wire.h). What the acceptor has to say, answers included, goes over
@@ -45,6 +46,7 @@ struct hello { /* as its sender wrote it: do not trust a field before hello_chec
     uint32_t format_allowed;   /* the highest format that the sender lets the cluster use (raft/configuration.h) */
     uint64_t memory_bytes_max; /* how much memory the sender has for the state machine's state; 0: no limit */
     uint32_t lease_us;         /* the longest lease that the sender allows (raft/lease.h); 0: none */
+    uint32_t stance;           /* enum stance */
     struct address peer, client, admin; /* the sender's, as its own config has them */
     bool needs_tls;                     /* the sender refuses plain connections */
     bool has_secret;                    /* the sender has a cluster.secret ... */
@@ -73,6 +75,7 @@ struct speaker {
     struct mutex mutex; /* guards the others */
     struct cluster_uuid cluster_uuid;
     uint32_t feature_level; /* in force */
+    enum stance stance;
     struct members members; /* of the newest CONFIG entry */
 };
 
@@ -80,6 +83,7 @@ void speaker_init(struct speaker *self, const struct mailbox_settings *settings)
 void speaker_fini(struct speaker *self);
 void speaker_set_uuid(struct speaker *self, const struct cluster_uuid *uuid);  /* from any thread */
 void speaker_set_feature_level(struct speaker *self, uint32_t level);          /* from any thread */
+void speaker_set_stance(struct speaker *self, enum stance stance);             /* from any thread */
 void speaker_set_members(struct speaker *self, const struct members *members); /* from any thread */
 
 /* Finds the peer addresses by which this node knows the sender of a hello: from its config, and from its log. The

@@ -183,6 +183,11 @@ void mailbox_set_feature_level(struct mailbox *mailbox, uint32_t level)
     speaker_set_feature_level(&mailbox->shared.self, level);
 }
 
+void mailbox_set_stance(struct mailbox *mailbox, enum stance stance)
+{
+    speaker_set_stance(&mailbox->shared.self, stance);
+}
+
 void mailbox_set_members(struct mailbox *mailbox, const struct members *members)
 {
     speaker_set_members(&mailbox->shared.self, members);

@@ -109,6 +109,9 @@ void mailbox_set_uuid(struct mailbox *mailbox, const struct cluster_uuid *uuid);
 /* Tells the feature level in force, which later hellos name. Members that do not know it are refused from then on. */
 void mailbox_set_feature_level(struct mailbox *mailbox, uint32_t level);
 
+/* Sets the stance of later hellos. Other clusters with our name learn it, and we theirs, by a LETTER_NAMESAKE. */
+void mailbox_set_stance(struct mailbox *mailbox, enum stance stance);
+
 /* Sets the members of the newest CONFIG entry. A member's certificate may name the host that is listed there. */
 void mailbox_set_members(struct mailbox *mailbox, const struct members *members);
 

@@ -7,6 +7,7 @@
 #include "base/credit.h"
 #include "base/memory.h"
 #include "mail/handshake.h"
+#include "mail/namesake.h"
 
 #define BUFFER_BYTES_MIN 512 /* enough for each message of an election */
 #define PORTION_BYTES    (64 * 1024)
@@ -43,8 +44,9 @@ static bool shake_hands(struct arrival *arrival, struct hello *theirs, struct ma
         return false;
     struct hello ours;
     hello_make(&ours, self, theirs->sender, theirs->channel, theirs->connection);
-    if (hello_is_of_namesake(theirs, self))
-        handshake_say(arrival->stream, &ours, err); /* so both ends refuse each other, with a reason */
+    /* A namesake gets an answer, so that both ends refuse each other with a reason. */
+    if (hello_is_of_namesake(theirs, self) && handshake_say(arrival->stream, &ours, err))
+        namesake_meet(&(struct handshake){arrival->stream, self, NULL, false, &ours, theirs, 0}, arrival->shared->pile);
     if (!hello_check(theirs, self, &version, err) || !admit(arrival, &ours, theirs, err))
         return false;
     log_debug(arrival->shared->log, "Connection %" PRIu64 " of %" PRId32 " from %s version=%" PRIu32,

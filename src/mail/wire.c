@@ -187,6 +187,7 @@ struct frame *wire_write_hello(const struct hello *hello)
     hello_packet.feature_level = said.feature_level;
     hello_packet.memory_bytes_max = said.memory_bytes_max;
     hello_packet.lease_us = said.lease_us;
+    hello_packet.stance = said.stance;
     hello_packet.challenge = (ProtobufCBinaryData){said.has_secret ? sizeof said.challenge : 0, said.challenge};
     hello_packet.secret_count = said.secret_count;
     hello_packet.needs_tls = said.needs_tls;
@@ -473,6 +474,7 @@ bool wire_read_hello(const uint8_t *rest, size_t size, struct hello *hello, stru
         .feature_level = said->feature_level,
         .memory_bytes_max = said->memory_bytes_max,
         .lease_us = said->lease_us,
+        .stance = said->stance,
         .needs_tls = said->needs_tls,
         .has_secret = said->challenge.len > 0,
         .secret_count = said->secret_count,

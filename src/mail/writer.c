@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "mail/handshake.h"
+#include "mail/namesake.h"
 #include "net/resolve.h"
 
 #define URGENT_BYTES (256 * 1024) /* how much may wait in an outbox of the urgent channel */
@@ -135,6 +136,7 @@ static bool shake_hands(struct writer *writer, struct stream *stream, struct hel
     if (!handshake_hear(stream, theirs, clock_now_us() + HANDSHAKE_US, stop, err))
         return error_prefix(err, "no answer to our hello");
     struct handshake handshake = {stream, self, stop, true, &ours, theirs, 0};
+    namesake_meet(&handshake, writer->shared->pile);
     uint32_t version;
     return said && hello_check(theirs, self, &version, err) && hello_check_answer(theirs, &ours, err) &&
            (!handshake_needs_proofs(&handshake) || handshake_authenticate(&handshake, err));

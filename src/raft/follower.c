@@ -1,12 +1,14 @@
 /* follower.c - a follower answers requests, and stands for election when it hears from no leader (Figure 2, "Rules for
  * Servers", Followers). */
 #include "raft/append.h"
+#include "raft/catchup.h"
 #include "raft/digest.h"
 #include "raft/healing.h"
 #include "raft/inbox.h"
 #include "raft/install.h"
 #include "raft/lease.h"
 #include "raft/membership.h"
+#include "raft/namesakes.h"
 #include "raft/proposals.h"
 #include "raft/rescue.h"
 #include "raft/roles.h"
@@ -54,6 +56,7 @@ static void answer_append(struct server *server)
         return;
     }
     hear_leader(server);
+    catchup_heard(server);
     append_take(server);
     if (server->commit_index >= server->message->commit_index)
         membership_tell_others(server);
@@ -87,7 +90,7 @@ static bool may_stand(struct server *server)
     else if (must_stand_back(server))
         log_info(server->log, "Not standing cause=\"our data is wrong\"");
     else
-        return membership_obstacle(server) == NULL;
+        return membership_obstacle(server) == NULL && !namesakes_forbid_standing(server);
     return false;
 }
 

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "raft/append.h"
 #include "raft/backlog.h"
+#include "raft/catchup.h"
 #include "raft/changes.h"
 #include "raft/commit.h"
 #include "raft/compaction.h"
@@ -16,6 +17,7 @@
 #include "raft/install.h"
 #include "raft/invariants.h"
 #include "raft/membership.h"
+#include "raft/namesakes.h"
 #include "raft/peers.h"
 #include "raft/proposals.h"
 #include "raft/publish.h"
@@ -262,6 +264,9 @@ static enum mail open_letter(struct server *server)
     case LETTER_LOST:
         peers_note(server);
         break;
+    case LETTER_NAMESAKE:
+        namesakes_note(server);
+        break;
     case LETTER_FLOWING:
         if (letter->link.peer == server->leader_id) /* large entries may be arriving */
             server->log_moved_us = server->now_us;
@@ -494,6 +499,8 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
     inbox_drop(server);
     server_check(server);
     evidence_review(server);
+    namesakes_go_on(server);
+    catchup_go_on(server);
     if (!server->waiting) /* otherwise nothing is known of the new term, so the route stays as it is */
         look_at_route(server);
     trials_check(server);

@@ -7,6 +7,8 @@
 #include "raft/compaction.h"
 #include "raft/healing.h"
 #include "raft/heartbeat.h"
+#include "raft/namesakes.h"
+#include "raft/quorum.h"
 #include "raft/route.h"
 
 #define MINUTE_US 60000000
@@ -39,7 +41,12 @@ static struct vitals vitals_of(const struct server *server)
                            .scrubs = server->settings.scrub_interval_us > 0,
                            .scrubbed_us = server->scrub.ended_wall_us,
                            .scrub_took_us = server->scrub.took_us,
-                           .letter_wait_us = waits_us[0] > waits_us[1] ? waits_us[0] : waits_us[1]};
+                           .letter_wait_us = waits_us[0] > waits_us[1] ? waits_us[0] : waits_us[1],
+                           .is_counted = quorum_is_listed(server, server->self) && !healing_has_debt(server),
+                           .caught_up_until_us = server->catchup.until_us,
+                           .cluster_uuid = server->cluster_uuid,
+                           .namesake_serves = server->namesakes.is_alarmed,
+                           .yields_to_namesake = namesakes_forbid_readiness(server)};
 }
 
 int64_t publish_status(struct server *server)

@@ -2,6 +2,8 @@
 
 #include <assert.h>
 
+#include "raft/namesakes.h"
+
 #define SWEEP_US 1000000
 
 /* ---- Positions ---- */
@@ -146,8 +148,8 @@ void roster_sweep(struct server *server)
         return;
     server->sweep_us = server->now_us + SWEEP_US;
     bool lost = server->excluded || server->leader_id == NO_ONE || server->leader_silent || server->role == CANDIDATE;
-    bool seeks = lost || !server_is_settled(server);
-    if (lost)
+    bool seeks = lost || !server_is_settled(server) || namesakes_are_sought(server);
+    if (lost || namesakes_are_sought(server))
         admit_settings(server);
     for (int i = 0; i < server->peer_count; i++) {
         const struct peer *peer = &server->peers[i];

@@ -2,7 +2,8 @@
  *
  * Who:       the members of the newest CONFIG entry, and every node that is connected to this one. Such a node may wait
  *            to be added, or may lead with a CONFIG entry that we lack (dissertation, section 4.1). Until this node is
- *            sure to be a member, and while it hears no leader, it also calls all nodes of its config file.
+ *            sure to be a member, and while it hears no leader, it also calls all nodes of its config file. A
+ *            cluster that was founded on old data never stops calling those (namesakes.h).
  * Positions: a peer keeps its position until it is forgotten. So positions differ from node to node.
  * Addresses: are hints. The mailbox tries that of the config file, that of the peer's hello, and that of the CONFIG
  *            entry. So the members find each other without a leader, even if all of them have moved. */

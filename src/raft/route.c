@@ -129,6 +129,7 @@ struct status *route_status(const struct server *server)
                               .digest = digest_newest(server),
                               .snapshot = server->compaction.status,
                               .excluded = server->excluded,
+                              .holds_back = server->namesakes.holds_back,
                               .joining_id = server->configuration.joining_id,
                               .leaving_id = server->configuration.leaving_id,
                               .member_count = members->count};

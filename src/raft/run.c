@@ -11,6 +11,7 @@
 #include "raft/inbox.h"
 #include "raft/lease.h"
 #include "raft/membership.h"
+#include "raft/namesakes.h"
 #include "raft/proposals.h"
 #include "raft/reads.h"
 #include "raft/roles.h"
@@ -110,6 +111,7 @@ bool server_init(struct server *server, const struct node_settings *settings, co
     membership_compare(server);
     membership_warn(server);
     begin_with_snapshot(server, &opened->snapshot);
+    namesakes_begin(server);
     return true;
 }
 

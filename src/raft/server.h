@@ -308,6 +308,35 @@ struct evidence {
     int64_t stall_began_us, stall_ended_us;
 };
 
+/* How far this node is behind its cluster (catchup.h). */
+struct catchup {
+    struct catchup_goal {
+        raft_term term;   /* in which it was noted; 0: there is no goal */
+        raft_index index; /* the leader had committed no later entry ... */
+        int64_t noted_us; /* ... at this time */
+        bool is_fixed;    /* later messages do not raise it */
+    } goal;
+    int64_t own_due_us; /* leader: when to note the next goal */
+    int64_t until_us;   /* until when the node counts as one that has caught up; 0: it never has */
+};
+
+/* An unbroken series of hellos from nodes of other clusters with our name. */
+struct sighting {
+    raft_id id;               /* of the node that sent the last one; 0: there was none */
+    struct cluster_uuid uuid; /* of its cluster */
+    int64_t first_us, last_us;
+};
+
+/* Other clusters with our name (namesakes.h). */
+struct namesakes {
+    enum stance stance;       /* ours, as the mailbox was last told */
+    int64_t listens_until_us; /* a founder does not stand before this time */
+    struct sighting majority; /* STANCE_SERVES */
+    struct sighting serving;  /* that, or STANCE_SERVES_ALONE */
+    struct sighting ahead;    /* one of those, or STANCE_FOUNDS of a node that goes first */
+    bool holds_back, is_alarmed;
+};
+
 struct server {
     /* Fixed while the server runs. */
     struct node_settings settings;
@@ -379,6 +408,8 @@ struct server {
     struct compaction compaction;
     struct healing healing;
     struct scrub scrub;
+    struct catchup catchup;
+    struct namesakes namesakes;
     unsigned loads; /* how many snapshots the applier must still load. Meanwhile applied_index does not move */
 
     /* Digests of the state machine's state (digest.h). */

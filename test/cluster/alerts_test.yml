@@ -166,6 +166,30 @@ tests:
           - exp_labels: {job: mailraft, instance: a, severity: critical}
             exp_annotations: {summary: "a has not healed the damage on its disk. Read its log."}
 
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_other_cluster_serves{job="met",instance="a"}', values: 1x3 0x3}
+      - {series: 'mailraft_other_cluster_serves{job="stray",instance="a"}', values: 0x7}
+      - {series: 'mailraft_cluster_info{job="apart",instance="a",uuid="x"}', values: 1x7}
+      - {series: 'mailraft_has_leader{job="apart",instance="a"}', values: 1x3 0x3}
+      - {series: 'mailraft_cluster_info{job="apart",instance="b",uuid="y"}', values: 1x7}
+      - {series: 'mailraft_has_leader{job="apart",instance="b"}', values: 1x7}
+      - {series: 'mailraft_cluster_info{job="stray",instance="a",uuid="x"}', values: 1x7}
+      - {series: 'mailraft_has_leader{job="stray",instance="a"}', values: 1x7}
+      - {series: 'mailraft_cluster_info{job="stray",instance="b",uuid="x"}', values: 1x7}
+      - {series: 'mailraft_has_leader{job="stray",instance="b"}', values: 1x7}
+      - {series: 'mailraft_cluster_info{job="stray",instance="c",uuid="y"}', values: 1x7}
+      - {series: 'mailraft_has_leader{job="stray",instance="c"}', values: 0x7}
+    alert_rule_test:
+      - alertname: MailraftTwoClusters
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: met, severity: critical}
+            exp_annotations: {summary: "Two clusters have the name of met. Keep one of them."}
+          - exp_labels: {job: apart, severity: critical}
+            exp_annotations: {summary: "Two clusters have the name of apart. Keep one of them."}
+      - {alertname: MailraftTwoClusters, eval_time: 5m, exp_alerts: []}
+
   - interval: 1h
     input_series:
       - {series: 'mailraft_scrub_timestamp_seconds{job="mailraft",instance="a"}', values: 60x25}

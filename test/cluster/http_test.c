@@ -129,6 +129,99 @@ Test(http, pages_tell_leader_follower_and_a_lost_majority_apart)
     cluster_free(cluster);
 }
 
+Test(http, healthz_waits_for_a_lost_folder_while_the_others_stay_healthy)
+{
+    struct cluster *cluster = new_nodes(3, STEADY);
+    int lost = start_nodes(cluster) % 3 + 1;
+    for (int id = 1; id <= 3; id++)
+        await_page(cluster, id, "/healthz?verbose", 200, "[+]vote ok\n[+]log ok\n");
+    cluster_kill(cluster, lost);
+    shell(cluster, "rm -r $1/data%d", lost);
+    cluster_node(cluster, lost)->term = 0;
+    cluster_node(cluster, lost)->option = "--"; /* as in conf/kubernetes.yaml */
+    cluster_start_node(cluster, lost, NULL);
+    cluster_expect(cluster, lost, "We came back with an empty folder");
+    await_page(cluster, lost, "/healthz?verbose", 503, "[+]log ok\n");
+    cr_assert_not_null(strstr(answer, "[-]vote failed"));
+    await_page(cluster, lost, "/readyz", 200, "ok");
+    await_page(cluster, lost, "/status", 200, "\"healthy\": false");
+    await_page(cluster, lost % 3 + 1, "/status", 200, "\"healthy\": true");
+    cluster_stop(cluster, lost);
+    cluster_node(cluster, lost)->option = "--rejoin-empty";
+    cluster_start_node(cluster, lost, NULL);
+    cluster_expect(cluster, lost, "The cluster lists our data folder");
+    await_page(cluster, lost, "/healthz", 200, "ok");
+    cluster_free(cluster);
+}
+
+#define QUICK "\"election_timeout_ms\":{\"min\":150,\"max\":300}" /* nobody deposes an only member */
+
+static void start_founder(struct cluster *cluster, int id)
+{
+    memset(cluster->leader_of, 0, sizeof cluster->leader_of); /* another founder may lead in the same term */
+    cluster_start_node(cluster, id, NULL);
+    cluster_expect(cluster, id, "Current Term: 1048"); /* a little above first_term */
+    cluster_expect(cluster, id, EVENT_LEADER);
+    await_page(cluster, id, "/leader", 200, "ok");
+}
+
+/* Lets each of two nodes found a cluster of its own, and starts the first one. */
+static void found_two(struct cluster *cluster)
+{
+    for (int id = 1; id <= 2; id++) {
+        cluster_kill(cluster, id);
+        shell(cluster, "$MAILRAFTD --force-new-cluster --yes $1/node%d.json", id);
+    }
+    cluster->first_term = 1 << 20;
+    start_founder(cluster, 1);
+}
+
+Test(http, two_clusters_with_one_name_are_unready_until_one_is_gone)
+{
+    struct cluster *cluster = new_nodes(2, STEADY);
+    start_nodes(cluster);
+    cluster->secret = "the secret that both clusters have";
+    cluster_make_certificates(cluster, NULL);
+    cluster_write_configs(cluster, QUICK "," WITH_TLS(",\"clients\":false"));
+    found_two(cluster);
+    cluster_pause(cluster, 1);
+    cr_assert_gt(waitpid(cluster_node(cluster, 1)->process.pid, NULL, WUNTRACED), 0);
+    start_founder(cluster, 2);
+    cluster_resume(cluster, 1);
+    for (int id = 1; id <= 2; id++) {
+        await_page(cluster, id, "/readyz", 503, "[-]cluster failed");
+        await_page(cluster, id, "/healthz", 503, "[-]cluster failed");
+        await_page(cluster, id, "/metrics", 200, "\nmailraft_other_cluster_serves 1\n");
+    }
+    char uuid[100];
+    snprintf(uuid, sizeof uuid, "mailraft_cluster_info{uuid=\"%.32s\"} 1\n",
+             strstr(cluster_expect(cluster, 1, "Another cluster with our name"), "other_uuid=") + 11);
+    await_page(cluster, 2, "/metrics", 200, uuid);
+    cluster_kill(cluster, 2);
+    await_page(cluster, 1, "/readyz", 200, "ok");
+    await_page(cluster, 1, "/metrics", 200, "\nmailraft_other_cluster_serves 0\n");
+    cluster_free(cluster);
+}
+
+Test(http, a_cluster_with_our_name_and_another_secret_has_no_effect)
+{
+    struct cluster *cluster = new_nodes(2, STEADY);
+    start_nodes(cluster);
+    for (int id = 1; id <= 2; id++) {
+        cluster->secret = id == 1 ? "the secret of the first cluster" : "the secret of the second cluster";
+        cluster_write_config_of(cluster, id, QUICK);
+    }
+    found_two(cluster);
+    start_founder(cluster, 2);
+    for (int i = 0; i < 3; i++) /* these lines are a second apart */
+        cluster_expect(cluster, 1, "Refused a connection");
+    for (int id = 1; id <= 2; id++) {
+        await_page(cluster, id, "/readyz", 200, "ok");
+        cluster_assert_never(cluster, id, "with our name");
+    }
+    cluster_free(cluster);
+}
+
 static bool has_passed(struct cluster *cluster, void *time_ms)
 {
     (void)cluster;

@@ -141,7 +141,7 @@ Test(way_back, two_survivors_that_both_recover_stay_apart)
 {
     struct cluster *cluster = serving_start(2, STEADY);
     char config[CLUSTER_PATH_MAX];
-    struct process rival = {.name = "rival"}; /* outside of `cluster`, because both lead in the same term */
+    struct process rival = {.name = "rival"}; /* outside of `cluster`, because both would lead in the same term */
     assert_answer_of(cluster, 1, "1", "INCR count");
     cluster_kill(cluster, 1);
     cluster_kill(cluster, 2);
@@ -149,9 +149,9 @@ Test(way_back, two_survivors_that_both_recover_stay_apart)
     start_founder(cluster, 1, run(cluster, 1, FORCE, "--yes", 0, FOUNDED));
     cluster_path(cluster, "node2.json", config);
     process_start(&rival, "rival", (const char *const[]){getenv("MAILRAFTD"), config, NULL}, NULL);
-    process_expect(&rival, REFUSAL);
+    process_expect(&rival, "Holding back: node 1 has another cluster with our name");
     cluster_expect(cluster, 1, REFUSAL);
-    assert_answer_of(cluster, 2, "101", "INCRBY count 100");
+    assert_answer_of(cluster, 2, "-CLUSTERDOWN another cluster has the same name; not executed", "INCRBY count 100");
     process_fini(&rival);
     join_empty(cluster, 2, 1);
     assert_answer_of(cluster, 2, "2", "INCR count");

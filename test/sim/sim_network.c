@@ -37,6 +37,7 @@ struct mailbox {
     struct mailbox_settings settings;
     uint64_t incarnation;
     uint32_t feature_level; /* in force, as the server has told */
+    enum stance stance;
     struct pile *pile;
     bool called[MEMBERS_MAX]; /* the machines to which it keeps connections, by their position */
 };
@@ -121,6 +122,7 @@ static void trace_arrival(struct sim *sim, raft_id to, enum letter_kind kind, co
         snprintf(text, sizeof text, "%s",
                  kind == LETTER_CONNECTED      ? "connected"
                  : kind == LETTER_DISCONNECTED ? "disconnected"
+                 : kind == LETTER_NAMESAKE     ? "namesake"
                  : kind == LETTER_REACHED      ? "reached"
                                                : "lost");
     sim_trace(sim, "%d -> %d %s#%llu %s", own ? to : link->peer, own ? link->peer : to, CHANNEL_NAMES[link->channel],
@@ -553,7 +555,7 @@ static struct introduction introduce(const struct mailbox *mailbox)
 
     return (struct introduction){settings->data_id,         settings->cluster_uuid,     settings->rejoin_empty,
                                  settings->feature_allowed, settings->memory_bytes_max, VERSION_DIARIES,
-                                 settings->lease_us,        settings->format_allowed};
+                                 settings->lease_us,        settings->format_allowed,   mailbox->stance};
 }
 
 static void path_connect(struct sim *sim, struct path *path)
@@ -583,12 +585,31 @@ static void path_connect(struct sim *sim, struct path *path)
     path_release_held(sim, path);
 }
 
-static bool can_connect(struct sim *sim, const struct path *path)
+static bool can_reach(struct sim *sim, const struct path *path)
 {
     const struct life *from = path->from->life, *to = path->to->life;
 
-    return to != NULL && to->mailbox != NULL && !to->paused && !from->paused && !is_cut_off(sim, path) &&
-           belong_together(from->mailbox, to->mailbox);
+    return to != NULL && to->mailbox != NULL && !to->paused && !from->paused && !is_cut_off(sim, path);
+}
+
+static void tell_stance(struct sim *sim, const struct machine *from, struct machine *to)
+{
+    struct delivery *delivery = delivery_new(to, to->life->number, LETTER_NAMESAKE, &(struct link){.peer = from->id});
+
+    delivery->hello = introduce(from->life->mailbox);
+    event_schedule(sim, &delivery->event, sim->now_us + sim->network.delay_max_us);
+}
+
+/* Nodes of two clusters refuse each other, but learn each other's stance (mail/namesake.h). */
+static void meet_namesake(struct sim *sim, const struct path *path)
+{
+    const struct mailbox *caller = path->from->life->mailbox, *acceptor = path->to->life->mailbox;
+
+    if (path->link.channel != CHANNEL_URGENT || caller->stance == STANCE_NONE || acceptor->stance == STANCE_NONE ||
+        cluster_uuid_fits(&caller->settings.cluster_uuid, &acceptor->settings.cluster_uuid))
+        return;
+    tell_stance(sim, path->from, path->to);
+    tell_stance(sim, path->to, path->from);
 }
 
 static void retry_fire(struct event *event)
@@ -598,7 +619,10 @@ static void retry_fire(struct event *event)
     if (path->open || path->from->life == NULL || path->from->life->mailbox == NULL ||
         !path->from->life->mailbox->called[path->to->position])
         return;
-    if (can_connect(the_sim, path)) {
+    bool reaches = can_reach(the_sim, path);
+    if (reaches)
+        meet_namesake(the_sim, path);
+    if (reaches && belong_together(path->from->life->mailbox, path->to->life->mailbox)) {
         path_hasten_closing(the_sim, path);
         if (!is_refused_as_duplicate(the_sim, path)) {
             path_connect(the_sim, path);
@@ -743,6 +767,11 @@ uint64_t mailbox_incarnation(const struct mailbox *mailbox)
 void mailbox_set_uuid(struct mailbox *mailbox, const struct cluster_uuid *uuid)
 {
     mailbox->settings.cluster_uuid = *uuid;
+}
+
+void mailbox_set_stance(struct mailbox *mailbox, enum stance stance)
+{
+    mailbox->stance = stance;
 }
 
 void mailbox_set_members(struct mailbox *mailbox, const struct members *members)

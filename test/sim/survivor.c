@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/feature.h"
+#include "raft/namesakes.h"
 #include "raft/refound.h"
 
 #define REFOUND_CALLS 80      /* roughly the number of disk calls of a recovery */
@@ -61,13 +62,14 @@ static void check_stays_apart(struct sim *sim, raft_id survivor, raft_id id)
     const struct server *server = sim_server(sim, id);
 
     if (server == NULL ||
-        (id == survivor ? server->role != LEADER || server->excluded : server->current_term >= REFOUND_TERM_GAP))
+        (id == survivor ? (server->role != LEADER && !server->namesakes.holds_back) || server->excluded
+                        : server->current_term >= REFOUND_TERM_GAP))
         sim_fail("node %d does not keep the old cluster and the new one of node %d apart", id, survivor);
 }
 
 static void add(struct sim *sim, struct machine *survivor, struct machine *machine, int64_t timeout_us)
 {
-    int64_t end_us = sim->now_us + START_US + 40 * timeout_us;
+    int64_t end_us = sim->now_us + START_US + NAMESAKES_MEMORY_US + 40 * timeout_us;
 
     sim_disk_empty(sim, machine->id);
     machine->settings.members = sim->machines[sim->machine_count - 1]->settings.members;
@@ -100,7 +102,7 @@ void survivor_recover(struct sim *sim, int64_t timeout_us)
     for (int i = 0; i < sim->machine_count; i++)
         if (sim->machines[i] == survivor || proves_birth(sim->machines[i]))
             sim_restart(sim, sim->machines[i]->id);
-    sim_run_us(sim, START_US + 10 * timeout_us);
+    sim_run_us(sim, START_US + NAMESAKES_LISTEN_US + 10 * timeout_us);
     for (int i = 0; i < sim->machine_count; i++) {
         if (sim->machines[i] != survivor && !proves_birth(sim->machines[i]))
             continue;

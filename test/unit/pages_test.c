@@ -40,6 +40,20 @@ Test(pages, livez_fails_only_if_the_disk_the_machine_or_the_loop_hangs)
     check_page(page_livez, 503, "[-]loop");
 }
 
+Test(pages, healthz_needs_no_leader_but_a_vote_and_a_recent_log)
+{
+    status = (struct status){.role = "CANDIDATE", .vitals = {.is_counted = true, .caught_up_until_us = CLOCK_NEVER}};
+    board.published_us = clock_now_us();
+    check_page(page_healthz, 200, "ok");
+    check_page(page_readyz, 503, "[-]leader");
+    status.parted = true;
+    check_page(page_healthz, 503, "[-]data");
+    status.vitals.is_counted = false;
+    check_page(page_healthz, 503, "[-]vote");
+    status.vitals.caught_up_until_us = clock_now_us();
+    check_page(page_healthz, 503, "[-]log");
+}
+
 Test(pages, metrics_show_damage_and_the_scrub_if_it_is_on)
 {
     status.vitals = (struct vitals){.damage_found = 3, .is_damaged = true, .scrubs = true, .scrubbed_us = 7500000};

@@ -1,0 +1,21 @@
+/* catchup.h - whether this node has caught up with its cluster. A rolling update waits for that (admin/health.c).
+ *
+ * Goal:      the node notes the leader's commit index, and the time. It has reached this goal when those entries are
+ *            durable and applied here. One entry of the leader's own term must be applied, too, because until then the
+ *            leader's commit index may be too low. Then the node notes the next goal. Any program can be the leader.
+ * Old mail:  heartbeats wait in the leader's outbox while a node is away, and name old commit indexes. So a follower
+ *            that has not caught up raises each goal for the shortest election timeout, before it goes by it.
+ * Patience:  5 seconds and 10 election timeouts. A node has caught up when it reaches a goal within a quarter of that.
+ *            It has fallen behind when the last goal that it reached is older than all of that. So neither a failover
+ *            nor a burst of writes changes the verdict, but being cut off does. */
+#ifndef RAFT_CATCHUP_H
+#define RAFT_CATCHUP_H
+
+#include "raft/server.h"
+
+void catchup_heard(struct server *server); /* the message is a REQUEST_APPEND_ENTRIES of our leader */
+
+/* Keeps server->catchup.until_us up to date. Called between any two letters. */
+void catchup_go_on(struct server *server);
+
+#endif

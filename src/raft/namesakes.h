@@ -1,0 +1,32 @@
+/* namesakes.h - keeps two clusters with one name from both serving clients, and raises an alarm if they do. A namesake
+ * is a node with our cluster's name and another uuid. Each --restore and --force-new-cluster makes one (refound.h).
+ *
+ * News:      each hello has its sender's stance (base/letter.h). A namesake is refused, but the mailbox reports its
+ *            stance each time that one of the two calls the other. A stance counts for NAMESAKES_MEMORY_US.
+ * Holding:   a founder that has never led listens for NAMESAKES_LISTEN_US. Then it does not stand while a namesake
+ *            serves, or while a founder with a lower id waits, too. A founder may begin to lead just as one with a
+ *            lower id starts. The second one hears of that while it listens, because it calls again and again.
+ * Alarm:     a namesake has said that it serves for two election timeouts. A stray old node cannot do that, because it
+ *            loses its leader or its majority sooner. The alarm makes this node unready. The one exception is a cluster
+ *            of several voters whose namesake is alone, because a single node must not take a majority out of service.
+ * Calling:   a cluster that was founded on old data goes on calling all nodes of its config. Otherwise two founders
+ *            that could not reach each other at their start would never meet. */
+#ifndef RAFT_NAMESAKES_H
+#define RAFT_NAMESAKES_H
+
+#include "raft/server.h"
+
+#define NAMESAKES_LISTEN_US 1000000
+#define NAMESAKES_MEMORY_US 5000000 /* the mailbox calls again within a second */
+
+void namesakes_begin(struct server *server);
+void namesakes_note(struct server *server); /* the letter is a LETTER_NAMESAKE */
+
+/* Keeps our stance up to date, and begins or ends the alarm and the holding back. Called between any two letters. */
+void namesakes_go_on(struct server *server);
+
+bool namesakes_forbid_standing(const struct server *server);
+bool namesakes_forbid_readiness(const struct server *server);
+bool namesakes_are_sought(const struct server *server); /* see "Calling" */
+
+#endif

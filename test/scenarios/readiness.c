@@ -1,0 +1,221 @@
+/* Scenarios about what readiness probes say: whether a node has caught up, and whether two clusters share a name. */
+#include "scenarios/hands.h"
+
+#include "raft/namesakes.h"
+#include "raft/refound.h"
+#include "sim/world.h"
+
+/* ---- Catching up ---- */
+
+static bool has_caught_up(struct sim *sim, raft_id id)
+{
+    const struct server *server = sim_server(sim, id);
+    return server != NULL && server->now_us < server->catchup.until_us;
+}
+
+/* Runs until the very step in which a node has caught up. It must have applied this entry by then. */
+static void await_caught_up(struct sim *sim, raft_id id, raft_index index)
+{
+    int64_t end_us = sim_now_us(sim) + 10 * SECOND;
+    while (!has_caught_up(sim, id))
+        cr_assert(sim_step(sim) && sim_now_us(sim) < end_us, "node %d never catches up", id);
+    cr_assert_geq(sim_server(sim, id)->applied_index, index);
+}
+
+static raft_index write_many(struct sim *sim)
+{
+    raft_id leader = sim_leader(sim);
+    for (int i = 0; i < 30; i++)
+        hands_write(sim, leader, "add 1");
+    return sim_server(sim, leader)->commit_index;
+}
+
+Test(catchup, old_heartbeats_do_not_prove_that_a_restarted_node_has_caught_up)
+{
+    struct sim *sim = hands_open(1, 3);
+    raft_id leader = sim_leader(sim), away = hands_next(leader, 1, 3);
+    hands_keep(leader, away, REQUEST_APPEND_ENTRIES);
+    sim_run_us(sim, 200 * US);
+    hands_keep_nothing();
+    sim_kill(sim, away);
+    hands_lose(leader, away, ANYTHING);
+    raft_index index = write_many(sim);
+    sim_restart(sim, away);
+    sim_run_us(sim, 50 * US);
+    hands_deliver_kept(sim);
+    cr_assert_eq(sim_server(sim, away)->applied_index, hands_last_index(sim, away));
+    hands_lose_nothing();
+    hands_lose(leader, away, ENTRIES);
+    sim_run_us(sim, SECOND);
+    cr_assert_not(has_caught_up(sim, away));
+    hands_lose_nothing();
+    sim_break_connection(sim, leader, away);
+    await_caught_up(sim, away, index);
+    hands_close(sim);
+}
+
+Test(catchup, all_nodes_catch_up_after_a_start_of_all)
+{
+    for (int count = 1; count <= 3; count++) {
+        struct sim *sim = hands_open((uint64_t)count, count);
+        raft_index index = write_many(sim);
+        for (raft_id id = 1; id <= count; id++) {
+            cr_assert(has_caught_up(sim, id));
+            sim_power_cut(sim, id);
+        }
+        for (raft_id id = 1; id <= count; id++) {
+            sim_disk_sync_us(sim, id, 10 * US, 20 * US);
+            sim_restart(sim, id);
+        }
+        for (raft_id id = 1; id <= count; id++)
+            await_caught_up(sim, id, index + 1);
+        hands_close(sim);
+    }
+}
+
+Test(catchup, two_nodes_stay_caught_up_under_load_and_through_a_failover)
+{
+    struct sim *sim = hands_open(1, 3);
+    raft_id dead = sim_leader(sim), one = hands_next(dead, 1, 3), other = hands_next(dead, 2, 3);
+    sim_disk_sync_us(sim, one, 20 * US, 100 * US);
+    sim_power_cut(sim, dead);
+    for (int i = 0; i < 2000; i++) {
+        sim_propose_anywhere(sim, other, "add 1");
+        sim_run_us(sim, 10 * US);
+        cr_assert(has_caught_up(sim, one) && has_caught_up(sim, other));
+    }
+    cr_assert_gt(sim_outcomes(sim, OUTCOME_APPLIED), 100);
+    hands_close(sim);
+}
+
+Test(catchup, a_node_that_is_cut_off_for_long_falls_behind_until_it_is_back)
+{
+    struct sim *sim = hands_open(1, 3);
+    raft_id cut = sim_leader(sim);
+    sim_isolate(sim, cut);
+    sim_run_us(sim, 9 * SECOND);
+    cr_assert_not(has_caught_up(sim, cut));
+    raft_index index = write_many(sim);
+    sim_heal(sim);
+    await_caught_up(sim, cut, index);
+    hands_close(sim);
+}
+
+/* ---- Two clusters under one name ---- */
+
+static void refound_main(void *context)
+{
+    struct machine *machine = context;
+    struct refound_report report;
+    struct mailraft_error err;
+    counting_begin(machine->life);
+    cr_assert(refound_from_folder(&machine->settings, false, &report, &err), "%s", err.message);
+}
+
+/* Stops a cluster of three, and founds a new cluster on each of the first nodes. */
+static struct sim *refound(uint64_t seed, int founders)
+{
+    struct sim *sim = hands_open(seed, 3);
+    write_many(sim);
+    sim_run_us(sim, SECOND);
+    for (raft_id id = 1; id <= 3; id++)
+        sim_kill(sim, id);
+    sim->refounded = true;
+    for (raft_id id = 1; id <= founders; id++)
+        cr_assert(sim_run_on(sim, id, refound_main, sim_machine(sim, id)));
+    return sim;
+}
+
+static bool leads(struct sim *sim, raft_id id)
+{
+    return sim_server(sim, id)->role == LEADER;
+}
+
+static bool is_ready(struct sim *sim, raft_id id)
+{
+    return sim_server(sim, id)->route.open && !namesakes_forbid_readiness(sim_server(sim, id));
+}
+
+static void join(struct sim *sim, raft_id id, raft_id founder)
+{
+    sim_disk_empty(sim, id);
+    sim_restart(sim, id);
+    sim_run_us(sim, SECOND);
+    sim_order(sim, founder, &(struct admin){ADMIN_CHANGE, ADMIN_CHECKED, id, 0, 0});
+    sim_run_us(sim, 2 * SECOND);
+    cr_assert(is_ready(sim, id));
+}
+
+Test(namesakes, one_of_three_founders_serves_whenever_they_start)
+{
+    for (uint64_t seed = 1; seed <= 60; seed++) {
+        struct sim *sim = refound(seed, 3);
+        for (int i = 0; i < 3; i++) {
+            sim_restart(sim, hands_next((raft_id)(seed % 3 + 1), seed % 2 == 0 ? i : 2 * i, 3));
+            sim_run_us(sim, (int64_t)(sim_random(sim) % (1400 * US)));
+        }
+        sim_run_us(sim, NAMESAKES_MEMORY_US + 2 * SECOND);
+        cr_assert_eq(leads(sim, 1) + leads(sim, 2) + leads(sim, 3), 1, "seed %d", (int)seed);
+        for (raft_id id = 1; id <= 3; id++) {
+            cr_assert_eq(is_ready(sim, id), leads(sim, id));
+            cr_assert_eq(sim_server(sim, id)->namesakes.holds_back, !leads(sim, id));
+        }
+        hands_close(sim);
+    }
+}
+
+Test(namesakes, a_founder_holds_back_until_the_old_majority_is_gone)
+{
+    struct sim *sim = refound(1, 1);
+    for (raft_id id = 1; id <= 3; id++)
+        sim_restart(sim, id);
+    sim_run_us(sim, 10 * SECOND);
+    cr_assert(!leads(sim, 1) && is_ready(sim, 2) && is_ready(sim, 3));
+    cr_assert_eq(sim_log_count(sim, 1, "Holding back"), 1);
+    sim_kill(sim, 2);
+    sim_run_us(sim, NAMESAKES_MEMORY_US + 2 * SECOND);
+    cr_assert(is_ready(sim, 1) && sim_log_has(sim, 1, "No longer holding back"));
+    hands_close(sim);
+}
+
+Test(namesakes, two_clusters_that_meet_late_are_unready_until_one_is_gone)
+{
+    struct sim *sim = refound(1, 2);
+    sim_isolate(sim, 1);
+    sim_restart(sim, 1);
+    sim_restart(sim, 2);
+    sim_run_us(sim, 10 * SECOND);
+    cr_assert(is_ready(sim, 1) && is_ready(sim, 2));
+    sim_heal(sim);
+    sim_run_us(sim, 2 * SECOND);
+    for (raft_id id = 1; id <= 2; id++)
+        cr_assert(!is_ready(sim, id) && sim_log_has(sim, id, "Another cluster with our name serves"));
+    sim_kill(sim, 2);
+    sim_run_us(sim, NAMESAKES_MEMORY_US + SECOND);
+    cr_assert(is_ready(sim, 1) && !sim_server(sim, 1)->namesakes.is_alarmed);
+
+    join(sim, 3, 1);
+    sim_restart(sim, 2);
+    sim_run_us(sim, 3 * SECOND);
+    cr_assert(is_ready(sim, 1) && is_ready(sim, 3) && sim_server(sim, 1)->namesakes.is_alarmed);
+    cr_assert(leads(sim, 2) && !is_ready(sim, 2));
+    hands_close(sim);
+}
+
+Test(namesakes, an_old_leader_that_has_just_lost_its_majority_raises_no_alarm)
+{
+    struct sim *sim = refound(1, 1);
+    sim_restart(sim, 2);
+    sim_restart(sim, 3);
+    sim_run_us(sim, 2 * SECOND);
+    raft_id stray = leads(sim, 2) ? 2 : 3;
+    sim_isolate(sim, 1);
+    sim_restart(sim, 1);
+    sim_run_us(sim, 3 * SECOND);
+    sim_kill(sim, 5 - stray);
+    sim_heal(sim);
+    sim_run_us(sim, 3 * SECOND);
+    cr_assert_eq(sim_server(sim, 1)->namesakes.serving.id, stray);
+    cr_assert(is_ready(sim, 1) && !sim_log_has(sim, 1, "Another cluster"));
+    hands_close(sim);
+}
