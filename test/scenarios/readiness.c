@@ -1,8 +1,11 @@
 /* Scenarios about what readiness probes say: whether a node has caught up, and whether two clusters share a name. */
 #include "scenarios/hands.h"
 
+#include "raft/healing.h"
 #include "raft/namesakes.h"
+#include "raft/quorum.h"
 #include "raft/refound.h"
+#include "sim/rot.h"
 #include "sim/world.h"
 
 /* ---- Catching up ---- */
@@ -98,6 +101,59 @@ Test(catchup, a_node_that_is_cut_off_for_long_falls_behind_until_it_is_back)
     raft_index index = write_many(sim);
     sim_heal(sim);
     await_caught_up(sim, cut, index);
+    hands_close(sim);
+}
+
+/* Returns what a node would publish for the probes now. */
+static struct vitals vitals_of(struct sim *sim, raft_id id)
+{
+    static struct board board;
+    struct server *server = sim_server(sim, id);
+    board = (struct board){.period_us = 10 * US};
+    server->settings.board = &board;
+    sim_run_us(sim, 400 * US);
+    server->settings.board = NULL;
+    return board.status->vitals;
+}
+
+Test(catchup, a_learner_is_counted_and_catches_up)
+{
+    struct sim *sim = hands_open(1, 3);
+    raft_id leader = sim_leader(sim), learner = hands_next(leader, 1, 3);
+    sim_order(sim, leader, &(struct admin){ADMIN_CHANGE, ADMIN_CHECKED, 0, learner, 0});
+    sim_run_us(sim, SECOND);
+    cr_assert_not(vitals_of(sim, learner).is_counted);
+    sim_order(sim, leader, &(struct admin){ADMIN_ADD_LEARNER, ADMIN_CHECKED, learner, 0, 0});
+    sim_run_us(sim, 10 * SECOND);
+    cr_assert_not(quorum_is_voter(sim_server(sim, learner), sim_server(sim, learner)->self));
+    cr_assert(vitals_of(sim, learner).is_counted && has_caught_up(sim, learner));
+    hands_close(sim);
+}
+
+static void with_large_files(struct node_settings *settings)
+{
+    settings->segment_bytes = 1024 * 1024;
+}
+
+Test(catchup, a_node_with_a_debt_is_not_counted)
+{
+    struct sim *sim = hands_open_with(1, 3, with_large_files);
+    raft_id leader = sim_leader(sim), damaged = hands_next(leader, 1, 3);
+    char path[DISK_PATH_MAX];
+    write_many(sim);
+    sim_run_us(sim, SECOND);
+    segment_path(SIM_DATA_DIR, sim_server(sim, damaged)->compaction.last_file, path);
+    sim_kill(sim, damaged);
+    rot_at(sim_machine(sim, damaged), path, 15 * DISK_PAGE, ROT_ZEROS);
+    hands_lose(ANYBODY, damaged, ANYTHING);
+    sim_restart(sim, damaged);
+    sim_run_us(sim, SECOND);
+    const struct server *server = sim_server(sim, damaged);
+    cr_assert(healing_has_debt(server) && quorum_counts(server, server->self));
+    cr_assert_not(vitals_of(sim, damaged).is_counted);
+    hands_lose_nothing();
+    sim_run_us(sim, 2 * SECOND);
+    cr_assert(vitals_of(sim, damaged).is_counted && has_caught_up(sim, damaged));
     hands_close(sim);
 }
 
