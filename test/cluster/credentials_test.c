@@ -280,7 +280,7 @@ Test(credentials, a_client_may_update_its_keys_but_not_in_a_flood)
     SSL *client = ask(call(1), "PING\r\n", "+PONG\r\n");
     for (int i = 0; i < 20; i++)
         ask(update_keys(client, 1), "PING\r\n", "+PONG\r\n");
-    assert_closed(update_keys(client, 40));
+    assert_alert(update_keys(client, 40), SSL_AD_INTERNAL_ERROR); /* OpenSSL has stopped amid the packet */
     cluster_expect(cluster, 1, "too many key updates");
     finish();
 }
