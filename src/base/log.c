@@ -21,7 +21,8 @@ struct log {
     int32_t node_id;
     struct thread writer; /* writes the ring to fd */
 
-    atomic_int level; /* enum log_level */
+    atomic_int level;      /* enum log_level */
+    atomic_bool has_state; /* log_set_state() was called */
 
     /* The mutex guards the fields below. Lines are also formatted under it, so that their times rise. */
     struct mutex mutex;
@@ -101,6 +102,12 @@ void log_set_state(struct log *log, uint64_t term, const char *role)
     log->term = term;
     log->role = role;
     mutex_unlock(&log->mutex);
+    log->has_state = true;
+}
+
+bool log_has_state(const struct log *log)
+{
+    return log->has_state;
 }
 
 /* ---- The writer's thread ---- */

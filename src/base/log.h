@@ -36,6 +36,7 @@ void log_drain(struct log *log);
 /* Sets the term and the role for all lines from now on. Only the server's thread calls this. The log keeps the pointer
  * to the role's name. */
 void log_set_state(struct log *log, uint64_t term, const char *role);
+bool log_has_state(const struct log *log); /* whether that has happened; any thread may ask */
 
 /* Returns whether lines of this level are written. Ask before you prepare the text for an expensive line. */
 bool log_enabled(const struct log *log, enum log_level level);

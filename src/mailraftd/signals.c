@@ -68,7 +68,8 @@ static void signal_waiter_main(void *context)
         if (signal > 0)
             take_signal(waiter, signal);
         supervisor_notify(&supervisor, waiter->config->node.board);
-        credentials_watch(waiter->config, waiter->log);
+        if (log_has_state(waiter->log)) /* the node's first line should come before any warning */
+            credentials_watch(waiter->config, waiter->log);
     }
 }
 
