@@ -1,0 +1,60 @@
+/* Scenarios about what the snapshot of a client holds. */
+#include <string.h>
+
+#include "check.h"
+#include "raft/server.h"
+#include "scenarios/caller.h"
+#include "scenarios/served.h"
+
+static bool has_saved(struct sim *sim, void *id)
+{
+    const struct snapshot_status *status = &sim_server(sim, *(raft_id *)id)->compaction.status;
+    return status->ended > 0 && !status->asked;
+}
+
+/* Restarts a follower that has missed many writes. Its disk is slow, so it needs several election timeouts for them. */
+static void save_while_behind(uint64_t seed, const char *command)
+{
+    struct sim *sim = served_cluster_patient(seed, 3, 10 * SECOND);
+    raft_id leader = sim_leader(sim), follower = leader % 3 + 1;
+    char value[1000] = "";
+    memset(value, 'v', sizeof value - 1);
+    sim_kill(sim, follower);
+    struct caller *caller = caller_open(sim, leader);
+    for (int i = 0; i < 1000; i++)
+        cr_assert_str_eq(caller_ask(caller, "SET key%d %s", i % 10, value), "OK");
+    caller_close(caller);
+    raft_index acknowledged = sim_server(sim, leader)->applied_index;
+    sim_restart(sim, follower);
+    sim_disk_sync_us(sim, follower, 40 * MS, 60 * MS);
+    caller = caller_open(sim, follower);
+    cr_assert_str_eq(caller_ask(caller, "DBSIZE"), "10");
+    cr_assert_lt(sim_server(sim, follower)->applied_index, acknowledged);
+    const char *answer = caller_ask(caller, "%s", command);
+    cr_assert_neq(answer[0], '-', "%s", answer);
+    cr_assert(sim_run_until(sim, 60 * SECOND, has_saved, &follower));
+    cr_assert_geq(sim_server(sim, follower)->compaction.status.index, acknowledged);
+    caller_close(caller);
+    sim_free(sim);
+}
+
+Test(backups, a_follower_that_is_behind_saves_all_acknowledged_writes, .timeout = 120)
+{
+    save_while_behind(1, "SAVE");
+    save_while_behind(2, "BGSAVE");
+    save_while_behind(3, "RAFT BACKUP");
+}
+
+Test(backups, a_leader_that_is_cut_off_saves_what_it_has_but_makes_no_backup, .timeout = 120)
+{
+    struct sim *sim = served_cluster(1, 3);
+    raft_id leader = sim_leader(sim);
+    struct caller *saver = caller_open(sim, leader), *backer = caller_open(sim, leader);
+    sim_isolate(sim, leader);
+    caller_say(backer, "RAFT BACKUP");
+    cr_assert_str_eq(caller_ask(saver, "SAVE"), "OK");
+    cr_assert(is_clusterdown(caller_wait(backer)));
+    caller_close(saver);
+    caller_close(backer);
+    sim_free(sim);
+}
