@@ -9,11 +9,12 @@
  * BGSAVE save what this node has, and RAFT BACKUP fails. */
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/memory.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
 #include "store/number.h"
 
-#define LOOK_EVERY_US 10000    /* while SAVE waits */
+#define LOOK_EVERY_US 10000    /* while a command waits */
 #define FETCH_US      60000000 /* how long the keeper may take for a part */
 
 static const struct snapshot_status *newest(const struct session *session)
@@ -156,6 +157,22 @@ static void put_part(struct session *session, void *context, const uint8_t *byte
         reply_put_bulk(session_reply(session), fetch->bytes.bytes, fetch->bytes.size);
 }
 
+/* Asks for a part once the client has read the earlier ones. Otherwise a pipeline would fill the memory with them.
+ * context: a struct fetch. */
+static void ask_keeper(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)bytes, (void)size;
+    session_await_time(session, clock_now_us() + (session->choked ? LOOK_EVERY_US : FETCH_US), NULL);
+    session->current->then = (struct continuation){
+        .finish = session->choked ? ask_keeper : put_part, .drop = memory_free, .context = context};
+    if (session->choked)
+        return;
+    struct letter *letter = letter_new(LETTER_FETCH);
+    letter->number = session->current->arrival;
+    letter->fetch = *(const struct fetch *)context;
+    letter_list_add(&session->sessions->letters, letter);
+}
+
 void run_raft_fetch(struct session *session, const struct text *arguments, size_t count)
 {
     (void)count;
@@ -164,13 +181,10 @@ void run_raft_fetch(struct session *session, const struct text *arguments, size_
         reply_put_error(session_reply(session), "ERR value is not an integer or out of range");
         return;
     }
-    session_await_time(session, clock_now_us() + FETCH_US, NULL);
-    session->current->then = (struct continuation){.finish = put_part};
-    struct letter *letter = letter_new(LETTER_FETCH);
-    letter->number = session->current->arrival;
-    letter->fetch =
+    struct fetch *fetch = memory_new(sizeof *fetch);
+    *fetch =
         (struct fetch){.transfer = (uint64_t)transfer, .offset = (uint64_t)offset, .asker = session->sessions->pile};
-    letter_list_add(&session->sessions->letters, letter);
+    ask_keeper(session, fetch, NULL, 0);
 }
 
 void saving_take_part(struct sessions *sessions, const struct letter *letter)

@@ -1,4 +1,4 @@
-/* BGSAVE, SAVE, LASTSAVE and RAFT BACKUP. */
+/* BGSAVE, SAVE, LASTSAVE, RAFT BACKUP and RAFT FETCH. */
 #include "base/bytes.h"
 #include "unit/desk.h"
 
@@ -112,6 +112,23 @@ Test(saving, bgsave_works_in_a_transaction)
     name_index(0, 41);
     tell(false, 0, false);
     cr_assert_str_eq(desk_asked(), "STATUS; SAVE 41; [LITERAL +Background saving started]");
+}
+
+Test(saving, raft_fetch_waits_until_the_client_has_read_the_last_part)
+{
+    client_reads_nothing(client);
+    client_says(client, "RAFT FETCH 7 0\r\nRAFT FETCH 7 4\r\n");
+    cr_assert_str_eq(desk_asked(), "FETCH 0");
+    struct letter part = {.number = client_session(client)->blocking->arrival,
+                          .fetch.bytes = {(uint8_t *)"SNAP", 4, 4}};
+    saving_take_part(desk_sessions(), &part);
+    desk_pass(LOOK_US);
+    desk_pass(LOOK_US);
+    cr_assert_str_eq(desk_asked(), "");
+    client_reads_on(client);
+    desk_pass(LOOK_US);
+    cr_assert_str_eq(client_hears(client), "$4\r\nSNAP\r\n");
+    cr_assert_str_eq(desk_asked(), "FETCH 4");
 }
 
 Test(saving, save_is_not_allowed_in_a_transaction)
