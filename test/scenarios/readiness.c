@@ -206,12 +206,14 @@ Test(namesakes, one_of_three_founders_serves_whenever_they_start)
 {
     for (uint64_t seed = 1; seed <= 60; seed++) {
         struct sim *sim = refound(seed, 3);
+        bool start_together = seed <= 12;
         for (int i = 0; i < 3; i++) {
             sim_restart(sim, hands_next((raft_id)(seed % 3 + 1), seed % 2 == 0 ? i : 2 * i, 3));
-            sim_run_us(sim, (int64_t)(sim_random(sim) % (1400 * US)));
+            sim_run_us(sim, (int64_t)(sim_random(sim) % (start_together ? 100 * US : 1400 * US)));
         }
         sim_run_us(sim, NAMESAKES_MEMORY_US + 2 * SECOND);
         cr_assert_eq(leads(sim, 1) + leads(sim, 2) + leads(sim, 3), 1, "seed %d", (int)seed);
+        cr_assert(leads(sim, 1) || !start_together);
         for (raft_id id = 1; id <= 3; id++) {
             cr_assert_eq(is_ready(sim, id), leads(sim, id));
             cr_assert_eq(sim_server(sim, id)->namesakes.holds_back, !leads(sim, id));
