@@ -93,20 +93,26 @@ Test(backup, shows_a_client_certificate_and_checks_the_name_of_the_node)
     cluster_free(cluster);
 }
 
+/* Returns as soon as the node has opened its port for clients. */
+static void restart(struct cluster *cluster, int id)
+{
+    cluster_start_node(cluster, id, NULL);
+    shell(cluster, "until redis-cli -p %d ECHO up 2>/dev/null; do sleep 0.01; done",
+          cluster_node(cluster, id)->client_port);
+}
+
 Test(backup, holds_what_a_follower_has_missed_and_old_data_only_on_request)
 {
     struct cluster *cluster = serving_start(3, STEADY ",\"client_timeout_ms\":30000");
     int leader = cluster_settle(cluster), follower = leader % 3 + 1;
     cluster_stop(cluster, follower);
     fill(cluster, leader);
-    cluster_start_node(cluster, follower, NULL);
-    cluster_expect(cluster, follower, "Clients connect to");
+    restart(cluster, follower);
     shell(cluster, "mailraftd --backup - node%d.json | mailraftd --verify - | grep ' keys=%d '", follower, KEYS);
     for (int id = 1; id <= 3; id++)
         cluster_kill(cluster, id);
     cluster_write_configs(cluster, STEADY ",\"client_timeout_ms\":500");
-    cluster_start_node(cluster, follower, NULL);
-    cluster_expect(cluster, follower, "Clients connect to");
+    restart(cluster, follower);
     shell(cluster,
           "mkdir kept; fails 1 --allow-stale mailraftd --backup kept node%d.json; test -z \"$(ls kept)\"\n"
           "mailraftd --backup kept --allow-stale node%d.json | grep ': stale backup'\n"
