@@ -13,6 +13,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "mailraftd/draft.h"
+#include "mailraftd/secret_file.h"
 #include "storage/snapshot.h"
 
 #define TIMEOUT_S     600
@@ -20,7 +21,8 @@
 
 struct backup {
     struct backup_settings settings; /* with all defaults */
-    char password[CONFIG_SECRET_MAX + 3], path[DISK_PATH_MAX], metrics_file[DISK_PATH_MAX];
+    struct secret_file passwords;
+    char path[DISK_PATH_MAX], metrics_file[DISK_PATH_MAX];
     time_t began_s;
     struct node_client *client;
     struct client_reply reply; /* the node's last one */
@@ -43,8 +45,6 @@ static bool take_config(struct client_settings *client, const struct config *con
     const struct tls_port *port = &config->service.clients.port;
     if (client->address.port == 0)
         client->address = members->list[members_find(members, config->node.id)].client;
-    if (config->password.text[0] != '\0')
-        client->password = config->password.text;
     if (port->used && client->authorities == NULL)
         client->authorities = config->tls_files.authorities;
     if (port->used && port->checks_others && client->certificate == NULL && client->key == NULL) {
@@ -56,32 +56,34 @@ static bool take_config(struct client_settings *client, const struct config *con
                        config->node.id);
 }
 
-static bool read_password(struct backup *work, struct mailraft_error *err)
+/* Reads a file of passwords as a node does. */
+static bool find_passwords(struct backup *work, const struct config *config, struct mailraft_error *err)
 {
-    const char *path = work->settings.password_file;
-    FILE *file = fopen(path, "re");
-    if (file == NULL)
-        return error_raise_os(err, &CONFIG_ERROR, "Couldn't open %s", path);
-    bool has_line = fgets(work->password, sizeof work->password, file) != NULL;
-    fclose(file);
-    work->password[has_line ? strcspn(work->password, "\r\n") : 0] = '\0';
-    work->settings.client.password = work->password;
-    return work->password[0] != '\0' || error_raise(err, &CONFIG_ERROR, "%s has no password in its first line", path);
+    struct config_secret source = {.text = ""};
+    const char *variable = getenv("REDISCLI_AUTH");
+    if (work->settings.password_file != NULL)
+        snprintf(source.file, sizeof source.file, "%s", work->settings.password_file);
+    else if (config != NULL)
+        source = config->password;
+    else if (variable != NULL)
+        snprintf(source.text, sizeof source.text, "%s", variable);
+    if (!secret_file_read("password", &source, 1, &work->passwords, err))
+        return false;
+    for (int i = 0; i < work->passwords.count; i++)
+        work->settings.client.passwords[i] = work->passwords.values[i];
+    return true;
 }
 
 static bool complete_client(struct backup *work, const struct config *config, struct mailraft_error *err)
 {
     struct client_settings *client = &work->settings.client;
-    const char *password = getenv("REDISCLI_AUTH");
-    if (config == NULL && password != NULL && password[0] != '\0')
-        client->password = password;
     if (client->timeout_s == 0)
         client->timeout_s = TIMEOUT_S;
     if (config != NULL && !take_config(client, config, err))
         return false;
     if ((client->certificate == NULL) != (client->key == NULL) || (client->key != NULL && client->authorities == NULL))
         return error_raise(err, &CONFIG_ERROR, "a client certificate needs --tls-cert, --tls-key and --tls-ca");
-    return work->settings.password_file == NULL || read_password(work, err);
+    return find_passwords(work, config, err);
 }
 
 static bool choose_paths(struct backup *work, struct mailraft_error *err)

@@ -163,9 +163,11 @@ static bool shake_hands(struct node_client *client, struct mailraft_error *err)
 static bool log_in(struct node_client *client, struct mailraft_error *err)
 {
     struct client_reply reply = {.type = 0};
-    bool good = exchange(client, (const char *[]){"AUTH", client->settings.password, NULL}, &reply, err) &&
-                (reply.type == '+' ||
-                 error_raise(err, &NETWORK_ERROR, "%s refused the login: %.200s", client->name, reply.bytes.bytes));
+    bool good = true;
+    for (const char *const *next = client->settings.passwords; good && *next != NULL && reply.type != '+'; next++)
+        good = exchange(client, (const char *[]){"AUTH", *next, NULL}, &reply, err);
+    if (good && reply.type != '+')
+        good = error_raise(err, &NETWORK_ERROR, "%s refused the login: %.200s", client->name, reply.bytes.bytes);
     buffer_fini(&reply.bytes);
     return good;
 }
@@ -185,7 +187,7 @@ static bool open_connection(struct node_client *client, struct mailraft_error *e
     limit_silence(client, wait_s);
     client->io = BIO_new_socket(stream_fd(client->stream), BIO_NOCLOSE);
     if ((client->tls != NULL && !shake_hands(client, err)) ||
-        (client->settings.password != NULL && !log_in(client, err)))
+        (client->settings.passwords[0] != NULL && !log_in(client, err)))
         return false;
     limit_silence(client, client->settings.timeout_s);
     return true;

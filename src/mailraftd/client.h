@@ -9,13 +9,14 @@
 #include "base/buffer.h"
 #include "base/error.h"
 #include "base/member.h"
+#include "base/secret.h"
 
 struct client_settings { /* the texts are borrowed */
     struct address address;
-    const char *password;          /* NULL: none */
-    const char *authorities;       /* a file in PEM; NULL: no TLS */
-    const char *certificate, *key; /* likewise; NULL: none is shown */
-    int32_t timeout_s;             /* how long the node may stay silent */
+    const char *passwords[SECRET_VALUES_MAX + 1]; /* are tried in turn; NULL ends them */
+    const char *authorities;                      /* a file in PEM; NULL: no TLS */
+    const char *certificate, *key;                /* likewise; NULL: none is shown */
+    int32_t timeout_s;                            /* how long the node may stay silent */
 };
 
 struct client_reply {

@@ -77,6 +77,24 @@ Test(backup, the_lines_of_the_manual_work_with_tls_and_a_password)
     cluster_free(cluster);
 }
 
+Test(backup, reads_a_file_of_passwords_as_the_node_does)
+{
+    struct cluster *cluster = serving_new(1, STEADY ",\"requirepass\":{\"file\":\"password\"}");
+    shell(cluster, "echo right >password");
+    cluster_start_node(cluster, 1, NULL);
+    cluster_await_birth(cluster);
+    shell(cluster,
+          "mailraftd --backup b.snap node1.json; sed 's/\"password\"/\"copy\"/' node1.json >copy.json\n"
+          "for text in 'right\\nnew\\n' 'new\\r\\nright' '\\xef\\xbb\\xbfright\\r\\n' 'right \\n'; do\n"
+          "    printf \"$text\" >copy; mailraftd --backup b.snap copy.json\n"
+          "    mailraftd --backup b.snap --node 127.0.0.1:%d --password-file copy\n"
+          "done\n"
+          "printf 'old\\nolder\\n' >copy; fails 1 WRONGPASS mailraftd --backup b.snap --password-file copy node1.json\n"
+          ": >copy; fails 2 'must hold one line' mailraftd --backup b.snap --password-file copy node1.json",
+          cluster->nodes[0].client_port);
+    cluster_free(cluster);
+}
+
 Test(backup, shows_a_client_certificate_and_checks_the_name_of_the_node)
 {
     struct cluster *cluster = serving_new(1, STEADY "," WITH_TLS(",\"client_certificates\":true"));
