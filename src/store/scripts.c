@@ -102,7 +102,7 @@ static bool should_postpone(const struct scripts *scripts)
     return !scripts->is_protected && clock_now_us() - scripts->trial_began_us < EARLY_US;
 }
 
-/* Runs a command of a script. If a long one would have to be postponed, the command is asked to be short. */
+/* Runs a command in the trial. If a long one would have to be postponed, the command is asked to be short. */
 static void run_command(struct scripts *scripts, enum store_op op, struct store_call *call)
 {
     bool gave_way = false;
@@ -111,7 +111,9 @@ static void run_command(struct scripts *scripts, enum store_op op, struct store_
     trial_run(scripts->trial, op, scripts->database, call);
     call->gave_way = NULL;
     scripts->has_long_command |= gave_way || call->visited + call->worked - items_before >= WORK_LONG;
-    if (gave_way)
+    if (gave_way && scripts->state == IDLE) /* a request without a script; no other thread changes this state */
+        scripts->state = CANCELLED;
+    else if (gave_way)
         stop(scripts, CANCELLED);
 }
 
@@ -372,19 +374,19 @@ void store_script(struct store_call *call)
 
 void scripts_run(struct scripts *scripts, enum store_op op, unsigned database, struct store_call *call)
 {
-    if (must_stop(scripts))
+    if (scripts->state != IDLE && must_stop(scripts))
         return;
     scripts->database = database;
     if (STORE_OPERATIONS[op].script)
         store_run(op, call);
     else
-        trial_run(scripts->trial, op, database, call);
+        run_command(scripts, op, call);
 }
 
 enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffer *answer)
 {
     enum script_state state = atomic_exchange(&scripts->state, IDLE);
-    if (state == IDLE) /* a request without a script cannot be stopped */
+    if (state == IDLE) /* a request without a script, which has not given way */
         state = RUNS;
     if (state == RUNS && !scripts->trial->is_full)
         return MAILRAFT_TRIED;

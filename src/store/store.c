@@ -129,10 +129,8 @@ static void run_next(struct store *store, struct store_contents *contents, struc
     call->arguments = store->arguments;
     if ((contents->flags & STORE_TRIED) != 0) /* the trial has allowed this work, so it must not be refused now */
         call->worked = call->taken_bytes = 0;
-    if (contents->script != 0)
+    if (contents->needs_trial)
         scripts_run(store->scripts, op, contents->database, call);
-    else if (contents->needs_trial)
-        trial_run(&store->trial, op, contents->database, call);
     else
         store_run(op, call);
     store_bound_answer(call, began);

@@ -123,6 +123,8 @@ static const struct mailraft_buffer *request_of(const char *line)
     struct store_request building;
     struct text words[WORDS_MAX];
     size_t count = 0;
+    bool joins = *line == '&';
+    line += joins;
     buffer_clear(&request);
     store_request_begin(&building, &request, strchr(line, '\t') != NULL ? STORE_TRANSACTION : 0);
     store_request_ops(&building);
@@ -134,6 +136,8 @@ static const struct mailraft_buffer *request_of(const char *line)
         store_request_op(&building, command_of(words, count, &twins.answer)->op, words + 1, count - 1);
         count = 0;
     } while (*line++ != '\0');
+    if (joins)
+        store_request_join(&request);
     return &request;
 }
 

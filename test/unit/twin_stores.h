@@ -27,7 +27,8 @@ void twins_close(void);
 void twins_run(const struct mailraft_buffer *request);
 
 /* Carries out a command that is given as words with '|' between them. Tabs separate the commands of a transaction.
- * Returns the answer with spaces for line ends, valid until the next call. */
+ * With '&' in front, a command without a script joins a trial. Returns the answer with spaces for line ends, valid
+ * until the next call. */
 const char *twins_ask(const char *line);
 
 const char *twins_answer(void); /* the last one, as twins_ask() returns it */

@@ -274,3 +274,22 @@ Test(work, a_long_search_in_a_script_gives_way_before_its_end)
     assert_postponed_once("redis.call('lrem', 'l', 0, 'y')", ":0");
     cr_assert_str_eq(twins_try((const char *const[]){"eval|return redis.call('lpos', 'l', 'x')|0", NULL}), ":0");
 }
+
+/* A trial that the machine has delayed is not postponed, so there are several tries. */
+Test(work, a_long_command_beside_a_script_gives_way_and_then_takes_effect_once)
+{
+    static const char *const ROWS[][2] = {{"&sunionstore|copy|s", ":50000"},
+                                          {"&incr|n\tsunionstore|copy|s\tincr|n", "*3 :1 :50000 :2"},
+                                          {"incr|n\tsunionstore|copy|s\teval|return 7|0", "*3 :3 :50000 :7"}};
+    call_50000_times("'sadd', 's', i");
+    for (size_t i = 0; i < sizeof ROWS / sizeof ROWS[0]; i++) {
+        const char *const commands[] = {ROWS[i][0], NULL};
+        twins_ask("del|copy");
+        for (int tries = 0; strcmp(twins_try(commands), "postponed") != 0; tries++)
+            cr_assert_lt(tries, 20, "%s is never postponed", ROWS[i][0]);
+        cr_assert_eq(twins.effects.size, 0);
+        cr_assert_str_eq(twins_try(commands), ROWS[i][1]);
+        cr_assert(twins_apply_effects());
+        cr_assert_str_eq(twins_ask("scard|copy"), ":50000");
+    }
+}
