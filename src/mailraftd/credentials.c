@@ -13,15 +13,7 @@
 #define DAY_S (24 * 60 * 60)
 
 /* The files that credentials come from. The secrets are first, so that their numbers also index SECRETS. */
-enum source {
-    SOURCE_PASSWORD,
-    SOURCE_SECRET,
-    SOURCE_CERTIFICATE,
-    SOURCE_KEY,
-    SOURCE_AUTHORITIES,
-    SOURCE_CONFIG,
-    SOURCE_COUNT
-};
+enum source { SOURCE_PASSWORD, SOURCE_SECRET, SOURCE_CERTIFICATE, SOURCE_KEY, SOURCE_AUTHORITIES, SOURCE_COUNT };
 
 static const struct {
     const char *key;
@@ -42,28 +34,33 @@ struct credentials {
     bool oddities_logged;
     int64_t warned_s; /* when the last warning about the expiry was due; 0: there was none */
 
-    char paths[SOURCE_CONFIG][DISK_PATH_MAX]; /* as the last valid config names them; "": none */
-    struct stamps seen;                       /* at the last look ... */
-    int64_t seen_us;                          /* ... which was at this time */
-    struct mailraft_error failure;            /* of the last reload; no class: it succeeded */
+    struct config wanted;          /* the last valid config that was read. It names the files to watch */
+    bool is_config_due;            /* the operator has asked for a reload, and none has succeeded since */
+    struct stamps seen;            /* at the last look ... */
+    int64_t seen_us;               /* ... which was at this time */
+    struct mailraft_error failure; /* of the last reload; no class: it succeeded */
 };
 
 /* ---- Files ---- */
 
-static void note_paths(struct credentials *credentials, const struct config *config)
+static const char *path_of(const struct credentials *credentials, int source)
 {
-    strcpy(credentials->paths[SOURCE_PASSWORD], config->password.file);
-    strcpy(credentials->paths[SOURCE_SECRET], config->cluster_secret.file);
-    strcpy(credentials->paths[SOURCE_CERTIFICATE], config->tls_files.certificate);
-    strcpy(credentials->paths[SOURCE_KEY], config->tls_files.key);
-    strcpy(credentials->paths[SOURCE_AUTHORITIES], config->tls_files.authorities);
+    const struct config *wanted = &credentials->wanted;
+    const char *const paths[SOURCE_COUNT] = {
+        [SOURCE_PASSWORD] = wanted->password.file,
+        [SOURCE_SECRET] = wanted->cluster_secret.file,
+        [SOURCE_CERTIFICATE] = wanted->tls_files.certificate,
+        [SOURCE_KEY] = wanted->tls_files.key,
+        [SOURCE_AUTHORITIES] = wanted->tls_files.authorities,
+    };
+    return paths[source];
 }
 
-static struct stamps take_stamps(const struct config *config)
+static struct stamps take_stamps(const struct credentials *credentials)
 {
     struct stamps stamps = {0};
     for (int i = 0; i < SOURCE_COUNT; i++) {
-        const char *path = i == SOURCE_CONFIG ? config->path : config->credentials->paths[i];
+        const char *path = path_of(credentials, i);
         struct stat status = {0};
         if (path[0] != '\0' && stat(path, &status) != 0)
             stamps.of[i].os_errno = errno;
@@ -83,8 +80,7 @@ static bool same_stamps(const struct stamps *one, const struct stamps *other)
 
 /* ---- Loading ---- */
 
-struct reading { /* credentials that are not in force yet */
-    struct config config;
+struct reading {          /* credentials that are not in force yet */
     struct stamps stamps; /* from before the files were read */
     struct secret_file secrets[SECRET_COUNT];
 };
@@ -100,9 +96,10 @@ static bool read_secrets(const struct config *config, struct secret_file secrets
 }
 
 /* Loads the certificates, and puts them in force together with the secrets. */
-static bool apply(const struct config *config, const struct tls_files *files,
-                  const struct secret_file secrets[SECRET_COUNT], struct mailraft_error *err)
+static bool apply(const struct config *config, const struct secret_file secrets[SECRET_COUNT],
+                  struct mailraft_error *err)
 {
+    const struct tls_files *files = &config->credentials->wanted.tls_files;
     if (config->node.port.tls != NULL && !tls_load(config->node.port.tls, files, err))
         return false;
     secret_file_apply(&secrets[SOURCE_PASSWORD], config->service.sessions.password);
@@ -119,11 +116,10 @@ bool credentials_open(struct config *config, struct mailraft_error *err)
         config->node.port.tls = config->service.clients.port.tls = tls_new();
         config->service.sessions.certificate_expiry_s = tls_expiry_s(config->node.port.tls);
     }
-    note_paths(credentials, config);
-    credentials->loaded = credentials->seen = take_stamps(config);
+    credentials->wanted = *config;
+    credentials->loaded = credentials->seen = take_stamps(credentials);
     credentials->seen_us = clock_now_us();
-    return read_secrets(config, credentials->secrets, err) &&
-           apply(config, &config->tls_files, credentials->secrets, err);
+    return read_secrets(config, credentials->secrets, err) && apply(config, credentials->secrets, err);
 }
 
 bool credentials_check(const struct config *config, struct mailraft_error *err)
@@ -207,7 +203,7 @@ static void warn(const struct config *config, struct log *log)
 /* Refuses a change that would leave a port unprotected, or would take effect only after a restart. */
 static bool check_change(const struct config *config, const struct reading *reading, struct mailraft_error *err)
 {
-    const struct config *wanted = &reading->config;
+    const struct config *wanted = &config->credentials->wanted;
     const struct tls_port *clients = &config->service.clients.port, *wanted_clients = &wanted->service.clients.port;
     for (int i = 0; i < SECRET_COUNT; i++)
         if (config->credentials->secrets[i].count > 0 && reading->secrets[i].count == 0)
@@ -228,21 +224,31 @@ static bool check_whole(const struct credentials *credentials, const struct read
         if (credentials->secrets[i].is_ended && !reading->secrets[i].is_ended &&
             credentials->loaded.of[i].inode == reading->stamps.of[i].inode)
             return error_raise(err, &CONFIG_ERROR, "%s.file: %s may be cut off; end its last line, or send SIGHUP",
-                               SECRETS[i].key, credentials->paths[i]);
+                               SECRETS[i].key, path_of(credentials, i));
     return true;
 }
 
-/* Reads and checks the config and all files that it names. From now on, these are the files to watch. */
+/* Reads the config's file again. From now on, the files that it names are the ones to watch. */
+static bool read_config(const struct config *config, struct mailraft_error *err)
+{
+    struct config *fresh = memory_new(sizeof *fresh);
+    bool good = config_read(config->path, config->node.id, fresh, err);
+    if (good)
+        config->credentials->wanted = *fresh;
+    memory_free(fresh);
+    return good;
+}
+
+/* Reads and checks all files. The config is among them only on request, because an operator may have edited it for a
+ * later restart. A first password would then lock clients out at once, and a first secret would split the cluster. */
 static bool read_all(const struct config *config, struct reading *reading, struct mailraft_error *err)
 {
-    struct stamps before = reading->stamps = take_stamps(config);
-    if (!config_read(config->path, config->node.id, &reading->config, err))
+    struct credentials *credentials = config->credentials;
+    if (credentials->is_config_due && !read_config(config, err))
         return false;
-    note_paths(config->credentials, &reading->config);
-    reading->stamps = take_stamps(config);
-    reading->stamps.of[SOURCE_CONFIG] = before.of[SOURCE_CONFIG];
-    return read_secrets(&reading->config, reading->secrets, err) && check_change(config, reading, err) &&
-           credentials_check(&reading->config, err);
+    reading->stamps = take_stamps(credentials);
+    return read_secrets(&credentials->wanted, reading->secrets, err) && check_change(config, reading, err) &&
+           credentials_check(&credentials->wanted, err);
 }
 
 static void note_success(const struct config *config, const struct reading *reading, struct log *log)
@@ -251,6 +257,7 @@ static void note_success(const struct config *config, const struct reading *read
     memcpy(credentials->secrets, reading->secrets, sizeof credentials->secrets);
     credentials->loaded = reading->stamps;
     credentials->failure.class = NULL;
+    credentials->is_config_due = false;
     credentials->oddities_logged = false;
     credentials->warned_s = 0;
     credentials_publish(config);
@@ -272,12 +279,12 @@ static void note_failure(const struct config *config, const struct mailraft_erro
 void credentials_reload(const struct config *config, struct log *log)
 {
     struct mailraft_error err;
-    struct reading *reading = memory_new(sizeof *reading);
-    if (read_all(config, reading, &err) && apply(config, &reading->config.tls_files, reading->secrets, &err))
-        note_success(config, reading, log);
+    struct reading reading;
+    config->credentials->is_config_due = true;
+    if (read_all(config, &reading, &err) && apply(config, reading.secrets, &err))
+        note_success(config, &reading, log);
     else
         note_failure(config, &err, true, log);
-    memory_free(reading);
     warn(config, log);
 }
 
@@ -286,16 +293,15 @@ void credentials_reload(const struct config *config, struct log *log)
 static void reload_rested(const struct config *config, struct log *log)
 {
     struct mailraft_error err;
-    struct reading *reading = memory_new(sizeof *reading);
-    bool good = read_all(config, reading, &err) && check_whole(config->credentials, reading, &err);
-    struct stamps after = take_stamps(config);
-    if (same_stamps(&after, &config->credentials->seen)) {
-        if (good && apply(config, &reading->config.tls_files, reading->secrets, &err))
-            note_success(config, reading, log);
-        else
-            note_failure(config, &err, false, log);
-    }
-    memory_free(reading);
+    struct reading reading;
+    bool good = read_all(config, &reading, &err) && check_whole(config->credentials, &reading, &err);
+    struct stamps after = take_stamps(config->credentials);
+    if (!same_stamps(&after, &config->credentials->seen))
+        return;
+    if (good && apply(config, reading.secrets, &err))
+        note_success(config, &reading, log);
+    else
+        note_failure(config, &err, false, log);
 }
 
 void credentials_watch(const struct config *config, struct log *log)
@@ -303,7 +309,7 @@ void credentials_watch(const struct config *config, struct log *log)
     struct credentials *credentials = config->credentials;
     if (clock_now_us() - credentials->seen_us < CREDENTIALS_PERIOD_S * 1000000)
         return;
-    struct stamps stamps = take_stamps(config);
+    struct stamps stamps = take_stamps(credentials);
     bool is_due = credentials->failure.class != NULL || !same_stamps(&stamps, &credentials->loaded);
     if (is_due && same_stamps(&stamps, &credentials->seen))
         reload_rested(config, log);

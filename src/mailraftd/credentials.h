@@ -1,7 +1,8 @@
 /* credentials.h - loads the certificate, the clients' password and the cluster's secret that a config names.
  *
  * Changes:   the node notices changed files by stat(2), which follows symbolic links as Kubernetes swaps them. It reads
- *            them when none has changed for a whole period, because a writer may be halfway through.
+ *            them when none has changed for a whole period, because a writer may be halfway through. It reads the
+ *            config again only after credentials_reload().
  * Threads:   one at a time. The node's threads use the loaded credentials meanwhile.
  * Ownership: the config's settings point to the credentials, which last as long as the process. */
 #ifndef MAILRAFTD_CREDENTIALS_H

@@ -630,6 +630,8 @@ Test(credentials, a_host_name_with_a_final_dot_fits_its_certificate)
 
 /* ---- Changes without a gap, and without a signal ---- */
 
+#define MOUNTED_PASSWORD "\"requirepass\":{\"file\":\"mount{id}/password\"}"
+
 /* Runs a step of the manual's recipe on the files "password" and "secret". */
 static void run_recipe(int step)
 {
@@ -682,20 +684,35 @@ static bool logs_in(const char *password)
     return strcmp(serving_ask_node(cluster, 1, "AUTH %s", password), "OK") == 0;
 }
 
-Test(credentials, the_recipe_changes_the_secret_while_clients_write_and_nodes_restart)
+static void read_password(char password[65])
 {
-    prepare_mounts(3, STEADY);
+    char path[CLUSTER_PATH_MAX];
+    cluster_path(cluster, "password", path);
+    FILE *file = fopen(path, "r");
+    cr_assert(file != NULL && fscanf(file, "%64s", password) == 1 && fclose(file) == 0);
+}
+
+Test(credentials, the_recipe_changes_password_and_secret_while_clients_write_and_nodes_restart)
+{
+    char password[65];
+    prepare_mounts(3, STEADY "," MOUNTED_PASSWORD);
     for (int id = 1; id <= 3; id++)
         cluster_start_node(cluster, id, NULL);
     cluster_settle(cluster);
     cluster_await_birth(cluster);
-    struct load *load = load_start(cluster, 3);
+    struct load *load = load_start_with_password(cluster, 3, "sesame");
     for (int step = 1; step <= 2; step++) {
         run_recipe(step);
+        if (step == 2) { /* all nodes still accept both passwords */
+            read_password(password);
+            load_change_password(load, password);
+            load_await(load, 3);
+        }
         for (int id = 1; id <= 3; id++) {
             mount_files(id);
             process_signal(&cluster_node(cluster, id)->process, SIGHUP); /* only saves time */
-            cluster_expect(cluster, id, "Reloaded the credentials certificate=0 password=0 secret=%d", 3 - step);
+            cluster_expect(cluster, id, "Reloaded the credentials certificate=0 password=%d secret=%d", 3 - step,
+                           3 - step);
             int next = id % 3 + 1;
             cluster_assert_never(cluster, next, "another cluster.secret");
             cluster_stop(cluster, next);
@@ -719,8 +736,8 @@ Test(credentials, the_recipe_changes_the_secret_while_clients_write_and_nodes_re
 
 Test(credentials, the_recipe_changes_the_password_in_a_secret_of_kubernetes)
 {
-    char path[CLUSTER_PATH_MAX], password[65];
-    prepare_mounts(1, "\"requirepass\":{\"file\":\"mount{id}/password\"}");
+    char password[65];
+    prepare_mounts(1, MOUNTED_PASSWORD);
     cluster_start_node(cluster, 1, NULL);
     cluster_settle(cluster);
     await_metric("passwords", 1);
@@ -732,15 +749,32 @@ Test(credentials, the_recipe_changes_the_password_in_a_secret_of_kubernetes)
     cluster_expect(cluster, 1, "The file of requirepass has two lines");
     await_metric("cluster_secrets", 2);
     run_recipe(2);
-    cluster_path(cluster, "password", path);
-    FILE *file = fopen(path, "r");
-    cr_assert(file != NULL && fscanf(file, "%64s", password) == 1 && fclose(file) == 0);
+    read_password(password);
     cr_assert(logs_in("sesame") && logs_in(password) && !logs_in(""));
     mount_files(1);
     await_metric("passwords", 1);
     cr_assert(!logs_in("sesame") && logs_in(password));
     assert_answer(client, "PONG", "PING");
     redisFree(client);
+    finish();
+}
+
+Test(credentials, an_edited_config_waits_for_sighup_and_does_not_hold_up_changed_files)
+{
+    start(1, ONLY_PEERS);
+    cluster->secret = SECRET;
+    cluster_write_configs(cluster, ONLY_PEERS PASSWORD_FILE);
+    shell("cp node1.json edited.json; touch node1.crt");
+    cr_assert_not_null(strstr(cluster_expect(cluster, 1, "Reloaded the credentials"), "password=0 secret=0"));
+    assert_answer_of(cluster, 1, "PONG", "PING");
+    write_file("node1.json", "{");
+    hang_up(1, "Kept the old credentials: ");
+    shell("mv edited.json node1.json"); /* the request of the signal still stands */
+    cluster_expect(cluster, 1, "Reloaded the credentials certificate=1 password=1 secret=1");
+    write_file("node1.json", "{");
+    write_file("password", "new-sesame\n");
+    cluster_expect(cluster, 1, "Reloaded the credentials");
+    cr_assert(logs_in("new-sesame"));
     finish();
 }
 

@@ -36,6 +36,7 @@ struct load {
     int count;
     int strict_id; /* the node at which the clients stay, and accept no error; 0: none */
     bool has_scripts;
+    const char *_Atomic password; /* NULL: none */
     atomic_bool ending;
     struct client clients[CLIENTS_MAX];
 };
@@ -95,6 +96,17 @@ static enum answer_kind client_ask(struct client *client, const char *command, c
         fail(client, command, reply->str != NULL ? reply->str : "something else");
     freeReplyObject(reply);
     return outcome;
+}
+
+/* Returns false if the connection broke. */
+static bool client_log_in(struct client *client)
+{
+    char command[100];
+    const char *password = atomic_load(&client->load->password);
+    if (password == NULL)
+        return true;
+    snprintf(command, sizeof(command), "AUTH %s", password);
+    return client_ask(client, command, "OK") != BROKEN;
 }
 
 static void client_set(struct client *client)
@@ -157,7 +169,7 @@ static void *client_run(void *context)
 {
     struct client *client = context;
     while (!atomic_load(&client->load->ending) && !atomic_load(&client->failed)) {
-        if (client->context == NULL && !client_connect(client))
+        if (client->context == NULL && !(client_connect(client) && client_log_in(client)))
             continue;
         client_set(client);
         client_read_back(client);
@@ -169,7 +181,7 @@ static void *client_run(void *context)
 
 /* ---- All clients ---- */
 
-static struct load *start(struct cluster *cluster, int clients, int strict_id, bool has_scripts)
+static struct load *start(struct cluster *cluster, int clients, int strict_id, bool has_scripts, const char *password)
 {
     static int started; /* clients of all loads, so that each has its own keys */
     struct load *load = calloc(1, sizeof(*load));
@@ -178,6 +190,7 @@ static struct load *start(struct cluster *cluster, int clients, int strict_id, b
     load->count = clients;
     load->strict_id = strict_id;
     load->has_scripts = has_scripts;
+    load_change_password(load, password);
     for (int i = 0; i < clients; i++) {
         struct client *client = &load->clients[i];
         client->load = load;
@@ -190,17 +203,27 @@ static struct load *start(struct cluster *cluster, int clients, int strict_id, b
 
 struct load *load_start(struct cluster *cluster, int clients)
 {
-    return start(cluster, clients, 0, false);
+    return start(cluster, clients, 0, false, NULL);
 }
 
 struct load *load_start_with_scripts(struct cluster *cluster, int clients)
 {
-    return start(cluster, clients, 0, true);
+    return start(cluster, clients, 0, true, NULL);
 }
 
 struct load *load_start_strict(struct cluster *cluster, int clients, int id)
 {
-    return start(cluster, clients, id, false);
+    return start(cluster, clients, id, false, NULL);
+}
+
+struct load *load_start_with_password(struct cluster *cluster, int clients, const char *password)
+{
+    return start(cluster, clients, 0, false, password);
+}
+
+void load_change_password(struct load *load, const char *password)
+{
+    atomic_store(&load->password, password);
 }
 
 struct load_goal {
@@ -244,11 +267,12 @@ static void check_keys(const struct client *client, redisContext *context)
     }
 }
 
-static void check_counter(const struct client *client, int id)
+static void check_counter(const struct client *client, redisContext *context)
 {
-    char key[40];
-    snprintf(key, sizeof(key), "load:%d:count", client->number);
-    long count = serving_number(client->load->cluster, id, key);
+    redisAppendCommand(context, "GET load:%d:count", client->number);
+    const char *answer = serving_take(context);
+    cr_assert(answer[0] == '"' || strcmp(answer, "nil") == 0, "%s", answer);
+    long count = atol(answer + 1);
     cr_assert(count >= client->count && count <= client->count + client->uncertain + client->late,
               "client %d finds %ld; it was told %ld, %ld are uncertain, %ld late", client->number, count, client->count,
               client->uncertain, client->late);
@@ -260,10 +284,13 @@ void load_end(struct load *load, int id)
     for (int i = 0; i < load->count; i++)
         pthread_join(load->clients[i].thread, NULL);
     redisContext *context = serving_connect(load->cluster, id);
+    const char *password = atomic_load(&load->password);
+    if (password != NULL)
+        assert_answer(context, "OK", "AUTH %s", password);
     for (int i = 0; i < load->count; i++) {
         cr_assert_str_empty(load->clients[i].failure);
         check_keys(&load->clients[i], context);
-        check_counter(&load->clients[i], id);
+        check_counter(&load->clients[i], context);
         free(load->clients[i].outcomes);
     }
     redisFree(context);
