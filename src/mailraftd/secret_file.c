@@ -4,9 +4,17 @@
 
 #define FILE_BYTES_MAX  4096
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#define INVISIBLE       BYTE_ORDER_MARK " \t\v\f\x1a\xc2\xa0" /* with the end mark of DOS, and a no-break space */
 #define LINE_ENDS       "\r\n"
 
 _Static_assert(2 * SECRET_FILE_LINES_MAX <= SECRET_VALUES_MAX, "each line may yield two values");
+
+/* Returns whether a line looks empty, or like a comment. Anybody could guess such a password. */
+static bool looks_like_no_value(const char *line)
+{
+    line += strspn(line, INVISIBLE);
+    return line[0] == '\0' || strncmp(line, "# ", 2) == 0;
+}
 
 /* Adds the values of a line. Returns false if the line is wrong. */
 static bool add_line(struct secret_file *file, const char *line, size_t length, size_t least)
@@ -23,9 +31,7 @@ static bool add_line(struct secret_file *file, const char *line, size_t length, 
         memcpy(file->values[file->count++], line + start, end - start);
     if (++file->lines == 1)
         return true;
-    /* A line that looks empty must not become a password that anybody can guess. */
-    bool is_first_blank = file->values[0][strspn(file->values[0], BYTE_ORDER_MARK " \t")] == '\0';
-    return end > start && !is_first_blank && strcmp(value, file->values[0]) != 0;
+    return !looks_like_no_value(file->values[0]) && !looks_like_no_value(value) && strcmp(value, file->values[0]) != 0;
 }
 
 static bool add_lines(struct secret_file *file, const char *text, size_t size, size_t least)
@@ -63,8 +69,10 @@ bool secret_file_read(const char *key, const struct config_secret *setting, int 
     bool is_utf16 = strncmp(text, "\xff\xfe", 2) == 0 || strncmp(text, "\xfe\xff", 2) == 0;
     return add_lines(file, text, size, (size_t)least) ||
            error_raise(err, &CONFIG_ERROR,
-                       "%s.file: %s must hold one line of %d to %d bytes, or two different ones during a change%s", key,
-                       setting->file, least, CONFIG_SECRET_MAX, is_utf16 ? "; save it as UTF-8, not as UTF-16" : "");
+                       "%s.file: %s must hold one line of %d to %d bytes, or two different ones during a change, and "
+                       "no comment or invisible line%s",
+                       key, setting->file, least, CONFIG_SECRET_MAX,
+                       is_utf16 ? "; save it as UTF-8, not as UTF-16" : "");
 }
 
 void secret_file_apply(const struct secret_file *file, struct secret *secret)

@@ -517,6 +517,9 @@ Test(credentials, a_wrong_file_prevents_a_start_and_changes_nothing_in_a_running
         {"password", "sesame\nb\nc\n", "or two different ones"},
         {"password", "sesame\n \n", "or two different ones"},
         {"password", "\xef\xbb\xbf\nsesame\n", "or two different ones"},
+        {"password", "sesame\r\n\x1a", "or two different ones"},
+        {"password", "sesame\n\xc2\xa0\n", "or two different ones"},
+        {"password", "# the password\nsesame\n", "or two different ones"},
         {"node1.json", "{\"requirepass\":\"sesame\"", "the file ends"},
     };
     start(1, WITH_TLS("") PASSWORD_FILE);
