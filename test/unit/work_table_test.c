@@ -222,12 +222,12 @@ Test(work_table, a_single_command_stops_at_the_limit_and_changes_nothing)
     bare.work_max = 200;
     for (size_t i = 0; i < COUNT_OF(COMMANDS); i++) {
         assert_answer(COMMANDS[i], "-ERR the request goes through too many keys or elements");
-        cr_expect_leq(bare_worked, bare.work_max, "%s", COMMANDS[i]);
+        cr_assert_leq(bare_worked, bare.work_max, "%s", COMMANDS[i]);
         cr_expect_eq(databases_digest(bare.databases), digest, "%s", COMMANDS[i]);
     }
     bare.feature_level = FEATURE_TYPES;
     for (size_t i = 1; i < COUNT_OF(COMMANDS); i++)
-        cr_expect_neq(bare_ask(COMMANDS[i])[0], '-', "%s", COMMANDS[i]);
+        cr_assert_neq(bare_ask(COMMANDS[i])[0], '-', "%s", COMMANDS[i]);
 }
 
 Test(work_table, a_union_beyond_the_limit_leaves_its_target_alone)
