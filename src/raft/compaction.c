@@ -10,6 +10,7 @@
 #define HURRY_US 1000000  /* instead of RETRY_US, while the snapshot would replace damage */
 #define CUT_US   1000000  /* between two looks for files of the log that can go */
 #define HOLD_US  5000000  /* how long the log waits for a silent follower that was being sent a snapshot */
+#define STALL_US 30000000 /* how long a client's snapshot waits for a node that catches up no further */
 
 /* ---- When ---- */
 
@@ -153,23 +154,36 @@ void compaction_ask(struct server *server)
     compaction->asked_index = server->letter->index > last ? server->letter->index : last;
     if (server->letter->index > compaction->owed_index)
         compaction->owed_index = server->letter->index;
-    if (compaction->asked_us == 0)
-        compaction->asked_us = server->now_us + server->settings.election_timeout_max_us;
+    if (compaction->asked_us != 0)
+        return;
+    compaction->asked_us = server->now_us + server->settings.election_timeout_max_us;
+    compaction->advanced_us = server->now_us;
+}
+
+static void note_advance(struct server *server)
+{
+    struct compaction *compaction = &server->compaction;
+    if (server->handed_index != compaction->advanced_index || server->parts_unsaved > 0 || server_loads(server))
+        compaction->advanced_us = server->now_us;
+    compaction->advanced_index = server->handed_index;
 }
 
 /* Returns whether a client's snapshot would lack a committed entry, and we can expect to get that entry. */
 static bool catches_up(const struct server *server)
 {
     return server->handed_index < server->compaction.owed_index && server->leader_id != NO_ONE &&
-           server->room == MAILRAFT_ROOM_ENOUGH;
+           server->room == MAILRAFT_ROOM_ENOUGH && server->now_us < server->compaction.advanced_us + STALL_US;
 }
 
 static void save_if_asked(struct server *server)
 {
     struct compaction *compaction = &server->compaction;
-    if (compaction->asked_us != 0 && catches_up(server))
+    if (compaction->asked_us == 0)
+        return;
+    note_advance(server);
+    if (catches_up(server))
         compaction->asked_us = server->now_us + server->settings.election_timeout_max_us;
-    if (compaction->asked_us == 0 || compaction->status.saving || server_loads(server) ||
+    if (compaction->status.saving || server_loads(server) ||
         (server->handed_index < compaction->asked_index && server->now_us < compaction->asked_us))
         return;
     compaction->asked_us = 0;

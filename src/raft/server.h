@@ -224,6 +224,8 @@ struct compaction {
     raft_index asked_index;        /* a client wants a snapshot with this entry ... */
     int64_t asked_us;              /* ... and we wait for the entry until this time; 0: no request waits */
     raft_index owed_index;         /* that time moves on while we catch up with this entry, which is committed */
+    raft_index advanced_index;     /* while a request waits: handed_index at the last look ... */
+    int64_t advanced_us;           /* ... and when it last grew, or the leader's snapshot was being taken in */
     int64_t checked_us;            /* when the last snapshot began that this node has completed; 0: none */
     int64_t failed_us;             /* when a snapshot was last given up; 0: never */
     uint64_t spare_bytes;          /* how much of the disk the scribe leaves to the next snapshot */

@@ -45,6 +45,23 @@ Test(backups, a_follower_that_is_behind_saves_all_acknowledged_writes, .timeout 
     save_while_behind(3, "RAFT BACKUP");
 }
 
+/* The request names an entry that never comes, as if only the leader's heartbeats got through. */
+Test(backups, save_ends_at_a_follower_that_hears_its_leader_but_gets_no_entries, .timeout = 120)
+{
+    struct sim *sim = served_cluster(1, 3);
+    raft_id leader = sim_leader(sim), follower = leader % 3 + 1;
+    struct caller *writer = caller_open(sim, leader);
+    struct letter *letter = letter_new(LETTER_SAVE_WANTED);
+    letter->index = 1000;
+    pile_put(sim_server(sim, follower)->pile, LANE_CLIENTS, letter);
+    cr_assert_not(sim_run_until(sim, 20 * SECOND, has_saved, &follower));
+    cr_assert_str_eq(caller_ask(writer, "SET color blue"), "OK"); /* each entry renews the patience */
+    cr_assert_not(sim_run_until(sim, 29 * SECOND, has_saved, &follower));
+    cr_assert(sim_run_until(sim, 5 * SECOND, has_saved, &follower));
+    caller_close(writer);
+    sim_free(sim);
+}
+
 Test(backups, a_leader_that_is_cut_off_saves_what_it_has_but_makes_no_backup, .timeout = 120)
 {
     struct sim *sim = served_cluster(1, 3);
