@@ -4,6 +4,7 @@
 
 #include "raft/healing.h"
 #include "raft/membership.h"
+#include "raft/namesakes.h"
 #include "raft/quorum.h"
 
 #define RECIPE "if they are gone for good, see \"Two of three machines lost\" in the manual"
@@ -79,7 +80,7 @@ static enum fitness fitness_of(const struct server *server, int position)
         return have_lost_folder(server) ? FITNESS_LOST_FOLDER
                                         : fitness_from(healing_is_due(server), server->parted, server->room);
     if (!peer->connected[CHANNEL_URGENT])
-        return FITNESS_DOWN;
+        return namesakes_include(server, position) ? FITNESS_OTHER_CLUSTER : FITNESS_DOWN;
     if (!membership_is_same_cluster(server, position))
         return FITNESS_OTHER_CLUSTER;
     if (!is_leaderless(server))

@@ -17,20 +17,30 @@ static bool is_only_voter(const struct server *server)
     return server->configuration.index > 0 && quorum_counts(server, server->self) && quorum_voters(server) == 1;
 }
 
-/* The only voter votes for itself before it leads. So a node without a vote has never led its new cluster. */
+/* The only voter votes for itself before it leads. So a node without a vote has never led its new cluster. A node that
+ * knows a leader is no founder, but the last voter of a cluster that has shrunk. */
 static bool is_waiting_founder(const struct server *server)
 {
-    return server->role == FOLLOWER && server->voted_for == NO_ONE && namesakes_are_sought(server) &&
-           raft_log_last_index(&server->raft_log) == server->configuration.index && is_only_voter(server);
+    return server->role == FOLLOWER && server->voted_for == NO_ONE && server->leader_id == NO_ONE &&
+           namesakes_are_sought(server) && raft_log_last_index(&server->raft_log) == server->configuration.index &&
+           is_only_voter(server);
+}
+
+/* A namesake that has served has granted locks, and may only be rebooting. So its silence does not end the wait. */
+static bool has_given_up(const struct server *server)
+{
+    return server->namesakes.holds_back && server->namesakes.serving.id != 0;
 }
 
 static enum stance own_stance(const struct server *server)
 {
     if (is_waiting_founder(server))
-        return STANCE_FOUNDS;
+        return has_given_up(server) ? STANCE_IDLE : STANCE_FOUNDS;
     if (is_only_voter(server))
         return STANCE_SERVES_ALONE;
-    return server->route.open ? STANCE_SERVES : STANCE_IDLE;
+    if (!server->route.open)
+        return STANCE_IDLE;
+    return quorum_voters(server) > 1 ? STANCE_SERVES : STANCE_SERVES_ALONE;
 }
 
 void namesakes_begin(struct server *server)
@@ -71,6 +81,9 @@ static bool goes_first(const struct server *server)
 void namesakes_note(struct server *server)
 {
     struct namesakes *namesakes = &server->namesakes;
+    int position = server_find(server, server->letter->link.peer);
+    if (position >= 0)
+        server->peers[position].namesake_until_us = server->letter->put_us + NAMESAKES_MEMORY_US;
     uint32_t stance = server->letter->hello.stance;
     bool serves = stance == STANCE_SERVES || stance == STANCE_SERVES_ALONE;
     if (serves || (stance == STANCE_FOUNDS && goes_first(server)))
@@ -83,10 +96,21 @@ void namesakes_note(struct server *server)
 
 /* ---- Verdicts ---- */
 
+static bool must_hold_back(const struct server *server)
+{
+    return is_waiting_founder(server) && (has_given_up(server) || is_recent(server, &server->namesakes.ahead));
+}
+
 bool namesakes_forbid_standing(const struct server *server)
 {
-    return is_waiting_founder(server) &&
-           (server->now_us < server->namesakes.listens_until_us || is_recent(server, &server->namesakes.ahead));
+    return must_hold_back(server) ||
+           (is_waiting_founder(server) && server->now_us < server->namesakes.listens_until_us);
+}
+
+bool namesakes_include(const struct server *server, int position)
+{
+    const struct peer *peer = &server->peers[position];
+    return position != server->self && !peer->connected[CHANNEL_URGENT] && server->now_us < peer->namesake_until_us;
 }
 
 bool namesakes_forbid_readiness(const struct server *server)
@@ -99,7 +123,7 @@ bool namesakes_forbid_readiness(const struct server *server)
 static void review_holding(struct server *server)
 {
     struct namesakes *namesakes = &server->namesakes;
-    bool holds_back = namesakes->stance == STANCE_FOUNDS && is_recent(server, &namesakes->ahead);
+    bool holds_back = must_hold_back(server);
     char uuid[ID_TEXT_MAX];
     if (holds_back == namesakes->holds_back)
         return;
@@ -107,8 +131,8 @@ static void review_holding(struct server *server)
     server->members_changed = true; /* so the watcher is told */
     if (holds_back)
         log_error(server->log,
-                  "Holding back: node %d has another cluster with our name; stop that cluster, or empty our data_dir "
-                  "and join it with RAFT ADD other_uuid=%s",
+                  "Holding back: node %d has another cluster with our name; empty our data_dir and join it with "
+                  "RAFT ADD, or stop that cluster and restart this node other_uuid=%s",
                   namesakes->ahead.id, id_format(namesakes->ahead.uuid.bytes, uuid));
     else
         log_info(server->log, "No longer holding back: the other cluster with our name is gone");

@@ -6,6 +6,7 @@
  * Holding:   a founder that has never led listens for NAMESAKES_LISTEN_US. Then it does not stand while a namesake
  *            serves, or while a founder with a lower id waits, too. A founder may begin to lead just as one with a
  *            lower id starts. The second one hears of that while it listens, because it calls again and again.
+ *            Once a namesake has served, the founder holds back until it is restarted, and keeps no other one waiting.
  * Alarm:     a namesake has said that it serves for two election timeouts. A stray old node cannot do that, because it
  *            loses its leader or its majority sooner. The alarm makes this node unready. The one exception is a cluster
  *            of several voters whose namesake is alone, because a single node must not take a majority out of service.
@@ -27,6 +28,7 @@ void namesakes_go_on(struct server *server);
 
 bool namesakes_forbid_standing(const struct server *server);
 bool namesakes_forbid_readiness(const struct server *server);
-bool namesakes_are_sought(const struct server *server); /* see "Calling" */
+bool namesakes_include(const struct server *server, int position); /* a namesake answers in place of this peer */
+bool namesakes_are_sought(const struct server *server);            /* see "Calling" */
 
 #endif

@@ -6,6 +6,7 @@
 #include "raft/healing.h"
 #include "raft/lease.h"
 #include "raft/membership.h"
+#include "raft/namesakes.h"
 #include "raft/quorum.h"
 
 static bool leads(const struct server *server)
@@ -58,7 +59,7 @@ bool route_is_same(const struct route *left, const struct route *right)
 static const char *state_of(const struct server *server, int position, bool connected)
 {
     const struct peer *peer = &server->peers[position];
-    if (server->role != LEADER)
+    if (server->role != LEADER || namesakes_include(server, position))
         return fitness_state(server, position);
     if (!connected)
         return "down";

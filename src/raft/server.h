@@ -120,6 +120,8 @@ struct peer {
     raft_term spoke_term;               /* ... and evidence.term then, if it or we led that term; otherwise 0 */
     int64_t closed_us;                  /* when its urgent connection last closed right after a message; 0: never */
 
+    int64_t namesake_until_us; /* until then, a node with its id is known to be in another cluster (namesakes.h) */
+
     /* From its answers to our candidacy (fitness.h). */
     int64_t fitness_us;           /* when the last one arrived */
     uint64_t fitness_incarnation; /* the process that last answered a pre-vote ... */

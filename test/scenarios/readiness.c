@@ -1,10 +1,12 @@
 /* Scenarios about what readiness probes say: whether a node has caught up, and whether two clusters share a name. */
 #include "scenarios/hands.h"
 
+#include "base/memory.h"
 #include "raft/healing.h"
 #include "raft/namesakes.h"
 #include "raft/quorum.h"
 #include "raft/refound.h"
+#include "raft/route.h"
 #include "sim/rot.h"
 #include "sim/world.h"
 
@@ -192,6 +194,13 @@ static bool is_ready(struct sim *sim, raft_id id)
     return sim_server(sim, id)->route.open && !namesakes_forbid_readiness(sim_server(sim, id));
 }
 
+static void assert_state(struct sim *sim, raft_id asked, raft_id id, const char *state)
+{
+    struct status *status = route_status(sim_server(sim, asked));
+    cr_assert_str_eq(status->members[members_find(&status->configured, id)].state, state);
+    memory_free(status);
+}
+
 static void join(struct sim *sim, raft_id id, raft_id founder)
 {
     sim_disk_empty(sim, id);
@@ -222,7 +231,7 @@ Test(namesakes, one_of_three_founders_serves_whenever_they_start)
     }
 }
 
-Test(namesakes, a_founder_holds_back_until_the_old_majority_is_gone)
+Test(namesakes, a_founder_holds_back_until_it_is_restarted_without_the_old_majority)
 {
     struct sim *sim = refound(1, 1);
     for (raft_id id = 1; id <= 3; id++)
@@ -230,9 +239,58 @@ Test(namesakes, a_founder_holds_back_until_the_old_majority_is_gone)
     sim_run_us(sim, 10 * SECOND);
     cr_assert(!leads(sim, 1) && is_ready(sim, 2) && is_ready(sim, 3));
     cr_assert_eq(sim_log_count(sim, 1, "Holding back"), 1);
+    assert_state(sim, 2, 1, "other-cluster");
+    assert_state(sim, 3, 1, "other-cluster");
     sim_kill(sim, 2);
     sim_run_us(sim, NAMESAKES_MEMORY_US + 2 * SECOND);
-    cr_assert(is_ready(sim, 1) && sim_log_has(sim, 1, "No longer holding back"));
+    cr_assert_not(leads(sim, 1));
+    sim_kill(sim, 1);
+    sim_run_us(sim, NAMESAKES_MEMORY_US + SECOND);
+    assert_state(sim, 3, 1, "down");
+    sim_restart(sim, 1);
+    sim_run_us(sim, 2 * SECOND);
+    cr_assert(is_ready(sim, 1));
+    hands_close(sim);
+}
+
+Test(namesakes, founders_outwait_a_reboot_of_the_winner_and_the_one_that_is_restarted_serves)
+{
+    struct sim *sim = refound(1, 3);
+    for (raft_id id = 1; id <= 3; id++)
+        sim_restart(sim, id);
+    sim_run_us(sim, 3 * SECOND);
+    sim_kill(sim, 1);
+    sim_run_us(sim, 60 * SECOND);
+    cr_assert(!leads(sim, 2) && !leads(sim, 3));
+    sim_kill(sim, 3);
+    sim_restart(sim, 3);
+    sim_run_us(sim, 2 * SECOND);
+    cr_assert(is_ready(sim, 3) && !leads(sim, 2));
+    hands_close(sim);
+}
+
+Test(namesakes, a_founder_does_not_wait_for_one_that_never_served)
+{
+    struct sim *sim = refound(1, 2);
+    sim_restart(sim, 1);
+    sim_restart(sim, 2);
+    sim_run_us(sim, NAMESAKES_LISTEN_US - 100 * US);
+    sim_kill(sim, 1);
+    sim_run_us(sim, NAMESAKES_MEMORY_US + 2 * SECOND);
+    cr_assert(is_ready(sim, 2) && sim_log_has(sim, 2, "No longer holding back"));
+    hands_close(sim);
+}
+
+Test(namesakes, the_learner_of_an_only_voter_does_not_speak_for_a_majority)
+{
+    struct sim *sim = refound(1, 1);
+    sim_restart(sim, 1);
+    sim_disk_empty(sim, 2);
+    sim_restart(sim, 2);
+    sim_run_us(sim, 3 * SECOND);
+    sim_order(sim, 1, &(struct admin){ADMIN_ADD_LEARNER, ADMIN_CHECKED, 2, 0, 0});
+    sim_run_us(sim, 2 * SECOND);
+    cr_assert_eq(sim_server(sim, 2)->namesakes.stance, STANCE_SERVES_ALONE);
     hands_close(sim);
 }
 
@@ -257,6 +315,10 @@ Test(namesakes, two_clusters_that_meet_late_are_unready_until_one_is_gone)
     sim_run_us(sim, 3 * SECOND);
     cr_assert(is_ready(sim, 1) && is_ready(sim, 3) && sim_server(sim, 1)->namesakes.is_alarmed);
     cr_assert(leads(sim, 2) && !is_ready(sim, 2));
+
+    sim_order(sim, 1, &(struct admin){ADMIN_CHANGE, ADMIN_CHECKED, 0, 1, 0});
+    sim_run_us(sim, 3 * SECOND);
+    cr_assert(leads(sim, 3) && !sim_log_has(sim, 3, "Holding back"), "the last voter is no founder");
     hands_close(sim);
 }
 

@@ -69,7 +69,7 @@ static void check_stays_apart(struct sim *sim, raft_id survivor, raft_id id)
 
 static void add(struct sim *sim, struct machine *survivor, struct machine *machine, int64_t timeout_us)
 {
-    int64_t end_us = sim->now_us + START_US + NAMESAKES_MEMORY_US + 40 * timeout_us;
+    int64_t end_us = sim->now_us + START_US + NAMESAKES_LISTEN_US + 40 * timeout_us;
 
     sim_disk_empty(sim, machine->id);
     machine->settings.members = sim->machines[sim->machine_count - 1]->settings.members;
@@ -109,6 +109,11 @@ void survivor_recover(struct sim *sim, int64_t timeout_us)
         check_stays_apart(sim, survivor->id, sim->machines[i]->id);
         if (sim->machines[i] != survivor)
             sim_kill(sim, sim->machines[i]->id);
+    }
+    if (sim_server(sim, survivor->id)->namesakes.holds_back) {
+        sim_kill(sim, survivor->id);
+        sim_restart(sim, survivor->id);
+        sim_run_us(sim, START_US);
     }
     for (int i = 0; i < sim->machine_count; i++)
         if (sim->machines[i] != survivor)
