@@ -254,9 +254,9 @@ void storage_opened_free(struct storage_opened *opened); /* frees everything in 
 enum stance {
     STANCE_NONE,        /* it is starting, or its program is older */
     STANCE_IDLE,        /* it has no leader */
-    STANCE_FOUNDS,      /* it has founded a cluster on old data, and has not led it yet */
+    STANCE_FOUNDS,      /* it has founded a cluster on old data, and waits to lead it for the first time */
     STANCE_SERVES,      /* its cluster has several voters, and a leader */
-    STANCE_SERVES_ALONE /* it is the only voter, so it leads or is about to */
+    STANCE_SERVES_ALONE /* its cluster has one voter, which leads or is about to */
 };
 
 /* The facts that another member tells about itself on a new connection. */

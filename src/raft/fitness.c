@@ -183,6 +183,9 @@ void fitness_note(const struct server *server, struct diary *diary)
             diary_add(diary, note, "finds that node %d %s", note.peer, finding);
     }
     note.peer = 0;
+    if (server->namesakes.holds_back)
+        diary_add(diary, note, "holds back, because node %d has founded or serves another cluster of the same name",
+                  server->namesakes.ahead.id);
     if (leaves_no_majority(server, lost_voters(server)))
         diary_add(diary, note, "finds too many folders lost for an election: " RECIPE);
 }
