@@ -478,7 +478,7 @@ static void deliver(struct sessions *sessions, enum subscription_kind kind, cons
     for (size_t i = 0; i < patterns->tally.count;) {
         struct item pattern = tree_read(&reader, i);
         is_paid &= deliver_by_pattern(pattern, delivery);
-        i = glob_next(patterns, i, pattern, delivery->channel);
+        i = channels_next_pattern(patterns, i, pattern, delivery->channel);
     }
     sessions->audience->allowance.matched_us = clock_now_us();
     if (!is_paid)

@@ -15,6 +15,9 @@
 #define RECEIVERS_STEPS_PER_US 512
 #define RECEIVERS_STEPS_LEAST  4096 /* for the patterns of each process, even if the steps are used up */
 
+#define PREFIX_MAX 255 /* channels_next_pattern() compares this many bytes */
+#define SPECIAL    "*?[\\"
+
 #define EVENTS_KEY    "notify-keyspace-events"
 #define USUAL_EVENTS  "g$lshzxetd" /* the letter A stands for these */
 #define EVENT_LETTERS USUAL_EVENTS "nKEm"
@@ -107,6 +110,30 @@ static void add_subscribers(struct survey *survey, const struct collection *coun
     survey->sum += count_of(counts, survey->kind, *survey->subject);
 }
 
+static bool is_special(uint8_t byte)
+{
+    return memchr(SPECIAL, byte, sizeof SPECIAL - 1) != NULL;
+}
+
+size_t channels_next_pattern(const struct tree *patterns, size_t rank, struct item pattern, struct text string)
+{
+    uint8_t next[PREFIX_MAX + 1];
+    size_t at = 0, end = pattern.name.size < PREFIX_MAX ? pattern.name.size : PREFIX_MAX;
+    for (; at < end && !is_special(pattern.name.bytes[at]) && at < string.size &&
+           string.bytes[at] == pattern.name.bytes[at];
+         at++)
+        next[at] = string.bytes[at];
+    if (at == end || is_special(pattern.name.bytes[at]) || pattern.name.bytes[at] == UINT8_MAX)
+        return rank + 1;
+    uint8_t missed = pattern.name.bytes[at];
+    next[at] = at < string.size && string.bytes[at] > missed ? string.bytes[at] : UINT8_MAX;
+    for (const char *each = SPECIAL; *each != '\0'; each++)
+        if (*each > missed && *each < next[at])
+            next[at] = (uint8_t)*each;
+    tree_seek(patterns, pattern.order, (struct text){next, at + 1}, &rank);
+    return rank;
+}
+
 static void match_patterns(struct survey *survey, const struct tree *patterns, size_t i, size_t end)
 {
     struct tree_reader reader = {.tree = patterns};
@@ -115,7 +142,7 @@ static void match_patterns(struct survey *survey, const struct tree *patterns, s
         survey->steps -= GLOB_VISIT_STEPS;
         if (glob_match(pattern.name, *survey->subject, &survey->steps))
             survey->sum += text_u64(pattern.value, 0);
-        i = glob_next(patterns, i, pattern, *survey->subject);
+        i = channels_next_pattern(patterns, i, pattern, *survey->subject);
     }
 }
 

@@ -32,6 +32,10 @@ enum {
     REGISTER_FIELD_COUNT
 };
 
+/* Returns the rank of the next pattern in a sorted tree that is worth matching. Skips patterns that begin with plain
+ * bytes which the string does not begin with. pattern: the item at `rank`. */
+size_t channels_next_pattern(const struct tree *patterns, size_t rank, struct item pattern, struct text string);
+
 bool channels_are_events(struct text letters); /* returns whether notify-keyspace-events may have this value */
 
 /* Copies the setting from the data to news->events. */

@@ -5,8 +5,6 @@
 #define STARS_MAX        1000 /* with something behind them. Redis gives up beyond this */
 #define WORD_PARTS       64   /* search() follows this many parts of a run at once, with one bit for each */
 #define SKIPPED_PER_STEP 16   /* memchr() passes this many bytes in the time of a step, once it is under way */
-#define PREFIX_MAX       255  /* glob_next() compares this many bytes */
-#define SPECIAL          "*?[\\"
 
 /* A *part* of a pattern matches one byte. A *run* is a row of parts that ends at a star, or with the pattern. */
 struct run {
@@ -185,28 +183,6 @@ bool glob_match(struct text pattern, struct text string, size_t *steps)
     bool does = matches(&match);
     *steps = match.steps;
     return does;
-}
-
-static bool is_special(uint8_t byte)
-{
-    return memchr(SPECIAL, byte, sizeof SPECIAL - 1) != NULL;
-}
-
-size_t glob_next(const struct tree *patterns, size_t rank, struct item pattern, struct text string)
-{
-    uint8_t next[PREFIX_MAX + 1];
-    size_t at = 0, end = pattern.name.size < PREFIX_MAX ? pattern.name.size : PREFIX_MAX;
-    for (; at < end && !is_special(pattern.name.bytes[at]) && is_at(string, at, (char)pattern.name.bytes[at]); at++)
-        next[at] = string.bytes[at];
-    if (at == end || is_special(pattern.name.bytes[at]) || pattern.name.bytes[at] == UINT8_MAX)
-        return rank + 1;
-    uint8_t missed = pattern.name.bytes[at];
-    next[at] = at < string.size && string.bytes[at] > missed ? string.bytes[at] : UINT8_MAX;
-    for (const char *each = SPECIAL; *each != '\0'; each++)
-        if (*each > missed && *each < next[at])
-            next[at] = (uint8_t)*each;
-    tree_seek(patterns, pattern.order, (struct text){next, at + 1}, &rank);
-    return rank;
 }
 
 bool glob_match_name(struct text pattern, const char *name)

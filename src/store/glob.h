@@ -18,7 +18,7 @@
 #ifndef STORE_GLOB_H
 #define STORE_GLOB_H
 
-#include "store/tree.h"
+#include "store/text.h"
 
 #define GLOB_NAME_PATTERN_MAX 1000
 #define GLOB_VISIT_STEPS      16 /* fetching a pattern from a tree takes about as long as this many steps */
@@ -28,10 +28,6 @@
  * enough steps, *steps becomes 0, and the result is false. One search through the string may end before the call
  * notices that. */
 bool glob_match(struct text pattern, struct text string, size_t *steps);
-
-/* Returns the rank of the next pattern in a sorted tree that is worth matching. Skips patterns that begin with plain
- * bytes which the string does not begin with. pattern: the item at `rank`. */
-size_t glob_next(const struct tree *patterns, size_t rank, struct item pattern, struct text string);
 
 /* Matches a name of ours, such as that of a command. A pattern of more than GLOB_NAME_PATTERN_MAX bytes matches
  * none. */
