@@ -29,7 +29,7 @@ export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
 # These two need Lua, which is only in the programs that run scripts.
 LUA_LIBS := -Wl,--push-state,--as-needed -llua5.1-cjson -llua5.1-bitop -Wl,--pop-state
-# libJudy is linked statically, because a shared one may ignore the JudyMalloc() of src/store/dues.c.
+# libJudy is linked statically, because a shared one may ignore the JudyMalloc() of src/data/dues.c.
 SIM_LIBS := -lxxhash -lsodium -l:libJudy.a $(LUA_LIBS) -lmd -lm
 LIBS     := -ljson-c -lprotobuf-c -lssl -lcrypto -lhttp_parser -lsystemd $(SIM_LIBS)
 
@@ -297,7 +297,7 @@ $(F)/generated/raft_message.pb-c.o: $(F)/generated/raft_message.pb-c.c
 
 # These files handle very many numbers. Tracing them for the fuzzer would take most of the time and find nothing.
 $(addprefix $(F)/src/,base/bytes.o base/buffer.o): private FUZZ_FLAGS += -fno-sanitize=fuzzer-no-link
-$(addprefix $(F)/src/store/,dump.o keyspace.o): private FUZZ_FLAGS += -fno-sanitize-coverage=trace-cmp
+$(addprefix $(F)/src/data/,snapshot_codec.o keyspace.o): private FUZZ_FLAGS += -fno-sanitize-coverage=trace-cmp
 
 $(F)/flags: FORCE
 	@mkdir -p $(@D); echo '$(FUZZ_FLAGS) $(WARNINGS)' | cmp -s - $@ || echo '$(FUZZ_FLAGS) $(WARNINGS)' > $@
@@ -332,7 +332,7 @@ $(PROTO_O): $(B)/generated/raft_message.pb-c.c
 	$(CC) $(CPPFLAGS) $(CFLAGS) -w -MMD -MP -c -o $@ $<
 
 # Debian's Lua, as one object with the libraries that scripts get. Its calls of two functions lead to
-# src/store/interning.h. Its code has a section of its own, by which src/store/ticker.c recognizes it.
+# src/lua/interning.h. Its code has a section of its own, by which src/lua/ticker.c recognizes it.
 $(LUA_O): $(LUA_A)
 	@mkdir -p $(@D)
 	$(LD) -r -o $@ $(addprefix -u luaopen_,base string table math) --wrap=luaS_newlstr --wrap=luaS_resize $<

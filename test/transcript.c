@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "redis/resp.h"
+#include "resp/resp.h"
 
 static void write_argument(FILE *out, struct text argument)
 {

@@ -1,4 +1,4 @@
-/* transcript.h - writes down which requests the reader of redis/resp.h finds in a stream of bytes, so that tests can
+/* transcript.h - writes down which requests the reader of resp/resp.h finds in a stream of bytes, so that tests can
  * compare texts. */
 #ifndef TEST_TRANSCRIPT_H
 #define TEST_TRANSCRIPT_H

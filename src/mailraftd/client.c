@@ -12,7 +12,7 @@
 #include "base/memory.h"
 #include "base/message.h"
 #include "net/resolve.h"
-#include "store/reply.h"
+#include "resp/reply.h"
 
 #define CONNECT_S      10 /* for each step until the node has accepted the password */
 #define LINE_BYTES_MAX 8192

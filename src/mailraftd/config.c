@@ -16,7 +16,7 @@
 #include "mailraftd/json_strict.h"
 #include "raft/configuration.h"
 #include "storage/segment.h"
-#include "store/keyspace.h"
+#include "data/keyspace.h"
 
 #define PATH_TEXT_MAX       160 /* bytes of a path such as "cluster.members[1].peer"; a longer one is cut */
 #define KEY_SHOWN_MAX       40  /* bytes of an unknown key that an error shows */

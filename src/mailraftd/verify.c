@@ -16,7 +16,7 @@
 #include "storage/ballot.h"
 #include "storage/identity.h"
 #include "storage/recovery.h"
-#include "store/keyspace.h"
+#include "data/keyspace.h"
 #include "store/store.h"
 
 /* ---- A snapshot ---- */

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
-#include "redis/asking.h"
+#include "redis/continuation.h"
 #include "redis/errand.h"
 #include "redis/precedence.h"
 #include "redis/queue.h"

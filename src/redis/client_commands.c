@@ -10,7 +10,7 @@
 #include "redis/queue.h"
 #include "redis/subscriptions.h"
 #include "redis/transaction.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 #define CLIENT_TEXT_MAX 512  /* bytes of a client's name, or of its library's name or version */
 #define LIST_IDS_MAX    4096 /* in one CLIENT LIST */

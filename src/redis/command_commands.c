@@ -6,7 +6,7 @@
 #include "base/buffer.h"
 #include "redis/local_commands.h"
 #include "store/call.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 /* ---- Key specifications ---- */
 

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "store/glob.h"
-#include "store/number.h"
-#include "store/reply.h"
+#include "resp/glob.h"
+#include "resp/number.h"
+#include "resp/reply.h"
 
 #define NAME_BYTES_MAX 32 /* of a command, the final zero included; no name is longer */
 

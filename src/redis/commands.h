@@ -6,7 +6,7 @@
 #ifndef REDIS_COMMANDS_H
 #define REDIS_COMMANDS_H
 
-#include "redis/resp.h"
+#include "resp/resp.h"
 #include "store/store.h"
 
 struct session;

@@ -11,7 +11,7 @@
 #include "redis/local_commands.h"
 #include "redis/queue.h"
 #include "store/channels.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 #define VALUE_BYTES_MAX       320 /* the final zero included */
 #define CLIENT_TIMEOUT_MS_MAX (60 * 60 * 1000)

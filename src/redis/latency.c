@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "store/reply.h"
+#include "resp/reply.h"
 #include "store/request.h"
 
 /* The slow log keeps this much of a command, as in Redis. */

@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "redis/latency.h"
 #include "redis/local_commands.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 /* ---- SLOWLOG ---- */
 

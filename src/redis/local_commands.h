@@ -1,13 +1,13 @@
 /* local_commands.h - the commands that a session carries out by itself. The table in command_table.c names them.
  *
- * Each puts its answer into session_reply(), or asks for what it lacks (asking.h). arguments[0] is the command's name,
+ * Each puts its answer into session_reply(), or asks for what it lacks (continuation.h). arguments[0] is the command's name,
  * or the container's name if it is a subcommand. The number of arguments has been checked.
  *
  * Threads:   the clients' thread. */
 #ifndef REDIS_LOCAL_COMMANDS_H
 #define REDIS_LOCAL_COMMANDS_H
 
-#include "redis/asking.h"
+#include "redis/continuation.h"
 #include "redis/commands.h"
 
 #define REDIS_VERSION "7.0.15" /* whose behaviour clients can expect */

@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "redis/queue.h"
-#include "store/reply.h"
+#include "resp/reply.h"
 
 static void log_begin(const struct sessions *sessions)
 {

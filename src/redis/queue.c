@@ -12,7 +12,7 @@
 #include "redis/errand.h"
 #include "redis/latency.h"
 #include "redis/precedence.h"
-#include "store/reply.h"
+#include "resp/reply.h"
 
 /* A session is not read from while it has more exchanges, or more bytes in them, than the first limit of each pair. It
  * is read from again when both are below the second. */

@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "redis/local_commands.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 #define ASK_AGAIN_US 5000
 #define WHY_WAIT_US  1000000 /* for the diaries of all members */

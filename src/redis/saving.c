@@ -12,7 +12,7 @@
 #include "base/memory.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 #define LOOK_EVERY_US 10000    /* while a command waits */
 #define FETCH_US      60000000 /* how long the keeper may take for a part */

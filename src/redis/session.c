@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "redis/asking.h"
+#include "redis/continuation.h"
 #include "redis/blocked.h"
 #include "redis/latency.h"
 #include "redis/queue.h"

@@ -7,7 +7,7 @@
 #include "redis/outage.h"
 #include "redis/subscriptions.h"
 #include "redis/transaction.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 #define SLEEP_S_MAX (24 * 60 * 60) /* DEBUG SLEEP */
 

@@ -11,7 +11,7 @@
 #include "redis/census.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
-#include "store/glob.h"
+#include "resp/glob.h"
 
 #define AUDIENCE_BYTES_MAX (256 * 1024 * 1024) /* the memory for all subscriptions of a node */
 

@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "redis/local_commands.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 #define ASK_AGAIN_US   10000
 #define TIMEOUT_MS_MAX (INT64_MAX / 1000000) /* a longer one, of centuries, is the same as none */

@@ -6,7 +6,7 @@
 
 #include "base/memory.h"
 #include "store/call.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 #define BITS_MAX   ((int64_t)KEYSPACE_VALUE_MAX * 8)
 #define ITEM_BYTES 1024 /* this many bytes count as one item for store_may_work() */

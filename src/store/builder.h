@@ -8,7 +8,7 @@
 #ifndef STORE_BUILDER_H
 #define STORE_BUILDER_H
 
-#include "store/collection.h"
+#include "data/collection.h"
 
 /* Set `result` to an empty collection, and leave the rest zero. */
 struct builder {

@@ -8,7 +8,7 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 /* The reserve is this part of the limit. If that is less than the least, it is up to a quarter of the limit. */
 #define RESERVE_SHARE       16

@@ -10,7 +10,7 @@
 #define STORE_CALL_H
 
 #include "store/news.h"
-#include "store/reply.h"
+#include "resp/reply.h"
 #include "store/store.h"
 #include "store/work.h"
 

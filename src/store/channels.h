@@ -18,7 +18,7 @@
 #ifndef STORE_CHANNELS_H
 #define STORE_CHANNELS_H
 
-#include "store/keyspace.h"
+#include "data/keyspace.h"
 #include "store/news.h"
 
 /* The numbers of both enums are written to logs. */

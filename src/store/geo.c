@@ -11,7 +11,7 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
-#include "store/number.h"
+#include "resp/number.h"
 #include "store/builder.h"
 #include "store/zsets.h"
 

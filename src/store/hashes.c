@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "store/call.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 static struct collection *open_hash(struct store_call *call)
 {

@@ -9,7 +9,7 @@
 #include "base/bytes.h"
 #include "base/feature.h"
 #include "store/call.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 #define US_PER_S           1000000
 #define EMBEDDED_BYTES_MAX 44 /* Redis keeps values up to this size beside the object's header ("embstr") */

@@ -11,7 +11,7 @@
 #define STORE_NEWS_H
 
 #include "mailraft/buffer.h"
-#include "store/text.h"
+#include "resp/text.h"
 
 enum report_kind {
     REPORT_MESSAGE,       /* subject: the channel; body: the message */

@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/tag.h"
-#include "store/interpreter.h"
+#include "lua/interpreter.h"
 
 #define MIB ((size_t)1024 * 1024)
 

@@ -12,7 +12,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "store/channels.h"
-#include "store/dump.h"
+#include "data/snapshot_codec.h"
 #include "store/operations.h"
 #include "store/request.h"
 #include "store/scripts.h"
@@ -36,9 +36,9 @@ struct store {
 
     /* Only the machine's thread uses what follows, or a query on another thread while that one waits. */
     struct databases *databases;
-    struct dump_head last;  /* from the last entry */
-    uint64_t random;        /* state of next_random() */
-    struct text *arguments; /* of the operation that runs */
+    struct snapshot_codec_head last; /* from the last entry */
+    uint64_t random;                 /* state of next_random() */
+    struct text *arguments;          /* of the operation that runs */
     size_t arguments_room;
     struct mailraft_buffer scratch; /* for answers that nobody on this node waits for */
     struct load *load;              /* the snapshot that restore() reads; NULL: none */
@@ -423,7 +423,7 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
 {
     if (!check_level(store, entry->index, entry->feature_level, err))
         return false;
-    store->last = (struct dump_head){entry->wall_offset_us, entry->feature_level};
+    store->last = (struct snapshot_codec_head){entry->wall_offset_us, entry->feature_level};
     int64_t passed_us = entry->time_us - databases_moment(store->databases).time_us;
     excuse_pause(store, entry, passed_us);
     bool is_tried = entry->size > 0 && (*(const uint8_t *)entry->command & STORE_TRIED) != 0;
@@ -510,20 +510,20 @@ static void read_one(void *context, const void *query, size_t size, int64_t time
 static void *snapshot_begin(void *context)
 {
     const struct store *store = context;
-    return dump_begin(store->databases, &store->last);
+    return snapshot_codec_begin(store->databases, &store->last);
 }
 
 static bool snapshot_write(void *context, void *snapshot, size_t size, struct mailraft_buffer *bytes, bool *more,
                            struct mailraft_error *err)
 {
     (void)context;
-    return dump_write(snapshot, size, bytes, more, err);
+    return snapshot_codec_write(snapshot, size, bytes, more, err);
 }
 
 static void snapshot_end(void *context, void *snapshot)
 {
     (void)context;
-    dump_end(snapshot);
+    snapshot_codec_end(snapshot);
 }
 
 static void replace_databases(struct store *store, struct databases *databases)

@@ -27,7 +27,7 @@
 #define STORE_STORE_H
 
 #include "mailraft/machine.h"
-#include "store/keyspace.h"
+#include "data/keyspace.h"
 
 #define STORE_ARGUMENTS_MAX (1024 * 1024) /* of one operation */
 #define STORE_LEASE_MS      2000          /* the store keeps the waiters and subscribers of a silent node this long */

@@ -1,6 +1,6 @@
 /* stream_groups.c - operations that change the consumer groups of streams (xstream.h): XGROUP, XACK and the claims. */
 #include "base/buffer.h"
-#include "store/number.h"
+#include "resp/number.h"
 #include "store/xstream.h"
 
 #define LOOKS_PER_CLAIM 10 /* XAUTOCLAIM looks at up to COUNT times this many pending entries */

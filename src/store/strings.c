@@ -6,7 +6,7 @@
 
 #include "base/feature.h"
 #include "store/expiry.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 /* Finds the key that the first argument names. */
 static struct key *find(const struct store_call *call)

@@ -2,7 +2,7 @@
 
 #include "base/feature.h"
 #include "store/call.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 /* These belong to the feature level. */
 #define BYTES_PER_ITEM       768

@@ -9,7 +9,7 @@
 
 #include "base/feature.h"
 #include "store/builder.h"
-#include "store/number.h"
+#include "resp/number.h"
 
 #define BYTES_PER_WORK 256 /* hashing this many bytes counts as one item for store_may_work() */
 

@@ -1,4 +1,4 @@
-/* resp_fuzz.c - reads the requests of clients (redis/resp.h). The reader must not read too far, and must find the same
+/* resp_fuzz.c - reads the requests of clients (resp/resp.h). The reader must not read too far, and must find the same
  * requests whether the bytes come at once or in pieces.
  *
  * Input: u8 the size limit of a request (below 128: none), u8 the seed for the pieces, the bytes. */

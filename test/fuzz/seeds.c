@@ -17,7 +17,7 @@
 #include "peer.h"
 #include "raft/configuration.h"
 #include "store/store.h"
-#include "store/dump.h"
+#include "data/snapshot_codec.h"
 #include "store/operations.h"
 #include "storage/ballot.h"
 #include "storage/identity.h"
@@ -662,7 +662,7 @@ static void put_key(unsigned in, const char *name, const char *value, int64_t ex
 /* A removal comes behind the head. */
 static void put_snapshot_head(unsigned flags, int64_t wall_offset_us, bool secret)
 {
-    uint8_t head[DUMP_HEAD_BYTES] = {0};
+    uint8_t head[SNAPSHOT_CODEC_HEAD_BYTES] = {0};
 
     put_u8(flags);
     put_u64(1000000);
@@ -685,7 +685,7 @@ static void put_snapshot_head(unsigned flags, int64_t wall_offset_us, bool secre
 static void save_snapshot(const char *name)
 {
     put_u8(4);
-    save("dump", name);
+    save("snapshot_codec", name);
 }
 
 /* A leaf with one item, which has an order and a name. */
@@ -729,7 +729,7 @@ static void make_snapshots(void)
     save_snapshot("another_digest");
     put_snapshot_head(1, 0, true);
     put_key(0, "a", "b", KEY_STAYS, 0);
-    save("dump", "without_an_end");
+    save("snapshot_codec", "without_an_end");
 }
 
 static unsigned database; /* of the next operations */

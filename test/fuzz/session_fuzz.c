@@ -20,7 +20,7 @@
 #include "store/news.h"
 #include "store/request.h"
 #include "redis/commands.h"
-#include "redis/resp.h"
+#include "resp/resp.h"
 #include "redis/session_state.h"
 #include "redis/sessions.h"
 

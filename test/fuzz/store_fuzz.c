@@ -18,7 +18,7 @@
 #include "base/feature.h"
 #include "base/memory.h"
 #include "replies.h"
-#include "store/dump.h"
+#include "data/snapshot_codec.h"
 #include "store/store.h"
 #include "store/operations.h"
 #include "store/request.h"
@@ -74,7 +74,7 @@ static struct mailraft_buffer snapshot_of(int store)
 static void check_digest(struct mailraft_buffer snapshot)
 {
     struct mailraft_error err;
-    struct dump_head head;
+    struct snapshot_codec_head head;
     struct load *load = load_begin();
 
     assert(load_read(load, snapshot.bytes, snapshot.size, &err));
@@ -105,7 +105,7 @@ static void take_snapshot(void)
 
     has_copied = true;
     assert(machines[1].restore(machines[1].context, bytes.bytes, bytes.size, true, true, &err));
-    if (bytes.size > DUMP_HEAD_BYTES + 2 * 27)
+    if (bytes.size > SNAPSHOT_CODEC_HEAD_BYTES + 2 * 27)
         fuzz_reach(copied);
     buffer_fini(&bytes);
 }

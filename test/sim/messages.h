@@ -13,7 +13,7 @@
 #define SIM_MESSAGES_H
 
 #include "sim/world.h"
-#include "store/text.h"
+#include "resp/text.h"
 
 #define MESSAGES_CHANNELS 3
 #define MESSAGES_CHANNEL  "news:%d"

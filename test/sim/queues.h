@@ -15,7 +15,7 @@
 #define SIM_QUEUES_H
 
 #include "sim/world.h"
-#include "store/text.h"
+#include "resp/text.h"
 
 #define QUEUES_LISTS     3
 #define QUEUES_KEY       "queue:%d"

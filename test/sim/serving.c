@@ -182,7 +182,7 @@ static void machine_snapshot_end(void *context, void *snapshot)
     leave(context);
 }
 
-/* The head of a snapshot says which entry was the last one, and its time (store/dump.h). */
+/* The head of a snapshot says which entry was the last one, and its time (data/snapshot_codec.h). */
 static bool machine_restore(void *context, const void *bytes, size_t size, bool first, bool last,
                             struct mailraft_error *err)
 {

@@ -10,7 +10,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "sim/world.h"
-#include "store/ticker.h"
+#include "lua/ticker.h"
 
 /* ---- Time and numbers ---- */
 

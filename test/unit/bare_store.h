@@ -13,7 +13,7 @@
 extern struct store_call bare;
 
 /* The bits of a hash that the keyspace uses; 0: all of them. With few bits, many keys have the same hash. bare_open()
- * and bare_close() set it to 0. Only a few dozen different hashes may share their upper bits (store/table.h). */
+ * and bare_close() set it to 0. Only a few dozen different hashes may share their upper bits (data/table.h). */
 extern uint64_t bare_hash_mask;
 
 /* Expired keys stay in memory, as if there were too many to remove at once. bare_open() sets it to false. */

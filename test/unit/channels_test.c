@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "check.h"
-#include "store/glob.h"
+#include "resp/glob.h"
 
 static bool matches(struct text pattern, struct text string)
 {

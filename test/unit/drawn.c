@@ -7,7 +7,7 @@
 #include "base/buffer.h"
 #include "redis/commands.h"
 #include "sockets.h"
-#include "store/dump.h"
+#include "data/snapshot_codec.h"
 #include "unit/bare_store.h"
 #include "unit/real_redis.h"
 
@@ -133,14 +133,14 @@ static void compare(const char *line)
 static void go_through_snapshot(void)
 {
     struct mailraft_error err;
-    struct dump_head head = {0};
-    struct dump *dump = dump_begin(bare.databases, &head);
+    struct snapshot_codec_head head = {0};
+    struct snapshot_codec *dump = snapshot_codec_begin(bare.databases, &head);
     struct load *load = load_begin();
     for (bool more = true; more; buffer_clear(bare.out))
-        cr_assert(dump_write(dump, 4096, bare.out, &more, &err) &&
+        cr_assert(snapshot_codec_write(dump, 4096, bare.out, &more, &err) &&
                       load_read(load, bare.out->bytes, bare.out->size, &err),
                   "%s", err.message);
-    dump_end(dump);
+    snapshot_codec_end(dump);
     size_t bytes = databases_bytes(bare.databases);
     databases_free(bare.databases);
     bare.databases = load_end(load, &head, &err);

@@ -1,4 +1,4 @@
-#include "store/fingerprint.h"
+#include "data/fingerprint.h"
 
 #include <string.h>
 

@@ -1,4 +1,4 @@
-#include "store/glob.h"
+#include "resp/glob.h"
 
 #include <fnmatch.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* Tests Lua's table of strings, and whether the library has the structs that interning.h describes. */
-#include "store/interning.h"
+#include "lua/interning.h"
 
 #include <lua5.1/lualib.h>
 #include <string.h>

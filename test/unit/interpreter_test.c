@@ -1,5 +1,5 @@
 /* Tests the interpreter with its cage, sandbox, patterns, packing and conversions. The host has no data. */
-#include "store/interpreter.h"
+#include "lua/interpreter.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-#include "store/keyspace.h"
+#include "data/keyspace.h"
 
 #include <Judy.h>
 #include <dlfcn.h>
@@ -10,9 +10,9 @@
 #include "base/bytes.h"
 #include "check.h"
 #include "mailraft/machine.h"
-#include "store/dues.h"
-#include "store/fingerprint.h"
-#include "store/table.h"
+#include "data/dues.h"
+#include "data/fingerprint.h"
+#include "data/table.h"
 #include "unit/bare_store.h"
 
 static const uint8_t SECRET[KEYSPACE_SECRET_BYTES] = "sixteen letters";
@@ -1044,7 +1044,7 @@ static const void *file_of(uintptr_t address)
     return found.dli_fbase;
 }
 
-/* libJudy has its own JudyMalloc() and JudyFree(). Those of store/dues.c are sure to take their place only if the
+/* libJudy has its own JudyMalloc() and JudyFree(). Those of data/dues.c are sure to take their place only if the
  * library is part of this program, because a shared library may have bound its calls to its own functions. */
 Test(keyspace, judy_arrays_take_their_memory_from_this_program)
 {

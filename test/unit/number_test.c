@@ -1,4 +1,4 @@
-#include "store/number.h"
+#include "resp/number.h"
 
 #include <string.h>
 

@@ -1,4 +1,4 @@
-#include "store/pieces.h"
+#include "data/pieces.h"
 
 #include <string.h>
 

@@ -1,4 +1,4 @@
-#include "redis/resp.h"
+#include "resp/resp.h"
 
 #include <malloc.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include "base/buffer.h"
 #include "check.h"
 #include "sockets.h"
-#include "store/reply.h"
+#include "resp/reply.h"
 #include "transcript.h"
 #include "unit/real_redis.h"
 

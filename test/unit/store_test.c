@@ -11,7 +11,7 @@
 #include "base/feature.h"
 #include "base/thread.h"
 #include "check.h"
-#include "store/dump.h"
+#include "data/snapshot_codec.h"
 #include "store/request.h"
 
 #define LIMIT (64 * 1024 * 1024)
@@ -971,7 +971,7 @@ Test(store, the_first_portion_of_a_snapshot_removes_the_old_data)
     struct mailraft_error err;
     ask(STORE_SET, "a 1");
     snapshot_of(machine, &portions);
-    cr_assert(machine.restore(machine.context, portions.bytes.bytes, DUMP_HEAD_BYTES, true, false, &err));
+    cr_assert(machine.restore(machine.context, portions.bytes.bytes, SNAPSHOT_CODEC_HEAD_BYTES, true, false, &err));
     cr_assert_str_eq(query(STORE_DBSIZE, ""), ":0\r\n");
     buffer_fini(&portions.bytes);
 }

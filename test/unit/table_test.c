@@ -1,4 +1,4 @@
-#include "store/table.h"
+#include "data/table.h"
 
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-#include "store/tree.h"
+#include "data/tree.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,0 +1,208 @@
+#include "data/collection.h"
+
+#include <string.h>
+
+#include "resp/number.h"
+
+/* A collection is hashed before it grows beyond one of these. Both belong to the feature level. */
+#define SMALL_COUNT_MAX 128
+#define SMALL_BYTES_MAX (20 * 1024)
+
+#define SIGN_BIT (UINT64_C(1) << 63)
+
+const char *const TYPE_NAMES[TYPE_COUNT] = {"string", "list", "set", "hash", "zset", "stream"};
+
+struct collection collection_copy(const struct collection *collection)
+{
+    struct collection copy = *collection;
+    copy.items = tree_hold(&collection->items);
+    copy.side = tree_hold(&collection->side);
+    return copy;
+}
+
+void collection_clear(struct collection *collection)
+{
+    tree_drop(collection->forest, &collection->items);
+    tree_drop(collection->forest, &collection->side);
+}
+
+size_t collection_count(const struct collection *collection)
+{
+    return collection->items.tally.count;
+}
+
+bool collection_is_empty(const struct collection *collection)
+{
+    return collection->items.tally.count == 0 && collection->side.tally.count == 0;
+}
+
+void collection_splice(struct collection *collection, size_t rank, size_t count, const struct item *item)
+{
+    tree_splice(collection->forest, &collection->items, rank, count, item);
+}
+
+/* ---- Finding members ---- */
+
+static uint64_t hash_of(const struct collection *collection, struct text name)
+{
+    return text_hash(name, collection->secret) | 1;
+}
+
+const struct tree *collection_by_hash(const struct collection *collection)
+{
+    const struct tree *tree = collection->type == TYPE_ZSET ? &collection->side : &collection->items;
+    return tree->first_order != 0 ? tree : NULL;
+}
+
+static bool search(const struct tree *tree, struct text name, size_t *rank)
+{
+    struct tree_reader reader = {.tree = tree};
+    for (*rank = 0; *rank < tree->tally.count; ++*rank)
+        if (text_equals(tree_read(&reader, *rank).name, name))
+            return true;
+    return false;
+}
+
+bool collection_find(const struct collection *collection, struct text name, size_t *rank)
+{
+    const struct tree *hashed = collection_by_hash(collection);
+    size_t at;
+    if (hashed != NULL ? !tree_seek(hashed, hash_of(collection, name), name, &at)
+                       : !search(&collection->items, name, &at))
+        return false;
+    if (rank == NULL)
+        return true;
+    *rank = at;
+    return hashed != &collection->side ||
+           tree_seek(&collection->items, text_u64(tree_at(hashed, at).value, 0), name, rank);
+}
+
+bool collection_find_score(const struct collection *zset, struct text name, double *score)
+{
+    bool is_hashed = collection_by_hash(zset) != NULL;
+    size_t rank;
+    if (is_hashed ? !tree_seek(&zset->side, hash_of(zset, name), name, &rank) : !search(&zset->items, name, &rank))
+        return false;
+    *score =
+        score_of_order(is_hashed ? text_u64(tree_at(&zset->side, rank).value, 0) : tree_at(&zset->items, rank).order);
+    return true;
+}
+
+/* ---- Adding members ---- */
+
+struct item collection_hashed_item(const struct collection *collection, struct item member, uint64_t *score)
+{
+    *score = member.order;
+    return (struct item){hash_of(collection, member.name), member.name,
+                         collection->type == TYPE_ZSET ? text_from_u64s(score, 1) : member.value};
+}
+
+static bool put_hashed(struct collection *collection, struct item member)
+{
+    uint64_t score;
+    return tree_put(collection->forest, collection->type == TYPE_ZSET ? &collection->side : &collection->items,
+                    collection_hashed_item(collection, member, &score));
+}
+
+/* Puts a member into both trees of a hashed sorted set. */
+static bool put_scored(struct collection *zset, struct item member)
+{
+    uint64_t score;
+    struct item hashed = collection_hashed_item(zset, member, &score);
+    size_t rank;
+    bool found = tree_seek(&zset->side, hashed.order, member.name, &rank);
+    if (found)
+        tree_remove(zset->forest, &zset->items, text_u64(tree_at(&zset->side, rank).value, 0), member.name);
+    tree_splice(zset->forest, &zset->side, rank, found, &hashed);
+    tree_put(zset->forest, &zset->items, member);
+    return !found;
+}
+
+static void hash_all(struct collection *collection)
+{
+    struct tree members = tree_hold(&collection->items);
+    struct tree_reader reader = {.tree = &members};
+    tree_drop(collection->forest, collection->type == TYPE_ZSET ? &collection->side : &collection->items);
+    for (size_t i = 0; i < members.tally.count; i++)
+        put_hashed(collection, tree_read(&reader, i));
+    tree_drop(collection->forest, &members);
+}
+
+/* Returns where a new member of a small set belongs: an integer before the first larger one, all else at the end. */
+static size_t rank_in_set(const struct tree *set, struct text name)
+{
+    struct tree_reader reader = {.tree = set};
+    int64_t number, other;
+    size_t rank = number_read(name, &number) ? 0 : set->tally.count;
+    while (rank < set->tally.count && (!number_read(tree_read(&reader, rank).name, &other) || other < number))
+        rank++;
+    return rank;
+}
+
+static bool stays_small(const struct collection *collection, struct item member)
+{
+    return collection->items.tally.bytes + member.name.size + member.value.size <= SMALL_BYTES_MAX &&
+           (collection_count(collection) < SMALL_COUNT_MAX || collection_find(collection, member.name, NULL));
+}
+
+bool collection_put(struct collection *collection, struct item member)
+{
+    bool was_hashed = collection_by_hash(collection) != NULL,
+         is_hashed = was_hashed || !stays_small(collection, member);
+    if (is_hashed && !was_hashed)
+        hash_all(collection);
+    if (is_hashed)
+        return collection->type == TYPE_ZSET ? put_scored(collection, member) : put_hashed(collection, member);
+    size_t rank = collection_count(collection);
+    bool found = collection_find(collection, member.name, &rank);
+    if (collection->type != TYPE_ZSET) {
+        if (!found && collection->type == TYPE_SET)
+            rank = rank_in_set(&collection->items, member.name);
+        collection_splice(collection, rank, found, &(struct item){0, member.name, member.value});
+        return !found;
+    }
+    if (found)
+        collection_splice(collection, rank, 1, NULL);
+    tree_put(collection->forest, &collection->items, member);
+    return !found;
+}
+
+/* ---- Removing members ---- */
+
+bool collection_remove(struct collection *collection, struct text name)
+{
+    size_t rank;
+    bool found = collection_find(collection, name, &rank);
+    if (found)
+        collection_remove_ranks(collection, rank, 1);
+    return found;
+}
+
+void collection_remove_ranks(struct collection *collection, size_t rank, size_t count)
+{
+    bool has_side = collection->side.tally.count > 0, keeps_few = count > collection_count(collection) / 2;
+    for (size_t i = 0; has_side && !keeps_few && i < count; i++) {
+        struct text name = tree_at(&collection->items, rank + i).name;
+        tree_remove(collection->forest, &collection->side, hash_of(collection, name), name);
+    }
+    collection_splice(collection, rank, count, NULL);
+    if (has_side && keeps_few)
+        hash_all(collection);
+}
+
+/* ---- Scores ---- */
+
+uint64_t order_of_score(double score)
+{
+    uint64_t bits;
+    memcpy(&bits, &score, sizeof bits);
+    return score < 0 ? ~bits : bits | SIGN_BIT;
+}
+
+double score_of_order(uint64_t order)
+{
+    uint64_t bits = (order & SIGN_BIT) != 0 ? order & ~SIGN_BIT : ~order;
+    double score;
+    memcpy(&score, &bits, sizeof score);
+    return score;
+}

@@ -1,0 +1,252 @@
+/* keyspace.h - the data of the key-value store, in memory: keys with their values, versions and expiry times.
+ *
+ * There are DATABASE_COUNT databases, numbered from 0. A keyspace holds the keys of one of them. `struct databases`
+ * holds all keyspaces, and what they share. Some more keyspaces are hidden: clients cannot select them.
+ *
+ * Threads:   there are no locks. Only one thread at a time may use the databases.
+ * Ownership: the keyspaces belong to the databases, and live as long as these. Names and values are copied in. The
+ *            caller's bytes may lie anywhere, even in a key of the same databases. A `struct key *` and the bytes that
+ *            it shows are borrowed until the next change of its keyspace. They may be arguments of that change.
+ * Order:     keys are sorted by a 64-bit hash of their names. All nodes hash with the same secret, so a walk over the
+ *            keys (SCAN, KEYS, RANDOMKEY) meets them in the same order on every node. Clients do not know the secret,
+ *            so they cannot choose names that collide. The hash is SipHash-2-4, from libsodium.
+ * Place:     the upper KEYSPACE_PLACE_BITS bits of a hash. Places are the cursors of SCAN. They are this small because
+ *            some clients keep cursors in a double.
+ * Time:      a key expires at a millisecond of the cluster's time, which every log entry carries and which never goes
+ *            back. As soon as an entry's time has reached it, the key is gone for everybody. But millions of keys may
+ *            expire together, so each entry removes only a portion of them from memory. Until then they still count,
+ *            for example in keyspace_count(). A cleared keyspace is also freed in portions.
+ * Versions:  the version of a key is the index of the log entry that changed it last. A transaction finds out by
+ *            versions whether a watched key has changed. A key may also come and go between WATCH and EXEC. So the
+ *            databases remember the last REMOVALS_MAX keys that were removed, with their versions. A watched key that
+ *            is absent may seem changed although it is not, if since WATCH more keys than that were set and removed, or
+ *            if any key was set and its keyspace cleared. Then a transaction is refused without need. It also may be if
+ *            it watches more than a hundred absent keys, because each is compared with all removals since WATCH.
+ * Memory:    databases_bytes() is computed from the sizes of names and values. It is not measured, because it must be
+ *            the same on every node: each node uses it to decide which commands to refuse for lack of room. So its
+ *            formula must be the same in all versions of mailraft that share a cluster, like the format of the log. */
+#ifndef DATA_KEYSPACE_H
+#define DATA_KEYSPACE_H
+
+#include "mailraft/buffer.h"
+#include "data/key.h"
+
+#define DATABASE_COUNT        16
+#define KEYSPACE_COUNT        (DATABASE_COUNT + 5)
+#define KEYSPACE_SECRET_BYTES 16
+#define KEYSPACE_PLACE_BITS   52
+#define KEYSPACE_VALUE_MAX    (512u * 1024 * 1024) /* bytes of a name or a value, as in Redis (proto-max-bulk-len) */
+#define REMOVALS_MAX          (128 * 1024)         /* how many removed keys are remembered, in 3 MiB */
+
+/* The hidden keyspaces. Their keys are logged, counted, compared and saved like all others. */
+enum {
+    KEYSPACE_LOADED = DATABASE_COUNT, /* these two: scripts.h */
+    KEYSPACE_EVALUATED,
+    KEYSPACE_WAITERS,       /* waiters.h */
+    KEYSPACE_SUBSCRIPTIONS, /* these two: channels.c */
+    KEYSPACE_SETTINGS
+};
+
+struct databases;
+struct keyspace;
+
+/* A log entry: the one that is being applied, or the last one that was. */
+struct moment {
+    uint64_t index;
+    int64_t time_us; /* the cluster's time */
+};
+
+/* A key that was removed. */
+struct removal {
+    uint64_t hash;    /* of its name, and of its database */
+    uint64_t version; /* that it had */
+    uint64_t index;   /* of the log entry that removed it */
+};
+
+/* ---- All databases ---- */
+
+struct databases *databases_new(void);
+void databases_free(struct databases *databases);                                /* NULL is fine */
+struct keyspace *databases_at(const struct databases *databases, size_t number); /* number: below KEYSPACE_COUNT */
+
+/* Sets the secret of the hash. Call it once, before the first key is added. */
+void databases_set_secret(struct databases *databases, const uint8_t secret[KEYSPACE_SECRET_BYTES]);
+const uint8_t *databases_secret(const struct databases *databases); /* NULL: not set yet */
+
+/* Returns the memory of all keys and tables. The removals do not count, because they never shrink: if the limit is
+ * small, they would take the place of the data for good. */
+size_t databases_bytes(const struct databases *databases);
+size_t databases_waste(const struct databases *databases);      /* memory of what is gone, but not freed yet */
+size_t databases_tree_bytes(const struct databases *databases); /* memory of all trees, even of old copies */
+
+enum key_event {
+    KEY_ADDED,
+    KEY_REMOVED, /* or replaced by a key of another type ... */
+    KEY_RETYPED, /* ... which is this collection */
+    KEY_EXPIRED,
+    KEYS_CLEARED /* the key is NULL */
+};
+
+/* An observer learns when keys are added or removed. `see` must not look up or change keys. */
+struct observer {
+    void (*see)(void *context, enum key_event event, size_t database, const struct key *key);
+    void *context;
+};
+void databases_set_observer(struct databases *databases, struct observer observer);
+
+/* Returns a copy of a key's collection. If the key is NULL or has another type, returns an empty one. */
+struct collection databases_collection(struct databases *databases, enum value_type type, const struct key *key);
+
+/* Sets the entry that is being applied. Keys expire by its time. */
+void databases_set_moment(struct databases *databases, struct moment moment);
+struct moment databases_moment(const struct databases *databases);
+
+/* Frees a portion of what is gone: expired keys, cleared keyspaces, trees. passed_us: the time since the entry
+ * before. The portion depends on it, because thousands of entries may be applied at once. Then their portions together
+ * must not delay anybody either. */
+void databases_tidy(struct databases *databases, int64_t passed_us);
+
+/* Frees cleared keyspaces at once until databases_waste() is at most bytes_max, because the memory is needed. */
+void databases_limit_waste(struct databases *databases, size_t bytes_max);
+
+/* Returns the cluster's time at which the next key expires, or MAILRAFT_NO_DEADLINE. If something is left to tidy,
+ * returns the present time. */
+int64_t databases_deadline_us(const struct databases *databases);
+
+/* The last removals, for a snapshot. */
+size_t databases_removals(const struct databases *databases);
+struct removal databases_removal(const struct databases *databases, size_t i); /* 0: the oldest */
+void databases_add_removal(struct databases *databases, struct removal removal);
+
+/* Versions that belong to no key. A snapshot must contain them. */
+struct versions {
+    uint64_t newest;                  /* of all keys that ever existed */
+    uint64_t forgotten;               /* the newest one of the removed keys that are not remembered any more */
+    uint64_t cleared[DATABASE_COUNT]; /* `newest` when this database was last cleared, or 0 */
+};
+
+struct versions databases_versions(const struct databases *databases);
+void databases_set_versions(struct databases *databases, const struct versions *versions);
+
+/* The digest of all data (fingerprint.h), kept up to date with every change. */
+uint64_t databases_digest(const struct databases *databases);
+/* Computes the digest from all data. If it differs from databases_digest(), the memory was damaged. */
+uint64_t databases_digest_anew(const struct databases *databases);
+
+/* ---- One database: its size ---- */
+
+size_t keyspace_number(const struct keyspace *keyspace);
+size_t keyspace_count(const struct keyspace *keyspace);                      /* how many keys there are */
+size_t keyspace_expiring(const struct keyspace *keyspace);                   /* how many of them have an expiry */
+size_t keyspace_bytes(const struct keyspace *keyspace);                      /* memory of its keys */
+size_t keyspace_bytes_of(size_t name_size, size_t value_size, bool expires); /* memory that one more key would take */
+
+/* ---- Looking ---- */
+
+struct key *keyspace_find(const struct keyspace *keyspace, struct text name); /* NULL: absent */
+
+/* Returns whether a snapshot or a trial may need a key as it is now. */
+bool keyspace_may_keep(const struct keyspace *keyspace, const struct key *key);
+
+/* These two prepare a look-up, in this order. Each begins to load memory into the processor's cache, and returns
+ * without waiting for it. The first one returns the hash for the second. */
+uint64_t keyspace_prefetch_slot(const struct keyspace *keyspace, struct text name);
+void keyspace_prefetch_key(const struct keyspace *keyspace, uint64_t hash);
+
+size_t key_memory_bytes(const struct key *key); /* its share of keyspace_bytes(); 0 for NULL */
+
+/* Returns what WATCH remembers of a key: whether it is there at the present moment. */
+uint64_t keyspace_watch(const struct keyspace *keyspace, struct text name);
+uint64_t keyspace_watched(uint64_t index, bool is_there); /* keyspace_watch()'s result after the entry `index` */
+/* Returns whether a key is as it was when keyspace_watch() returned `watched`. */
+bool keyspace_is_unchanged(const struct keyspace *keyspace, struct text name, uint64_t watched);
+
+/* Walks over the keys in their order, beginning at a place, and calls `each` for every key. After `each` has returned
+ * false, the walk still visits the other keys of the same place, and then stops. Returns the place at which the next
+ * walk goes on, or 0 if there are no more keys. The walk also visits keys that are gone but not removed yet. */
+bool key_is_gone(const struct keyspace *keyspace, const struct key *key); /* its expiry has come */
+uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*each)(void *context, struct key *key),
+                       void *context);
+
+/* ---- Changing: `index` is that of the log entry that makes the change, and becomes the key's version ---- */
+
+/* Sets a key's value, and adds the key if it is absent. keep_expiry: an expiry stays; otherwise it is removed. */
+struct key *keyspace_put(struct keyspace *keyspace, struct text name, struct text value, bool keep_expiry,
+                         uint64_t index);
+/* Sets a key to a copy of a collection. If the collection is empty, removes the key, and returns NULL. */
+struct key *keyspace_put_collection(struct keyspace *keyspace, struct text name, const struct collection *collection,
+                                    bool keep_expiry, uint64_t index);
+/* Writes a part of a value, beginning at an offset, and marks the value as raw. Adds the key if it is absent. A value
+ * that is too short grows, with zeros in front of the offset. The expiry stays. part: must not lie in this value. */
+struct key *keyspace_write(struct keyspace *keyspace, struct text name, size_t offset, struct text part,
+                           uint64_t index);
+void keyspace_set_expiry(struct keyspace *keyspace, struct key *key, int64_t expiry_ms, uint64_t index);
+bool keyspace_remove(struct keyspace *keyspace, struct text name); /* false: the key was absent */
+void keyspace_clear(struct keyspace *keyspace);                    /* removes all keys */
+
+/* Gives a key another name, database, or both, and replaces what is there. The key must exist. name, new_name: must not
+ * lie in this key. */
+void keyspace_rename(struct keyspace *from, struct text name, struct keyspace *to, struct text new_name,
+                     uint64_t index);
+/* Sets a key to a copy of another key, which may be in any keyspace. A large value is shared, not copied. */
+void keyspace_copy(const struct key *from, struct keyspace *to, struct text new_name, uint64_t index);
+
+/* Takes over a key of a snapshot, with its version. Returns false, and frees the key, if there is one of that name. */
+bool keyspace_add(struct keyspace *keyspace, struct key *key);
+
+/* ---- All keys as they were, for a snapshot ----
+ *
+ * The walk goes from key to key, in portions, while entries change the data. It shows each key as it was when the walk
+ * began. If a key is changed or removed before the walk reaches it, the keyspace keeps the old key. The walk visits
+ * kept keys first. The caller limits their memory by delaying changes. There is one walk at a time. */
+
+void databases_begin_walk(struct databases *databases);
+/* Calls `each` for more keys, until it returns false or the walk has done enough for one go. Returns false after the
+ * last key. */
+bool databases_walk(struct databases *databases, bool (*each)(void *context, size_t database, const struct key *key),
+                    void *context);
+void databases_end_walk(struct databases *databases);           /* also ends a walk that is not complete */
+size_t databases_walk_bytes(const struct databases *databases); /* memory of the keys that are kept for the walk */
+
+/* ---- Changes that can be undone, for a trial (trial.h) or a transaction ----
+ *
+ * While the journal is open, it keeps every key that is about to change. The caller must neither walk on nor tidy. */
+
+struct journal {
+    /* Called whenever a name is looked up, and so before its key changes. id: the same for the same name and
+     * database. May be NULL. */
+    void (*looked_up)(void *context, size_t database, struct text name, uint64_t id, bool is_there);
+    void *context;
+
+    struct observer observer; /* takes the place of the databases' observer; also sees the changes being undone */
+
+    /* The caller passes this as the `index` of all changes, and raises it whenever it notes `newest` for a later
+     * databases_undo(). A key is kept only once for each version. This version must be above those of all keys. */
+    uint64_t version;
+
+    bool may_stay; /* the caller may end with databases_accept_journal(), and never goes back only a part of the way */
+
+    /* The keyspaces write the rest. */
+    struct mailraft_buffer removals; /* with may_stay: a row of struct removal, which count if the changes stay */
+    struct former *newest;           /* a list of what was kept; NULL: nothing */
+    size_t bytes;                    /* memory of this list */
+    uint64_t changes;                /* grows with every change */
+    bool met_expired;                /* a key counted as absent, although no entry has removed it yet */
+    struct versions versions;        /* these two: as they were when the journal was opened */
+    struct moment moment;
+};
+
+/* Closes a journal, and lets its changes stay. Its version must be the index of the present entry. */
+void databases_accept_journal(struct databases *databases);
+
+/* Opens a journal, which is borrowed until it is closed. Meanwhile keys expire by time_us. */
+void databases_open_journal(struct databases *databases, struct journal *journal, int64_t time_us);
+/* Lets the trial hash with this secret, because there is none yet. Call it before the first change. */
+void databases_lend_secret(struct databases *databases, const uint8_t secret[KEYSPACE_SECRET_BYTES]);
+void databases_undo(struct databases *databases, const struct former *newest); /* until this is the newest again */
+/* Frees the keys of at least this version that were kept after `newest`. Afterwards the caller can only go back to a
+ * point before that version. */
+void databases_merge(struct databases *databases, const struct former *newest, uint64_t version);
+void databases_close_journal(struct databases *databases); /* undoes all changes */
+
+#endif

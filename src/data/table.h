@@ -1,0 +1,42 @@
+/* table.h - a hash table from 64-bit hashes to pointers, which can also be read in the order of the hashes.
+ *
+ * The upper bits of a hash choose a page, and the lower bits choose a slot in that page. A full page is split in two.
+ * The keyspace needs three things that follow from this:
+ *
+ *   - The order does not depend on the table's size or past. So a client can continue a SCAN on any node, at any time.
+ *   - The table grows and shrinks a page at a time. No client waits while all keys move. Only the directory of
+ *     the pages doubles at once, and it takes less than a byte per key.
+ *   - The address of a slot follows from the hash. So the processor can load the slots of many keys at once.
+ *
+ * Hashes:    must be spread evenly, so they must come from a keyed function. A caller that searches for close hashes
+ *            can enlarge the directory, but by less than a byte for each hash that it tries.
+ * Ownership: the table does not own what its values point to. An empty table holds no memory. The address of a value is
+ *            valid until the next hash is added or removed.
+ * Threads:   one thread at a time may use a table.
+ * Source:    Fagin and others, "Extendible Hashing" (1979). */
+#ifndef DATA_TABLE_H
+#define DATA_TABLE_H
+
+#include <stdint.h>
+
+#define TABLE_BYTES_LEAST 1088 /* the memory of a table with one page */
+
+/* All zeros: an empty table. Only table.c uses the fields. */
+struct table {
+    struct table_page **directory; /* the page for each value of a hash's upper `depth` bits */
+    unsigned depth, page_count;
+};
+
+void **table_find(const struct table *table, uint64_t hash);     /* NULL: the hash is absent */
+void table_add(struct table *table, uint64_t hash, void *value); /* the hash must be absent, and the value not NULL */
+void table_remove(struct table *table, uint64_t hash);           /* the hash must be there */
+
+/* table_first() finds the lowest hash from *hash on, and table_next() the lowest one above it. Both store that hash in
+ * *hash, and return its value. They return NULL if there is none. */
+void *table_first(const struct table *table, uint64_t *hash);
+void *table_next(const struct table *table, uint64_t *hash);
+
+/* Begins to load the slot of a hash into the processor's cache. */
+void table_prefetch(const struct table *table, uint64_t hash);
+
+#endif

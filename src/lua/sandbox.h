@@ -1,0 +1,17 @@
+/* sandbox.h - Lua's libraries, as far as they are safe for scripts. The state must be in a cage (cage.h).
+ *
+ * All scripts share the libraries and the table of globals, so these are sealed. A script gets only a proxy: an empty
+ * table whose metatable passes reads on to the real table, and refuses writes. */
+#ifndef LUA_SANDBOX_H
+#define LUA_SANDBOX_H
+
+#include "lua/cage.h"
+
+/* Opens the libraries. Then seals them, the globals, and the global table `redis`, which the caller has made.
+ * random: the state of math.random, which must live as long as the Lua state. */
+void sandbox_open(lua_State *lua, uint64_t *random);
+
+/* Pops a value, and makes it a global in spite of the seal. */
+void sandbox_set_global(lua_State *lua, const char *name);
+
+#endif

@@ -1,0 +1,101 @@
+#include "resp/number.h"
+
+#include <assert.h>
+#include <ctype.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#ifdef __x86_64__
+/* Functions of the C library. Its headers declare them for gcc, but not for clang. */
+number_float strtof128(const char *restrict text, char **restrict end);
+int strfromf128(char *restrict text, size_t size, const char *restrict format, number_float number);
+#endif
+
+/* Reads digits as a negative number, because INT64_MIN has no positive counterpart. */
+static bool read_digits(const uint8_t *digits, size_t size, int64_t *negative)
+{
+    if (size == 0 || (digits[0] == '0' && size > 1))
+        return false;
+    *negative = 0;
+    for (size_t i = 0; i < size; i++) {
+        if (digits[i] < '0' || digits[i] > '9')
+            return false;
+        if (__builtin_mul_overflow(*negative, 10, negative) ||
+            __builtin_sub_overflow(*negative, digits[i] - '0', negative))
+            return false;
+    }
+    return true;
+}
+
+bool number_read(struct text text, int64_t *number)
+{
+    if (text.size == 0)
+        return false;
+    bool minus = text.bytes[0] == '-';
+    int64_t negative;
+    if (!read_digits(text.bytes + minus, text.size - minus, &negative))
+        return false;
+    if (minus ? negative == 0 : negative == INT64_MIN)
+        return false; /* "-0", or 9223372036854775808 */
+    *number = minus ? negative : -negative;
+    return true;
+}
+
+/* Rounds a number from 113 to 64 bits of precision, so the lowest 49 bits become 0. If two results are equally near,
+ * the one whose last bit is 0 counts. A carry out of the highest digit goes into the exponent, which lies above it.
+ * This is right, because the result is then the next power of two. */
+static number_float round_to_64_bits(number_float number)
+{
+    const uint64_t lost = (UINT64_C(1) << 49) - 1;
+    uint64_t halves[2]; /* the lower one first */
+    memcpy(halves, &number, sizeof halves);
+    halves[1] += __builtin_add_overflow(halves[0], lost / 2 + (halves[0] >> 49 & 1), &halves[0]);
+    halves[0] &= ~lost;
+    memcpy(&number, halves, sizeof halves);
+    return number;
+}
+
+static bool is_finite(number_float number)
+{
+    return number - number == 0; /* otherwise the difference is NaN */
+}
+
+bool number_read_float(struct text text, number_float *number)
+{
+    char copy[NUMBER_FLOAT_MAX]; /* strtof128 needs a zero byte at the end */
+    if (text.size == 0 || text.size >= sizeof copy)
+        return false;
+    memcpy(copy, text.bytes, text.size);
+    copy[text.size] = '\0';
+    char *end;
+    errno = 0;
+    number_float exact = strtof128(copy, &end);
+    if (isspace((unsigned char)copy[0]) || end != copy + text.size || exact != exact)
+        return false; /* exact != exact: NaN */
+    *number = round_to_64_bits(exact);
+    return (errno != ERANGE && *number == exact) || (is_finite(*number) && *number != 0);
+}
+
+bool number_add_floats(number_float a, number_float b, number_float *sum)
+{
+    *sum = round_to_64_bits(a + b);
+    return is_finite(*sum);
+}
+
+size_t number_write_float(char text[NUMBER_FLOAT_MAX], number_float number)
+{
+    assert(is_finite(number));
+    int printed = strfromf128(text, NUMBER_FLOAT_MAX, "%.17f", number);
+    assert(printed > 0 && printed < NUMBER_FLOAT_MAX);
+    size_t size = (size_t)printed;
+    while (text[size - 1] == '0')
+        size--;
+    if (text[size - 1] == '.')
+        size--;
+    if (size == 2 && memcmp(text, "-0", 2) == 0) {
+        text[0] = '0';
+        size = 1;
+    }
+    return size;
+}

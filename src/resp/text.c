@@ -1,0 +1,48 @@
+#include "resp/text.h"
+
+#include <sodium.h>
+#include <string.h>
+
+#include "base/bytes.h"
+
+struct text text_from(const char *string)
+{
+    return (struct text){(const uint8_t *)string, strlen(string)};
+}
+
+bool text_equals(struct text a, struct text b)
+{
+    return a.size == b.size && (a.size == 0 || memcmp(a.bytes, b.bytes, a.size) == 0);
+}
+
+bool text_begins(struct text text, const char *begin)
+{
+    return text.size >= strlen(begin) && text_equals((struct text){text.bytes, strlen(begin)}, text_from(begin));
+}
+
+int text_compare(struct text a, struct text b)
+{
+    size_t size = a.size < b.size ? a.size : b.size;
+    int order = size > 0 ? memcmp(a.bytes, b.bytes, size) : 0;
+    return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
+}
+
+uint64_t text_hash(struct text text, const uint8_t *secret)
+{
+    static const uint8_t nothing[1];
+    uint8_t hash[crypto_shorthash_BYTES];
+    crypto_shorthash(hash, text.size > 0 ? text.bytes : nothing, text.size, secret);
+    return bytes_get_u64(hash);
+}
+
+uint64_t text_u64(struct text text, size_t i)
+{
+    return i < text.size / sizeof(uint64_t) ? bytes_get_u64(text.bytes + i * sizeof(uint64_t)) : 0;
+}
+
+struct text text_from_u64s(uint64_t *numbers, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        bytes_put_u64((uint8_t *)&numbers[i], numbers[i]);
+    return (struct text){(const uint8_t *)numbers, count * sizeof *numbers};
+}

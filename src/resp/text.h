@@ -1,0 +1,27 @@
+/* text.h - borrowed bytes without a terminating zero: names, values and arguments. */
+#ifndef RESP_TEXT_H
+#define RESP_TEXT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct text {
+    const uint8_t *bytes; /* may be NULL if size is 0 */
+    size_t size;
+};
+
+struct text text_from(const char *string);
+bool text_equals(struct text a, struct text b);
+bool text_begins(struct text text, const char *begin);
+int text_compare(struct text a, struct text b); /* as memcmp(3); a text comes before those that begin with it */
+
+uint64_t text_hash(struct text text, const uint8_t *secret); /* SipHash-2-4; the secret has 16 bytes */
+
+/* Reads a text as a row of little-endian u64, and returns number i. Returns 0 if the text is too short. */
+uint64_t text_u64(struct text text, size_t i);
+
+/* Converts numbers in place to a row of little-endian u64, and returns the row. */
+struct text text_from_u64s(uint64_t *numbers, size_t count);
+
+#endif
