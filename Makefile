@@ -2,7 +2,7 @@
 #
 #   make            builds bin/mailraftd and bin/mailraft-relay
 #   make run        installs missing packages, builds, and starts three nodes on this machine
-#   make test       installs missing packages, builds, and runs all tests
+#   make test       installs missing packages, builds, and runs the usual tests (see test/README.md)
 #   make help       lists all other targets
 #
 # Every target accepts CC=clang, SANITIZE=thread or SANITIZE=address,undefined, and WERROR=1. All products are in
@@ -45,8 +45,8 @@ LUA_O    := $(B)/generated/lua.o
 LUA_A    := $(shell $(CC) -print-file-name=liblua5.1.a 2>/dev/null)
 SIM_O    := $(call objects,$(filter-out test/sim/main.c,$(wildcard test/sim/*.c)))
 
-# Each x.c has its unit tests in x_test.c. Tests of raft/, storage/ and the simulator run on the simulator's disk, clock
-# and network, in the program unit_sim. All others use the real ones, in the program unit.
+# If x.c has unit tests of its own, they are in x_test.c. Those of raft/, storage/ and the simulator run in the program
+# unit_sim, on the simulator's disk, clock and network. All others use the real ones, in the program unit.
 tests_of  = $(wildcard $(patsubst %,test/unit/%_test.c,$(notdir $(basename $(wildcard $(addsuffix /*.c,$(1)))))))
 UNIT_SIM_TESTS := $(call tests_of,src/raft src/storage test/sim) test/unit/crash_test.c test/unit/interrupted_test.c
 UNIT_TESTS     := $(filter-out $(UNIT_SIM_TESTS),$(wildcard test/unit/*_test.c))
@@ -402,7 +402,7 @@ help:
 	@echo 'make deb                  install missing packages, and build a Debian package in .build/deb'
 	@echo 'make clean                remove everything that was built'
 	@echo
-	@echo 'make test                 install missing packages, build, and run all tests. Parts of it:'
+	@echo 'make test                 install missing packages, build, and run these four:'
 	@echo 'make test-unit            run the unit tests'
 	@echo 'make test-sim             run the scenarios and simulate TEST_SEEDS=n clusters (default: $(TEST_SEEDS))'
 	@echo 'make test-cluster         run the tests with real processes. FILTER="elections/*" selects some.'

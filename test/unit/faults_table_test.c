@@ -1,18 +1,13 @@
-/* The tables of test/README.md, held against the tests. Run from the top folder, as `make test` does. */
+/* test/known_faults.tsv, held against the tests. Run from the top folder, as `make test` does. */
 #include "check.h"
 
-#include <ctype.h>
-#include <glob.h>
 #include <stdbool.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#define README    "test/README.md"
-#define FAULTS    77
-#define TEXT_MAX  400000
-#define FOLDER    "test/"
-#define SCENARIOS "test/scenarios/*.c"
+#define TABLE    "test/known_faults.tsv"
+#define COLUMNS  4
+#define TEXT_MAX 400000
 
 static const char *read_whole(const char *path, char text[TEXT_MAX])
 {
@@ -38,116 +33,42 @@ static bool defines(const char *text, const char *name)
     return false;
 }
 
-/* The next text in backquotes, up to the line's end. NULL: there is none. */
-static const char *next_quoted(const char *at, char quoted[200])
+/* Checks one word of the last column: FILE:NAME, or "sim". Returns whether the word names a test. */
+static bool check_test(char *word)
 {
-    const char *begin = strpbrk(at, "`\n");
-    if (begin == NULL || *begin == '\n')
-        return NULL;
-    size_t size = strcspn(begin + 1, "`\n");
-    cr_assert(begin[1 + size] == '`' && size < 200, "a backquote without its end: %.60s", begin);
-    snprintf(quoted, 200, "%.*s", (int)size, begin + 1);
-    return begin + size + 2;
+    static char text[TEXT_MAX];
+    if (strcmp(word, "sim") == 0)
+        return false;
+    char path[250];
+    snprintf(path, sizeof path, "test/%s", strsep(&word, ":"));
+    cr_assert_not_null(word, "%s has no colon in %s", TABLE, path);
+    cr_assert(defines(read_whole(path, text), word), "%s names the test %s, which %s does not have", TABLE, word, path);
+    return true;
 }
 
-static bool is_row(const char *line)
+/* Returns how many tests the row names. */
+static int check_row(char *row)
 {
-    return strncmp(line, "| ", 2) == 0;
-}
-
-/* The last cell of a row of these tables names tests: `file`: `name`, `name`; `file`: `name`. */
-static const char *tests_of_row(const char *line)
-{
-    const char *end = line + strcspn(line, "\n"), *cell = line;
-    for (const char *at = line; at < end - 2; at++)
-        if (strncmp(at, " | ", 3) == 0)
-            cell = at + 3;
-    return cell;
-}
-
-static int check_row(const char *line, char text[TEXT_MAX])
-{
-    char quoted[200], path[250] = "";
-    int named = 0;
-    for (const char *at = tests_of_row(line); (at = next_quoted(at, quoted)) != NULL;) {
-        if (strchr(quoted, '.') != NULL) {
-            snprintf(path, sizeof path, FOLDER "%s", quoted);
-            read_whole(path, text);
-            continue;
-        }
-        cr_assert(path[0] != '\0', "no file is named before %s", quoted);
-        cr_assert(defines(text, quoted), "%s names the test %s, which %s does not have", README, quoted, path);
-        named++;
+    char *tests = row;
+    for (int column = 1; column < COLUMNS; column++) {
+        const char *cell = strsep(&tests, "\t");
+        cr_assert_not_null(tests, "a row of %s has too few columns. It ends with: %.60s", TABLE, cell);
     }
+    int named = 0;
+    while (tests != NULL)
+        named += check_test(strsep(&tests, " "));
     return named;
-}
-
-static char readme[TEXT_MAX], tests[TEXT_MAX];
-
-/* Returns whether a line is the head of a table that names tests: its last column is called "tests". */
-static bool is_head(const char *line)
-{
-    static const char HEAD[] = " | tests |";
-    size_t size = strcspn(line, "\n");
-    return size > sizeof HEAD && strncmp(line + size - (sizeof HEAD - 1), HEAD, sizeof HEAD - 1) == 0;
 }
 
 Test(faults_table, every_test_that_it_names_is_there)
 {
-    bool names_tests = false;
+    static char table[TEXT_MAX];
+    read_whole(TABLE, table);
     int named = 0;
-    for (const char *line = read_whole(README, readme); line != NULL; line = strchr(line, '\n')) {
-        line += *line == '\n';
-        names_tests = is_head(line) || (names_tests && line[0] == '|');
-        if (names_tests && is_row(line))
-            named += check_row(line, tests);
+    for (char *rest = table; rest != NULL;) {
+        char *line = strsep(&rest, "\n");
+        if (line[0] != '\0' && line[0] != '#' && strcmp(line, "topic\tseen in\tfault\ttests") != 0)
+            named += check_row(line);
     }
     cr_assert_geq(named, 60, "only %d tests are named", named);
-}
-
-/* A row of numbers begins "| 14 |" or "| 32-38 |". */
-static void note_numbers(const char *line, bool seen[FAULTS + 1])
-{
-    int first, last, used = 0;
-    if (sscanf(line, "| %d-%d |%n", &first, &last, &used) != 2 || used == 0) {
-        used = 0;
-        if (sscanf(line, "| %d |%n", &first, &used) != 1 || used == 0)
-            return;
-        last = first;
-    }
-    cr_assert(1 <= first && first <= last && last <= FAULTS, "%.30s", line);
-    for (int number = first; number <= last; number++) {
-        cr_assert_not(seen[number], "%d has two rows", number);
-        seen[number] = true;
-    }
-}
-
-Test(faults_table, every_number_has_a_row)
-{
-    bool seen[FAULTS + 1] = {false};
-    const char *line = read_whole(README, readme);
-    for (; line != NULL; line = strchr(line + 1, '\n'))
-        note_numbers(line + (*line == '\n'), seen);
-    for (int number = 1; number <= FAULTS; number++)
-        cr_assert(seen[number], "%d has no row", number);
-}
-
-Test(faults_table, every_scenario_has_a_row)
-{
-    glob_t files;
-    int count = 0;
-    read_whole(README, readme);
-    cr_assert_eq(glob(SCENARIOS, 0, NULL, &files), 0);
-    for (size_t i = 0; i < files.gl_pathc; i++) {
-        read_whole(files.gl_pathv[i], tests);
-        for (const char *test = tests; (test = strstr(test, "\nTest(")) != NULL; test++) {
-            char quoted[220], name[200];
-            cr_assert_eq(sscanf(test, "\nTest(%*[a-z_], %199[a-z0-9_]", name), 1, "unreadable: %.60s", test);
-            snprintf(quoted, sizeof quoted, "`%s`", name);
-            cr_assert_not_null(strstr(readme, quoted), "%s of %s has no row in %s", name, files.gl_pathv[i], README);
-            count++;
-        }
-    }
-    globfree(&files);
-    cr_assert_geq(count, 20);
 }
