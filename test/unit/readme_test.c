@@ -7,15 +7,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#define EVENTS_PAGE        "conf/README.md"
-#define READING_ORDER_PAGE "src/README.md"
+#define EVENTS_PAGE "conf/README.md"
 
 /* Returns whether a line of the file begins a definition of the function: flush left, its name, an opening bracket,
  * and no semicolon at the end. */
 static bool file_defines(const char *path, const char *function)
 {
     FILE *file = fopen(path, "r");
-    cr_assert_not_null(file, READING_ORDER_PAGE " names %s, which is not there", path);
+    cr_assert_not_null(file, "a page names %s, which is not there", path);
     char line[1024], call[128];
     snprintf(call, sizeof call, "%s(", function);
     bool found = false;
@@ -28,26 +27,40 @@ static bool file_defines(const char *path, const char *function)
     return found;
 }
 
-Test(readme, every_function_that_the_reading_order_names_is_defined_where_it_says)
+/* Checks each "`function` in folder/file.c" of a page, and returns how many there are. */
+static int look_up_functions(const char *page)
 {
-    FILE *readme = fopen(READING_ORDER_PAGE, "r");
-    cr_assert_not_null(readme, "tests run from the top folder");
+    FILE *file = fopen(page, "r");
+    cr_assert_not_null(file, "Couldn't open %s", page);
     char line[2048];
-    int named = 0;
-    while (fgets(line, sizeof line, readme) != NULL) {
-        char function[64], path[128];
-        const char *cell = strstr(line, "| `");
-        const char *in = strstr(line, "` in src/");
-        if (line[0] != '|' || in == NULL)
-            continue;
-        for (const char *next = cell; next != NULL && next < in; next = strstr(next + 1, "| `"))
-            cell = next; /* the last cell is the function's */
-        cr_assert_eq(sscanf(cell, "| `%63[a-z_]` in %127[a-z_/.]", function, path), 2, "unreadable: %s", line);
-        cr_assert(file_defines(path, function), "%s does not define %s", path, function);
-        named++;
+    int count = 0;
+    while (fgets(line, sizeof line, file) != NULL) {
+        for (const char *end = line; (end = strstr(end, "` in ")) != NULL; end++) {
+            char function[64], path[128];
+            if (strncmp(end, "` in src/", 9) != 0 && strncmp(end, "` in test/", 10) != 0)
+                continue;
+            const char *start = memrchr(line, '`', (size_t)(end - line));
+            cr_assert(start != NULL && sscanf(start, "`%63[a-z_]` in %127[a-z_/.]", function, path) == 2,
+                      "unreadable in %s: %s", page, line);
+            if (path[strlen(path) - 1] == '.') /* the end of a sentence */
+                path[strlen(path) - 1] = '\0';
+            cr_assert(file_defines(path, function), "%s: %s does not define %s", page, path, function);
+            count++;
+        }
     }
-    fclose(readme);
-    cr_assert_geq(named, 15, "only %d functions are named", named);
+    fclose(file);
+    return count;
+}
+
+Test(readme, every_function_that_a_page_in_src_names_is_defined_where_it_says)
+{
+    glob_t pages;
+    int count = 0;
+    cr_assert_eq(glob("src/*.md", 0, NULL, &pages), 0, "tests run from the top folder");
+    for (size_t i = 0; i < pages.gl_pathc; i++)
+        count += look_up_functions(pages.gl_pathv[i]);
+    globfree(&pages);
+    cr_assert_geq(count, 70, "only %d functions are named", count);
 }
 
 /* Finds the text with which every line of a format begins, up to the first fact. For "Voted for %d in current term %d"
