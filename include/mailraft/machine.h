@@ -83,7 +83,7 @@
 
 /* A function of the wrong type is an error in every file that includes this header. Older compilers only warn, so a
  * machine that was written for an earlier form of struct mailraft_machine would be called with the wrong arguments.
- * src/README.md says how to upgrade such a machine. */
+ * src/embedding.md says how to upgrade such a machine. */
 #if defined(__clang__)
 #pragma clang diagnostic error "-Wincompatible-function-pointer-types"
 #elif defined(__GNUC__)

@@ -819,7 +819,7 @@ bool applier_check_machine(const struct mailraft_machine *machine, struct mailra
     return machine == NULL || machine->size <= MACHINE_BYTES_MAX ||
            error_raise(err, &CONFIG_ERROR,
                        "This program's state machine was written for an earlier machine.h: its first field is not "
-                       "sizeof(struct mailraft_machine). src/README.md says how to upgrade it");
+                       "sizeof(struct mailraft_machine). src/embedding.md says how to upgrade it");
 }
 
 struct applier *applier_start(const struct node_settings *settings, struct snapshot_keeper *keeper,
