@@ -13,7 +13,7 @@
 __attribute__((format(printf, 1, 2), noreturn)) void bench_die(const char *format, ...);
 
 /* Prints Markdown to standard output, and a newline after it. Breaks long lines at 120 columns, so that the text can be
- * copied into README.md. Not for tables, whose rows must stay whole. */
+ * copied into a page. Not for tables, whose rows must stay whole. */
 __attribute__((format(printf, 1, 2))) void bench_say(const char *format, ...);
 
 /* The paths of the benchmark's files. parent: a folder on the disk that is to be measured. */

@@ -1,7 +1,8 @@
 /* main.c - the program bench, which measures how fast mailraft is.
  *
- * Standard output gets Markdown: the sections of README.md from "Failover" to "The machine", word for word. If you
- * change a sentence or the head of a table here, change it there, too. Progress reports go to standard error. */
+ * Standard output gets Markdown: the method and the figures of each part, and at the end the machine. The pages in this
+ * folder keep a selection of that, made by hand. If you change a method here, change its description there, too.
+ * Progress reports go to standard error. */
 #include <stdio.h>
 #include <string.h>
 
