@@ -355,17 +355,19 @@ $(B)/%.o: %.c $(B)/flags
 
 -include $(shell find $(B) $(F) -name '*.d' 2>/dev/null)
 
-TO     = $(DESTDIR)$(PREFIX)
-# $(call manual,PAGE,SUMMARY,SECTIONS) makes a manual page from these sections of conf/README.md.
-manual = awk -f bin/manual.awk -v page=$(1) -v summary='$(2)' -v sections='$(3)' -v version=$(VERSION) \
-             -v guide='$(PREFIX)/share/doc/mailraft/conf/README.md' conf/README.md >$(B)/$(1)
+TO            = $(DESTDIR)$(PREFIX)
+MAN8_SECTIONS = Command line|The service|Stopping and upgrading
+MAN5_SECTIONS = Settings|Passwords|Certificates|Renewing them
+# $(call manual,PAGE,SUMMARY,SOURCES,SECTIONS) makes a man page from these sections of these pages of conf/manual.
+manual = awk -f bin/manual.awk -v page=$(1) -v summary='$(2)' -v sections='$(4)' -v version=$(VERSION) \
+             -v guide='$(PREFIX)/share/doc/mailraft/conf/manual' $(3:%=conf/manual/%.md) >$(B)/$(1)
 
 install: programs
 	install -D -m 755 -t "$(TO)/bin" $(PROGRAMS)
 	install -m 755 bin/cluster "$(TO)/bin/mailraft-cluster"
 	install -D -m 644 conf/completion.bash "$(TO)/share/bash-completion/completions/mailraftd"
-	@$(call manual,mailraftd.8,runs one node of a mailraft cluster,Command line|The service|Stopping and upgrading)
-	@$(call manual,mailraft.json.5,the config of mailraftd,Settings|Passwords|Certificates|Renewing them)
+	@$(call manual,mailraftd.8,runs one node of a mailraft cluster,command-line install upgrading,$(MAN8_SECTIONS))
+	@$(call manual,mailraft.json.5,the config of mailraftd,settings security,$(MAN5_SECTIONS))
 	install -D -m 644 -t "$(TO)/share/man/man8" $(B)/mailraftd.8
 	install -D -m 644 -t "$(TO)/share/man/man5" $(B)/mailraft.json.5
 	@rm $(B)/mailraftd.8 $(B)/mailraft.json.5

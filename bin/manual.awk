@@ -1,7 +1,7 @@
-# manual.awk - makes a manual page from sections of conf/README.md, so that the two never differ.
+# manual.awk - makes a man page from sections of the pages in conf/manual, so that the two never differ.
 #
-# Variables: page, such as "mailraftd.8"; version; summary; guide: where the README is installed; sections: its
-#            headings, with "|" between them.
+# Variables: page, such as "mailraftd.8"; version; summary; guide: where the manual is installed; sections: the
+#            headings, with "|" between them. A section includes those below it.
 # Tables:    each row becomes a paragraph under its first cell.
 # Errors:    the script fails if a section is missing.
 
@@ -12,7 +12,6 @@ function escape(text) {
 }
 
 function prose(text) {
-    gsub(/\[below\]\(/, "the guide (", text)
     while (match(text, /\[[^][]+\]\(/))
         text = substr(text, 1, RSTART - 1) substr(text, RSTART + 1, RLENGTH - 3) "](" substr(text, RSTART + RLENGTH)
     gsub(/\]\([^)]*\)|^ +/, "", text)
@@ -36,15 +35,19 @@ BEGIN {
 }
 
 /^#/ {
+    depth = length($1)
     sub(/^#+ /, "")
-    found += wanted = index("|" sections "|", "|" $0 "|") > 0
+    if (!wanted || depth <= wanted_depth) {
+        found += wanted = index("|" sections "|", "|" $0 "|") > 0
+        wanted_depth = depth
+    }
+    in_table = 0
     if (wanted)
         print ".SH " toupper($0)
     next
 }
 
 !wanted || /^\|-/   { next }
-/^\| exit status/   { print ".SH EXIT STATUS" }
 /^$/                { print ".PP"; in_table = 0; next }
 /^\|/ && !in_table  { in_table = split($0, columns, / *\| */); next }
 /^\|/               { print_row(); next }
@@ -54,9 +57,9 @@ BEGIN {
 
 END {
     print ".SH SEE ALSO\n.BR " (name == "mailraftd" ? "mailraft.json (5)" : "mailraftd (8)") "\n.PP"
-    print prose("This page is a part of the guide for operators, `" guide "`. The examples are in the same folder.")
+    print prose("This page is a part of the manual in `" guide "`. The examples are in the folder above it.")
     if (found != split(sections, headings, "|")) {
-        print FILENAME " lacks one of these sections: " sections >"/dev/stderr"
+        print "the manual lacks one of these sections: " sections >"/dev/stderr"
         exit 1
     }
 }

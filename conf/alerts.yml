@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. README.md explains them. The label "job" tells clusters apart.
+# Alert rules for Prometheus. manual/monitoring.md explains them. The label "job" tells clusters apart.
 groups:
   - name: mailraft
     rules:

@@ -1,6 +1,7 @@
 /* pages.h - the pages that the admin port serves: health checks, the status as JSON, and metrics.
  *
- * Each function appends the body of its page, and returns the HTTP status: 200 or 503. conf/README.md explains them.
+ * Each function appends the body of its page, and returns the HTTP status: 200 or 503.
+ * conf/manual/monitoring.md explains them.
  * Threads:   the admin's thread. */
 #ifndef ADMIN_PAGES_H
 #define ADMIN_PAGES_H

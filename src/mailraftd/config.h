@@ -1,6 +1,6 @@
 /* config.h - reads the JSON file that a node is started with.
  *
- * Settings:  the tables in config.c define them, and conf/README.md explains them. Any other key is refused, and so is
+ * Settings:  the tables in config.c define them, and the manual explains them. Any other key is refused, and so is
  *            anything that is not plain JSON (json_strict.h), apart from a byte order mark.
  * Errors:    CONFIG_ERROR. Its message is one line: the file, the path of the key ("cluster.members[1].peer"), the
  *            value, and what would be right. */

@@ -16,12 +16,13 @@
 
 TestSuite(backup, .timeout = 240);
 
-/* Runs a script in the cluster's folder. mailraftd is in its path, and $readme is the manual. `fails STATUS TEXT ...`
- * runs a command that must end with this status and print this text. */
+/* Runs a script in the cluster's folder. mailraftd is in its path, and $manual is the page on backups.
+ * `fails STATUS TEXT ...` runs a command that must end with this status and print this text. */
 __attribute__((format(printf, 2, 3))) static void shell(const struct cluster *cluster, const char *format, ...)
 {
     static const char FRAME[] =
-        "exec >&2; readme=$PWD/conf/README.md; PATH=$(dirname \"$(realpath \"$MAILRAFTD\")\"):$PATH; cd \"$1\"\n"
+        "exec >&2; manual=$PWD/conf/manual/backup-and-restore.md\n"
+        "PATH=$(dirname \"$(realpath \"$MAILRAFTD\")\"):$PATH; cd \"$1\"\n"
         "fails() { local s=0; \"${@:3}\" 2>said || s=$?; cat said >&2; test $s = $1; grep -q -- \"$2\" said; }\n"
         "set -exo pipefail; eval \"$0\"";
     char script[2000];
@@ -54,7 +55,7 @@ Test(backup, the_lines_of_the_manual_work_with_tls_and_a_password)
     shell(cluster,
           "echo \"$REDISCLI_AUTH\" >password; unset REDISCLI_AUTH; mkdir nightly\n"
           "touch -d '20 days ago' nightly/old.snap\n"
-          "sed -n '/^## Snapshots and backups/,/^## Restore/s/^    //p' $readme | sed 's/^15 3 . . . mailraft //;"
+          "sed -n '/^## Snapshots and backups/,/^## Restore/s/^    //p' $manual | sed 's/^15 3 . . . mailraft //;"
           "s, /backup, nightly,g; s,/etc/mailraft/mailraft.json,node1.json,;"
           "s/raft1:6379/localhost:%d/; s/raft2:6379/127.0.0.1:%d/' >lines\n"
           "test $(grep -c -- --backup lines) = 3; . ./lines\n"

@@ -451,7 +451,7 @@ Test(healing, nodes_that_are_damaged_in_different_blocks_of_the_same_frame_heal_
     cluster_free(cluster);
 }
 
-/* Takes the steps of conf/README.md. */
+/* Takes the steps of conf/manual/damage.md. */
 Test(healing, an_entry_that_is_damaged_on_all_nodes_needs_an_operator)
 {
     struct cluster *cluster = start(3, QUICK PATIENT ONE_FILE);

@@ -242,7 +242,7 @@ Test(libraries, the_newest_django_redis_counts_exactly_through_a_failover)
     run(&NEWEST_PYTHON, "django_redis", each_call_counts_once);
 }
 
-/* ---- The README's lines for django-redis ---- */
+/* ---- The manual's lines for django-redis ---- */
 
 static void assert_incr(struct process *client, const char *expected)
 {
@@ -257,8 +257,8 @@ static void count_without_a_leader(const struct language *language)
     skip_without(language, "django_redis");
     struct cluster *cluster = serving_start(2, STEADY ",\"client_timeout_ms\":2000");
     int leader = cluster_settle(cluster), follower = 3 - leader;
-    start_client(&client, "django", language, SOURCES "readme_incr.py", "README.md", cluster_node(cluster, follower),
-                 NULL, NULL);
+    start_client(&client, "django", language, SOURCES "readme_incr.py", "conf/manual/client-libraries.md",
+                 cluster_node(cluster, follower), NULL, NULL);
     assert_incr(&client, "returned 1");
     cluster_pause(cluster, leader);
     assert_incr(&client, "raised at once");

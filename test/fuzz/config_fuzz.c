@@ -1,5 +1,5 @@
 /* config_fuzz.c - reads a node's config. Everything that is not plain JSON must be refused. json-c must be able to read
- * the rest. Accepted values must be in the ranges that the README gives. An error must be one line that begins with the
+ * the rest. Accepted values must be in the ranges that the manual gives. An error must be one line that begins with the
  * file's name.
  *
  * Input: the file. The dictionary config.dict has the names of all settings. */

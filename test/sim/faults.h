@@ -7,7 +7,7 @@
  * Limits:         no fault does what a cluster cannot survive. At most a minority of the machines is damaged, has lost
  *                 its folder, or is not known to the cluster yet. There is no damage that looks like an unfinished
  *                 write (storage/segment.h).
- * Repair:         if a node refuses a damaged folder, it gets an empty one, as the README tells operators to do. */
+ * Repair:         if a node refuses a damaged folder, it gets an empty one, as the manual tells operators to do. */
 #ifndef SIM_FAULTS_H
 #define SIM_FAULTS_H
 

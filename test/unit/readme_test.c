@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define EVENTS_PAGE "conf/README.md"
+#define EVENTS_PAGE "conf/manual/log-events.md"
 
 /* Returns whether a line of the file begins a definition of the function: flush left, its name, an opening bracket,
  * and no semicolon at the end. */

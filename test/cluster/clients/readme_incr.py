@@ -1,4 +1,4 @@
-"""readme_incr.py README PORT - runs the README's lines for django-redis, and then calls incr() for each line of input.
+"""readme_incr.py PAGE PORT - runs the manual's lines for django-redis, and then calls incr() for each line of input.
 
 For each call it prints "incr returned N", "incr raised at once: ERROR", or "incr raised after falling back". The last
 means that django-redis has taken an error reply as a reason to try GET and SET."""
@@ -19,8 +19,8 @@ def has_fallen_back(error):
     return all(frame.name != "eval" for frame in traceback.extract_tb(error.__traceback__))
 
 
-readme, port = sys.argv[1:]
-(lines,) = re.findall(r"^    import redis\n(?:    .*\n)+", Path(readme).read_text(encoding="utf-8"), re.MULTILINE)
+page, port = sys.argv[1:]
+(lines,) = re.findall(r"^    import redis\n(?:    .*\n)+", Path(page).read_text(encoding="utf-8"), re.MULTILINE)
 exec(textwrap.dedent(lines), {})
 
 url = f"redis://127.0.0.1:{port}/0"
