@@ -285,9 +285,10 @@ Test(log, what_was_answered_survives_the_death_of_all_nodes_at_once)
 /* ---- Much data ---- */
 
 #define SMALL_CACHE ",\"log_cache_bytes\":262144,\"segment_bytes\":4194304"
-#define MISSED      (SANITIZED ? 10000 : 100000)
-#define HWM_KIB_MAX 16384
-/* An entry has 100 bytes, so all missed entries together need more memory than a node may use. */
+#define MISSED      (SANITIZED ? 10000 : 500000)
+#define HWM_KIB_MAX 24576
+/* An entry has 100 bytes, so all missed entries together need twice the memory that a node may use. An idle node has
+ * 8 MiB, mostly shared libraries. Its buffers add up to 10 MiB, however many entries there are. */
 #define LONG_ADD "add 0000000000000000000000000000000000000000000000000000001"
 
 /* Returns the most memory that a node has used, in KiB. */
