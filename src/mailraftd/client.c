@@ -100,7 +100,7 @@ static bool receive_reply(struct node_client *client, struct client_reply *reply
     if (!receive(client, 1, bytes, err))
         return false;
     reply->type = (char)bytes->bytes[0];
-    if (memchr("+-:$", reply->type, 4) == NULL)
+    if (reply->type == '\0' || strchr("+-:$", reply->type) == NULL)
         return error_raise(err, &PROTOCOL_ERROR, "%s is not a port for clients of mailraft", client->name);
     buffer_clear(bytes);
     while (bytes->size < 2 || (bytes->bytes[bytes->size - 1] != '\n' && bytes->size < LINE_BYTES_MAX))

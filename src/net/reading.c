@@ -1,4 +1,5 @@
 /* reading.c - reads from the clients' sockets, and keeps what sessions cannot use yet. See Input in clients.h. */
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -68,6 +69,7 @@ static void keep_input(struct connection *connection, const uint8_t *bytes, size
         memmove(connection->input, bytes, size);
     if (connection->input_room < size || connection->input_room > 2 * size)
         resize_input(connection, size);
+    assert(size == 0 || connection->input != NULL);
     if (!is_own && size > 0)
         memcpy(connection->input, bytes, size);
     connection->input_size = size;

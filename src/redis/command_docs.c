@@ -56,7 +56,7 @@ struct doc_argument {
 };
 
 /* Takes what comes before the next separator outside of brackets off the front of a text, and the separator, too. */
-static struct text take_until(struct text *rest, char separator)
+static struct text take_until(struct text *rest, uint8_t separator)
 {
     struct text part = {rest->bytes, 0};
     for (int depth = 0; part.size < rest->size && (depth > 0 || part.bytes[part.size] != separator); part.size++) {

@@ -49,7 +49,7 @@ static bool may_hear_notifications(enum subscription_kind kind, struct text name
 {
     static const char BEGIN[] = "__key";
     size_t same = 0;
-    while (same < name.size && same < strlen(BEGIN) && name.bytes[same] == BEGIN[same])
+    while (same < name.size && same < strlen(BEGIN) && name.bytes[same] == (uint8_t)BEGIN[same])
         same++;
     if (same == strlen(BEGIN))
         return true;

@@ -56,7 +56,7 @@ static void add_entry(struct storage_opened *opened, struct entry *entry)
     terms_add(&opened->terms, entry->index, entry->term);
     if (entry->kind != ENTRY_CONFIG)
         return;
-    opened->configs = memory_resize(opened->configs, (opened->config_count + 1) * sizeof *opened->configs);
+    opened->configs = memory_resize(opened->configs, (opened->config_count + 1) * sizeof(struct entry *));
     opened->configs[opened->config_count++] = entry_hold(entry);
 }
 
@@ -133,8 +133,8 @@ static void add_config(struct storage_opened *opened, struct entry *config)
 {
     if (opened->config_count > 0 && opened->configs[0]->index <= config->index)
         return;
-    opened->configs = memory_resize(opened->configs, (opened->config_count + 1) * sizeof *opened->configs);
-    memmove(opened->configs + 1, opened->configs, opened->config_count++ * sizeof *opened->configs);
+    opened->configs = memory_resize(opened->configs, (opened->config_count + 1) * sizeof(struct entry *));
+    memmove(opened->configs + 1, opened->configs, opened->config_count++ * sizeof(struct entry *));
     opened->configs[0] = entry_hold(config);
 }
 

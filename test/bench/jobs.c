@@ -95,7 +95,7 @@ static void read_texts(struct job_site *site)
 
 static void load_scripts(struct job_site *site)
 {
-    site->shas = memory_new((size_t)site->size * sizeof *site->shas);
+    site->shas = memory_new((size_t)site->size * sizeof(redisReply *));
     for (long i = 0; i < site->size; i++) {
         struct mailraft_buffer script = {.bytes = NULL};
         buffer_print(&script, "local sum = %ld\n", i);
@@ -125,7 +125,7 @@ double job_time_pipeline(bool mixed, int pairs, int port)
         else
             redisAppendCommand(context, "EXPIRE cache 100");
     int64_t began_us = clock_now_us();
-    drop_answers(context, 2 * pairs);
+    drop_answers(context, 2L * pairs);
     double ms = (double)(clock_now_us() - began_us) / 1000;
     freeReplyObject(sha);
     redisFree(context);
@@ -160,7 +160,7 @@ static void await_blocked(const struct job_site *site, long count)
 
 static void start_workers(struct job_site *site)
 {
-    site->workers = memory_new((size_t)site->size * sizeof *site->workers);
+    site->workers = memory_new((size_t)site->size * sizeof(redisContext *));
     site->sockets = memory_new((size_t)site->size * sizeof *site->sockets);
     ask(site, "XGROUP CREATE jobs group $ MKSTREAM");
     for (long i = 0; i < site->size; i++) {

@@ -297,6 +297,7 @@ static void make_call(struct rover *rover, const char *const *commands, int64_t 
 {
     struct call *call = &rover->calls[rover->call_count++];
 
+    assert(count > 0);
     *call = (struct call){.since = twin_index(the_sim->twin), .began_us = the_sim->now_us};
     if (count > 1)
         send_command(rover, "MULTI");

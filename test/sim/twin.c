@@ -263,6 +263,7 @@ static bool is_refusal(const struct replay *replay, enum store_op op)
 static void run_op(struct replay *replay, enum store_op op, const struct text *arguments, size_t count, bool by_script)
 {
     const struct act *act = replay->act;
+    assert(replay->entry != NULL);
     struct store_call call = {.databases = replay->databases,
                               .keyspace = databases_at(replay->databases, 0),
                               .arguments = arguments,
