@@ -20,6 +20,7 @@
 #include "chaos/chaos.h"
 #include "chaos/failure.h"
 #include "chaos/faults.h"
+#include "chaos/tool.h"
 #include "chaos/verdict.h"
 #include "check.h"
 
@@ -148,7 +149,10 @@ static void set_up(struct chaos *chaos, const char *keep)
     sandbox_enter(&chaos->sandbox, chaos->count);
     chaos->wires = wires_new(&chaos->sandbox, chaos->count);
     if (chaos->wires == NULL) {
-        puts("chaos: skipped, because this machine cannot simulate all network faults; see the messages above");
+        if (TOOL(-1, NULL, "sh", "-c", "command -v ip && command -v iptables-restore && command -v tc"))
+            puts(SANDBOX_SKIPPED "this needs a network of its own, with veth, iptables and tbf in the kernel");
+        else
+            puts(SANDBOX_SKIPPED "ip, iptables-restore or tc is not installed");
         exit(EXIT_SUCCESS);
     }
     chaos->story = open_memstream(&chaos->story_text, &chaos->story_size);

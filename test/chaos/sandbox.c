@@ -21,8 +21,7 @@ static volatile pid_t second; /* for the signal handler of the first process */
 
 static void skip(const char *deed)
 {
-    printf("chaos: skipped, because it needs %s: %s (run it as root, or allow user namespaces)\n", deed,
-           strerror(errno));
+    printf(SANDBOX_SKIPPED "may not have %s: %s (run it as root, or allow user namespaces)\n", deed, strerror(errno));
     fflush(stdout);
     _exit(0);
 }
@@ -52,7 +51,7 @@ static int open_network(void)
 {
     int fd = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
     if (fd < 0)
-        skip("/proc/self/ns/net");
+        skip("access to /proc/self/ns/net");
     return fd;
 }
 

@@ -11,14 +11,16 @@
 #define SANDBOX_NETWORKS_MAX 8
 #define SANDBOX_FOLDER_MAX   64
 
+/* The beginning of the line that reports a skip to test/run and test/skips. The reason follows. */
+#define SANDBOX_SKIPPED "[SKIP] chaos::run: skipped: "
+
 struct sandbox {
     int networks[SANDBOX_NETWORKS_MAX]; /* network namespaces; 0 is our own, and no process runs in the others yet */
     /* A buffer of SANDBOX_FOLDER_MAX bytes for the path of a folder that the first process removes at the end. */
     char *folder;
 };
 
-/* Returns in the third process. If namespaces are not permitted, prints a message and ends the program with status
- * 0. */
+/* Returns in the third process. If namespaces are not permitted, reports a skip and ends with status 0. */
 void sandbox_enter(struct sandbox *sandbox, int networks);
 
 /* Enters one of the networks. Sockets and processes that are made from now on belong to it. */
