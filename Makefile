@@ -75,6 +75,7 @@ TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools pyt
                   ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-dev openssl
 DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
+LINT_PACKAGES := clang-format clang-tidy cppcheck shellcheck pyflakes3 eslint
 BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2-client openssl
 
 # make sim SEEDS=n FIRST_SEED=m runs the seeds m to m+n-1. make sim SEED=s runs one seed and prints its trace. WITHOUT
@@ -113,7 +114,7 @@ tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim bench propose
 
 # Installs all packages that .ci/run needs.
 packages:
-	@bin/install-packages $(sort $(TEST_PACKAGES) $(FUZZ_PACKAGES) $(DEB_PACKAGES) cppcheck shellcheck patch)
+	@bin/install-packages $(sort $(TEST_PACKAGES) $(FUZZ_PACKAGES) $(DEB_PACKAGES) $(LINT_PACKAGES) patch)
 	@test/cluster/unpack-tools .build/tools
 
 run:
@@ -128,6 +129,8 @@ test:
 	@$(MAKE_ALL) test-sim
 	@$(MAKE_ALL) test-cluster
 	@$(MAKE_ALL) test-chaos
+	@$(if $(SANITIZE),echo 'Not built with sanitizers: the tests with the last release and with most libraries')
+	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim scenarios sim cluster chaos)
 
 test-threads: $(B)/unit
 	@test/run "unit tests" $(B)/unit.log $(B)/unit
@@ -306,14 +309,9 @@ $(F)/%.o: %.c $(F)/flags | $(F)/generated/raft_message.pb-c.c
 	@mkdir -p $(@D)
 	clang $(FUZZ_FLAGS) $(WARNINGS) -MMD -MP -c -o $@ $<
 
-# Runs the linters. The definitions for protobuf-c keep cppcheck out of generated code. ctuuninitvar is suppressed
-# because it reports memory as uninitialized that another function fills. With CHECK_PLAIN_RUNNER, cppcheck sees the
-# definitions of the tests' macros.
+# FILES="path path" checks only these files.
 lint: $(B)/generated/raft_message.pb-c.c
-	@test/lint cppcheck -q -j $(shell nproc) --std=c11 --enable=warning,performance,portability --error-exitcode=1 \
-	    --inline-suppr --suppress=ctuuninitvar $(CPPFLAGS) -Itest -D_GNU_SOURCE -DCHECK_PLAIN_RUNNER \
-	    $(addprefix --include=,$(firstword $(wildcard /usr/include/*/sys/queue.h /usr/include/sys/queue.h))) \
-	    $(addprefix -DPROTOBUF_C_,VERSION_NUMBER=1004001 MIN_COMPILER_VERSION=1000000 _BEGIN_DECLS= _END_DECLS=)
+	@CPPFLAGS='$(subst ',,$(CPPFLAGS))' test/lint $(FILES)
 
 bench:
 	@bin/install-packages $(BENCH_PACKAGES)
@@ -424,7 +422,7 @@ help:
 	@echo 'make fuzz-corpus          fuzz each target for 3 seconds'
 	@echo 'make fuzz-seeds           write the initial inputs of all fuzz targets again'
 	@echo 'make test-package         install, upgrade and purge the Debian package in a fresh system. Needs root.'
-	@echo 'make lint                 run cppcheck, shellcheck, pyflakes and eslint'
+	@echo 'make lint                 check the format, and run the linters of C and of scripts. FILES="a b" selects some.'
 	@echo 'make bench                run the benchmark. QUICK=1: fewer samples. LOG=1: only the replicated log.'
 	@echo '                          SERVICE=1: only the key-value service, compared with redis-server and etcd.'
 	@echo '                          SNAPSHOTS=1: only snapshots. MEMBERS=1: only changes of the leader and the members.'
