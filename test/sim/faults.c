@@ -39,7 +39,7 @@ struct faults {
     struct faults_settings settings;
     bool on[FAULT_COUNT];
     double disk_share; /* of the faults that are drawn from DISK_FAULTS instead of all kinds */
-    double every; /* longest time between two faults, in timeouts */
+    double every;      /* longest time between two faults, in timeouts */
     struct faults_count count;
     struct repair repairs[MEMBERS_MAX];
 };
