@@ -1,65 +1,42 @@
 /* command_commands.c - COMMAND: reports the table of commands. Also the HELP of every container. */
 #include <ctype.h>
 #include <string.h>
-#include <strings.h>
 
 #include "base/buffer.h"
+#include "redis/key_specs.h"
 #include "redis/local_commands.h"
-#include "store/call.h"
-#include "resp/number.h"
+#include "resp/reply.h"
 
-/* ---- Key specifications ---- */
-
-#define SPECS_MAX 3
-
-/* Says where some keys are among the words of a request. https://redis.io/docs/reference/key-specs */
-struct key_spec {
-    const char *flags;
-    int first;           /* the position of the first key; 0: a specification cannot express it */
-    const char *keyword; /* if not NULL, the keys follow this word instead, which is at `first` or later */
-    bool is_counted;     /* the word at `first` says how many keys follow it */
-    int last;            /* counts from the first key, or from the end if it is negative */
-    int limit;           /* 2: only the first half of these words are keys; 0: all are */
-};
-
-/* Derives the specifications of a command from its row, and returns how many there are. */
-static size_t key_specs_of(const struct command *command, struct key_spec specs[SPECS_MAX])
-{
-    const char *flags = command->key_flags[0];
-    int first = command->first_key, last = command->last_key, options_at = -command->arity;
-    size_t count = 0;
-    if (command->key_flags[1] != NULL) {
-        specs[count++] = (struct key_spec){flags, .first = first};
-        first++;
-        flags = command->key_flags[1];
-    }
-    if (command->key_count_at > 0) {
-        specs[count++] = (struct key_spec){flags, command->key_count_at, .is_counted = true};
-    } else if (command->op == STORE_XREAD || command->op == STORE_XREADGROUP) {
-        specs[count++] =
-            (struct key_spec){flags, command->op == STORE_XREAD ? 1 : 4, "STREAMS", .last = -1, .limit = 2};
-    } else if (command->op == STORE_GEORADIUS || command->op == STORE_GEORADIUSBYMEMBER) {
-        specs[count++] = (struct key_spec){flags, options_at, .keyword = "STORE"};
-        specs[count++] = (struct key_spec){flags, options_at, .keyword = "STOREDIST"};
-    } else if (command->op == STORE_SORT || command->op == STORE_SORT_RO) {
-        specs[count++] = (struct key_spec){.flags = flags}; /* BY and GET */
-        if (command->op == STORE_SORT)
-            specs[count++] = (struct key_spec){"OW update", .keyword = "STORE"};
-    } else if (first > 0) {
-        specs[count++] = (struct key_spec){flags, first, .last = last < 0 ? last : last - first};
-    }
-    return count;
-}
-
-static int key_step_of(const struct command *command)
-{
-    return command->key_step > 0 ? command->key_step : 1;
-}
+/* The names of the bits of the three sets in commands.h, from the lowest bit on. */
+/* clang-format off */
+static const char *const FLAG_NAMES[] = {
+    "write", "readonly", "denyoom", "admin", "pubsub", "noscript", "blocking", "loading", "stale", "skip_monitor",
+    "skip_slowlog", "fast", "no_auth", "no_mandatory_keys", "no_async_loading", "no_multi", "movablekeys", "allow_busy",
+    NULL};
+static const char *const CATEGORY_NAMES[] = {
+    "@keyspace", "@read", "@write", "@set", "@sortedset", "@list", "@hash", "@string", "@bitmap", "@hyperloglog",
+    "@geo", "@stream", "@pubsub", "@admin", "@fast", "@slow", "@blocking", "@dangerous", "@connection", "@transaction",
+    "@scripting", NULL};
+static const char *const KEY_FLAG_NAMES[] = {
+    "RO", "RW", "OW", "RM", "access", "update", "insert", "delete", "not_key", "variable_flags", NULL};
+/* clang-format on */
 
 /* ---- INFO ---- */
 
+/* Puts the names of a set's bits. Bits without a name are left out. */
+static void put_bits(struct mailraft_buffer *reply, unsigned bits, const char *const *names, bool resp3)
+{
+    size_t count = 0;
+    for (size_t i = 0; names[i] != NULL; i++)
+        count += bits >> i & 1;
+    reply_put_set(reply, count, resp3);
+    for (size_t i = 0; names[i] != NULL; i++)
+        if ((bits >> i & 1) != 0)
+            reply_put_simple(reply, names[i]);
+}
+
 /* Puts a set of the words in a text, which are separated by spaces. words: NULL: none. */
-static void put_words(struct mailraft_buffer *reply, const char *words, bool as_bulks, bool resp3)
+static void put_words(struct mailraft_buffer *reply, const char *words, bool resp3)
 {
     words = words != NULL ? words : "";
     size_t count = *words != '\0';
@@ -68,13 +45,7 @@ static void put_words(struct mailraft_buffer *reply, const char *words, bool as_
     reply_put_set(reply, count, resp3);
     for (size_t size; *words != '\0'; words += size + (words[size] == ' ')) {
         size = strcspn(words, " ");
-        if (as_bulks) {
-            reply_put_bulk(reply, words, size);
-            continue;
-        }
-        mailraft_buffer_put(reply, "+", 1);
-        mailraft_buffer_put(reply, words, size);
-        mailraft_buffer_put(reply, "\r\n", 2);
+        reply_put_bulk(reply, words, size);
     }
 }
 
@@ -125,13 +96,13 @@ static void put_searches(struct mailraft_buffer *reply, const struct key_spec *s
 
 static void put_key_specs(struct mailraft_buffer *reply, const struct command *command, bool resp3)
 {
-    struct key_spec specs[SPECS_MAX];
+    struct key_spec specs[KEY_SPECS_MAX];
     size_t count = key_specs_of(command, specs);
     reply_put_set(reply, count, resp3);
     for (size_t i = 0; i < count; i++) {
         reply_put_map(reply, 3, resp3);
         reply_put_text(reply, "flags");
-        put_words(reply, specs[i].flags, false, resp3);
+        put_bits(reply, specs[i].flags, KEY_FLAG_NAMES, resp3);
         put_searches(reply, &specs[i], key_step_of(command), resp3);
     }
 }
@@ -150,12 +121,12 @@ static void put_command(struct mailraft_buffer *reply, const struct command *com
     reply_put_array(reply, 10);
     reply_put_text(reply, command->name);
     reply_put_integer(reply, command->arity);
-    put_words(reply, command->flags, false, resp3);
+    put_bits(reply, command->flags, FLAG_NAMES, resp3);
     reply_put_integer(reply, command->first_key);
     reply_put_integer(reply, command->last_key);
     reply_put_integer(reply, command->key_step);
-    put_words(reply, command->categories, false, resp3);
-    put_words(reply, command->tips, true, resp3);
+    put_bits(reply, command_categories(command), CATEGORY_NAMES, resp3);
+    put_words(reply, command->tips, resp3);
     put_key_specs(reply, command, resp3);
     if (command->subcommands == NULL)
         reply_put_set(reply, 0, resp3);
@@ -220,11 +191,9 @@ struct list_filter {
 
 static bool has_category(const struct command *command, struct text category)
 {
-    for (const char *at = command->categories; (at = strchr(at, '@')) != NULL;) {
-        at++;
-        if (strcspn(at, " ") == category.size && strncasecmp(at, (const char *)category.bytes, category.size) == 0)
-            return true;
-    }
+    for (size_t i = 0; CATEGORY_NAMES[i] != NULL; i++)
+        if (text_is(category, CATEGORY_NAMES[i] + strlen("@")))
+            return (command_categories(command) >> i & 1) != 0;
     return false;
 }
 
@@ -296,7 +265,7 @@ static const struct command *find_with_keys(struct session *session, const struc
         command = subcommand_find(command, arguments[1]);
     if (command == NULL)
         reply_put_error(session_reply(session), "ERR Invalid command specified");
-    else if (command->key_flags[0] == NULL || strcmp(command->key_flags[0], "not_key") == 0)
+    else if (command->key_flags[0] == 0 || command->key_flags[0] == KEY_NOT_KEY)
         reply_put_error(session_reply(session), "ERR The command has no key arguments");
     else if (!command_takes(command, count))
         reply_put_error(session_reply(session), "ERR Invalid number of arguments specified for command");
@@ -305,93 +274,48 @@ static const struct command *find_with_keys(struct session *session, const struc
     return NULL;
 }
 
-/* Returns the position of a word from `first` on, or at least `count` if it is absent. */
-static size_t find_word(const struct text *words, size_t count, size_t first, const char *word)
+static void count_key(void *context, struct text key, unsigned flags)
 {
-    while (first < count && !store_is_option(words[first], word))
-        first++;
-    return first;
+    (void)key, (void)flags;
+    size_t *count = context;
+    (*count)++;
 }
 
-/* Returns the position of the key that SORT stores into, or `count` if there is none. */
-static size_t find_sort_destination(const struct text *words, size_t count)
+static void put_key(void *session, struct text key, unsigned flags)
 {
-    size_t found = count;
-    for (size_t i = 2; i + 1 < count; i++) {
-        if (text_is(words[i], "store"))
-            found = ++i;
-        else if (text_is(words[i], "by") || text_is(words[i], "get"))
-            i++;
-    }
-    return found;
+    (void)flags;
+    reply_put_bulk(session_reply(session), key.bytes, key.size);
 }
 
-/* Sets *first and *size to the range of words that a specification selects. Returns false if the request does not fit
- * the specification. */
-static bool find_keys(const struct key_spec *spec, const struct text *words, size_t count, size_t *first, size_t *size)
+static void put_key_and_flags(void *session, struct text key, unsigned flags)
 {
-    *first = (size_t)spec->first;
-    *size = 0;
-    if (spec->keyword != NULL)
-        *first = *first > 0 ? find_word(words, count, *first, spec->keyword) + 1 : find_sort_destination(words, count);
-    if (*first == 0 || *first >= count)
-        return spec->last == 0; /* a single key may be optional */
-    int64_t wanted = spec->last + 1 + (spec->last < 0 ? (int64_t)(count - *first) : 0);
-    if (spec->is_counted && !number_read(words[(*first)++], &wanted))
-        return false;
-    wanted /= spec->limit > 0 ? spec->limit : 1;
-    if (wanted > 0 && (size_t)wanted <= count - *first)
-        *size = (size_t)wanted;
-    return *size > 0;
+    reply_put_array(session_reply(session), 2);
+    put_key(session, key, flags);
+    put_bits(session_reply(session), flags, KEY_FLAG_NAMES, session_is_resp3(session));
 }
 
-/* Returns the flags of a key. Those of SET and BITFIELD depend on the options. */
-static const char *flags_of(enum store_op op, const struct key_spec *spec, const struct text *words, size_t count)
-{
-    if (op == STORE_SET)
-        return find_word(words, count, 3, "get") < count ? "RW access update" : "OW update";
-    if (op != STORE_BITFIELD)
-        return spec->flags;
-    bool writes = find_word(words, count, 2, "set") < count || find_word(words, count, 2, "incrby") < count;
-    return writes ? "RW access update" : "RO access";
-}
-
-static void put_keys(struct session *session, const struct text *arguments, size_t count, bool with_flags)
+static void put_keys(struct session *session, const struct text *arguments, size_t count, key_visitor *put)
 {
     const struct command *command = find_with_keys(session, arguments, count);
     if (command == NULL)
         return;
-    struct mailraft_buffer *reply = session_reply(session);
-    struct key_spec specs[SPECS_MAX];
-    size_t spec_count = key_specs_of(command, specs), step = (size_t)key_step_of(command);
-    size_t first[SPECS_MAX], size[SPECS_MAX], key_count = 0;
-    for (size_t i = 0; i < spec_count; i++) {
-        if (!find_keys(&specs[i], arguments, count, &first[i], &size[i]) &&
-            strstr(command->flags, "no_mandatory_keys") == NULL) {
-            reply_put_error(reply, "ERR Invalid arguments specified for command");
-            return;
-        }
-        key_count += (size[i] + step - 1) / step;
+    size_t key_count = 0;
+    if (!key_specs_visit(command, arguments, count, count_key, &key_count)) {
+        reply_put_error(session_reply(session), "ERR Invalid arguments specified for command");
+        return;
     }
-    reply_put_array(reply, key_count);
-    for (size_t i = 0; i < spec_count; i++)
-        for (size_t at = first[i]; at < first[i] + size[i]; at += step) {
-            if (with_flags)
-                reply_put_array(reply, 2);
-            reply_put_bulk(reply, arguments[at].bytes, arguments[at].size);
-            if (with_flags)
-                put_words(reply, flags_of(command->op, &specs[i], arguments, count), false, session_is_resp3(session));
-        }
+    reply_put_array(session_reply(session), key_count);
+    key_specs_visit(command, arguments, count, put, session);
 }
 
 void run_command_getkeys(struct session *session, const struct text *arguments, size_t count)
 {
-    put_keys(session, arguments + 2, count - 2, false);
+    put_keys(session, arguments + 2, count - 2, put_key);
 }
 
 void run_command_getkeysandflags(struct session *session, const struct text *arguments, size_t count)
 {
-    put_keys(session, arguments + 2, count - 2, true);
+    put_keys(session, arguments + 2, count - 2, put_key_and_flags);
 }
 
 /* ---- HELP ---- */

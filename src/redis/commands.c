@@ -82,6 +82,23 @@ const char *subcommand_name(const struct command *subcommand)
     return strchr(subcommand->name, '|') + 1;
 }
 
+unsigned command_categories(const struct command *command)
+{
+    static const struct {
+        unsigned flag, categories;
+    } IMPLIED[] = {
+        {CMD_WRITE, ACL_WRITE},   {CMD_READONLY, ACL_READ},     {CMD_ADMIN, ACL_ADMIN | ACL_DANGEROUS},
+        {CMD_PUBSUB, ACL_PUBSUB}, {CMD_BLOCKING, ACL_BLOCKING}, {CMD_FAST, ACL_FAST},
+    };
+    unsigned categories = command->more_categories;
+    for (size_t i = 0; i < sizeof IMPLIED / sizeof *IMPLIED; i++)
+        if ((command->flags & IMPLIED[i].flag) != 0)
+            categories |= IMPLIED[i].categories;
+    if ((categories & ACL_SCRIPTING) != 0) /* as in Redis, the right to read is no right to run EVAL_RO */
+        categories &= ~(unsigned)ACL_READ;
+    return (categories & ACL_FAST) != 0 ? categories : categories | ACL_SLOW;
+}
+
 bool command_takes(const struct command *command, size_t count)
 {
     return command->arity < 0 ? count >= (size_t)-command->arity : count == (size_t)command->arity;

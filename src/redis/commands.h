@@ -11,19 +11,81 @@
 
 struct session;
 
+/* The bits of the next three sets are in the order in which COMMAND reports them. command_commands.c has their names.
+ * https://redis.io/docs/latest/commands/command explains the flags. */
+enum command_flag {
+    CMD_WRITE = 1 << 0,
+    CMD_READONLY = 1 << 1,
+    CMD_DENYOOM = 1 << 2,
+    CMD_ADMIN = 1 << 3,
+    CMD_PUBSUB = 1 << 4,
+    CMD_NOSCRIPT = 1 << 5,
+    CMD_BLOCKING = 1 << 6,
+    CMD_LOADING = 1 << 7,
+    CMD_STALE = 1 << 8,
+    CMD_SKIP_MONITOR = 1 << 9,
+    CMD_SKIP_SLOWLOG = 1 << 10,
+    CMD_FAST = 1 << 11,
+    CMD_NO_AUTH = 1 << 12,
+    CMD_NO_MANDATORY_KEYS = 1 << 13,
+    CMD_NO_ASYNC_LOADING = 1 << 14,
+    CMD_NO_MULTI = 1 << 15,
+    CMD_MOVABLEKEYS = 1 << 16,
+    CMD_ALLOW_BUSY = 1 << 17,
+    CMD_NOT_QUEUED = 1 << 18, /* is carried out at once even after MULTI. COMMAND does not report this flag */
+};
+
+enum command_category {
+    ACL_KEYSPACE = 1 << 0,
+    ACL_READ = 1 << 1,
+    ACL_WRITE = 1 << 2,
+    ACL_SET = 1 << 3,
+    ACL_SORTEDSET = 1 << 4,
+    ACL_LIST = 1 << 5,
+    ACL_HASH = 1 << 6,
+    ACL_STRING = 1 << 7,
+    ACL_BITMAP = 1 << 8,
+    ACL_HYPERLOGLOG = 1 << 9,
+    ACL_GEO = 1 << 10,
+    ACL_STREAM = 1 << 11,
+    ACL_PUBSUB = 1 << 12,
+    ACL_ADMIN = 1 << 13,
+    ACL_FAST = 1 << 14,
+    ACL_SLOW = 1 << 15,
+    ACL_BLOCKING = 1 << 16,
+    ACL_DANGEROUS = 1 << 17,
+    ACL_CONNECTION = 1 << 18,
+    ACL_TRANSACTION = 1 << 19,
+    ACL_SCRIPTING = 1 << 20,
+};
+
+/* What a command does to a key: one of the first four flags, and any of the next four. */
+enum key_flag {
+    KEY_RO = 1 << 0,             /* only reads the key */
+    KEY_RW = 1 << 1,             /* reads and changes it */
+    KEY_OW = 1 << 2,             /* overwrites it */
+    KEY_RM = 1 << 3,             /* removes it */
+    KEY_ACCESS = 1 << 4,         /* returns or copies data of the value */
+    KEY_UPDATE = 1 << 5,         /* may replace data */
+    KEY_INSERT = 1 << 6,         /* only adds data */
+    KEY_DELETE = 1 << 7,         /* removes data */
+    KEY_NOT_KEY = 1 << 8,        /* stands alone: the word names a shard channel */
+    KEY_VARIABLE_FLAGS = 1 << 9, /* the options of a request may make the command do less */
+};
+
 struct command {
     const char *name;                  /* in lower case: "get", or "client|getname" for a subcommand */
     int arity;                         /* number of words, the name's included; -2: two or more */
-    const char *flags;                 /* "readonly fast" */
+    unsigned flags;                    /* a set of enum command_flag */
     int first_key, last_key, key_step; /* positions among the words; last_key -1: the last word; zeros: no keys */
-    const char *categories;            /* "@read @string @fast" */
+    unsigned more_categories;          /* besides those that the flags imply. command_categories() returns all */
 
     /* Who carries it out. Neither is set for a container that needs a subcommand. */
     enum store_op op; /* 0: not the store */
     void (*run)(struct session *session, const struct text *arguments, size_t count);
 
     const struct command *subcommands; /* of a container, ended by a row without a name; otherwise NULL */
-    const char *key_flags[2];          /* "RW access update", for all keys; or for the first and for the others */
+    unsigned key_flags[2];             /* sets of enum key_flag: for all keys, or for the first and the others */
     const char *tips;                  /* NULL: none */
     int key_count_at;                  /* the position of a word that says how many keys follow it; 0: none */
 };
@@ -48,6 +110,9 @@ const struct command *subcommand_find(const struct command *container, struct te
 
 /* Returns a subcommand's name without its container's: "getname". */
 const char *subcommand_name(const struct command *subcommand);
+
+/* Returns the set of all categories of a command (enum command_category). */
+unsigned command_categories(const struct command *command);
 
 /* Returns whether a request may have this many arguments. */
 bool command_takes(const struct command *command, size_t count);

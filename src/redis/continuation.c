@@ -1,7 +1,6 @@
 #include "redis/continuation.h"
 
 #include <assert.h>
-#include <string.h>
 
 #include "base/buffer.h"
 #include "base/clock.h"
@@ -50,7 +49,7 @@ bool session_read_now(struct session *session, const struct command *command, co
 {
     struct sessions *sessions = session->sessions;
     bool is_next = STAILQ_EMPTY(&session->queue) && queue_may_ask(session);
-    if (sessions->settings.shortcut == NULL || !is_next || strcmp(command->flags, "readonly fast") != 0)
+    if (sessions->settings.shortcut == NULL || !is_next || command->flags != (CMD_READONLY | CMD_FAST))
         return false;
     if (session->answer_bytes > ANSWER_SMALL)
         return false;

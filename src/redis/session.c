@@ -1,7 +1,6 @@
 #include "redis/session.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -88,7 +87,7 @@ static void refuse(struct session *session, struct text name)
  * it is carried out or queued. */
 static bool is_permitted(struct session *session, const struct command *command)
 {
-    if (!session->must_log_in || strstr(command->flags, "no_auth") != NULL)
+    if (!session->must_log_in || (command->flags & CMD_NO_AUTH) != 0)
         return true;
     reply_put_error(session_reply(session), "NOAUTH Authentication required.");
     return false;

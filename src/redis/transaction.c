@@ -308,7 +308,7 @@ void run_discard(struct session *session, const struct text *arguments, size_t c
 
 bool transaction_allows(struct session *session, const struct command *command)
 {
-    if (session->transaction == NULL || strstr(command->flags, "no_multi") == NULL)
+    if (session->transaction == NULL || (command->flags & CMD_NO_MULTI) == 0)
         return true;
     reply_put_error(session_reply(session), "ERR Command not allowed inside a transaction");
     return false;
@@ -316,13 +316,10 @@ bool transaction_allows(struct session *session, const struct command *command)
 
 bool transaction_takes(const struct session *session, struct text name)
 {
-    static const char *const CARRIED_OUT[] = {"multi", "exec", "discard", "watch", "quit", "reset"};
     if (session->transaction == NULL)
         return false;
-    for (size_t i = 0; i < sizeof CARRIED_OUT / sizeof *CARRIED_OUT; i++)
-        if (text_is(name, CARRIED_OUT[i]))
-            return false;
-    return true;
+    const struct command *command = command_find(name);
+    return command == NULL || (command->flags & CMD_NOT_QUEUED) == 0;
 }
 
 /* Makes EXEC refuse the transaction, and frees its commands at once. */

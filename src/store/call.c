@@ -185,11 +185,9 @@ struct collection *store_open_in_place(struct store_call *call, enum value_type 
     return collection;
 }
 
-struct collection *store_open_by_letter(struct store_call *call)
+struct collection *store_open_typed(struct store_call *call)
 {
-    static const enum value_type TYPES[] = {
-        ['l'] = TYPE_LIST, ['s'] = TYPE_SET, ['h'] = TYPE_HASH, ['z'] = TYPE_ZSET, ['x'] = TYPE_STREAM};
-    return store_open(call, call->arguments[0], TYPES[(uint8_t)call->name[0]]);
+    return store_open(call, call->arguments[0], call->type);
 }
 
 struct collection *store_open_new(struct store_call *call, enum value_type type)

@@ -34,9 +34,24 @@ struct blocking {
     struct collection undo;
 };
 
+/* The ways in which operations with the same function differ. ZREVRANGEBYLEX is ZRANGE with AS_REV | AS_BYLEX. */
+enum store_variant {
+    AS_REV = 1 << 0,     /* the order is from the highest member to the lowest */
+    AS_BYSCORE = 1 << 1, /* the ends of a range are scores */
+    AS_BYLEX = 1 << 2,   /* the ends of a range are names. Without either bit they are ranks */
+    AS_UNION = 1 << 3,
+    AS_INTER = 1 << 4,
+    AS_DIFF = 1 << 5,
+    AS_STORE = 1 << 6,      /* the result goes into the key that the first argument names */
+    AS_CARD = 1 << 7,       /* the answer is only the size of the result */
+    AS_SUBCOMMAND = 1 << 8, /* the first argument is the name of a subcommand */
+};
+
 struct store_call {
     enum store_op op;
-    const char *name;        /* of the command, in lower case */
+    const char *name;     /* of the command, in lower case; only for errors and notifications */
+    enum value_type type; /* these two: as in struct store_operation */
+    unsigned variant;
     struct scripts *scripts; /* NULL outside a trial */
     struct databases *databases;
     struct keyspace *keyspace;    /* the database that the client has selected */
@@ -129,8 +144,8 @@ void store_close(struct store_call *call); /* closes the newest copy early */
  * change, the caller must save the collection. */
 struct collection *store_open_in_place(struct store_call *call, enum value_type type);
 
-/* Opens the first argument as the type that the command's first letter stands for: L, S, H, Z or X. */
-struct collection *store_open_by_letter(struct store_call *call);
+/* Opens the first argument as the type that the operation's row in operations.def names. */
+struct collection *store_open_typed(struct store_call *call);
 
 /* Returns by how much the data would grow if a collection were saved. It is negative if they would shrink. */
 int64_t store_growth(const struct store_call *call, struct text name, const struct collection *collection);

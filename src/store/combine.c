@@ -1,10 +1,9 @@
 /* combine.c - unions, intersections and differences of sets and of sorted sets: SUNION, ZINTERSTORE and their like.
  *
- * The name of a command says what it does: S or Z for the result's type, then the operator, and then STORE, CARD or
- * nothing. A set counts as a sorted set whose scores are all 1. */
+ * A command's row in operations.def gives the result's type, the operator, and whether the result is stored or only
+ * counted. A set counts as a sorted set whose scores are all 1. */
 #include <math.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/memory.h"
 #include "store/builder.h"
@@ -18,7 +17,7 @@ struct source {
 
 struct combining {
     struct store_call *call;
-    enum { UNION = 'u', INTERSECTION = 'i', DIFFERENCE = 'd' } kind;
+    enum { UNION = AS_UNION, INTERSECTION = AS_INTER, DIFFERENCE = AS_DIFF } kind;
     enum { SUM, LEAST, GREATEST } aggregate;
     bool is_sorted, stores, only_counts, with_scores;
     size_t first_key, key_count; /* among the arguments */
@@ -244,12 +243,12 @@ static void put_result(struct store_call *call, const struct combining *job)
 
 void store_combine(struct store_call *call)
 {
-    struct combining job = {call, .is_sorted = call->name[0] == 'z', .kind = (uint8_t)call->name[1],
-                            .stores = strstr(call->name, "store") != NULL,
-                            .only_counts = strstr(call->name, "card") != NULL};
+    struct combining job = {call, .is_sorted = call->type == TYPE_ZSET,
+                            .kind = call->variant & (AS_UNION | AS_INTER | AS_DIFF),
+                            .stores = (call->variant & AS_STORE) != 0, .only_counts = (call->variant & AS_CARD) != 0};
     if (!read_key_count(call, &job))
         return;
-    job.result = store_open_new(call, job.is_sorted ? TYPE_ZSET : TYPE_SET);
+    job.result = store_open_new(call, call->type);
     job.replaced_bytes = job.stores ? key_memory_bytes(keyspace_find(call->keyspace, call->arguments[0])) : 0;
     job.sources = memory_new(job.key_count * sizeof *job.sources);
     job.builder.result = job.result;

@@ -512,7 +512,7 @@ static void use_hits(struct store_call *call, struct search *search)
 void store_geosearch(struct store_call *call)
 {
     struct search search = {.is_georadius = call->op != STORE_GEOSEARCH && call->op != STORE_GEOSEARCHSTORE};
-    if (call->op == STORE_GEOSEARCHSTORE)
+    if ((call->variant & AS_STORE) != 0)
         search.target = take(call, &search, 1);
     search.zset = store_open(call, *take(call, &search, 1), TYPE_ZSET);
     if (search.zset == NULL || !read_search(call, &search) || !store_may_work(call, 0))

@@ -51,7 +51,7 @@ void store_type(struct store_call *call)
 /* LLEN, HLEN, SCARD, ZCARD and XLEN. */
 void store_length(struct store_call *call)
 {
-    const struct collection *collection = store_open_by_letter(call);
+    const struct collection *collection = store_open_typed(call);
     if (collection != NULL)
         reply_put_integer(call->out, (int64_t)collection_count(collection));
 }
@@ -59,7 +59,7 @@ void store_length(struct store_call *call)
 /* HDEL, SREM and ZREM. */
 void store_remove_members(struct store_call *call)
 {
-    struct collection *members = store_open_by_letter(call);
+    struct collection *members = store_open_typed(call);
     if (members == NULL)
         return;
     int64_t removed = 0;

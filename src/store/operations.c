@@ -3,13 +3,17 @@
 #include "base/feature.h"
 
 enum { WRITES = 0, READS = 1, GROWS = 2, TRIED = 4, ANY_KEY = 8, PUBLISHES = 16, BLOCKS = 32 };
+enum { PLAIN = 0 };
+#define TYPE_ANY TYPE_COUNT
 
 const struct store_operation STORE_OPERATIONS[STORE_OP_LAST + 1] = {
-#define OP(number, NAME, function, level, kind, name, arity, ...)                                                      \
+#define OP(number, NAME, function, level, kind, type, variant, name, arity, ...)                                       \
     [number] = {function,                                                                                              \
                 name,                                                                                                  \
                 arity,                                                                                                 \
                 FEATURE_##level,                                                                                       \
+                TYPE_##type,                                                                                           \
+                variant,                                                                                               \
                 .read = (READS & (kind)) != 0,                                                                         \
                 .grows = (GROWS & (kind)) != 0,                                                                        \
                 .script = (TRIED & (kind)) != 0,                                                                       \
@@ -48,6 +52,8 @@ void store_run(enum store_op op, struct store_call *call)
     call->is_read = operation->read;
     call->is_spared = call->feature_level >= FEATURE_ANSWERS && !operation->grows && !operation->script;
     call->name = operation->name;
+    call->type = operation->type;
+    call->variant = operation->variant;
     if (operation->arity < 0 ? words < -operation->arity : words != operation->arity)
         store_put_count_error(call, call->name);
     else if (call->feature_level < FEATURE_ANSWERS || !store_op_is_costly(op) || store_may_work(call, 0))

@@ -13,6 +13,9 @@ struct store_operation {
     /* The feature level that must be in force before the operation can be used (base/feature.h). Never change it. */
     uint32_t feature_level;
 
+    enum value_type type; /* of the values that the operation is made for; TYPE_COUNT: several types, or none */
+    unsigned variant;     /* a set of enum store_variant */
+
     /* READS: the operation changes nothing, so a query may run it without an entry in the log. */
     bool read;
 

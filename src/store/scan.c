@@ -197,7 +197,7 @@ void store_scan_members(struct store_call *call)
     uint64_t cursor;
     struct search search;
     const struct collection *members;
-    if (!read_cursor(call, call->arguments[1], &cursor) || (members = store_open_by_letter(call)) == NULL ||
+    if (!read_cursor(call, call->arguments[1], &cursor) || (members = store_open_typed(call)) == NULL ||
         !begin_scan(call, collection_is_empty(members) ? call->count : 2, &search))
         return;
     cursor = walk_members(&search, members, cursor);
@@ -293,7 +293,7 @@ void store_draw_members(struct store_call *call)
 {
     int64_t count = 0;
     struct collection *members;
-    if ((call->count > 1 && !read_draw_count(call, &count)) || (members = store_open_by_letter(call)) == NULL)
+    if ((call->count > 1 && !read_draw_count(call, &count)) || (members = store_open_typed(call)) == NULL)
         return;
     if (call->count > 1)
         draw_many(call, members, (size_t)imaxabs(count), count < 0);

@@ -367,7 +367,7 @@ bool xgroup_check(const struct xgroup *group)
     struct store_call *call = group->stream->call;
     if (group->number != 0)
         return true;
-    if (strchr(call->name, '|') != NULL) /* a subcommand of XGROUP or XINFO */
+    if ((call->variant & AS_SUBCOMMAND) != 0) /* of XGROUP or XINFO */
         reply_put_error(call->out, "NOGROUP No such consumer group '%.*s' for key name '%.*s'", QUOTED(group->name),
                         QUOTED(group->stream->key));
     else

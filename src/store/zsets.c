@@ -158,7 +158,8 @@ void store_zrank(struct store_call *call)
     if (zset == NULL)
         return;
     if (collection_find(zset, call->arguments[1], &rank))
-        reply_put_integer(call->out, (int64_t)(call->op == STORE_ZRANK ? rank : collection_count(zset) - 1 - rank));
+        reply_put_integer(call->out,
+                          (int64_t)((call->variant & AS_REV) == 0 ? rank : collection_count(zset) - 1 - rank));
     else
         reply_put_null(call->out, call->resp3);
 }
@@ -183,9 +184,9 @@ struct bound {
 
 static enum measure measure_of(const struct store_call *call)
 {
-    if (call->op == STORE_ZCOUNT || strstr(call->name, "score") != NULL)
+    if ((call->variant & AS_BYSCORE) != 0)
         return BY_SCORE;
-    return strstr(call->name, "lex") != NULL ? BY_LEX : BY_RANK;
+    return (call->variant & AS_BYLEX) != 0 ? BY_LEX : BY_RANK;
 }
 
 static bool read_bound(struct store_call *call, struct text argument, enum measure by, struct bound *bound)
@@ -387,8 +388,8 @@ static bool read_listing(struct store_call *call, struct listing *listing)
 /* ZRANGE, ZRANGESTORE, and the older commands that have options in their names, such as ZREVRANGEBYSCORE. */
 void store_zrange(struct store_call *call)
 {
-    struct listing listing = {measure_of(call), .stores = call->op == STORE_ZRANGESTORE,
-                              .reversed = strstr(call->name, "rev") != NULL, .limit = -1};
+    struct listing listing = {measure_of(call), .stores = (call->variant & AS_STORE) != 0,
+                              .reversed = (call->variant & AS_REV) != 0, .limit = -1};
     struct range range;
     const struct collection *zset;
     if (!read_listing(call, &listing) ||

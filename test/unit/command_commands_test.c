@@ -243,7 +243,7 @@ static void check_keys_of_all(const struct real_redis *redis, struct client *cli
         char arguments[] = "1 2 3 4 5 6 7 8 9 a b c";
         int count = each->arity < 0 ? 2 - each->arity : each->arity - 1 - (commands != COMMANDS);
         arguments[2 * count] = '\0';
-        if (is_of_redis(each) && each->key_flags[0] != NULL)
+        if (is_of_redis(each) && each->key_flags[0] != 0)
             check_keys(redis, client, each->name, each->op == STORE_BITFIELD ? "a get u8 0" : arguments);
         check_keys_of_all(redis, client, each->subcommands);
     }

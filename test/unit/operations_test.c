@@ -39,10 +39,9 @@ static void check_flags(const struct command *commands)
         if (each->op == 0 || store_op_is_script(each->op))
             continue;
         const struct store_operation *operation = &STORE_OPERATIONS[each->op];
-        cr_assert_eq(operation->read + operation->publishes + (strstr(each->flags, "write") != NULL), 1, "%s",
-                     each->name);
-        cr_assert_eq(operation->grows, strstr(each->flags, "denyoom") != NULL, "%s", each->name);
-        cr_assert_eq(operation->blocks, strstr(each->flags, "blocking") != NULL, "%s", each->name);
+        cr_assert_eq(operation->read + operation->publishes + ((each->flags & CMD_WRITE) != 0), 1, "%s", each->name);
+        cr_assert_eq(operation->grows, (each->flags & CMD_DENYOOM) != 0, "%s", each->name);
+        cr_assert_eq(operation->blocks, (each->flags & CMD_BLOCKING) != 0, "%s", each->name);
     }
 }
 
@@ -50,6 +49,25 @@ static void check_flags(const struct command *commands)
 Test(operations, reads_and_growing_operations_have_the_same_flags_in_the_table_of_commands)
 {
     check_flags(COMMANDS);
+}
+
+Test(operations, the_type_of_an_operation_is_that_of_its_category)
+{
+    static const unsigned CATEGORIES[TYPE_COUNT] = {
+        [TYPE_STRING] = ACL_STRING | ACL_BITMAP | ACL_HYPERLOGLOG,
+        [TYPE_LIST] = ACL_LIST,
+        [TYPE_SET] = ACL_SET,
+        [TYPE_HASH] = ACL_HASH,
+        [TYPE_ZSET] = ACL_SORTEDSET | ACL_GEO,
+        [TYPE_STREAM] = ACL_STREAM,
+    };
+    for (const struct command *each = COMMANDS; each->name != NULL; each++) {
+        if (each->op == 0 || each->op == STORE_SORT || each->op == STORE_SORT_RO) /* SORT has three types */
+            continue;
+        for (enum value_type type = 0; type < TYPE_COUNT; type++)
+            cr_assert_eq(STORE_OPERATIONS[each->op].type == type, (command_categories(each) & CATEGORIES[type]) != 0,
+                         "%s", each->name);
+    }
 }
 
 static bool is_resp(enum store_op op)
