@@ -264,12 +264,12 @@ struct introduction {
     struct data_id data_id;
     struct cluster_uuid cluster_uuid; /* zeros: none yet */
     bool rejoin_empty;                /* started with --rejoin-empty: others may accept its new data folder */
-    uint32_t feature_allowed;         /* the highest feature level that it lets the cluster use (base/feature.h) */
-    uint64_t memory_bytes_max;        /* how much memory it has for the state machine's state; 0: no limit */
-    uint32_t version_highest;         /* of the protocol (mail/hello.h) */
-    uint32_t lease_us;                /* the longest lease that it allows (raft/lease.h); 0: none */
-    uint32_t format_allowed;          /* the highest format that it lets the cluster use (raft/configuration.h) */
-    uint32_t stance;                  /* enum stance, or a number of a later program */
+    uint32_t feature_allowed;  /* the highest feature level that it lets the cluster use (raft/configuration.h) */
+    uint64_t memory_bytes_max; /* how much memory it has for the state machine's state; 0: no limit */
+    uint32_t version_highest;  /* of the protocol (mail/hello.h) */
+    uint32_t lease_us;         /* the longest lease that it allows (raft/lease.h); 0: none */
+    uint32_t format_allowed;   /* the highest format that it lets the cluster use (raft/configuration.h) */
+    uint32_t stance;           /* enum stance, or a number of a later program */
 };
 
 #define VERSION_DIARIES 2 /* this version of the protocol adds REQUEST_DIARY, RESPONSE_DIARY, and laps in replies */

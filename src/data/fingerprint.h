@@ -18,7 +18,7 @@
  *
  *            A larger value is a row of pieces (pieces.h). Its fingerprint is the sum of H(H(piece), position) over all
  *            pieces. The first position is 0.
- * Level:     all nodes must use the same formula, so it belongs to the feature level (base/feature.h). To change it,
+ * Level:     all nodes must use the same formula, so it belongs to the feature level (store/feature.h). To change it,
  *            add a level, and use the old formula as long as an older level is in force. */
 #ifndef DATA_FINGERPRINT_H
 #define DATA_FINGERPRINT_H

@@ -12,7 +12,7 @@
  *                 8  09 00 00 00 00 00 00 00          u64  index of the last log entry
  *                16  00 00 00 00 00 00 00 00          i64  the cluster's time when it was logged, microseconds
  *                24  00 00 00 00 00 00 00 00          i64  the wall clock's lead over the cluster's time, microseconds
- *                32  02 00 00 00                      u32  feature level in force (base/feature.h)
+ *                32  02 00 00 00                      u32  feature level in force (store/feature.h)
  *                36  01 00 00 00                      u32  1: there is a secret (keyspace.h); 0: not yet, and no keys
  *                40  (16 bytes)                            the secret, or zeros
  *                56  09 00 00 00 00 00 00 00          u64  struct versions: newest

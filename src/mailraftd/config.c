@@ -10,7 +10,7 @@
 #include <json-c/json.h>
 
 #include "base/disk.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/memory.h"
 #include "mailraftd/address.h"
 #include "mailraftd/json_strict.h"
@@ -566,6 +566,7 @@ static void complete(struct config *config)
     struct clients_settings *clients = &config->service.clients;
     const struct member *self = &node->members.list[members_find(&node->members, node->id)];
     node->feature_highest = FEATURE_HIGHEST;
+    node->lease_level = FEATURE_TYPES;
     /* An operator who names an older level keeps the way back to a program that knows no tags. */
     node->format_allowed = node->feature_allowed == 0 || node->feature_allowed >= FEATURE_ANSWERS ? FORMAT_HIGHEST : 0;
     if (node->feature_allowed == 0)

@@ -17,7 +17,7 @@ struct service_settings {
     struct sessions_settings sessions;
     struct clients_settings clients; /* listen.port 0: serves no clients */
     size_t admin_files;              /* descriptors that clients must leave to the admin port */
-    uint32_t feature_highest;        /* the highest feature level that this program knows (base/feature.h) */
+    uint32_t feature_highest;        /* the highest feature level that this program knows (store/feature.h) */
 };
 
 struct service;

@@ -9,7 +9,7 @@
 #include <time.h>
 
 #include "base/bytes.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/memory.h"
 #include "mailraftd/config.h"
 #include "raft/refound.h"

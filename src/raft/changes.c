@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "base/admin.h"
-#include "base/feature.h"
 #include "base/memory.h"
 #include "raft/joining.h"
 #include "raft/membership.h"
@@ -65,7 +64,7 @@ static bool check_new_node(const struct server *server, struct inquiry *inquiry)
                       "node %d is not connected to leader %d; start it with a config that lists all members and itself",
                       id, server->settings.id);
     uint32_t level = server->configuration.feature_level; /* may have grown since the node's hello was accepted */
-    if (level > FEATURE_BASIS && server->peers[position].hello.feature_allowed < level)
+    if (level > FEATURE_LOWEST && server->peers[position].hello.feature_allowed < level)
         return object(inquiry, NEVER,
                       "the cluster uses feature level %" PRIu32 ": upgrade node %d, or raise its feature_level_max",
                       level, id);

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/feature.h"
 #include "base/memory.h"
 
 /* ---- Members ---- */
@@ -215,8 +214,7 @@ static bool take_options(struct payload *payload, struct configuration *configur
 {
     if (payload->left == 0)
         return true;
-    if (!take_u32(payload, &configuration->lease_us) ||
-        (configuration->lease_us > 0 && configuration->feature_level < FEATURE_TYPES))
+    if (!take_u32(payload, &configuration->lease_us))
         return false;
     if (payload->left == 0)
         return configuration->lease_us > 0;

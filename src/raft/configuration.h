@@ -5,7 +5,7 @@
  * Payload, with little-endian numbers:
  *
  *                 0  16   the cluster's uuid
- *                16  u32  the feature level in force (base/feature.h)
+ *                16  u32  the feature level in force
  *                20  u16 length, text: the version of mailraft that knows this level
  *                    u32  how many members follow, in the order of their ids; for each:
  *                    u32  id
@@ -16,7 +16,7 @@
  *                    u8   for each member: enum suffrage
  *                    u32  joining_id
  *                    u32  leaving_id
- *                    u32  lease_us; 0 below FEATURE_TYPES. Left out if it and the format are both 0
+ *                    u32  lease_us; 0: no leases. Left out if it and the format are both 0
  *                    u32  format; left out if it is 0 */
 #ifndef RAFT_CONFIGURATION_H
 #define RAFT_CONFIGURATION_H
@@ -26,6 +26,10 @@
 #include "base/member.h"
 
 #define CONFIGURATION_VERSION_MAX 32 /* bytes, with the final zero */
+
+/* The feature level says what the state machines of all members understand. So a cluster can be upgraded node by node:
+ * nobody logs what an older member does not know. The state machine gives the levels their meaning. */
+#define FEATURE_LOWEST 1 /* every state machine understands this one */
 
 /* The formats of Raft's own entries, requests and files. They are apart from the feature level, because that one
  * belongs to the state machine, and may stay at 1 for ever. A format is used only when its CONFIG entry is

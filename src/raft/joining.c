@@ -4,7 +4,6 @@
 #include <sys/param.h>
 
 #include "base/buffer.h"
-#include "base/feature.h"
 #include "base/memory.h"
 #include "base/random.h"
 #include "raft/entries.h"
@@ -91,7 +90,7 @@ void joining_give_birth(struct server *server)
 {
     struct configuration *configuration = memory_new(sizeof *configuration);
     configuration->members = server->settings.members;
-    struct allowance allowed = allowed_by_all(server, (struct allowance){FEATURE_BASIS, 0});
+    struct allowance allowed = allowed_by_all(server, (struct allowance){FEATURE_LOWEST, 0});
     set_level(configuration, allowed.level, allowed.format);
     random_bytes(configuration->uuid.bytes, sizeof configuration->uuid.bytes);
     for (int i = 0; i < configuration->members.count; i++)
@@ -209,7 +208,7 @@ static bool raise_level(const struct server *server, struct configuration *next)
 /* A member that is not connected counts as one that allows the present length. So its absence changes nothing. */
 static bool change_lease(const struct server *server, struct configuration *next)
 {
-    uint32_t lease_us = next->feature_level >= FEATURE_TYPES ? server->settings.lease_us : 0;
+    uint32_t lease_us = next->feature_level >= server->settings.lease_level ? server->settings.lease_us : 0;
     for (int i = 0; i < server->peer_count; i++) {
         const struct peer *peer = &server->peers[i];
         uint32_t allowed_us = peer->connected[CHANNEL_URGENT] ? peer->hello.lease_us : next->lease_us;

@@ -5,7 +5,7 @@
  *            committed, only one thing may follow it in the log: the first entries of later leaders' terms.
  * First:     a member that connects later for the first time gets its data id listed by a further CONFIG entry. So does
  *            a leader that missed the birth itself.
- * Level:     when all members are connected, and their programs understand a higher feature level (base/feature.h), a
+ * Level:     when all members are connected, and their programs understand a higher feature level (configuration.h), a
  *            CONFIG entry puts it in force.
  * Memory:    when a member starts with another memory limit, a CONFIG entry notes it. The state machine goes by the
  *            smallest limit of all members, because each of them holds the whole state.

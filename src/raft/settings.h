@@ -39,8 +39,9 @@ struct node_settings {
     uint64_t log_keep_bytes;     /* of the newest log files, which stay although a snapshot holds their entries */
     int64_t scrub_interval_us;   /* from the end of one pass of the scrub to the next (scrub.h); 0: no scrub */
 
-    uint32_t feature_highest; /* the highest feature level that this program understands (base/feature.h) */
+    uint32_t feature_highest; /* the highest feature level that this program understands (configuration.h) */
     uint32_t feature_allowed; /* the highest level that the operator allows; at most feature_highest */
+    uint32_t lease_level;     /* there are no leases below this feature level; 0: they need none */
     uint32_t format_allowed;  /* the highest format that the operator allows (configuration.h) */
     size_t memory_bytes_max;  /* of the state machine's state; the smallest of all members counts; 0: no limit */
     int64_t machine_stall_us; /* a leader whose state machine takes this long for one call steps down */

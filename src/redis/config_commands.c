@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "base/buffer.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/memory.h"
 #include "redis/latency.h"
 #include "redis/local_commands.h"

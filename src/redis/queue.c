@@ -6,7 +6,7 @@
 
 #include "base/buffer.h"
 #include "base/clock.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/memory.h"
 #include "redis/convoy.h"
 #include "redis/errand.h"

@@ -70,7 +70,7 @@ struct store_call {
     uint64_t index;               /* of the log entry; 0: a read, which must not change anything */
     int64_t time_us;              /* the cluster's time of the entry or the read */
     int64_t wall_offset_us;       /* add it to time_us to get the wall clock's time */
-    uint32_t feature_level;       /* the level in force (base/feature.h) */
+    uint32_t feature_level;       /* the level in force (store/feature.h) */
     uint64_t limit;               /* databases_bytes() must not grow beyond this */
     unsigned reserve_quarters;    /* every operation may also use this much of the reserve (store_with_reserve) */
     uint64_t random;              /* random bits. For a log entry they are the same on every node */

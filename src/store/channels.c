@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "store/call.h"
 #include "resp/glob.h"
 

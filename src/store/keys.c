@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "store/call.h"
 #include "resp/number.h"
 

@@ -1,6 +1,6 @@
 #include "store/operations.h"
 
-#include "base/feature.h"
+#include "store/feature.h"
 
 enum { WRITES = 0, READS = 1, GROWS = 2, TRIED = 4, ANY_KEY = 8, PUBLISHES = 16, BLOCKS = 32 };
 enum { PLAIN = 0 };

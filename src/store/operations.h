@@ -10,7 +10,7 @@ struct store_operation {
     const char *name;
     int arity; /* as in struct command (redis/commands.h) */
 
-    /* The feature level that must be in force before the operation can be used (base/feature.h). Never change it. */
+    /* The feature level that must be in force before the operation can be used (store/feature.h). Never change it. */
     uint32_t feature_level;
 
     enum value_type type; /* of the values that the operation is made for; TYPE_COUNT: several types, or none */

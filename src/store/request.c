@@ -3,7 +3,7 @@
 #include <assert.h>
 
 #include "base/bytes.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "store/operations.h"
 
 #define FLAGS            (STORE_RESP3 | STORE_TRANSACTION | STORE_SETTLED | STORE_TRIED | STORE_JOINS)

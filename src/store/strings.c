@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "store/expiry.h"
 #include "resp/number.h"
 

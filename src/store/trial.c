@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "store/waiters.h"
 
 #define WATCHES_SHARE 16  /* watches may take this part of an entry. If there are more, all keys count as watched */

@@ -11,7 +11,7 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/memory.h"
 #include "store/excerpt.h"
 #include "store/lineup.h"

@@ -1,6 +1,6 @@
 #include "store/work.h"
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "store/call.h"
 #include "resp/number.h"
 

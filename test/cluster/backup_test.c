@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/memory.h"
 #include "check.h"
 #include "cluster/serving.h"

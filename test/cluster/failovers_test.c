@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "cluster/proxy.h"
 #include "cluster/serving.h"
 

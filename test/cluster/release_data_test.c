@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "cluster/serving.h"
 
 #define ARCHIVE       "test/cluster/releases/3e199b5.tar.gz"

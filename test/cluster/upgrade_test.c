@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "cluster/load.h"
 #include "cluster/serving.h"
 

@@ -9,7 +9,7 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/memory.h"
 #include "fuzz.h"
 #include "mail/wire.h"

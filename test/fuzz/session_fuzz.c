@@ -12,7 +12,7 @@
 
 #include "base/admin.h"
 #include "base/clock.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/log.h"
 #include "base/memory.h"
 #include "replies.h"

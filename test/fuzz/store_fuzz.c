@@ -15,7 +15,7 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/memory.h"
 #include "replies.h"
 #include "data/snapshot_codec.h"

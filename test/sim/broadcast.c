@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "redis/errand.h"
 #include "sim/cable.h"
 #include "sim/messages.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/memory.h"
 #include "raft/invariants.h"
 #include "sim/cable.h"
@@ -144,6 +144,7 @@ void sim_configure(struct node_settings *settings, raft_id id, int count)
         .machine_stall_us = 10000000,
         .feature_highest = FEATURE_HIGHEST,
         .feature_allowed = FEATURE_HIGHEST,
+        .lease_level = FEATURE_TYPES,
         .format_allowed = FORMAT_HIGHEST,
         .segment_bytes = 32 * 1024,
         .log_cache_bytes = 8 * 1024,

@@ -7,7 +7,7 @@
 #include <sys/queue.h>
 
 #include "base/buffer.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "sim/twin.h"
 #include "store/request.h"
 #include "store/waiters.h"

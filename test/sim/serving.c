@@ -5,7 +5,7 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "store/store.h"
 #include "sim/queues.h"
 #include "sim/twin.h"

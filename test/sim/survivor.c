@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "raft/namesakes.h"
 #include "raft/refound.h"
 

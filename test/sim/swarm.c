@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "sim/damage.h"
 #include "sim/operators.h"
 #include "sim/rot.h"

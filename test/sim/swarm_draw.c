@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "sim/operators.h"
 
 /* The most memory that a node may need with these clients and peers. */

@@ -7,7 +7,7 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "redis/commands.h"
 #include "sim/cable.h"
 #include "store/operations.h"

@@ -78,6 +78,7 @@ Test(config, a_config_with_only_the_required_settings_gets_the_defaults)
     cr_assert_eq(config->node.members.list[1].peer.port, 7102);
     cr_assert_eq(config->node.members.list[1].client.port, 0);
     cr_assert_eq(config->node.listen.port, 7101);
+    cr_assert_eq(config->node.lease_level, 4, "programs that know only lower levels refuse an entry with a lease");
     cr_assert_eq(config->service.clients.listen.port, 0);
     cr_assert_eq(config->node.election_timeout_min_us, 150000);
     cr_assert_eq(config->node.election_timeout_max_us, 300000);

@@ -288,3 +288,16 @@ Test(configuration, is_refused_with_an_error_that_names_the_entry)
     cr_assert_not_null(strstr(err.message, "entry 7"));
     entry_drop(entry);
 }
+
+/* ---- Leases ---- */
+
+Test(configuration, may_have_a_lease_at_the_lowest_feature_level)
+{
+    static struct configuration decoded;
+    configuration.feature_level = FEATURE_LOWEST;
+    configuration.lease_us = 4711;
+    buffer_clear(&payload);
+    configuration_encode(&configuration, &payload);
+    cr_assert(decode(payload.bytes, payload.size, &decoded));
+    cr_assert_eq(decoded.lease_us, 4711);
+}

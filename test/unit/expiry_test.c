@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "check.h"
 #include "unit/bare_store.h"
 

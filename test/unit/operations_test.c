@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "check.h"
 #include "redis/commands.h"
 #include "unit/bare_store.h"

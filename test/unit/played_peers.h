@@ -4,7 +4,7 @@
 #define UNIT_PLAYED_PEERS_H
 
 #include "base/buffer.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "raft/quorum.h"
 #include "stage.h"
 

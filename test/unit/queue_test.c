@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/memory.h"
 #include "desk.h"
 #include "raft/shortcut.h"

@@ -5,7 +5,7 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "check.h"
 #include "store/operations.h"
 

@@ -6,9 +6,9 @@
 #include <sys/mman.h>
 #include <sys/resource.h>
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/clock.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/thread.h"
 #include "sockets.h"
 #include "unit/real_redis.h"

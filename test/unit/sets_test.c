@@ -1,6 +1,6 @@
 #include <stdio.h>
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "check.h"
 #include "unit/bare_store.h"
 #include "unit/drawn.h"

@@ -8,7 +8,7 @@
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/error.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/thread.h"
 #include "check.h"
 #include "data/snapshot_codec.h"

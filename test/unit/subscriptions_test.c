@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "base/memory.h"
 #include "redis/errand.h"
 #include "unit/bare_store.h"

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "base/feature.h"
+#include "store/feature.h"
 #include "check.h"
 #include "store/channels.h"
 #include "unit/twin_stores.h"

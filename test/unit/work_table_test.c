@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/feature.h"
+#include "store/feature.h"
 #include "check.h"
 #include "unit/bare_store.h"
 

@@ -1,10 +1,10 @@
-/* feature.h - feature levels. One number, in the newest CONFIG entry of the log, says what all members understand. So a
- * cluster can be upgraded node by node: nobody logs what an older member does not know.
+/* feature.h - the feature levels of the store. One number, in the newest CONFIG entry of the log, says what all members
+ * understand (raft/configuration.h).
  *
  * To add something to the log's entries or to the store's commands, give it the next level here, and in the table where
  * it stands. The level in the log decides what an entry does, not the version of the program. */
-#ifndef BASE_FEATURE_H
-#define BASE_FEATURE_H
+#ifndef STORE_FEATURE_H
+#define STORE_FEATURE_H
 
 #define FEATURE_BASIS     1 /* elections, the log, strings and keys */
 #define FEATURE_DATABASES 2 /* databases 1 to 15 */
