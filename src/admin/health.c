@@ -193,7 +193,7 @@ int page_status(const struct facts *facts, struct mailraft_buffer *body)
     add_number(object, "snapshot_index", status->snapshot.index);
     add_number(object, "feature_level", status->feature_level);
     add_number(object, "memory_bytes", status->memory_bytes);
-    add_number(object, "clients", facts->board->clients);
+    add_number(object, "clients", facts->stats->clients);
     add_members(object, status);
     const char *text = json_object_to_json_string_ext(object, JSON_C_TO_STRING_PRETTY | JSON_C_TO_STRING_SPACED);
     mailraft_buffer_put(body, text, strlen(text));

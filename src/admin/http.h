@@ -2,7 +2,8 @@
  *
  * The sockets are those of net/clients.h, with its TLS and its bounds. A connection carries one request. The client
  * counts as a stranger until its request is complete, so idle connections never keep a probe out.
- * Threads:   one of its own, which only reads the board. So it answers while other threads hang, and delays none. */
+ * Threads:   one of its own, which only reads the board and the clients' figures. So it answers while other threads
+ *            hang, and delays none. */
 #ifndef ADMIN_HTTP_H
 #define ADMIN_HTTP_H
 

@@ -6,7 +6,9 @@
 #ifndef ADMIN_PAGES_H
 #define ADMIN_PAGES_H
 
+#include "admin/client_stats.h"
 #include "base/board.h"
+#include "base/buffer.h"
 
 /* The input for all pages. The pointers are borrowed. */
 struct facts {
@@ -15,6 +17,7 @@ struct facts {
     size_t clients_max;                          /* 0: this node serves no clients */
     const _Atomic int64_t *certificate_expiry_s; /* NULL: there is no certificate */
     struct board *board;
+    const struct client_stats *stats;
 
     /* http.c sets the rest. */
     int64_t started_us;          /* by the wall clock */

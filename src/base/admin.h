@@ -17,7 +17,8 @@
 #ifndef BASE_ADMIN_H
 #define BASE_ADMIN_H
 
-#include "base/letter.h"
+#include "base/buffer.h"
+#include "base/status.h"
 
 #define ADMIN_BYTES 24
 

@@ -5,11 +5,10 @@
 #ifndef BASE_BOARD_H
 #define BASE_BOARD_H
 
-#include "base/letter.h"
+#include "base/status.h"
 
 /* Bucket i counts durations of up to 2^i microseconds that no earlier bucket counts. The last one has no limit. */
-#define HISTOGRAM_BUCKETS  26
-#define BOARD_COMMANDS_MAX 512
+#define HISTOGRAM_BUCKETS 26
 
 struct histogram {
     _Atomic uint64_t counts[HISTOGRAM_BUCKETS];
@@ -31,13 +30,6 @@ struct board {         /* all zeros at first */
     /* The thread "signals" writes these. */
     _Atomic uint64_t passwords, secrets; /* how many are in force */
     _Atomic bool reload_failed;
-
-    /* The clients' thread writes these. */
-    _Atomic uint64_t clients, connections, failed_logins;
-    struct command_times {
-        const char *_Atomic name; /* a constant; NULL: the command was never used */
-        struct histogram times;
-    } commands[BOARD_COMMANDS_MAX];
 };
 
 void histogram_add(struct histogram *histogram, int64_t duration_us);

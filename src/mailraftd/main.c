@@ -110,13 +110,15 @@ static void save_addresses(void)
  * that is newer than the last heartbeat. */
 static void set_board(struct config *config)
 {
-    static struct board board; /* static, because a thread that was left behind may still use it */
+    static struct board board; /* both static, because a thread that was left behind may still use them */
+    static struct client_stats stats;
     bool has_admin = config->listen_admin.port != 0;
     if (has_admin || supervisor_exists())
         board.period_us = SUPERVISOR_PERIOD_US;
     if (has_admin && config->node.heartbeat_us / 2 < board.period_us)
         board.period_us = config->node.heartbeat_us / 2;
-    config->node.board = config->service.sessions.board = &board;
+    config->node.board = &board;
+    config->service.sessions.stats = &stats;
     credentials_publish(config);
 }
 
@@ -131,7 +133,8 @@ static bool start_admin(const struct config *config, struct log *log, struct htt
                                 .data_dir = config->node.data_dir,
                                 .clients_max = clients->listen.port != 0 ? clients->connections_max : 0,
                                 .certificate_expiry_s = config->service.sessions.certificate_expiry_s,
-                                .board = config->node.board};
+                                .board = config->node.board,
+                                .stats = config->service.sessions.stats};
     return settings.listen.port == 0 || (*http = http_start(settings, &facts, log, err)) != NULL;
 }
 

@@ -50,20 +50,20 @@ void latency_trim(struct latency *latency, int64_t count)
 /* ---- Histograms ---- */
 
 /* Subcommands have tables of their own, so a command has no number. The address of its row serves as a hash. */
-struct command_times *latency_times_of(struct board *board, const struct command *command)
+struct command_times *latency_times_of(struct client_stats *stats, const struct command *command)
 {
     for (size_t i = (uintptr_t)command / sizeof *command;; i++) {
-        struct command_times *place = &board->commands[i % BOARD_COMMANDS_MAX];
+        struct command_times *place = &stats->commands[i % STATS_COMMANDS_MAX];
         if (place->name == command->name || place->name == NULL)
             return place;
     }
 }
 
-static void count_time(struct board *board, const struct command *command, int64_t took_us)
+static void count_time(struct client_stats *stats, const struct command *command, int64_t took_us)
 {
-    if (board == NULL)
+    if (stats == NULL)
         return;
-    struct command_times *place = latency_times_of(board, command);
+    struct command_times *place = latency_times_of(stats, command);
     histogram_add(&place->times, took_us);
     if (place->name == NULL)
         place->name = command->name;
@@ -184,7 +184,7 @@ static struct mailraft_buffer *record(const struct session *session, const struc
     struct latency *latency = session->sessions->latency;
     int64_t took_us = clock_now_us() - began_us;
     bool is_slow = latency->slow_us >= 0 && took_us >= latency->slow_us && latency->slow_count_max > 0;
-    count_time(session->sessions->settings.board, command, took_us);
+    count_time(session->sessions->settings.stats, command, took_us);
     if ((!is_slow && !is_event(latency, took_us)) || is_meant_to_wait(command->name))
         return NULL;
 

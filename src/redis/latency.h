@@ -1,7 +1,7 @@
 /* latency.h - records how long commands take, from their arrival at this node to their answer.
  *
- * There are three records: histograms on the board, the slow log, and the history of events. latency_commands.c shows
- * them. Commands that are refused, or only queued for a transaction, are not timed.
+ * There are three records: histograms (admin/client_stats.h), the slow log, and the history of events.
+ * latency_commands.c shows them. Commands that are refused, or only queued for a transaction, are not timed.
  *
  * Threads:   the clients' thread. */
 #ifndef REDIS_LATENCY_H
@@ -52,7 +52,7 @@ void latency_begin(struct session *session, const struct text *words, size_t cou
 /* Records the command of an exchange that is about to be answered. */
 void latency_end(const struct exchange *exchange);
 
-/* Returns the place of a command on the board. It has no name yet if the command was never used. */
-struct command_times *latency_times_of(struct board *board, const struct command *command);
+/* Returns the place of a command among the figures. It has no name yet if the command was never used. */
+struct command_times *latency_times_of(struct client_stats *stats, const struct command *command);
 
 #endif

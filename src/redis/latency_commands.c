@@ -176,10 +176,10 @@ void run_latency_doctor(struct session *session, const struct text *arguments, s
 /* Puts the name and histogram of a command, and returns 1. Returns 0 if the command was never used. */
 static size_t put_histogram(struct mailraft_buffer *out, const struct session *session, const struct command *command)
 {
-    struct board *board = session->sessions->settings.board;
-    if (board == NULL || latency_times_of(board, command)->name == NULL)
+    struct client_stats *stats = session->sessions->settings.stats;
+    if (stats == NULL || latency_times_of(stats, command)->name == NULL)
         return 0;
-    const struct histogram *times = &latency_times_of(board, command)->times;
+    const struct histogram *times = &latency_times_of(stats, command)->times;
     uint64_t calls = 0, buckets = 0, sum = 0;
     for (int i = 0; i < HISTOGRAM_BUCKETS; i++) {
         calls += times->counts[i];

@@ -163,12 +163,12 @@ static void drained(void *context)
 
 static void publish(const struct sessions *sessions)
 {
-    struct board *board = sessions->settings.board;
-    if (board == NULL)
+    struct client_stats *stats = sessions->settings.stats;
+    if (stats == NULL)
         return;
-    board->clients = sessions->count;
-    board->connections = sessions->last_id;
-    board->failed_logins = sessions->failed_logins;
+    stats->clients = sessions->count;
+    stats->connections = sessions->last_id;
+    stats->failed_logins = sessions->failed_logins;
 }
 
 static void closed(void *context)

@@ -2,7 +2,7 @@
 #ifndef REDIS_SETTINGS_H
 #define REDIS_SETTINGS_H
 
-#include "base/board.h"
+#include "admin/client_stats.h"
 #include "base/member.h"
 #include "base/secret.h"
 #include "mailraft/buffer.h"
@@ -25,7 +25,7 @@ struct sessions_settings {
     uint64_t files_max;        /* that this process may open */
     bool debug_commands;       /* whether DEBUG is allowed */
     int32_t pid;
-    struct board *board;                         /* borrowed; NULL: none */
+    struct client_stats *stats;                  /* borrowed; NULL: none */
     struct shortcut *shortcut;                   /* borrowed; NULL: none */
     struct secret *password;                     /* borrowed; NULL or not set: clients need none */
     const _Atomic int64_t *certificate_expiry_s; /* only reported; NULL: there is no certificate */

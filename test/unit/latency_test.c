@@ -38,10 +38,10 @@ static void assert_same_shape(const struct real_redis *redis, const char *lines)
 
 Test(latency, shapes_and_errors_are_those_of_redis)
 {
-    static struct board board;
+    static struct client_stats stats;
     struct real_redis redis;
     real_redis_start(&redis);
-    desk_sessions()->settings.board = &board;
+    desk_sessions()->settings.stats = &stats;
     assert_same_as_redis(
         &redis, "SLOWLOG\r\nSLOWLOG x\r\nSLOWLOG GET x\r\nSLOWLOG GET -2\r\nSLOWLOG GET 1 2\r\nSLOWLOG GET 0\r\n"
                 "LATENCY LATEST\r\nLATENCY HISTORY x\r\nLATENCY GRAPH x\r\nLATENCY RESET\r\n"
@@ -94,5 +94,5 @@ Test(latency, the_board_has_room_for_all_commands)
     for (const struct command *command = COMMANDS; command->name != NULL; command++)
         for (const struct command *each = command->subcommands; each != NULL && each->name != NULL; each++)
             count++;
-    cr_assert_lt(count, (size_t)BOARD_COMMANDS_MAX);
+    cr_assert_lt(count, (size_t)STATS_COMMANDS_MAX);
 }

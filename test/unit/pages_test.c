@@ -7,11 +7,12 @@
 #include "check.h"
 
 static struct board board;
+static struct client_stats stats;
 static struct status status = {.view = 1, .role = "LEADER", .open = true, .vitals.trusted_until_us = CLOCK_NEVER};
 
 static void check_page(page_function *page, int code, const char *text)
 {
-    const struct facts facts = {.id = 1, .clients_max = 1, .board = &board, .status = &status};
+    const struct facts facts = {.id = 1, .clients_max = 1, .board = &board, .stats = &stats, .status = &status};
     struct mailraft_buffer body = {.bytes = NULL};
     cr_assert_eq(page(&facts, &body), code, "%s", text);
     cr_assert_not_null(memmem(body.bytes, body.size, text, strlen(text)), "%s", text);

@@ -1,0 +1,84 @@
+/* status.h - how a node is at one moment. The server makes a status, and sends it in a letter (letter.h) or puts it on
+ * the board (board.h). A status owns nothing, so it can be copied. */
+#ifndef BASE_STATUS_H
+#define BASE_STATUS_H
+
+#include "base/member.h"
+
+/* How far a node is with its snapshots. */
+struct snapshot_status {
+    bool loading;        /* the state machine is loading one */
+    bool asked;          /* a client has asked for one, which has not ended yet */
+    bool saving;         /* it is writing one ... */
+    int64_t began_us;    /* ... since then (clock_now_us) */
+    uint64_t ended;      /* how many were written or given up since the node started ... */
+    bool failed;         /* ... and whether the last of them was given up */
+    int64_t took_us;     /* how long the last one took */
+    int64_t saved_us;    /* when the newest one was begun, by the wall clock; 0: there is none */
+    raft_index index;    /* the last entry that it holds */
+    uint64_t file_bytes; /* its size */
+};
+
+/* How a member is, as far as this node knows. */
+struct member_status {
+    raft_id id;
+    bool connected;          /* is connected to us and, if we lead, answers heartbeats; true for this node */
+    raft_index match_index;  /* up to here its log is durable and the same as ours; 0 if we do not lead */
+    enum mailraft_room room; /* of its disk; ENOUGH for other nodes if we do not lead */
+    bool learner;            /* it has no vote */
+    const char *state;       /* in a word, such as "ok" or "down"; a constant */
+    bool has_answered;       /* we lead, and it has answered a heartbeat ... */
+    int64_t round_trip_us;   /* ... this fast ... */
+    int64_t silent_us;       /* ... and this long ago */
+};
+
+/* Facts about a server for health checks and metrics. */
+struct vitals {
+    int64_t trusted_until_us; /* when the leader, or our own majority, counts as lost if it stays silent */
+    int64_t disk_owes_us;     /* how long we have waited for the disk; 0: we do not wait, or it is full */
+    bool machine_hangs;
+    enum mailraft_room room;
+    uint64_t log_bytes;         /* of the entries in the log's files */
+    uint64_t digest_mismatches; /* since the start */
+    uint64_t damage_found;      /* in the files, since the start */
+    bool is_damaged;            /* some of it is not healed yet */
+    bool scrubs;                /* the scrub is switched on */
+    int64_t scrubbed_us;        /* when its last pass ended, by the wall clock; 0: none has */
+    int64_t scrub_took_us;      /* how long that pass took */
+    int64_t letter_wait_us; /* the longest time that a letter has waited for the server, in the last minute or two */
+
+    bool is_counted;                  /* the cluster lists our folder, and no damage limits our vote */
+    int64_t caught_up_until_us;       /* see raft/catchup.h */
+    struct cluster_uuid cluster_uuid; /* zeros: not known yet */
+    bool namesake_serves;             /* another cluster with our name serves clients (raft/namesakes.h) ... */
+    bool yields_to_namesake;          /* ... and whether such a cluster makes this node unready */
+};
+
+/* How a server is, and whether its clients can reach the leader. */
+struct status {
+    uint64_t view;    /* see VIEW_HERE in letter.h; counts from 1 */
+    bool open;        /* requests can reach the leader: it is this node, or one that this node is connected to */
+    bool has_tags;    /* commands go to another node, and this one finds their outcome in its log (raft/tags.h) */
+    const char *role; /* "FOLLOWER", "CANDIDATE" or "LEADER"; a constant */
+    raft_term term;
+    raft_id leader_id;   /* NO_ONE: not known */
+    int64_t answered_us; /* when a leader last answered; out of date while this node leads */
+    raft_index commit_index, applied_index, last_index;
+    size_t memory_bytes;       /* how much memory the state machine's state takes ... */
+    uint64_t memory_bytes_max; /* ... and may take; UINT64_MAX: no limit */
+    bool parted;               /* this node's data is wrong: its clients must be disconnected (raft/digest.h) */
+    uint32_t feature_level;    /* in force; 0: the cluster is not born */
+    uint32_t lease_us;         /* the length of leases; 0: there are none */
+    bool has_lease;            /* this node leads, and reads without a round trip */
+    struct digest digest;      /* this node's newest */
+    struct snapshot_status snapshot;
+    struct vitals vitals; /* only in a status on the board (board.h) */
+    bool excluded;        /* this node is not a member: it was removed, or has not been added yet */
+    bool holds_back;      /* it does not begin to lead, because another cluster has its name (raft/namesakes.h) */
+    raft_id joining_id, leaving_id; /* the change that is under way (raft/configuration.h) */
+    struct members configured;      /* the members of the newest CONFIG entry; count 0: there is none */
+    int member_count;
+    struct member_status members[MEMBERS_MAX]; /* sorted by id */
+};
+
+#endif
