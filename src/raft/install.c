@@ -7,7 +7,6 @@
 #include "raft/compaction.h"
 #include "raft/digest.h"
 #include "raft/membership.h"
-#include "raft/replication.h"
 
 #define READ_US           10000000 /* how long a follower may read a complete file before it is asked again */
 #define PARTS_UNSAVED_MAX 2        /* a new leader's first part need not wait for the last part of the old one */
@@ -135,26 +134,10 @@ void install_read(struct server *server)
     server_forward(server, peer->id, &request, &none, &part->bytes);
 }
 
-/* The follower has all that the snapshot holds. */
-static void finish(struct server *server, int position)
-{
-    struct peer *peer = &server->peers[position];
-    raft_index match_index = server->message->match_index;
-    if (peer->install.sending)
-        log_info(server->log, "Node %d has the snapshot index=%" PRIu64, peer->id, match_index);
-    peer->install.sending = false;
-    replication_installed(server, position, match_index);
-}
-
-void install_answered(struct server *server)
+/* Handles the answer of a follower that does not have the snapshot yet. */
+static void go_on(struct server *server, struct install *install)
 {
     const struct message *answer = server->message;
-    int position = server_find(server, answer->server_id);
-    struct install *install = &server->peers[position].install;
-    if (answer->match_index > 0 && answer->match_index <= server->commit_index) {
-        finish(server, position);
-        return;
-    }
     if (!install->sending || install->read_number != 0 || answer->prev_index != install->part.index ||
         answer->prev_term != install->part.term)
         return; /* late */
@@ -174,6 +157,20 @@ void install_answered(struct server *server)
     else
         install->part = (struct part){.index = 0}; /* it begins anew, so it should get the newest one */
     read_part(server, install);
+}
+
+bool install_answered(struct server *server, int position)
+{
+    struct peer *peer = &server->peers[position];
+    raft_index match_index = server->message->match_index;
+    if (match_index == 0 || match_index > server->commit_index) {
+        go_on(server, &peer->install);
+        return false;
+    }
+    if (peer->install.sending)
+        log_info(server->log, "Node %d has the snapshot index=%" PRIu64, peer->id, match_index);
+    peer->install.sending = false;
+    return true;
 }
 
 /* ---- Follower ---- */

@@ -22,9 +22,11 @@
 
 void install_forget(struct server *server, int position); /* forgets which parts the follower has */
 void install_send(struct server *server, int position);   /* begins, or goes on with a part that was lost */
-void install_heal(struct server *server);     /* sends a snapshot if the follower's answer reports wrong data */
-void install_read(struct server *server);     /* the present letter is a LETTER_PART_READ */
-void install_answered(struct server *server); /* the message is a RESPONSE_INSTALL_SNAPSHOT */
+void install_heal(struct server *server); /* sends a snapshot if the follower's answer reports wrong data */
+void install_read(struct server *server); /* the present letter is a LETTER_PART_READ */
+
+/* Handles a RESPONSE_INSTALL_SNAPSHOT. Returns whether the follower has all that the snapshot holds. */
+bool install_answered(struct server *server, int position);
 
 /* ---- Follower ---- */
 

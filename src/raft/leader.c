@@ -75,6 +75,15 @@ static void handle_answer(struct server *server)
     transfer_go_on(server);
 }
 
+static void handle_snapshot_answer(struct server *server)
+{
+    if (replication_is_of_the_past(server))
+        return;
+    int position = server_find(server, server->message->server_id);
+    if (install_answered(server, position))
+        replication_installed(server, position, server->message->match_index);
+}
+
 static void handle_message(struct server *server)
 {
     switch (server->message->type_of_message) {
@@ -82,8 +91,7 @@ static void handle_message(struct server *server)
         handle_answer(server);
         break;
     case RESPONSE_INSTALL_SNAPSHOT:
-        if (!replication_is_of_the_past(server))
-            install_answered(server);
+        handle_snapshot_answer(server);
         break;
     case REQUEST_VOTE: /* another candidate of our term: our refusal ends its candidacy at once */
         vote_answer(server);
