@@ -1,4 +1,4 @@
-/* admin.h - an operator's request about the members of the cluster, such as RAFT ADD, and the leader's answer to it.
+/* admin.h - an operator's request about the members of the cluster, such as to add one, and the leader's answer to it.
  *
  * A change may take minutes, and outlast several leaders. So no leader remembers who waits for it. The session sends
  * the request again and again, and each answer is the same request with the stage that it has reached:
@@ -44,7 +44,7 @@ void admin_put(struct mailraft_buffer *buffer, const struct admin *admin);
 /* Reads the first ADMIN_BYTES. Returns false, and leaves *admin as it is, if they are missing or not valid. */
 bool admin_read(const uint8_t *bytes, size_t size, struct admin *admin);
 
-/* Appends one line for each member, as RAFT MEMBERS shows it. Each line ends with a line feed. */
+/* Appends one line for each member, for an operator to read. Each line ends with a line feed. */
 void admin_put_members(struct mailraft_buffer *buffer, const struct status *status, const struct members *members);
 
 #endif

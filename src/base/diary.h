@@ -1,5 +1,5 @@
-/* diary.h - a node's notes about the last changes of leader. The server writes them (raft/evidence.h), and RAFT WHY
- * compares those of all nodes (redis/verdict.h). A diary is lost when its process ends.
+/* diary.h - a node's notes about the last changes of leader. The server writes them (raft/evidence.h), and the
+ * watcher compares those of all nodes. A diary is lost when its process ends.
  *
  * Terms:     a note is filed under the term of the leader whose end it may explain. So an election is filed under the
  *            term of the leader before it.

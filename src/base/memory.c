@@ -1,13 +1,19 @@
 #include "base/memory.h"
 
 #include <stdlib.h>
+#include <string.h>
+#include <sys/uio.h>
 #include <unistd.h>
+
+#include "base/wording.h"
 
 /* Ends the process without stdio and exit handlers, because they may need memory. */
 static void end_process(void)
 {
-    static const char text[] = "mailraftd: out of memory\n";
-    ssize_t written = write(STDERR_FILENO, text, sizeof text - 1);
+    static char text[] = ": out of memory\n";
+    const char *program = wording_get()->program;
+    const struct iovec line[] = {{(char *)program, strlen(program)}, {text, sizeof text - 1}};
+    ssize_t written = writev(STDERR_FILENO, line, 2);
     (void)written;
     _exit(1);
 }

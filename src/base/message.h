@@ -39,7 +39,7 @@ enum message_type {
     REQUEST_INSTALL_SNAPSHOT = 11,
     RESPONSE_INSTALL_SNAPSHOT = 12,
     NOT_A_MEMBER = 13,     /* at the committed entry that prev_index and prev_term name, the receiver is not a member */
-    REQUEST_DIARY = 14,    /* for RAFT WHY. `round` is the time by the sender's clock */
+    REQUEST_DIARY = 14,    /* see diary.h. `round` is the time by the sender's clock */
     RESPONSE_DIARY = 15,   /* large_bytes of a diary (diary.h) follow. time_us is the time by the sender's wall clock */
     REQUEST_ENTRIES = 16,  /* asks any member for the entries behind prev_index and prev_term (raft/rescue.h) */
     RESPONSE_ENTRIES = 17, /* brings some of them, like a REQUEST_APPEND_ENTRIES */

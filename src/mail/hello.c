@@ -6,6 +6,7 @@
 
 #include "base/line.h"
 #include "base/random.h"
+#include "base/wording.h"
 
 void speaker_init(struct speaker *self, const struct mailbox_settings *settings)
 {
@@ -179,8 +180,8 @@ static bool check_cluster(const struct hello *hello, struct speaker *self, struc
     if (hello_is_of_namesake(hello, self))
         return error_raise(err, &PROTOCOL_ERROR,
                            "it belongs to another cluster with the name \"%s\": the uuids differ; after --restore or "
-                           "--force-new-cluster, old members need an empty data_dir and RAFT ADD",
-                           self->cluster_name);
+                           "--force-new-cluster, old members need an empty data_dir and %s",
+                           self->cluster_name, wording_get()->add);
     return true;
 }
 

@@ -17,6 +17,7 @@
 #include "raft/configuration.h"
 #include "storage/segment.h"
 #include "data/keyspace.h"
+#include "mailraftd/words.h"
 
 #define PATH_TEXT_MAX       160 /* bytes of a path such as "cluster.members[1].peer"; a longer one is cut */
 #define KEY_SHOWN_MAX       40  /* bytes of an unknown key that an error shows */
@@ -594,6 +595,8 @@ static void complete(struct config *config)
     sessions->connections_max = clients->connections_max;
     sessions->leader_timeout_us = 2 * node->election_timeout_max_us;
     sessions->flight_bytes_max = at_least(16 * MIB, 4 * sessions->request_bytes_max);
+    clients->too_many = WORDS_TOO_MANY;
+    clients->needs_tls = WORDS_NEEDS_TLS;
     clients->input_bytes_max = at_least(64 * MIB, 4 * sessions->request_bytes_max);
     clients->output_total_max = at_least(256 * MIB, 4 * clients->output_bytes_max);
     config->service.feature_highest = FEATURE_HIGHEST;

@@ -24,6 +24,7 @@
 #include "mailraftd/signals.h"
 #include "mailraftd/supervisor.h"
 #include "mailraftd/verify.h"
+#include "mailraftd/words.h"
 
 enum exit_status {
     STATUS_STOPPED = 0,
@@ -126,8 +127,10 @@ static void set_board(struct config *config)
 static bool start_admin(const struct config *config, struct log *log, struct http **http, struct mailraft_error *err)
 {
     const struct clients_settings *clients = &config->service.clients;
-    const struct clients_settings settings = {
-        .listen = config->listen_admin, .port = {.tls = clients->port.tls}, .interrupted = signals_told_to_stop};
+    const struct clients_settings settings = {.listen = config->listen_admin,
+                                              .port = {.tls = clients->port.tls},
+                                              .too_many = clients->too_many,
+                                              .interrupted = signals_told_to_stop};
     const struct facts facts = {.id = config->node.id,
                                 .cluster_name = config->node.cluster_name,
                                 .data_dir = config->node.data_dir,
@@ -262,6 +265,7 @@ int main(int count, char **arguments)
     static struct program_options options;
     static struct address reach[MEMBERS_MAX];
     struct mailraft_error err = {0};
+    wording_set(&MAILRAFTD_WORDING);
     sigaction(SIGPIPE, &(struct sigaction){.sa_handler = SIG_IGN}, NULL); /* before anything is printed */
     if (!fill_standard_descriptors(&err) || !options_parse(count, arguments, &options, &err))
         return die_of(&err);

@@ -69,12 +69,14 @@ struct clients_calls {
 struct clients_settings {
     struct address listen;
     struct tls_port port;
-    size_t connections_max;  /* any further client gets "-ERR max number of clients reached" and is closed */
+    size_t connections_max;  /* any further client gets too_many, and is closed */
     size_t output_bytes_max; /* this and the rest: see Input, Output, Stalls and Messages above */
     size_t output_total_max;
     size_t output_excess_max;
     size_t input_bytes_max;
     int64_t client_stall_us;
+    const char *too_many;               /* these two are constants; NULL: the client gets nothing */
+    const char *needs_tls;              /* the reply to a client without TLS, if the port requires it */
     bool (*interrupted)(void *nothing); /* ends the waits for the address and in a stop (struct patience); or NULL */
     char *bound; /* DOOR_TEXT_MAX bytes, which get the addresses that clients_open() has bound; NULL: not wanted */
 };

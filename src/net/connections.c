@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <linux/sockios.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
@@ -15,8 +16,6 @@
 /* For this long, and for this many bytes, a client that is still sending gets more time to close its end. */
 #define DISCARDING_US       (10 * LEAVING_US)
 #define DISCARDED_BYTES_MAX (1024 * 1024 * 1024)
-
-static const char TOO_MANY[] = "-ERR max number of clients reached\r\n";
 
 void connections_init(struct connections *connections, const struct clients_settings *settings,
                       const struct clients_calls *calls, int epoll, struct log *log)
@@ -418,7 +417,8 @@ static void refuse(struct connections *set, int socket, const struct endpoint *p
     struct mailraft_error err;
     error_raise(&err, &NETWORK_ERROR, "%zu clients are connected, the maximum (max_clients)", set->count);
     complaints_put(&set->complaints, LOG_INFO, &err, "Refused client %s", endpoint_format(peer, name, sizeof name));
-    (void)send(socket, TOO_MANY, sizeof TOO_MANY - 1, MSG_NOSIGNAL | MSG_DONTWAIT);
+    if (set->settings.too_many != NULL)
+        (void)send(socket, set->settings.too_many, strlen(set->settings.too_many), MSG_NOSIGNAL | MSG_DONTWAIT);
     shutdown(socket, SHUT_WR);
     (void)recv(socket, set->scratch, SCRATCH_BYTES, MSG_DONTWAIT); /* so that no reset overtakes the message */
     close(socket);

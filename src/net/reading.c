@@ -11,8 +11,6 @@
 #define READ_SMALL_BYTES (4 * 1024) /* one read of a stranger, or of a new request while input_bytes_max is exceeded */
 #define TLS_BUFFERED_MAX 256        /* this many clients keep their buffers for TLS while they are idle */
 
-static const char NEEDS_TLS[] = "-ERR this port needs TLS\r\n";
-
 /* ---- Input that the session cannot use yet ---- */
 
 static bool is_input_full(const struct connections *set)
@@ -140,7 +138,9 @@ static bool decide(struct connection *connection)
         else if (connection->set->count > TLS_BUFFERED_MAX)
             tls_save_memory(connection->tls);
     } else if (port->required) {
-        (void)send(connection->socket, NEEDS_TLS, sizeof NEEDS_TLS - 1, MSG_NOSIGNAL | MSG_DONTWAIT);
+        const char *reply = connection->set->settings.needs_tls;
+        if (reply != NULL)
+            (void)send(connection->socket, reply, strlen(reply), MSG_NOSIGNAL | MSG_DONTWAIT);
         connection_discard_input(connection);
         error_raise(&err, &PROTOCOL_ERROR, "it does not use TLS");
         connection_throw_out(connection, &err);

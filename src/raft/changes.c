@@ -1,6 +1,7 @@
 #include "raft/changes.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/admin.h"
 #include "base/memory.h"
@@ -9,6 +10,7 @@
 #include "raft/quorum.h"
 #include "raft/route.h"
 #include "raft/transfer.h"
+#include "base/wording.h"
 
 /* A request, which becomes its own answer. */
 struct inquiry {
@@ -28,9 +30,9 @@ __attribute__((format(printf, 3, 4))) static bool object(struct inquiry *inquiry
     char text[256];
     va_list arguments;
     va_start(arguments, format);
-    int length = vsnprintf(text, sizeof text, format, arguments);
+    vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
-    mailraft_buffer_put(&inquiry->text, text, (size_t)length);
+    mailraft_buffer_put(&inquiry->text, text, strlen(text));
     if (verdict == NEVER)
         inquiry->admin.stage = ADMIN_REFUSED;
     return false;
@@ -96,7 +98,8 @@ static bool check_voters(const struct server *server, struct inquiry *inquiry)
 {
     raft_id id = inquiry->admin.id, leaving_id = inquiry->admin.leaving_id;
     if (is_changing(&server->configuration))
-        return object(inquiry, NEVER, "another change is under way: see RAFT MEMBERS, and wait or send RAFT CANCEL");
+        return object(inquiry, NEVER, "another change is under way: see %s, and wait or send %s",
+                      wording_get()->members, wording_get()->cancel);
     if (id == 0 && quorum_voters(server) == 1)
         return object(inquiry, NEVER, "node %d is the only voter", leaving_id);
     if (id != 0 && !configuration_has(&server->configuration, id) && !check_new_node(server, inquiry))
@@ -234,11 +237,11 @@ static bool check_successor(const struct server *server, struct inquiry *inquiry
     if (inquiry->admin.stage == ADMIN_BEGUN)
         return object(inquiry, NEVER, "node %d did not take over; node %d leads", id, server->settings.id);
     if (id == 0)
-        return object(inquiry, NOT_NOW, "no other voter is ready to lead: see RAFT MEMBERS");
+        return object(inquiry, NOT_NOW, "no other voter is ready to lead: see %s", wording_get()->members);
     if (!configuration_has_voter(&server->configuration, id))
         return object(inquiry, NEVER, "node %d is not a voter", id);
     return transfer_is_fit(server, server_find(server, id)) ||
-           object(inquiry, NOT_NOW, "node %d is not ready to lead: see RAFT MEMBERS", id);
+           object(inquiry, NOT_NOW, "node %d is not ready to lead: see %s", id, wording_get()->members);
 }
 
 static void transfer(struct server *server, struct inquiry *inquiry)

@@ -6,12 +6,11 @@
 #include "raft/membership.h"
 #include "raft/namesakes.h"
 #include "raft/quorum.h"
-
-#define RECIPE "if they are gone for good, see \"Two of three machines lost\" in the manual"
+#include "base/wording.h"
 
 static const struct {
     const char *state;
-    const char *finding; /* the rest of a sentence that begins like "node 3 "; NULL: RAFT WHY does not mention it */
+    const char *finding; /* the rest of a sentence that begins like "node 3 "; NULL: the diary does not mention it */
 } WORDS[] = {
     [FITNESS_FIT] = {"connected", NULL},
     [FITNESS_DOWN] = {"down", NULL},
@@ -147,7 +146,9 @@ static void log_lost(const struct server *server, peer_set lost)
         if ((lost >> i & 1U) != 0)
             used += (size_t)snprintf(ids + used, sizeof ids - used, "%s%d", used > 0 ? "," : "", server->peers[i].id);
     if (leaves_no_majority(server, lost))
-        log_error(server->log, "Too many data folders are lost to elect a leader: " RECIPE " lost=%s", ids);
+        log_error(server->log,
+                  "Too many data folders are lost to elect a leader: if they are gone for good, %s lost=%s",
+                  wording_get()->recovery, ids);
     else
         log_warn(server->log,
                  "Members without their data folders cannot help to elect a leader: start the others lost=%s", ids);
@@ -187,5 +188,6 @@ void fitness_note(const struct server *server, struct diary *diary)
         diary_add(diary, note, "holds back, because node %d has founded or serves another cluster of the same name",
                   server->namesakes.ahead.id);
     if (leaves_no_majority(server, lost_voters(server)))
-        diary_add(diary, note, "finds too many folders lost for an election: " RECIPE);
+        diary_add(diary, note, "finds too many folders lost for an election: if they are gone for good, %s",
+                  wording_get()->recovery);
 }

@@ -1,7 +1,7 @@
 /* fitness.h - what a node that does not lead knows about the members that cannot help to elect a leader.
  *
  * A leader learns the state of the members from their answers to its heartbeats. Without one, a node learns it from
- * their hellos, and from their answers to its pre-votes. It shows that in its status, in its log and in RAFT WHY. No
+ * their hellos, and from their answers to its pre-votes. It shows that in its status, in its log and in its diary. No
  * decision of Raft depends on any of this.
  *
  * Threads:   the server's thread. */
@@ -10,7 +10,7 @@
 
 #include "raft/server.h"
 
-/* Returns a member's state, as RAFT MEMBERS shows it. The position may be ours. This node must not be the leader. */
+/* Returns a member's state as a word for operators. The position may be ours. This node must not be the leader. */
 const char *fitness_state(const struct server *server, int position);
 
 void fitness_tell(const struct server *server, struct message *answer); /* adds our state to a RESPONSE_PRE_VOTE */

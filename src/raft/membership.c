@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "raft/quorum.h"
 #include "raft/roster.h"
+#include "base/wording.h"
 
 static bool is_connected_to_born(const struct server *server)
 {
@@ -120,8 +121,8 @@ static void exclude(struct server *server, raft_index index, raft_term term)
     if (!server->excluded && membership_is_born(server))
         log_warn(server->log, "This node was removed from the cluster: it serves no clients, and can be stopped");
     else if (!server->excluded)
-        log_warn(server->log, "This node is not a member yet; to add it, tell a member: redis-cli RAFT ADD %d",
-                 server->settings.id);
+        log_warn(server->log, "This node is not a member yet; to add it, tell a member: %s %d",
+                 wording_get()->add_in_shell, server->settings.id);
     server->members_changed |= !server->excluded;
     server->excluded = true;
     server->excluded_index = index;
@@ -184,8 +185,8 @@ static void tell_excluded(struct server *server, struct peer *peer)
     peer->told_incarnation = peer->incarnation;
     peer->tell_us = server->now_us + server->settings.election_timeout_max_us;
     if (first && peer->place < 0)
-        log_info(server->log, "Node %d is connected, but is not a member; to add it: redis-cli RAFT ADD %d", peer->id,
-                 peer->id);
+        log_info(server->log, "Node %d is connected, but is not a member; to add it: %s %d", peer->id,
+                 wording_get()->add_in_shell, peer->id);
     struct message message = {.type_of_message = NOT_A_MEMBER,
                               .curr_term = server->current_term,
                               .cluster_uuid = server->configuration.uuid,

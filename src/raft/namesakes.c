@@ -4,6 +4,7 @@
 
 #include "raft/quorum.h"
 #include "raft/refound.h"
+#include "base/wording.h"
 
 /* ---- This node ---- */
 
@@ -132,8 +133,8 @@ static void review_holding(struct server *server)
     if (holds_back)
         log_error(server->log,
                   "Holding back: node %d has another cluster with our name; empty our data_dir and join it with "
-                  "RAFT ADD, or stop that cluster and restart this node other_uuid=%s",
-                  namesakes->ahead.id, id_format(namesakes->ahead.uuid.bytes, uuid));
+                  "%s, or stop that cluster and restart this node other_uuid=%s",
+                  namesakes->ahead.id, wording_get()->add, id_format(namesakes->ahead.uuid.bytes, uuid));
     else
         log_info(server->log, "No longer holding back: the other cluster with our name is gone");
 }

@@ -1,5 +1,5 @@
 /* node.h - one member of the cluster as a whole: its server, its mailbox, and the threads of its storage and its state
- * machine. mailraftd runs one node. The simulator runs many in one process.
+ * machine. A server runs one node. The simulator runs many in one process.
  *
  * Threads:   node_run() turns the calling thread into the server's thread. Any thread may call node_stop(),
  *            node_propose() and node_ask().

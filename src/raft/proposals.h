@@ -23,7 +23,7 @@ void proposals_log(struct server *server, enum entry_kind kind, const struct mai
 /* Adds the time until now to LAP_DISK of each proposal that is not durable. Call it before durable_index grows. */
 void proposals_time_disk(struct server *server);
 
-/* Answers on how many other members an entry is durable (Redis's WAIT). */
+/* Answers on how many other members an entry is durable. */
 void proposals_count(struct server *server, raft_index index, const struct proposer *proposer);
 
 /* Takes the next committed entry, and answers the proposals that it shows were never executed. Returns whether a

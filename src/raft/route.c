@@ -55,7 +55,7 @@ bool route_is_same(const struct route *left, const struct route *right)
            left->connection == right->connection && left->has_tags == right->has_tags;
 }
 
-/* Returns the word for a member's state that RAFT MEMBERS shows. */
+/* Returns the word for a member's state that the list of members shows. */
 static const char *state_of(const struct server *server, int position, bool connected)
 {
     const struct peer *peer = &server->peers[position];

@@ -528,7 +528,7 @@ struct server {
     int64_t letter_minute;      /* the present minute by our clock ... */
     int64_t letter_wait_us[2];  /* ... and the longest wait of a letter in it, and in the one before */
 
-    /* For RAFT WHY (evidence.h). */
+    /* For the diary (evidence.h). */
     struct diary diary;
     struct evidence evidence;
 

@@ -1,4 +1,4 @@
-/* settings.h - the settings with which a node is started. mailraftd takes them from its JSON config, and the simulator
+/* settings.h - the settings with which a node is started. A program takes them from its config, and the simulator
  * from a seed. They do not change while the node runs. Times are in microseconds. */
 #ifndef RAFT_SETTINGS_H
 #define RAFT_SETTINGS_H

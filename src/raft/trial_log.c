@@ -5,6 +5,7 @@
 #include "base/tag.h"
 #include "raft/entries.h"
 #include "raft/proposals.h"
+#include "base/wording.h"
 
 #define PART_SHARE 8 /* of an entry. Two parts fit into the room that the scribe keeps for commands on their way */
 #define PAUSE_US   60000000 /* no trial is larger than an entry for this long, after the disks were short of room */
@@ -167,7 +168,8 @@ static bool log_next(struct server *server)
  * trial would count as that rest. */
 static void give_up_for_room(struct server *server)
 {
-    log_warn(server->log, "Gave up a large script: too few disks have room bytes=%zu", server->trials.log.effects.size);
+    log_warn(server->log, "Gave up a large %s: too few disks have room bytes=%zu", wording_get()->trial,
+             server->trials.log.effects.size);
     entries_append_time(server, ENTRY_TIME);
 }
 

@@ -9,6 +9,7 @@
 #include "raft/invariants.h"
 #include "sim/cable.h"
 #include "sim/trap.h"
+#include "mailraftd/words.h"
 
 struct sim *the_sim;
 
@@ -133,6 +134,7 @@ struct member sim_member(raft_id id)
 
 void sim_configure(struct node_settings *settings, raft_id id, int count)
 {
+    wording_set(&MAILRAFTD_WORDING); /* some of the words travel in messages */
     *settings = (struct node_settings){
         .id = id,
         .cluster_name = "simulated",

@@ -12,6 +12,7 @@
 #include "base/memory.h"
 #include "base/thread.h"
 #include "sockets.h"
+#include "mailraftd/words.h"
 
 #define SESSIONS_MAX 64
 #define MIB          (1024 * 1024)
@@ -188,6 +189,7 @@ static void on_stopping(void *context)
 static void open_clients(void)
 {
     settings = (struct clients_settings){
+        .too_many = WORDS_TOO_MANY,
         .listen = {.host = "127.0.0.1"},
         .connections_max = SESSIONS_MAX,
         .output_bytes_max = 64 * MIB,

@@ -9,6 +9,7 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "sockets.h"
+#include "mailraftd/words.h"
 
 #define CLIENTS_MAX 4
 #define MS          1000
@@ -101,6 +102,7 @@ static void on_closed(void *of)
 static void make_connections(void)
 {
     settings = (struct clients_settings){
+        .too_many = WORDS_TOO_MANY,
         .connections_max = CLIENTS_MAX,
         .output_bytes_max = 8 * KIB * KIB,
         .output_total_max = 16 * KIB * KIB,

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "check.h"
+#include "mailraftd/words.h"
 
 static struct mailraft_error err;
 static struct speaker self;
@@ -133,6 +134,9 @@ Test(hello, another_cluster_with_the_same_name_is_refused_once_both_uuids_are_kn
     hello.cluster_uuid.bytes[0] = 1;
     cr_assert(hello_check(&hello, &self, &version, &err)); /* this node does not know its uuid yet */
     self.cluster_uuid.bytes[0] = 2;
+    assert_refused("it belongs to another cluster with the name \"home\": the uuids differ; after --restore or "
+                   "--force-new-cluster, old members need an empty data_dir and a request to add a member");
+    wording_set(&MAILRAFTD_WORDING);
     assert_refused("it belongs to another cluster with the name \"home\": the uuids differ; after --restore or "
                    "--force-new-cluster, old members need an empty data_dir and RAFT ADD");
     hello.cluster_uuid.bytes[0] = 2;

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "check.h"
+#include "mailraftd/words.h"
 
 Test(memory, new_memory_is_zeroed)
 {
@@ -47,6 +48,7 @@ Test(memory, running_out_ends_the_process_with_status_1_and_one_line)
     pid_t child = fork();
     if (child == 0) {
         dup2(fds[1], STDERR_FILENO);
+        wording_set(&MAILRAFTD_WORDING);
         memory_free(memory_new(SIZE_MAX / 2)); /* more than a process can address */
         _exit(0);
     }

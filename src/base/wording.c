@@ -1,0 +1,23 @@
+#include "base/wording.h"
+
+static const struct wording GENERAL = {
+    .program = "mailraft",
+    .add = "a request to add a member",
+    .add_in_shell = "add member",
+    .members = "the list of members",
+    .cancel = "a request to cancel it",
+    .recovery = "found a new cluster from a survivor",
+    .trial = "command",
+};
+
+static const struct wording *current = &GENERAL;
+
+void wording_set(const struct wording *wording)
+{
+    current = wording;
+}
+
+const struct wording *wording_get(void)
+{
+    return current;
+}

@@ -1,0 +1,11 @@
+#include "mailraftd/words.h"
+
+const struct wording MAILRAFTD_WORDING = {
+    .program = "mailraftd",
+    .add = "RAFT ADD",
+    .add_in_shell = "redis-cli RAFT ADD",
+    .members = "RAFT MEMBERS",
+    .cancel = "RAFT CANCEL",
+    .recovery = "see \"Two of three machines lost\" in the manual",
+    .trial = "script",
+};

@@ -1,0 +1,13 @@
+/* words.h - the words that mailraftd supplies to the Raft half, which knows neither Redis nor this program. */
+#ifndef MAILRAFTD_WORDS_H
+#define MAILRAFTD_WORDS_H
+
+#include "base/wording.h"
+
+/* For struct clients_settings (net/clients.h). */
+#define WORDS_TOO_MANY  "-ERR max number of clients reached\r\n"
+#define WORDS_NEEDS_TLS "-ERR this port needs TLS\r\n"
+
+extern const struct wording MAILRAFTD_WORDING;
+
+#endif
