@@ -32,14 +32,17 @@ LUA_LIBS := -Wl,--push-state,--as-needed -llua5.1-cjson -llua5.1-bitop -Wl,--pop
 # libJudy is linked statically, because a shared one may ignore the JudyMalloc() of src/data/dues.c.
 SIM_LIBS := -lxxhash -lsodium -l:libJudy.a $(LUA_LIBS) -lmd -lm
 LIBS     := -ljson-c -lprotobuf-c -lssl -lcrypto -lhttp_parser -lsystemd $(SIM_LIBS)
+RAFT_LIBS := -lprotobuf-c -lssl -lcrypto -lxxhash -lsodium
 
 objects   = $(patsubst %.c,$(B)/%.o,$(1))
 
-# All code except the programs' main() is in one library. The linker takes an object from it only for functions that are
-# still missing. So a program can replace a part of the library by linking its own objects first. For example,
+# All code except the programs' main() is in two archives: the Raft half in libmailraft.a, and the rest in
+# libmailraftd.a. The linker takes an object from an archive only for functions that are still missing. So a program can
+# replace a part of the library by linking its own objects first. For example,
 # test/sim/sim_disk.c has all functions of src/base/disk.h, and src/base/disk.c stays out of the simulator.
 MAINS    := src/mailraftd/main.c src/relay/main.c
-LIBRARY  := $(B)/libmailraft.a
+RAFT_C   := $(wildcard $(patsubst %,src/%/*.c,raft mail storage net base))
+LIBRARY  := $(B)/libmailraftd.a $(B)/libmailraft.a
 PROTO_O  := $(B)/generated/raft_message.pb-c.o
 LUA_O    := $(B)/generated/lua.o
 LUA_A    := $(shell $(CC) -print-file-name=liblua5.1.a 2>/dev/null)
@@ -110,7 +113,7 @@ endif
 # The thread sanitizer can find races only in these programs, because the simulator has a single thread.
 tests-with-threads: programs $(addprefix $(B)/,unit cluster counterd old/mailraftd wrong/mailraftd chaos preload.so)
 
-tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim bench proposerd)
+tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim bench proposerd raft-alone)
 
 # Installs all packages that .ci/run needs.
 packages:
@@ -184,9 +187,16 @@ sim: $(B)/sim
 	@$(B)/sim $(if $(SEED),--seed $(SEED) $(addprefix --without ,$(WITHOUT)) $(addprefix --until ,$(UNTIL)),\
 	    --seeds $(SEEDS) --first-seed $(FIRST_SEED))
 
-$(LIBRARY): $(call objects,$(filter-out $(MAINS),$(wildcard src/*/*.c))) $(PROTO_O) $(LUA_O)
+$(B)/libmailraft.a: $(call objects,$(RAFT_C)) $(PROTO_O)
+$(B)/libmailraftd.a: $(call objects,$(filter-out $(MAINS) $(RAFT_C),$(wildcard src/*/*.c))) $(LUA_O)
+$(LIBRARY):
 	@rm -f $@
 	ar qcs $@ $^
+
+# This program does nothing. It links only if no object of the Raft half needs Lua, Judy or the other archive.
+$(B)/raft-alone: $(B)/libmailraft.a
+	echo 'int main(void) { return 0; }' | \
+	    $(CC) $(LDFLAGS) -o $@ -x c - -x none -Wl,--whole-archive $< -Wl,--no-whole-archive $(RAFT_LIBS)
 
 $(B)/mailraftd: $(B)/src/mailraftd/main.o $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
