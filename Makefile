@@ -86,6 +86,12 @@ BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2
 SEEDS      ?= 1000
 FIRST_SEED ?= 0
 TEST_SEEDS ?= 300
+# make check leaves out the suites of unit tests that take seconds, unless x.c, x.h or x_test.c of suite x has changed.
+CHECK_SEEDS  ?= 30
+SLOW_SUITES  := crash interpreter recovery redis swarm work
+CHANGED       = $(shell test/changed || echo unknown)
+CHECK_LEFT    = $(filter-out $(patsubst %_test,%,$(basename $(notdir $(filter %.c,$(CHANGED))))),$(SLOW_SUITES))
+CHECK_OPTIONS = -j$(shell expr 2 \* $$(nproc)) --filter '!($(subst $() ,|,$(CHECK_LEFT)))/*'
 # How many tests with processes run at a time. They wait more than they compute.
 CLUSTER_JOBS ?= 4
 # make chaos SECONDS=n SEED=s
@@ -98,7 +104,7 @@ MAKE_ALL := $(MAKE) --no-print-directory
 JOBS      = $(if $(findstring -j,$(MAKEFLAGS)),,-j$(shell nproc))
 
 .DELETE_ON_ERROR:
-.PHONY: all programs tests run test test-unit test-sim test-cluster test-chaos sim sim-mutants chaos fuzz \
+.PHONY: all programs tests run check test test-unit test-sim test-cluster test-chaos sim sim-mutants chaos fuzz \
         fuzz-programs fuzz-corpus fuzz-seeds release-program lint packages bench clean install deb test-package \
         test-failovers test-threads tests-with-threads help
 
@@ -134,6 +140,17 @@ test:
 	@$(MAKE_ALL) test-chaos
 	@$(if $(SANITIZE),echo 'Not built with sanitizers: the tests with the last release and with most libraries')
 	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim scenarios sim cluster chaos)
+
+# Without a git history, the linters get all files. The unit tests wait a lot, so two run per core.
+check:
+	@bin/install-packages $(TEST_PACKAGES)
+	@$(MAKE_ALL) $(JOBS) programs $(addprefix $(B)/,unit unit_sim sim)
+	@$(if $(CHANGED),$(MAKE_ALL) lint FILES='$(filter-out unknown,$(CHANGED))')
+	@test/run "unit tests" $(B)/unit.log $(B)/unit $(CHECK_OPTIONS)
+	@test/run "unit tests on the simulator" $(B)/unit_sim.log $(B)/unit_sim $(CHECK_OPTIONS)
+	@test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(CHECK_SEEDS) --first-seed $(FIRST_SEED)
+	@echo 'Left to make test: the suites $(CHECK_LEFT), the scenarios, and all tests with processes'
+	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim sim)
 
 test-threads: $(B)/unit
 	@test/run "unit tests" $(B)/unit.log $(B)/unit
@@ -412,6 +429,7 @@ help:
 	@echo 'make deb                  install missing packages, and build a Debian package in .build/deb'
 	@echo 'make clean                remove everything that was built'
 	@echo
+	@echo 'make check                lint what has changed, run the quick unit tests and $(CHECK_SEEDS) seeds'
 	@echo 'make test                 install missing packages, build, and run these four:'
 	@echo 'make test-unit            run the unit tests'
 	@echo 'make test-sim             run the scenarios and simulate TEST_SEEDS=n clusters (default: $(TEST_SEEDS))'

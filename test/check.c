@@ -251,7 +251,7 @@ static bool chosen(const struct check_entry *entry, const char *filter)
     if (entry->run == NULL)
         return false;
     snprintf(name, sizeof name, "%s/%s", entry->suite, entry->name);
-    return filter == NULL || fnmatch(filter, name, 0) == 0;
+    return filter == NULL || fnmatch(filter, name, FNM_EXTMATCH) == 0;
 }
 
 /* Returns the number of tests that run at a time. 0 was not set, and stands for the number of processors. */
