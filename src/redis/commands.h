@@ -32,7 +32,10 @@ enum command_flag {
     CMD_NO_MULTI = 1 << 15,
     CMD_MOVABLEKEYS = 1 << 16,
     CMD_ALLOW_BUSY = 1 << 17,
-    CMD_NOT_QUEUED = 1 << 18, /* is carried out at once even after MULTI. COMMAND does not report this flag */
+    /* COMMAND does not report the flags from here on. */
+    CMD_NOT_QUEUED = 1 << 18, /* is carried out at once even after MULTI */
+    CMD_WAITS = 1 << 19,      /* is meant to take long, so it is never reported as slow */
+    CMD_SUBSCRIBED = 1 << 20, /* is allowed for a subscriber with RESP2, beside the commands for subscribing */
 };
 
 enum command_category {

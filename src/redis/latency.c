@@ -161,11 +161,6 @@ static struct slow_command *add_slow(struct latency *latency, const struct sessi
 
 /* ---- Timing a command ---- */
 
-static bool is_meant_to_wait(const char *name)
-{
-    return strcmp(name, "wait") == 0 || strcmp(name, "save") == 0 || strncmp(name, "raft|", 5) == 0;
-}
-
 /* Divides us[LATENCY_COMMAND] into its parts. The laps may be longer than that, because another clock measured them. */
 static void divide(int64_t us[LATENCY_EVENT_COUNT], const struct laps *laps)
 {
@@ -185,7 +180,7 @@ static struct mailraft_buffer *record(const struct session *session, const struc
     int64_t took_us = clock_now_us() - began_us;
     bool is_slow = latency->slow_us >= 0 && took_us >= latency->slow_us && latency->slow_count_max > 0;
     count_time(session->sessions->settings.stats, command, took_us);
-    if ((!is_slow && !is_event(latency, took_us)) || is_meant_to_wait(command->name))
+    if ((!is_slow && !is_event(latency, took_us)) || (command->flags & CMD_WAITS) != 0)
         return NULL;
 
     int64_t date_s = clock_wall_us() / 1000000, us[LATENCY_EVENT_COUNT] = {[LATENCY_COMMAND] = took_us};

@@ -329,7 +329,7 @@ bool subscriptions_delay(struct session *session, struct text command)
 bool subscriptions_allow(struct session *session, const struct command *command)
 {
     if (session->subscriptions == NULL || session_is_resp3(session) || command->run == run_subscription ||
-        strcmp(command->name, "ping") == 0 || strcmp(command->name, "quit") == 0 || strcmp(command->name, "reset") == 0)
+        (command->flags & CMD_SUBSCRIBED) != 0)
         return true;
     reply_put_error(session_reply(session),
                     "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
