@@ -91,7 +91,7 @@ CHECK_SEEDS  ?= 30
 SLOW_SUITES  := crash interpreter recovery redis swarm work
 CHANGED       = $(shell test/changed || echo unknown)
 CHECK_LEFT    = $(filter-out $(patsubst %_test,%,$(basename $(notdir $(filter %.c,$(CHANGED))))),$(SLOW_SUITES))
-CHECK_OPTIONS = -j$(shell expr 2 \* $$(nproc)) --filter '!($(subst $() ,|,$(CHECK_LEFT)))/*'
+CHECK_OPTIONS = -j$(shell expr 2 \* $$(nproc)) --filter '!($(subst $() ,|,$(or $(CHECK_LEFT),none)))/*'
 # How many tests with processes run at a time. They wait more than they compute.
 CLUSTER_JOBS ?= 4
 # make chaos SECONDS=n SEED=s
@@ -149,7 +149,7 @@ check:
 	@test/run "unit tests" $(B)/unit.log $(B)/unit $(CHECK_OPTIONS)
 	@test/run "unit tests on the simulator" $(B)/unit_sim.log $(B)/unit_sim $(CHECK_OPTIONS)
 	@test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(CHECK_SEEDS) --first-seed $(FIRST_SEED)
-	@echo 'Left to make test: the suites $(CHECK_LEFT), the scenarios, and all tests with processes'
+	@echo 'Left to make test: scenarios, tests with processes, and the slow suites [$(CHECK_LEFT)]'
 	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim sim)
 
 test-threads: $(B)/unit
