@@ -1,5 +1,5 @@
 /* evidence.h - notes in the server's diary (base/diary.h) what may explain a change of leader, and passes diaries on
- * for RAFT WHY. No decision of Raft depends on any of this, and no message is sent unless an operator asks.
+ * for operators. No decision of Raft depends on any of this, and no message is sent unless an operator asks.
  *
  * A leader knows best why it gives up, but often cannot be asked afterwards: it has stopped, or waits for its disk. So
  * it names the reason in its TIMEOUT_NOW, and in its answers to pre-votes.
