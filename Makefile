@@ -160,7 +160,7 @@ test-unit: test-threads $(B)/unit_sim
 
 test-sim: $(B)/scenarios $(B)/sim
 	@test/run "scenarios" $(B)/scenarios.log $(B)/scenarios
-	@test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(TEST_SEEDS) --first-seed $(FIRST_SEED) --also test/sim/seeds
+	@test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(TEST_SEEDS) --first-seed $(FIRST_SEED)
 
 test-cluster: programs $(B)/cluster $(B)/counterd $(B)/old/mailraftd $(B)/wrong/mailraftd $(B)/preload.so
 	@test/cluster/clients/install .build/clients

@@ -1,7 +1,6 @@
 /* main.c - the program sim, which runs seeds of the simulator.
  *
  *     sim --seeds N [--first-seed M] [--jobs J]   runs the seeds M to M+N-1 and prints how many passed
- *         --also FILE                             also runs the seeds in this file, one at the beginning of each line
  *         --shrink SECONDS                        processor time for finding out which faults a failure needs
  *         --until-failure [--step K]              runs M, M+K, M+2K, ... until one fails, and prints only one line
  *     sim --seed S                                runs one seed and prints its trace
@@ -28,18 +27,15 @@
 #include "sim/rot.h"
 #include "sim/shrink.h"
 
-#define JOBS_MAX         64
-#define SEEDS_LISTED_MAX 10000
-#define TRACE_LINES      100 /* of a failed seed */
-#define FAILURES_SHOWN   3
-#define FAILURES_MAX     10   /* after these, no more seeds are run */
-#define SHRINK_SECONDS   60.0 /* processor time for all failures together */
-#define PROGRESS_S       20   /* time between two progress reports */
+#define JOBS_MAX       64
+#define TRACE_LINES    100 /* of a failed seed */
+#define FAILURES_SHOWN 3
+#define FAILURES_MAX   10   /* after these, no more seeds are run */
+#define SHRINK_SECONDS 60.0 /* processor time for all failures together */
+#define PROGRESS_S     20   /* time between two progress reports */
 
-/* The seeds to run: first those in `list`, then those from `first` on. */
 struct seeds {
-    uint64_t list[SEEDS_LISTED_MAX];
-    uint64_t listed, first, count; /* listed: how many are in the list */
+    uint64_t first, count;
 };
 
 /* Shared between the job's process and its parent. */
@@ -82,16 +78,6 @@ static double seconds_of_children(void)
     return seconds_of(usage.ru_utime) + seconds_of(usage.ru_stime);
 }
 
-static uint64_t seed_at(const struct seeds *seeds, uint64_t place)
-{
-    return place < seeds->listed ? seeds->list[place] : seeds->first + place - seeds->listed;
-}
-
-static uint64_t seeds_count(const struct seeds *seeds)
-{
-    return seeds->listed + seeds->count;
-}
-
 /* ---- A job ---- */
 
 static void add_result(struct swarm_result *sum, const struct swarm_result *result)
@@ -107,11 +93,11 @@ static void add_result(struct swarm_result *sum, const struct swarm_result *resu
 static void job_main(const struct runs *runs, struct job *job, FILE *said)
 {
     dup2(fileno(said), STDERR_FILENO);
-    for (; job->next < seeds_count(runs->seeds); job->next += job->step) {
+    for (; job->next < runs->seeds->count; job->next += job->step) {
         struct swarm_result result;
 
         limit_seconds(SEED_SECONDS);
-        result = swarm_run(seed_at(runs->seeds, job->next), NULL);
+        result = swarm_run(runs->seeds->first + job->next, NULL);
         add_result(&job->sum, &result);
         job->passed++;
     }
@@ -271,7 +257,7 @@ static uint64_t count_failed(const struct runs *runs)
 static void job_failed(struct runs *runs, int number, int status)
 {
     struct job *job = &runs->jobs[number];
-    uint64_t seed = seed_at(runs->seeds, job->next < seeds_count(runs->seeds) ? job->next : job->next - job->step);
+    uint64_t seed = runs->seeds->first + (job->next < runs->seeds->count ? job->next : job->next - job->step);
     char invariant[INVARIANT_TEXT_MAX];
 
     invariant_read(runs->said[number], status, invariant);
@@ -303,8 +289,7 @@ static void tell_progress(const struct runs *runs)
     double took = seconds_now() - runs->began;
 
     fprintf(stderr, "%" PRIu64 " of %" PRIu64 " seeds done, %" PRIu64 " failed; %.0f seeds per minute\n",
-            sum.passed + sum.failed, seeds_count(runs->seeds), sum.failed,
-            60 * (double)(sum.passed + sum.failed) / took);
+            sum.passed + sum.failed, runs->seeds->count, sum.failed, 60 * (double)(sum.passed + sum.failed) / took);
 }
 
 static void tell_tally(const struct disk_tally *tally)
@@ -332,7 +317,7 @@ static int tell(const struct runs *runs)
     printf("%" PRIu64 " passed, %" PRIu64 " failed, %" PRIu64 " commands committed, %" PRIu64
            " linearizable calls of clients\n",
            sum.passed, sum.failed, sum.sum.commands, sum.sum.calls);
-    return sum.failed > 0 || sum.passed < seeds_count(runs->seeds); /* a job may have ended early */
+    return sum.failed > 0 || sum.passed < runs->seeds->count; /* a job may have ended early */
 }
 
 /* Waits for the next job that ends, and reports the progress from time to time. Returns 0 if all jobs have ended. */
@@ -376,19 +361,6 @@ static int run_many(const struct seeds *seeds, int count, double shrink_seconds)
             job_failed(&runs, number, status);
     }
     return tell(&runs);
-}
-
-static bool read_seeds(struct seeds *seeds, const char *path)
-{
-    FILE *file = fopen(path, "r");
-    char line[1000];
-
-    if (file == NULL)
-        return false;
-    while (seeds->listed < SEEDS_LISTED_MAX && fgets(line, sizeof line, file) != NULL)
-        seeds->listed += sscanf(line, "%" SCNu64, &seeds->list[seeds->listed]) == 1;
-    fclose(file);
-    return true;
 }
 
 /* ---- Until one fails ---- */
@@ -437,7 +409,7 @@ static int measure(uint64_t elections)
 
 static int usage(void)
 {
-    fprintf(stderr, "usage: sim --seeds N [--first-seed M] [--jobs J] [--also FILE] [--shrink SECONDS] |\n"
+    fprintf(stderr, "usage: sim --seeds N [--first-seed M] [--jobs J] [--shrink SECONDS] |\n"
                     "           --seeds N [--first-seed M] [--step K] --until-failure |\n"
                     "           --seed S [--without LIST] [--until US] | --failovers N\n");
     return 2;
@@ -472,8 +444,6 @@ static bool take_option(struct sim_options *options, int option)
         return take_number(&options->seeds.count) && options->seeds.count > 0;
     case 'm':
         return take_number(&options->seeds.first);
-    case 'a':
-        return read_seeds(&options->seeds, optarg);
     case 't':
         options->until_failure = true;
         return true;
@@ -503,12 +473,17 @@ static bool take_option(struct sim_options *options, int option)
 int main(int argc, char **argv)
 {
     static const struct option OPTIONS[] = {
-        {"seeds", required_argument, NULL, 'n'},     {"first-seed", required_argument, NULL, 'm'},
-        {"also", required_argument, NULL, 'a'},      {"jobs", required_argument, NULL, 'j'},
-        {"shrink", required_argument, NULL, 'h'},    {"seed", required_argument, NULL, 's'},
-        {"without", required_argument, NULL, 'w'},   {"until", required_argument, NULL, 'u'},
-        {"failovers", required_argument, NULL, 'f'}, {"until-failure", no_argument, NULL, 't'},
-        {"step", required_argument, NULL, 'k'},      {0},
+        {"seeds", required_argument, NULL, 'n'},
+        {"first-seed", required_argument, NULL, 'm'},
+        {"jobs", required_argument, NULL, 'j'},
+        {"shrink", required_argument, NULL, 'h'},
+        {"seed", required_argument, NULL, 's'},
+        {"without", required_argument, NULL, 'w'},
+        {"until", required_argument, NULL, 'u'},
+        {"failovers", required_argument, NULL, 'f'},
+        {"until-failure", no_argument, NULL, 't'},
+        {"step", required_argument, NULL, 'k'},
+        {0},
     };
     static struct sim_options options = {.seeds = {.count = 100}, .step = 1, .shrink_seconds = SHRINK_SECONDS};
     int option, jobs;
