@@ -19,7 +19,8 @@ B        := .build/$(COMPILER)-$(VARIANT)
 
 WARNINGS := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wstrict-prototypes -Wmissing-prototypes \
             $(if $(WERROR),-Werror)
-CFLAGS   ?= -O2 -g
+# The reports of a sanitizer need only functions and lines, which -g1 gives in less time.
+CFLAGS   ?= -O2 $(if $(SANITIZE),-g1,-g)
 # Assertions stay on in releases, so NDEBUG is never defined.
 override CFLAGS += -std=c11 -D_GNU_SOURCE -fno-omit-frame-pointer -pthread $(WARNINGS) \
             $(if $(SANITIZE),-fsanitize=$(SANITIZE) -fno-sanitize-recover=all)
@@ -53,6 +54,13 @@ SIM_O    := $(call objects,$(filter-out test/sim/main.c,$(wildcard test/sim/*.c)
 tests_of  = $(wildcard $(patsubst %,test/unit/%_test.c,$(notdir $(basename $(wildcard $(addsuffix /*.c,$(1)))))))
 UNIT_SIM_TESTS := $(call tests_of,src/raft src/storage test/sim) test/unit/crash_test.c test/unit/interrupted_test.c
 UNIT_TESTS     := $(filter-out $(UNIT_SIM_TESTS),$(wildcard test/unit/*_test.c))
+# The thread sanitizer can find no race in a test with one thread. The code in these folders starts no thread, so its
+# tests are left out there, unless they start one themselves.
+ifneq ($(findstring thread,$(SANITIZE)),)
+ONE_THREAD     := $(call tests_of,src/data src/lua src/resp src/store) test/unit/work_table_test.c
+UNIT_TESTS     := $(filter-out $(shell grep -LE 'thread_start|pthread_create|(desk|post|beside_redis)\.h' \
+                    $(ONE_THREAD)),$(UNIT_TESTS))
+endif
 SCENARIOS      := $(wildcard test/scenarios/*.c)
 # chaos uses parts of test/cluster and test/sim. They are compiled again for it, because it has its own check_fail().
 CHAOS_O  := $(patsubst %.c,$(B)/chaos_parts/%.o,$(wildcard test/chaos/*.c) \
@@ -119,7 +127,7 @@ endif
 # The thread sanitizer can find races only in these programs, because the simulator has a single thread.
 tests-with-threads: programs $(addprefix $(B)/,unit cluster counterd old/mailraftd wrong/mailraftd chaos preload.so)
 
-tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim bench proposerd raft-alone)
+tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim raft-alone $(if $(SANITIZE),,bench proposerd))
 
 # Installs all packages that .ci/run needs.
 packages:
@@ -288,7 +296,7 @@ F             := .build/fuzz
 FUZZ_TARGETS  := $(patsubst test/fuzz/%_fuzz.c,%,$(wildcard test/fuzz/*_fuzz.c))
 FUZZ_SECONDS   = $(or $(SECONDS),60)
 FUZZ_FLAGS    := -Isrc -Iinclude -Itest -I$(F)/generated -DMAILRAFT_VERSION='"$(VERSION)"' -std=c11 -D_GNU_SOURCE \
-                 -pthread -O1 -g -fno-omit-frame-pointer -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all
+                 -pthread -O1 -g1 -fno-omit-frame-pointer -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all
 FUZZ_LIBRARY  := $(filter-out $(MAINS),$(wildcard src/*/*.c))
 FUZZ_OWN      := $(filter-out %_fuzz.c %/seeds.c,$(wildcard test/fuzz/*.c)) test/transcript.c
 FUZZ_LIBRARY_O := $(patsubst %.c,$(F)/%.o,$(FUZZ_LIBRARY)) $(F)/generated/raft_message.pb-c.o
@@ -373,6 +381,10 @@ FORCE:
 
 # With a sanitizer, a higher level would cost the tests' own code more time in the compiler than it saves.
 $(B)/test/unit/%.o $(B)/test/scenarios/%.o $(B)/test/cluster/%.o: private override CFLAGS += $(if $(SANITIZE),-O1)
+
+# Criterion starts the program again for each test. With the address sanitizer, each start would relocate 300,000
+# pointers, unless the program has a fixed address.
+$(addprefix $(B)/,unit unit_sim scenarios): private LDFLAGS += $(if $(findstring address,$(SANITIZE)),-no-pie)
 
 $(B)/%.o: %.c $(B)/flags
 	@mkdir -p $(@D)
