@@ -380,7 +380,7 @@ $(B)/flags: FORCE
 FORCE:
 
 # With a sanitizer, a higher level would cost the tests' own code more time in the compiler than it saves.
-$(B)/test/unit/%.o $(B)/test/scenarios/%.o $(B)/test/cluster/%.o: private override CFLAGS += $(if $(SANITIZE),-O1)
+$(B)/test/unit/%.o $(B)/test/scenarios/%.o $(B)/test/cluster/%.o: private override CFLAGS += $(if $(SANITIZE),-Og)
 
 # Criterion starts the program again for each test. With the address sanitizer, each start would relocate 300,000
 # pointers, unless the program has a fixed address.

@@ -4,6 +4,7 @@
 #include <dlfcn.h>
 #include <sodium.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <xxhash.h>
 
@@ -822,8 +823,8 @@ struct model_key {
 };
 
 static struct model_key model[MODEL_KEYS];
-static uint8_t model_values[MODEL_KEYS][MODEL_VALUE_MAX];
-static size_t model_keys, model_value_max; /* what a test uses of these */
+static uint8_t (*model_values)[MODEL_VALUE_MAX]; /* on the heap, or the leak check of every test would scan it */
+static size_t model_keys, model_value_max;       /* what a test uses of these */
 
 /* The keys of the model are in three databases, which have the same names. */
 static struct keyspace *model_keyspace(size_t i)
@@ -993,6 +994,7 @@ static void run_model(uint64_t mask, size_t keys, size_t value_max)
     char room[30];
     bare_hash_mask = mask;
     model_keys = keys;
+    model_values = calloc(keys, sizeof *model_values);
     model_value_max = value_max;
     for (uint64_t index = 1; index <= 20000; index++) {
         pass_a_millisecond(index);
@@ -1004,6 +1006,7 @@ static void run_model(uint64_t mask, size_t keys, size_t value_max)
     for (size_t i = 0; i < model_keys; i++)
         keyspace_remove(model_keyspace(i), model_name(i, room));
     cr_assert_eq(databases_bytes(databases), empty);
+    free(model_values);
 }
 
 Test(keyspace, behaves_like_a_simple_model)
