@@ -8,6 +8,7 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
+#include "store/feature.h"
 #include "resp/number.h"
 
 /* The reserve is this part of the limit. If that is less than the least, it is up to a quarter of the limit. */
@@ -25,6 +26,7 @@
 /* An operation's answer may have only this size after the request has built and dropped twice its limit. Otherwise a
  * transaction could build one oversized answer after the other for hours. */
 #define SHORT_ANSWER_BYTES 1024
+#define TINY_ANSWER_BYTES  64
 
 #define ITEM_ANSWER_BYTES 32 /* counted for each item in an answer, in addition to its name */
 
@@ -266,20 +268,40 @@ size_t store_range(const struct collection *collection, int64_t first, int64_t l
     return first <= last ? (size_t)(last - first + 1) : 0;
 }
 
-bool store_may_take(struct store_call *call, const struct collection *collection, size_t rank, size_t count)
+static size_t taken_bytes_max(const struct store_call *call)
 {
-    struct tree_reader reader = {.tree = &collection->items};
     size_t bytes_max = store_answer_bytes_max(call->limit);
-    if (call->blocking != NULL && bytes_max > call->answer_bytes_max) /* a waiter's limit is the same on all nodes */
-        bytes_max = call->answer_bytes_max;
-    for (size_t i = 0; i < count && call->taken_bytes <= bytes_max; i++)
-        call->taken_bytes += ITEM_ANSWER_BYTES + tree_read(&reader, rank + i).name.size;
+    if (call->blocking != NULL) /* a waiter's limit is the same on all nodes */
+        return bytes_max < call->answer_bytes_max ? bytes_max : call->answer_bytes_max;
+    return call->is_repeated && call->feature_level >= FEATURE_ANSWERS ? SIZE_MAX : bytes_max;
+}
+
+static bool check_taken(struct store_call *call)
+{
+    size_t bytes_max = taken_bytes_max(call);
     call->must_answer = true;
     if (call->taken_bytes <= bytes_max)
         return true;
     call->out->size = call->answer_began;
     reply_put_error(call->out, "ERR the answer would be larger than %zu bytes; nothing was popped", bytes_max);
     return false;
+}
+
+bool store_may_take(struct store_call *call, const struct collection *collection, size_t rank, size_t count)
+{
+    struct tree_reader reader = {.tree = &collection->items};
+    size_t bytes_max = taken_bytes_max(call);
+    for (size_t i = 0; i < count && call->taken_bytes <= bytes_max; i++)
+        call->taken_bytes += ITEM_ANSWER_BYTES + tree_read(&reader, rank + i).name.size;
+    return check_taken(call);
+}
+
+bool store_may_take_bytes(struct store_call *call, size_t bytes)
+{
+    if (call->feature_level < FEATURE_ANSWERS)
+        return true;
+    call->taken_bytes += ITEM_ANSWER_BYTES + bytes;
+    return check_taken(call);
 }
 
 /* ---- Blocking commands ---- */
@@ -373,12 +395,19 @@ size_t store_answer_bytes_max(uint64_t memory_bytes_max)
     return half < ANSWER_BYTES_MIN ? ANSWER_BYTES_MIN : half < ANSWER_BYTES_MAX ? (size_t)half : ANSWER_BYTES_MAX;
 }
 
+/* Returns whether a write's answer of this size is always kept, because the error would be about as long. */
+static bool is_tiny(const struct store_call *call, size_t size)
+{
+    return !call->is_read && size <= TINY_ANSWER_BYTES;
+}
+
 bool store_may_put(struct store_call *call, size_t size)
 {
     size_t end = call->out->size + size;
     bool is_worth_it = call->dropped_bytes[call->is_read] / 2 < call->answer_bytes_max ||
                        end <= call->answer_began + SHORT_ANSWER_BYTES;
-    if (!call->must_answer && (end > call->answer_bytes_max || !is_worth_it))
+    if (!call->must_answer && (end > call->answer_bytes_max || !is_worth_it) &&
+        !is_tiny(call, end - call->answer_began))
         call->too_large = true;
     return !call->too_large && call->awaited;
 }
@@ -446,7 +475,7 @@ void store_bound_answer(struct store_call *call, size_t began)
         call->must_answer = false;
         return;
     }
-    if (!call->too_large && call->out->size <= call->answer_bytes_max)
+    if (!call->too_large && (call->out->size <= call->answer_bytes_max || is_tiny(call, call->out->size - began)))
         return;
     call->too_large = false;
     call->dropped_bytes[call->is_read] += call->out->size - began;

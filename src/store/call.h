@@ -171,6 +171,9 @@ size_t store_range(const struct collection *collection, int64_t first, int64_t l
  * and the request's later pops fail, too. All nodes decide alike. */
 bool store_may_take(struct store_call *call, const struct collection *collection, size_t rank, size_t count);
 
+/* Does the same, from FEATURE_ANSWERS on, for a value or a stream's entry that only this answer hands out. */
+bool store_may_take_bytes(struct store_call *call, size_t bytes);
+
 /* ---- Blocking commands ----
  *
  * Such a command runs like any other. If it finds nothing, it calls store_block() and puts a null. It runs again when

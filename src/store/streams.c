@@ -431,13 +431,24 @@ static bool may_grow(const struct xreading *reading, size_t more)
     return store_may_change(reading->call, reading->growth + (int64_t)more);
 }
 
+/* Checks that the answer has room for the new entries, because the group hands them out only once. */
+static bool may_take(struct store_call *call, const struct xsource *source)
+{
+    struct tree_reader reader = {.tree = &source->stream->data->items};
+    for (size_t i = 0; i < source->taken.count; i++)
+        if (!store_may_take_bytes(call, tree_read(&reader, source->taken.first + i).value.size))
+            return false;
+    return true;
+}
+
 static bool deliver_new(const struct xreading *reading, struct xsource *source, struct xgroup *group)
 {
     source->taken = entries_after(reading, source->stream, group->last_id);
     if (source->taken.count == 0)
         return true;
     if (!store_may_work(reading->call, source->taken.count * XPENDING_WORK) ||
-        !may_grow(reading, reading->no_ack ? 0 : source->taken.count * PENDING_BYTES))
+        !may_grow(reading, reading->no_ack ? 0 : source->taken.count * PENDING_BYTES) ||
+        !may_take(reading->call, source))
         return false;
     uint64_t consumer = xconsumer_see(group, reading->names[1]);
     for (size_t i = 0; i < source->taken.count; i++) {

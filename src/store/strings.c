@@ -152,6 +152,12 @@ void store_get(struct store_call *call)
         store_put_value(call, key);
 }
 
+/* Checks that the answer has room for a value that the operation replaces or removes. key: may be NULL. */
+static bool may_take(struct store_call *call, const struct key *key)
+{
+    return key == NULL || store_may_take_bytes(call, key_value_size(key));
+}
+
 void store_set(struct store_call *call)
 {
     struct given_options options;
@@ -167,6 +173,8 @@ void store_set(struct store_call *call)
     bool keeps_expiry = (options.set & KEEPTTL) != 0;
     bool expires = (options.set & TIMES) != 0 || (keeps_expiry && key_expires(find(call)));
     if (wanted && !store_may_hold(call, name, value.size, expires))
+        return;
+    if (wanted && (options.set & GET) != 0 && !may_take(call, present))
         return;
     if ((options.set & GET) != 0)
         store_put_value(call, present);
@@ -215,7 +223,8 @@ void store_psetex(struct store_call *call)
 void store_getset(struct store_call *call)
 {
     struct key *key;
-    if (!find_string(call, &key) || !store_may_hold(call, call->arguments[0], call->arguments[1].size, false))
+    if (!find_string(call, &key) || !store_may_hold(call, call->arguments[0], call->arguments[1].size, false) ||
+        !may_take(call, key))
         return;
     store_put_value(call, key);
     set(call, call->arguments[0], call->arguments[1], false);
@@ -224,7 +233,7 @@ void store_getset(struct store_call *call)
 void store_getdel(struct store_call *call)
 {
     struct key *key;
-    if (!find_string(call, &key))
+    if (!find_string(call, &key) || !may_take(call, key))
         return;
     store_put_value(call, key);
     store_remove(call, call->arguments[0]);

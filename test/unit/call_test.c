@@ -68,6 +68,7 @@ Test(call, a_value_is_not_copied_if_the_answer_is_too_large_or_nobody_waits_for_
     const struct key *key = keyspace_find(bare.keyspace, bare_text("a"));
     buffer_clear(bare.out);
     bare.answer_bytes_max = 2;
+    bare.is_read = true; /* a write keeps so short an answer */
     store_put_value(&bare, key);
     assert_put("");
     cr_assert(bare.too_large);

@@ -749,7 +749,7 @@ static void assert_ends(const char *end)
     cr_assert_arr_eq(reply.bytes + reply.size - size, end, size);
 }
 
-Test(store, an_operation_whose_answer_is_too_large_takes_effect_all_the_same)
+static void get_large_often_and_delete_it(void)
 {
     set_large(LIMIT / 4);
     begin(STORE_TRANSACTION);
@@ -757,10 +757,53 @@ Test(store, an_operation_whose_answer_is_too_large_takes_effect_all_the_same)
     for (int i = 0; i < 16; i++)
         add_op(STORE_GET, "large");
     add_op(STORE_GETDEL, "large");
-    add_op(STORE_EXISTS, "large");
+    add_op(STORE_DEL, "large");
     apply_prepared();
+}
+
+Test(store, at_level_4_an_operation_whose_answer_is_too_large_takes_effect_all_the_same)
+{
+    feature_level = FEATURE_ANSWERS - 1;
+    get_large_often_and_delete_it();
     assert_ends("-ERR the answer is larger than 33554432 bytes\r\n:0\r\n");
     cr_assert_leq(reply.size, LIMIT / 2 + 2048);
+}
+
+Test(store, a_deleted_value_and_a_short_write_are_answered_although_reads_have_filled_the_answer)
+{
+    get_large_often_and_delete_it();
+    assert_ends("\r\n:0\r\n");
+    cr_assert_gt(reply.size, LIMIT / 2);
+    cr_assert_leq(reply.size, LIMIT / 4 * 3 + 2048);
+}
+
+#define TAKE_REFUSAL "-ERR the answer would be larger than 33554432 bytes; nothing was popped\r\n"
+
+Test(store, a_value_that_is_too_large_for_the_answer_is_not_replaced)
+{
+    set_large(LIMIT / 2 + 1);
+    cr_assert_str_eq(ask(STORE_GETDEL, "large"), TAKE_REFUSAL);
+    cr_assert_str_eq(ask(STORE_GETSET, "large x"), TAKE_REFUSAL);
+    cr_assert_str_eq(ask(STORE_SET, "large x GET"), TAKE_REFUSAL);
+    cr_assert_gt(atol(ask(STORE_STRLEN, "large") + 1), LIMIT / 2);
+}
+
+Test(store, a_group_keeps_the_entries_that_are_too_large_for_the_answer)
+{
+    static uint8_t value[LIMIT / 10];
+    for (int i = 0; i < 6; i++) {
+        begin(0);
+        store_request_ops(&building);
+        store_request_op(&building, STORE_XADD, (struct text[]){text("s"), text("*"), text("f"), {value, sizeof value}},
+                         4);
+        apply_prepared();
+    }
+    cr_assert_str_eq(ask(STORE_XGROUP_CREATE, "CREATE s g 0"), "+OK\r\n");
+    cr_assert_str_eq(ask(STORE_XREADGROUP, "GROUP g c NOACK STREAMS s >"), TAKE_REFUSAL);
+    for (int i = 0; i < 2; i++) {
+        ask(STORE_XREADGROUP, "GROUP g c COUNT 3 NOACK STREAMS s >");
+        cr_assert_gt(reply.size, 3 * sizeof value);
+    }
 }
 
 Test(store, a_pop_delivers_its_elements_or_takes_none)
@@ -773,7 +816,6 @@ Test(store, a_pop_delivers_its_elements_or_takes_none)
                  {STORE_SADD, STORE_SPOP, STORE_SCARD, "q 5", "q 2"},
                  {STORE_ZADD, STORE_ZPOPMAX, STORE_ZCARD, "q 5", "q 2"},
                  {STORE_ZADD, STORE_ZMPOP, STORE_ZCARD, "1 q MIN COUNT 5", "1 q MIN COUNT 2"}};
-    static const char REFUSAL[] = "-ERR the answer would be larger than 33554432 bytes; nothing was popped\r\n";
     static uint8_t element[LIMIT / 10];
     for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
         proposal.memory_bytes_max = 4 * LIMIT;
@@ -787,7 +829,7 @@ Test(store, a_pop_delivers_its_elements_or_takes_none)
             apply_prepared();
         }
         proposal.memory_bytes_max = LIMIT;
-        cr_assert_str_eq(ask(CASES[i].pop, CASES[i].five), REFUSAL);
+        cr_assert_str_eq(ask(CASES[i].pop, CASES[i].five), TAKE_REFUSAL);
         begin(STORE_TRANSACTION);
         store_request_ops(&building);
         add_op(STORE_SORT_RO, "q BY nosort LIMIT 0 4"); /* leaves no room for two more elements */
@@ -795,7 +837,7 @@ Test(store, a_pop_delivers_its_elements_or_takes_none)
             add_op(CASES[i].pop, CASES[i].two);
         apply_prepared();
         cr_assert_gt(reply.size, 8 * sizeof element);
-        assert_ends(REFUSAL);
+        assert_ends(TAKE_REFUSAL);
         cr_assert_str_eq(ask(CASES[i].count, "q"), ":2\r\n");
         ask(STORE_DEL, "q");
     }
