@@ -153,7 +153,7 @@ test:
 check:
 	@bin/install-packages $(TEST_PACKAGES)
 	@$(MAKE_ALL) $(JOBS) programs $(addprefix $(B)/,unit unit_sim sim)
-	@$(if $(CHANGED),$(MAKE_ALL) lint FILES='$(filter-out unknown,$(CHANGED))')
+	@$(if $(CHANGED),$(MAKE_ALL) lint FILES='$(filter-out unknown,$(CHANGED))',echo 'No file has changed, so none is linted')
 	@test/run "unit tests" $(B)/unit.log $(B)/unit $(CHECK_OPTIONS)
 	@test/run "unit tests on the simulator" $(B)/unit_sim.log $(B)/unit_sim $(CHECK_OPTIONS)
 	@test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(CHECK_SEEDS) --first-seed $(FIRST_SEED)
@@ -200,6 +200,7 @@ chaos:
 	@bin/install-packages $(TEST_PACKAGES)
 	@$(MAKE_ALL) $(JOBS) $(B)/chaos $(PROGRAMS) $(B)/preload.so
 	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay PRELOAD=$(B)/preload.so \
+	    FORBID_SKIPS=1 test/run "chaos" $(B)/chaos.log \
 	    $(B)/chaos --seconds $(CHAOS_SECONDS) $(if $(SEED),--seed $(SEED)) --keep $(B)/chaos-kept
 
 # Tests the simulator with planted faults. MUTANTS="name name" selects some of them.

@@ -40,8 +40,7 @@ struct hello { /* as its sender wrote it: do not trust a field before hello_chec
     struct data_id data_id;    /* of the sender's data folder */
     uint64_t members_checksum; /* of the ids of all members in the sender's config */
     bool rejoin_empty;         /* the sender was started with --rejoin-empty */
-    uint32_t
-        feature_highest; /* the highest feature level that the sender's program understands (raft/configuration.h) */
+    uint32_t feature_highest;  /* the highest feature level that the sender's program understands */
     uint32_t feature_allowed;  /* the highest level that the sender lets the cluster use; at most feature_highest */
     uint32_t feature_level;    /* the level in force, as the sender's log says; 0: it does not know */
     uint32_t format_allowed;   /* the highest format that the sender lets the cluster use (raft/configuration.h) */

@@ -48,13 +48,16 @@ static bool is_of_raft_half(const char *folder)
     return false;
 }
 
-/* The public headers in include/mailraft/ lie below all folders. The relay stands apart, on net/ and base/. */
+/* The public headers in include/mailraft/ lie below all folders. The relay stands apart, on net/ and base/. The folders
+ * below the store need only resp/ and base/. */
 static bool may_include(const char *from, const char *to)
 {
     if (strcmp(from, to) == 0 || strcmp(to, "mailraft") == 0)
         return true;
     if (strcmp(from, "relay") == 0)
         return strcmp(to, "net") == 0 || strcmp(to, "base") == 0;
+    if (strcmp(from, "lua") == 0 || strcmp(from, "data") == 0 || strcmp(from, "resp") == 0)
+        return strcmp(to, "resp") == 0 || strcmp(to, "base") == 0;
     if (is_of_raft_half(from) && !is_of_raft_half(to))
         return false;
     return row_of(from) >= 0 && row_of(to) > row_of(from);
