@@ -6,10 +6,10 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
-#include "mailraft/machine.h"
 #include "data/dues.h"
 #include "data/fingerprint.h"
 #include "data/table.h"
+#include "mailraft/machine.h"
 
 #define PLACE_SHIFT (64 - KEYSPACE_PLACE_BITS)
 #define US_PER_MS   1000

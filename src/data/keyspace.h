@@ -28,8 +28,8 @@
 #ifndef DATA_KEYSPACE_H
 #define DATA_KEYSPACE_H
 
-#include "mailraft/buffer.h"
 #include "data/key.h"
+#include "mailraft/buffer.h"
 
 #define DATABASE_COUNT        16
 #define KEYSPACE_COUNT        (DATABASE_COUNT + 5)

@@ -52,9 +52,9 @@
 #ifndef DATA_SNAPSHOT_CODEC_H
 #define DATA_SNAPSHOT_CODEC_H
 
+#include "data/keyspace.h"
 #include "mailraft/error.h"
 #include "mailraft/machine.h"
-#include "data/keyspace.h"
 
 #define SNAPSHOT_CODEC_HEAD_BYTES 208
 

@@ -8,8 +8,8 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "lua/conversion.h"
-#include "resp/reply.h"
 #include "lua/sandbox.h"
+#include "resp/reply.h"
 
 #define KEPT_BYTES_MAX  (64 * 1024) /* a larger scratch buffer is freed after the script */
 #define ERROR_BYTES_MAX (16 * 1024) /* a longer error text is cut */

@@ -10,14 +10,14 @@
 #include <json-c/json.h>
 
 #include "base/disk.h"
-#include "store/feature.h"
 #include "base/memory.h"
+#include "data/keyspace.h"
 #include "mailraftd/address.h"
 #include "mailraftd/json_strict.h"
+#include "mailraftd/words.h"
 #include "raft/configuration.h"
 #include "storage/segment.h"
-#include "data/keyspace.h"
-#include "mailraftd/words.h"
+#include "store/feature.h"
 
 #define PATH_TEXT_MAX       160 /* bytes of a path such as "cluster.members[1].peer"; a longer one is cut */
 #define KEY_SHOWN_MAX       40  /* bytes of an unknown key that an error shows */

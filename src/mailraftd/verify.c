@@ -9,14 +9,14 @@
 #include <time.h>
 
 #include "base/bytes.h"
-#include "store/feature.h"
 #include "base/memory.h"
+#include "data/keyspace.h"
 #include "mailraftd/config.h"
 #include "raft/refound.h"
 #include "storage/ballot.h"
 #include "storage/identity.h"
 #include "storage/recovery.h"
-#include "data/keyspace.h"
+#include "store/feature.h"
 #include "store/store.h"
 
 /* ---- A snapshot ---- */

@@ -5,13 +5,13 @@
 #include <stdio.h>
 
 #include "base/buffer.h"
-#include "store/feature.h"
 #include "base/memory.h"
 #include "redis/latency.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
-#include "store/channels.h"
 #include "resp/number.h"
+#include "store/channels.h"
+#include "store/feature.h"
 
 #define VALUE_BYTES_MAX       320 /* the final zero included */
 #define CLIENT_TIMEOUT_MS_MAX (60 * 60 * 1000)

@@ -7,8 +7,8 @@
 #ifndef REDIS_LOCAL_COMMANDS_H
 #define REDIS_LOCAL_COMMANDS_H
 
-#include "redis/continuation.h"
 #include "redis/commands.h"
+#include "redis/continuation.h"
 
 #define REDIS_VERSION "7.0.15" /* whose behaviour clients can expect */
 

@@ -6,13 +6,13 @@
 
 #include "base/buffer.h"
 #include "base/clock.h"
-#include "store/feature.h"
 #include "base/memory.h"
 #include "redis/convoy.h"
 #include "redis/errand.h"
 #include "redis/latency.h"
 #include "redis/precedence.h"
 #include "resp/reply.h"
+#include "store/feature.h"
 
 /* A session is not read from while it has more exchanges, or more bytes in them, than the first limit of each pair. It
  * is read from again when both are below the second. */

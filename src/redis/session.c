@@ -4,8 +4,8 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "redis/continuation.h"
 #include "redis/blocked.h"
+#include "redis/continuation.h"
 #include "redis/latency.h"
 #include "redis/queue.h"
 #include "redis/subscriptions.h"

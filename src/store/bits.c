@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "store/call.h"
 #include "resp/number.h"
+#include "store/call.h"
 
 #define BITS_MAX   ((int64_t)KEYSPACE_VALUE_MAX * 8)
 #define ITEM_BYTES 1024 /* this many bytes count as one item for store_may_work() */

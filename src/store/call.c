@@ -8,8 +8,8 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
-#include "store/feature.h"
 #include "resp/number.h"
+#include "store/feature.h"
 
 /* The reserve is this part of the limit. If that is less than the least, it is up to a quarter of the limit. */
 #define RESERVE_SHARE       16

@@ -9,8 +9,8 @@
 #ifndef STORE_CALL_H
 #define STORE_CALL_H
 
-#include "store/news.h"
 #include "resp/reply.h"
+#include "store/news.h"
 #include "store/store.h"
 #include "store/work.h"
 

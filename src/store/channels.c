@@ -2,9 +2,9 @@
 
 #include <string.h>
 
-#include "store/feature.h"
-#include "store/call.h"
 #include "resp/glob.h"
+#include "store/call.h"
+#include "store/feature.h"
 
 #define STEPS_PER_ITEM  16        /* this many steps of glob_match() count as one visited item */
 #define NAMES_STEPS_MAX 200000000 /* for matching the pattern of PUBSUB CHANNELS against all names */

@@ -2,8 +2,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "store/call.h"
 #include "resp/number.h"
+#include "store/call.h"
 
 static struct collection *open_hash(struct store_call *call)
 {

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "store/feature.h"
-#include "store/call.h"
 #include "resp/number.h"
+#include "store/call.h"
+#include "store/feature.h"
 
 #define US_PER_S           1000000
 #define EMBEDDED_BYTES_MAX 44 /* Redis keeps values up to this size beside the object's header ("embstr") */

@@ -7,8 +7,8 @@
 #include <stdio.h>
 
 #include "base/buffer.h"
-#include "store/call.h"
 #include "resp/glob.h"
+#include "store/call.h"
 
 #define SCAN_COUNT_DEFAULT 10 /* keys that SCAN visits if the client does not say how many */
 #define PLACE_SHIFT        (64 - KEYSPACE_PLACE_BITS)

@@ -27,8 +27,8 @@
 #ifndef STORE_STORE_H
 #define STORE_STORE_H
 
-#include "mailraft/machine.h"
 #include "data/keyspace.h"
+#include "mailraft/machine.h"
 
 #define STORE_ARGUMENTS_MAX (1024 * 1024) /* of one operation */
 #define STORE_LEASE_MS      2000          /* the store keeps the waiters and subscribers of a silent node this long */

@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "store/feature.h"
-#include "store/expiry.h"
 #include "resp/number.h"
+#include "store/expiry.h"
+#include "store/feature.h"
 
 /* Finds the key that the first argument names. */
 static struct key *find(const struct store_call *call)

@@ -11,9 +11,9 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "store/feature.h"
 #include "base/memory.h"
 #include "store/excerpt.h"
+#include "store/feature.h"
 #include "store/lineup.h"
 #include "store/operations.h"
 

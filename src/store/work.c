@@ -1,8 +1,8 @@
 #include "store/work.h"
 
-#include "store/feature.h"
-#include "store/call.h"
 #include "resp/number.h"
+#include "store/call.h"
+#include "store/feature.h"
 
 /* These belong to the feature level. */
 #define BYTES_PER_ITEM       768

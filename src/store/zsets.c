@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/feature.h"
-#include "store/builder.h"
 #include "resp/number.h"
+#include "store/builder.h"
+#include "store/feature.h"
 
 #define BYTES_PER_WORK 256 /* hashing this many bytes counts as one item for store_may_work() */
 

@@ -3,12 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/feature.h"
 #include "base/memory.h"
 #include "check.h"
 #include "cluster/serving.h"
 #include "raft/configuration.h"
 #include "storage/snapshot.h"
+#include "store/feature.h"
 
 #define VALUES      30           /* so the file has several parts */
 #define KEYS        (VALUES + 1) /* serving_start() makes one */

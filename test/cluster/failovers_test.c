@@ -11,9 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/feature.h"
 #include "cluster/proxy.h"
 #include "cluster/serving.h"
+#include "store/feature.h"
 
 /* Elections are fast, and the test does not mind one that it has not caused. Snapshots keep restarts short. The kept
  * log is long enough that the clients' node never needs a snapshot. */

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/feature.h"
 #include "cluster/serving.h"
+#include "store/feature.h"
 
 #define ARCHIVE       "test/cluster/releases/3e199b5.tar.gz"
 #define ARCHIVE_LEVEL 4

@@ -5,10 +5,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "store/feature.h"
 #include "cluster/damage.h"
 #include "cluster/load.h"
 #include "cluster/serving.h"
+#include "store/feature.h"
 
 #define OLD       "MAILRAFTD_RELEASE"
 #define NEW       "MAILRAFTD"

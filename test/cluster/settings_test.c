@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/feature.h"
 #include "cluster/serving.h"
+#include "store/feature.h"
 
 #define REQUEST_BYTES 56256 /* max_entry_bytes less 1024 */
 #define TIGHT         STEADY ",\"segment_bytes\":65536,\"max_entry_bytes\":57280,\"max_request_bytes\":56256"

@@ -5,9 +5,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "store/feature.h"
 #include "cluster/load.h"
 #include "cluster/serving.h"
+#include "store/feature.h"
 
 #define CLIENTS 3
 

@@ -9,18 +9,18 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "store/feature.h"
 #include "base/memory.h"
+#include "data/snapshot_codec.h"
 #include "fuzz.h"
 #include "mail/wire.h"
 #include "memory_disk.h"
 #include "peer.h"
 #include "raft/configuration.h"
-#include "store/store.h"
-#include "data/snapshot_codec.h"
-#include "store/operations.h"
 #include "storage/ballot.h"
 #include "storage/identity.h"
+#include "store/feature.h"
+#include "store/operations.h"
+#include "store/store.h"
 
 #define NUMBER_MAX (INT64_MAX - 1) /* the largest term, index or time */
 

@@ -12,17 +12,17 @@
 
 #include "base/admin.h"
 #include "base/clock.h"
-#include "store/feature.h"
 #include "base/log.h"
 #include "base/memory.h"
-#include "replies.h"
-#include "store/store.h"
-#include "store/news.h"
-#include "store/request.h"
 #include "redis/commands.h"
-#include "resp/resp.h"
 #include "redis/session_state.h"
 #include "redis/sessions.h"
+#include "replies.h"
+#include "resp/resp.h"
+#include "store/feature.h"
+#include "store/news.h"
+#include "store/request.h"
+#include "store/store.h"
 
 #define WITH_PASSWORD 64
 #define PASSWORD      "sesame"

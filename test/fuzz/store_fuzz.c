@@ -15,13 +15,13 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "store/feature.h"
 #include "base/memory.h"
-#include "replies.h"
 #include "data/snapshot_codec.h"
-#include "store/store.h"
+#include "replies.h"
+#include "store/feature.h"
 #include "store/operations.h"
 #include "store/request.h"
+#include "store/store.h"
 
 #define MEMORY_MAX  (1024 * 1024)
 #define WORDS_MAX   15

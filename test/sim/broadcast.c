@@ -5,11 +5,11 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "store/feature.h"
 #include "redis/errand.h"
 #include "sim/cable.h"
 #include "sim/messages.h"
 #include "sim/queues.h"
+#include "store/feature.h"
 
 #define SUBSCRIBERS  5
 #define CLIENTS      8 /* the subscribers, and then the publishers */

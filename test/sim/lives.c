@@ -4,12 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/feature.h"
 #include "base/memory.h"
+#include "mailraftd/words.h"
 #include "raft/invariants.h"
 #include "sim/cable.h"
 #include "sim/trap.h"
-#include "mailraftd/words.h"
+#include "store/feature.h"
 
 struct sim *the_sim;
 

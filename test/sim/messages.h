@@ -12,8 +12,8 @@
 #ifndef SIM_MESSAGES_H
 #define SIM_MESSAGES_H
 
-#include "sim/world.h"
 #include "resp/text.h"
+#include "sim/world.h"
 
 #define MESSAGES_CHANNELS 3
 #define MESSAGES_CHANNEL  "news:%d"

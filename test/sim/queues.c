@@ -7,8 +7,8 @@
 #include <sys/queue.h>
 
 #include "base/buffer.h"
-#include "store/feature.h"
 #include "sim/twin.h"
+#include "store/feature.h"
 #include "store/request.h"
 #include "store/waiters.h"
 

@@ -14,8 +14,8 @@
 #ifndef SIM_QUEUES_H
 #define SIM_QUEUES_H
 
-#include "sim/world.h"
 #include "resp/text.h"
+#include "sim/world.h"
 
 #define QUEUES_LISTS     3
 #define QUEUES_KEY       "queue:%d"

@@ -7,9 +7,9 @@
 
 #include "base/buffer.h"
 #include "redis/commands.h"
+#include "resp/reply.h"
 #include "sim/cable.h"
 #include "sim/twin.h"
-#include "resp/reply.h"
 
 #define ROVERS         4
 #define CALLS_MAX      6 /* that one rover waits for */

@@ -5,11 +5,11 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "store/feature.h"
-#include "store/store.h"
 #include "sim/queues.h"
 #include "sim/twin.h"
 #include "sim/world.h"
+#include "store/feature.h"
+#include "store/store.h"
 
 #define LOOK_EVERY       8    /* entries between two looks at the state */
 #define PORTIONS_SMALLER 300  /* how many times smaller portions of a snapshot are */

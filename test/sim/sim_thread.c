@@ -9,8 +9,8 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
-#include "sim/world.h"
 #include "lua/ticker.h"
+#include "sim/world.h"
 
 /* ---- Time and numbers ---- */
 

@@ -2,9 +2,9 @@
 
 #include <inttypes.h>
 
-#include "store/feature.h"
 #include "raft/namesakes.h"
 #include "raft/refound.h"
+#include "store/feature.h"
 
 #define REFOUND_CALLS 80      /* roughly the number of disk calls of a recovery */
 #define START_US      2000000 /* how long a node may take to start, and to load a snapshot */

@@ -4,13 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/feature.h"
 #include "sim/damage.h"
 #include "sim/operators.h"
 #include "sim/rot.h"
 #include "sim/survivor.h"
 #include "sim/swarm_draw.h"
 #include "sim/twin.h"
+#include "store/feature.h"
 
 /* The check for a leader begins this time plus three timeouts after the last fault. By then, connections are open
  * again, the slowest call of a disk has ended, and nodes have noticed that they do not lead or follow any more. */

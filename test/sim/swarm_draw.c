@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/feature.h"
 #include "sim/operators.h"
+#include "store/feature.h"
 
 /* The most memory that a node may need with these clients and peers. */
 #define LIFE_BYTES_MAX (3 * 1024 * 1024)

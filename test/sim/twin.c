@@ -7,9 +7,9 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "store/feature.h"
 #include "redis/commands.h"
 #include "sim/cable.h"
+#include "store/feature.h"
 #include "store/operations.h"
 #include "store/request.h"
 

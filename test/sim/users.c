@@ -8,8 +8,8 @@
 
 #include "base/buffer.h"
 #include "base/clock.h"
-#include "sim/cable.h"
 #include "lua/interpreter.h"
+#include "sim/cable.h"
 
 #define AWAITED_MAX  150 /* replies that one client can wait for, when it reads every key, ... */
 #define AWAITED_BUSY 30  /* ... and when it makes random calls */

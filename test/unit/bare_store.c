@@ -5,9 +5,9 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "store/feature.h"
 #include "check.h"
 #include "redis/commands.h"
+#include "store/feature.h"
 
 #define WORDS_MAX 64
 

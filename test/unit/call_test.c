@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "store/feature.h"
 #include "check.h"
+#include "store/feature.h"
 #include "unit/bare_store.h"
 
 TestSuite(call, .init = bare_open, .fini = bare_close);

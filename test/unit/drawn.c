@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "data/snapshot_codec.h"
 #include "redis/commands.h"
 #include "sockets.h"
-#include "data/snapshot_codec.h"
 #include "unit/bare_store.h"
 #include "unit/real_redis.h"
 

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "store/feature.h"
 #include "check.h"
+#include "store/feature.h"
 #include "unit/bare_store.h"
 
 #define NOW_MS  (BARE_NOW_US / 1000)

@@ -2,8 +2,8 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "store/feature.h"
 #include "check.h"
+#include "store/feature.h"
 #include "unit/bare_store.h"
 
 TestSuite(keys, .init = bare_open, .fini = bare_close);

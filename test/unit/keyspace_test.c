@@ -10,10 +10,10 @@
 
 #include "base/bytes.h"
 #include "check.h"
-#include "mailraft/machine.h"
 #include "data/dues.h"
 #include "data/fingerprint.h"
 #include "data/table.h"
+#include "mailraft/machine.h"
 #include "unit/bare_store.h"
 
 static const uint8_t SECRET[KEYSPACE_SECRET_BYTES] = "sixteen letters";

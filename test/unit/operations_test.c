@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "store/feature.h"
 #include "check.h"
 #include "redis/commands.h"
+#include "store/feature.h"
 #include "unit/bare_store.h"
 
 TestSuite(operations, .init = bare_open, .fini = bare_close);

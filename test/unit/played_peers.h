@@ -4,9 +4,9 @@
 #define UNIT_PLAYED_PEERS_H
 
 #include "base/buffer.h"
-#include "store/feature.h"
 #include "raft/quorum.h"
 #include "stage.h"
+#include "store/feature.h"
 
 /* ---- Votes and heartbeats ---- */
 

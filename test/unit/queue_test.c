@@ -3,10 +3,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "store/feature.h"
 #include "base/memory.h"
 #include "desk.h"
 #include "raft/shortcut.h"
+#include "store/feature.h"
 
 static struct client *client;
 

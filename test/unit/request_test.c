@@ -5,8 +5,8 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "store/feature.h"
 #include "check.h"
+#include "store/feature.h"
 #include "store/operations.h"
 
 static struct mailraft_buffer request, command;

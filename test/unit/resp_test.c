@@ -7,8 +7,8 @@
 
 #include "base/buffer.h"
 #include "check.h"
-#include "sockets.h"
 #include "resp/reply.h"
+#include "sockets.h"
 #include "transcript.h"
 #include "unit/real_redis.h"
 

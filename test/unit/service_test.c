@@ -6,11 +6,11 @@
 #include <sys/mman.h>
 #include <sys/resource.h>
 
-#include "store/feature.h"
 #include "base/clock.h"
-#include "store/feature.h"
 #include "base/thread.h"
 #include "sockets.h"
+#include "store/feature.h"
+#include "store/feature.h"
 #include "unit/real_redis.h"
 
 static struct mailraft_error err;

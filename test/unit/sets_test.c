@@ -1,7 +1,7 @@
 #include <stdio.h>
 
-#include "store/feature.h"
 #include "check.h"
+#include "store/feature.h"
 #include "unit/bare_store.h"
 #include "unit/drawn.h"
 

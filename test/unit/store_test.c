@@ -8,10 +8,10 @@
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/error.h"
-#include "store/feature.h"
 #include "base/thread.h"
 #include "check.h"
 #include "data/snapshot_codec.h"
+#include "store/feature.h"
 #include "store/request.h"
 
 #define LIMIT (64 * 1024 * 1024)

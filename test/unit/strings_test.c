@@ -2,9 +2,9 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "store/feature.h"
 #include "base/memory.h"
 #include "check.h"
+#include "store/feature.h"
 #include "unit/bare_store.h"
 
 #define OOM "-OOM command not allowed when used memory > 'maxmemory'."

@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "store/feature.h"
 #include "base/memory.h"
 #include "redis/errand.h"
+#include "store/feature.h"
 #include "unit/bare_store.h"
 #include "unit/beside_redis.h"
 

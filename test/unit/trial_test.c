@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "store/feature.h"
 #include "check.h"
+#include "store/feature.h"
 #include "unit/twin_stores.h"
 
 #define TRY(...)    twins_try((const char *const[]){__VA_ARGS__, NULL})

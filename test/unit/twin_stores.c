@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "store/feature.h"
 #include "check.h"
 #include "redis/commands.h"
+#include "store/feature.h"
 
 #define LIMIT     (64 * 1024 * 1024)
 #define WORDS_MAX 16

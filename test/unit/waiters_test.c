@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "store/feature.h"
 #include "check.h"
 #include "store/channels.h"
+#include "store/feature.h"
 #include "unit/twin_stores.h"
 
 #define SECOND 1000000

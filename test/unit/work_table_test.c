@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "store/feature.h"
 #include "check.h"
+#include "store/feature.h"
 #include "unit/bare_store.h"
 
 /* clang-format off */

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "store/feature.h"
 #include "check.h"
+#include "store/feature.h"
 #include "store/waiters.h"
 #include "unit/bare_store.h"
 #include "unit/twin_stores.h"
