@@ -160,7 +160,8 @@ static void hear(struct server *server, struct peer *peer)
     struct evidence *evidence = &server->evidence;
     int64_t arrived_us = server->letter->put_us < server->now_us ? server->letter->put_us : server->now_us;
     int64_t silent_us = arrived_us - peer->spoke_us;
-    if (peer->id == evidence->leader_id && server->now_us - peer->spoke_us >= unusual_us(server))
+    bool has_resigned = server->message->type_of_message == REQUEST_PRE_VOTE; /* so this is no late heartbeat */
+    if (peer->id == evidence->leader_id && !has_resigned && server->now_us - peer->spoke_us >= unusual_us(server))
         evidence->irregular_us = server->now_us;
     if (peer->spoke_term != 0 && silent_us >= unusual_us(server) &&
         diary_find(&server->diary, NOTE_HEARD, peer->spoke_term, peer->id) == NULL)

@@ -185,6 +185,13 @@ Test(why, never_names_a_wrong_cause, .timeout = 120)
     }
 }
 
+/* In some runs, the old leader asks for pre-votes before its successor has missed it. */
+Test(why, a_link_that_is_cut_one_way_is_named_whoever_stands_first)
+{
+    for (int seed = 2; seed <= 120; seed += 2)
+        cr_assert(provoke(DEAF, seed), "seed %d", seed);
+}
+
 #define assert_says(Answer, Text) cr_assert(says(Answer, Text), "%s", Answer)
 
 static const char *ask(struct sim *sim, raft_id id, const char *command)
