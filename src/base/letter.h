@@ -250,7 +250,7 @@ struct storage_opened {
 
 void storage_opened_free(struct storage_opened *opened); /* frees everything in it, too; NULL is fine */
 
-/* What a node says about its service to clients, for other clusters with the same name (raft/namesakes.h). Hellos
+/* A stance tells other clusters with the same name whether a node serves clients (raft/namesakes.h). Hellos
  * carry these numbers. */
 enum stance {
     STANCE_NONE,        /* it is starting, or its program is older */

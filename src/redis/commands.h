@@ -62,7 +62,7 @@ enum command_category {
     ACL_SCRIPTING = 1 << 20,
 };
 
-/* What a command does to a key: one of the first four flags, and any of the next four. */
+/* These flags say what a command does to a key. A key has one of the first four, and any of the next four. */
 enum key_flag {
     KEY_RO = 1 << 0,             /* only reads the key */
     KEY_RW = 1 << 1,             /* reads and changes it */

@@ -75,7 +75,7 @@ static bool is_gone(const struct change *change)
 
 /* ---- The followers ---- */
 
-/* What became of a follower that the old leader has missed. */
+/* A fate says why the old leader has missed a follower. */
 enum fate {
     FATE_UNKNOWN,
     FATE_SILENT_THEN_RESTARTED, /* no explanation: the restart may have been an attempt to cure the silence */
