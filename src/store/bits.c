@@ -396,7 +396,8 @@ void store_bitfield(struct store_call *call)
     if (!check_steps(call, &answers, &size) || !store_find(call, call->arguments[0], TYPE_STRING, &key))
         return;
     bool grows = size > size_of(key);
-    if (grows && !store_may_hold(call, call->arguments[0], size, key_expires(key)))
+    if ((grows && !store_may_hold(call, call->arguments[0], size, key_expires(key))) ||
+        !store_may_take_bytes(call, answers * sizeof ":-9223372036854775808\r\n"))
         return;
     if (grows)
         key = write_bits(call, key, 8 * size - 1, 1, 0);

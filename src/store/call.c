@@ -26,7 +26,6 @@
 /* An operation's answer may have only this size after the request has built and dropped twice its limit. Otherwise a
  * transaction could build one oversized answer after the other for hours. */
 #define SHORT_ANSWER_BYTES 1024
-#define TINY_ANSWER_BYTES  64
 
 #define ITEM_ANSWER_BYTES 32 /* counted for each item in an answer, in addition to its name */
 
@@ -276,14 +275,14 @@ static size_t taken_bytes_max(const struct store_call *call)
     return call->is_repeated && call->feature_level >= FEATURE_ANSWERS ? SIZE_MAX : bytes_max;
 }
 
-static bool check_taken(struct store_call *call)
+static bool check_taken(struct store_call *call, const char *left_undone)
 {
     size_t bytes_max = taken_bytes_max(call);
     call->must_answer = true;
     if (call->taken_bytes <= bytes_max)
         return true;
     call->out->size = call->answer_began;
-    reply_put_error(call->out, "ERR the answer would be larger than %zu bytes; nothing was popped", bytes_max);
+    reply_put_error(call->out, "ERR the answer would be larger than %zu bytes; nothing was %s", bytes_max, left_undone);
     return false;
 }
 
@@ -293,15 +292,15 @@ bool store_may_take(struct store_call *call, const struct collection *collection
     size_t bytes_max = taken_bytes_max(call);
     for (size_t i = 0; i < count && call->taken_bytes <= bytes_max; i++)
         call->taken_bytes += ITEM_ANSWER_BYTES + tree_read(&reader, rank + i).name.size;
-    return check_taken(call);
+    return check_taken(call, "popped");
 }
 
 bool store_may_take_bytes(struct store_call *call, size_t bytes)
 {
-    if (call->feature_level < FEATURE_ANSWERS)
+    if (call->is_read || call->feature_level < FEATURE_ANSWERS)
         return true;
     call->taken_bytes += ITEM_ANSWER_BYTES + bytes;
-    return check_taken(call);
+    return check_taken(call, "changed");
 }
 
 /* ---- Blocking commands ---- */
@@ -398,7 +397,7 @@ size_t store_answer_bytes_max(uint64_t memory_bytes_max)
 /* Returns whether a write's answer of this size is always kept, because the error would be about as long. */
 static bool is_tiny(const struct store_call *call, size_t size)
 {
-    return !call->is_read && size <= TINY_ANSWER_BYTES;
+    return !call->is_read && size <= STORE_TINY_ANSWER_BYTES;
 }
 
 bool store_may_put(struct store_call *call, size_t size)

@@ -64,8 +64,8 @@ struct store_call {
     bool too_large;               /* the operation has left out a part of its reply for this reason */
     size_t answer_began;          /* where the reply of this operation begins in `out` */
     size_t dropped_bytes[2];      /* of this request's replies that were replaced by such an error, by is_read */
-    bool must_answer;             /* the reply may exceed answer_bytes_max, because it holds popped items */
-    size_t taken_bytes;           /* popped so far in this request (store_may_take); the same on all nodes */
+    bool must_answer;             /* the reply may exceed answer_bytes_max, because the write takes effect */
+    size_t taken_bytes;           /* of this request's writes so far (store_may_take); the same on all nodes */
     bool resp3;                   /* the client speaks RESP3, otherwise RESP2 */
     uint64_t index;               /* of the log entry; 0: a read, which must not change anything */
     int64_t time_us;              /* the cluster's time of the entry or the read */
@@ -171,7 +171,8 @@ size_t store_range(const struct collection *collection, int64_t first, int64_t l
  * and the request's later pops fail, too. All nodes decide alike. */
 bool store_may_take(struct store_call *call, const struct collection *collection, size_t rank, size_t count);
 
-/* Does the same, from FEATURE_ANSWERS on, for a value or a stream's entry that only this answer hands out. */
+/* Does the same, from FEATURE_ANSWERS on, for any other part of an answer. Each write whose answer can be longer than
+ * STORE_TINY_ANSWER_BYTES calls one of the two before it changes anything. Reads always pass. */
 bool store_may_take_bytes(struct store_call *call, size_t bytes);
 
 /* ---- Blocking commands ----
@@ -208,6 +209,8 @@ void store_undo_with(struct store_call *call, enum store_op op, struct text argu
 void store_wake(struct collection *ready, size_t database, struct text name, enum value_type type);
 
 /* ---- Answers ---- */
+
+#define STORE_TINY_ANSWER_BYTES 64 /* a write's answer up to this size is never replaced by an error */
 
 /* Returns the size limit of one answer, given the store's memory limit. */
 size_t store_answer_bytes_max(uint64_t memory_bytes_max);

@@ -6,7 +6,7 @@
  *            items are sorted. Their order is a kind, their name a channel or a pattern, and their value the number of
  *            subscribers (u64). A last item of the order SUBSCRIPTION_KIND_COUNT holds the newest serial number.
  * Patterns:  matching never refuses a PUBLISH, and is not work of its request, because other clients have brought the
- *            patterns. Their node disconnects a client whose patterns take too many steps (redis/subscriptions.h).
+ *            patterns. Their node disconnects a client whose patterns take too many steps (redis/allowance.h).
  *            Until then, the node that counts receivers protects itself: it leaves out patterns when it has used up its
  *            steps. That changes only an answer.
  * Format:    STORE_REGISTER changes and renews that key. Its first argument is a row of u64, with the fields below.

@@ -100,6 +100,8 @@ static struct text counter_of(const struct store_call *call, const struct collec
 static bool save_counter(struct store_call *call, struct collection *hash, const char *text, size_t size)
 {
     store_count_digits(call, size);
+    if (call->op == STORE_HINCRBYFLOAT && !store_may_take_bytes(call, size))
+        return false;
     collection_put(hash, (struct item){0, call->arguments[1], {(const uint8_t *)text, size}});
     return store_save(call, call->arguments[0], hash, call->name);
 }

@@ -133,7 +133,7 @@ static void move(struct store_call *call, struct collection *source, enum end fr
     if (target == NULL)
         return;
     struct text element = tree_at(&store_open_copy(call, source)->items, rank_from(source, from, 0)).name;
-    if (!store_may_work(call, element.size / BYTES_PER_WORK))
+    if (!store_may_work(call, element.size / BYTES_PER_WORK) || !store_may_take_bytes(call, element.size))
         return;
     collection_splice(source, rank_from(source, from, 0), 1, NULL);
     push_one(target, to, element);

@@ -9,9 +9,8 @@
  *            operation and each watch names its database. request.h describes the bytes.
  * Answers:   RESP replies, to be sent to the client as they are. A transaction is answered with an array of its
  *            operations' answers, or with null if a watched key has changed. An invalid request gets an error.
- *            If the answer would become too large (store_new), the operation takes effect, but its answer is an error.
- *            Pops have a limit of their own, and are refused beyond it. Otherwise their elements would be lost.
- *            From FEATURE_ANSWERS on, so have all other operations that hand data out for the last time.
+ *            A read whose answer would become too large (store_new) gets an error. Writes have a limit of their own,
+ *            and are refused beyond it without any effect. Below FEATURE_ANSWERS, only pops are.
  *            A node on which nobody waits for the answer does not build it, and runs no reads.
  * Memory:    the leader logs a limit with each request: the smallest of all members. An operation that would grow the
  *            data beyond it is answered with -OOM, on every node alike. If the store is full already, the leader does

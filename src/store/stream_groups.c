@@ -239,7 +239,7 @@ void store_xclaim(struct store_call *call)
     }
     for (size_t i = 4; i < call->count && xid_parse(call->arguments[i], 0, &id); i++)
         claim_entry(&claim, xpending_find(&claim.group, id));
-    if (xstream_save(&claim.stream, NULL))
+    if (xreply_may_list(&claim.stream, &claim.claimed, claim.just_ids) && xstream_save(&claim.stream, NULL))
         xreply_put_listed(&claim.stream, &claim.claimed, claim.just_ids);
     buffer_fini(&claim.claimed);
     buffer_fini(&claim.deleted);
@@ -283,7 +283,8 @@ void store_xautoclaim(struct store_call *call)
         !open_claim(call, &claim) || !store_may_work(call, 0))
         return;
     cursor = claim_from(&claim, cursor, most);
-    if (xstream_save(&claim.stream, NULL)) {
+    if (xreply_may_list(&claim.stream, &claim.claimed, claim.just_ids) &&
+        xreply_may_list(&claim.stream, &claim.deleted, true) && xstream_save(&claim.stream, NULL)) {
         reply_put_array(call->out, 3);
         xid_put(call, cursor);
         xreply_put_listed(&claim.stream, &claim.claimed, claim.just_ids);

@@ -475,7 +475,7 @@ static bool deliver_again(const struct xreading *reading, struct xsource *source
             xpending_write(group, pending);
         mailraft_buffer_put(&source->ids, &pending.id, sizeof pending.id);
     }
-    return true;
+    return xreply_may_list(source->stream, &source->ids, false);
 }
 
 static void note_read(struct blocking *blocking, struct ranks ranks)

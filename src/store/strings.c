@@ -152,7 +152,7 @@ void store_get(struct store_call *call)
         store_put_value(call, key);
 }
 
-/* Checks that the answer has room for a value that the operation replaces or removes. key: may be NULL. */
+/* Checks that the answer has room for the value of a key that the operation changes. key: may be NULL. */
 static bool may_take(struct store_call *call, const struct key *key)
 {
     return key == NULL || store_may_take_bytes(call, key_value_size(key));
@@ -284,6 +284,8 @@ void store_getex(struct store_call *call)
     int64_t expiry_ms;
     bool timed = key != NULL && (options.set & TIMES) != 0; /* for an absent key, Redis does not check the time */
     if (timed && (!read_time(call, &options, &expiry_ms) || !store_may_expire(call, key, expiry_ms)))
+        return;
+    if (!may_take(call, key))
         return;
     store_put_value(call, key);
     if (timed)
@@ -467,7 +469,7 @@ void store_incrbyfloat(struct store_call *call)
     char text[NUMBER_FLOAT_MAX];
     size_t size = number_write_float(text, number);
     store_count_digits(call, size);
-    if (put_number(call, key, text, size))
+    if (store_may_take_bytes(call, size) && put_number(call, key, text, size))
         reply_put_bulk(call->out, text, size);
 }
 

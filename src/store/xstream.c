@@ -553,12 +553,16 @@ static void put_entry(struct store_call *call, xid id, struct text fields)
         store_put_bulk(call, field);
 }
 
+static struct text fields_of(const struct xstream *stream, xid id)
+{
+    struct ranks entry = xstream_entries(stream, id, id);
+    return entry.count > 0 ? tree_at(&stream->data->items, entry.first).value : NO_TEXT;
+}
+
 void xreply_put_entry(const struct xstream *stream, xid id)
 {
-    if (!xreply_is_wanted(stream->call))
-        return;
-    struct ranks entry = xstream_entries(stream, id, id);
-    put_entry(stream->call, id, entry.count > 0 ? tree_at(&stream->data->items, entry.first).value : NO_TEXT);
+    if (xreply_is_wanted(stream->call))
+        put_entry(stream->call, id, fields_of(stream, id));
 }
 
 void xreply_put_entries(const struct xstream *stream, struct ranks entries, bool reversed)
@@ -569,6 +573,17 @@ void xreply_put_entries(const struct xstream *stream, struct ranks entries, bool
         struct item entry = tree_read(&reader, entries.first + (reversed ? entries.count - 1 - i : i));
         put_entry(stream->call, id_of(entry), entry.value);
     }
+}
+
+bool xreply_may_list(const struct xstream *stream, const struct mailraft_buffer *ids, bool just_ids)
+{
+    bool fits = store_may_take_bytes(stream->call, stream->key.size);
+    for (size_t at = 0; fits && at < ids->size; at += sizeof(xid)) {
+        xid id;
+        memcpy(&id, ids->bytes + at, sizeof id);
+        fits = store_may_take_bytes(stream->call, just_ids ? 0 : fields_of(stream, id).size);
+    }
+    return fits;
 }
 
 void xreply_put_listed(const struct xstream *stream, const struct mailraft_buffer *ids, bool just_ids)

@@ -133,4 +133,7 @@ void xreply_put_entry(const struct xstream *stream, xid id); /* a deleted entry 
 void xreply_put_entries(const struct xstream *stream, struct ranks entries, bool reversed);
 void xreply_put_listed(const struct xstream *stream, const struct mailraft_buffer *ids, bool just_ids); /* of xid */
 
+/* Checks that a write's answer has room for xreply_put_listed() (store_may_take_bytes). */
+bool xreply_may_list(const struct xstream *stream, const struct mailraft_buffer *ids, bool just_ids);
+
 #endif

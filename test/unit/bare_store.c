@@ -82,10 +82,14 @@ void bare_run(enum store_op op, const struct text *arguments, size_t count)
     if (!bare_untidy)
         databases_tidy(bare.databases, INT64_MAX);
     size_t keys = keyspace_count(bare.keyspace), bytes = databases_bytes(bare.databases);
+    uint64_t digest = databases_digest(bare.databases);
     call.arguments = arguments;
     call.count = count;
     buffer_clear(&out);
     store_run(op, &call);
+    cr_assert(call.must_answer || out.size <= STORE_TINY_ANSWER_BYTES || call.feature_level < FEATURE_ANSWERS ||
+                  databases_digest(bare.databases) == digest,
+              "%s has changed the data, and its answer could be dropped", operation->name);
     bare_worked = call.worked - bare.worked;
     bare_visited = call.visited - bare.visited;
     cr_assert(bare_worked == 0 || store_op_is_costly(op), "%s counts work", operation->name);

@@ -218,3 +218,26 @@ Test(call, a_waiter_takes_a_limited_number_of_elements)
     call.blocking = &(struct blocking){.ready = NULL};
     cr_assert(store_read_popping(&call, true, "MIN", "MAX", &popping) && popping.count == 100000);
 }
+
+Test(call, a_write_whose_answer_has_no_room_changes_nothing)
+{
+    static const char *const WRITES[] = {
+        "getex text ex 100",           "incrbyfloat number 1e100",         "hincrbyfloat hash f 1e100",
+        "bitfield bits incrby u8 0 1", "lmove list other left left",       "rpoplpush list other",
+        "xclaim stream g d 0 1-0",     "xautoclaim stream g d 0 0 justid", "xreadgroup group g d streams stream 0"};
+    bare_ask("set text x");
+    bare_ask("rpush list a b");
+    bare_ask("xadd stream 1-0 f v");
+    bare_ask("xgroup create stream g 0");
+    bare_ask("xreadgroup group g c streams stream >");
+    for (size_t i = 0; i < sizeof WRITES / sizeof *WRITES; i++) {
+        uint64_t digest = databases_digest(bare.databases);
+        bare.time_us += 1000; /* so that a claim changes the time of delivery */
+        bare.taken_bytes = store_answer_bytes_max(bare.limit);
+        cr_assert_not_null(strstr(bare_ask(WRITES[i]), "; nothing was changed"), "%s", WRITES[i]);
+        cr_assert_eq(databases_digest(bare.databases), digest, "%s", WRITES[i]);
+        bare.taken_bytes = 0;
+        cr_assert_neq(bare_ask(WRITES[i])[0], '-', "%s", WRITES[i]);
+        cr_assert_neq(databases_digest(bare.databases), digest, "%s", WRITES[i]);
+    }
+}

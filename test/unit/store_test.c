@@ -777,7 +777,8 @@ Test(store, a_deleted_value_and_a_short_write_are_answered_although_reads_have_f
     cr_assert_leq(reply.size, LIMIT / 4 * 3 + 2048);
 }
 
-#define TAKE_REFUSAL "-ERR the answer would be larger than 33554432 bytes; nothing was popped\r\n"
+#define TAKE_REFUSAL "-ERR the answer would be larger than 33554432 bytes; nothing was changed\r\n"
+#define POP_REFUSAL  "-ERR the answer would be larger than 33554432 bytes; nothing was popped\r\n"
 
 Test(store, a_value_that_is_too_large_for_the_answer_is_not_replaced)
 {
@@ -785,7 +786,9 @@ Test(store, a_value_that_is_too_large_for_the_answer_is_not_replaced)
     cr_assert_str_eq(ask(STORE_GETDEL, "large"), TAKE_REFUSAL);
     cr_assert_str_eq(ask(STORE_GETSET, "large x"), TAKE_REFUSAL);
     cr_assert_str_eq(ask(STORE_SET, "large x GET"), TAKE_REFUSAL);
+    cr_assert_str_eq(ask(STORE_GETEX, "large EX 100"), TAKE_REFUSAL);
     cr_assert_gt(atol(ask(STORE_STRLEN, "large") + 1), LIMIT / 2);
+    cr_assert_str_eq(ask(STORE_TTL, "large"), ":-1\r\n");
 }
 
 Test(store, a_group_keeps_the_entries_that_are_too_large_for_the_answer)
@@ -829,7 +832,7 @@ Test(store, a_pop_delivers_its_elements_or_takes_none)
             apply_prepared();
         }
         proposal.memory_bytes_max = LIMIT;
-        cr_assert_str_eq(ask(CASES[i].pop, CASES[i].five), TAKE_REFUSAL);
+        cr_assert_str_eq(ask(CASES[i].pop, CASES[i].five), POP_REFUSAL);
         begin(STORE_TRANSACTION);
         store_request_ops(&building);
         add_op(STORE_SORT_RO, "q BY nosort LIMIT 0 4"); /* leaves no room for two more elements */
@@ -837,7 +840,7 @@ Test(store, a_pop_delivers_its_elements_or_takes_none)
             add_op(CASES[i].pop, CASES[i].two);
         apply_prepared();
         cr_assert_gt(reply.size, 8 * sizeof element);
-        assert_ends(TAKE_REFUSAL);
+        assert_ends(POP_REFUSAL);
         cr_assert_str_eq(ask(CASES[i].count, "q"), ":2\r\n");
         ask(STORE_DEL, "q");
     }
