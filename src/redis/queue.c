@@ -874,7 +874,7 @@ void queue_time_out(struct exchange *exchange, int64_t now_us)
     if (exchange->is_try)
         queue_finish(exchange, NULL, 0);
     else
-        give_up(exchange, is_in_doubt(exchange), reason);
+        give_up(exchange, is_in_doubt(exchange), session->sessions->status.holds_back ? QUEUE_NAMESAKE : reason);
     queue_send(session);
 }
 

@@ -117,6 +117,8 @@ bool queue_is_full(const struct session *session);
 
 /* ---- The outcome of requests ---- */
 
+#define QUEUE_NAMESAKE "another cluster has the same name" /* why requests fail while status.holds_back is set */
+
 void queue_reply(struct sessions *sessions, struct letter *letter); /* LETTER_REPLY */
 void queue_time_out(struct exchange *exchange, int64_t now_us);     /* client_timeout_us have passed */
 

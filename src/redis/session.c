@@ -107,7 +107,7 @@ static void carry_out(struct session *session, const struct text *arguments, siz
     } else if (command->op != 0 && session->sessions->removed) {
         reply_put_error(session_reply(session), "CLUSTERDOWN this node is not a member; not executed");
     } else if (command->op != 0 && session->sessions->status.holds_back) {
-        reply_put_error(session_reply(session), "CLUSTERDOWN another cluster has the same name; not executed");
+        reply_put_error(session_reply(session), "CLUSTERDOWN " QUEUE_NAMESAKE "; not executed");
     } else if (blocked_takes(command->op, arguments + 1, count - 1)) {
         blocked_begin(session, command->op, arguments + 1, count - 1);
     } else if (command->op != 0) {
