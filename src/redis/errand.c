@@ -96,6 +96,17 @@ void errands_send(struct sessions *sessions)
     }
 }
 
+void errands_remind(struct sessions *sessions)
+{
+    for (size_t i = 0; i < ERRAND_COUNT; i++) {
+        struct errand *errand = &sessions->errands[i];
+        if (due_us_of(sessions, errand) == CLOCK_NEVER || errand->sent_us + 2 * ERRAND_RENEWAL_US > clock_now_us())
+            continue;
+        errand->sent_us = clock_now_us();
+        send_reminder(sessions, i);
+    }
+}
+
 /* ---- Replies ---- */
 
 static void finish(struct sessions *sessions, struct errand *errand, struct text answer)

@@ -27,6 +27,9 @@ int64_t errand_progress_us(const struct sessions *sessions, const struct errand 
 int64_t errands_due_us(const struct sessions *sessions);
 void errands_send(struct sessions *sessions); /* adds those that are due to sessions->letters */
 
+/* Sends reminders if a round has taken so long that errands are late. */
+void errands_remind(struct sessions *sessions);
+
 /* Returns whether a LETTER_REPLY belongs to an errand, and handles it if so. */
 bool errands_take_reply(struct sessions *sessions, const struct letter *letter);
 

@@ -241,6 +241,7 @@ struct sessions {
     struct session_list all; /* by id */
     size_t count;
     uint64_t last_id;       /* of the newest session */
+    uint64_t reports;       /* that were taken from the news */
     uint64_t commands;      /* that clients have given, since the start or CONFIG RESETSTAT */
     uint64_t failed_logins; /* since the start or CONFIG RESETSTAT */
     int64_t started_us;

@@ -25,6 +25,8 @@
 
 #define STATUS_WAIT_US 200000 /* how long the server may take to report its status */
 
+#define REPORTS_PER_LOOK 16 /* at the clock, because the messages of one round can take longer than a lease */
+
 struct sessions *sessions_new(const struct sessions_settings *settings, const struct connection_calls *connection,
                               struct pile *pile, void (*ask)(void *context, struct letter_list *letters), void *context,
                               struct log *log)
@@ -276,11 +278,14 @@ static void take_news(struct sessions *sessions, struct text row)
         blocked_wake_all(sessions);
         subscriptions_take_report(sessions, &(struct report){.kind = REPORT_GAP});
     }
-    for (struct report report; news_take(&row, &report);)
+    for (struct report report; news_take(&row, &report);) {
         if (report.kind == REPORT_WAKE)
             blocked_wake(sessions, report.subject);
         else
             subscriptions_take_report(sessions, &report);
+        if (++sessions->reports % REPORTS_PER_LOOK == 0)
+            errands_remind(sessions);
+    }
 }
 
 static void take_letter(void *context, struct letter *letter)

@@ -8,18 +8,12 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/memory.h"
+#include "redis/allowance.h"
 #include "redis/census.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
-#include "resp/glob.h"
 
 #define AUDIENCE_BYTES_MAX (256 * 1024 * 1024) /* the memory for all subscriptions of a node */
-
-/* The steps of glob_match() that a session's patterns may take (subscriptions.h). */
-#define STEPS_PER_MESSAGE 32768
-#define STEPS_PER_BYTE    128 /* of the channel's name */
-#define STEPS_PER_US      32  /* about a twentieth of the thread's time; for all sessions in debt together */
-#define DEBT_MAX          (256 * 1000 * 1000)
 
 static const struct {
     const char *subscribe, *unsubscribe, *message;
@@ -40,20 +34,11 @@ struct subscription {
     uint64_t ticket; /* logged messages are delivered once this is confirmed (census.h); 0: never (Sentinel's names) */
 };
 
-/* The steps that each session has been granted since the node started. */
-struct allowance {
-    uint64_t granted;
-    uint64_t lapsed;    /* granted before the present message. A session cannot save these up */
-    int64_t matched_us; /* when the newest message was through. The time of matching earns no steps */
-    size_t debtors;     /* sessions that the newest message has left in debt */
-};
-
 /* The trees of the next two structs are sorted by names. Their values are pointers. */
 struct subscriptions {
     struct tree names[SUBSCRIPTION_KIND_COUNT]; /* of struct subscription */
     size_t bytes;                               /* an estimate of their memory */
-    uint64_t spent;   /* steps, on the scale of allowance.granted. What exceeds that number is the session's debt */
-    uint64_t owed_at; /* allowance.granted when the session last counted as a debtor */
+    struct account account;
 };
 
 struct audience {
@@ -411,57 +396,41 @@ static void tell_all(const struct topic *topic, enum subscription_kind kind, str
             tell(each->session, kind, name, delivery);
 }
 
-static void grant_steps(struct allowance *allowance, struct text channel)
+static void disconnect_costly(struct session *session)
 {
-    uint64_t earned = (uint64_t)(clock_now_us() - allowance->matched_us) * STEPS_PER_US;
-    uint64_t lapsed = allowance->granted + earned / (allowance->debtors > 0 ? allowance->debtors : 1);
-    allowance->granted = lapsed + STEPS_PER_MESSAGE + STEPS_PER_BYTE * channel.size;
-    allowance->lapsed = lapsed;
-    allowance->debtors = 0;
-}
-
-/* Matches a pattern at the expense of a session, and sets *matches. Returns false if the session's steps run out. */
-static bool match_for(const struct session *session, struct text pattern, struct text channel, bool *matches)
-{
-    struct allowance *allowance = &session->sessions->audience->allowance;
-    struct subscriptions *own = session->subscriptions;
-    uint64_t end = allowance->granted + DEBT_MAX;
-    own->spent = (own->spent > allowance->lapsed ? own->spent : allowance->lapsed) + GLOB_VISIT_STEPS;
-    if (own->spent >= end)
-        return false;
-    size_t steps = end - own->spent;
-    *matches = glob_match(pattern, channel, &steps);
-    own->spent = end - steps;
-    if (own->spent > allowance->granted && own->owed_at != allowance->granted) {
-        own->owed_at = allowance->granted;
-        allowance->debtors++;
-    }
-    return steps > 0;
+    if (!session->closing)
+        disconnect(session, "its patterns take too long to match");
 }
 
 /* Delivers a message if a pattern matches. The pattern's newest subscriber pays for the match. If it cannot, it is
  * disconnected, and the next one pays. Returns whether all that were asked could pay. */
-static bool deliver_by_pattern(struct item pattern, const struct delivery *delivery)
+static bool deliver_by_pattern(struct allowance *allowance, struct item pattern, const struct delivery *delivery)
 {
     const struct topic *topic = pointer_of(pattern);
     const struct subscription *payer = LIST_FIRST(&topic->subscriptions);
     bool matches = false;
-    for (; payer != NULL && !match_for(payer->session, pattern.name, delivery->channel, &matches);
-         payer = LIST_NEXT(payer, in_topic))
-        if (!payer->session->closing)
-            disconnect(payer->session, "its patterns take too long to match");
+    for (; payer != NULL; payer = LIST_NEXT(payer, in_topic)) {
+        struct account *account = &payer->session->subscriptions->account;
+        if (allowance_match(allowance, account, pattern.name, delivery->channel, &matches))
+            break;
+        disconnect_costly(payer->session);
+    }
     if (matches)
         tell_all(topic, SUBSCRIPTION_PATTERN, pattern.name, delivery);
     return payer == LIST_FIRST(&topic->subscriptions);
 }
 
-/* Ends the subscriptions of all closing sessions, so that the next messages do not meet their patterns. */
-static void forget_closing(struct sessions *sessions)
+/* Disconnects the session with this account, which may be NULL. Ends the subscriptions of all closing sessions, so that
+ * the next messages do not meet their patterns. */
+static void shed(struct sessions *sessions, const struct account *costliest)
 {
     struct session *session;
-    TAILQ_FOREACH (session, &sessions->all, in_all)
+    TAILQ_FOREACH (session, &sessions->all, in_all) {
+        if (session->subscriptions != NULL && &session->subscriptions->account == costliest)
+            disconnect_costly(session);
         if (session->closing)
             subscriptions_forget(session);
+    }
 }
 
 static void deliver(struct sessions *sessions, enum subscription_kind kind, const struct delivery *delivery)
@@ -473,16 +442,17 @@ static void deliver(struct sessions *sessions, enum subscription_kind kind, cons
     if (kind == SUBSCRIPTION_SHARD || patterns->tally.count == 0)
         return;
     struct tree_reader reader = {.tree = patterns};
+    struct allowance *allowance = &sessions->audience->allowance;
     bool is_paid = true;
-    grant_steps(&sessions->audience->allowance, delivery->channel);
+    allowance_begin(allowance, delivery->channel, clock_now_us());
     for (size_t i = 0; i < patterns->tally.count;) {
         struct item pattern = tree_read(&reader, i);
-        is_paid &= deliver_by_pattern(pattern, delivery);
+        is_paid &= deliver_by_pattern(allowance, pattern, delivery);
         i = channels_next_pattern(patterns, i, pattern, delivery->channel);
     }
-    sessions->audience->allowance.matched_us = clock_now_us();
-    if (!is_paid)
-        forget_closing(sessions);
+    const struct account *costliest = allowance_end(allowance, clock_now_us());
+    if (!is_paid || costliest != NULL)
+        shed(sessions, costliest);
 }
 
 void subscriptions_take_report(struct sessions *sessions, const struct report *report)

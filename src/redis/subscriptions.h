@@ -9,9 +9,8 @@
  *     +switch-master NAME OLD-IP OLD-PORT NEW-IP NEW-PORT
  *     +slave slave OLD-IP:OLD-PORT OLD-IP OLD-PORT @ NAME NEW-IP NEW-PORT     (node-redis listens for this one)
  *
- * Patterns:  a session pays for the steps of matching its patterns. Each message grants every session enough steps for
- *            many ordinary patterns. Further steps are a *debt*, which shrinks with time. A session with too much debt
- *            is disconnected, like one that reads too slowly. Nobody else loses a message.
+ * Patterns:  a session pays for the steps of matching its patterns, and is disconnected if they are too many
+ *            (allowance.h). Nobody else loses a message.
  * Threads:   the clients' thread. */
 #ifndef REDIS_SUBSCRIPTIONS_H
 #define REDIS_SUBSCRIPTIONS_H

@@ -360,6 +360,29 @@ Test(subscriptions, a_client_whose_patterns_take_too_long_is_disconnected_and_no
     cr_assert_str_eq(desk_answers("PUBLISH aaa x\r\n"), ":1\r\n");
 }
 
+#define FLOODED "a:name:of:a:channel:that:is:as:long:as:the:usual:ones:can:be"
+
+/* Each of the nine stays within its own grant. allowance_test.c has the numbers. */
+Test(subscriptions, a_flood_disconnects_the_costliest_of_many_subscribers_with_many_patterns)
+{
+    struct letter *letter = letter_new(LETTER_NEWS);
+    struct client *costly[9];
+    serve(FEATURE_ANSWERS);
+    struct client *other = subscriber("PSUBSCRIBE *last\r\n");
+    for (int i = 0; i < 9; i++) {
+        int count = i == 0 ? 20 : 200 - i;
+        cr_assert_eq(subscribe_many(costly[i] = client_open(), "*?", count, (char[]){(char)('A' + i), '*', '\0'}),
+                     count);
+    }
+    for (int i = 0; i <= 2000; i++)
+        news_put(&(struct news){.out = &letter->news},
+                 (struct report){REPORT_MESSAGE, text_from(i < 2000 ? FLOODED : "flood:last"), text_from("x")});
+    hand_over(letter);
+    cr_assert(client_is_closing(costly[1]));
+    cr_assert_not(client_is_closing(costly[0]) || client_is_closing(other));
+    cr_assert_not_null(strstr(client_hears(other), "flood:last"));
+}
+
 Test(subscriptions, counting_receivers_takes_steps_of_the_node_and_none_of_the_request)
 {
     uint64_t head[REGISTER_FIELD_COUNT] = {1, 1, true}, row[] = {SUBSCRIPTION_PATTERN, 1};
