@@ -351,6 +351,11 @@ static bool settled(struct cluster *cluster, void *context)
 int cluster_settle(struct cluster *cluster)
 {
     cluster_wait(cluster, "a leader whom all follow", settled, NULL);
+    if (cluster->is_unborn) {
+        cluster->is_unborn = false;
+        cluster_await_birth(cluster);
+        cluster_wait(cluster, "a leader whom all follow", settled, NULL);
+    }
     return cluster->leader;
 }
 
@@ -372,6 +377,17 @@ void cluster_await_birth(struct cluster *cluster)
 
 /* ---- Starting and stopping nodes ---- */
 
+static bool has_no_data(const struct cluster *cluster)
+{
+    char path[CLUSTER_PATH_MAX];
+    for (int id = 1; id <= cluster->count; id++) {
+        snprintf(path, sizeof path, "%s/data%d/identity", cluster->folder, id);
+        if (access(path, F_OK) == 0)
+            return false;
+    }
+    return true;
+}
+
 void cluster_start_node(struct cluster *cluster, int id, const char *const *environment)
 {
     struct cluster_node *node = cluster_node(cluster, id);
@@ -379,6 +395,7 @@ void cluster_start_node(struct cluster *cluster, int id, const char *const *envi
     const char *program = getenv(cluster->program);
     config_path(cluster, id, path);
     cr_assert(program != NULL, "%s must name the program to test", cluster->program);
+    cluster->is_unborn = has_no_data(cluster) || cluster->is_unborn;
     node->paused = false;
     node->asked = 0;
     node->follows = 0;

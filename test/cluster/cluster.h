@@ -59,6 +59,7 @@ struct cluster {
     int leader_of[CLUSTER_TERMS_MAX];             /* ... the leader of a term is at term - first_term; 0: none */
     int leader;                                   /* leader of the newest term that had one */
     uint64_t leader_term;
+    bool is_unborn; /* the nodes began without data, and cluster_settle() has not seen the birth yet */
 };
 
 /* Makes a folder with a config for each node, and reserves their ports. Starts nothing. settings: more members for the
@@ -92,11 +93,11 @@ void cluster_stop(struct cluster *cluster, int id);
 int cluster_await_end(struct cluster *cluster, int id);
 
 /* Waits until all running nodes follow the newest leader, which must be running, too. Returns its id. Paused nodes do
- * not count as running. */
+ * not count as running. For a new cluster, it also does cluster_await_birth(). */
 int cluster_settle(struct cluster *cluster);
 bool cluster_is_settled(struct cluster *cluster); /* whether this is the case, by the lines that were read */
 /* Waits until all running nodes have saved the cluster's uuid. That can be after the first write was answered. Until
- * then, a node refuses SAVE, and may take itself for a new node after a restart. */
+ * then, a node refuses SAVE, may take itself for a new node after a restart, and may need all votes for an election. */
 void cluster_await_birth(struct cluster *cluster);
 /* Waits until a later term than this one has a leader. Returns its id. */
 int cluster_later_leader(struct cluster *cluster, uint64_t term);

@@ -82,5 +82,5 @@ Test(state_log, the_code_has_every_text_that_tests_look_for)
 
 Test(state_log, the_code_has_every_text_that_the_cluster_script_looks_for)
 {
-    cr_assert_eq(look_up_all("bin/cluster", "EVENT_%63[A-Z_]='%199[^']"), 2);
+    cr_assert_eq(look_up_all("bin/cluster", "EVENT_%63[A-Z_]='%199[^']"), 3);
 }
