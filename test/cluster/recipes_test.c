@@ -6,7 +6,7 @@
 #include "check.h"
 #include "cluster/cluster.h"
 
-#define PORT_COUNT 12 /* three for each of four machines */
+#define PORT_COUNT 18 /* three for each of six machines */
 
 TestSuite(recipes, .timeout = 300);
 
@@ -47,4 +47,34 @@ Test(recipes, the_survivor_of_three_goes_on)
 Test(recipes, root_is_warned_of_files_that_the_service_cannot_use)
 {
     follow("root_is_warned_of_files_that_the_service_cannot_use");
+}
+
+Test(recipes, the_cluster_moves_to_three_new_machines)
+{
+    follow("the_cluster_moves_to_three_new_machines");
+}
+
+Test(recipes, nodes_get_new_addresses)
+{
+    follow("nodes_get_new_addresses");
+}
+
+Test(recipes, damage_that_needs_an_operator_is_mended)
+{
+    follow("damage_that_needs_an_operator_is_mended");
+}
+
+Test(recipes, containers_run_and_restore_a_backup)
+{
+    follow("containers_run_and_restore_a_backup");
+}
+
+Test(recipes, pods_start_and_take_back_one_that_lost_its_volume)
+{
+    follow("pods_start_and_take_back_one_that_lost_its_volume");
+}
+
+Test(recipes, data_moves_from_redis)
+{
+    follow("data_moves_from_redis");
 }
