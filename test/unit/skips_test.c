@@ -7,7 +7,6 @@
 #define NO_REDIS "'[SKIP] sets::like_redis: skipped: no redis-server 7.0 here' "
 #define NO_TMPFS "'[SKIP] disks::full: skipped: may not mount a tmpfs' "
 #define NO_TOOLS "'[SKIP] chaos::run: skipped: ip, iptables-restore or tc is not installed' "
-#define NO_CHAOS "'[SKIP] chaos::run: skipped: may not have a network' "
 #define PASSED   "'[PASS] glob::bytes_are_skipped: (0.00s)' "
 
 #define PRINT(Lines) "printf '%s\\n' " Lines
@@ -50,12 +49,6 @@ Test(skips, they_fail_a_run_only_if_they_are_forbidden)
     cr_assert_eq(shell(RUN("1", PRINT(PASSED))), 0);
     cr_assert_eq(shell(RUN("1", PRINT(NO_REDIS))), 1);
     cr_assert_eq(shell(RUN("1", PRINT(NO_TOOLS))), 1);
-}
-
-Test(skips, a_limit_of_the_machine_excuses_only_its_own_test)
-{
-    cr_assert_eq(shell(RUN("1", PRINT(NO_TMPFS))), 0);
-    cr_assert_eq(shell(RUN("1", PRINT(NO_TMPFS NO_REDIS))), 1);
-    cr_assert_eq(shell(RUN("1", PRINT(NO_CHAOS))), 1);
+    cr_assert_eq(shell(RUN("1", PRINT(NO_TMPFS))), 1);
     cr_assert_eq(shell(RUN("1", "sh -c \"echo " NO_TMPFS "; exit 3\"")), 3);
 }
