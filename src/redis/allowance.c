@@ -17,7 +17,7 @@ static uint64_t less(uint64_t steps, uint64_t by)
     return steps > by ? steps - by : 0;
 }
 
-void allowance_begin(struct allowance *allowance, struct text channel, int64_t now_us)
+void allowance_begin(struct node_allowance *allowance, struct text channel, int64_t now_us)
 {
     uint64_t idle_us = (uint64_t)(now_us - allowance->matched_us);
     allowance->lapsed = allowance->granted + idle_us * STEPS_PER_US / (allowance->debtors > 0 ? allowance->debtors : 1);
@@ -28,13 +28,13 @@ void allowance_begin(struct allowance *allowance, struct text channel, int64_t n
     allowance->costliest = NULL;
 }
 
-static uint64_t shared_of(const struct allowance *allowance, const struct account *account)
+static uint64_t shared_of(const struct node_allowance *allowance, const struct account *account)
 {
     uint64_t steps = less(account->taken, allowance->unshared);
     return steps < SHARED_STEPS_MAX ? steps : SHARED_STEPS_MAX;
 }
 
-static void share(struct allowance *allowance, struct account *account, uint64_t steps)
+static void share(struct node_allowance *allowance, struct account *account, uint64_t steps)
 {
     if (account->taken_at != allowance->granted)
         account->taken = 0;
@@ -46,8 +46,8 @@ static void share(struct allowance *allowance, struct account *account, uint64_t
         allowance->costliest = account;
 }
 
-bool allowance_match(struct allowance *allowance, struct account *account, struct text pattern, struct text channel,
-                     bool *matches)
+bool allowance_match(struct node_allowance *allowance, struct account *account, struct text pattern,
+                     struct text channel, bool *matches)
 {
     uint64_t end = allowance->granted + DEBT_MAX;
     uint64_t began = account->spent > allowance->lapsed ? account->spent : allowance->lapsed;
@@ -65,7 +65,7 @@ bool allowance_match(struct allowance *allowance, struct account *account, struc
     return steps > 0;
 }
 
-struct account *allowance_end(struct allowance *allowance, int64_t now_us)
+struct account *allowance_end(struct node_allowance *allowance, int64_t now_us)
 {
     allowance->matched_us = now_us;
     if (allowance->shared_debt <= DEBT_MAX)

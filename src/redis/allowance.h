@@ -20,7 +20,7 @@ struct account {
 };
 
 /* One node. Begins as zeros. */
-struct allowance {
+struct node_allowance {
     uint64_t granted;   /* to each subscriber since the node started */
     uint64_t lapsed;    /* granted before the present message. Nobody can save these up */
     int64_t matched_us; /* when the newest message was through. The time of matching earns no steps */
@@ -31,13 +31,13 @@ struct allowance {
     struct account *costliest; /* for the present message; NULL: nobody has shared steps */
 };
 
-void allowance_begin(struct allowance *allowance, struct text channel, int64_t now_us); /* a message */
+void allowance_begin(struct node_allowance *allowance, struct text channel, int64_t now_us); /* a message */
 
 /* Matches a pattern at a subscriber's expense, and sets *matches. Returns false if its steps run out. */
-bool allowance_match(struct allowance *allowance, struct account *account, struct text pattern, struct text channel,
-                     bool *matches);
+bool allowance_match(struct node_allowance *allowance, struct account *account, struct text pattern,
+                     struct text channel, bool *matches);
 
 /* Ends a message. Returns the subscriber that must go because of the shared debt, or NULL. */
-struct account *allowance_end(struct allowance *allowance, int64_t now_us);
+struct account *allowance_end(struct node_allowance *allowance, int64_t now_us);
 
 #endif

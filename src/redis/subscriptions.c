@@ -46,7 +46,7 @@ struct audience {
     struct tree topics[SUBSCRIPTION_KIND_COUNT]; /* of struct topic */
     struct forest forest;                        /* also for the trees of the sessions */
     size_t count;                                /* of all subscriptions */
-    struct allowance allowance;
+    struct node_allowance allowance;
     struct mailraft_buffer message; /* for tell() */
 };
 
@@ -404,7 +404,7 @@ static void disconnect_costly(struct session *session)
 
 /* Delivers a message if a pattern matches. The pattern's newest subscriber pays for the match. If it cannot, it is
  * disconnected, and the next one pays. Returns whether all that were asked could pay. */
-static bool deliver_by_pattern(struct allowance *allowance, struct item pattern, const struct delivery *delivery)
+static bool deliver_by_pattern(struct node_allowance *allowance, struct item pattern, const struct delivery *delivery)
 {
     const struct topic *topic = pointer_of(pattern);
     const struct subscription *payer = LIST_FIRST(&topic->subscriptions);
@@ -442,7 +442,7 @@ static void deliver(struct sessions *sessions, enum subscription_kind kind, cons
     if (kind == SUBSCRIPTION_SHARD || patterns->tally.count == 0)
         return;
     struct tree_reader reader = {.tree = patterns};
-    struct allowance *allowance = &sessions->audience->allowance;
+    struct node_allowance *allowance = &sessions->audience->allowance;
     bool is_paid = true;
     allowance_begin(allowance, delivery->channel, clock_now_us());
     for (size_t i = 0; i < patterns->tally.count;) {

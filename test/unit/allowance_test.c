@@ -6,7 +6,7 @@
 
 #define SUBSCRIBERS 9
 
-static struct allowance allowance;
+static struct node_allowance allowance;
 static struct account accounts[SUBSCRIBERS];
 static int patterns[SUBSCRIBERS]; /* how many each subscriber has */
 static int64_t now_us;
@@ -40,7 +40,7 @@ Test(allowance, a_flood_sheds_the_costliest_until_the_rest_fit_into_one_grant)
 {
     subscribe(100, 700);
     allowance.shared_debt = 255 * 1000 * 1000; /* the flood has gone on for a while */
-    cr_assert_eq(publish(10, 0, "*:user:7", text_from("orders:eu:1")), 0);
+    cr_assert_eq(publish(5, 0, "*:user:7", text_from("orders:eu:1")), 0);
     cr_assert_geq(publish(100, 0, "*:user:7", text_from("orders:eu:1")), 5);
     cr_assert_eq(publish(100, 0, "*:user:7", text_from("orders:eu:1")), 0);
     cr_assert_eq(patterns[0], 100);

@@ -378,9 +378,9 @@ Test(subscriptions, a_flood_disconnects_the_costliest_of_many_subscribers_with_m
         news_put(&(struct news){.out = &letter->news},
                  (struct report){REPORT_MESSAGE, text_from(i < 2000 ? FLOODED : "flood:last"), text_from("x")});
     hand_over(letter);
+    cr_assert_not_null(strstr(client_hears(other), "flood:last"));
     cr_assert(client_is_closing(costly[1]));
     cr_assert_not(client_is_closing(costly[0]) || client_is_closing(other));
-    cr_assert_not_null(strstr(client_hears(other), "flood:last"));
 }
 
 Test(subscriptions, counting_receivers_takes_steps_of_the_node_and_none_of_the_request)
