@@ -1,6 +1,6 @@
 # mailraft - a Raft server in C.
 #
-#   make            builds bin/mailraftd and bin/mailraft-relay
+#   make            builds bin/mailraftd, bin/mailraft-move and bin/mailraft-relay
 #   make run        installs missing packages, builds, and starts three nodes on this machine
 #   make test       installs missing packages, builds, and runs the usual tests (see test/README.md)
 #   make help       lists all other targets
@@ -31,7 +31,7 @@ export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 # These two need Lua, which is only in the programs that run scripts.
 LUA_LIBS := -Wl,--push-state,--as-needed -llua5.1-cjson -llua5.1-bitop -Wl,--pop-state
 # libJudy is linked statically, because a shared one may ignore the JudyMalloc() of src/data/dues.c.
-SIM_LIBS := -lxxhash -lsodium -l:libJudy.a $(LUA_LIBS) -lmd -lm
+SIM_LIBS := -lxxhash -lsodium -l:libJudy.a $(LUA_LIBS) -llzf -lmd -lm
 LIBS     := -ljson-c -lprotobuf-c -lssl -lcrypto -lhttp_parser -lsystemd $(SIM_LIBS)
 RAFT_LIBS := -lprotobuf-c -lssl -lcrypto -lxxhash -lsodium
 
@@ -41,7 +41,7 @@ objects   = $(patsubst %.c,$(B)/%.o,$(1))
 # libmailraftd.a. The linker takes an object from an archive only for functions that are still missing. So a program can
 # replace a part of the library by linking its own objects first. For example,
 # test/sim/sim_disk.c has all functions of src/base/disk.h, and src/base/disk.c stays out of the simulator.
-MAINS    := src/mailraftd/main.c src/relay/main.c
+MAINS    := src/mailraftd/main.c src/move/main.c src/relay/main.c
 RAFT_C   := $(wildcard $(patsubst %,src/%/*.c,raft mail storage net base))
 LIBRARY  := $(B)/libmailraftd.a $(B)/libmailraft.a
 PROTO_O  := $(B)/generated/raft_message.pb-c.o
@@ -70,17 +70,18 @@ CLUSTER_TESTS  := $(filter-out $(addprefix test/cluster/,preload.c counterd.c wr
 # sanitizers, because that program has none.
 RELEASE        := 3e199b5
 RELEASE_FOLDER := .build/releases/$(RELEASE)
+FIRST_FOLDER   := .build/releases/cadd401
 CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/release_test.c),$(CLUSTER_TESTS))
 # Criterion does not work with the thread sanitizer. There, test/check.h has the same macros with our own runner.
 CHECK_O  := $(if $(findstring thread,$(SANITIZE)),$(B)/test/check.o)
 CHECK_L  := $(if $(findstring thread,$(SANITIZE)),,-lcriterion)
 
-PROGRAMS := $(B)/mailraftd $(B)/mailraft-relay
+PROGRAMS := $(B)/mailraftd $(B)/mailraft-move $(B)/mailraft-relay
 
 # Debian packages for building and running, and the larger sets for tests, fuzzing, packaging and benchmarks.
 RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev libjson-c-dev libprotobuf-c-dev \
                  protobuf-c-compiler libxxhash-dev libsodium-dev libjudy-dev liblua5.1-0-dev lua-cjson-dev libmd-dev \
-                 lua-bitop-dev libssl-dev libhttp-parser-dev libsystemd-dev util-linux
+                 lua-bitop-dev libssl-dev libhttp-parser-dev libsystemd-dev liblzf-dev util-linux
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm \
                   python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl \
                   ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz
@@ -173,10 +174,11 @@ test-sim: $(B)/scenarios $(B)/sim
 test-cluster: programs $(B)/cluster $(B)/counterd $(B)/old/mailraftd $(B)/wrong/mailraftd $(B)/preload.so
 	@test/cluster/clients/install .build/clients
 	@test/cluster/unpack-tools .build/tools
-	@$(if $(SANITIZE)$(filter-out release/%,$(FILTER)),,$(MAKE_ALL) release-program)
+	@$(if $(SANITIZE)$(filter-out release/% moving/%,$(FILTER)),,$(MAKE_ALL) release-program)
 	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay COUNTERD=$(B)/counterd \
 	    MAILRAFTD_OLD=$(B)/old/mailraftd MAILRAFTD_WRONG=$(B)/wrong/mailraftd PRELOAD=$(B)/preload.so \
-	    MAILRAFTD_RELEASE=$(RELEASE_FOLDER)/mailraftd \
+	    MAILRAFTD_RELEASE=$(RELEASE_FOLDER)/mailraftd MAILRAFTD_FIRST=$(FIRST_FOLDER)/mailraftd \
+	    MAILRAFT_MOVE=$(B)/mailraft-move \
 	    CLIENTS=.build/clients test/run "tests with processes" $(B)/cluster.log $(B)/cluster -j$(CLUSTER_JOBS) \
 	    $(if $(FILTER),--filter '$(FILTER)')
 
@@ -188,6 +190,7 @@ test-failovers:
 
 release-program:
 	@test/cluster/releases/build $(RELEASE) $(RELEASE_FOLDER)
+	@test/cluster/releases/build $(notdir $(FIRST_FOLDER)) $(FIRST_FOLDER)
 
 # TEST_CHAOS_SECONDS limits the time with faults. Start and final checks take some more seconds.
 # TEST_CHAOS_TLS=1 draws only seeds with TLS, and 0 only those without.
@@ -225,6 +228,9 @@ $(B)/raft-alone: $(B)/libmailraft.a
 	    $(CC) $(LDFLAGS) -o $@ -x c - -x none -Wl,--whole-archive $< -Wl,--no-whole-archive $(RAFT_LIBS)
 
 $(B)/mailraftd: $(B)/src/mailraftd/main.o $(LIBRARY)
+	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+
+$(B)/mailraft-move: $(B)/src/move/main.o $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(B)/mailraft-relay: $(B)/src/relay/main.o $(LIBRARY)
@@ -298,7 +304,7 @@ FUZZ_TARGETS  := $(patsubst test/fuzz/%_fuzz.c,%,$(wildcard test/fuzz/*_fuzz.c))
 FUZZ_SECONDS   = $(or $(SECONDS),60)
 FUZZ_FLAGS    := -Isrc -Iinclude -Itest -I$(F)/generated -DMAILRAFT_VERSION='"$(VERSION)"' -std=c11 -D_GNU_SOURCE \
                  -pthread -O1 -g1 -fno-omit-frame-pointer -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all
-FUZZ_LIBRARY  := $(filter-out $(MAINS),$(wildcard src/*/*.c))
+FUZZ_LIBRARY  := $(filter-out $(MAINS) src/move/%,$(wildcard src/*/*.c))
 FUZZ_OWN      := $(filter-out %_fuzz.c %/seeds.c,$(wildcard test/fuzz/*.c)) test/transcript.c
 FUZZ_LIBRARY_O := $(patsubst %.c,$(F)/%.o,$(FUZZ_LIBRARY)) $(F)/generated/raft_message.pb-c.o
 FUZZ_OWN_O    := $(patsubst %.c,$(F)/%.o,$(FUZZ_OWN))
@@ -394,6 +400,7 @@ $(B)/%.o: %.c $(B)/flags
 -include $(shell find $(B) $(F) -name '*.d' 2>/dev/null)
 
 TO            = $(DESTDIR)$(PREFIX)
+MAN1_SECTIONS = Copying|Following a live Redis|The options of the mover
 MAN8_SECTIONS = Command line|The service|Stopping and upgrading
 MAN5_SECTIONS = Settings|Passwords|Certificates|Renewing them
 # $(call manual,PAGE,SUMMARY,SOURCES,SECTIONS) makes a man page from these sections of these pages of conf/manual.
@@ -405,10 +412,13 @@ install: programs
 	install -m 755 bin/cluster "$(TO)/bin/mailraft-cluster"
 	install -D -m 644 conf/completion.bash "$(TO)/share/bash-completion/completions/mailraftd"
 	@$(call manual,mailraftd.8,runs one node of a mailraft cluster,command-line install upgrading,$(MAN8_SECTIONS))
+	ln -sf mailraftd "$(TO)/share/bash-completion/completions/mailraft-move"
+	@$(call manual,mailraft-move.1,copies data between Redis and mailraft,moving-data,$(MAN1_SECTIONS))
 	@$(call manual,mailraft.json.5,the config of mailraftd,settings security,$(MAN5_SECTIONS))
+	install -D -m 644 -t "$(TO)/share/man/man1" $(B)/mailraft-move.1
 	install -D -m 644 -t "$(TO)/share/man/man8" $(B)/mailraftd.8
 	install -D -m 644 -t "$(TO)/share/man/man5" $(B)/mailraft.json.5
-	@rm $(B)/mailraftd.8 $(B)/mailraft.json.5
+	@rm $(B)/mailraft-move.1 $(B)/mailraftd.8 $(B)/mailraft.json.5
 	for file in README.md LICENSE \
 	    $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|cfg\|ya?ml\)' -print); do \
 	    install -D -m 644 $$file "$(TO)/share/doc/mailraft/$$file" || exit; done
@@ -433,10 +443,10 @@ test-package: deb
 	test/package .build/deb/mailraft_*.deb
 
 clean:
-	rm -rf .build bin/mailraftd bin/mailraft-relay
+	rm -rf .build bin/mailraftd bin/mailraft-move bin/mailraft-relay
 
 help:
-	@echo 'make                      build bin/mailraftd and bin/mailraft-relay'
+	@echo 'make                      build bin/mailraftd, bin/mailraft-move and bin/mailraft-relay'
 	@echo 'make run                  install missing packages, build, and start three nodes on this machine'
 	@echo 'make install PREFIX=dir   install programs and manuals (default: $(PREFIX)). DESTDIR=dir works, too.'
 	@echo 'make deb                  install missing packages, and build a Debian package in .build/deb'

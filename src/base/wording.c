@@ -8,6 +8,7 @@ static const struct wording GENERAL = {
     .cancel = "a request to cancel it",
     .recovery = "found a new cluster from a survivor",
     .trial = "command",
+    .old_log = "only the older program can read it",
 };
 
 static const struct wording *current = &GENERAL;

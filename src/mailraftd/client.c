@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -53,6 +54,33 @@ static bool fail(const struct node_client *client, struct mailraft_error *err)
     return false;
 }
 
+/* ---- Bytes ---- */
+
+/* With a limit of time, even a process that is only stopped and continued sees EINTR. */
+bool client_write(struct node_client *client, const void *bytes, size_t size, struct mailraft_error *err)
+{
+    for (size_t at = 0, written; at < size; at += written) {
+        errno = 0;
+        written = 0;
+        if (BIO_write_ex(client->io, (const uint8_t *)bytes + at, size - at, &written) != 1 && errno != EINTR)
+            return fail(client, err);
+    }
+    return true;
+}
+
+bool client_read(struct node_client *client, void *bytes, size_t size, size_t *got, struct mailraft_error *err)
+{
+    errno = 0;
+    *got = 0;
+    return BIO_read_ex(client->io, bytes, size, got) == 1 || errno == EINTR || fail(client, err);
+}
+
+bool client_has_input(struct node_client *client, int wait_ms)
+{
+    struct pollfd socket = {.fd = stream_fd(client->stream), .events = POLLIN};
+    return BIO_pending(client->io) > 0 || poll(&socket, 1, wait_ms) > 0;
+}
+
 /* ---- Commands ---- */
 
 static bool send_command(struct node_client *client, const char *const *words, struct mailraft_error *err)
@@ -64,9 +92,7 @@ static bool send_command(struct node_client *client, const char *const *words, s
     reply_put_array(&request, count);
     for (size_t i = 0; i < count; i++)
         reply_put_text(&request, words[i]);
-    bool good = true;
-    for (size_t at = 0, written = 0; good && at < request.size; at += written)
-        good = BIO_write_ex(client->io, request.bytes + at, request.size - at, &written) == 1 || fail(client, err);
+    bool good = client_write(client, request.bytes, request.size, err);
     buffer_fini(&request);
     return good;
 }
@@ -76,11 +102,8 @@ static bool receive(struct node_client *client, size_t size, struct mailraft_buf
 {
     uint8_t step[16 * 1024];
     for (size_t got; size > 0; size -= got) {
-        errno = 0;
-        got = 0;
-        /* With a limit of time, even a process that is only stopped and continued sees EINTR. */
-        if (BIO_read_ex(client->io, step, size < sizeof step ? size : sizeof step, &got) != 1 && errno != EINTR)
-            return fail(client, err);
+        if (!client_read(client, step, size < sizeof step ? size : sizeof step, &got, err))
+            return false;
         mailraft_buffer_put(bytes, step, got);
     }
     return true;
@@ -157,6 +180,8 @@ static bool shake_hands(struct node_client *client, struct mailraft_error *err)
         return fail(client, err);
     client->io = BIO_push(filter, client->io);
     BIO_get_ssl(filter, &client->session);
+    if (strspn(host, "0123456789.") < strlen(host) && strchr(host, ':') == NULL) /* hosted services need the name */
+        SSL_set_tlsext_host_name(client->session, host);
     return (SSL_set1_host(client->session, host) == 1 && SSL_connect(client->session) == 1) || fail(client, err);
 }
 
@@ -164,15 +189,18 @@ static bool log_in(struct node_client *client, struct mailraft_error *err)
 {
     struct client_reply reply = {.type = 0};
     bool good = true;
+    const char *user = client->settings.user;
     for (const char *const *next = client->settings.passwords; good && *next != NULL && reply.type != '+'; next++)
-        good = exchange(client, (const char *[]){"AUTH", *next, NULL}, &reply, err);
+        good =
+            exchange(client, (const char *[]){"AUTH", user != NULL ? user : *next, user != NULL ? *next : NULL, NULL},
+                     &reply, err);
     if (good && reply.type != '+')
         good = error_raise(err, &NETWORK_ERROR, "%s refused the login: %.200s", client->name, reply.bytes.bytes);
     buffer_fini(&reply.bytes);
     return good;
 }
 
-static bool open_connection(struct node_client *client, struct mailraft_error *err)
+bool client_connect(struct node_client *client, struct mailraft_error *err)
 {
     int wait_s = client->settings.timeout_s < CONNECT_S ? client->settings.timeout_s : CONNECT_S;
     int64_t wait_us = (int64_t)wait_s * 1000000;
@@ -203,7 +231,7 @@ bool client_ask(struct node_client *client, const char *const *words, struct cli
         if (err->os_errno == EAGAIN)
             return false;
     }
-    if (open_connection(client, err) && exchange(client, words, reply, err))
+    if (client_connect(client, err) && exchange(client, words, reply, err))
         return true;
     disconnect(client);
     return false;
@@ -216,7 +244,9 @@ static bool load_tls(struct node_client *client, struct mailraft_error *err)
     const struct client_settings *settings = &client->settings;
     const char *failed = NULL;
     SSL_CTX *tls = client->tls = SSL_CTX_new(TLS_client_method());
-    if (tls == NULL || SSL_CTX_load_verify_locations(tls, settings->authorities, NULL) != 1)
+    bool is_systems = strcmp(settings->authorities, CLIENT_SYSTEM_AUTHORITIES) == 0;
+    if (tls == NULL || (is_systems ? SSL_CTX_set_default_verify_paths(tls)
+                                   : SSL_CTX_load_verify_locations(tls, settings->authorities, NULL)) != 1)
         failed = settings->authorities;
     else if (settings->certificate != NULL && SSL_CTX_use_certificate_chain_file(tls, settings->certificate) != 1)
         failed = settings->certificate;

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/wording.h"
 #include "base/memory.h"
 #include "base/random.h"
 
@@ -132,9 +133,10 @@ bool segment_header_decode(const uint8_t *bytes, struct segment_header *header, 
     if (version != VERSION_PACKED && version != VERSION_ALIGNED)
         return error_raise(err, &DAMAGED_ERROR,
                            "it was written by %s mailraft: its format version is %" PRIu32
-                           ", but this one knows only the versions %u and %u",
-                           version > VERSION_ALIGNED ? "a newer" : "an older", version, VERSION_PACKED,
-                           VERSION_ALIGNED);
+                           ", but this one knows only the versions %u and %u%s%s",
+                           version > VERSION_ALIGNED ? "a newer" : "an older", version, VERSION_PACKED, VERSION_ALIGNED,
+                           version < VERSION_PACKED ? "; " : "",
+                           version < VERSION_PACKED ? wording_get()->old_log : "");
     *header = (struct segment_header){.number = bytes_get_u64(bytes + AT_NUMBER),
                                       .salt = bytes_get_u64(bytes + AT_SALT),
                                       .size = bytes_get_u64(bytes + AT_SIZE),

@@ -16,8 +16,7 @@ static int64_t wall_offset_ms(const struct store_call *call)
     return call->wall_offset_us / US_PER_MS - (call->wall_offset_us % US_PER_MS < 0);
 }
 
-/* Returns whether a key that gets this expiry is gone at once. EXPIRE with 0 seconds must remove it. */
-static bool is_due(const struct store_call *call, int64_t expiry_ms)
+bool store_is_due(const struct store_call *call, int64_t expiry_ms)
 {
     return expiry_ms <= now_ms(call);
 }
@@ -69,7 +68,7 @@ bool store_read_expiry(struct store_call *call, struct text argument, struct sto
 
 bool store_may_expire(struct store_call *call, const struct key *key, int64_t expiry_ms)
 {
-    if (is_due(call, expiry_ms) || key_expires(key))
+    if (store_is_due(call, expiry_ms) || key_expires(key))
         return true;
     size_t name_size = key_name(key).size, value_size = key_value_size(key);
     return store_may_grow(call, keyspace_bytes_of(name_size, value_size, true) -
@@ -78,7 +77,7 @@ bool store_may_expire(struct store_call *call, const struct key *key, int64_t ex
 
 void store_set_expiry(struct store_call *call, struct text name, struct key *key, int64_t expiry_ms)
 {
-    if (is_due(call, expiry_ms)) {
+    if (store_is_due(call, expiry_ms)) {
         store_remove(call, name);
         return;
     }

@@ -29,6 +29,9 @@ struct store_time_format { /* how a client writes a time */
 bool store_read_expiry(struct store_call *call, struct text argument, struct store_time_format format,
                        int64_t *expiry_ms);
 
+/* Returns whether a key that gets this expiry is gone at once. EXPIRE with 0 seconds must remove it. */
+bool store_is_due(const struct store_call *call, int64_t expiry_ms);
+
 /* Checks that there is room for a key's expiry. Returns false after putting an error. */
 bool store_may_expire(struct store_call *call, const struct key *key, int64_t expiry_ms);
 

@@ -165,18 +165,24 @@ static void side_remove(struct xstream *stream, uint64_t order, struct text name
 
 /* ---- Streams ---- */
 
+struct xstream xstream_of(struct collection *data)
+{
+    struct text head = tree_get(&data->side, HEAD_ORDER, NO_TEXT);
+    return (struct xstream){.data = data,
+                            .last_id = id_in_value(head, 0),
+                            .deleted_id_max = id_in_value(head, 2),
+                            .added = text_u64(head, 4),
+                            .last_number = text_u64(head, 5),
+                            .exists = !collection_is_empty(data)};
+}
+
 bool xstream_open(struct xstream *stream, struct store_call *call, struct text key)
 {
-    *stream = (struct xstream){.call = call, .key = key, .data = store_open(call, key, TYPE_STREAM)};
-    if (stream->data == NULL)
-        return false;
-    struct text head = side_get(stream, HEAD_ORDER, NO_TEXT);
-    stream->last_id = id_in_value(head, 0);
-    stream->deleted_id_max = id_in_value(head, 2);
-    stream->added = text_u64(head, 4);
-    stream->last_number = text_u64(head, 5);
-    stream->exists = !collection_is_empty(stream->data);
-    return true;
+    struct collection *data = store_open(call, key, TYPE_STREAM);
+    *stream = data != NULL ? xstream_of(data) : (struct xstream){.data = NULL};
+    stream->call = call;
+    stream->key = key;
+    return data != NULL;
 }
 
 void xstream_write_head(struct xstream *stream)
@@ -267,6 +273,14 @@ void xstream_add(struct xstream *stream, xid id, const struct text *fields, size
     stream->last_id = id;
     stream->added++;
     xstream_write_head(stream);
+}
+
+xid xstream_split(struct item entry, struct mailraft_buffer *fields)
+{
+    buffer_clear(fields);
+    for (struct text field; take_field(&entry.value, &field);)
+        mailraft_buffer_put(fields, &field, sizeof field);
+    return id_of(entry);
 }
 
 void xstream_remove(struct xstream *stream, struct ranks entries)
@@ -401,6 +415,11 @@ uint64_t xconsumer_find(const struct xgroup *group, struct text name)
 
 uint64_t xconsumer_see(const struct xgroup *group, struct text name)
 {
+    return xconsumer_see_at(group, name, xstream_now_ms(group->stream));
+}
+
+uint64_t xconsumer_see_at(const struct xgroup *group, struct text name, uint64_t seen_ms)
+{
     uint64_t consumer = xconsumer_find(group, name);
     if (consumer == 0) {
         consumer = new_number(group->stream);
@@ -408,7 +427,7 @@ uint64_t xconsumer_see(const struct xgroup *group, struct text name)
         side_put(group->stream, place.order, name_of(&place), name);
         group->stream->has_new_consumer = true;
     }
-    uint64_t value[] = {xstream_now_ms(group->stream), consumer};
+    uint64_t value[] = {seen_ms, consumer};
     side_put(group->stream, order_of(group, CONSUMERS), name, text_from_u64s(value, 2));
     return consumer;
 }

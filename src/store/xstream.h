@@ -74,6 +74,7 @@ void xid_put(struct store_call *call, xid id);
 /* ---- Streams ---- */
 
 bool xstream_open(struct xstream *stream, struct store_call *call, struct text key);
+struct xstream xstream_of(struct collection *data); /* has no call, so it can neither be saved nor answer */
 void xstream_write_head(struct xstream *stream);
 void xstream_keep(const struct xstream *stream, const char *event); /* as store_keep(), if the stream has changed */
 bool xstream_save(const struct xstream *stream, const char *event); /* checks the room first */
@@ -87,6 +88,9 @@ void xstream_add(struct xstream *stream, xid id, const struct text *fields, size
 void xstream_remove(struct xstream *stream, struct ranks entries);
 struct ranks xstream_entries(const struct xstream *stream, xid first, xid last);
 xid xstream_id_at(const struct xstream *stream, size_t rank); /* 0 if there is no such entry */
+
+/* Returns the id of an entry, and fills `fields` with a struct text for each of its fields and values. */
+xid xstream_split(struct item entry, struct mailraft_buffer *fields);
 
 /* ---- Groups ---- */
 
@@ -105,6 +109,7 @@ struct ranks xgroup_consumers(const struct xgroup *group);
 struct xconsumer xconsumer_at(const struct xgroup *group, size_t rank);
 uint64_t xconsumer_find(const struct xgroup *group, struct text name); /* returns its number, or 0 */
 uint64_t xconsumer_see(const struct xgroup *group, struct text name);  /* creates it if needed, and notes the time */
+uint64_t xconsumer_see_at(const struct xgroup *group, struct text name, uint64_t seen_ms);
 struct text xconsumer_name(const struct xgroup *group, uint64_t consumer);
 void xconsumer_remove(const struct xgroup *group, struct text name); /* with its pending entries; it must exist */
 

@@ -49,13 +49,13 @@ static const char *const GROWING[] = {
     "xrange x - +", "xrevrange x + -", "xread streams x 0", "xreadgroup group 1 c streams x 0", "xpending x 1 - + #",
     "xautoclaim x 1 d 0 0 count #", "xgroup delconsumer x 1 c", "xinfo consumers x 1", "xinfo groups x",
     "xinfo stream x full count #",
-    "incrbyfloat new 1e#", "hincrbyfloat new f 1e#"};
+    "dump l", "incrbyfloat new 1e#", "hincrbyfloat new f 1e#"};
 
 /* These count a fixed amount for each key or message. */
 static const char *const FIXED[] = {"pfadd new x", "pfcount new", "pfmerge new none", "publish c m"};
 
-/* These take one element, but share the code and the limit of the pops above. */
-static const char SINGLE_POPS[] = " blpop brpop ";
+/* The pops take one element, but share the code and the limit of those above. dump_test.c checks RESTORE's count. */
+static const char COUNTED_TOO[] = " blpop brpop restore ";
 
 /* clang-format on */
 
@@ -145,7 +145,7 @@ Test(work_table, every_operation_counts_its_work_or_is_known_to_need_no_count)
         counted[op_of(FIXED[i])]++;
     for (size_t op = 1; op <= STORE_OP_LAST; op++) {
         const char *name = STORE_OPERATIONS[op].name;
-        counted[op] += times_named(SINGLE_POPS, name);
+        counted[op] += times_named(COUNTED_TOO, name);
         cr_expect_eq(counted[op] + times_named(BOUNDED, name) + times_named(LIMITED_ELSEWHERE, name), 1,
                      "%s must be in exactly one list of this test", name);
         cr_expect_eq(store_op_is_costly((enum store_op)op), counted[op] > 0 && !STORE_OPERATIONS[op].read, "%s", name);

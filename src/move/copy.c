@@ -1,0 +1,177 @@
+#include "move/copy.h"
+
+#include <inttypes.h>
+#include <sys/stat.h>
+
+#include "base/clock.h"
+#include "data/keyspace.h"
+#include "mailraftd/draft.h"
+#include "move/fetch.h"
+#include "move/report.h"
+#include "move/sender.h"
+
+#define WRITE_BYTES (256 * 1024)
+
+static struct choice choose(const struct plan *plan, struct rdb_sink next)
+{
+    bool follows = plan->task != TASK_COPY;
+    return (struct choice){plan, next, .now_ms = follows ? INT64_MIN : clock_wall_us() / 1000};
+}
+
+static void report_copy(const struct choice *choice, const struct spool *spool, uint64_t kept, int64_t began_us)
+{
+    report_line("Copied keys=%" PRIu64 " kept=%" PRIu64 " expired=%" PRIu64 " left_out=%" PRIu64 " seconds=%.1f",
+                choice->keys - kept, kept, choice->expired, choice->lacks + spool->lacks,
+                (double)(clock_now_us() - began_us) / 1e6);
+}
+
+/* ---- Checking ---- */
+
+static bool check(const struct plan *plan, const struct spool *spool, struct rdb_sink next, struct mailraft_error *err)
+{
+    struct choice choice = choose(plan, next);
+    choice.names_lacks = true;
+    if (!spool_read(spool, "Checking", &choice, err))
+        return false;
+    return plan->leaves_out || choice.lacks + spool->lacks == 0 ||
+           error_raise(
+               err, &SERVER_ERROR,
+               "Nothing was written, because %s has data that mailraft cannot hold. --leave-out copies the rest",
+               spool->name);
+}
+
+bool copy_check(const struct plan *plan, const struct spool *spool, struct mailraft_error *err)
+{
+    return check(plan, spool, (struct rdb_sink){.context = NULL}, err);
+}
+
+static bool ask_exists(void *context, const struct rdb_key *key, struct mailraft_error *err)
+{
+    struct pipeline *pipeline = context;
+    (void)err; /* the remote has it */
+    pipeline_put(pipeline, key, MEANS_EXISTS, (struct text[]){text_from("EXISTS"), key->name}, 2);
+    return !pipeline->remote->failed;
+}
+
+static bool ignore_part(void *context, const struct rdb_part *part, struct mailraft_error *err)
+{
+    (void)context, (void)part, (void)err;
+    return true;
+}
+
+static bool check_target(const struct plan *plan, const struct spool *spool, struct remote *target)
+{
+    bool is_empty = true;
+    for (uint64_t database = 0; database < DATABASE_COUNT; database++)
+        is_empty &= !fetch_select(target, database);
+    if (target->failed || is_empty || plan->conflict != CONFLICT_REFUSE)
+        return !target->failed && copy_check(plan, spool, target->err);
+    struct pipeline pipeline = {.remote = target, .existing = "Exists already"};
+    bool good = check(plan, spool, (struct rdb_sink){&pipeline, ask_exists, ignore_part, NULL, NULL}, target->err);
+    target->failed |= !good;
+    return pipeline_finish(&pipeline) &&
+           (pipeline.existing_count == 0 ||
+            error_raise(target->err, &SERVER_ERROR,
+                        "Nothing was written, because %s has %" PRIu64 " of the keys already. Use --replace or --keep",
+                        target->name, pipeline.existing_count));
+}
+
+/* ---- Into a server ---- */
+
+static bool send_keys(const struct plan *plan, const struct spool *spool, struct remote *target,
+                      int64_t (*date_of)(int64_t), int64_t began_us)
+{
+    struct pipeline pipeline = {.remote = target, .existing = "Kept"};
+    struct sender sender = {.pipeline = &pipeline, .keeps = plan->conflict == CONFLICT_KEEP, .date_of = date_of};
+    struct choice choice = choose(plan, sender_sink(&sender));
+    target->failed |= !spool_read(spool, "Copying", &choice, target->err);
+    sender_fini(&sender);
+    if (!pipeline_finish(&pipeline))
+        return error_prefix(target->err, "The copy is not complete");
+    report_copy(&choice, spool, pipeline.existing_count, began_us);
+    return true;
+}
+
+bool copy_all(const struct plan *plan, const struct spool *spool, struct remote *target, int64_t (*date_of)(int64_t))
+{
+    return send_keys(plan, spool, target, date_of, clock_now_us());
+}
+
+static bool copy_to_server(const struct plan *plan, struct spool *spool, struct mailraft_error *err)
+{
+    int64_t began_us = clock_now_us();
+    struct remote target;
+    remote_open(&target, &plan->target.server, err); /* at once, because fetching can take long */
+    remote_say(&target, "PING");
+    remote_expect(&target);
+    remote_close(&target);
+    if (target.failed || !fetch(plan, &plan->source, spool, err))
+        return false;
+    remote_open(&target, &plan->target.server, err);
+    bool good = check_target(plan, spool, &target) && send_keys(plan, spool, &target, NULL, began_us);
+    remote_close(&target);
+    return good;
+}
+
+/* ---- Into a file ---- */
+
+struct filing {
+    struct rdb_writer writer; /* first, so that both are the context of the same sink */
+    struct draft draft;
+};
+
+static bool write_out(struct filing *filing, struct mailraft_error *err)
+{
+    bool good = draft_write(&filing->draft, filing->writer.out.bytes, filing->writer.out.size, err);
+    buffer_clear(&filing->writer.out);
+    return good;
+}
+
+static bool end_filed_key(void *context, struct mailraft_error *err)
+{
+    struct filing *filing = context;
+    return rdb_writer_sink(&filing->writer).end(&filing->writer, err) &&
+           (filing->writer.out.size < WRITE_BYTES || write_out(filing, err));
+}
+
+static bool write_file(const struct plan *plan, struct spool *spool, struct filing *filing, struct mailraft_error *err)
+{
+    int64_t began_us = clock_now_us();
+    if (!fetch(plan, &plan->source, spool, err) || !copy_check(plan, spool, err))
+        return false;
+    struct choice choice = choose(plan, rdb_writer_sink(&filing->writer));
+    choice.next.end = end_filed_key;
+    rdb_writer_begin_file(&filing->writer);
+    if (!spool_read(spool, "Copying", &choice, err))
+        return false;
+    rdb_writer_end_file(&filing->writer);
+    if (!write_out(filing, err) || !draft_sync(&filing->draft, err) || !draft_publish(&filing->draft, err))
+        return false;
+    report_copy(&choice, spool, 0, began_us);
+    return true;
+}
+
+static bool copy_to_file(const struct plan *plan, struct spool *spool, struct mailraft_error *err)
+{
+    const char *path = plan->target.path;
+    struct filing filing = {.writer.is_file = false};
+    struct stat status;
+    if (text_equals(text_from(path), text_from("-")) || (stat(path, &status) == 0 && !S_ISREG(status.st_mode)))
+        return error_raise(err, &STORAGE_ERROR, "%s is not a plain file", path);
+    if (stat(path, &status) == 0 && plan->conflict != CONFLICT_REPLACE)
+        return error_raise(err, &STORAGE_ERROR, "Nothing was written, because %s exists. Use --replace", path);
+    if (!draft_open(&filing.draft, path, 0600, err))
+        return false;
+    bool good = write_file(plan, spool, &filing, err);
+    draft_close(&filing.draft);
+    rdb_writer_fini(&filing.writer);
+    return good;
+}
+
+bool copy(const struct plan *plan, struct mailraft_error *err)
+{
+    struct spool spool = {.fd = -1};
+    bool good = (plan->target.path != NULL ? copy_to_file : copy_to_server)(plan, &spool, err);
+    spool_close(&spool);
+    return good;
+}

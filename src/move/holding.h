@@ -1,0 +1,19 @@
+/* holding.h - keeps keys from expiring in the target while it follows a source.
+ *
+ * The target lags. So a key could expire there just before the command arrives that has prolonged it in the source. To
+ * prevent that, each date is moved millions of years ahead: it is *held*. The source sends a DEL when a key expires.
+ * At the switch, all dates are moved back. */
+#ifndef MOVE_HOLDING_H
+#define MOVE_HOLDING_H
+
+#include "move/remote.h"
+
+int64_t holding_date(int64_t date_ms);
+
+/* Appends a command of the source to `out`, with its expiry held. now_ms: for a relative time, as Redis 6 sends it. */
+void holding_put(struct mailraft_buffer *out, const struct text *words, size_t count, int64_t now_ms);
+
+/* Moves all held dates back. It may be repeated after an error. */
+void holding_release(struct remote *target);
+
+#endif

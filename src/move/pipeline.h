@@ -1,0 +1,46 @@
+/* pipeline.h - sends commands about keys to a server, many at a time, and looks at their answers later.
+ *
+ * Errors:    those of the remote. An answer that is an error fails the remote, and the message names the key. */
+#ifndef MOVE_PIPELINE_H
+#define MOVE_PIPELINE_H
+
+#include "move/remote.h"
+#include "rdb/sink.h"
+
+/* What the answer to a command can mean. */
+enum meaning {
+    MEANS_NOTHING,
+    MEANS_EXISTS, /* of EXISTS */
+    MEANS_STORED  /* of SET NX, RESTORE and RENAMENX: a refusal says that the key exists */
+};
+
+/* The caller sets the first two fields, and leaves the rest zero. */
+struct pipeline {
+    struct remote *remote;
+    const char *existing; /* the event that is reported for each key that exists */
+
+    uint64_t existing_count;
+
+    bool has_selected;
+    uint64_t database;
+    struct mailraft_buffer gathered, sent; /* a struct question and a name for each command without an answer */
+
+    /* The command that pipeline_extend() builds. */
+    const char *command;
+    struct mailraft_buffer words, subject;
+    size_t word_count;
+};
+
+/* Sends a command in a key's database. */
+void pipeline_put(struct pipeline *pipeline, const struct rdb_key *key, enum meaning meaning, const struct text *words,
+                  size_t count);
+
+/* Adds words to a command such as MSET or RPUSH, which is sent when it is large, or when another command follows.
+ * first: NULL, or the word that follows the command's name. */
+void pipeline_extend(struct pipeline *pipeline, const struct rdb_key *key, const char *command,
+                     const struct text *first, const struct text *words, size_t count);
+
+bool pipeline_finish(
+    struct pipeline *pipeline); /* waits for all answers, and frees the memory. Returns false after an error */
+
+#endif

@@ -1,0 +1,38 @@
+/* plan.h - the command line of mailraft-move. */
+#ifndef MOVE_PLAN_H
+#define MOVE_PLAN_H
+
+#include "mailraftd/client.h"
+#include "mailraftd/secret_file.h"
+
+enum task { TASK_COPY, TASK_COMPARE, TASK_FOLLOW, TASK_SWITCH, TASK_HELP, TASK_VERSION };
+enum conflict { CONFLICT_REFUSE, CONFLICT_REPLACE, CONFLICT_KEEP }; /* what to do if the target has a key already */
+
+/* The source or the target. It points into itself, so it must not be copied. */
+struct side {
+    const char *path; /* of a file; NULL: it is a server */
+    struct client_settings server;
+    char name[ADDRESS_TEXT_MAX]; /* of the server, for messages */
+    char user[256];
+    struct secret_file passwords;
+};
+
+struct plan {
+    enum task task;
+    struct side source, target;
+    enum conflict conflict;
+    uint32_t databases;  /* a bit for each that is chosen; 0: all */
+    const char *pattern; /* NULL: all keys are chosen */
+    bool leaves_out;     /* what mailraft cannot hold is no error */
+    bool scans;          /* PSYNC is not tried */
+    int64_t tolerance_ms;
+};
+
+extern const char PLAN_USAGE[];
+
+/* Raises CONFIG_ERROR. No message shows a password. */
+bool plan_read(struct plan *plan, int argc, char **argv, struct mailraft_error *err);
+
+const char *side_name(const struct side *side);
+
+#endif

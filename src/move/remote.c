@@ -1,0 +1,154 @@
+#include "move/remote.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "resp/number.h"
+#include "resp/reply.h"
+
+#define READ_BYTES     (256 * 1024)
+#define LINE_BYTES_MAX 65536
+
+void remote_open(struct remote *remote, const struct client_settings *settings, struct mailraft_error *err)
+{
+    *remote = (struct remote){.client = client_new(settings, err), .err = err};
+    address_format(&settings->address, remote->name, sizeof remote->name);
+    remote->failed = remote->client == NULL || !client_connect(remote->client, err);
+}
+
+void remote_close(struct remote *remote)
+{
+    client_free(remote->client);
+    remote->client = NULL;
+    buffer_fini(&remote->out);
+    buffer_fini(&remote->in);
+}
+
+/* ---- Requests ---- */
+
+void remote_put(struct remote *remote, const struct text *words, size_t count)
+{
+    reply_put_array(&remote->out, count);
+    for (size_t i = 0; i < count; i++)
+        reply_put_bulk(&remote->out, words[i].bytes, words[i].size);
+}
+
+void remote_say(struct remote *remote, const char *format, ...)
+{
+    char line[256], *rest = line;
+    struct text words[sizeof line];
+    size_t count = 0;
+    va_list values;
+    va_start(values, format);
+    vsnprintf(line, sizeof line, format, values);
+    va_end(values);
+    while (rest != NULL)
+        words[count++] = text_from(strsep(&rest, " "));
+    remote_put(remote, words, count);
+}
+
+void remote_flush(struct remote *remote)
+{
+    remote->failed = remote->failed || !client_write(remote->client, remote->out.bytes, remote->out.size, remote->err);
+    buffer_clear(&remote->out);
+}
+
+/* ---- Bytes ---- */
+
+struct text remote_peek(struct remote *remote, size_t least)
+{
+    static uint8_t step[READ_BYTES];
+    struct mailraft_buffer *in = &remote->in;
+    if (remote->out.size > 0)
+        remote_flush(remote);
+    if (in->size - remote->at < least && remote->at > 0) {
+        memmove(in->bytes, in->bytes + remote->at, in->size -= remote->at);
+        remote->at = 0;
+    }
+    for (size_t got; in->size - remote->at < least && !remote->failed;) {
+        remote->failed = !client_read(remote->client, step, sizeof step, &got, remote->err);
+        mailraft_buffer_put(in, step, got);
+    }
+    return remote->failed ? (struct text){NULL, 0} : (struct text){in->bytes + remote->at, in->size - remote->at};
+}
+
+void remote_pass(struct remote *remote, size_t size)
+{
+    remote->at += remote->failed ? 0 : size;
+    remote->taken += size;
+}
+
+bool remote_has_input(struct remote *remote, int wait_ms)
+{
+    remote_flush(remote);
+    return !remote->failed && (remote->at < remote->in.size || client_has_input(remote->client, wait_ms));
+}
+
+static void refuse_protocol(struct remote *remote)
+{
+    remote->failed = remote->failed || !error_raise(remote->err, &SERVER_ERROR, "%s does not speak RESP", remote->name);
+}
+
+struct text remote_take_line(struct remote *remote)
+{
+    for (size_t least = 1; !remote->failed;) {
+        struct text bytes = remote_peek(remote, least);
+        const uint8_t *end = bytes.size > 0 ? memchr(bytes.bytes, '\n', bytes.size) : NULL;
+        least = end == NULL ? bytes.size + 1 : 1;
+        if (least > LINE_BYTES_MAX)
+            refuse_protocol(remote);
+        if (end == NULL)
+            continue;
+        remote_pass(remote, (size_t)(end + 1 - bytes.bytes));
+        if (end - bytes.bytes > 1)
+            return (struct text){bytes.bytes, (size_t)(end - 1 - bytes.bytes)};
+    }
+    return (struct text){NULL, 0};
+}
+
+/* ---- Replies ---- */
+
+struct answer remote_take(struct remote *remote)
+{
+    struct text line = remote_take_line(remote);
+    if (remote->failed)
+        return (struct answer){.type = 0};
+    struct answer answer = {.type = (char)line.bytes[0], .text = {line.bytes + 1, line.size - 1}};
+    if (answer.type == '+' || answer.type == '-')
+        return answer;
+    if ((answer.type != ':' && answer.type != '$' && answer.type != '*') || !number_read(answer.text, &answer.number))
+        refuse_protocol(remote);
+    answer.text.size = 0;
+    if (answer.type == '$' && answer.number >= 0) {
+        answer.text = (struct text){remote_peek(remote, (size_t)answer.number + 2).bytes, (size_t)answer.number};
+        remote_pass(remote, answer.text.size + 2);
+    }
+    return remote->failed ? (struct answer){.type = 0} : answer;
+}
+
+void remote_refuse(struct remote *remote, const char *about, struct text error)
+{
+    static const char *const PASSING[] = {"CLUSTERDOWN", "UNCERTAIN", "LOADING", "NOMASTERLINK"};
+    const struct mailraft_error_class *class = &SERVER_ERROR;
+    for (size_t i = 0; i < sizeof PASSING / sizeof *PASSING; i++)
+        class = text_begins(error, PASSING[i]) ? &NETWORK_ERROR : class;
+    remote->failed = remote->failed || !error_raise(remote->err, class, "%s has refused %s: %.*s", remote->name, about,
+                                                    (int)error.size, (const char *)error.bytes);
+}
+
+struct answer remote_expect(struct remote *remote)
+{
+    struct answer answer = remote_take(remote);
+    if (answer.type == '-')
+        remote_refuse(remote, "a command", answer.text);
+    return remote->failed ? (struct answer){.type = 0} : answer;
+}
+
+int64_t remote_info(struct remote *remote, const char *section, const char *name)
+{
+    remote_say(remote, "INFO %s", section);
+    struct text info = remote_expect(remote).text;
+    const char *found = info.size > 0 ? memmem(info.bytes, info.size, name, strlen(name)) : NULL;
+    return found != NULL ? strtoll(found + strlen(name), NULL, 10) : -1; /* a line end follows the bulk */
+}

@@ -1,0 +1,52 @@
+/* remote.h - a connection to any server that speaks RESP2, for many requests at a time.
+ *
+ * Errors:    the first one stays in `err`, and sets `failed`. From then on nothing is sent, and all replies are empty.
+ *            NETWORK_ERROR means that another attempt may succeed. SERVER_ERROR is a refusal that stays. */
+#ifndef MOVE_REMOTE_H
+#define MOVE_REMOTE_H
+
+#include "mailraftd/client.h"
+#include "resp/text.h"
+
+struct remote {
+    struct node_client *client;
+    char name[ADDRESS_TEXT_MAX];
+    struct mailraft_buffer out; /* requests that remote_flush() will send */
+    struct mailraft_buffer in;
+    size_t at;      /* the bytes of `in` before this are used */
+    uint64_t taken; /* all bytes that were ever used */
+    struct mailraft_error *err;
+    bool failed;
+};
+
+/* A reply. The elements of an array follow as replies of their own. */
+struct answer {
+    char type;        /* as in RESP; 0 after an error */
+    int64_t number;   /* of an integer; the size of an array or a bulk, which is -1 for a null */
+    struct text text; /* of a bulk, a status or an error; valid until the next call for this remote */
+};
+
+void remote_open(struct remote *remote, const struct client_settings *settings, struct mailraft_error *err);
+void remote_close(struct remote *remote); /* harmless if it is closed, or all zeros */
+
+/* Both add a request to `out`. The format of the second yields words with single spaces between them. */
+void remote_put(struct remote *remote, const struct text *words, size_t count);
+void remote_say(struct remote *remote, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void remote_flush(struct remote *remote);
+
+/* All of these first send what is in `out`. */
+struct answer remote_take(struct remote *remote);
+struct answer remote_expect(struct remote *remote);           /* a reply that is an error fails the remote */
+struct text remote_take_line(struct remote *remote);          /* without its end; passes over empty ones */
+struct text remote_peek(struct remote *remote, size_t least); /* returns all bytes that have come, but at least these */
+bool remote_has_input(struct remote *remote, int wait_ms);
+
+void remote_pass(struct remote *remote, size_t size); /* uses bytes that remote_peek() has returned */
+
+/* Fails the remote because the server has answered with an error. about: what was refused. */
+void remote_refuse(struct remote *remote, const char *about, struct text error);
+
+/* Asks for a section of INFO, and returns the number behind a name such as "db0:keys=", or -1. */
+int64_t remote_info(struct remote *remote, const char *section, const char *name);
+
+#endif

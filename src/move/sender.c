@@ -1,0 +1,158 @@
+#include "move/sender.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/bytes.h"
+#include "move/stream_sender.h"
+
+#define SMALL_BYTES (128 * 1024)
+#define WORD        text_from
+
+static void put(struct sender *sender, enum meaning meaning, const struct text *words, size_t count)
+{
+    pipeline_put(sender->pipeline, &sender->key, meaning, words, count);
+}
+
+/* The name depends on the key alone. So a second run replaces what an interrupted one has left. */
+static struct text begin_large(struct sender *sender)
+{
+    struct text name = sender->key.name;
+    snprintf(sender->temporary, sizeof sender->temporary, "mailraft-move:part:%016" PRIx64,
+             bytes_checksum(name.bytes, name.size));
+    sender->is_large = true;
+    put(sender, MEANS_NOTHING, (struct text[]){WORD("DEL"), WORD(sender->temporary)}, 2);
+    return WORD(sender->temporary);
+}
+
+static void end_large(struct sender *sender)
+{
+    char digits[RDB_DIGITS_MAX];
+    struct text temporary = WORD(sender->temporary), date = rdb_digits(digits, sender->key.expiry_ms);
+    if (sender->key.expiry_ms != RDB_STAYS)
+        put(sender, MEANS_NOTHING, (struct text[]){WORD("PEXPIREAT"), temporary, date}, 3);
+    put(sender, MEANS_STORED, (struct text[]){WORD(sender->keeps ? "RENAMENX" : "RENAME"), temporary, sender->key.name},
+        3);
+    put(sender, MEANS_NOTHING, (struct text[]){WORD("DEL"), temporary}, 2);
+}
+
+/* ---- Strings ---- */
+
+static void send_small_string(struct sender *sender, struct text value)
+{
+    static const char MSET[] = "MSET";
+    char digits[RDB_DIGITS_MAX];
+    struct text words[6] = {WORD("SET"), sender->key.name, value};
+    size_t count = 3;
+    if (sender->keeps)
+        words[count++] = WORD("NX");
+    if (sender->key.expiry_ms != RDB_STAYS) {
+        words[count++] = WORD("PXAT");
+        words[count++] = rdb_digits(digits, sender->key.expiry_ms);
+    }
+    if (count == 3)
+        pipeline_extend(sender->pipeline, &sender->key, MSET, NULL, words + 1, 2);
+    else
+        put(sender, MEANS_STORED, words, count);
+}
+
+static void send_large_string(struct sender *sender, struct text value)
+{
+    struct text temporary = begin_large(sender);
+    for (size_t at = 0; at < value.size; at += SMALL_BYTES) {
+        struct text piece = {value.bytes + at, value.size - at < SMALL_BYTES ? value.size - at : SMALL_BYTES};
+        put(sender, MEANS_NOTHING, (struct text[]){WORD("APPEND"), temporary, piece}, 3);
+    }
+}
+
+/* ---- Collections ---- */
+
+static struct text end_payload(struct sender *sender)
+{
+    struct rdb_sink sink = rdb_writer_sink(&sender->writer);
+    sink.end(sink.context, NULL);
+    return (struct text){sender->writer.out.bytes, sender->writer.out.size};
+}
+
+static void send_small_collection(struct sender *sender, struct text payload)
+{
+    char digits[RDB_DIGITS_MAX];
+    struct text date = rdb_digits(digits, sender->key.expiry_ms != RDB_STAYS ? sender->key.expiry_ms : 0);
+    struct text words[] = {WORD("RESTORE"), sender->key.name, date, payload, WORD("ABSTTL"), WORD("REPLACE")};
+    put(sender, MEANS_STORED, words, sender->keeps ? 5 : 6);
+}
+
+static void send_element(struct sender *sender, const struct rdb_part *element)
+{
+    static const char *const COMMANDS[] = {
+        [RDB_LIST] = "RPUSH", [RDB_SET] = "SADD", [RDB_HASH] = "HSET", [RDB_ZSET] = "ZADD"};
+    enum rdb_type type = sender->key.type;
+    char score[32];
+    struct text words[] = {element->name, element->value}, temporary = WORD(sender->temporary);
+    if (type == RDB_ZSET) {
+        words[0] = (struct text){(uint8_t *)score, (size_t)snprintf(score, sizeof score, "%.17g", element->score)};
+        words[1] = element->name;
+    }
+    pipeline_extend(sender->pipeline, &sender->key, COMMANDS[type], &temporary, words, type >= RDB_HASH ? 2 : 1);
+}
+
+/* Gathers a payload. If it becomes large, it is the beginning of the key, and commands add the other elements. */
+static void take_collected(struct sender *sender, const struct rdb_part *part)
+{
+    struct rdb_sink sink = rdb_writer_sink(&sender->writer);
+    sink.part(sink.context, part, NULL);
+    if (sender->key.type == RDB_STREAM || sender->writer.out.size <= SMALL_BYTES)
+        return;
+    struct text temporary = begin_large(sender);
+    put(sender, MEANS_NOTHING, (struct text[]){WORD("RESTORE"), temporary, WORD("0"), end_payload(sender)}, 4);
+}
+
+/* ---- The sink ---- */
+
+static bool begin(void *context, const struct rdb_key *key, struct mailraft_error *err)
+{
+    struct sender *sender = context;
+    struct rdb_sink sink = rdb_writer_sink(&sender->writer);
+    sender->key = *key;
+    if (sender->date_of != NULL && key->expiry_ms != RDB_STAYS)
+        sender->key.expiry_ms = sender->date_of(key->expiry_ms);
+    sender->is_large = false;
+    buffer_clear(&sender->writer.out);
+    return sink.begin(sink.context, key, err);
+}
+
+static bool take_part(void *context, const struct rdb_part *part, struct mailraft_error *err)
+{
+    struct sender *sender = context;
+    (void)err; /* the remote has it */
+    if (sender->key.type == RDB_STRING)
+        (part->name.size <= SMALL_BYTES ? send_small_string : send_large_string)(sender, part->name);
+    else
+        (sender->is_large ? send_element : take_collected)(sender, part);
+    return !sender->pipeline->remote->failed;
+}
+
+static bool end(void *context, struct mailraft_error *err)
+{
+    struct sender *sender = context;
+    if (sender->key.type != RDB_STRING && !sender->is_large) {
+        struct text payload = end_payload(sender);
+        if (sender->key.type != RDB_STREAM || payload.size <= SMALL_BYTES)
+            send_small_collection(sender, payload);
+        else if (!stream_send(sender->pipeline, &sender->key, begin_large(sender), payload, err))
+            return false;
+    }
+    if (sender->is_large)
+        end_large(sender);
+    return !sender->pipeline->remote->failed;
+}
+
+struct rdb_sink sender_sink(struct sender *sender)
+{
+    return (struct rdb_sink){.context = sender, .begin = begin, .part = take_part, .end = end};
+}
+
+void sender_fini(struct sender *sender)
+{
+    rdb_writer_fini(&sender->writer);
+}

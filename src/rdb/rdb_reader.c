@@ -1,0 +1,331 @@
+#include "rdb/rdb_reader.h"
+
+#include <inttypes.h>
+#include <math.h>
+#include <stdlib.h>
+
+#include "base/bytes.h"
+#include "rdb/packed.h"
+#include "rdb/stream_reader.h"
+
+#define HEAD_BYTES      9
+#define SCORE_BYTES_MAX 255
+#define PLAIN_NODE      1 /* of a list: it holds one large element. The other kind holds a listpack */
+
+struct rdb_reading {
+    struct rdb_input *input;
+    const struct rdb_sink *sink;
+    struct rdb_key key;
+    struct mailraft_buffer key_name, name, value;
+};
+
+/* ---- Elements ---- */
+
+static void show(const struct rdb_reading *reading, struct rdb_part element)
+{
+    struct rdb_input *input = reading->input;
+    if (isnan(element.score))
+        rdb_input_refuse(input, "a score is not a number");
+    input->failed = input->failed || !reading->sink->part(reading->sink->context, &element, input->err);
+}
+
+static double parse_score(struct text text)
+{
+    char copy[SCORE_BYTES_MAX + 1] = "", *end;
+    if (text.size == 0 || text.size > SCORE_BYTES_MAX)
+        return NAN;
+    memcpy(copy, text.bytes, text.size);
+    double score = strtod(copy, &end);
+    return end == copy + text.size ? score : NAN;
+}
+
+static double take_score(struct rdb_input *input, enum rdb_encoding encoding)
+{
+    uint8_t text[SCORE_BYTES_MAX];
+    uint64_t number = rdb_take_number(input, encoding == RDB_AS_ZSET_2 ? 8 : 1);
+    double score;
+    memcpy(&score, &number, sizeof score);
+    if (encoding == RDB_AS_ZSET_2)
+        return score;
+    if (number >= 253) /* in place of a length */
+        return number == 253 ? NAN : number == 254 ? INFINITY : -INFINITY;
+    rdb_take(input, text, number);
+    return parse_score((struct text){text, number});
+}
+
+static void read_plain(struct rdb_reading *reading, enum rdb_encoding encoding)
+{
+    struct rdb_input *input = reading->input;
+    for (uint64_t left = encoding == RDB_AS_STRING ? 1 : rdb_take_length(input); left > 0 && !input->failed; left--) {
+        struct rdb_part element = {RDB_ELEMENT, .name = rdb_take_string(input, &reading->name)};
+        if (reading->key.type == RDB_HASH)
+            element.value = rdb_take_string(input, &reading->value);
+        if (reading->key.type == RDB_ZSET)
+            element.score = take_score(input, encoding);
+        show(reading, element);
+    }
+}
+
+static void read_packed(struct rdb_reading *reading, enum packed_form form)
+{
+    char name[RDB_DIGITS_MAX], value[RDB_DIGITS_MAX];
+    struct packed packed = packed_open(reading->input, form, rdb_take_string(reading->input, &reading->name));
+    while (packed_has_more(&packed)) {
+        struct rdb_part element = {RDB_ELEMENT, .name = packed_take(&packed, name)};
+        if (reading->key.type == RDB_HASH)
+            element.value = packed_take(&packed, value);
+        if (reading->key.type == RDB_ZSET)
+            element.score = parse_score(packed_take(&packed, value));
+        show(reading, element);
+    }
+}
+
+static void read_nodes(struct rdb_reading *reading, enum packed_form form)
+{
+    struct rdb_input *input = reading->input;
+    for (uint64_t left = rdb_take_length(input); left > 0 && !input->failed; left--)
+        if (form == PACKED_LISTPACK && rdb_take_length(input) == PLAIN_NODE)
+            read_plain(reading, RDB_AS_STRING);
+        else
+            read_packed(reading, form);
+}
+
+/* ---- What we cannot hold ---- */
+
+static void report_lack(const struct rdb_reading *reading, const struct rdb_key *key, const char *what)
+{
+    struct rdb_input *input = reading->input;
+    input->failed = input->failed || !reading->sink->lack(reading->sink->context, key, what, input->err);
+}
+
+/* A module writes its number, and then fields, each behind its kind. The kind 0 ends them. */
+static void skip_module(struct rdb_reading *reading)
+{
+    enum { SIGNED = 1, UNSIGNED, FLOAT, DOUBLE, STRING };
+    struct rdb_input *input = reading->input;
+    rdb_take_length(input);
+    for (uint64_t kind; (kind = rdb_take_length(input)) != 0;)
+        if (kind == SIGNED || kind == UNSIGNED)
+            rdb_take_length(input);
+        else if (kind == FLOAT || kind == DOUBLE)
+            rdb_take_number(input, kind == FLOAT ? 4 : 8);
+        else if (kind == STRING)
+            rdb_take_string(input, &reading->value);
+        else
+            rdb_input_refuse(input, "the data of a module have an unknown form");
+}
+
+static void skip_expiring_hash(struct rdb_reading *reading, enum rdb_encoding encoding)
+{
+    struct rdb_input *input = reading->input;
+    bool is_valkeys = input->version == RDB_VERSION_VALKEY;
+    if (encoding >= RDB_AS_HASH_EXPIRING_2)
+        rdb_take_number(input, 8);
+    if (encoding == RDB_AS_HASH_EXPIRING_LISTPACK || encoding == RDB_AS_HASH_EXPIRING_LISTPACK_2) {
+        rdb_take_string(input, &reading->value);
+        return;
+    }
+    for (uint64_t left = rdb_take_length(input); left > 0 && !input->failed; left--) {
+        if (!is_valkeys)
+            rdb_take_length(input);
+        rdb_take_string(input, &reading->name);
+        rdb_take_string(input, &reading->value);
+        if (is_valkeys)
+            rdb_take_number(input, 8);
+    }
+}
+
+/* ---- Values ---- */
+
+enum layout { UNKNOWN, PLAIN, PACKED, NODES, STREAM, MODULE, EXPIRING };
+
+static const struct encoding {
+    enum layout layout;
+    enum rdb_type type;
+    enum packed_form form;
+} ENCODINGS[RDB_AS_STREAM_5 + 1] = {
+    [RDB_AS_STRING] = {PLAIN, RDB_STRING, 0},
+    [RDB_AS_LIST] = {PLAIN, RDB_LIST, 0},
+    [RDB_AS_LIST_ZIPLIST] = {PACKED, RDB_LIST, PACKED_ZIPLIST},
+    [RDB_AS_LIST_QUICKLIST] = {NODES, RDB_LIST, PACKED_ZIPLIST},
+    [RDB_AS_LIST_QUICKLIST_2] = {NODES, RDB_LIST, PACKED_LISTPACK},
+    [RDB_AS_SET] = {PLAIN, RDB_SET, 0},
+    [RDB_AS_SET_INTSET] = {PACKED, RDB_SET, PACKED_INTSET},
+    [RDB_AS_SET_LISTPACK] = {PACKED, RDB_SET, PACKED_LISTPACK},
+    [RDB_AS_HASH] = {PLAIN, RDB_HASH, 0},
+    [RDB_AS_HASH_ZIPMAP] = {PACKED, RDB_HASH, PACKED_ZIPMAP},
+    [RDB_AS_HASH_ZIPLIST] = {PACKED, RDB_HASH, PACKED_ZIPLIST},
+    [RDB_AS_HASH_LISTPACK] = {PACKED, RDB_HASH, PACKED_LISTPACK},
+    [RDB_AS_ZSET] = {PLAIN, RDB_ZSET, 0},
+    [RDB_AS_ZSET_2] = {PLAIN, RDB_ZSET, 0},
+    [RDB_AS_ZSET_ZIPLIST] = {PACKED, RDB_ZSET, PACKED_ZIPLIST},
+    [RDB_AS_ZSET_LISTPACK] = {PACKED, RDB_ZSET, PACKED_LISTPACK},
+    [RDB_AS_STREAM] = {STREAM, RDB_STREAM, 0},
+    [RDB_AS_STREAM_2] = {STREAM, RDB_STREAM, 0},
+    [RDB_AS_STREAM_3] = {STREAM, RDB_STREAM, 0},
+    [RDB_AS_STREAM_4] = {STREAM, RDB_STREAM, 0},
+    [RDB_AS_STREAM_5] = {STREAM, RDB_STREAM, 0},
+    [RDB_AS_MODULE_2] = {.layout = MODULE},
+    [RDB_AS_HASH_EXPIRING] = {.layout = EXPIRING},
+    [RDB_AS_HASH_EXPIRING_LISTPACK] = {.layout = EXPIRING},
+    [RDB_AS_HASH_EXPIRING_2] = {.layout = EXPIRING},
+    [RDB_AS_HASH_EXPIRING_LISTPACK_2] = {.layout = EXPIRING},
+};
+
+static enum layout layout_of(const struct rdb_input *input, uint64_t encoding)
+{
+    uint64_t last = input->version == RDB_VERSION_VALKEY ? RDB_AS_HASH_EXPIRING : RDB_AS_STREAM_5;
+    return encoding <= last ? ENCODINGS[encoding].layout : UNKNOWN;
+}
+
+static void read_parts(struct rdb_reading *reading, enum rdb_encoding encoding)
+{
+    const struct encoding *row = &ENCODINGS[encoding];
+    const struct rdb_sink *sink = reading->sink;
+    struct rdb_input *input = reading->input;
+    reading->key.type = row->type;
+    input->failed = input->failed || !sink->begin(sink->context, &reading->key, input->err);
+    if (row->layout == PLAIN)
+        read_plain(reading, encoding);
+    else if (row->layout == PACKED)
+        read_packed(reading, row->form);
+    else if (row->layout == NODES)
+        read_nodes(reading, row->form);
+    else
+        rdb_read_stream(input, encoding, sink);
+    input->failed = input->failed || !sink->end(sink->context, input->err);
+}
+
+static void read_value(struct rdb_reading *reading, uint64_t encoding)
+{
+    switch (layout_of(reading->input, encoding)) {
+    case UNKNOWN:
+        rdb_input_refuse(reading->input, "it has a record of the unknown type %" PRIu64, encoding);
+        break;
+    case MODULE:
+        report_lack(reading, &reading->key, "a value of a module");
+        skip_module(reading);
+        break;
+    case EXPIRING:
+        report_lack(reading, &reading->key, "a hash with fields that expire");
+        skip_expiring_hash(reading, (enum rdb_encoding)encoding);
+        break;
+    default:
+        read_parts(reading, (enum rdb_encoding)encoding);
+    }
+}
+
+static bool finish(struct rdb_reading *reading)
+{
+    buffer_fini(&reading->key_name);
+    buffer_fini(&reading->name);
+    buffer_fini(&reading->value);
+    return !reading->input->failed;
+}
+
+/* ---- Files ---- */
+
+static bool is_known(uint64_t version)
+{
+    return (version >= 1 && version <= RDB_VERSION_REDIS) || version == RDB_VERSION_VALKEY;
+}
+
+static void read_head(struct rdb_input *input)
+{
+    char head[HEAD_BYTES + 1] = "";
+    rdb_take(input, head, HEAD_BYTES);
+    const char *digits = strncmp(head, "REDIS", 5) == 0 ? head + 5 : strncmp(head, "VALKEY", 6) == 0 ? head + 6 : head;
+    if (digits == head || digits + strspn(digits, "0123456789") != head + HEAD_BYTES)
+        rdb_input_refuse(input, "it is not an RDB file");
+    input->version = (uint32_t)strtoul(digits, NULL, 10);
+    if (!is_known(input->version))
+        rdb_input_refuse(input, "it has the unknown version %" PRIu32 " of RDB", input->version);
+}
+
+static void skip_lengths(struct rdb_input *input, int count)
+{
+    for (int i = 0; i < count; i++)
+        rdb_take_length(input);
+}
+
+static void read_record(struct rdb_reading *reading, uint64_t first)
+{
+    struct rdb_input *input = reading->input;
+    switch (first) {
+    case RDB_SELECT:
+        reading->key.database = rdb_take_length(input);
+        break;
+    case RDB_EXPIRY_MS:
+        reading->key.expiry_ms = (int64_t)rdb_take_number(input, 8);
+        break;
+    case RDB_EXPIRY_S:
+        reading->key.expiry_ms = 1000 * (int64_t)rdb_take_number(input, 4);
+        break;
+    case RDB_IDLE:
+    case RDB_RESIZE:
+    case RDB_SLOT_INFO:
+        skip_lengths(input, first == RDB_IDLE ? 1 : first == RDB_RESIZE ? 2 : 3);
+        break;
+    case RDB_FREQUENCY:
+        rdb_take_number(input, 1);
+        break;
+    case RDB_AUX:
+        rdb_take_string(input, &reading->name);
+        rdb_take_string(input, &reading->value);
+        break;
+    case RDB_FUNCTION:
+        report_lack(reading, NULL, "a library of functions");
+        rdb_take_string(input, &reading->value);
+        break;
+    case RDB_MODULE_AUX:
+        report_lack(reading, NULL, "the state of a module");
+        skip_module(reading);
+        break;
+    default:
+        if (layout_of(input, first) != UNKNOWN)
+            reading->key.name = rdb_take_string(input, &reading->key_name);
+        read_value(reading, first);
+        reading->key.expiry_ms = RDB_STAYS;
+    }
+}
+
+bool rdb_read_file(struct rdb_input *input, const struct rdb_sink *sink)
+{
+    struct rdb_reading reading = {input, sink, .key.expiry_ms = RDB_STAYS};
+    read_head(input);
+    for (uint64_t first; (first = rdb_take_number(input, 1)) != RDB_EOF && !input->failed;)
+        read_record(&reading, first);
+    uint64_t found = input->failed ? 0 : rdb_input_checksum(input);
+    uint64_t written = input->version >= 5 ? rdb_take_number(input, 8) : 0;
+    if (written != 0 && written != found)
+        rdb_input_refuse(input, "its checksum is wrong");
+    return finish(&reading);
+}
+
+/* ---- Payloads ---- */
+
+static uint32_t version_of(struct text payload)
+{
+    return bytes_get_u32(payload.bytes + payload.size - RDB_FOOTER_BYTES) & UINT16_MAX;
+}
+
+bool rdb_is_payload(struct text payload)
+{
+    return payload.size >= RDB_FOOTER_BYTES && is_known(version_of(payload)) &&
+           rdb_checksum(0, payload.bytes, payload.size - 8) == bytes_get_u64(payload.bytes + payload.size - 8);
+}
+
+bool rdb_read_payload(struct text payload, struct rdb_key key, uint64_t *unpacked_left, const struct rdb_sink *sink,
+                      struct mailraft_error *err)
+{
+    struct rdb_input input = {.left = {payload.bytes, payload.size - RDB_FOOTER_BYTES},
+                              .unpacked_left = *unpacked_left,
+                              .err = err,
+                              .version = version_of(payload)};
+    struct rdb_reading reading = {&input, sink, .key = key};
+    read_value(&reading, rdb_take_number(&input, 1));
+    if (input.left.size > 0)
+        rdb_input_refuse(&input, "it has bytes behind its value");
+    *unpacked_left = input.unpacked_left;
+    return finish(&reading);
+}

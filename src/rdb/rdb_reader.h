@@ -1,0 +1,23 @@
+/* rdb_reader.h - reads what Redis up to 8.8 and Valkey up to 9 write (format.h), and feeds it to a sink.
+ *
+ * Checks:    the bytes may come from anybody. The checksum of a file is checked at its end, so a caller that must not act
+ *            on a damaged file reads it twice. The reader does not notice if a name occurs twice, and passes an empty
+ *            collection on.
+ * Errors:    DAMAGED_ERROR, whose message lacks the name of the input; FULL_ERROR (input.h); and those of the sink. */
+#ifndef RDB_RDB_READER_H
+#define RDB_RDB_READER_H
+
+#include "rdb/input.h"
+
+/* Reads a file. input: has only a way to refill, `unpacked_left` and `err`. */
+bool rdb_read_file(struct rdb_input *input, const struct rdb_sink *sink);
+
+/* Returns whether a payload of DUMP has a version that we read, and the right checksum. */
+bool rdb_is_payload(struct text payload);
+
+/* Reads a payload that rdb_is_payload() has accepted. key: its type does not matter.
+ * *unpacked_left: as in struct rdb_input; the call subtracts from it. */
+bool rdb_read_payload(struct text payload, struct rdb_key key, uint64_t *unpacked_left, const struct rdb_sink *sink,
+                      struct mailraft_error *err);
+
+#endif

@@ -1,0 +1,41 @@
+/* rdb_writer.h - a sink that writes RDB (format.h) in the version of Redis 7.0, which all later servers read, too.
+ *
+ * The writer appends to `out`. Its owner may take the bytes out between two keys. The memory holds a whole key, because
+ * RDB begins a collection with its count. Collections get their plain encodings, and a server packs them as it loads
+ * them. No call fails. */
+#ifndef RDB_RDB_WRITER_H
+#define RDB_RDB_WRITER_H
+
+#include "rdb/packed.h"
+
+/* A count that is inserted into a buffer when all that it counts has been written behind its place. */
+struct rdb_count {
+    size_t at;
+    uint64_t count;
+};
+
+/* Begins as zeros. Then each key becomes a payload of DUMP, unless rdb_writer_begin_file() is called. */
+struct rdb_writer {
+    struct mailraft_buffer out;
+
+    /* Only rdb_writer.c uses the rest. */
+    bool is_file;
+    uint64_t checksum, database; /* of the file so far; that it has selected last */
+    size_t began;                /* in `out`: the present key */
+    enum rdb_type type;
+    struct rdb_count items; /* elements, or a stream's nodes and then its groups */
+
+    struct listpack names, entries; /* of a stream's present node */
+    rdb_id first_id, node_id;
+    uint64_t length, node_length;
+    struct rdb_count pending, owned;  /* of the present group, in `out`; of its present consumer, in `consumers` */
+    struct mailraft_buffer consumers; /* of the present group */
+    uint64_t consumer_count;
+};
+
+struct rdb_sink rdb_writer_sink(struct rdb_writer *writer); /* has no `lack` */
+void rdb_writer_begin_file(struct rdb_writer *writer);
+void rdb_writer_end_file(struct rdb_writer *writer);
+void rdb_writer_fini(struct rdb_writer *writer);
+
+#endif

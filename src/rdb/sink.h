@@ -1,0 +1,62 @@
+/* sink.h - keys as a row of *parts*, and the receiver of such rows. Everything that reads keys feeds a sink, and
+ * everything that writes them is one. So a large collection passes through in little memory.
+ *
+ *     type                 parts
+ *     string               one ELEMENT, whose name is the value
+ *     list, set            an ELEMENT for each
+ *     hash, sorted set     an ELEMENT for each, with its value or score
+ *     stream               an ENTRY for each, by rising id, and the HEAD. Then for each GROUP its CONSUMERs, each of them
+ *                          followed by its PENDING entries
+ *
+ * Ownership: a key is borrowed until `end` has returned, and a part for one call.
+ * Errors:    a call that returns false has raised an error. No further call follows, not even `end`. */
+#ifndef RDB_SINK_H
+#define RDB_SINK_H
+
+#include "base/error.h"
+#include "resp/text.h"
+
+#define RDB_STAYS   INT64_MAX  /* in place of an expiry */
+#define RDB_UNKNOWN UINT64_MAX /* in place of the number of entries that a group has read */
+
+__extension__ typedef unsigned __int128 rdb_id; /* of a stream's entry: its time, and below it its sequence number */
+
+enum rdb_type { RDB_STRING, RDB_LIST, RDB_SET, RDB_HASH, RDB_ZSET, RDB_STREAM };
+
+struct rdb_key {
+    uint64_t database;
+    struct text name;
+    enum rdb_type type;
+    int64_t expiry_ms; /* since 1970, or RDB_STAYS */
+};
+
+enum rdb_part_kind { RDB_ELEMENT, RDB_ENTRY, RDB_HEAD, RDB_GROUP, RDB_CONSUMER, RDB_PENDING };
+
+struct rdb_part {
+    enum rdb_part_kind kind;
+    struct text name, value;   /* ELEMENT: both; GROUP and CONSUMER: the name */
+    double score;              /* ELEMENT; never NaN */
+    rdb_id id;                 /* ENTRY and PENDING: its own; HEAD and GROUP: the last one added or delivered */
+    rdb_id deleted_id;         /* HEAD: the highest one that XDEL has removed */
+    const struct text *fields; /* ENTRY: names and values in turn */
+    uint64_t count;            /* ENTRY: of these texts; HEAD: entries ever added; GROUP: read; PENDING: deliveries */
+    uint64_t time_ms;          /* CONSUMER: when it was seen; PENDING: when it was delivered */
+};
+
+struct rdb_sink {
+    void *context;
+    bool (*begin)(void *context, const struct rdb_key *key, struct mailraft_error *err);
+    bool (*part)(void *context, const struct rdb_part *part, struct mailraft_error *err);
+    bool (*end)(void *context, struct mailraft_error *err);
+
+    /* Takes the place of the three above for something that mailraft cannot hold, such as "a value of a module".
+     * key: has no type; NULL if the thing is no key. */
+    bool (*lack)(void *context, const struct rdb_key *key, const char *what, struct mailraft_error *err);
+};
+
+static inline rdb_id rdb_id_of(uint64_t ms, uint64_t sequence)
+{
+    return (rdb_id)ms << 64 | sequence;
+}
+
+#endif

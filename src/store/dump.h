@@ -1,0 +1,12 @@
+/* dump.h - DUMP and RESTORE, and keys as the parts of rdb/sink.h. */
+#ifndef STORE_DUMP_H
+#define STORE_DUMP_H
+
+#include "data/keyspace.h"
+#include "rdb/sink.h"
+
+/* Feeds a key to a sink. shown: its database and expiry; the rest is filled in. Returns false if the sink fails. */
+bool dump_show(struct databases *databases, const struct key *key, struct rdb_key shown, const struct rdb_sink *sink,
+               struct mailraft_error *err);
+
+#endif

@@ -1,0 +1,361 @@
+"""moving.py TEST FOLDER NODE-PORT SPARE-PORT... - tests of mailraft-move, DUMP and RESTORE, for moving_test.c.
+
+The caller runs a cluster, and restarts a node when this script prints "step: kill ...". Both sides are compared with
+plain commands, so that the mover's own comparison is tested and not trusted."""
+import contextlib
+import json
+import os
+import random
+import shutil
+import subprocess
+import sys
+import tarfile
+import threading
+import time
+
+import redis
+
+TEST, FOLDER, NODE, *SPARE = sys.argv[1:]
+WAIT_S = 25  # less than PROCESS_WAIT_MS
+FAR_MS = 4102444800000  # the year 2100
+SERVERS = {
+    "redis7": shutil.which("redis-check-rdb"),  # the same program as redis-server
+    "redis8": os.path.abspath(os.environ["CLIENTS"] + "/redis/bin/redis-server"),
+    "valkey9": os.path.abspath(os.environ["CLIENTS"] + "/valkey/bin/valkey-server"),
+}
+draw = random.Random(1)
+
+
+# ---- Servers and the mover ----
+
+def step(text):
+    print("step:", text, flush=True)
+
+
+def wait_for(what, holds):
+    step("await " + what)
+    deadline = time.monotonic() + WAIT_S
+    while True:
+        with contextlib.suppress(redis.RedisError):
+            if holds():
+                return
+        assert time.monotonic() < deadline, "waited in vain for " + what
+        time.sleep(0.02)
+
+
+def start(*arguments, **options):
+    return subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *arguments], **options)
+
+
+class Server:
+    """A connection that returns replies as they are."""
+
+    def __init__(self, port, password=None):
+        self.port, self.url = port, f"redis://127.0.0.1:{port}"
+        self.connection = redis.Connection(port=int(port), host="127.0.0.1", password=password)
+
+    def __call__(self, *words):
+        self.connection.send_packed_command([b"".join(self.connection.pack_command(*words))])
+        return self.connection.read_response()
+
+
+def start_server(kind, *options, password=None):
+    port, program = SPARE.pop(), f"{FOLDER}/{kind}/redis-server"
+    if not os.path.exists(program):
+        os.mkdir(os.path.dirname(program))
+        os.symlink(SERVERS[kind], program)
+    start(program, "--bind", "127.0.0.1", "--port", port, "--dir", FOLDER, "--dbfilename", f"{port}.rdb", "--save", "",
+          "--repl-diskless-sync-delay", "0", *options, stdout=subprocess.DEVNULL)
+    server = Server(port, password)
+    wait_for(kind, lambda: server("PING"))
+    return server
+
+
+def move(*arguments, status=0, **environment):
+    step("mailraft-move " + " ".join(arguments))
+    result = subprocess.run([os.environ["MAILRAFT_MOVE"], *arguments], env={**os.environ, **environment}, text=True,
+                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    assert result.returncode == status, result.stdout
+    return result.stdout
+
+
+# ---- Data ----
+
+def word():
+    """Returns a text or a number, of a kind that one of RDB's encodings treats specially."""
+    if draw.random() < 0.4:
+        return b"%d" % (draw.choice([1, -1]) * draw.getrandbits(draw.choice([3, 7, 12, 15, 23, 31, 40, 63])))
+    size = draw.choice([0, 1, 5, 5, 20, 63, 64, 300])
+    return draw.randbytes(size) if draw.random() < 0.5 else b"ab" * size
+
+
+def add_stream(server, key, size):
+    ids = [f"{1 + i // 3 * 70000}-{i % 3 * 2 ** 62}" for i in range(size + 5)]
+    for i, each in enumerate(ids):
+        server("XADD", key, each, *(["f", word()] if i % 4 else [word(), word(), "g", "x" * 300]))
+    for group in ("busy", "idle"):
+        server("XGROUP", "CREATE", key, group, 0)
+    server("XGROUP", "CREATECONSUMER", key, "idle", "nobody")
+    for consumer in ("a", "b\n", "a"):
+        server("XREADGROUP", "GROUP", "busy", consumer, "COUNT", size // 3 + 2, "STREAMS", key, ">")
+    server("XCLAIM", key, "busy", "c", 0, ids[2])
+    server("XDEL", key, ids[3], ids[-1])
+    server("XTRIM", key, "MINID", ids[1] if size > 1 else "9999999999")
+
+
+def fill(server, sizes):
+    step("fill")
+    for database, size in enumerate(sizes):
+        server("SELECT", database * 3)
+        name = b"%d \r\n\xff:" % size
+        server("SET", name + b"string", draw.randbytes(150 * size) + word(), "PXAT", FAR_MS)
+        server("SET", name + b"plain", word())
+        server("SET", name + b"number", -300 * size)
+        server("RPUSH", name + b"list", *[word() for _ in range(size)], b"x" * 20 * size)
+        server("SADD", name + b"set", *[word() for _ in range(size)])
+        server("SADD", name + b"integers", *[draw.getrandbits(min(size + 9, 62)) - 500 for _ in range(size)])
+        server("HSET", name + b"hash", *[word() for _ in range(2 * size)])
+        scores = ["inf", "-inf", 0, 3, -2.5, 0.1, 1e300]
+        server("ZADD", name + b"zset", *[each for _ in range(size) for each in (draw.choice(scores), word())])
+        server("PEXPIREAT", name + b"zset", FAR_MS + 77000)
+        server("PFADD", name + b"counted", *range(size))
+        add_stream(server, name + b"stream", size)
+    server("SELECT", 0)
+
+
+def fields(row):
+    return dict(zip(row[::2], row[1::2]))
+
+
+def picture_of_stream(server, key):
+    head = fields(server("XINFO", "STREAM", key))
+    groups = [(group[b"name"], group[b"last-delivered-id"],
+               [fields(each)[b"name"] for each in server("XINFO", "CONSUMERS", key, group[b"name"])],
+               [(each[0], each[1], each[3]) for each in server("XPENDING", key, group[b"name"], "-", "+", 10 ** 6)])
+              for group in map(fields, server("XINFO", "GROUPS", key))]
+    return (server("XRANGE", key, "-", "+"), groups,
+            [head[name] for name in (b"last-generated-id", b"max-deleted-entry-id", b"entries-added")])
+
+
+def picture(server):
+    """Returns all data. Dates are rounded to 10 seconds, because mailraft keeps them by the cluster's own clock."""
+    readers = {b"string": lambda key: server("GET", key),
+               b"list": lambda key: server("LRANGE", key, 0, -1),
+               b"set": lambda key: sorted(server("SMEMBERS", key)),
+               b"hash": lambda key: fields(server("HGETALL", key)),
+               b"zset": lambda key: {k: float(v) for k, v in fields(server("ZRANGE", key, 0, -1, "WITHSCORES")).items()},
+               b"stream": lambda key: picture_of_stream(server, key)}
+    data = {}
+    for database in reversed(range(16)):
+        server("SELECT", database)
+        for key in server("KEYS", "*"):
+            data[database, key] = readers[server("TYPE", key)](key), round(server("PEXPIRETIME", key), -4)
+    return data
+
+
+def assert_holds(server, expected):
+    step("compare")
+    found = picture(server)
+    assert found.keys() == expected.keys(), found.keys() ^ expected.keys()
+    for key in expected:
+        assert found[key] == expected[key], f"{key}: {str(found[key])[:500]} is not {str(expected[key])[:500]}"
+
+
+# ---- The tests ----
+
+def go_there_and_back(kind):
+    origin, back = start_server(kind), start_server(kind, "--sanitize-dump-payload", "yes")
+    fill(origin, [1, 7, 200, 2000])
+    data = picture(origin)
+    assert f"Copied keys={len(data)} " in move(origin.url, node.url)
+    assert_holds(node, data)
+    assert " differences=0 " in move("--compare", origin.url, node.url)
+    move(node.url, back.url)
+    assert_holds(back, data)
+    move("--scan", origin.url, f"{FOLDER}/{SPARE[-1]}.rdb")
+    assert_holds(start_server(kind, "--sanitize-dump-payload", "yes"), data)
+    node("FLUSHALL")
+    for database in (0, 3, 6):
+        origin("SELECT", database)
+        origin("MIGRATE", "127.0.0.1", NODE, "", database, 1000 * WAIT_S, "KEYS", *origin("KEYS", "*"))
+    found = picture(node)
+    assert {key: found[key][0] for key in found} == {key: data[key][0] for key in data if key[0] < 9}
+
+
+def data_of_redis_7_goes_there_and_back():
+    go_there_and_back("redis7")
+
+
+def data_of_redis_8_goes_there_and_back():
+    go_there_and_back("redis8")
+
+
+def data_of_valkey_9_goes_there_and_back():
+    go_there_and_back("valkey9")
+
+
+def what_we_cannot_hold_is_named_before_anything_is_written():
+    for kind in ("redis8", "valkey9"):
+        origin = start_server(kind)
+        origin("SET", "plain", kind)
+        for key, size in (("small", 1), ("large", 1000)):
+            origin("HSET", key, *range(2 * size))
+            origin("HEXPIRE", key, 1000, "FIELDS", 1, 0)
+        origin("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() return 1 end)")
+        for options in ([], ["--scan"]):
+            said = move(*options, origin.url, node.url, status=1)
+            assert 'expire: db=0 key="small"' in said and 'expire: db=0 key="large"' in said, said
+            assert "Nothing was written" in said and node("DBSIZE") == 0
+        assert "Copied keys=1 kept=0 expired=0 left_out=3 " in move("--leave-out", origin.url, node.url)
+        assert node("GETDEL", "plain") == kind.encode()
+
+
+def keys_are_chosen_kept_and_compared():
+    origin = start_server("redis7", "--requirepass", "p@ss", "--repl-diskless-sync", "no", password="p@ss")
+    secret = {"MAILRAFT_SOURCE_PASSWORD": "p@ss"}
+    origin("MSET", "a", 1, "b", 2, "c", 3, "other", 4)
+    origin("RPUSH", "l", *[b"%0100d" % i for i in range(3000)])
+    origin("SADD", "s", "x")
+    origin("SELECT", 1)
+    origin("SET", "a", 5)
+    node("MSET", "b", "newer", "l", "newer", "s", "newer")
+    assert "NOAUTH" in move(origin.url, node.url, status=1)
+    said = move(origin.url.replace("//", "//:p%40ss@"), node.url, status=1)
+    assert 'Exists already: db=0 key="b"' in said and "has 3 of the keys" in said and node("DBSIZE") == 3, said
+    said = move("--keep", "--db", "0", "--match", "?", origin.url, node.url, **secret)
+    assert "Copied keys=2 kept=3 " in said and all(f'Kept: db=0 key="{key}"' in said for key in "bls"), said
+    assert node("MGET", "a", "b", "l", "s") == [b"1", b"newer", b"newer", b"newer"] and node("DBSIZE") == 5
+    node("EXPIRE", "c", 1000)
+    node("SET", "new\n", 1)
+    said = move("--compare", origin.url, node.url, status=1, **secret)
+    for line in ('values differ: db=0 key="b"', 'types differ: db=0 key="l"', 'expiries differ: db=0 key="c"',
+                 'source: db=0 key="other"', 'source: db=1 key="a"', r'target: db=0 key="new\x0a"', "differences=7 "):
+        assert line in said, said
+    node("DEL", "new\n")
+    move("--replace", origin.url, node.url, **secret)
+    assert_holds(node, picture(origin))
+
+
+def a_backup_is_a_source_and_a_damaged_file_is_none():
+    backup, file = FOLDER + "/backup.snap", FOLDER + "/data.rdb"
+    fill(node, [1, 300])
+    data = picture(node)
+    subprocess.run([os.environ["MAILRAFTD"], "--backup", backup, "--node", "127.0.0.1:" + NODE], check=True)
+    move(backup, file)
+    assert "exists" in move(backup, file, status=1)
+    node("FLUSHALL")
+    with open(file, "rb") as whole, open(file + ".bad", "wb") as damaged:
+        damaged.write(whole.read().replace(b"plain", b"plane"))
+    assert "checksum is wrong" in move(file + ".bad", node.url, status=1) and node("DBSIZE") == 0
+    move(file, node.url)
+    assert_holds(node, data)
+
+
+def write_until(server, stopped):
+    """Writes commands that must not be repeated, and prolongs a lock that would expire in a target that lags."""
+    count = 0
+    while not stopped.wait(0.002):
+        count += 1
+        server("SELECT", count % 2)
+        server("EVAL", "redis.call('INCR', 'count'); redis.call('RPUSH', 'jobs', ARGV[1])", 0, count)
+        server("XADD", "events", "*", "n", count)
+        server("XREADGROUP", "GROUP", "g", "c", "STREAMS", "events", ">")
+        server("SET", "brief", 1, "PX", 1)
+        server("PEXPIRE", "lock", 1500)
+    for database in (0, 1):
+        server("SELECT", database)
+        server("DEL", "brief")
+        server("PEXPIREAT", "lock", FAR_MS)
+
+
+def follow(kind):
+    origin = start_server(kind, "--repl-backlog-size", "64mb")
+    fill(origin, [3])
+    for database in (1, 0):
+        origin("SELECT", database)
+        origin("XGROUP", "CREATE", "events", "g", 0, "MKSTREAM")
+    origin("SET", "lock", "mine", "PX", 1500)
+    stopped = threading.Event()
+    writer = threading.Thread(target=write_until, args=(Server(origin.port), stopped), daemon=True)
+    writer.start()
+
+    def catch_up():
+        count = int(origin("GET", "count") or 0) + 20
+        wait_for("the writes", lambda: int(node("GET", "count") or 0) >= count)
+
+    mover = start(os.environ["MAILRAFT_MOVE"], "--follow", origin.url, node.url)
+    for victim in ("the leader", "node 1"):
+        catch_up()
+        step("kill " + victim)
+        sys.stdin.readline()
+    catch_up()
+    mover.kill()
+    mover.wait()
+    began = time.monotonic()
+    wait_for("the lock's lifetime", lambda: time.monotonic() > began + 1.6)
+    mover = start(os.environ["MAILRAFT_MOVE"], "--follow", origin.url, node.url)
+    catch_up()
+    stopped.set()
+    writer.join()
+    assert "Switched" in move("--switch", origin.url, node.url)
+    assert mover.wait(WAIT_S) == 0
+    assert_holds(node, picture(origin))
+
+
+def redis_7_is_followed_through_failures():
+    follow("redis7")
+
+
+def redis_8_is_followed_through_failures():
+    follow("redis8")
+
+
+def a_command_that_we_lack_stops_the_following():
+    origin = start_server("redis7")
+    assert "Run --follow first" in move("--switch", origin.url, node.url, status=1)
+    node("SET", "a", 1)
+    assert "needs an empty target" in move("--follow", origin.url, node.url, status=1)
+    node("DEL", "a")
+    origin("SET", "a", 2)
+    mover = start(os.environ["MAILRAFT_MOVE"], "--follow", origin.url, node.url, stderr=subprocess.PIPE, text=True)
+    wait_for("the copy", lambda: node("GET", "a") == b"2")
+    origin("SWAPDB", 0, 1)
+    assert "unknown command 'swapdb'" in mover.communicate(timeout=WAIT_S)[1].lower() and mover.returncode == 1
+    assert node("GET", "a") == b"2"
+
+
+def the_data_of_cadd401_moves_out_of_its_program():
+    with tarfile.open("test/cluster/releases/cadd401.tar.gz") as archive:
+        archive.extractall(FOLDER)
+    old = FOLDER + "/cadd401"
+    members = [{"id": i, "peer": "127.0.0.1:" + SPARE.pop(), "client": "127.0.0.1:" + SPARE.pop()} for i in (1, 2, 3)]
+    for i in (1, 2, 3):
+        with open(f"{old}/node{i}.json") as file:
+            config = json.load(file)
+        config["cluster"]["members"] = members
+        with open(f"{old}/node{i}.json", "w") as file:
+            json.dump(config, file)
+    refusal = subprocess.run([os.environ["MAILRAFTD"], old + "/node1.json"], text=True, capture_output=True).stderr
+    assert "mailraft-move" in refusal and "moving-data.md" in refusal, refusal
+    for i in (1, 2, 3):
+        start(os.environ["MAILRAFTD_FIRST"], f"{old}/node{i}.json", stdout=subprocess.DEVNULL)
+    origin = Server(members[0]["client"].split(":")[1])
+    wait_for("cadd401", lambda: origin("DBSIZE"))
+    move(origin.url, node.url)
+    move("--compare", "--tolerance", "20000", origin.url, node.url)
+    with open(old + "/expected.txt") as file:
+        rows = [json.loads(line) for line in file if not line.startswith("#")]
+    assert len(rows) > 10
+    for row in rows:
+        node("SELECT", row["db"])
+        reply = node(*[each.encode("latin-1") for each in row["command"]])
+        reply = json.loads(json.dumps(reply, default=lambda each: each.decode("latin-1")))
+        assert reply == row["reply"] if "reply" in row else row["reply_between"][0] <= reply <= row["reply_between"][1], row
+
+
+node = Server(NODE)
+try:
+    node("FLUSHALL")
+    globals()[TEST]()
+finally:
+    step("the end")

@@ -1,0 +1,91 @@
+/* Tests of mailraft-move, DUMP and RESTORE with real servers. test/cluster/moving.py has a function for each test. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "check.h"
+#include "cluster/serving.h"
+#include "store/feature.h"
+
+/* The mover has one thread, so the thread sanitizer could find no race in it. */
+#ifndef CHECK_PLAIN_RUNNER
+
+#define SPARE_PORTS 6
+
+TestSuite(moving, .timeout = 300);
+
+static void restart(struct cluster *cluster, int id, struct process *script)
+{
+    cluster_kill(cluster, id);
+    cluster_start_node(cluster, id, NULL);
+    cluster_settle(cluster);
+    process_write(script, "done\n");
+}
+
+static void run_script(const char *test, int node_count)
+{
+    struct cluster *cluster = serving_start(node_count, STEADY);
+    struct process script = {0};
+    char ports[1 + SPARE_PORTS][8];
+    const char *arguments[6 + SPARE_PORTS] = {"/usr/bin/python3", "test/cluster/moving.py", test, cluster->folder};
+    int holder; /* the ports stay reserved until the test's process ends */
+    for (int i = 0; i <= SPARE_PORTS; i++) {
+        snprintf(ports[i], sizeof ports[i], "%d", i == 0 ? cluster_node(cluster, 1)->client_port : port_hold(&holder));
+        arguments[4 + i] = ports[i];
+    }
+    cluster_settle(cluster);
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
+    process_start(&script, test, arguments, NULL);
+    for (const char *step; strcmp(step = process_expect(&script, "step: "), "step: the end") != 0;)
+        if (strncmp(step, "step: kill ", strlen("step: kill ")) == 0)
+            restart(cluster, strstr(step, "leader") != NULL ? cluster_settle(cluster) : 1, &script);
+    int status = process_await_end(&script);
+    cr_assert_eq(status, 0, "%s%s", script.printed[0].text, status != 0 ? script.printed[1].text : "");
+    process_fini(&script);
+    cluster_free(cluster);
+}
+
+#define SCRIPTED(Name, Nodes, Needs)                                                                                   \
+    Test(moving, Name)                                                                                                 \
+    {                                                                                                                  \
+        Needs;                                                                                                         \
+        run_script(#Name, Nodes);                                                                                      \
+    }
+
+SCRIPTED(data_of_redis_7_goes_there_and_back, 1, )
+SCRIPTED(keys_are_chosen_kept_and_compared, 1, )
+SCRIPTED(a_backup_is_a_source_and_a_damaged_file_is_none, 1, )
+SCRIPTED(redis_7_is_followed_through_failures, 3, )
+SCRIPTED(a_command_that_we_lack_stops_the_following, 1, )
+
+/* Tests with further programs run once, without a sanitizer. */
+#ifndef CHECK_LEAKS
+
+static void need(const char *variable, const char *rest, const char *lack)
+{
+    char path[CLUSTER_PATH_MAX];
+    snprintf(path, sizeof path, "%s%s", getenv(variable), rest);
+    if (access(path, X_OK) != 0)
+        cr_skip_test("skipped: %s", lack);
+}
+
+static void need_servers(void)
+{
+    need("CLIENTS", "/redis/bin/redis-server", "Redis 8 is not installed (micromamba or its registry was missing)");
+    need("CLIENTS", "/valkey/bin/valkey-server", "Valkey is not installed (micromamba or its registry was missing)");
+}
+
+static void need_first_release(void)
+{
+    need("MAILRAFTD_FIRST", "", "the earlier release is not built (make release-program needs the git history)");
+}
+
+SCRIPTED(data_of_redis_8_goes_there_and_back, 1, need_servers())
+SCRIPTED(data_of_valkey_9_goes_there_and_back, 1, need_servers())
+SCRIPTED(what_we_cannot_hold_is_named_before_anything_is_written, 1, need_servers())
+SCRIPTED(redis_8_is_followed_through_failures, 3, need_servers())
+SCRIPTED(the_data_of_cadd401_moves_out_of_its_program, 1, need_first_release())
+
+#endif
+#endif
