@@ -72,9 +72,12 @@ RELEASE        := 3e199b5
 RELEASE_FOLDER := .build/releases/$(RELEASE)
 FIRST_FOLDER   := .build/releases/cadd401
 CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/release_test.c),$(CLUSTER_TESTS))
-# Criterion does not work with the thread sanitizer. There, test/check.h has the same macros with our own runner.
-CHECK_O  := $(if $(findstring thread,$(SANITIZE)),$(B)/test/check.o)
-CHECK_L  := $(if $(findstring thread,$(SANITIZE)),,-lcriterion)
+# The recipes and the real clients test texts and other people's programs. They add no race to those of the other tests.
+CLUSTER_TESTS  := $(filter-out $(if $(findstring thread,$(SANITIZE)),%/recipes_test.c %/real_clients_test.c),\
+                    $(CLUSTER_TESTS))
+# With a sanitizer, test/check.h has Criterion's macros with our own runner.
+CHECK_O  := $(if $(SANITIZE),$(B)/test/check.o)
+CHECK_L  := $(if $(SANITIZE),,-lcriterion)
 
 PROGRAMS := $(B)/mailraftd $(B)/mailraft-move $(B)/mailraft-relay
 
@@ -388,10 +391,6 @@ FORCE:
 
 # With a sanitizer, a higher level would cost the tests' own code more time in the compiler than it saves.
 $(B)/test/unit/%.o $(B)/test/scenarios/%.o $(B)/test/cluster/%.o: private override CFLAGS += $(if $(SANITIZE),-Og)
-
-# Criterion starts the program again for each test. With the address sanitizer, each start would relocate 300,000
-# pointers, unless the program has a fixed address.
-$(addprefix $(B)/,unit unit_sim scenarios): private LDFLAGS += $(if $(findstring address,$(SANITIZE)),-no-pie)
 
 $(B)/%.o: %.c $(B)/flags
 	@mkdir -p $(@D)

@@ -1,4 +1,4 @@
-/* check.c - our own test runner, which replaces Criterion if the thread sanitizer is used (check.h). Tests register
+/* check.c - our own test runner, which replaces Criterion if a sanitizer is used (check.h). Tests register
  * themselves before main(). Each runs in a process of its own, and by default as many run at a time as there are
  * processors. The output of a test is shown when it has ended.
  *

@@ -1,16 +1,17 @@
-/* check.h - the test framework, which every test includes. This is Criterion, or our own simple runner with the same
- * macros (check.c). The latter is needed with the thread sanitizer, because Criterion uses memory where the sanitizer
- * keeps its data. Both run each test in a process of its own, and end with the same summary line.
+/* check.h - the test framework, which every test includes. This is Criterion, or with a sanitizer our own simple runner
+ * with the same macros (check.c). Criterion uses memory where the thread sanitizer keeps its data. It also starts the
+ * program anew for each test, and with the address sanitizer that takes longer than most tests. Both runners give each
+ * test a process of its own, and end with the same summary line.
  *
  *     Test(suite, a_sentence_as_name, .timeout = 30, .init = before, .fini = after) { cr_assert_eq(1 + 1, 2); }
  *
- * With the address sanitizer, a test also fails if it leaks memory. Criterion alone would let it pass. */
+ * With the address sanitizer, a test also fails if it leaks memory. */
 #ifndef TEST_CHECK_H
 #define TEST_CHECK_H
 
 #include "sanitizers.h"
 
-#ifndef CHECK_PLAIN_RUNNER
+#if !defined(CHECK_PLAIN_RUNNER) && !defined(CHECK_LEAKS)
 
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -26,39 +27,11 @@
         criterion_skip_test("%s", skip_reason);                                                                        \
     } while (0)
 
-#ifdef CHECK_LEAKS
-#include <sanitizer/lsan_interface.h>
-
-/* Only the processes of tests are checked for leaks, because Criterion's own process leaks when the tests of two suites
- * overlap. The functions are weak, because every test file defines them. */
-__attribute__((weak)) int check_runs_test;
-
-__attribute__((weak)) int __lsan_is_turned_off(void)
-{
-    return !check_runs_test;
-}
-
-/* The body of the test becomes a function of its own, so that the check comes after its end. It must not be inlined,
- * because a pointer in the caller's frame would count as a reference to leaked memory. */
-#define CHECK_LEAKS_TEST(Suite, Name, ...)                                                                             \
-    __attribute__((noinline)) static void Suite##_##Name##_body(void);                                                 \
-    CR_TEST_BASE(Suite, Name, __VA_ARGS__)                                                                             \
-    {                                                                                                                  \
-        check_runs_test = 1;                                                                                           \
-        Suite##_##Name##_body();                                                                                       \
-        if (__lsan_do_recoverable_leak_check())                                                                        \
-            cr_assert_fail("the test leaks: see LeakSanitizer's report");                                              \
-    }                                                                                                                  \
-    static void Suite##_##Name##_body(void)
-
-#undef Test
-#define Test(...) CHECK_LEAKS_TEST(__VA_ARGS__, .sentinel_ = 0)
-#endif
-
-#else /* CHECK_PLAIN_RUNNER: our own runner */
+#else /* our own runner */
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
