@@ -20,8 +20,12 @@
 static struct cluster *start(int count)
 {
     struct cluster *cluster = serving_start(count, SETTINGS);
-    assert_answer_of(cluster, 1, "OK", "SET key " FRONT);
-    assert_answer_of(cluster, 1, "56", "APPEND key " BACK);
+    redisContext *client = serving_connect(cluster, 1);
+    assert_answer(client, "OK", "SET key " FRONT);
+    assert_answer(client, "56", "APPEND key " BACK);
+    /* A follower that lags would get a snapshot in place of the entry, once the leader has healed. */
+    cr_assert_eq(atoi(serving_ask(client, "WAIT %d 0", count - 1)), count - 1);
+    redisFree(client);
     return cluster;
 }
 
