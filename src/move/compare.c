@@ -9,6 +9,8 @@
 #include "move/names.h"
 #include "move/report.h"
 
+#define HLL_HEAD_BYTES 16 /* it holds the encoding, and a count that each server keeps for itself */
+
 struct summary {
     uint64_t type, hash;
     int64_t expiry_ms;
@@ -48,6 +50,9 @@ static uint64_t hash_element(struct comparer *comparison, const struct rdb_part 
     uint64_t bits = 0;
     if (element->score != 0) /* -0 is the same score */
         memcpy(&bits, &element->score, sizeof bits);
+    if (comparison->key.type == RDB_STRING && text_begins(element->name, "HYLL") && element->name.size > HLL_HEAD_BYTES)
+        return mix_text(element->name.bytes[4],
+                        (struct text){element->name.bytes + HLL_HEAD_BYTES, element->name.size - HLL_HEAD_BYTES});
     uint64_t place = comparison->key.type == RDB_LIST ? comparison->element_count++ : bits;
     return mix_text(mix_text(place, element->name), element->value);
 }
@@ -65,9 +70,10 @@ static uint64_t hash_part(struct comparer *comparison, const struct rdb_part *pa
     case RDB_GROUP:
         return comparison->group = mix_text(hash, part->name);
     case RDB_CONSUMER:
-        return comparison->consumer = mix_text(comparison->group, part->name);
+        comparison->consumer = mix_text(comparison->group, part->name);
+        return 0;
     case RDB_PENDING:
-        return mix(mix(hash, comparison->consumer), part->count);
+        return mix(hash, comparison->consumer);
     default:
         return hash_element(comparison, part);
     }

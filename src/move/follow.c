@@ -11,15 +11,16 @@
 #include "move/copy.h"
 #include "move/fetch.h"
 #include "move/holding.h"
+#include "move/portion.h"
 #include "move/report.h"
 #include "redis/commands.h"
 #include "resp/number.h"
-#include "resp/reply.h"
 
 #define PORTION_BYTES (128 * 1024)      /* a portion ends beyond this, but not within a transaction of the source */
 #define LOOK_MS       1000              /* between two acknowledgements, and two lines about the lag */
 #define SILENCE_US    INT64_C(60000000) /* a Redis sends a PING every 10 seconds */
 #define RETRY_NS      250000000
+#define QUIET_NS      500000000 /* before a switch */
 #define BOOKMARK_MAX  96
 
 struct following {
@@ -28,16 +29,19 @@ struct following {
     struct remote stream, source, target; /* the first two lead to the source: for its commands, and for INFO */
     bool has_begun;                       /* the target has had a bookmark of ours, so network errors are overcome */
 
+    bool has_changes;
+    int64_t changes; /* as the source has counted them, for is_quiet() */
+
     char bookmark[BOOKMARK_MAX]; /* as the target has it; "": it has none */
     struct position applied;
     int64_t applied_database;
+    int64_t careful_until; /* a portion up to this offset was refused, so its commands go one by one */
 
     /* What was read from the stream since then. */
     uint64_t taken_before; /* stream.taken at the applied position */
     int64_t database;
     bool is_in_transaction;
-    struct mailraft_buffer portion; /* the commands for the target */
-    size_t command_count;
+    struct portion portion;
     struct mailraft_buffer bytes, words; /* of the present command */
 };
 
@@ -45,7 +49,7 @@ struct following {
 
 static void read_bookmark(struct following *following, char bookmark[BOOKMARK_MAX])
 {
-    remote_say(&following->target, "GET " FOLLOW_KEY);
+    remote_say(&following->target, "GET " BOOKMARK_KEY);
     struct text text = remote_expect(&following->target).text;
     snprintf(bookmark, BOOKMARK_MAX, "%.*s", (int)text.size, text.size > 0 ? (const char *)text.bytes : "");
 }
@@ -61,73 +65,37 @@ static bool parse_bookmark(struct following *following)
            number_read(text_from(rest), &following->applied_database);
 }
 
-/* Begins a transaction that takes effect only if the bookmark is as we know it. */
-static void guard(struct following *following)
+static bool lose_turn(struct following *following)
 {
-    struct remote *target = &following->target;
-    char found[BOOKMARK_MAX];
-    remote_say(target, "SELECT 0");
-    remote_say(target, "WATCH " FOLLOW_KEY);
-    remote_expect(target);
-    remote_expect(target);
-    read_bookmark(following, found);
-    if (!target->failed && strcmp(found, following->bookmark) != 0)
-        target->failed = !error_raise(following->err, &NETWORK_ERROR, "Another mover has changed the target");
-}
-
-/* Takes the answers to EXEC. Returns false if a command has failed, although the others took effect. */
-static bool take_results(struct remote *target)
-{
-    struct answer answer = remote_take(target);
-    if (answer.type == '-')
-        remote_refuse(target, "a transaction of the source", answer.text);
-    else if (answer.number < 0)
-        target->failed = !error_raise(target->err, &NETWORK_ERROR, "Another mover has changed the target");
-    for (int64_t left = answer.number; left > 0 && !target->failed; left--) {
-        struct answer result = remote_take(target);
-        left += result.type == '*' && result.number > 0 ? result.number : 0;
-        if (result.type == '-')
-            return error_raise(target->err, &SERVER_ERROR, "A command of the source has failed in %s: %.*s",
-                               target->name, (int)result.text.size, (const char *)result.text.bytes);
-    }
-    return true;
-}
-
-/* Lets no later run go on behind a command that has failed. */
-static void mark_failure(struct following *following)
-{
-    struct mailraft_error ignored;
-    struct remote other;
-    remote_open(&other, &following->plan->target.server, &ignored);
-    remote_say(&other, "SET " FOLLOW_KEY " failed");
-    remote_take(&other);
-    remote_close(&other);
     following->target.failed = true;
+    return error_raise(following->err, &NETWORK_ERROR, "Another mover has changed the target");
 }
 
-/* Applies the portion, and sets the bookmark, in one transaction. */
+static void check_bookmark(struct following *following)
+{
+    char found[BOOKMARK_MAX];
+    remote_say(&following->target, "SELECT 0");
+    remote_expect(&following->target);
+    read_bookmark(following, found);
+    if (!following->target.failed && strcmp(found, following->bookmark) != 0)
+        lose_turn(following);
+}
+
+/* Applies the portion, and sets the bookmark. */
 static bool commit(struct following *following, const char *bookmark)
 {
     struct remote *target = &following->target;
-    guard(following);
-    remote_say(target, "MULTI");
-    remote_say(target, "SELECT %" PRId64, following->applied_database);
-    mailraft_buffer_put(&target->out, following->portion.bytes, following->portion.size);
-    remote_say(target, "SELECT 0");
-    remote_put(target, (struct text[]){text_from("SET"), text_from(FOLLOW_KEY), text_from(bookmark)}, 3);
-    remote_say(target, "EXEC");
-    for (size_t i = 0; i < following->command_count + 4 && !target->failed; i++) {
-        struct answer answer = remote_take(target);
-        if (answer.type == '-')
-            remote_refuse(target, "a command or a transaction of the source", answer.text);
-    }
-    if (!take_results(target))
-        mark_failure(following);
+    char about[96];
+    struct answer answer =
+        portion_apply(&following->portion, target, following->applied_database, following->bookmark, bookmark);
+    snprintf(about, sizeof about, "the source's %s, or its transaction", following->portion.last_command);
+    if (answer.type == '-')
+        remote_refuse(target, about, answer.text);
+    if (target->failed)
+        return false;
     snprintf(following->bookmark, sizeof following->bookmark, "%s", bookmark);
-    buffer_clear(&following->portion);
-    following->command_count = 0;
-    following->has_begun |= !target->failed;
-    return !target->failed;
+    following->has_begun |= answer.number == 1;
+    return answer.number == 1 || lose_turn(following);
 }
 
 static bool commit_position(struct following *following)
@@ -155,8 +123,9 @@ static size_t read_command(struct following *following)
         mailraft_buffer_put(&following->bytes, word.bytes, word.size);
         mailraft_buffer_put(&following->words, &word, sizeof word);
     }
+    size_t count = following->words.size / sizeof(struct text);
+    mailraft_buffer_put(&following->words, (struct text[2]){{NULL, 0}}, 2 * sizeof(struct text)); /* portion_add() */
     struct text *words = (void *)following->words.bytes;
-    size_t count = following->words.size / sizeof *words;
     for (size_t i = 0, at = 1; i < count; at += words[i++].size)
         words[i].bytes = following->bytes.bytes + at;
     return stream->failed ? 0 : count;
@@ -172,28 +141,33 @@ static bool changes_no_key(const struct following *following, struct text comman
 static void take_command(struct following *following)
 {
     size_t count = read_command(following);
-    const struct text *words = (const void *)following->words.bytes;
+    struct text *words = (void *)following->words.bytes;
     if (count == 0)
         return;
     if (count == 2 && text_is(words[0], "select"))
         number_read(words[1], &following->database);
-    if (text_is(words[0], "multi") || text_is(words[0], "exec")) {
+    if (text_is(words[0], "multi") || text_is(words[0], "exec"))
         following->is_in_transaction = text_is(words[0], "multi");
-    } else if (!changes_no_key(following, words[0])) {
-        holding_put(&following->portion, words, count, clock_wall_us() / 1000);
-        following->command_count++;
-    }
+    else if (!changes_no_key(following, words[0]))
+        portion_add(&following->portion, words, count);
 }
 
-/* Applies the commands that have come. Returns false after an error. */
+/* Applies the commands that have come. Returns false after an error. Many commands may be too much work together. So if
+ * the target refuses them, they are tried one by one, which also finds the one to blame. */
 static bool take_portion(struct following *following)
 {
     struct remote *stream = &following->stream;
+    size_t bytes_max = following->applied.offset < following->careful_until ? 0 : PORTION_BYTES;
     do
         take_command(following);
-    while (!stream->failed &&
-           (following->is_in_transaction || (following->portion.size < PORTION_BYTES && remote_has_input(stream, 0))));
-    return !stream->failed && commit_position(following);
+    while (!stream->failed && (following->is_in_transaction ||
+                               (following->portion.arguments.size < bytes_max && remote_has_input(stream, 0))));
+    if (stream->failed || commit_position(following))
+        return !stream->failed;
+    if (bytes_max == 0 || error_is(following->err, &NETWORK_ERROR))
+        return false;
+    following->careful_until = following->applied.offset;
+    return error_raise(following->err, &NETWORK_ERROR, "%s has refused a portion of commands", following->target.name);
 }
 
 /* ---- Following ---- */
@@ -227,7 +201,7 @@ static bool apply_until(struct following *following, int64_t offset)
             looked_us = clock_now_us();
             acknowledge(following);
             show_lag(following);
-            guard(following); /* so that a switch is noticed while the source is quiet */
+            check_bookmark(following); /* so that a switch is noticed while the source is quiet */
         }
         if (following->target.failed)
             return false;
@@ -242,12 +216,32 @@ static bool apply_until(struct following *following, int64_t offset)
     return !stream->failed && !following->source.failed;
 }
 
+/* Checks that no client has written to the source since the last call. Expiries do not count there. */
+static bool is_quiet(struct following *following)
+{
+    int64_t changes = remote_info(&following->source, "persistence", "rdb_changes_since_last_save:");
+    bool has_grown = following->has_changes && changes > following->changes;
+    following->has_changes = !following->source.failed;
+    following->changes = changes;
+    return !following->source.failed &&
+           (!has_grown || error_raise(following->err, &SERVER_ERROR,
+                                      "Clients still write to %s. Stop them, and switch then", following->source.name));
+}
+
+static bool stays_quiet(struct following *following)
+{
+    if (!is_quiet(following))
+        return false;
+    nanosleep(&(struct timespec){.tv_nsec = QUIET_NS}, NULL);
+    return is_quiet(following);
+}
+
 static bool end_switch(struct following *following)
 {
     struct remote *target = &following->target;
     holding_release(target);
     remote_say(target, "SELECT 0");
-    remote_say(target, "DEL " FOLLOW_KEY);
+    remote_say(target, "DEL " BOOKMARK_KEY);
     remote_expect(target);
     remote_expect(target);
     if (!target->failed)
@@ -265,8 +259,11 @@ static bool may_copy(struct following *following)
     if (following->plan->task == TASK_SWITCH)
         return error_raise(following->err, &SERVER_ERROR, "%s does not follow %s up to now. Run --follow first",
                            target->name, following->plan->source.name);
+    /* --replace counts only at the start. Later, the source may be one that has lost its data. */
+    bool may_empty = following->has_begun ? strcmp(following->bookmark, "copying") == 0
+                                          : following->plan->conflict == CONFLICT_REPLACE;
     if (following->bookmark[0] != '\0')
-        return following->plan->conflict == CONFLICT_REPLACE ||
+        return may_empty ||
                error_raise(following->err, &SERVER_ERROR,
                            "%s cannot go on, because its copy is not complete, a command has failed, or the source no "
                            "longer has the writes since then. --replace empties the target, and copies all data again",
@@ -286,10 +283,8 @@ static bool copy_anew(struct following *following)
     spool.replica = &following->stream;
     following->taken_before = following->stream.taken;
     following->database = following->applied_database = 0;
-    if (following->bookmark[0] != '\0') {
-        holding_put(&following->portion, (struct text[]){text_from("FLUSHALL")}, 1, 0);
-        following->command_count++;
-    }
+    if (following->bookmark[0] != '\0')
+        portion_add(&following->portion, (struct text[3]){text_from("FLUSHALL")}, 1);
     good = good && copy_check(following->plan, &spool, following->err) && commit(following, "copying") &&
            copy_all(following->plan, &spool, &following->target, holding_date) && commit_position(following);
     spool_close(&spool);
@@ -332,14 +327,16 @@ static bool attempt(struct following *following)
     if (plan->task == TASK_SWITCH && is_switching)
         return end_switch(following);
     if (plan->task == TASK_FOLLOW && (is_switching || (following->bookmark[0] == '\0' && had_position))) {
-        report_line("The following has ended, because --switch has taken over");
+        report_line("The following has ended, because --switch has taken over, or the target was emptied");
         return true;
     }
     remote_open(&following->source, &plan->source.server, following->err);
+    if (plan->task == TASK_SWITCH && !following->has_changes && !stays_quiet(following))
+        return false;
     int64_t last = plan->task == TASK_SWITCH ? source_offset(following) : INT64_MAX;
     if (last < 0 && !following->source.failed)
         return error_raise(following->err, &SERVER_ERROR, "%s does not name its offset in INFO", plan->source.name);
-    return !following->source.failed && join(following) && apply_until(following, last) &&
+    return !following->source.failed && join(following) && apply_until(following, last) && is_quiet(following) &&
            commit(following, "switching") && end_switch(following);
 }
 
@@ -348,10 +345,9 @@ static void end_attempt(struct following *following)
     remote_close(&following->stream);
     remote_close(&following->source);
     remote_close(&following->target);
-    buffer_fini(&following->portion);
+    portion_fini(&following->portion);
     buffer_fini(&following->bytes);
     buffer_fini(&following->words);
-    following->command_count = 0;
     following->is_in_transaction = false;
 }
 

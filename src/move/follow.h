@@ -1,9 +1,9 @@
 /* follow.h - makes a server a replica of a live Redis: copies its data, and then repeats its writes.
  *
- * Once:      the key FOLLOW_KEY in database 0 of the target is the *bookmark*. It says how far the target has come. Each
- *            portion of commands is one transaction, which watches the bookmark and moves it on. After any failure, the
- *            mover reads the bookmark, and asks the source for what lies behind it. So no command is lost or repeated,
- *            even if a lost transaction takes effect late, or two movers run.
+ * Once:      a key in database 0 of the target is the *bookmark*. It says how far the target has come. Each portion of
+ *            commands checks the bookmark, and moves it on (portion.h). After any failure, the mover reads the bookmark,
+ *            and asks the source for what lies behind it. So no command is lost or repeated, even if a lost portion takes
+ *            effect late, or two movers run.
  * Bookmark:  "copying"                the target has a part of the first copy
  *            "HISTORY OFFSET DB"      the position in the source's stream, and the database that is selected there
  *            "failed"                 a command has failed in the target, so the sides differ
@@ -12,8 +12,6 @@
 #define MOVE_FOLLOW_H
 
 #include "move/plan.h"
-
-#define FOLLOW_KEY "mailraft-move:bookmark"
 
 /* Follows until a switch has ended that. With TASK_SWITCH, it catches up with the source, and switches. */
 bool follow(const struct plan *plan, struct mailraft_error *err);

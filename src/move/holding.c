@@ -2,10 +2,8 @@
 
 #include "data/keyspace.h"
 #include "move/fetch.h"
-#include "rdb/input.h"
 #include "redis/commands.h"
 #include "resp/number.h"
-#include "resp/reply.h"
 
 #define HOLD_MS         (INT64_C(1) << 60)
 #define FIRST_MS        1000000 /* earlier dates count as this one, so that a clock's drift cannot make them look unheld */
@@ -38,76 +36,61 @@ static const struct unit *find(const struct unit *units, size_t count, struct te
     return NULL;
 }
 
-static void put_words(struct mailraft_buffer *out, const struct text *words, size_t first, size_t end)
-{
-    for (size_t i = first; i < end; i++)
-        reply_put_bulk(out, words[i].bytes, words[i].size);
-}
-
 /* The source has accepted the time, so it is a number, and the date fits. */
-static void put_date(struct mailraft_buffer *out, struct text time, const struct unit *unit, int64_t now_ms)
+static struct text hold(struct text time, const struct unit *unit, int64_t now_ms, char date[RDB_DIGITS_MAX])
 {
-    char digits[RDB_DIGITS_MAX];
     int64_t number = 0;
     number_read(time, &number);
     uint64_t date_ms = (uint64_t)number * (uint64_t)unit->ms + (uint64_t)(unit->is_relative ? now_ms : 0);
-    struct text held = rdb_digits(digits, holding_date((int64_t)date_ms));
-    reply_put_bulk(out, held.bytes, held.size);
+    return rdb_digits(date, holding_date((int64_t)date_ms));
 }
 
-static void put_set(struct mailraft_buffer *out, const struct text *words, size_t count, int64_t now_ms)
+static void change_set(struct text *words, size_t count, int64_t now_ms, char date[RDB_DIGITS_MAX])
 {
-    reply_put_array(out, count);
-    put_words(out, words, 0, 3);
-    for (size_t i = 3; i < count; i++) {
-        const struct unit *unit = i + 1 < count ? find(SET_OPTIONS, COUNT_OF(SET_OPTIONS), words[i]) : NULL;
-        bool has_value = i + 1 < count && (text_is(words[i], "ifeq") || text_is(words[i], "ifne"));
+    for (size_t i = 3; i + 1 < count; i++) {
+        const struct unit *unit = find(SET_OPTIONS, COUNT_OF(SET_OPTIONS), words[i]);
         if (unit != NULL) {
-            reply_put_text(out, "PXAT");
-            put_date(out, words[++i], unit, now_ms);
-        } else {
-            put_words(out, words, i, i + 1 + has_value);
-            i += has_value;
+            words[i++] = text_from("PXAT");
+            words[i] = hold(words[i], unit, now_ms, date);
+        } else if (text_is(words[i], "ifeq") || text_is(words[i], "ifne")) {
+            i++;
         }
     }
 }
 
-static void put_restore(struct mailraft_buffer *out, const struct text *words, size_t count, int64_t now_ms)
+static size_t change_restore(struct text *words, size_t count, int64_t now_ms, char date[RDB_DIGITS_MAX])
 {
     struct unit unit = {"", 1, true};
     for (size_t i = 4; i < count; i++)
         unit.is_relative &= !text_is(words[i], "absttl");
-    reply_put_array(out, count + 1);
-    reply_put_text(out, "RESTORE");
-    put_words(out, words, 1, 2);
-    if (text_is(words[2], "0"))
-        put_words(out, words, 2, 3);
-    else
-        put_date(out, words[2], &unit, now_ms);
-    put_words(out, words, 3, count);
-    reply_put_text(out, "ABSTTL");
+    words[0] = text_from("RESTORE");
+    if (!text_is(words[2], "0"))
+        words[2] = hold(words[2], &unit, now_ms, date);
+    words[count] = text_from("ABSTTL");
+    return count + 1;
 }
 
-void holding_put(struct mailraft_buffer *out, const struct text *words, size_t count, int64_t now_ms)
+size_t holding_change(struct text *words, size_t count, int64_t now_ms, char date[RDB_DIGITS_MAX])
 {
-    const struct unit *unit;
-    if (count > 3 && text_is(words[0], "set")) {
-        put_set(out, words, count, now_ms);
-    } else if (count == 4 && (unit = find(SETTERS, COUNT_OF(SETTERS), words[0])) != NULL) {
-        put_set(out,
-                (struct text[]){text_from("SET"), words[1], words[3], text_from(unit->ms > 1 ? "EX" : "PX"), words[2]},
-                5, now_ms);
-    } else if (count >= 3 && (unit = find(EXPIRERS, COUNT_OF(EXPIRERS), words[0])) != NULL) {
-        reply_put_array(out, 3); /* without its conditions, which were met in the source */
-        reply_put_text(out, "PEXPIREAT");
-        put_words(out, words, 1, 2);
-        put_date(out, words[2], unit, now_ms);
-    } else if (count >= 4 && (text_is(words[0], "restore") || text_is(words[0], "restore-asking"))) {
-        put_restore(out, words, count, now_ms);
-    } else {
-        reply_put_array(out, count);
-        put_words(out, words, 0, count);
+    const struct unit *setter = find(SETTERS, COUNT_OF(SETTERS), words[0]),
+                      *expirer = find(EXPIRERS, COUNT_OF(EXPIRERS), words[0]);
+    if (setter != NULL && count == 4) {
+        words[4] = hold(words[2], setter, now_ms, date);
+        words[0] = text_from("SET");
+        words[2] = words[3];
+        words[3] = text_from("PXAT");
+        return 5;
     }
+    if (expirer != NULL && count >= 3) {
+        words[0] = text_from("PEXPIREAT");
+        words[2] = hold(words[2], expirer, now_ms, date);
+        return 3; /* without its conditions, which were met in the source */
+    }
+    if (count >= 4 && (text_is(words[0], "restore") || text_is(words[0], "restore-asking")))
+        return change_restore(words, count, now_ms, date);
+    if (text_is(words[0], "set"))
+        change_set(words, count, now_ms, date);
+    return count;
 }
 
 /* ---- Releasing ---- */

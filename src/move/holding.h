@@ -7,11 +7,13 @@
 #define MOVE_HOLDING_H
 
 #include "move/remote.h"
+#include "rdb/input.h"
 
 int64_t holding_date(int64_t date_ms);
 
-/* Appends a command of the source to `out`, with its expiry held. now_ms: for a relative time, as Redis 6 sends it. */
-void holding_put(struct mailraft_buffer *out, const struct text *words, size_t count, int64_t now_ms);
+/* Holds the expiry in a command of the source. Returns the new number of words, which may be up to two more.
+ * now_ms: for a relative time, as Redis 6 sends it. date: memory for the new word. */
+size_t holding_change(struct text *words, size_t count, int64_t now_ms, char date[RDB_DIGITS_MAX]);
 
 /* Moves all held dates back. It may be repeated after an error. */
 void holding_release(struct remote *target);

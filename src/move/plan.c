@@ -133,6 +133,8 @@ static bool read_side(struct side *side, const char *text, const char *const *fi
         return error_raise(err, &CONFIG_ERROR, "a certificate and its key must be given together");
     if (!has_tls && strncmp(text, "redis://", 8) != 0) {
         side->path = text;
+        if (strchr(text, '/') == NULL && address_parse(text, &side->server.address))
+            return error_raise(err, &CONFIG_ERROR, "write redis://HOST:PORT for a server, or ./NAME for such a file");
         return strstr(text, "://") == NULL ||
                error_raise(err, &CONFIG_ERROR, "a URL must begin with redis:// or rediss://");
     }

@@ -118,7 +118,7 @@ static void put_head(struct rdb_writer *writer, const struct rdb_part *head)
     put_id(out, head->id);
     put_id(out, writer->first_id);
     put_id(out, head->deleted_id);
-    put_length(out, head->count);
+    put_length(out, head->count < INT64_MAX ? head->count : INT64_MAX); /* as XSETID takes it */
     writer->items = (struct rdb_count){out->size, 0};
 }
 

@@ -5,6 +5,7 @@
 #include "store/expiry.h"
 #include "store/xstream.h"
 
+#define ELEMENT_WORK      2
 #define UNPACKED_PER_ITEM 128 /* bytes, which may hold deleted entries that never become parts (work.h) */
 
 _Static_assert((int)RDB_STRING == TYPE_STRING && (int)RDB_LIST == TYPE_LIST && (int)RDB_SET == TYPE_SET &&
@@ -218,7 +219,7 @@ static bool take_part(void *context, const struct rdb_part *part, struct mailraf
     if (bytes > 2 * (size_t)KEYSPACE_VALUE_MAX || !add_part(restoring, part))
         return error_raise(err, &DAMAGED_ERROR, "it has a name twice, or a part that is too large");
     store_count_bytes(call, bytes);
-    size_t items = part->kind == RDB_ELEMENT ? 1 : XPENDING_WORK;
+    size_t items = part->kind == RDB_ELEMENT ? ELEMENT_WORK : XPENDING_WORK;
     const struct collection *collection = restoring->collection;
     restoring->has_answered =
         !store_work_fits(call, items) ||

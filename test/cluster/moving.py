@@ -284,6 +284,7 @@ def follow(kind):
         wait_for("the writes", lambda: int(node("GET", "count") or 0) >= count)
 
     mover = start(os.environ["MAILRAFT_MOVE"], "--follow", origin.url, node.url)
+    wait_for("the first copy", lambda: b" " in (node("GET", "mailraft-move:bookmark") or b""))
     for victim in ("the leader", "node 1"):
         catch_up()
         step("kill " + victim)
@@ -297,6 +298,10 @@ def follow(kind):
     catch_up()
     stopped.set()
     writer.join()
+    origin("HINCRBYFLOAT", "sums", "f", 1.5)
+    origin("XADD", "capped", "MAXLEN", "~", 1, "LIMIT", 5, "*", "limit", "keepref")
+    origin("ZADD", "many", "NX", *range(20000))
+    origin("RESTORE", "restored", FAR_MS, origin("DUMP", "sums"), "ABSTTL")
     assert "Switched" in move("--switch", origin.url, node.url)
     assert mover.wait(WAIT_S) == 0
     assert_holds(node, picture(origin))
@@ -319,9 +324,15 @@ def a_command_that_we_lack_stops_the_following():
     origin("SET", "a", 2)
     mover = start(os.environ["MAILRAFT_MOVE"], "--follow", origin.url, node.url, stderr=subprocess.PIPE, text=True)
     wait_for("the copy", lambda: node("GET", "a") == b"2")
-    origin("SWAPDB", 0, 1)
-    assert "unknown command 'swapdb'" in mover.communicate(timeout=WAIT_S)[1].lower() and mover.returncode == 1
-    assert node("GET", "a") == b"2"
+    origin("INCR", "a")
+    origin("EVAL", "redis.call('INCR', 'a'); redis.call('SWAPDB', 0, 1)", 0)
+    assert "has refused the source's SWAPDB" in mover.communicate(timeout=WAIT_S)[1] and mover.returncode == 1
+    assert node("GET", "a") == b"3", "all before the transaction has arrived, and nothing of it"
+    assert "SWAPDB" in move("--switch", origin.url, node.url, status=1)
+    origin("CONFIG", "SET", "repl-backlog-size", 16384)
+    origin("SET", "more", "x" * 100000)
+    origin("SET", "more", "y" * 100000)
+    assert "--replace empties" in move("--follow", origin.url, node.url, status=1) and node("GET", "a") == b"3"
 
 
 def the_data_of_cadd401_moves_out_of_its_program():
