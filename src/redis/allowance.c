@@ -41,6 +41,7 @@ static void share(struct node_allowance *allowance, struct account *account, uin
     account->taken_at = allowance->granted;
     uint64_t before = shared_of(allowance, account);
     account->taken += steps;
+    allowance->taken += steps;
     allowance->shared_debt += shared_of(allowance, account) - before;
     if (account->taken > (allowance->costliest != NULL ? allowance->costliest->taken : allowance->unshared))
         allowance->costliest = account;

@@ -21,6 +21,7 @@ struct account {
 
 /* One node. Begins as zeros. */
 struct node_allowance {
+    uint64_t taken;     /* by all subscribers since the node started */
     uint64_t granted;   /* to each subscriber since the node started */
     uint64_t lapsed;    /* granted before the present message. Nobody can save these up */
     int64_t matched_us; /* when the newest message was through. The time of matching earns no steps */

@@ -23,7 +23,8 @@ void errand_note_applied(struct errand *errand)
 
 int64_t errand_progress_us(const struct sessions *sessions, const struct errand *errand)
 {
-    return errand->answered_us != 0 ? errand->answered_us : sessions->flowing_us;
+    int64_t progress_us = errand->answered_us != 0 ? errand->answered_us : sessions->flowing_us;
+    return progress_us > sessions->backlog_us ? progress_us : sessions->backlog_us;
 }
 
 /* ---- Sending ---- */
@@ -93,17 +94,6 @@ void errands_send(struct sessions *sessions)
             send_reminder(sessions, i);
         else
             send_errand(sessions, i);
-    }
-}
-
-void errands_remind(struct sessions *sessions)
-{
-    for (size_t i = 0; i < ERRAND_COUNT; i++) {
-        struct errand *errand = &sessions->errands[i];
-        if (due_us_of(sessions, errand) == CLOCK_NEVER || errand->sent_us + 2 * ERRAND_RENEWAL_US > clock_now_us())
-            continue;
-        errand->sent_us = clock_now_us();
-        send_reminder(sessions, i);
     }
 }
 

@@ -21,14 +21,12 @@ void errand_want(struct errand *errand, int64_t due_us);
 void errand_note_applied(struct errand *errand);
 
 /* Returns the last sign of progress towards the next errand_note_applied(), or 0. A busy leader gives such signs until
- * it answers a newer request. Its later answers do not count, because then the entry is missing only at this node. */
+ * it answers a newer request. Its later answers do not count, because then the entry is missing only at this node.
+ * Working through a backlog of news is progress, too. */
 int64_t errand_progress_us(const struct sessions *sessions, const struct errand *errand);
 
 int64_t errands_due_us(const struct sessions *sessions);
 void errands_send(struct sessions *sessions); /* adds those that are due to sessions->letters */
-
-/* Sends reminders if a round has taken so long that errands are late. */
-void errands_remind(struct sessions *sessions);
 
 /* Returns whether a LETTER_REPLY belongs to an errand, and handles it if so. */
 bool errands_take_reply(struct sessions *sessions, const struct letter *letter);

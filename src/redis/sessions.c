@@ -25,7 +25,9 @@
 
 #define STATUS_WAIT_US 200000 /* how long the server may take to report its status */
 
-#define REPORTS_PER_LOOK 16 /* at the clock, because the messages of one round can take longer than a lease */
+/* A round delivers messages for about 10 ms, counted in steps (allowance.h). The others wait for the next round.
+ * Otherwise a flood would keep this node from answering its clients, and from renewing its leases. */
+#define NEWS_STEPS_MAX 4000000
 
 struct sessions *sessions_new(const struct sessions_settings *settings, const struct connection_calls *connection,
                               struct pile *pile, void (*ask)(void *context, struct letter_list *letters), void *context,
@@ -82,6 +84,8 @@ void sessions_free(struct sessions *sessions)
     assert(TAILQ_EMPTY(&sessions->all));
     check_counted(sessions);
     for (struct letter *letter; (letter = letter_list_take(&sessions->letters)) != NULL;)
+        letter_free(letter);
+    for (struct letter *letter; (letter = letter_list_take(&sessions->news)) != NULL;)
         letter_free(letter);
     for (int i = 0; i <= MEMBERS_MAX; i++)
         diary_fini(&sessions->testimonies[i].diary);
@@ -272,31 +276,47 @@ static void take_status(struct sessions *sessions, const struct status *status)
     sessions->ended = sessions->stopped || status->parted;
 }
 
-static void take_news(struct sessions *sessions, struct text row)
+static void take_report(struct sessions *sessions, const struct report *report)
 {
-    if (row.size == 0) { /* a snapshot has skipped entries */
+    if (report->kind == REPORT_GAP)
         blocked_wake_all(sessions);
-        subscriptions_take_report(sessions, &(struct report){.kind = REPORT_GAP});
-    }
-    for (struct report report; news_take(&row, &report);) {
-        if (report.kind == REPORT_WAKE)
-            blocked_wake(sessions, report.subject);
-        else
-            subscriptions_take_report(sessions, &report);
-        if (++sessions->reports % REPORTS_PER_LOOK == 0)
-            errands_remind(sessions);
+    if (report->kind == REPORT_WAKE)
+        blocked_wake(sessions, report->subject);
+    else
+        sessions->news_steps += subscriptions_take_report(sessions, report);
+}
+
+/* Goes on with the news that wait. A node that stops takes them all, because the applier may wait for that. */
+static void take_news(struct sessions *sessions)
+{
+    while (sessions->news.first != NULL && (sessions->news_steps < NEWS_STEPS_MAX || sessions->stopped)) {
+        const struct mailraft_buffer *row = &sessions->news.first->news;
+        struct text rest = {NULL, 0};
+        struct report report = {.kind = REPORT_GAP}; /* an empty row: a snapshot has skipped entries */
+        if (row->size > 0) {
+            rest = (struct text){row->bytes + sessions->news_taken, row->size - sessions->news_taken};
+            news_take(&rest, &report);
+        }
+        take_report(sessions, &report);
+        sessions->news_taken = rest.size > 0 ? row->size - rest.size : 0;
+        if (rest.size == 0)
+            letter_free(letter_list_take(&sessions->news));
     }
 }
 
 static void take_letter(void *context, struct letter *letter)
 {
     struct sessions *sessions = context;
+    if (letter->kind == LETTER_NEWS) {
+        letter_list_add(&sessions->news, letter);
+        take_news(sessions);
+        let_go_on(sessions);
+        return;
+    }
     if (letter->kind == LETTER_STATUS)
         take_status(sessions, letter->status);
     else if (letter->kind == LETTER_REPLY && !errands_take_reply(sessions, letter))
         queue_reply(sessions, letter);
-    else if (letter->kind == LETTER_NEWS)
-        take_news(sessions, (struct text){letter->news.bytes, letter->news.size});
     else if (letter->kind == LETTER_MESSAGE)
         raft_take_diary(sessions, letter);
     else if (letter->kind == LETTER_FETCHED)
@@ -310,6 +330,12 @@ static void take_letter(void *context, struct letter *letter)
 static void gathered(void *context)
 {
     struct sessions *sessions = context;
+    if (sessions->news.first != NULL) {
+        sessions->backlog_us = clock_now_us();
+        take_news(sessions);
+        let_go_on(sessions);
+    }
+    sessions->news_steps = 0;
     queue_flush_dismissed(sessions);
     publish(sessions);
     let_gather(sessions);
@@ -359,6 +385,8 @@ static int64_t time_out_us(const struct sessions *sessions)
 static int64_t deadline_us(void *context)
 {
     const struct sessions *sessions = context;
+    if (sessions->news.first != NULL)
+        return sessions->backlog_us;
     int64_t until_us =
         clock_earlier(clock_earlier(sessions->timers_us, outage_due_us(sessions)), gathering_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, subscriptions_due_us(sessions)), convoy_due_us(sessions));
@@ -415,6 +443,9 @@ void sessions_end(struct sessions *sessions)
 {
     sessions->stopped = true;
     disconnect_all(sessions, "this node stops");
+    for (struct letter *letter; (letter = letter_list_take(&sessions->news)) != NULL;)
+        letter_free(letter);
+    sessions->news_taken = 0;
 }
 
 static void stopping(void *context)

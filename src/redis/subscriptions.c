@@ -14,6 +14,7 @@
 #include "redis/queue.h"
 
 #define AUDIENCE_BYTES_MAX (256 * 1024 * 1024) /* the memory for all subscriptions of a node */
+#define STEPS_PER_TELL     100                 /* handing a message to a subscriber takes about as long */
 
 static const struct {
     const char *subscribe, *unsubscribe, *message;
@@ -48,6 +49,7 @@ struct audience {
     size_t count;                                /* of all subscriptions */
     struct node_allowance allowance;
     struct mailraft_buffer message; /* for tell() */
+    uint64_t told;                  /* how often that was called */
 };
 
 /* ---- Who has subscribed to what ---- */
@@ -377,6 +379,7 @@ static void tell(struct session *session, enum subscription_kind kind, struct te
                  const struct delivery *delivery)
 {
     struct mailraft_buffer *out = &session->sessions->audience->message;
+    session->sessions->audience->told++;
     buffer_clear(out);
     put_head(out, session, kind == SUBSCRIPTION_PATTERN ? 4 : 3, WORDS[kind].message);
     if (kind == SUBSCRIPTION_PATTERN)
@@ -455,8 +458,10 @@ static void deliver(struct sessions *sessions, enum subscription_kind kind, cons
         shed(sessions, costliest);
 }
 
-void subscriptions_take_report(struct sessions *sessions, const struct report *report)
+uint64_t subscriptions_take_report(struct sessions *sessions, const struct report *report)
 {
+    const struct audience *audience = sessions->audience;
+    uint64_t before = audience->allowance.taken + audience->told * STEPS_PER_TELL;
     struct delivery delivery = {report->subject, report->body, true};
     if (report->kind == REPORT_MESSAGE)
         deliver(sessions, SUBSCRIPTION_CHANNEL, &delivery);
@@ -466,6 +471,7 @@ void subscriptions_take_report(struct sessions *sessions, const struct report *r
         census_take_report(sessions, report->subject);
     else if (report->kind == REPORT_GAP)
         disconnect_all(sessions, sessions->census->issued, "it has subscribed, and this node has skipped messages");
+    return audience->allowance.taken + audience->told * STEPS_PER_TELL - before;
 }
 
 /* ---- Sentinel's messages ---- */

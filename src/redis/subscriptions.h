@@ -34,7 +34,8 @@ bool subscriptions_allow(struct session *session, const struct command *command)
  * subscriptions and other commands under way together, because they could overtake each other. */
 bool subscriptions_delay(struct session *session, struct text command);
 
-void subscriptions_take_report(struct sessions *sessions, const struct report *report);
+/* Returns how much work that was, in steps (allowance.h). */
+uint64_t subscriptions_take_report(struct sessions *sessions, const struct report *report);
 
 /* Returns when to call subscriptions_time_out(), which disconnects the subscribers if news has stopped arriving. */
 int64_t subscriptions_due_us(const struct sessions *sessions);

@@ -40,19 +40,6 @@ Test(errand, leases_are_renewed_while_the_leader_answers_nothing)
     cr_assert(desk_sessions()->errands[ERRAND_SUBSCRIPTIONS].is_in_flight);
 }
 
-Test(errand, a_lease_is_renewed_within_a_long_row_of_news)
-{
-    struct letter *letter = letter_new(LETTER_NEWS);
-    says("SUBSCRIBE a\r\n");
-    desk_applies(0, ":1\r\n");
-    cr_assert_str_eq(desk_asked(), "REGISTER");
-    for (int i = 0; i < 100; i++)
-        news_put(&(struct news){.out = &letter->news}, (struct report){REPORT_MESSAGE, text_from("b"), text_from("x")});
-    desk_sessions()->errands[ERRAND_SUBSCRIPTIONS].sent_us -= 2 * ERRAND_RENEWAL_US;
-    sessions_calls(desk_sessions()).letter(desk_sessions(), letter); /* the round has not ended */
-    cr_assert_not_null(strstr(desk_asked(), "REGISTER overtakes"));
-}
-
 Test(errand, a_late_answer_does_not_delay_the_next_renewal)
 {
     struct errand *errand = &desk_sessions()->errands[ERRAND_SUBSCRIPTIONS];

@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/clock.h"
 #include "base/memory.h"
+#include "redis/census.h"
 #include "redis/errand.h"
 #include "store/feature.h"
 #include "unit/bare_store.h"
@@ -21,6 +23,13 @@ static struct mailraft_buffer logged; /* the command of that entry */
 static void hand_over(struct letter *letter)
 {
     sessions_calls(desk_sessions()).letter(desk_sessions(), letter);
+}
+
+/* Ends rounds until no news wait. */
+static void pass_backlog(void)
+{
+    while (desk_sessions()->news.first != NULL)
+        sessions_calls(desk_sessions()).gathered(desk_sessions());
 }
 
 static enum outcome execute(const struct letter *request, struct mailraft_buffer *answer, struct mailraft_buffer *news)
@@ -351,6 +360,7 @@ Test(subscriptions, a_client_whose_patterns_take_too_long_is_disconnected_and_no
         news_put(&(struct news){.out = &letter->news},
                  (struct report){REPORT_MESSAGE, {channel, sizeof channel}, text_from(i < 2 ? "early" : "last")});
     hand_over(letter);
+    pass_backlog();
     cr_assert_eq(subscriptions_topic_count(desk_sessions(), SUBSCRIPTION_PATTERN), 1);
     const char *heard = client_hears(costly);
     cr_assert(strstr(heard, "early") != NULL && strstr(heard, "last") == NULL);
@@ -363,7 +373,7 @@ Test(subscriptions, a_client_whose_patterns_take_too_long_is_disconnected_and_no
 #define FLOODED "a:name:of:a:channel:that:is:as:long:as:the:usual:ones:can:be"
 
 /* Each of the nine stays within its own grant. allowance_test.c has the numbers. */
-Test(subscriptions, a_flood_disconnects_the_costliest_of_many_subscribers_with_many_patterns)
+Test(subscriptions, a_flood_holds_up_no_other_command_and_disconnects_the_costliest_subscribers)
 {
     struct letter *letter = letter_new(LETTER_NEWS);
     struct client *costly[9];
@@ -378,6 +388,11 @@ Test(subscriptions, a_flood_disconnects_the_costliest_of_many_subscribers_with_m
         news_put(&(struct news){.out = &letter->news},
                  (struct report){REPORT_MESSAGE, text_from(i < 2000 ? FLOODED : "flood:last"), text_from("x")});
     hand_over(letter);
+    cr_assert_str_eq(desk_answers("PING\r\n"), "+PONG\r\n");
+    cr_assert_str_empty(client_hears(other));
+    cr_assert_leq(desk_deadline_us(), clock_now_us(), "the next round begins at once");
+    cr_assert_not(census_gives_up(desk_sessions(), clock_now_us()), "messages still reach this node");
+    pass_backlog();
     cr_assert_not_null(strstr(client_hears(other), "flood:last"));
     cr_assert(client_is_closing(costly[1]));
     cr_assert_not(client_is_closing(costly[0]) || client_is_closing(other));
