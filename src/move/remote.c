@@ -10,6 +10,8 @@
 #define READ_BYTES     (256 * 1024)
 #define LINE_BYTES_MAX 65536
 
+static const struct answer NO_ANSWER;
+
 void remote_open(struct remote *remote, const struct client_settings *settings, struct mailraft_error *err)
 {
     *remote = (struct remote){.client = client_new(settings, err), .err = err};
@@ -113,7 +115,7 @@ struct answer remote_take(struct remote *remote)
 {
     struct text line = remote_take_line(remote);
     if (remote->failed)
-        return (struct answer){.type = 0};
+        return NO_ANSWER;
     struct answer answer = {.type = (char)line.bytes[0], .text = {line.bytes + 1, line.size - 1}};
     if (answer.type == '+' || answer.type == '-')
         return answer;
@@ -124,7 +126,7 @@ struct answer remote_take(struct remote *remote)
         answer.text = (struct text){remote_peek(remote, (size_t)answer.number + 2).bytes, (size_t)answer.number};
         remote_pass(remote, answer.text.size + 2);
     }
-    return remote->failed ? (struct answer){.type = 0} : answer;
+    return remote->failed ? NO_ANSWER : answer;
 }
 
 void remote_refuse(struct remote *remote, const char *about, struct text error)
@@ -142,7 +144,7 @@ struct answer remote_expect(struct remote *remote)
     struct answer answer = remote_take(remote);
     if (answer.type == '-')
         remote_refuse(remote, "a command", answer.text);
-    return remote->failed ? (struct answer){.type = 0} : answer;
+    return remote->failed ? NO_ANSWER : answer;
 }
 
 int64_t remote_info(struct remote *remote, const char *section, const char *name)

@@ -57,7 +57,8 @@ static void try_file(struct fuzz_input file)
     struct rdb_writer first = {.is_file = false}, second = first;
     if (rewrite(file, &first)) {
         fuzz_reach(filed);
-        assert(rewrite((struct fuzz_input){first.out.bytes, first.out.size}, &second));
+        bool is_accepted = rewrite((struct fuzz_input){first.out.bytes, first.out.size}, &second);
+        assert(is_accepted);
         assert(text_equals((struct text){first.out.bytes, first.out.size},
                            (struct text){second.out.bytes, second.out.size}));
     }
@@ -81,13 +82,15 @@ static void restore_again(struct store_call call)
     const struct text name = text_from("a");
     struct mailraft_buffer answer = {.bytes = NULL}, *out = call.out;
     call.out = &answer;
-    assert(run(call, STORE_DUMP, &name, 1));
+    bool is_dumped = run(call, STORE_DUMP, &name, 1);
+    assert(is_dumped);
     const uint8_t *payload = (const uint8_t *)memchr(answer.bytes, '\n', answer.size) + 1;
     const struct text arguments[] = {
         text_from("b"), text_from("0"), {payload, (size_t)(answer.bytes + answer.size - 2 - payload)}};
     call.out = out;
     call.limit = UINT64_MAX;
-    assert(run(call, STORE_RESTORE, arguments, 3));
+    bool is_restored = run(call, STORE_RESTORE, arguments, 3);
+    assert(is_restored);
     buffer_fini(&answer);
     if (run(call, STORE_XINFO_STREAM, (struct text[]){text_from("stream"), name, text_from("full")}, 3))
         fuzz_reach(streamed);

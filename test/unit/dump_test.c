@@ -176,7 +176,8 @@ Test(dump, a_packed_string_cannot_unpack_beyond_the_memory)
     enum { SIZE = 17 * 1024 * 1024, HEAD = 12 };
     uint8_t *zeros = calloc(SIZE, 1), *value = calloc(SIZE / 50, 1);
     unsigned size = lzf_compress(zeros, SIZE, value + HEAD, SIZE / 50 - HEAD);
-    memcpy(value, "\x00\xc3\x80....\x80", 8);
+    value[1] = RDB_LZF;
+    value[2] = value[7] = RDB_LENGTH32;
     bytes_put_u32(value + 3, __builtin_bswap32(size));
     bytes_put_u32(value + 8, __builtin_bswap32(SIZE));
     seal((struct text){value, HEAD + size}, 10);
