@@ -288,6 +288,8 @@ void load_end(struct load *load, int id)
     if (password != NULL)
         assert_answer(context, "OK", "AUTH %s", password);
     for (int i = 0; i < load->count; i++) {
+        if (load->clients[i].failure[0] != '\0')
+            cluster_print_logs(load->cluster);
         cr_assert_str_empty(load->clients[i].failure);
         check_keys(&load->clients[i], context);
         check_counter(&load->clients[i], context);

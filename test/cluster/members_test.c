@@ -13,16 +13,20 @@
 /* The log is short, so new members often need a snapshot. */
 #define SETTINGS                                                                                                       \
     STEADY ",\"client_timeout_ms\":20000,\"segment_bytes\":65536,\"snapshot_log_bytes\":65536,\"log_keep_bytes\":0"
-#define REMOVED "This node was removed from the cluster"
+/* For tests in which no client may see an error. A node that needs a snapshot cannot find lost answers in its log. */
+#define LONG_LOG STEADY ",\"client_timeout_ms\":20000"
+#define REMOVED  "This node was removed from the cluster"
+
+static const char *chosen = SETTINGS;
 
 /* ---- Nodes ---- */
 
 /* Starts a cluster of the first nodes, which node 1 leads. */
 static struct cluster *found(int founders)
 {
-    struct cluster *cluster = serving_new(CLUSTER_NODES_MAX, SETTINGS);
+    struct cluster *cluster = serving_new(CLUSTER_NODES_MAX, chosen);
     cluster->listed = founders;
-    cluster_write_configs(cluster, SETTINGS);
+    cluster_write_configs(cluster, chosen);
     for (int id = 1; id <= founders; id++)
         cluster_start_node(cluster, id, NULL);
     cluster_settle(cluster);
@@ -35,7 +39,7 @@ static struct cluster *found(int founders)
 static void start_newcomer(struct cluster *cluster, int id)
 {
     cluster->listed = id;
-    cluster_write_config_of(cluster, id, SETTINGS);
+    cluster_write_config_of(cluster, id, chosen);
     cluster_start_node(cluster, id, NULL);
     cluster_expect(cluster, id, "This node is not a member yet; to add it, tell a member: redis-cli RAFT ADD %d", id);
 }
@@ -101,6 +105,7 @@ static void assert_members(struct cluster *cluster, int id, const char *expected
 
 Test(members, grow_from_one_to_seven_and_shrink_to_one_without_an_error_at_any_client)
 {
+    chosen = LONG_LOG;
     struct cluster *cluster = found(1);
     struct load *staying[8] = {[1] = load_start_strict(cluster, 2, 1)};
     for (int id = 2; id <= 7; id++) {
@@ -166,6 +171,7 @@ Test(members, are_replaced_in_turn_while_a_node_is_killed_at_each_step)
 
 Test(members, hand_over_again_and_again_without_an_error_at_any_client)
 {
+    chosen = LONG_LOG;
     struct cluster *cluster = found(3);
     struct load *loads[3];
     for (int i = 0; i < 3; i++)
