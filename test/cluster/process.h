@@ -11,7 +11,9 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#define PROCESS_WAIT_MS 30000
+#include "sanitizers.h"
+
+#define PROCESS_WAIT_MS (30000 * CHECK_PATIENCE)
 
 struct process {
     const char *name; /* for messages; borrowed */

@@ -329,28 +329,28 @@ Test(snapshots, are_given_up_when_the_disk_is_full_and_the_service_goes_on)
     cluster_free(cluster);
 }
 
-/* Writes until the node refuses. Returns whether it has taken twice as much as its disk holds. */
+/* Writes until the node refuses. Returns whether all 100 keys have got a new value. */
 static bool has_taken_all(struct cluster *cluster, void *context)
 {
     static char value[VALUE_BYTES + 1];
     int *taken = context;
     memset(value, 'v', VALUE_BYTES);
     redisContext *client = serving_connect(cluster, 1);
-    while (*taken < 3300 && strcmp(serving_ask(client, "SET key%d %s", *taken % 100, value), "OK") == 0)
+    while (*taken < 100 && strcmp(serving_ask(client, "SET key%d %s", *taken, value), "OK") == 0)
         ++*taken;
     redisFree(client);
-    return *taken == 3300;
+    return *taken == 100;
 }
 
 Test(snapshots, are_written_early_if_the_log_fills_the_disk)
 {
     struct cluster *cluster = serving_new(1, STEADY ",\"segment_bytes\":1048576");
     char path[CLUSTER_PATH_MAX];
-    int taken = 0;
     cluster_path(cluster, "data1", path);
     mount_disk(cluster, path);
     cluster_start_node(cluster, 1, NULL);
     cluster_settle(cluster);
-    cluster_wait(cluster, "all writes", has_taken_all, &taken);
+    for (int round = 0; round < 33; round++) /* twice as much as the disk holds */
+        cluster_wait(cluster, "a round of writes", has_taken_all, &(int){0});
     cluster_free(cluster);
 }
