@@ -264,14 +264,13 @@ struct sessions {
     struct precedence *precedence;   /* precedence.c */
 
     int64_t flowing_us; /* the last sign of progress, from which client_timeout_us counts (sessions.h); 0: none yet */
+    bool has_new_route; /* a new route was such a sign, and nothing has been executed since */
 
     /* News wait here if one round has no time for them (sessions.c). */
     struct letter_list news;
     size_t news_taken;   /* bytes of the first letter */
     uint64_t news_steps; /* the work for news in this round */
     int64_t backlog_us;  /* when a round last left some; 0: never */
-
-    bool has_new_route; /* a new route was such a sign, and nothing has been executed since */
 
     /* For RAFT WHY: the newest diary of each other member, at its place in the settings. This node's is the last. */
     struct testimony testimonies[MEMBERS_MAX + 1];
