@@ -15,7 +15,7 @@
 #include "cluster/damage.h"
 #include "storage/segment.h"
 
-#define LONG_WAIT_MS (180000 * CHECK_PATIENCE)
+#define LONG_WAIT_MS 180000
 
 #if defined(CHECK_PLAIN_RUNNER) || defined(CHECK_LEAKS)
 #define SANITIZED 1
