@@ -51,12 +51,12 @@ void store_register(struct store_call *call)
     struct keyspace *keyspace = databases_at(call->databases, KEYSPACE_SUBSCRIPTIONS);
     const struct text *arguments = call->arguments;
     uint64_t process = text_u64(arguments[0], REGISTER_PROCESS), serial = text_u64(arguments[0], REGISTER_SERIAL);
-    bool anew = text_u64(arguments[0], REGISTER_ANEW) != 0;
+    bool only_renews = serial == 0 && call->feature_level >= FEATURE_ANSWERS;
+    bool anew = text_u64(arguments[0], REGISTER_ANEW) != 0 && !only_renews;
     struct text name = text_from_u64s(&process, 1);
     struct collection *counts = store_open_new(call, TYPE_HASH);
     *counts = databases_collection(call->databases, TYPE_HASH, keyspace_find(keyspace, name));
     uint64_t newest = count_of(counts, SUBSCRIPTION_KIND_COUNT, text_from(""));
-    bool only_renews = serial == 0 && call->feature_level >= FEATURE_ANSWERS;
     if ((serial <= newest && !only_renews) || (collection_is_empty(counts) && !anew)) {
         reply_put_integer(call->out, 0);
         return;
