@@ -37,7 +37,7 @@ struct following {
     int64_t applied_database;
     int64_t careful_until; /* a portion up to this offset was refused, so its commands go one by one */
 
-    /* What was read from the stream since then. */
+    /* These fields hold the commands that were read since then. */
     uint64_t taken_before; /* stream.taken at the applied position */
     int64_t database;
     bool is_in_transaction;

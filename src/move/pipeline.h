@@ -7,7 +7,7 @@
 #include "move/remote.h"
 #include "rdb/sink.h"
 
-/* What the answer to a command can mean. */
+/* The meanings that the answer to a command can have. */
 enum meaning {
     MEANS_NOTHING,
     MEANS_EXISTS, /* of EXISTS */
