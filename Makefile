@@ -363,7 +363,7 @@ bench:
 	@$(MAKE_ALL) $(JOBS) programs $(B)/bench $(B)/proposerd $(if $(RELEASED),release-program)
 	$(B)/bench $(if $(QUICK),--quick) $(if $(LOG),--log) $(if $(SERVICE),--service) $(if $(SCRIPTS),--scripts) \
 	    $(if $(SNAPSHOTS),--snapshots) $(if $(MEMBERS),--members) $(if $(TLS),--tls) $(if $(TYPES),--types) \
-	    $(if $(COSTS),--costs) $(if $(RELEASED),--released=$(RELEASE_FOLDER)/mailraftd) \
+	    $(if $(COSTS),--costs) $(if $(MOVES),--moves) $(if $(RELEASED),--released=$(RELEASE_FOLDER)/mailraftd) \
 	    $(B)/mailraftd $(B)/proposerd $(B)
 
 $(B)/generated/raft_message.pb-c.c: src/mail/raft_message.proto
@@ -478,5 +478,6 @@ help:
 	@echo '                          SNAPSHOTS=1: only snapshots. MEMBERS=1: only changes of the leader and the members.'
 	@echo '                          SCRIPTS=1: only scripts. TLS=1: only what TLS costs. TYPES=1: only collections.'
 	@echo '                          COSTS=1: only large jobs. RELEASED=1: only a comparison with the last release.'
+	@echo '                          MOVES=1: only mailraft-move.'
 	@echo
 	@echo 'Every target accepts CC=clang, SANITIZE=thread or SANITIZE=address,undefined, and WERROR=1.'

@@ -88,6 +88,15 @@ static void copy_program(const char *from, const char *to)
     close(source);
 }
 
+static void copy_mover(struct workplace *workplace, const char *program)
+{
+    char path[PATH_MAX];
+    const char *slash = strrchr(program, '/');
+    snprintf(path, sizeof path, "%.*smailraft-move", slash != NULL ? (int)(slash + 1 - program) : 0, program);
+    snprintf(workplace->mover, sizeof workplace->mover, "%.1000s/mailraft-move", workplace->folder);
+    copy_program(path, workplace->mover);
+}
+
 void workplace_make(struct workplace *workplace, const char *parent, const char *program, const char *proposer)
 {
     char real[PATH_MAX];
@@ -104,6 +113,7 @@ void workplace_make(struct workplace *workplace, const char *parent, const char 
     snprintf(workplace->proposer, sizeof workplace->proposer, "%.1000s/proposerd", workplace->folder);
     copy_program(program, workplace->program);
     copy_program(proposer, workplace->proposer);
+    copy_mover(workplace, program);
     folder_remove(workplace->slowest);
     folder_make(workplace->slowest);
 }

@@ -21,6 +21,7 @@ struct workplace {
     char folder[PATH_MAX / 4];   /* data of the nodes and copies of the programs; removed at the end */
     char program[PATH_MAX / 4];  /* a copy of mailraftd, so that a build during the benchmark does not change it */
     char proposer[PATH_MAX / 4]; /* a copy of proposerd, which proposes to its own node */
+    char mover[PATH_MAX / 4];    /* a copy of the mailraft-move that lies beside mailraftd */
     /* The state logs of the slowest failover with each setting. They are kept. */
     char slowest[PATH_MAX / 4];
 };

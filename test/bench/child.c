@@ -8,9 +8,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "bench.h"
 
@@ -42,10 +45,11 @@ static void note_start(pid_t pid)
     prepared = true;
 }
 
-static int await_end(pid_t pid)
+/* usage: may be NULL. */
+static int await_end(pid_t pid, struct rusage *usage)
 {
     int status = 0;
-    while (waitpid(pid, &status, 0) < 0 && errno == EINTR)
+    while (wait4(pid, &status, 0, usage) < 0 && errno == EINTR)
         ;
     *find(pid) = 0;
     return status;
@@ -79,7 +83,7 @@ pid_t child_start(const struct program *program)
 void child_kill(pid_t pid)
 {
     kill(pid, SIGKILL);
-    await_end(pid);
+    await_end(pid, NULL);
 }
 
 static char *read_output(const struct program *program)
@@ -99,7 +103,7 @@ static char *read_output(const struct program *program)
 
 char *child_run(const struct program *program)
 {
-    int status = await_end(child_start(program));
+    int status = await_end(child_start(program), NULL);
     char *text = read_output(program);
     if (status == 0)
         return text;
@@ -107,4 +111,16 @@ char *child_run(const struct program *program)
             WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status), text);
     memory_free(text);
     return NULL;
+}
+
+struct child_usage child_measure(const struct program *program)
+{
+    struct rusage usage = {0};
+    struct timeval cpu;
+    int64_t began_us = clock_now_us();
+    if (await_end(child_start(program), &usage) != 0)
+        bench_die("%s has failed: %.2000s", program->file, read_output(program));
+    timeradd(&usage.ru_utime, &usage.ru_stime, &cpu);
+    return (struct child_usage){(double)(clock_now_us() - began_us) / 1e6,
+                                (double)cpu.tv_sec + (double)cpu.tv_usec / 1e6, usage.ru_maxrss};
 }

@@ -21,4 +21,12 @@ void child_kill(pid_t pid); /* sends SIGKILL and waits for the end */
  * line on stderr if the exit status is not 0. */
 char *child_run(const struct program *program);
 
+struct child_usage {
+    double seconds, cpu_seconds;
+    long peak_kib; /* of its resident memory; at least what the benchmark had when it started the program */
+};
+
+/* Runs a program to its end, and returns what it has used. Ends the benchmark if the exit status is not 0. */
+struct child_usage child_measure(const struct program *program);
+
 #endif

@@ -10,6 +10,7 @@
 #include "idle.h"
 #include "log_figures.h"
 #include "machine.h"
+#include "moves.h"
 #include "released.h"
 #include "service_costs.h"
 #include "service_figures.h"
@@ -22,7 +23,7 @@
 
 static const char USAGE[] = "usage: bench [--quick] [--log] [--service] [--snapshots] [--members] [--scripts] [--tls] "
                             "[--types] [--costs]\n"
-                            "             MAILRAFTD PROPOSERD FOLDER\n"
+                            "             [--moves] MAILRAFTD PROPOSERD FOLDER\n"
                             "       bench [--quick] --released=PROGRAM MAILRAFTD PROPOSERD FOLDER\n"
                             "\n"
                             "Measures mailraftd and prints Markdown tables. MAILRAFTD and PROPOSERD are the paths of "
@@ -40,6 +41,7 @@ static const char USAGE[] = "usage: bench [--quick] [--log] [--service] [--snaps
                             "  --tls        measure only what TLS costs, compared with redis-server\n"
                             "  --types      measure only collections, compared with redis-server\n"
                             "  --costs      measure only the processor time of large jobs, compared with redis-server\n"
+                            "  --moves      measure only the mailraft-move beside MAILRAFTD, compared with redis-cli\n"
                             "  --released=PROGRAM\n"
                             "               only compare MAILRAFTD with PROGRAM, the mailraftd of a release\n";
 
@@ -66,6 +68,7 @@ static const struct row ROWS[] = {
 
 struct bench {
     bool quick, log_only, service_only, snapshots_only, members_only, scripts_only, tls_only, types_only, costs_only;
+    bool moves_only;
     const char *released; /* the path of a release's mailraftd; NULL: none */
     struct workplace workplace;
     struct figures sync_ms, start_ms;
@@ -239,6 +242,8 @@ static bool read_option(struct bench *bench, const char *argument)
         return bench->types_only = true;
     if (strcmp(argument, "--costs") == 0)
         return bench->costs_only = true;
+    if (strcmp(argument, "--moves") == 0)
+        return bench->moves_only = true;
     if (strncmp(argument, RELEASED_OPTION, strlen(RELEASED_OPTION)) != 0)
         return false;
     bench->released = argument + strlen(RELEASED_OPTION);
@@ -289,7 +294,7 @@ int main(int count, char **arguments)
     workplace_make(&bench.workplace, arguments[at + 2], arguments[at], arguments[at + 1]);
     machine_sample_syncs(&bench.sync_ms, 100, &bench.workplace);
     bool all = !bench.log_only && !bench.service_only && !bench.snapshots_only && !bench.members_only &&
-               !bench.scripts_only && !bench.tls_only && !bench.types_only && !bench.costs_only &&
+               !bench.scripts_only && !bench.tls_only && !bench.types_only && !bench.costs_only && !bench.moves_only &&
                bench.released == NULL;
     if (bench.released != NULL)
         released_report(bench.released, bench.quick, &bench.workplace);
@@ -309,6 +314,8 @@ int main(int count, char **arguments)
         service_types_report(bench.quick, &bench.workplace);
     if (all || bench.costs_only)
         service_costs_report(bench.quick, &bench.workplace);
+    if (all || bench.moves_only)
+        moves_report(bench.quick, &bench.workplace);
     if (all || bench.log_only)
         replicated_log(&bench);
     print_machine(&bench);
