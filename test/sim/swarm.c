@@ -125,6 +125,8 @@ static void proposal_fire(struct event *event)
             propose_some(swarm);
         if (swarm->rovers != NULL && sim_chance(sim, BURST_SHARE))
             rovers_call(swarm->rovers);
+        if (swarm->restorer != NULL)
+            restorer_call(swarm->restorer);
         swarm->proposal_due_us = next_proposal_us(swarm);
         if (swarm->ambush != NULL && !swarm->is_mended)
             ambush_prepare(swarm->ambush);
@@ -752,6 +754,8 @@ static void check_after_faults(struct swarm *swarm)
     check_liveness(swarm);
     if (swarm->users != NULL)
         check_reads(swarm);
+    if (swarm->restorer != NULL)
+        restorer_check(swarm->restorer, swarm->left_out);
     if (swarm->broadcast != NULL)
         broadcast_check_calm(swarm->broadcast, 20 * swarm->timeout_us);
     check_all_end(swarm);
@@ -780,6 +784,7 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
     if (swarm->users != NULL)
         users_free(swarm->users);
     rovers_free(swarm->rovers);
+    restorer_free(swarm->restorer);
     ambush_free(swarm->ambush);
     broadcast_free(swarm->broadcast);
     workers_free(swarm->workers);

@@ -85,8 +85,8 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
     uint64_t scale = swarm->sim->stays_packed ? 1 : (uint64_t)sim_draw(swarm->sim, 2, 9);
     uint64_t snapshot_log_bytes = scale * (uint64_t)sim_draw(swarm->sim, 2000, 60000);
     uint64_t log_keep_bytes = scale * (uint64_t)sim_draw(swarm->sim, 0, 20000);
-    bool needs_features =
-        swarm_has_scripts(swarm->sim) || swarm->workers != NULL || swarm->rovers != NULL || swarm->sim->leases;
+    bool needs_features = swarm_has_scripts(swarm->sim) || swarm->workers != NULL || swarm->rovers != NULL ||
+                          swarm->restorer != NULL || swarm->sim->leases;
     bool is_up_to_date = needs_features && sim_chance(swarm->sim, 0.9); /* or their calls are mostly refused */
 
     swarm->sim->feature_level_max = !is_up_to_date && sim_chance(swarm->sim, 0.3) ? FEATURE_BASIS : FEATURE_HIGHEST;
@@ -152,6 +152,15 @@ static void draw_memory(struct swarm *swarm)
     sim->memory_bytes_max = STORE_BYTES_MAX + more_bytes;
 }
 
+/* The seed's number decides, and no draw. So all other seeds run as they would without this client. */
+static void add_restorer(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+
+    if (swarm->users != NULL && sim->seed % 11 == 6 && sim->memory_bytes_max == 0)
+        swarm->restorer = restorer_new(sim, 20 * swarm->delay_mended_us + 5 * swarm->timeout_us);
+}
+
 static void trace_swarm(const struct swarm *swarm)
 {
     const struct sim *sim = swarm->sim;
@@ -208,6 +217,7 @@ void swarm_draw(struct swarm *swarm)
     draw_clients(swarm);
     sim->suspends = sim->leases && swarm->users == NULL; /* clients expect keys to expire in time */
     draw_memory(swarm);
+    add_restorer(swarm);
     add_nodes(swarm, timeouts, !sim_chance(sim, 0.25));
     swarm_draw_disks(swarm, sim_flip_coin() ? FAST_SYNC_US_MAX : timeouts->min_us / 4);
     trace_swarm(swarm);

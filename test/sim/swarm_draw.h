@@ -5,6 +5,7 @@
 #include "sim/ambush.h"
 #include "sim/broadcast.h"
 #include "sim/faults.h"
+#include "sim/restorer.h"
 #include "sim/rovers.h"
 #include "sim/swarm.h"
 #include "sim/users.h"
@@ -25,6 +26,7 @@ struct swarm {
     struct workers *workers;     /* NULL: no client uses lists */
     struct broadcast *broadcast; /* NULL: no client publishes or subscribes */
     struct rovers *rovers;       /* NULL: no client uses the other types */
+    struct restorer *restorer;   /* NULL: no client uses DUMP and RESTORE */
     int count;                   /* of machines */
     int founders;                /* the first machines; the others wait to be added */
     int64_t timeout_us;          /* longest election timeout; durations are multiples of it */
