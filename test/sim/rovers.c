@@ -21,6 +21,8 @@
 #define MEMBERS        16 /* different names in a collection */
 #define WORD_MAX       70 /* bytes. A few such words fill a leaf of a tree */
 
+#define REQUEST_BYTES_MAX 2048 /* of the nodes (serving.c). A rare transaction of long scripts exceeds it */
+
 /* In a command, K is one of the type's two keys, M a member, V a new value, N a small number and T a time to live. */
 struct type {
     const char *name;
@@ -74,7 +76,8 @@ struct call {
     uint64_t hash;    /* see twin_hash() */
     raft_index since; /* twin_index() when it was made */
     int64_t began_us;
-    int replies; /* the last one is the answer */
+    int replies;  /* the last one is the answer */
+    size_t bytes; /* that it has sent */
 };
 
 struct rover {
@@ -112,6 +115,8 @@ static bool is_no_answer(const struct rover *rover, const char *answer)
         return false;
     snprintf(error, sizeof error, "%.*s", (int)strcspn(answer + 1, "\r"), answer + 1);
     check_no_answer(rover->node, rover->calls[0].began_us, error);
+    if (strcmp(error, "EXECABORT Transaction discarded because of previous errors.") == 0)
+        return rover->calls[0].bytes > REQUEST_BYTES_MAX;
     return cable_begins(error, "CLUSTERDOWN ") || cable_begins(error, "UNCERTAIN ") ||
            cable_begins(error, "MISCONF ") || strstr(error, "needs feature level") != NULL ||
            (cable_begins(error, "OOM ") && the_sim->memory_bytes_max != 0);
@@ -288,6 +293,7 @@ static void send_command(struct rover *rover, const char *command)
     buffer_print(&out, "*%zu\r\n", words.count);
     for (size_t i = 0; i < words.count; i++)
         reply_put_bulk(&out, words.list[i].bytes, words.list[i].size);
+    call->bytes += out.size;
     cable_send(rover->cable, out.bytes, out.size);
     buffer_fini(&out);
 }
