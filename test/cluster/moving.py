@@ -2,6 +2,7 @@
 
 The caller runs a cluster, and restarts a node when this script prints "step: kill ...". Both sides are compared with
 plain commands, so that the mover's own comparison is tested and not trusted."""
+import collections
 import contextlib
 import json
 import os
@@ -18,6 +19,7 @@ import redis
 TEST, FOLDER, NODE, *SPARE = sys.argv[1:]
 WAIT_S = 25  # less than PROCESS_WAIT_MS
 FAR_MS = 4102444800000  # the year 2100
+BOOKMARK = "mailraft-move:bookmark"
 SERVERS = {
     "redis7": shutil.which("redis-check-rdb"),  # the same program as redis-server
     "redis8": os.path.abspath(os.environ["CLIENTS"] + "/redis/bin/redis-server"),
@@ -77,6 +79,13 @@ def move(*arguments, status=0, **environment):
                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     assert result.returncode == status, result.stdout
     return result.stdout
+
+
+def start_following(origin, *options):
+    """Returns the mover when its first copy is complete."""
+    mover = start(os.environ["MAILRAFT_MOVE"], "--follow", *options, origin.url, node.url, stderr=subprocess.PIPE, text=True)
+    wait_for("the first copy", lambda: b" " in (node("GET", BOOKMARK) or b""))
+    return mover
 
 
 # ---- Data ----
@@ -313,6 +322,47 @@ def redis_7_is_followed_through_failures():
 
 def redis_8_is_followed_through_failures():
     follow("redis8")
+
+
+def switch_bullmq(kind):
+    origin = start_server(kind)
+    application = ["node", "test/cluster/clients/switching.js"]
+    old = start(*application, origin.port, "old", stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    before = []
+
+    def add(batch):
+        step("add jobs")
+        print(batch, file=old.stdin, flush=True)
+        while (line := old.stdout.readline()) != "ready\n":
+            assert line, "the application has ended"
+            before.append(line.split()[1])
+
+    add("early")
+    mover = start_following(origin)
+    add("late")
+    old.stdin.close()
+    before += old.stdout.read().split()[1::2]
+    assert old.wait() == 0
+    wait_for("the end of its connections", lambda: all(b" name= " in row for row in origin("CLIENT", "LIST").splitlines()))
+    assert "Switched" in move("--switch", origin.url, node.url)
+    assert mover.wait(WAIT_S) == 0
+    move("--compare", origin.url, node.url)
+    step("do the jobs")
+    after = subprocess.check_output([*application, NODE, "new"], text=True).split()[1::2]
+    runs = {"completed": (1, 0), "retried": (2, 0), "child1": (1, 0), "failed": (1, 1), "backoff": (1, 1), "active": (1, 1),
+            **dict.fromkeys(["waiting", "prioritized", "delayed", "paused", "parent", "child2"], (0, 1))}
+    found = {job: (before.count(job), after.count(job)) for job in before + after if not job.startswith("repeat:")}
+    assert found == {f"{batch}-{job}": runs[job] for batch in ("early", "late") for job in runs}, found
+    ticks = collections.Counter(job for job in before + after if job.startswith("repeat:"))
+    assert len(ticks) >= 6 and set(ticks.values()) == {1}, ticks
+
+
+def bullmq_is_switched_over_from_redis_7():
+    switch_bullmq("redis7")
+
+
+def bullmq_is_switched_over_from_redis_8():
+    switch_bullmq("redis8")
 
 
 def a_command_that_we_lack_stops_the_following():

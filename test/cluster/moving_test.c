@@ -76,6 +76,11 @@ static void need_servers(void)
     need("CLIENTS", "/valkey/bin/valkey-server", "Valkey is not installed (micromamba or its registry was missing)");
 }
 
+static void need_bullmq(void)
+{
+    need("CLIENTS", "/node_modules/bullmq", "BullMQ is not installed (Node.js, or the registry of npm, was not there)");
+}
+
 static void need_first_release(void)
 {
     need("MAILRAFTD_FIRST", "", "the earlier release is not built (make release-program needs the git history)");
@@ -85,6 +90,8 @@ SCRIPTED(data_of_redis_8_goes_there_and_back, 1, need_servers())
 SCRIPTED(data_of_valkey_9_goes_there_and_back, 1, need_servers())
 SCRIPTED(what_we_cannot_hold_is_named_before_anything_is_written, 1, need_servers())
 SCRIPTED(redis_8_is_followed_through_failures, 3, need_servers())
+SCRIPTED(bullmq_is_switched_over_from_redis_7, 1, need_bullmq())
+SCRIPTED(bullmq_is_switched_over_from_redis_8, 1, (need_bullmq(), need_servers()))
 SCRIPTED(the_data_of_cadd401_moves_out_of_its_program, 1, need_first_release())
 
 #endif
