@@ -4,12 +4,20 @@
 #include "move/report.h"
 #include "resp/glob.h"
 
-bool choice_takes(const struct plan *plan, uint64_t database, struct text name)
+bool choice_takes_database(const struct plan *plan, uint64_t database)
+{
+    return plan->databases == 0 || (database < DATABASE_COUNT && (plan->databases >> database & 1) != 0);
+}
+
+bool choice_takes_name(const struct plan *plan, struct text name)
 {
     size_t steps = SIZE_MAX;
-    if (plan->databases != 0 && (database >= DATABASE_COUNT || (plan->databases >> database & 1) == 0))
-        return false;
     return plan->pattern == NULL || glob_match(text_from(plan->pattern), name, &steps);
+}
+
+bool choice_takes(const struct plan *plan, uint64_t database, struct text name)
+{
+    return choice_takes_database(plan, database) && choice_takes_name(plan, name);
 }
 
 static bool lack(void *context, const struct rdb_key *key, const char *what, struct mailraft_error *err)

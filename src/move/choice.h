@@ -19,6 +19,8 @@ struct choice {
 };
 
 struct rdb_sink choice_sink(struct choice *choice);
-bool choice_takes(const struct plan *plan, uint64_t database, struct text name);
+bool choice_takes(const struct plan *plan, uint64_t database, struct text name); /* both of the next two */
+bool choice_takes_database(const struct plan *plan, uint64_t database);
+bool choice_takes_name(const struct plan *plan, struct text name);
 
 #endif

@@ -11,6 +11,7 @@
 #include "data/snapshot_codec.h"
 #include "move/names.h"
 #include "move/report.h"
+#include "rdb/format.h"
 #include "rdb/rdb_reader.h"
 #include "resp/number.h"
 #include "storage/snapshot.h"
@@ -189,6 +190,25 @@ bool fetch_rdb(struct remote *remote, struct spool *spool)
     return !remote->failed;
 }
 
+int64_t fetch_selected_database(const struct spool *spool)
+{
+    uint8_t head[1024]; /* the field is among the first ones */
+    struct mailraft_buffer name = {.bytes = NULL}, value = {.bytes = NULL};
+    struct mailraft_error ignored; /* copy_check() reports any damage */
+    ssize_t size = pread(spool->fd, head, sizeof head, (off_t)strlen("REDIS0010"));
+    struct rdb_input input = {{head, size > 0 ? (size_t)size : 0}, .unpacked_left = UINT16_MAX, .err = &ignored};
+    int64_t database = 0;
+    while (rdb_take_number(&input, 1) == RDB_AUX) {
+        bool is_wanted = text_equals(rdb_take_string(&input, &name), text_from("repl-stream-db"));
+        struct text digits = rdb_take_string(&input, &value);
+        if (is_wanted)
+            number_read(digits, &database);
+    }
+    buffer_fini(&name);
+    buffer_fini(&value);
+    return database;
+}
+
 /* ---- A server, key by key ---- */
 
 bool fetch_select(struct remote *remote, uint64_t database)
@@ -206,29 +226,17 @@ bool fetch_select(struct remote *remote, uint64_t database)
 void fetch_names(struct remote *remote, void (*each)(void *context, const struct text *names, size_t count),
                  void *context)
 {
-    struct mailraft_buffer bytes = {.bytes = NULL}, names = {.bytes = NULL};
+    struct words names = {.count = 0};
     char cursor[32] = "0";
     do {
         remote_say(remote, "SCAN %s COUNT %d", cursor, PAGE_NAMES);
         remote_expect(remote);
         struct text next = remote_expect(remote).text;
         snprintf(cursor, sizeof cursor, "%.*s", (int)next.size, next.size > 0 ? (const char *)next.bytes : "");
-        buffer_clear(&bytes);
-        buffer_clear(&names);
-        mailraft_buffer_put(&bytes, "", 1); /* so that even empty names have an address */
-        for (int64_t left = remote_expect(remote).number; left > 0 && !remote->failed; left--) {
-            struct text name = remote_expect(remote).text;
-            mailraft_buffer_put(&bytes, name.bytes, name.size);
-            mailraft_buffer_put(&names, &name, sizeof name);
-        }
-        struct text *list = (void *)names.bytes;
-        size_t count = names.size / sizeof *list;
-        for (size_t i = 0, at = 1; i < count; at += list[i++].size)
-            list[i].bytes = bytes.bytes + at;
-        each(context, list, count);
+        remote_take_words(remote, &names);
+        each(context, names.list, names.count);
     } while (strcmp(cursor, "0") != 0 && !remote->failed);
-    buffer_fini(&bytes);
-    buffer_fini(&names);
+    words_fini(&names);
 }
 
 struct scan {

@@ -26,6 +26,10 @@ enum sync { SYNC_REFUSED, SYNC_FULL, SYNC_CONTINUES };
 enum sync fetch_sync(struct remote *remote, struct position *position, struct text *refusal);
 bool fetch_rdb(struct remote *remote, struct spool *spool);
 
+/* Returns the database that is selected where the stream goes on behind this RDB. A primary begins with a SELECT there,
+ * but a replica only passes on the stream that it gets. */
+int64_t fetch_selected_database(const struct spool *spool);
+
 /* Calls `each` with every page of a database's names. It may use the remote. The names may repeat. */
 void fetch_names(struct remote *remote, void (*each)(void *context, const struct text *names, size_t count),
                  void *context);

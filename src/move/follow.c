@@ -5,11 +5,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "data/keyspace.h"
 #include "move/copy.h"
 #include "move/fetch.h"
+#include "move/filter.h"
 #include "move/holding.h"
 #include "move/portion.h"
 #include "move/report.h"
@@ -21,7 +24,7 @@
 #define SILENCE_US    INT64_C(60000000) /* a Redis sends a PING every 10 seconds */
 #define RETRY_NS      250000000
 #define QUIET_NS      500000000 /* before a switch */
-#define BOOKMARK_MAX  96
+#define BOOKMARK_MAX  128
 
 struct following {
     const struct plan *plan;
@@ -29,8 +32,13 @@ struct following {
     struct remote stream, source, target; /* the first two lead to the source: for its commands, and for INFO */
     bool has_begun;                       /* the target has had a bookmark of ours, so network errors are overcome */
 
+    bool has_had_position; /* so a missing bookmark means that the following has ended */
+    bool has_switched;     /* the bookmark has said "switching" */
+    char copying[48];      /* begins the bookmarks of this mover's copies */
+    char choice[24];       /* ends the bookmarks of positions */
+
     bool has_changes;
-    int64_t changes; /* as the source has counted them, for is_quiet() */
+    int64_t changes, saves; /* as the source has counted them when the switch began */
 
     char bookmark[BOOKMARK_MAX]; /* as the target has it; "": it has none */
     struct position applied;
@@ -42,7 +50,7 @@ struct following {
     int64_t database;
     bool is_in_transaction;
     struct portion portion;
-    struct mailraft_buffer bytes, words; /* of the present command */
+    struct words words; /* of the present command */
 };
 
 /* ---- The bookmark ---- */
@@ -58,11 +66,21 @@ static bool parse_bookmark(struct following *following)
 {
     char copy[BOOKMARK_MAX], *rest = strcpy(copy, following->bookmark);
     const char *history = strsep(&rest, " "), *offset = strsep(&rest, " ");
+    const char *database = strsep(&rest, " ");
     if (rest == NULL || strlen(history) != sizeof following->applied.history - 1)
         return false;
     strcpy(following->applied.history, history);
     return number_read(text_from(offset), &following->applied.offset) &&
-           number_read(text_from(rest), &following->applied_database);
+           number_read(text_from(database), &following->applied_database);
+}
+
+/* Another choice of keys would lose writes, or apply them to keys that were never copied. */
+static bool check_choice(struct following *following)
+{
+    const char *last = strrchr(following->bookmark, ' ');
+    return last == NULL || strcmp(last + 1, following->choice) == 0 ||
+           error_raise(following->err, &SERVER_ERROR, "%s follows with another --db or --match. Give the same ones",
+                       following->target.name);
 }
 
 static bool lose_turn(struct following *following)
@@ -86,8 +104,7 @@ static bool commit(struct following *following, const char *bookmark)
 {
     struct remote *target = &following->target;
     char about[96];
-    struct answer answer =
-        portion_apply(&following->portion, target, following->applied_database, following->bookmark, bookmark);
+    struct answer answer = portion_apply(&following->portion, target, following->bookmark, bookmark);
     snprintf(about, sizeof about, "the source's %s, or its transaction", following->portion.last_command);
     if (answer.type == '-')
         remote_refuse(target, about, answer.text);
@@ -103,57 +120,33 @@ static bool commit_position(struct following *following)
     char bookmark[BOOKMARK_MAX];
     following->applied.offset += (int64_t)(following->stream.taken - following->taken_before);
     following->taken_before = following->stream.taken;
-    snprintf(bookmark, sizeof bookmark, "%s %" PRId64 " %" PRId64, following->applied.history,
-             following->applied.offset, following->database);
+    snprintf(bookmark, sizeof bookmark, "%s %" PRId64 " %" PRId64 " %s", following->applied.history,
+             following->applied.offset, following->database, following->choice);
     bool good = commit(following, bookmark);
     following->applied_database = following->database;
+    following->has_had_position |= good;
     return good;
 }
 
 /* ---- The source's commands ---- */
 
-static size_t read_command(struct following *following)
-{
-    struct remote *stream = &following->stream;
-    buffer_clear(&following->bytes);
-    buffer_clear(&following->words);
-    mailraft_buffer_put(&following->bytes, "", 1); /* so that even empty words have an address */
-    for (int64_t left = remote_expect(stream).number; left > 0 && !stream->failed; left--) {
-        struct text word = remote_expect(stream).text;
-        mailraft_buffer_put(&following->bytes, word.bytes, word.size);
-        mailraft_buffer_put(&following->words, &word, sizeof word);
-    }
-    size_t count = following->words.size / sizeof(struct text);
-    mailraft_buffer_put(&following->words, (struct text[2]){{NULL, 0}}, 2 * sizeof(struct text)); /* portion_add() */
-    struct text *words = (void *)following->words.bytes;
-    for (size_t i = 0, at = 1; i < count; at += words[i++].size)
-        words[i].bytes = following->bytes.bytes + at;
-    return stream->failed ? 0 : count;
-}
-
-static bool changes_no_key(const struct following *following, struct text command)
-{
-    return text_is(command, "ping") || text_is(command, "replconf") || text_is(command, "publish") ||
-           text_is(command, "spublish") ||
-           (following->plan->leaves_out && (text_is(command, "function") || following->database >= DATABASE_COUNT));
-}
-
 static void take_command(struct following *following)
 {
-    size_t count = read_command(following);
-    struct text *words = (void *)following->words.bytes;
+    remote_take_words(&following->stream, &following->words);
+    struct text *words = following->words.list;
+    size_t count = following->words.count;
     if (count == 0)
         return;
     if (count == 2 && text_is(words[0], "select"))
         number_read(words[1], &following->database);
-    if (text_is(words[0], "multi") || text_is(words[0], "exec"))
+    else if (text_is(words[0], "multi") || text_is(words[0], "exec"))
         following->is_in_transaction = text_is(words[0], "multi");
-    else if (!changes_no_key(following, words[0]))
-        portion_add(&following->portion, words, count);
+    else if (!filter_command(following->plan, &following->portion, following->database, words, count, following->err))
+        following->stream.failed = true;
 }
 
 /* Applies the commands that have come. Returns false after an error. Many commands may be too much work together. So if
- * the target refuses them, they are tried one by one, which also finds the one to blame. */
+ * they are refused, they are tried one by one, which also finds the one to blame. */
 static bool take_portion(struct following *following)
 {
     struct remote *stream = &following->stream;
@@ -161,13 +154,14 @@ static bool take_portion(struct following *following)
     do
         take_command(following);
     while (!stream->failed && (following->is_in_transaction ||
-                               (following->portion.arguments.size < bytes_max && remote_has_input(stream, 0))));
-    if (stream->failed || commit_position(following))
-        return !stream->failed;
+                               (stream->taken - following->taken_before < bytes_max && remote_has_input(stream, 0))));
+    int64_t end = following->applied.offset + (int64_t)(stream->taken - following->taken_before);
+    if (!stream->failed && commit_position(following))
+        return true;
     if (bytes_max == 0 || error_is(following->err, &NETWORK_ERROR))
         return false;
-    following->careful_until = following->applied.offset;
-    return error_raise(following->err, &NETWORK_ERROR, "%s has refused a portion of commands", following->target.name);
+    following->careful_until = end;
+    return error_raise(following->err, &NETWORK_ERROR, "A portion of commands was refused");
 }
 
 /* ---- Following ---- */
@@ -216,22 +210,38 @@ static bool apply_until(struct following *following, int64_t offset)
     return !stream->failed && !following->source.failed;
 }
 
-/* Checks that no client has written to the source since the last call. Expiries do not count there. */
+static int64_t count_changes(struct following *following)
+{
+    return remote_info(&following->source, "persistence", "rdb_changes_since_last_save:");
+}
+
+/* Returns a number that grows with each save. Redis 6 has only the time. */
+static int64_t count_saves(struct following *following)
+{
+    return remote_info(&following->source, "persistence", "rdb_saves:") +
+           remote_info(&following->source, "persistence", "rdb_last_save_time:");
+}
+
+/* Checks that no client has written to the source since stays_quiet() began. Expiries do not count there. A save resets
+ * the source's count, and could hide a write, so the switch then begins again. */
 static bool is_quiet(struct following *following)
 {
-    int64_t changes = remote_info(&following->source, "persistence", "rdb_changes_since_last_save:");
-    bool has_grown = following->has_changes && changes > following->changes;
-    following->has_changes = !following->source.failed;
-    following->changes = changes;
-    return !following->source.failed &&
-           (!has_grown || error_raise(following->err, &SERVER_ERROR,
-                                      "Clients still write to %s. Stop them, and switch then", following->source.name));
+    int64_t changes = count_changes(following), saves = count_saves(following);
+    if (following->source.failed)
+        return false;
+    if (changes > following->changes)
+        return error_raise(following->err, &SERVER_ERROR, "Clients still write to %s. Stop them, and switch then",
+                           following->source.name);
+    following->has_changes = changes == following->changes && saves == following->saves;
+    following->has_begun |= !following->has_changes;
+    return following->has_changes ||
+           error_raise(following->err, &NETWORK_ERROR, "%s has saved its data meanwhile", following->source.name);
 }
 
 static bool stays_quiet(struct following *following)
 {
-    if (!is_quiet(following))
-        return false;
+    following->saves = count_saves(following);
+    following->changes = count_changes(following);
     nanosleep(&(struct timespec){.tv_nsec = QUIET_NS}, NULL);
     return is_quiet(following);
 }
@@ -239,6 +249,7 @@ static bool stays_quiet(struct following *following)
 static bool end_switch(struct following *following)
 {
     struct remote *target = &following->target;
+    following->has_begun = following->has_switched = true;
     holding_release(target);
     remote_say(target, "SELECT 0");
     remote_say(target, "DEL " BOOKMARK_KEY);
@@ -260,7 +271,7 @@ static bool may_copy(struct following *following)
         return error_raise(following->err, &SERVER_ERROR, "%s does not follow %s up to now. Run --follow first",
                            target->name, following->plan->source.name);
     /* --replace counts only at the start. Later, the source may be one that has lost its data. */
-    bool may_empty = following->has_begun ? strcmp(following->bookmark, "copying") == 0
+    bool may_empty = following->has_begun ? text_begins(text_from(following->bookmark), following->copying)
                                           : following->plan->conflict == CONFLICT_REPLACE;
     if (following->bookmark[0] != '\0')
         return may_empty ||
@@ -269,24 +280,44 @@ static bool may_copy(struct following *following)
                            "longer has the writes since then. --replace empties the target, and copies all data again",
                            target->name);
     for (uint64_t database = 0; database < DATABASE_COUNT; database++)
-        is_empty &= !fetch_select(target, database);
+        is_empty &= !choice_takes_database(following->plan, database) || !fetch_select(target, database);
     return !target->failed &&
            (is_empty || error_raise(following->err, &SERVER_ERROR, "--follow needs an empty target, but %s has keys",
                                     target->name));
 }
 
+/* The keys of a copy do not check the bookmark. So if another mover has taken over meanwhile, they may have replaced
+ * newer values, and neither mover may go on. */
+static bool end_copy(struct following *following)
+{
+    struct remote *target = &following->target;
+    char found[BOOKMARK_MAX];
+    remote_say(target, "SELECT 0");
+    remote_expect(target);
+    read_bookmark(following, found);
+    if (target->failed || strcmp(found, following->bookmark) == 0)
+        return !target->failed && commit_position(following);
+    remote_say(target, "SET " BOOKMARK_KEY " failed");
+    remote_expect(target);
+    return error_raise(following->err, &SERVER_ERROR,
+                       "%s was changed during the copy. End all other movers, and begin again with --replace",
+                       target->name);
+}
+
 static bool copy_anew(struct following *following)
 {
     struct spool spool;
+    char bookmark[BOOKMARK_MAX];
     bool good =
         spool_create(&spool, following->plan->source.name, following->err) && fetch_rdb(&following->stream, &spool);
     spool.replica = &following->stream;
     following->taken_before = following->stream.taken;
-    following->database = following->applied_database = 0;
+    following->database = fetch_selected_database(&spool);
     if (following->bookmark[0] != '\0')
-        portion_add(&following->portion, (struct text[3]){text_from("FLUSHALL")}, 1);
-    good = good && copy_check(following->plan, &spool, following->err) && commit(following, "copying") &&
-           copy_all(following->plan, &spool, &following->target, holding_date) && commit_position(following);
+        portion_add_flush(&following->portion, following->plan->databases);
+    snprintf(bookmark, sizeof bookmark, "%s%" PRId64, following->copying, clock_now_us());
+    good = good && copy_check(following->plan, &spool, following->err) && commit(following, bookmark) &&
+           copy_all(following->plan, &spool, &following->target, holding_date) && end_copy(following);
     spool_close(&spool);
     return good;
 }
@@ -318,15 +349,15 @@ static bool join(struct following *following)
 static bool attempt(struct following *following)
 {
     const struct plan *plan = following->plan;
-    bool had_position = parse_bookmark(following);
     remote_open(&following->target, &plan->target.server, following->err);
     read_bookmark(following, following->bookmark);
-    if (following->target.failed)
+    if (following->target.failed || !check_choice(following))
         return false;
-    bool is_switching = strcmp(following->bookmark, "switching") == 0;
-    if (plan->task == TASK_SWITCH && is_switching)
+    bool is_switching = strcmp(following->bookmark, "switching") == 0, is_gone = following->bookmark[0] == '\0';
+    following->has_had_position |= parse_bookmark(following);
+    if (plan->task == TASK_SWITCH && (is_switching || (is_gone && following->has_switched)))
         return end_switch(following);
-    if (plan->task == TASK_FOLLOW && (is_switching || (following->bookmark[0] == '\0' && had_position))) {
+    if (plan->task == TASK_FOLLOW && (is_switching || (is_gone && following->has_had_position))) {
         report_line("The following has ended, because --switch has taken over, or the target was emptied");
         return true;
     }
@@ -346,14 +377,17 @@ static void end_attempt(struct following *following)
     remote_close(&following->source);
     remote_close(&following->target);
     portion_fini(&following->portion);
-    buffer_fini(&following->bytes);
-    buffer_fini(&following->words);
+    words_fini(&following->words);
     following->is_in_transaction = false;
 }
 
 bool follow(const struct plan *plan, struct mailraft_error *err)
 {
     struct following following = {.plan = plan, .err = err};
+    struct text pattern = text_from(plan->pattern != NULL ? plan->pattern : "*");
+    snprintf(following.choice, sizeof following.choice, "%" PRIx64,
+             bytes_checksum(pattern.bytes, pattern.size) ^ plan->databases);
+    snprintf(following.copying, sizeof following.copying, "copying:%d-%" PRId64 ":", (int)getpid(), clock_wall_us());
     for (;;) {
         bool good = attempt(&following);
         end_attempt(&following);

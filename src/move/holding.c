@@ -23,7 +23,9 @@ static const struct unit EXPIRERS[] = {
 
 int64_t holding_date(int64_t date_ms)
 {
-    return date_ms >= HOLD_MS ? date_ms : HOLD_MS + (date_ms > FIRST_MS ? date_ms : FIRST_MS);
+    if (date_ms >= HOLD_MS) /* such a date needs no holding, and must not look held */
+        return date_ms > 2 * HOLD_MS + FIRST_MS ? date_ms : 2 * HOLD_MS + FIRST_MS;
+    return HOLD_MS + (date_ms > FIRST_MS ? date_ms : FIRST_MS);
 }
 
 /* ---- Commands ---- */

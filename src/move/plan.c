@@ -196,9 +196,8 @@ static bool check(const struct plan *plan, struct mailraft_error *err)
     bool follows = plan->task == TASK_FOLLOW || plan->task == TASK_SWITCH;
     if (follows && (plan->source.path != NULL || plan->target.path != NULL))
         return error_raise(err, &CONFIG_ERROR, "--follow and --switch need two servers");
-    if (follows && (plan->databases != 0 || plan->pattern != NULL || plan->scans || plan->conflict == CONFLICT_KEEP))
-        return error_raise(err, &CONFIG_ERROR,
-                           "--follow and --switch take all keys: no --db, --match, --scan or --keep");
+    if (follows && (plan->scans || plan->conflict == CONFLICT_KEEP))
+        return error_raise(err, &CONFIG_ERROR, "--follow and --switch do not work with --scan or --keep");
     if (plan->conflict == CONFLICT_KEEP && plan->target.path != NULL)
         return error_raise(err, &CONFIG_ERROR, "--keep needs a server as the target");
     return strcmp(side_name(&plan->source), side_name(&plan->target)) != 0 ||

@@ -18,8 +18,7 @@ static const char SCRIPT[] = "local function mark(text)\n"
                              "redis.call('SELECT', 0)\n"
                              "if (redis.call('GET', '" BOOKMARK_KEY "') or '') ~= ARGV[1] then return 0 end\n"
                              "mark('failed')\n"
-                             "redis.call('SELECT', ARGV[3])\n"
-                             "local at = 4\n"
+                             "local at = 3\n"
                              "while at <= #ARGV do\n"
                              "    redis.call(unpack(ARGV, at + 1, at + ARGV[at]))\n"
                              "    at = at + ARGV[at] + 1\n"
@@ -59,7 +58,7 @@ static size_t simplify_trimming(struct text *words, size_t count)
     return count;
 }
 
-static size_t simplify(struct text *words, size_t count)
+size_t portion_simplify(struct text *words, size_t count)
 {
     if (text_is(words[0], "xadd") || text_is(words[0], "xtrim"))
         return simplify_trimming(words, count);
@@ -104,12 +103,15 @@ static size_t head_of(const struct text *words)
     return head;
 }
 
-void portion_add(struct portion *portion, struct text *words, size_t count)
+void portion_add(struct portion *portion, int64_t database, struct text *words, size_t count)
 {
-    char date[RDB_DIGITS_MAX];
+    char date[RDB_DIGITS_MAX], digits[RDB_DIGITS_MAX];
+    if (database != portion->database)
+        put_command(portion, (struct text[]){text_from("SELECT"), rdb_digits(digits, database)}, 2, NULL, 0);
+    portion->database = database;
     snprintf(portion->last_command, sizeof portion->last_command, "%.*s", (int)words[0].size,
              (const char *)words[0].bytes);
-    count = holding_change(words, simplify(words, count), clock_wall_us() / 1000, date);
+    count = holding_change(words, count, clock_wall_us() / 1000, date);
     size_t head = count > WORDS_MAX ? head_of(words) : 0;
     if (head == 0)
         put_command(portion, words, count, NULL, 0);
@@ -117,23 +119,30 @@ void portion_add(struct portion *portion, struct text *words, size_t count)
         put_command(portion, words, head, words + at, count - at < WORDS_MAX ? count - at : WORDS_MAX);
 }
 
-struct answer portion_apply(struct portion *portion, struct remote *target, int64_t database, const char *from,
-                            const char *to)
+void portion_add_flush(struct portion *portion, uint32_t databases)
 {
-    char digits[RDB_DIGITS_MAX];
-    const struct text head[] = {text_from("EVAL"), text_from(SCRIPT), text_from("0"),
-                                text_from(from),   text_from(to),     rdb_digits(digits, database)};
+    if (databases == 0)
+        portion_add(portion, 0, (struct text[3]){text_from("FLUSHALL")}, 1);
+    for (int64_t database = 0; databases != 0; database++, databases >>= 1)
+        if ((databases & 1) != 0)
+            portion_add(portion, database, (struct text[3]){text_from("FLUSHDB")}, 1);
+}
+
+struct answer portion_apply(struct portion *portion, struct remote *target, const char *from, const char *to)
+{
+    const struct text head[] = {text_from("EVAL"), text_from(SCRIPT), text_from("0"), text_from(from), text_from(to)};
     reply_put_array(&target->out, sizeof head / sizeof *head + portion->argument_count);
     for (size_t i = 0; i < sizeof head / sizeof *head; i++)
         reply_put_bulk(&target->out, head[i].bytes, head[i].size);
     mailraft_buffer_put(&target->out, portion->arguments.bytes, portion->arguments.size);
     buffer_clear(&portion->arguments);
     portion->argument_count = 0;
+    portion->database = 0;
     return remote_take(target);
 }
 
 void portion_fini(struct portion *portion)
 {
     buffer_fini(&portion->arguments);
-    portion->argument_count = 0;
+    *portion = (struct portion){.database = 0};
 }

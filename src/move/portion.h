@@ -14,17 +14,21 @@
 struct portion {
     struct mailraft_buffer arguments; /* as bulks: for each command the number of its words, and the words */
     size_t argument_count;
+    int64_t database;      /* that the script has selected behind these commands */
     char last_command[32]; /* its name, for messages */
 };
 
-/* Adds a command, in a form that every target takes, and with its expiry held (holding.h). Changes the list of words,
- * which must have room for two more. */
-void portion_add(struct portion *portion, struct text *words, size_t count);
+/* Turns a form that only a replica takes into one that every target takes. Returns the new number of words. */
+size_t portion_simplify(struct text *words, size_t count);
 
-/* Sends the script, and empties the portion. The answer is 1, or 0 if the bookmark was not `from`, or an error.
- * database: where the first command belongs. */
-struct answer portion_apply(struct portion *portion, struct remote *target, int64_t database, const char *from,
-                            const char *to);
+/* Adds a command, with its expiry held (holding.h). Changes the list of words, which must have room for two more. */
+void portion_add(struct portion *portion, int64_t database, struct text *words, size_t count);
+
+/* Adds commands that empty a set of databases, which is given as in struct plan. */
+void portion_add_flush(struct portion *portion, uint32_t databases);
+
+/* Sends the script, and empties the portion. The answer is 1, or 0 if the bookmark was not `from`, or an error. */
+struct answer portion_apply(struct portion *portion, struct remote *target, const char *from, const char *to);
 
 void portion_fini(struct portion *portion);
 

@@ -147,6 +147,29 @@ struct answer remote_expect(struct remote *remote)
     return remote->failed ? NO_ANSWER : answer;
 }
 
+void remote_take_words(struct remote *remote, struct words *words)
+{
+    buffer_clear(&words->bytes);
+    buffer_clear(&words->texts);
+    mailraft_buffer_put(&words->bytes, "", 1); /* so that even empty words have an address */
+    for (int64_t left = remote_expect(remote).number; left > 0 && !remote->failed; left--) {
+        struct text word = remote_expect(remote).text;
+        mailraft_buffer_put(&words->bytes, word.bytes, word.size);
+        mailraft_buffer_put(&words->texts, &word, sizeof word);
+    }
+    words->count = remote->failed ? 0 : words->texts.size / sizeof(struct text);
+    mailraft_buffer_put(&words->texts, (struct text[2]){{NULL, 0}}, 2 * sizeof(struct text));
+    words->list = (void *)words->texts.bytes;
+    for (size_t i = 0, at = 1; i < words->count; at += words->list[i++].size)
+        words->list[i].bytes = words->bytes.bytes + at;
+}
+
+void words_fini(struct words *words)
+{
+    buffer_fini(&words->bytes);
+    buffer_fini(&words->texts);
+}
+
 int64_t remote_info(struct remote *remote, const char *section, const char *name)
 {
     remote_say(remote, "INFO %s", section);

@@ -26,6 +26,13 @@ struct answer {
     struct text text; /* of a bulk, a status or an error; valid until the next call for this remote */
 };
 
+/* The elements of an array of bulks. It begins as zeros. */
+struct words {
+    struct text *list; /* has room for two more; valid until the next remote_take_words() */
+    size_t count;
+    struct mailraft_buffer bytes, texts;
+};
+
 void remote_open(struct remote *remote, const struct client_settings *settings, struct mailraft_error *err);
 void remote_close(struct remote *remote); /* harmless if it is closed, or all zeros */
 
@@ -40,6 +47,9 @@ struct answer remote_expect(struct remote *remote);           /* a reply that is
 struct text remote_take_line(struct remote *remote);          /* without its end; passes over empty ones */
 struct text remote_peek(struct remote *remote, size_t least); /* returns all bytes that have come, but at least these */
 bool remote_has_input(struct remote *remote, int wait_ms);
+
+void remote_take_words(struct remote *remote, struct words *words); /* after an error, there are none */
+void words_fini(struct words *words);
 
 void remote_pass(struct remote *remote, size_t size); /* uses bytes that remote_peek() has returned */
 

@@ -8,6 +8,7 @@ import json
 import os
 import random
 import shutil
+import socket
 import subprocess
 import sys
 import tarfile
@@ -81,11 +82,49 @@ def move(*arguments, status=0, **environment):
     return result.stdout
 
 
+def start_mover(*arguments):
+    return start(os.environ["MAILRAFT_MOVE"], *arguments, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+
+def await_end(mover, status):
+    step("await the mover's end")
+    said = mover.communicate(timeout=WAIT_S)[0]
+    assert mover.returncode == status, said
+    return said
+
+
 def start_following(origin, *options):
     """Returns the mover when its first copy is complete."""
-    mover = start(os.environ["MAILRAFT_MOVE"], "--follow", *options, origin.url, node.url, stderr=subprocess.PIPE, text=True)
+    mover = start_mover("--follow", *options, origin.url, node.url)
     wait_for("the first copy", lambda: b" " in (node("GET", BOOKMARK) or b""))
     return mover
+
+
+class Gate:
+    """A way to the node. It holds up the first request with certain bytes until it is opened, and can lose its answer."""
+
+    def __init__(self, awaited, loses_answer=False):
+        self.awaited, self.loses_answer = awaited, loses_answer
+        self.reached, self.opened = threading.Event(), threading.Event()
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.url = f"redis://127.0.0.1:{self.listener.getsockname()[1]}"
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        while True:
+            mover, server = self.listener.accept()[0], socket.create_connection(("127.0.0.1", int(NODE)))
+            for ends in ((mover, server), (server, mover)):
+                threading.Thread(target=self.carry, args=ends, daemon=True).start()
+
+    def carry(self, sender, receiver):
+        with contextlib.suppress(OSError):
+            while data := sender.recv(1 << 20):
+                if self.awaited in data and not self.reached.is_set():
+                    self.reached.set()
+                    self.opened.wait()
+                    if self.loses_answer:
+                        sender.shutdown(socket.SHUT_RDWR)
+                receiver.sendall(data)
 
 
 # ---- Data ----
@@ -345,7 +384,7 @@ def switch_bullmq(kind):
     assert old.wait() == 0
     wait_for("the end of its connections", lambda: all(b" name= " in row for row in origin("CLIENT", "LIST").splitlines()))
     assert "Switched" in move("--switch", origin.url, node.url)
-    assert mover.wait(WAIT_S) == 0
+    await_end(mover, 0)
     move("--compare", origin.url, node.url)
     step("do the jobs")
     after = subprocess.check_output([*application, NODE, "new"], text=True).split()[1::2]
@@ -383,6 +422,120 @@ def a_command_that_we_lack_stops_the_following():
     origin("SET", "more", "x" * 100000)
     origin("SET", "more", "y" * 100000)
     assert "--replace empties" in move("--follow", origin.url, node.url, status=1) and node("GET", "a") == b"3"
+
+
+def write(server, *commands):
+    for command in commands:
+        server(*command.split())
+
+
+def values(server):
+    return {(database, key.decode()): value for (database, key), (value, _) in picture(server).items()}
+
+
+def chosen_databases_are_followed():
+    origin, chosen = start_server("redis7"), ["--db", "1", "--db", "2"]
+    write(origin, "SET a 0", "SELECT 1", "SET old 1", "SELECT 2", "SET old 2")
+    write(node, "SET own 0")
+    mover = start_following(origin, *chosen)
+    assert values(node).keys() == {(0, "own"), (0, BOOKMARK), (1, "old"), (2, "old")}
+    write(origin, "SELECT 3", "FLUSHALL", "SET a 3", "SWAPDB 3 4", "SELECT 4", "MOVE a 5", "SELECT 1", "INCR n",
+          "MULTI", "INCR n", "SELECT 0", "INCR n", "FLUSHDB", "SELECT 2", "INCR n", "EXEC", "SELECT 0", "SET own 9")
+    assert "another --db or --match" in move("--switch", origin.url, node.url, status=1)
+    move("--switch", *chosen, origin.url, node.url)
+    await_end(mover, 0)
+    assert values(node) == {(0, "own"): b"0", (1, "n"): b"2", (2, "n"): b"1"}
+    for crossing in ("MOVE own 1", "COPY own new DB 2", "SWAPDB 2 3"):
+        node("FLUSHALL")
+        write(origin, "FLUSHALL", "SET own 9")
+        mover = start_following(origin, *chosen)
+        write(origin, "SELECT 1", "INCR n", "MULTI", "INCR n", "SELECT 0", crossing, "EXEC")
+        assert f"{crossing.split()[0]} in database 0, because it may use both chosen databases" in await_end(mover, 1)
+        assert values(node)[1, "n"] == b"1"
+
+
+def chosen_keys_are_followed():
+    origin, chosen = start_server("redis7"), ["--match", "a*"]
+    write(origin, "MSET a1 1 a2 2 b1 1 b2 2")
+    mover = start_following(origin, *chosen)
+    write(origin, "INCR a1", "INCR b1", "DEL b2 a2", "RENAME a1 a3", "RENAME b1 b3", "SET b4 a", "RPUSH al 2 1",
+          "SORT al STORE as", "XGROUP CREATE b5 a 0 MKSTREAM")
+    assert "another --db or --match" in move("--switch", "--match", "b*", origin.url, node.url, status=1)
+    move("--switch", *chosen, origin.url, node.url)
+    await_end(mover, 0)
+    assert values(node) == {(0, "a3"): b"2", (0, "al"): [b"2", b"1"], (0, "as"): [b"1", b"2"]}
+    for mixing in ("RENAME b3 a4", "SORT al BY b* STORE as"):
+        node("FLUSHALL")
+        mover = start_following(origin, *chosen)
+        write(origin, mixing)
+        assert f"{mixing.split()[0]} in database 0, because it may use both chosen keys" in await_end(mover, 1)
+
+
+def a_replica_is_followed_in_the_selected_database():
+    primary = start_server("redis7")
+    origin = start_server("redis7", "--replicaof", "127.0.0.1", primary.port)
+    wait_for("the replica", lambda: b"master_link_status:up" in origin("INFO", "replication"))
+    write(primary, "SELECT 5", "INCR n")
+    origin("SELECT", 5)
+    wait_for("the first write", lambda: origin("GET", "n") == b"1")
+    mover = start_following(origin)
+    primary("INCR", "n")
+    wait_for("the second write", lambda: origin("GET", "n") == b"2")
+    move("--switch", origin.url, node.url)
+    await_end(mover, 0)
+    assert values(node) == {(5, "n"): b"2"}
+
+
+def a_flush_in_a_left_out_database_and_a_far_date_arrive():
+    origin = start_server("redis7", "--databases", "32")
+    write(origin, "SET old 1")
+    mover = start_following(origin, "--leave-out")
+    write(origin, "SELECT 20", "FLUSHALL", "SET high 1")
+    wait_for("the flush", lambda: node("EXISTS", "old") == 0)
+    write(origin, "SET high 2", "SELECT 0", f"SET far 1 PXAT {2 ** 60 + 10 ** 9}")
+    move("--switch", "--leave-out", origin.url, node.url)
+    await_end(mover, 0)
+    assert values(node) == {(0, "far"): b"1"} and node("PEXPIRETIME", "far") > 2 ** 60
+
+
+def a_save_hides_no_write_from_the_switch():
+    origin, gate = start_server("redis7"), Gate(b"pending")
+    mover = start_following(origin)
+    mover.kill()
+    mover.wait()
+    write(origin, "SET pending 1", "SAVE")
+    switch = start_mover("--switch", origin.url, gate.url)
+    wait_for("the last write", gate.reached.is_set)
+    write(origin, "SET late 1", "SAVE")
+    gate.opened.set()
+    await_end(switch, 0)
+    assert values(node) == {(0, "pending"): b"1", (0, "late"): b"1"}
+
+
+def a_switch_survives_the_loss_of_its_last_answer():
+    origin, gate = start_server("redis7"), Gate(b"\r\nDEL\r\n", loses_answer=True)
+    mover = start_following(origin)
+    switch = start_mover("--switch", origin.url, gate.url)
+    wait_for("the end of the switch", gate.reached.is_set)
+    gate.opened.set()
+    assert "Switched" in await_end(switch, 0) and node("DBSIZE") == 0
+    await_end(mover, 0)
+
+
+def two_copies_that_overlap_stop_both_movers():
+    origin, gates = start_server("redis7"), [Gate(b"counter"), Gate(b"counter")]
+    movers = []
+    for gate in gates:
+        origin("INCR", "counter")
+        movers.append(start_mover("--follow", "--replace", origin.url, gate.url))
+        wait_for("the copy", gate.reached.is_set)
+    for gate, mover in zip(gates, movers):
+        gate.opened.set()
+        assert "was changed during the copy" in await_end(mover, 1)
+    mover = start_following(origin, "--replace")
+    move("--switch", origin.url, node.url)
+    await_end(mover, 0)
+    assert values(node) == {(0, "counter"): b"2"}
 
 
 def the_data_of_cadd401_moves_out_of_its_program():

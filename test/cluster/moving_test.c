@@ -58,6 +58,13 @@ SCRIPTED(keys_are_chosen_kept_and_compared, 1, )
 SCRIPTED(a_backup_is_a_source_and_a_damaged_file_is_none, 1, )
 SCRIPTED(redis_7_is_followed_through_failures, 3, )
 SCRIPTED(a_command_that_we_lack_stops_the_following, 1, )
+SCRIPTED(chosen_databases_are_followed, 1, )
+SCRIPTED(chosen_keys_are_followed, 1, )
+SCRIPTED(a_replica_is_followed_in_the_selected_database, 1, )
+SCRIPTED(a_flush_in_a_left_out_database_and_a_far_date_arrive, 1, )
+SCRIPTED(a_save_hides_no_write_from_the_switch, 1, )
+SCRIPTED(a_switch_survives_the_loss_of_its_last_answer, 1, )
+SCRIPTED(two_copies_that_overlap_stop_both_movers, 1, )
 
 /* Tests with further programs run once, without a sanitizer. */
 #ifndef CHECK_LEAKS
