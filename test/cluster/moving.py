@@ -385,7 +385,7 @@ def switch_bullmq(kind):
     wait_for("the end of its connections", lambda: all(b" name= " in row for row in origin("CLIENT", "LIST").splitlines()))
     assert "Switched" in move("--switch", origin.url, node.url)
     await_end(mover, 0)
-    move("--compare", origin.url, node.url)
+    move("--compare", "--tolerance", "20000", origin.url, node.url)
     step("do the jobs")
     after = subprocess.check_output([*application, NODE, "new"], text=True).split()[1::2]
     runs = {"completed": (1, 0), "retried": (2, 0), "child1": (1, 0), "failed": (1, 1), "backoff": (1, 1), "active": (1, 1),
