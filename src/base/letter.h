@@ -289,7 +289,7 @@ struct proposer {
     bool is_impatient; /* it has named VIEW_HERE */
     bool is_tagged;    /* that member looks for the command in its own log, by its tag (tag.h) */
     bool must_log;     /* if the command is forwarded, its trial must leave an entry (raft/tags.h) */
-    bool is_left_out;  /* the answer from the command's last trial is not in the log (raft/trial_log.h) */
+    bool is_left_out;  /* the command has only read in its last trial, and leaves no entry (raft/trial_log.h) */
 };
 
 /* A view is the number of the present route from this node to the leader (raft/route.h). A new leader, term or
@@ -321,7 +321,8 @@ enum outcome {
     OUTCOME_COUNTED,      /* the answer to LETTER_REPLICAS; index: the number of members. Also to a REQUEST_FENCE */
     OUTCOME_ADMIN,        /* the answer to LETTER_ADMIN; bytes: see admin.h */
     OUTCOME_DROPPED,      /* it was not executed, and should not be sent again (raft/trials.h) */
-    OUTCOME_LAST = OUTCOME_DROPPED
+    OUTCOME_UNLOGGABLE,   /* it was not executed, because its answer is too large for the log (raft/trial_log.h) */
+    OUTCOME_LAST = OUTCOME_UNLOGGABLE
 };
 
 struct letter {

@@ -3,8 +3,6 @@
 #include "base/buffer.h"
 #include "base/bytes.h"
 
-#define LEFT_OUT UINT32_MAX /* in the place of an answer's size */
-
 #define TRIAL_BYTES_LEAST (16 * 1024 * 1024)
 #define TRIAL_BYTES_MOST  (256 * 1024 * 1024)
 
@@ -34,7 +32,7 @@ void tag_put(struct mailraft_buffer *command, struct tag tag)
 void tagged_answer_put(struct mailraft_buffer *answers, const struct tagged_answer *answer)
 {
     tag_put(answers, answer->tag);
-    put_size(answers, answer->is_left_out ? LEFT_OUT : answer->size);
+    put_size(answers, answer->size);
     mailraft_buffer_put(answers, answer->bytes, answer->size);
 }
 
@@ -105,11 +103,7 @@ bool tagged_answer_next(const struct entry *entry, size_t *at, struct tagged_ans
     if (layout.answers_size - *at < TAGGED_ANSWER_HEAD_BYTES)
         return false;
     const uint8_t *head = entry_payload(entry) + layout.command_size + *at;
-    uint32_t size = bytes_get_u32(head + TAG_BYTES);
-    *answer = (struct tagged_answer){.tag = tag_at(head),
-                                     .bytes = head + TAGGED_ANSWER_HEAD_BYTES,
-                                     .size = size == LEFT_OUT ? 0 : size,
-                                     .is_left_out = size == LEFT_OUT};
+    *answer = (struct tagged_answer){tag_at(head), head + TAGGED_ANSWER_HEAD_BYTES, bytes_get_u32(head + TAG_BYTES)};
     if (answer->size > layout.answers_size - *at - TAGGED_ANSWER_HEAD_BYTES)
         return false;
     *at += TAGGED_ANSWER_HEAD_BYTES + answer->size;

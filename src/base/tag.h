@@ -6,7 +6,6 @@
  *                tag              u64  incarnation of the member's process (struct link, letter.h)
  *                                 u64  number of the request, which that process never uses twice (requests.h)
  *                answer           a tag, u32 size, and this many bytes. A large answer has several such parts in a row
- *                mark             a tag, and u32 0xffffffff. It takes the place of an answer that is too large
  *
  *                ENTRY_TAGGED     the command; its tag
  *                ENTRY_TRIAL      the effects, which may be empty; any number of answers; u32 size of these answers
@@ -37,7 +36,6 @@ struct tagged_answer { /* or a part of one */
     struct tag tag;
     const uint8_t *bytes;
     size_t size;
-    bool is_left_out; /* this is a mark, and size is 0 */
 };
 
 /* Returns how large the effects of a trial may be: a quarter of the state's limit, but 16 to 256 MiB. Each node needs

@@ -252,26 +252,6 @@ void forward_expire(struct server *server)
     lose_earlier(server, true);
 }
 
-/* Returns whether the leader that took a request was deposed only a moment ago, and is still connected. */
-static bool may_still_answer(const struct server *server, const struct route *route)
-{
-    int position = server_find(server, route->leader_id);
-    return route->term != server->route.term && server->forwarded_due_us != CLOCK_NEVER && position >= 0 &&
-           is_unbroken(route, &server->peers[position]);
-}
-
-void forward_await_leader(struct server *server, uint64_t number)
-{
-    struct forwarded *forwarded = slots_find(&server->forwarded, number);
-    if (forwarded->awaits_log && !may_still_answer(server, &forwarded->route)) {
-        give_up(server, number);
-        return;
-    }
-    server->awaiting_log -= forwarded->awaits_log;
-    forwarded->awaits_log = false;
-    forwarded->kind = REQUEST_COMMAND;
-}
-
 void forward_distrust_log(struct server *server)
 {
     struct forwarded *forwarded;

@@ -45,9 +45,6 @@ void forward_leave_behind(struct server *server);
 /* Gives up the commands whose time is over. */
 void forward_expire(struct server *server);
 
-/* Treats a waiting command as untagged from now on, because it was executed and our log lacks its answer. */
-void forward_await_leader(struct server *server, uint64_t number);
-
 /* Treats all waiting commands as untagged from now on, because our log cannot tell their outcome. */
 void forward_distrust_log(struct server *server);
 

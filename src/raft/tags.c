@@ -31,7 +31,6 @@ static void collect_answers(struct server *server, const struct entry *entry)
         if (!is_waiting(server, part.tag))
             continue;
         struct letter *reply = reply_for(&server->tried_replies, part.tag.number);
-        reply->reply.is_left_out = part.is_left_out;
         mailraft_buffer_put(&reply->reply.bytes, part.bytes, part.size);
     }
 }
@@ -75,10 +74,7 @@ static bool own_answer_counts(struct server *server, uint64_t number)
 void tags_answered(struct server *server)
 {
     struct letter *letter = server->letter;
-    bool counts = own_answer_counts(server, letter->number);
-    if (counts && letter->reply.is_left_out)
-        forward_await_leader(server, letter->number);
-    else if (counts)
+    if (own_answer_counts(server, letter->number))
         forward_settle(server, letter->number, letter->reply.outcome, letter->reply.index, NO_ONE,
                        &letter->reply.bytes);
     server_discard(server, &letter->reply.bytes);

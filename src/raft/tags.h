@@ -14,8 +14,7 @@
  *            route was, unless the earlier one has left no entry: `prepare` has refused it, or its trial had no
  *            effects. A proposer that sends more behind a trial therefore sets must_log.
  * Limits:    the log tells nothing if this node skips entries by loading a snapshot, has wrong data, or was removed.
- *            Then only the leader's answer counts. The same holds for a command whose answer was left out of the
- *            log (trial_log.h). Commands have no tags until FORMAT_TAGS is committed. */
+ *            Then only the leader's answer counts. Commands have no tags until FORMAT_TAGS is committed. */
 #ifndef RAFT_TAGS_H
 #define RAFT_TAGS_H
 

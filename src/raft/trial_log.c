@@ -50,26 +50,27 @@ static size_t logged_bytes_max(const struct server *server, const struct letter 
     return command->has_only_read ? server->settings.entry_bytes_max / READ_SHARE : server->trials.log.bytes_max;
 }
 
+bool trial_log_refuses(const struct server *server, const struct letter *command)
+{
+    return command->proposer.is_tagged && !command->has_only_read &&
+           command->answer.size > logged_bytes_max(server, command);
+}
+
 /* Decides which answers stay out of the log. */
 static void choose_answers(struct server *server, bool has_effects)
 {
     for (struct letter *command = server->trials.tried.first; command != NULL; command = command->next) {
         command->has_only_read |= !has_effects;
-        command->proposer.is_left_out = command->answer.size > logged_bytes_max(server, command) ||
-                                        (command->has_only_read && !command->proposer.must_log);
+        command->proposer.is_left_out =
+            command->has_only_read &&
+            (!command->proposer.must_log || command->answer.size > logged_bytes_max(server, command));
     }
 }
 
-/* Returns whether the log must show that a command has run. */
-static bool needs_tag(const struct letter *command)
-{
-    return command->proposer.is_tagged && !(command->has_only_read && command->proposer.is_left_out);
-}
-
-/* Returns the first command from this one on that needs a tag, or NULL. */
+/* Returns the first command from this one on whose answer is logged, or NULL. */
 static const struct letter *next_tagged(const struct letter *command)
 {
-    while (command != NULL && !needs_tag(command))
+    while (command != NULL && (!command->proposer.is_tagged || command->proposer.is_left_out))
         command = command->next;
     return command;
 }
@@ -103,17 +104,16 @@ void trial_log_end(struct server *server)
 
 /* ---- Entries ---- */
 
-/* Appends the next answers, or marks in their place, until there are `most` bytes. */
+/* Appends the next answers, until there are `most` bytes. */
 static void take_answers(struct trial_log *log, size_t most, struct mailraft_buffer *answers)
 {
     while (log->command != NULL && answers->size + TAGGED_ANSWER_HEAD_BYTES < most) {
         const struct proposer *proposer = &log->command->proposer;
-        size_t left = proposer->is_left_out ? 0 : log->command->answer.size - log->answer_done;
+        size_t left = log->command->answer.size - log->answer_done;
         size_t room = most - answers->size - TAGGED_ANSWER_HEAD_BYTES;
         struct tagged_answer part = {.tag = {proposer->link.incarnation, proposer->number},
                                      .bytes = left > 0 ? log->command->answer.bytes + log->answer_done : NULL,
-                                     .size = left < room ? left : room,
-                                     .is_left_out = proposer->is_left_out};
+                                     .size = left < room ? left : room};
         tagged_answer_put(answers, &part);
         log->answer_done += part.size;
         if (part.size == left) {

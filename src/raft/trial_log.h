@@ -11,9 +11,9 @@
  * Whole:     the effects must fit into one entry before FORMAT_TAGS, and while the room is short.
  * Answers:   other nodes run no trials. So the answers to tagged commands are logged with the effects, and before them
  *            if they do not fit. A command that has only read is logged only if it demands that.
- * Bounds:    an answer that is larger than the effects may be is *left out*. The limit is lower for a command that has
- *            only read, and while the disks are short of room. A command with effects then leaves a mark, and any other
- *            leaves nothing. */
+ * Bounds:    an answer may be as large as the effects may be. The limit is lower for a command that has only read, and
+ *            while the disks are short of room. A command that has only read is then *left out*: it leaves no entry,
+ *            and can run again. A command with effects is refused, because its answer would die with the leader. */
 #ifndef RAFT_TRIAL_LOG_H
 #define RAFT_TRIAL_LOG_H
 
@@ -27,6 +27,10 @@ enum trial_logging {
 
 /* Decides how the next trial will be logged. Returns how large its effects may be. */
 size_t trial_log_plan(struct server *server);
+
+/* Returns whether a tried command has effects, and an answer that must be logged but is too large. The trial must then
+ * be repeated without that command. */
+bool trial_log_refuses(const struct server *server, const struct letter *command);
 
 /* Takes over the effects of the commands in trials.tried. Returns false if there is nothing to log. */
 bool trial_log_begin(struct server *server, struct mailraft_buffer *effects);

@@ -149,19 +149,43 @@ static void end_trial(struct server *server)
     answer_fences(server);
 }
 
+/* Ends a trial whose effects will not be logged. Its commands are tried again. */
+static void give_up_trial(struct server *server)
+{
+    release_held(server);
+    try_again(&server->trials);
+    end_trial(server);
+}
+
 /* Logs the trial, or its next part. Other commands are held back until its last entry. */
 static void log_trial(struct server *server)
 {
     enum trial_logging logging = trial_log_go_on(server);
-    if (logging == TRIAL_UNFINISHED) {
+    if (logging == TRIAL_UNFINISHED)
         server->trials.exclusive = true;
-        return;
+    else if (logging == TRIAL_GIVEN_UP)
+        give_up_trial(server);
+    else
+        release_held(server);
+}
+
+/* Refuses the tried commands whose answers cannot be logged. Returns whether there were any. */
+static bool refuse_unloggable(struct server *server)
+{
+    struct letter_list others = {0};
+    bool has_refused = false;
+    for (struct letter *command; (command = letter_list_take(&server->trials.tried)) != NULL;) {
+        if (!trial_log_refuses(server, command)) {
+            letter_list_add(&others, command);
+            continue;
+        }
+        applier_reply(&command->proposer, OUTCOME_UNLOGGABLE, 0, NO_ONE, NULL);
+        server_discard(server, &command->answer);
+        letter_free(command);
+        has_refused = true;
     }
-    release_held(server);
-    if (logging == TRIAL_GIVEN_UP) {
-        try_again(&server->trials);
-        end_trial(server);
-    }
+    letter_list_join(&server->trials.tried, &others);
+    return has_refused;
 }
 
 void trials_tried(struct server *server)
@@ -183,12 +207,15 @@ void trials_tried(struct server *server)
         stopwatch_lap(&command->proposer.stopwatch, LAP_APPLY, server->now_us);
     letter_list_join(&server->trials.tried, &letter->trial.tried);
     put_back(&server->trials, &letter->trial.untried);
-    if (trial_log_begin(server, &letter->trial.effects)) {
+    if (letter->trial.effects.size > 0 && refuse_unloggable(server)) {
+        server_discard(server, &letter->trial.effects);
+        give_up_trial(server);
+    } else if (trial_log_begin(server, &letter->trial.effects)) {
         log_trial(server);
-        return;
+    } else {
+        reads_confirm(server, &self);
+        release_held(server);
     }
-    reads_confirm(server, &self);
-    release_held(server);
 }
 
 /* ---- Outcomes ---- */

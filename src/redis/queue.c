@@ -706,6 +706,14 @@ static void refuse_too_large(struct exchange *exchange)
     buffer_fini(&error);
 }
 
+static void refuse_unloggable(struct exchange *exchange)
+{
+    struct mailraft_buffer error = {.bytes = NULL};
+    reply_put_error(&error, QUEUE_UNLOGGABLE);
+    queue_answer(exchange, &error);
+    buffer_fini(&error);
+}
+
 /* Returns whether a query was answered without the effect of an earlier command, which came back unexecuted. */
 static bool has_overtaken(const struct exchange *exchange)
 {
@@ -799,9 +807,12 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
         refuse_too_large(exchange);
         break;
     case OUTCOME_DROPPED:
+    case OUTCOME_UNLOGGABLE:
         exchange->was_dropped = true;
-        if (exchange->may_join) /* it has no script, so it need not wait behind those of others */
+        if (exchange->may_join) /* it has no script, so it can do without a trial */
             ask_again(exchange);
+        else if (outcome == OUTCOME_UNLOGGABLE)
+            refuse_unloggable(exchange);
         else
             give_up(exchange, false, "the leader has dropped the script, because others took too long");
         break;

@@ -200,9 +200,11 @@ static void remember(struct scripts *scripts, const struct store_call *call)
     size_t began = call->out->size, bytes = keyspace_bytes(databases_at(call->databases, KEYSPACE_EVALUATED));
     if (find(scripts, name_of(&scripts->script)) != NULL)
         return;
+    size_t op_count = scripts->trial->op_count;
     if (bytes > EVALUATED_BYTES_MAX || bytes > call->limit / LIMIT_SHARE)
         change(scripts, STORE_FLUSHDB, KEYSPACE_EVALUATED, *call);
     change(scripts, STORE_SET, KEYSPACE_EVALUATED, *call);
+    scripts->trial->cache_op_count += scripts->trial->op_count - op_count;
     call->out->size = began;
 }
 

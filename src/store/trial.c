@@ -66,6 +66,7 @@ bool trial_join(struct trial *trial, const struct store_contents *command)
     if ((command->watches > 0 && trial->journal.changes > 0) || trial->worked >= WORK_MAX)
         return false;
     trial->commands++;
+    trial->cache_op_count = 0;
     trial->is_full = trial->is_overworked = false;
     trial->limit = command->settled.limit;
     if (trial->commands == 1 && databases_secret(trial->databases) == NULL) {

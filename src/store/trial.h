@@ -21,6 +21,7 @@ struct trial {
     struct databases *databases; /* NULL: no trial runs */
     size_t commands;             /* how many have joined */
     size_t op_count;             /* how many operations are among the effects */
+    size_t cache_op_count;       /* how many of the present command's operations only make a script known */
     bool is_full;                /* an operation has failed, because the effects or the journal would be too large */
     bool is_overworked;          /* a write of the present command was too much work (work.h) */
 

@@ -295,23 +295,40 @@ Test(failovers, a_scripts_answer_that_fills_several_entries_survives_the_leader)
     }
 }
 
-Test(failovers, a_script_with_a_huge_answer_is_executed_once_and_is_uncertain_only_if_that_answer_is_lost)
+Test(failovers, a_script_whose_answer_is_too_large_for_the_log_is_refused_and_has_no_effect)
 {
     static fault_function *const FAULTS[] = {kill_leader, break_answers, lose_answers_and_leader, pause_leader};
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct scene scene = scene_open(seed, false);
         struct caller *caller = caller_open(scene.sim, scene.node);
         const char *script = "EVAL \"return string.rep(redis.call('INCR', 'n'), %d)\" 0";
-        cr_assert_eq(strlen(caller_ask(caller, script, HUGE_BYTES)), HUGE_BYTES + 2);
+        cr_assert_str_eq(caller_ask(caller, script, 3), "\"111\"");
         caller_say(caller, script, HUGE_BYTES);
         sim_run_us(scene.sim, sim_draw_us(scene.sim, 5 * MS));
         FAULTS[seed % 4](&scene);
         const char *answer = caller_wait(caller);
-        cr_assert(is_uncertain(answer) || strspn(answer + 1, "2") == HUGE_BYTES, "%.100s", answer);
-        cr_assert_str_eq(caller_ask(caller, "INCR n"), "3");
+        bool has_run = strspn(answer + 1, "2") == HUGE_BYTES; /* the client's own node has become the leader */
+        cr_assert(has_run || strstr(answer, "answer is too large for the log") != NULL, "%.100s", answer);
+        cr_assert(!has_run || sim_leader(scene.sim) == scene.node);
+        cr_assert_str_eq(caller_ask(caller, "INCR n"), has_run ? "3" : "2");
         caller_close(caller);
         sim_free(scene.sim);
     }
+}
+
+Test(failovers, a_pop_behind_a_script_gets_an_answer_that_is_too_large_for_the_log)
+{
+    struct scene scene = scene_open(1, false);
+    struct caller *caller = caller_open(scene.sim, scene.node);
+    for (int i = 0; i < HUGE_BYTES / 100; i++)
+        caller_ask(caller, "RPUSH jobs %0100d", i);
+    caller_say(caller, COUNT_SCRIPT);
+    caller_say(caller, "LPOP jobs %d", HUGE_BYTES);
+    assert_number(caller, 1);
+    cr_assert_gt(strlen(caller_wait(caller)), HUGE_BYTES);
+    cr_assert_str_eq(caller_ask(caller, "LLEN jobs"), "0");
+    caller_close(caller);
+    sim_free(scene.sim);
 }
 
 Test(failovers, a_script_that_only_reads_runs_again_if_its_huge_answer_is_lost)
@@ -320,7 +337,8 @@ Test(failovers, a_script_that_only_reads_runs_again_if_its_huge_answer_is_lost)
         struct scene scene = scene_open(seed, false);
         struct caller *reader = caller_open(scene.sim, scene.node), *writer = caller_open(scene.sim, scene.node);
         const char *script = "EVAL \"return string.rep('x', %d)\" 0";
-        caller_ask(reader, script, HUGE_BYTES); /* the first EVAL saves the script, and so is a write */
+        if (seed % 2 == 0) /* the first EVAL saves the script, which does not count as a write */
+            cr_assert_eq(strlen(caller_ask(reader, script, HUGE_BYTES)), HUGE_BYTES + 2);
         for (int i = 0; i < 3; i++) {
             caller_say(writer, COUNT_SCRIPT);
             caller_say(reader, script, HUGE_BYTES);

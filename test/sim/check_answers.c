@@ -2,7 +2,7 @@
  *
  * - A node says that an outcome is uncertain only if, since the request was sent, it has stopped, loaded a snapshot, had
  *   wrong data, been no member, or used no tags. Or it has reached no leader, or applied no entry, for
- *   client_timeout_us. Or the answer was too large to be logged.
+ *   client_timeout_us.
  * - A node refuses a request because a later one has overtaken it only in the same cases, or if a leader has had a reason
  *   to leave no entry for it.
  * - A node uses tags only when a CONFIG entry that allows them is committed. */
@@ -50,8 +50,6 @@ static bool has_reason(const struct machine *machine, int64_t asked_us, const ch
         return has_timed_out(asked_us);
     if (strstr(error, "a later command may have") != NULL)
         return the_sim->refused_us >= asked_us;
-    if (strstr(error, "the leader's answer was lost") != NULL)
-        return the_sim->left_out_us >= asked_us;
     return strstr(error, "no leader answers this node") != NULL; /* redis/outage.h */
 }
 

@@ -63,17 +63,6 @@ static uint64_t hash_on(const struct known *before, raft_term term, uint64_t che
     return bytes_checksum(bytes, sizeof bytes);
 }
 
-static void note_marks(const uint8_t *answers, const uint8_t *end)
-{
-    while (answers < end) {
-        uint32_t size = bytes_get_u32(answers + 16);
-
-        if (size == 0xffffffff)
-            the_sim->left_out_us = the_sim->now_us;
-        answers += 20 + (size == 0xffffffff ? 0 : size);
-    }
-}
-
 /* Cuts tags and answers off a payload. This is a second implementation of the format in base/tag.h. */
 static void keep_command(struct known *known, const uint8_t *end)
 {
@@ -81,11 +70,8 @@ static void keep_command(struct known *known, const uint8_t *end)
         known->kind = ENTRY_COMMAND;
         known->payload_size -= 16;
     } else if (known->kind == ENTRY_TRIAL) {
-        note_marks(end - 4 - bytes_get_u32(end - 4), end - 4);
         known->payload_size -= 4 + bytes_get_u32(end - 4);
         known->kind = known->payload_size > 0 ? ENTRY_COMMAND : ENTRY_TIME;
-    } else if (known->kind == ENTRY_ANSWERS) {
-        note_marks(end - known->payload_size, end);
     }
 }
 

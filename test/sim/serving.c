@@ -16,7 +16,8 @@
 #define SCRIPT_US_MAX    2000 /* how long a command takes in a trial */
 
 /* A command that has only read is not logged if its answer is larger: a sixteenth of an entry (raft/trial_log.h). */
-#define READ_LOGGED_BYTES_MAX 256
+#define READ_LOGGED_BYTES_MAX  256
+#define SHORT_LOGGED_BYTES_MAX 16
 
 /* ---- The machine ---- */
 
@@ -223,6 +224,12 @@ static void machine_trial_begin(void *context, const struct mailraft_trial *tria
     store->trial_begin(store->context, trial);
 }
 
+/* Returns how large the answer of a command with effects may certainly be. Room may run short during the trial. */
+static size_t logged_bytes_max(const struct life *life)
+{
+    return !the_sim->has_filled_a_disk ? life->trial.effects_bytes_max : SHORT_LOGGED_BYTES_MAX;
+}
+
 /* The clock stands still in a script. So time passes before it, to let entries and elections come during a trial. */
 static enum mailraft_verdict machine_trial_run(void *context, const void *command, size_t size,
                                                struct mailraft_buffer *answer)
@@ -236,8 +243,11 @@ static enum mailraft_verdict machine_trial_run(void *context, const void *comman
     if (the_sim->slow_scripts && sim_chance(the_sim, 0.1))
         thread_load(life->machine);
     enum mailraft_verdict verdict = store->trial_run(store->context, command, size, answer);
-    if (verdict == MAILRAFT_ONLY_READ && answer->size > READ_LOGGED_BYTES_MAX)
+    bool may_be_unloggable = verdict == MAILRAFT_TRIED && answer->size > logged_bytes_max(life);
+    if (may_be_unloggable || (verdict == MAILRAFT_ONLY_READ && answer->size > READ_LOGGED_BYTES_MAX))
         the_sim->refused_us = the_sim->now_us;
+    if (the_sim->twin != NULL && may_be_unloggable)
+        twin_note_unloggable(the_sim->twin, (struct text){command, size});
     if (the_sim->twin != NULL && (verdict == MAILRAFT_TRIED || verdict == MAILRAFT_ONLY_READ))
         twin_note_tried(the_sim->twin, seen_by(life, life->trial.time_us), life->trial.wall_offset_us,
                         (struct text){command, size}, answer);

@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "redis/commands.h"
 #include "sim/cable.h"
+#include "redis/queue.h"
 #include "store/feature.h"
 #include "store/operations.h"
 #include "store/request.h"
@@ -181,6 +182,15 @@ void twin_note_refused(struct twin *twin, struct text command, const struct mail
 
     if (the_sim->work_max != 0 && (text_begins(error, TOO_MUCH) || text_begins(error, TOO_MUCH_EXEC)))
         add_act(twin, (struct act){.is_refused = true}, command, answer);
+}
+
+void twin_note_unloggable(struct twin *twin, struct text command)
+{
+    struct mailraft_buffer error = {.bytes = NULL};
+
+    reply_put_error(&error, QUEUE_UNLOGGABLE);
+    add_act(twin, (struct act){.is_refused = true}, command, &error);
+    buffer_fini(&error);
 }
 
 void twin_note_no_effects(struct twin *twin, struct moment seen)

@@ -46,6 +46,8 @@ void twin_note_entry(struct twin *twin, const struct mailraft_entry *entry, size
 void twin_note_query(struct twin *twin, struct moment seen, struct text query, const struct mailraft_buffer *answer);
 void twin_note_tried(struct twin *twin, struct moment seen, int64_t wall_offset_us, struct text command,
                      const struct mailraft_buffer *answer);
+/* Notes a command that the leader may refuse, because its answer can be too large for the log. */
+void twin_note_unloggable(struct twin *twin, struct text command);
 /* Notes a command that a trial has refused. Its answer is valid without a place, if it says "too much work". */
 void twin_note_refused(struct twin *twin, struct text command, const struct mailraft_buffer *answer);
 void twin_note_no_effects(struct twin *twin, struct moment seen); /* the trial has ended without any */

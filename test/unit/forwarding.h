@@ -96,7 +96,7 @@ static inline void forward(struct sim *sim, raft_id peer, raft_term term, enum r
 static inline const char *answered_to(struct sim *sim, raft_id peer)
 {
     static const char *const OUTCOMES[] = {"APPLIED", "REFUSED", "NOT_EXECUTED", "UNCERTAIN", "TOO_LARGE",
-                                           "READ",    "COUNTED", "ADMIN",        "DROPPED"};
+                                           "READ",    "COUNTED", "ADMIN",        "DROPPED",   "UNLOGGABLE"};
     static char text[400];
     struct message message = {0};
     struct mailraft_buffer body = {0};

@@ -294,7 +294,7 @@ const char *stage_admin(struct sim *sim, struct admin *admin)
 static void describe(const struct letter *reply, char *text, size_t size)
 {
     static const char *const OUTCOMES[] = {"APPLIED", "REFUSED", "NOT_EXECUTED", "UNCERTAIN", "TOO_LARGE",
-                                           "READ",    "COUNTED", "ADMIN",        "DROPPED"};
+                                           "READ",    "COUNTED", "ADMIN",        "DROPPED",   "UNLOGGABLE"};
     int used =
         snprintf(text, size, "%d %s %d", (int)reply->number, OUTCOMES[reply->reply.outcome], (int)reply->reply.index);
     if (reply->reply.outcome == OUTCOME_NOT_EXECUTED)

@@ -48,7 +48,7 @@ static void commit_time(struct sim *sim, raft_term term)
 static void commit_answer(struct sim *sim, const char *effects, struct tag tag, const char *text)
 {
     struct mailraft_buffer payload = {0}, answers = {0};
-    tagged_answer_put(&answers, &(struct tagged_answer){tag, (const uint8_t *)text, strlen(text), *text == '\0'});
+    tagged_answer_put(&answers, &(struct tagged_answer){tag, (const uint8_t *)text, strlen(text)});
     if (effects == NULL) {
         commit(sim, 1, ENTRY_ANSWERS, &answers);
         return;
@@ -149,41 +149,6 @@ Test(tags, the_answer_of_a_trial_counts_only_if_the_trial_holds)
     cr_assert_str_eq(stage_reply(sim), "");
     commit_answer(sim, "", tag, "parts");
     cr_assert_str_eq(stage_reply(sim), "1 APPLIED 5 in three parts");
-    stage_close(sim);
-}
-
-Test(tags, a_command_whose_answer_is_left_out_waits_for_the_leader_even_behind_a_fence)
-{
-    for (int is_deposed_first = 0; is_deposed_first <= 1; is_deposed_first++) {
-        struct tag tag;
-        struct sim *sim = open_waiting(&tag);
-        commit_time(sim, 1);
-        if (is_deposed_first) { /* the next leader commits the trial */
-            struct mailraft_buffer payload = {0}, answers = {0};
-            tagged_answer_put(&answers, &(struct tagged_answer){tag, .is_left_out = true});
-            tagged_answers_append(&payload, &answers);
-            commit(sim, 2, ENTRY_TRIAL, &payload);
-            buffer_fini(&answers);
-        } else {
-            commit_answer(sim, "", tag, "");
-        }
-        commit_time(sim, 2);
-        cr_assert_str_eq(stage_reply(sim), "");
-        answer(sim, 2, 1, tag.number, OUTCOME_APPLIED, 2, "large");
-        cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 large");
-        stage_close(sim);
-    }
-}
-
-Test(tags, a_command_is_uncertain_if_its_answer_is_left_out_and_lost_and_its_trial_holds)
-{
-    struct tag tag;
-    struct sim *sim = open_waiting(&tag);
-    sim_close_channel(sim, 1, 2, CHANNEL_CLIENTS);
-    commit_answer(sim, "add 1", tag, "");
-    cr_assert_str_eq(stage_reply(sim), "");
-    commit_answer(sim, "", tag, "");
-    cr_assert_str_eq(stage_reply(sim), "1 UNCERTAIN 0");
     stage_close(sim);
 }
 

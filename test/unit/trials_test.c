@@ -194,7 +194,7 @@ Test(trials, are_exclusive_after_two_conflicts_and_keep_held_requests_in_order)
 
 /* ---- Logged answers. A trial may log 8 KiB, which the letter n adds to an answer ---- */
 
-/* Returns the answers in the last entry, as text: "7:2 8:mark" for the numbers of their tags and their sizes. */
+/* Returns the answers in the last entry, as text: "7:2 8:9" for the numbers of their tags and their sizes. */
 static const char *logged_answers(struct sim *sim)
 {
     static char text[100];
@@ -204,18 +204,33 @@ static const char *logged_answers(struct sim *sim)
     size_t used = 0;
     text[0] = '\0';
     for (size_t at = 0; tagged_answer_next(last->list[0], &at, &answer);)
-        used += (size_t)snprintf(text + used, sizeof text - used, answer.is_left_out ? "%s%d:mark" : "%s%d:%d",
-                                 used > 0 ? " " : "", (int)answer.tag.number, (int)answer.size);
+        used += (size_t)snprintf(text + used, sizeof text - used, "%s%d:%d", used > 0 ? " " : "",
+                                 (int)answer.tag.number, (int)answer.size);
     batch_free(last);
     return text;
 }
 
-Test(trials, log_a_mark_for_an_answer_that_is_larger_than_the_effects_may_be)
+Test(trials, are_repeated_without_a_command_whose_answer_is_larger_than_the_effects_may_be)
 {
     struct sim *sim = open_leader();
+    stage_ask_command(sim, 1, "*");
+    forward(sim, 3, 1, REQUEST_TAGGED, 6, "*");
     forward(sim, 3, 1, REQUEST_TAGGED, 7, "*n");
-    cr_assert_str_eq(stage_log(sim), "11");
-    cr_assert_str_eq(logged_answers(sim), "7:mark");
+    forward(sim, 3, 1, REQUEST_TAGGED, 8, "*");
+    stage_acknowledge(sim, 2, 1, 2);
+    cr_assert_str_eq(answered_to(sim, 3), "T1 7 UNLOGGABLE 0 ");
+    stage_acknowledge(sim, 2, 1, 3);
+    cr_assert_str_eq(answered_to(sim, 3), "T1 6 APPLIED 3 4 8 APPLIED 3 8");
+    stage_close(sim);
+}
+
+Test(trials, need_not_log_the_answer_for_a_client_of_the_leader)
+{
+    struct sim *sim = open_leader();
+    stage_server(sim)->clients_room = MAILRAFT_ROOM_SHORT;
+    stage_ask_command(sim, 1, "*e");
+    stage_acknowledge(sim, 2, 1, 2);
+    cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 2................");
     stage_close(sim);
 }
 
@@ -224,9 +239,8 @@ Test(trials, log_only_small_answers_while_the_disks_are_short_of_room)
     struct sim *sim = open_leader();
     stage_server(sim)->clients_room = MAILRAFT_ROOM_SHORT;
     forward(sim, 3, 1, REQUEST_TAGGED, 7, "*e");
-    cr_assert_str_eq(logged_answers(sim), "7:mark");
-    stage_acknowledge(sim, 2, 1, 2);
-    cr_assert_str_eq(answered_to(sim, 3), "T1 7 APPLIED 2 2................");
+    cr_assert_str_eq(stage_log(sim), "1");
+    cr_assert_str_eq(answered_to(sim, 3), "T1 7 UNLOGGABLE 0 ");
     stage_server(sim)->clients_room = MAILRAFT_ROOM_SHORT;
     forward(sim, 3, 1, REQUEST_TAGGED, 8, "*d");
     cr_assert_str_eq(logged_answers(sim), "8:9");
@@ -253,11 +267,14 @@ Test(trials, an_answer_that_is_not_in_the_log_is_sent_although_too_much_waits_fo
 {
     struct sim *sim = open_leader();
     struct server *server = stage_server(sim);
-    forward(sim, 3, 1, REQUEST_TAGGED, 7, "*n");
-    server->peers[server_find(server, 3)].answers_bytes = DISPATCH_WAITING_MAX + 1;
+    stage_ask_command(sim, 1, "*");
+    forward(sim, 3, 1, REQUEST_TAGGED, 7, "?n");
+    stage_ask_command(sim, 2, "*");
     stage_acknowledge(sim, 2, 1, 2);
+    server->peers[server_find(server, 3)].answers_bytes = DISPATCH_WAITING_MAX + 1;
+    stage_acknowledge(sim, 2, 1, 3);
     const char *text = answered_to(sim, 3);
-    cr_assert_eq(strncmp(text, "T1 7 APPLIED 2 2...", 19), 0, "%.30s", text);
+    cr_assert_eq(strncmp(text, "T1 7 APPLIED 3 2...", 19), 0, "%.30s", text);
     stage_close(sim);
 }
 
