@@ -172,13 +172,23 @@ struct part {
     struct mailraft_buffer bytes;
 };
 
+/* Turns the portions of a snapshot into another format, on the keeper's thread. `convert` fills `out`, which is empty. */
+struct snapshot_converter {
+    void *(*begin)(void);
+    bool (*convert)(void *state, const uint8_t *bytes, size_t size, bool last, struct mailraft_buffer *out,
+                    struct mailraft_error *err);
+    void (*end)(void *state);
+};
+
 /* A part of a snapshot's file, on its way to a client. */
 struct fetch {
     uint64_t transfer;  /* chosen by the client; all parts of one transfer come from the same file */
     uint64_t offset;    /* in the file; 0: the transfer begins, with the newest snapshot */
     struct pile *asker; /* where the answer goes; must not be freed before the node */
+    const struct snapshot_converter *converter; /* NULL: none. With one, any offset but 0 means the next part */
 
     /* The answer. */
+    bool is_last;                   /* with a converter, only this ends the transfer */
     struct mailraft_buffer bytes;   /* empty: the file ends at the offset, and so does the transfer */
     struct mailraft_error *failure; /* NULL: none */
 };

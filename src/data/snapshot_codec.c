@@ -235,6 +235,8 @@ struct load {
     struct key *large; /* a key whose value is not complete; NULL: none */
     size_t large_database, large_size;
     struct collection leaves; /* that were read for this key; TYPE_STRING: it has pieces instead */
+    void (*see)(void *context, const struct loaded_key *key); /* NULL: the keys are kept */
+    void *context;
 };
 
 /* The part of a portion that is still to be read. */
@@ -260,6 +262,12 @@ struct load *load_begin(void)
     load->databases = databases_new();
     load->leaves = databases_collection(load->databases, TYPE_STRING, NULL);
     return load;
+}
+
+void load_pass_keys(struct load *load, void (*see)(void *context, const struct loaded_key *key), void *context)
+{
+    load->see = see;
+    load->context = context;
 }
 
 static bool read_head(struct load *load, struct rest *rest, struct mailraft_error *err)
@@ -300,7 +308,13 @@ static bool add_when_complete(struct load *load)
         return true;
     struct key *key = load->large;
     load->large = NULL;
-    return keyspace_add(databases_at(load->databases, load->large_database), key);
+    if (load->see == NULL)
+        return keyspace_add(databases_at(load->databases, load->large_database), key);
+    load->see(load->context, &(struct loaded_key){load->databases, load->large_database, key,
+                                                  (int64_t)bytes_get_u64(load->head + 24)});
+    key_free(key);
+    databases_limit_waste(load->databases, 0);
+    return true;
 }
 
 static bool read_key(struct load *load, struct rest *rest)
@@ -415,7 +429,7 @@ struct databases *load_end(struct load *load, struct snapshot_codec_head *head, 
     *head = (struct snapshot_codec_head){(int64_t)bytes_get_u64(bytes + 24), bytes_get_u32(bytes + 32)};
     if (!load->complete)
         error_raise(err, &DAMAGED_ERROR, "The store's data are not complete");
-    else if (databases_digest(databases) != bytes_get_u64(bytes + DIGEST_AT))
+    else if (load->see == NULL && databases_digest(databases) != bytes_get_u64(bytes + DIGEST_AT))
         error_raise(err, &DAMAGED_ERROR, "The store's data have the digest %016" PRIx64 " instead of %016" PRIx64,
                     databases_digest(databases), bytes_get_u64(bytes + DIGEST_AT));
     else

@@ -83,6 +83,16 @@ struct load;
 
 struct load *load_begin(void);
 
+struct loaded_key { /* valid during the call */
+    struct databases *databases;
+    size_t database;
+    const struct key *key;
+    int64_t wall_offset_us;
+};
+
+/* Lets the load show each key to `see` and then free it. So the data stay empty, and their digest is not checked. */
+void load_pass_keys(struct load *load, void (*see)(void *context, const struct loaded_key *key), void *context);
+
 /* Reads the next portion, exactly as snapshot_codec_write() made it. */
 bool load_read(struct load *load, const uint8_t *bytes, size_t size, struct mailraft_error *err);
 

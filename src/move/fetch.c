@@ -8,14 +8,14 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "data/snapshot_codec.h"
+#include "data/keyspace.h"
 #include "move/names.h"
 #include "move/report.h"
 #include "rdb/format.h"
 #include "rdb/rdb_reader.h"
 #include "resp/number.h"
 #include "storage/snapshot.h"
-#include "store/dump.h"
+#include "store/exporter.h"
 
 #define MARK_BYTES 40 /* of the text that ends RDB whose size was not known */
 #define PAGE_NAMES 500
@@ -57,57 +57,25 @@ static bool end_filling(struct filling *filling)
 
 /* ---- A backup ---- */
 
-struct backup_walk {
-    struct filling filling;
-    struct databases *databases;
-    uint64_t database;
-    int64_t wall_offset_ms;
-};
-
-static struct databases *load_backup(const char *path, struct snapshot_codec_head *head, struct mailraft_error *err)
-{
-    struct snapshot_reader *reader = memory_new(sizeof *reader);
-    struct snapshot snapshot = {.index = 0};
-    struct load *load = load_begin();
-    bool good = snapshot_reader_open_source(reader, &(struct snapshot_source){.path = path}, &snapshot, err);
-    const uint8_t *bytes;
-    size_t size;
-    for (bool last = false; good && !last;)
-        good = snapshot_reader_next(reader, &bytes, &size, &last, err) && load_read(load, bytes, size, err);
-    snapshot_reader_close(reader);
-    memory_free(reader);
-    snapshot_fini(&snapshot);
-    if (good)
-        return load_end(load, head, err);
-    load_abandon(load);
-    return NULL;
-}
-
-static bool show_key(void *context, struct key *key)
-{
-    struct backup_walk *walk = context;
-    struct filling *filling = &walk->filling;
-    struct rdb_key shown = {.database = walk->database, .expiry_ms = RDB_STAYS};
-    if (key_expires(key) && (__builtin_add_overflow(key_expiry_ms(key), walk->wall_offset_ms, &shown.expiry_ms) ||
-                             shown.expiry_ms == RDB_STAYS))
-        shown.expiry_ms = RDB_STAYS - 1;
-    filling->failed = filling->failed || !dump_show(walk->databases, key, shown, &filling->sink, filling->err);
-    drain(filling, false);
-    return !filling->failed;
-}
-
 static bool fetch_backup(const struct plan *plan, const char *path, struct spool *spool, struct mailraft_error *err)
 {
-    struct snapshot_codec_head head;
-    struct backup_walk walk = {.filling = {.spool = spool, .err = err}, .databases = load_backup(path, &head, err)};
-    if (walk.databases == NULL)
-        return false;
-    walk.wall_offset_ms = head.wall_offset_us / 1000;
-    begin_filling(&walk.filling, plan, path);
-    for (; walk.database < DATABASE_COUNT; walk.database++)
-        keyspace_walk(databases_at(walk.databases, walk.database), 0, show_key, &walk);
-    databases_free(walk.databases);
-    return end_filling(&walk.filling);
+    struct snapshot_reader *reader = memory_new(sizeof *reader);
+    struct snapshot head = {.index = 0};
+    struct filling filling = {.spool = spool, .err = err};
+    const uint8_t *bytes;
+    size_t size;
+    begin_filling(&filling, plan, path);
+    struct exporter *exporter = exporter_new(filling.sink);
+    filling.failed =
+        filling.failed || !snapshot_reader_open_source(reader, &(struct snapshot_source){.path = path}, &head, err);
+    for (bool last = false; !filling.failed && !last; drain(&filling, false))
+        filling.failed = !snapshot_reader_next(reader, &bytes, &size, &last, err) ||
+                         !exporter_read(exporter, bytes, size, last, err);
+    exporter_free(exporter);
+    snapshot_reader_close(reader);
+    memory_free(reader);
+    snapshot_fini(&head);
+    return end_filling(&filling);
 }
 
 static bool fetch_file(const struct plan *plan, const char *path, struct spool *spool, struct mailraft_error *err)

@@ -1,0 +1,94 @@
+#include "store/exporter.h"
+
+#include "base/buffer.h"
+#include "base/memory.h"
+#include "data/snapshot_codec.h"
+#include "rdb/rdb_writer.h"
+#include "store/dump.h"
+
+struct exporter {
+    struct rdb_sink sink;
+    struct load *load;          /* NULL: the last portion was read */
+    struct mailraft_error *err; /* of the present exporter_read() */
+    bool has_failed;            /* the sink has */
+};
+
+static void show_key(void *context, const struct loaded_key *loaded)
+{
+    struct exporter *exporter = context;
+    struct rdb_key shown = {.database = loaded->database, .expiry_ms = RDB_STAYS};
+    if (loaded->database >= DATABASE_COUNT || exporter->has_failed)
+        return;
+    if (key_expires(loaded->key) &&
+        (__builtin_add_overflow(key_expiry_ms(loaded->key), loaded->wall_offset_us / 1000, &shown.expiry_ms) ||
+         shown.expiry_ms == RDB_STAYS))
+        shown.expiry_ms = RDB_STAYS - 1;
+    exporter->has_failed = !dump_show(loaded->databases, loaded->key, shown, &exporter->sink, exporter->err);
+}
+
+struct exporter *exporter_new(struct rdb_sink sink)
+{
+    struct exporter *exporter = memory_new(sizeof *exporter);
+    exporter->sink = sink;
+    exporter->load = load_begin();
+    load_pass_keys(exporter->load, show_key, exporter);
+    return exporter;
+}
+
+void exporter_free(struct exporter *exporter)
+{
+    load_abandon(exporter->load);
+    memory_free(exporter);
+}
+
+bool exporter_read(struct exporter *exporter, const uint8_t *bytes, size_t size, bool last, struct mailraft_error *err)
+{
+    exporter->err = err;
+    if (!load_read(exporter->load, bytes, size, err) || exporter->has_failed)
+        return false;
+    if (!last)
+        return true;
+    struct databases *empty = load_end(exporter->load, &(struct snapshot_codec_head){.feature_level = 0}, err);
+    bool is_complete = empty != NULL;
+    exporter->load = NULL;
+    databases_free(empty);
+    return is_complete;
+}
+
+/* ---- A whole file ---- */
+
+struct rdb_conversion {
+    struct rdb_writer writer;
+    struct exporter *exporter;
+};
+
+static void *begin_file(void)
+{
+    struct rdb_conversion *conversion = memory_new(sizeof *conversion);
+    conversion->exporter = exporter_new(rdb_writer_sink(&conversion->writer));
+    rdb_writer_begin_file(&conversion->writer);
+    return conversion;
+}
+
+static bool convert_portion(void *state, const uint8_t *bytes, size_t size, bool last, struct mailraft_buffer *out,
+                            struct mailraft_error *err)
+{
+    struct rdb_conversion *conversion = state;
+    if (!exporter_read(conversion->exporter, bytes, size, last, err))
+        return false;
+    if (last)
+        rdb_writer_end_file(&conversion->writer);
+    *out = conversion->writer.out;
+    conversion->writer.out = (struct mailraft_buffer){.bytes = NULL};
+    return true;
+}
+
+static void end_file(void *state)
+{
+    struct rdb_conversion *conversion = state;
+    exporter_free(conversion->exporter);
+    rdb_writer_fini(&conversion->writer);
+    memory_free(conversion);
+}
+
+const struct snapshot_converter RDB_CONVERTER = {begin_file, convert_portion, end_file};
