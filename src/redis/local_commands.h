@@ -46,7 +46,7 @@ local_command run_raft_add, run_raft_cancel, run_raft_members, run_raft_remove, 
 void raft_take_diary(struct sessions *sessions, const struct letter *letter); /* a RESPONSE_DIARY, for RAFT WHY */
 
 /* saving.c: snapshots */
-local_command run_bgsave, run_save, run_lastsave, run_raft_backup, run_raft_fetch;
+local_command run_bgsave, run_save, run_lastsave, run_raft_backup, run_raft_fetch, run_replconf, run_sync;
 void saving_take_part(struct sessions *sessions, const struct letter *letter); /* a LETTER_FETCHED */
 
 /* sentinel.c: SENTINEL */

@@ -576,6 +576,13 @@ void queue_begin_step(struct session *session, struct exchange *exchange)
     session->sessions->spare = (struct mailraft_buffer){.bytes = NULL};
 }
 
+void queue_send_ahead(struct session *session)
+{
+    assert(session->current == STAILQ_FIRST(&session->queue));
+    send_answer(session, session->current->silent, &session->reply);
+    buffer_clear(&session->reply);
+}
+
 /* The reply leaves the session first, because an answer may let the next command take a step. */
 void queue_end_step(struct session *session)
 {

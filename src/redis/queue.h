@@ -86,6 +86,9 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer);
 /* Begins a step of a command, with an empty session_reply(). exchange: NULL if the command has none yet. */
 void queue_begin_step(struct session *session, struct exchange *exchange);
 
+/* Sends session_reply() as the beginning of a long answer, and empties it. The command must have its turn. */
+void queue_send_ahead(struct session *session);
+
 /* Ends the step. Answers the command with session_reply(), unless it has asked for more. */
 void queue_end_step(struct session *session);
 

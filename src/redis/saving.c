@@ -1,4 +1,4 @@
-/* saving.c - BGSAVE, SAVE, LASTSAVE, RAFT BACKUP and RAFT FETCH: snapshots of this node's data, in snapshot/ of its
+/* saving.c - BGSAVE, SAVE, LASTSAVE, RAFT BACKUP, RAFT FETCH and SYNC: snapshots of this node's data, in snapshot/ of its
  * data folder.
  *
  * A client that wants to know when its BGSAVE is complete looks at LASTSAVE, as with Redis. SAVE waits for it. Nobody
@@ -6,13 +6,18 @@
  *
  * A snapshot should hold all writes that were acknowledged before the command. So the session first asks the leader for
  * a read index (dissertation, section 6.4), and the server begins when it has that entry. Without a leader, SAVE and
- * BGSAVE save what this node has, and RAFT BACKUP fails. */
+ * BGSAVE save what this node has, and RAFT BACKUP and SYNC fail. */
+#include <inttypes.h>
+
+#include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/random.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
 #include "resp/number.h"
+#include "store/exporter.h"
 
 #define LOOK_EVERY_US 10000    /* while a command waits */
 #define FETCH_US      60000000 /* how long the keeper may take for a part */
@@ -22,17 +27,25 @@ static const struct snapshot_status *newest(const struct session *session)
     return &session->sessions->status.snapshot;
 }
 
+static bool needs_leader(const struct session *session)
+{
+    return session->save_kind == SAVE_BACKUP || session->save_kind == SAVE_RDB;
+}
+
+static void begin_rdb(struct session *session);
+
 /* ---- Waiting for the snapshot ---- */
 
 static void answer(struct session *session)
 {
     struct mailraft_buffer *reply = session_reply(session);
-    bool is_backup = session->save_kind == SAVE_BACKUP;
     if (newest(session)->failed)
         reply_put_error(reply, "ERR the snapshot failed, and this node's log says why");
-    else if (newest(session)->index < session->save_index && (is_backup || session->sessions->status.open))
+    else if (newest(session)->index < session->save_index && (needs_leader(session) || session->sessions->status.open))
         reply_put_error(reply, "CLUSTERDOWN this node could not catch up with the leader, so its snapshot is old");
-    else if (is_backup)
+    else if (session->save_kind == SAVE_RDB)
+        begin_rdb(session);
+    else if (session->save_kind == SAVE_BACKUP)
         reply_put_integer(reply, (int64_t)session->save_index);
     else
         reply_put_simple(reply, "OK");
@@ -79,7 +92,7 @@ static void take_read_index(struct session *session, void *context, const uint8_
 {
     (void)context;
     bool has_index = bytes != NULL && size == sizeof(uint64_t);
-    if (!has_index && session->save_kind == SAVE_BACKUP) {
+    if (!has_index && needs_leader(session)) {
         reply_put_error(session_reply(session), "CLUSTERDOWN the leader has not named its newest entry");
         return;
     }
@@ -91,7 +104,7 @@ static void take_read_index(struct session *session, void *context, const uint8_
 static void ask_read_index(struct session *session)
 {
     const struct text any_key = text_from("save");
-    if (session->save_kind == SAVE_BACKUP)
+    if (needs_leader(session))
         session_ask_store(session, STORE_VERSIONS, &any_key, 1, take_read_index, NULL, NULL);
     else if (queue_may_ask(session))
         session_try_store(session, STORE_VERSIONS, &any_key, 1, take_read_index, NULL, NULL);
@@ -157,14 +170,17 @@ static void put_part(struct session *session, void *context, const uint8_t *byte
         reply_put_bulk(session_reply(session), fetch->bytes.bytes, fetch->bytes.size);
 }
 
+static finish_function put_rdb_part;
+
 /* Asks for a part once the client has read the earlier ones. Otherwise a pipeline would fill the memory with them.
  * context: a struct fetch. */
 static void ask_keeper(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)bytes, (void)size;
     session_await_time(session, clock_now_us() + (session->choked ? LOOK_EVERY_US : FETCH_US), NULL);
-    session->current->then = (struct continuation){
-        .finish = session->choked ? ask_keeper : put_part, .drop = memory_free, .context = context};
+    finish_function *put = ((const struct fetch *)context)->converter != NULL ? put_rdb_part : put_part;
+    session->current->then =
+        (struct continuation){.finish = session->choked ? ask_keeper : put, .drop = memory_free, .context = context};
     if (session->choked)
         return;
     struct letter *letter = letter_new(LETTER_FETCH);
@@ -195,6 +211,83 @@ void saving_take_part(struct sessions *sessions, const struct letter *letter)
             queue_finish(exchange, (const uint8_t *)&letter->fetch, sizeof letter->fetch);
             return;
         }
+}
+
+/* ---- REPLCONF and SYNC, as redis-cli --rdb sends them ---- */
+
+/* Puts the 40 bytes that stand before and behind a file of unknown size. */
+static void put_mark(struct session *session, const struct fetch *wanted)
+{
+    buffer_print(session_reply(session), "%020" PRIu64 "%020" PRIu64, wanted->transfer, session->sessions->process_id);
+}
+
+/* After the first part, only a closed connection can report a failure. context: the struct fetch that was asked for. */
+static void put_rdb_part(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    struct fetch *wanted = context;
+    const struct fetch *fetch = (const void *)bytes;
+    if (fetch == NULL || fetch->failure != NULL) {
+        if (wanted->offset == 0)
+            put_part(session, context, bytes, size);
+        queue_dismiss(session);
+        return;
+    }
+    if (wanted->offset++ == 0) {
+        buffer_print(session_reply(session), "$EOF:");
+        put_mark(session, wanted);
+        buffer_print(session_reply(session), "\r\n");
+    }
+    mailraft_buffer_put(session_reply(session), fetch->bytes.bytes, fetch->bytes.size);
+    if (fetch->is_last) {
+        put_mark(session, wanted);
+        queue_dismiss(session);
+        return;
+    }
+    queue_send_ahead(session);
+    ask_keeper(session, wanted, NULL, 0);
+}
+
+static void begin_rdb(struct session *session)
+{
+    struct fetch *fetch = memory_new(sizeof *fetch);
+    *fetch = (struct fetch){.asker = session->sessions->pile, .converter = &RDB_CONVERTER};
+    random_bytes(&fetch->transfer, sizeof fetch->transfer);
+    ask_keeper(session, fetch, NULL, 0);
+}
+
+static void take_turn_of_sync(struct session *session)
+{
+    session->save_kind = SAVE_RDB;
+    ask_read_index(session);
+}
+
+void run_sync(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    if (session->knows_marks && session->wants_only_rdb)
+        session_await_turn(session, take_turn_of_sync);
+    else
+        reply_put_error(session_reply(session), "ERR mailraft feeds no replicas of Redis. To get an RDB file, use "
+                                                "redis-cli --rdb of version 6.2 or later");
+}
+
+void run_replconf(struct session *session, const struct text *arguments, size_t count)
+{
+    if (count % 2 == 0) {
+        reply_put_error(session_reply(session), "ERR syntax error");
+        return;
+    }
+    for (size_t i = 1; i < count; i += 2) {
+        if (text_is(arguments[i], "capa")) {
+            session->knows_marks |= text_is(arguments[i + 1], "eof");
+        } else if (text_is(arguments[i], "rdb-only")) {
+            session->wants_only_rdb = text_is(arguments[i + 1], "1");
+        } else {
+            reply_put_error(session_reply(session), "ERR REPLCONF knows only the options CAPA and RDB-ONLY");
+            return;
+        }
+    }
+    reply_put_simple(session_reply(session), "OK");
 }
 
 /* ---- LASTSAVE ---- */

@@ -167,10 +167,11 @@ struct session {
     int64_t replicas_wanted, replicas_counted;
     int64_t wait_us, wait_until_us; /* how long it may take from its turn on, and when that is over; or CLOCK_NEVER */
 
-    /* SAVE, BGSAVE and RAFT BACKUP. A session carries out one at a time, because each waits for its turn. */
-    enum save_kind { SAVE_PLAIN, SAVE_BACKGROUND, SAVE_BACKUP } save_kind;
-    raft_index save_index; /* the snapshot should hold this entry */
-    uint64_t saves_before; /* how many snapshots had ended when it began */
+    /* SAVE, BGSAVE, RAFT BACKUP and SYNC. A session carries out one at a time, because each waits for its turn. */
+    enum save_kind { SAVE_PLAIN, SAVE_BACKGROUND, SAVE_BACKUP, SAVE_RDB } save_kind;
+    bool knows_marks, wants_only_rdb; /* as REPLCONF has said */
+    raft_index save_index;            /* the snapshot should hold this entry */
+    uint64_t saves_before;            /* how many snapshots had ended when it began */
 
     uint64_t waiter_number; /* by which the store knows its blocking commands (blocked.h); 0: none yet */
 

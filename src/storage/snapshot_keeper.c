@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/thread.h"
-#include "storage/snapshot.h"
+#include "storage/transcoder.h"
 
 /* A transfer that has not moved for this long is given up, because its file takes space on the disk. */
 #define STAYS_US 60000000
@@ -17,9 +17,10 @@
 
 /* A snapshot that is being sent. Its file stays open, so it can be read after a newer one has replaced it. */
 struct sent {
-    struct snapshot snapshot; /* index 0: none */
-    int64_t read_us;          /* when a part was last wanted */
-    uint64_t transfer;        /* only for a client: see struct fetch */
+    struct snapshot snapshot;      /* index 0: none */
+    int64_t read_us;               /* when a part was last wanted */
+    uint64_t transfer;             /* only for a client: see struct fetch */
+    struct transcoder *transcoder; /* only for a client with a converter; has taken over the file */
 };
 
 struct snapshot_keeper {
@@ -232,6 +233,7 @@ static void save_part(struct snapshot_keeper *keeper, const struct part *part)
 
 static void stop_sending(struct sent *sent)
 {
+    transcoder_close(sent->transcoder);
     snapshot_fini(&sent->snapshot);
     *sent = (struct sent){.read_us = 0};
 }
@@ -317,6 +319,23 @@ static struct sent *find_fetched(struct snapshot_keeper *keeper, uint64_t transf
     return oldest;
 }
 
+static bool convert_part(struct snapshot_keeper *keeper, struct sent *sent, struct fetch *fetch,
+                         struct mailraft_error *err)
+{
+    char path[DISK_PATH_MAX];
+    struct snapshot *snapshot = &sent->snapshot;
+    if (sent->transcoder == NULL) {
+        snapshot_path(keeper->data_dir, snapshot->index, snapshot->term, path);
+        sent->transcoder = transcoder_open(snapshot->file, path, fetch->converter, err);
+        snapshot->file = NULL;
+    }
+    bool good = sent->transcoder != NULL && transcoder_read(sent->transcoder, &fetch->bytes, &fetch->is_last, err);
+    sent->read_us = clock_now_us();
+    if (!good || fetch->is_last)
+        stop_sending(sent);
+    return good;
+}
+
 static bool fetch_part(struct snapshot_keeper *keeper, struct fetch *fetch, struct mailraft_error *err)
 {
     struct sent *sent = find_fetched(keeper, fetch->transfer);
@@ -328,11 +347,14 @@ static bool fetch_part(struct snapshot_keeper *keeper, struct fetch *fetch, stru
         if (sent->snapshot.index == 0)
             return error_raise(err, &SERVER_ERROR, "this node has no snapshot");
     }
-    if (sent->snapshot.index == 0 || sent->transfer != fetch->transfer)
+    if (sent->snapshot.index == 0 || sent->transfer != fetch->transfer ||
+        (sent->transcoder != NULL && fetch->converter == NULL))
         return error_raise(err, &SERVER_ERROR,
                            "no such transfer: it has paused for a minute, more than %d ran at once, or the node has "
                            "restarted",
                            FETCHED_MAX);
+    if (fetch->converter != NULL)
+        return convert_part(keeper, sent, fetch, err);
     if (fetch->offset < sent->snapshot.file_bytes)
         return read_bytes(sent, fetch->offset, &fetch->bytes, err);
     stop_sending(sent);
@@ -528,7 +550,8 @@ void keeper_fetch(struct snapshot_keeper *keeper, uint64_t number, const struct 
 {
     struct letter *letter = letter_new(LETTER_FETCH);
     letter->number = number;
-    letter->fetch = (struct fetch){.transfer = fetch->transfer, .offset = fetch->offset, .asker = fetch->asker};
+    letter->fetch = (struct fetch){
+        .transfer = fetch->transfer, .offset = fetch->offset, .asker = fetch->asker, .converter = fetch->converter};
     pile_put(keeper->pile, LANE_INNER, letter);
 }
 

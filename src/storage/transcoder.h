@@ -1,0 +1,22 @@
+/* transcoder.h - reads a snapshot's file through a converter (struct snapshot_converter), in parts of a bounded size.
+ *
+ * Errors:    those of snapshot.h and of the converter.
+ * Threads:   one at a time may use a transcoder. */
+#ifndef STORAGE_TRANSCODER_H
+#define STORAGE_TRANSCODER_H
+
+#include "storage/snapshot.h"
+
+struct transcoder;
+
+/* Takes over the open file. Returns NULL after a failure. */
+struct transcoder *transcoder_open(struct disk_file *file, const char *path, const struct snapshot_converter *converter,
+                                   struct mailraft_error *err);
+void transcoder_close(struct transcoder *transcoder); /* NULL is fine */
+
+/* Appends at most SNAPSHOT_PART_BYTES to `part`. The work of a call is bounded, too, so a part may be empty before the
+ * last one. */
+bool transcoder_read(struct transcoder *transcoder, struct mailraft_buffer *part, bool *is_last,
+                     struct mailraft_error *err);
+
+#endif
