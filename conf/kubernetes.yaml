@@ -18,6 +18,7 @@ data:
   mailraft.json: |
     {
         "data_dir": "/var/lib/mailraft",
+        "history_ms": 86400000,
         "requirepass": {"file": "password"},
         "cluster": {
             "name": "mailraft",

@@ -612,6 +612,7 @@ static struct key *end_change(struct keyspace *keyspace, void **link, uint64_t i
     set_version(keyspace, key, index);
     keyspace->digest += key_fingerprint(key, false);
     keyspace->bytes += key_memory_bytes(key);
+    announce(keyspace, KEY_CHANGED, key);
     return key;
 }
 

@@ -81,13 +81,14 @@ size_t databases_tree_bytes(const struct databases *databases); /* memory of all
 
 enum key_event {
     KEY_ADDED,
+    KEY_CHANGED, /* its value or its expiry */
     KEY_REMOVED, /* or replaced by a key of another type ... */
     KEY_RETYPED, /* ... which is this collection */
     KEY_EXPIRED,
     KEYS_CLEARED /* the key is NULL */
 };
 
-/* An observer learns when keys are added or removed. `see` must not look up or change keys. */
+/* An observer learns when keys are added, changed or removed. `see` must not look up or change keys. */
 struct observer {
     void (*see)(void *context, enum key_event event, size_t database, const struct key *key);
     void *context;

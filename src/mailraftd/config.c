@@ -31,7 +31,8 @@
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf" /* Windows editors begin a file in UTF-8 with it */
 
-#define SCRUB_INTERVAL_MS_MAX (7 * 24 * 3600 * 1000) /* a week */
+#define HISTORY_MS_MAX        ((int64_t)366 * 24 * 3600 * 1000) /* a year */
+#define SCRUB_INTERVAL_MS_MAX (7 * 24 * 3600 * 1000)            /* a week */
 
 /* While a value is copied or sent to a client, up to three more copies of it are in memory. */
 #define LARGE_VALUES_BYTES (3 * (uint64_t)KEYSPACE_VALUE_MAX)
@@ -157,6 +158,8 @@ static const struct config_key TOP[] = {
     {"max_entry_bytes", SIZE, TO(node.entry_bytes_max), ENTRY_BYTES_MIN, 64 * MIB},
     {"snapshot_log_bytes", SIZE, TO(node.snapshot_log_bytes), 64 * 1024, CONFIG_CACHE_BYTES_MAX, 64 * MIB},
     {"log_keep_bytes", SIZE, TO(node.log_keep_bytes), 0, CONFIG_CACHE_BYTES_MAX, 64 * MIB},
+    {"history_ms", MILLISECONDS, TO(node.history_us), 0, HISTORY_MS_MAX},
+    {"history_bytes", SIZE, TO(node.history_bytes), 0, CONFIG_CACHE_BYTES_MAX, (int64_t)16 * 1024 * MIB},
     {"scrub_interval_ms", MILLISECONDS, TO(node.scrub_interval_us), 0, SCRUB_INTERVAL_MS_MAX, 600000},
     {"disk_stall_ms", MILLISECONDS, TO(node.disk_stall_us), 10, CONFIG_TIMEOUT_MS_MAX, 1000},
     {"machine_stall_ms", MILLISECONDS, TO(node.machine_stall_us), 10, CONFIG_TIMEOUT_MS_MAX, 10000},

@@ -275,6 +275,10 @@ int main(int count, char **arguments)
     }
     if (options.verify != NULL)
         return verify(options.verify, &err) ? end_of_answer() : die(STATUS_DATA_DIR_REFUSED, "%s", err.message);
+    if (options.history.before != NULL)
+        return rewind_write(&options.history, options.backup.target, &err) ? end_of_answer() : die_of(&err);
+    if (options.history.data_dir != NULL)
+        return rewind_list(&options.history, &err) ? end_of_answer() : die_of(&err);
     if (options.path == NULL)
         return backup(&options.backup, NULL, &err) ? end_of_answer() : die_of(&err);
     if (!config_read(options.path, options.id, &config, &err) || !redirect(&config, &options, reach, &err) ||

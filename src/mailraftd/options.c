@@ -13,6 +13,10 @@ const char OPTIONS_USAGE[] =
     "       mailraftd --backup TARGET --node HOST:PORT [OPTION]...\n"
     "                                                fetch a backup from a running node into a file or a folder\n"
     "       mailraftd --verify PATH                  check a snapshot, or the data_dir of a stopped node\n"
+    "       mailraftd --history DATA_DIR [--key NAME]\n"
+    "                                                list the history's span, its flushes, and the changes of a key\n"
+    "       mailraftd --history DATA_DIR --before INDEX|TIME --backup FILE\n"
+    "                                                write the data of an earlier moment as a backup\n"
     "       mailraftd [--id N] --restore FILE CONFIG.json\n"
     "                                                make a new cluster from a backup, if data_dir has no data\n"
     "       mailraftd [--id N] --force-new-cluster [--yes] CONFIG.json\n"
@@ -85,6 +89,9 @@ enum {
     OPTION_YES,
     OPTION_HELP,
     OPTION_VERSION,
+    OPTION_HISTORY,
+    OPTION_KEY,
+    OPTION_BEFORE,
     OPTION_BACKUP,
     /* The rest needs --backup. */
     OPTION_NODE,
@@ -160,6 +167,15 @@ static bool parse_option(int option, char **arguments, struct program_options *o
     case OPTION_RESTORE:
         options->restore = optarg;
         return true;
+    case OPTION_HISTORY:
+        options->history.data_dir = optarg;
+        return true;
+    case OPTION_KEY:
+        options->history.key = optarg;
+        return true;
+    case OPTION_BEFORE:
+        options->history.before = optarg;
+        return true;
     case OPTION_BACKUP:
         options->backup.target = optarg;
         return true;
@@ -182,6 +198,18 @@ static bool parse_option(int option, char **arguments, struct program_options *o
     }
 }
 
+/* has_more: there is another task, or an argument. */
+static bool check_history(const struct program_options *options, bool has_more, struct mailraft_error *err)
+{
+    const struct rewind_settings *history = &options->history;
+    bool lists = history->before == NULL && options->backup.target == NULL;
+    bool writes = history->before != NULL && options->backup.target != NULL && history->key == NULL;
+    return (history->data_dir != NULL && (lists || writes) && !has_more && options->backup_option == NULL) ||
+           error_raise(
+               err, &CONFIG_ERROR,
+               "write --history DATA_DIR [--key NAME], or --history DATA_DIR --before INDEX|TIME --backup FILE");
+}
+
 bool options_parse(int count, char **arguments, struct program_options *options, struct mailraft_error *err)
 {
     static const struct option LONG[] = {{"id", required_argument, NULL, OPTION_ID},
@@ -194,6 +222,9 @@ bool options_parse(int count, char **arguments, struct program_options *options,
                                          {"yes", no_argument, NULL, OPTION_YES},
                                          {"help", no_argument, NULL, OPTION_HELP},
                                          {"version", no_argument, NULL, OPTION_VERSION},
+                                         {"history", required_argument, NULL, OPTION_HISTORY},
+                                         {"key", required_argument, NULL, OPTION_KEY},
+                                         {"before", required_argument, NULL, OPTION_BEFORE},
                                          {"backup", required_argument, NULL, OPTION_BACKUP},
                                          {"node", required_argument, NULL, OPTION_NODE},
                                          {"password-file", required_argument, NULL, OPTION_PASSWORD_FILE},
@@ -215,6 +246,8 @@ bool options_parse(int count, char **arguments, struct program_options *options,
     if (options->help || options->version)
         return true;
     int tasks = options->check + (options->verify != NULL) + (options->restore != NULL) + options->force_new_cluster;
+    if (options->history.data_dir != NULL || options->history.key != NULL || options->history.before != NULL)
+        return check_history(options, tasks > 0 || optind < count, err);
     if (tasks > 1)
         return error_raise(err, &CONFIG_ERROR, "use only one of --check, --verify, --restore and --force-new-cluster");
     if (options->backup.target != NULL && tasks > 0)

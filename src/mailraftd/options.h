@@ -3,17 +3,19 @@
 #define MAILRAFTD_OPTIONS_H
 
 #include "mailraftd/backup.h"
+#include "mailraftd/rewind.h"
 
 extern const char OPTIONS_USAGE[]; /* what --help prints */
 
 struct program_options {
     raft_id id; /* 0: the config's counts */
     bool check, rejoin_empty, force_new_cluster, yes, help, version;
-    const char *path;              /* of the config; NULL: there is none */
-    const char *verify;            /* what to verify; NULL: nothing */
-    const char *restore;           /* what to restore; NULL: nothing */
-    struct backup_settings backup; /* target NULL: none is wanted */
-    const char *backup_option;     /* one of the given options that only --backup knows; NULL: none */
+    const char *path;               /* of the config; NULL: there is none */
+    const char *verify;             /* what to verify; NULL: nothing */
+    const char *restore;            /* what to restore; NULL: nothing */
+    struct backup_settings backup;  /* target NULL: none is wanted */
+    const char *backup_option;      /* one of the given options that only --backup knows; NULL: none */
+    struct rewind_settings history; /* data_dir NULL: none is wanted */
     int redirection_count;
     struct redirection { /* --reach */
         raft_id id;

@@ -8,6 +8,8 @@
 #include "raft/quorum.h"
 #include "raft/vote.h"
 
+#define NOTE_COMMIT_US 500000
+
 bool healing_has_debt(const struct server *server)
 {
     return server->healing.standing.debt.index > 0;
@@ -153,16 +155,25 @@ void healing_read(struct server *server)
 
 /* ---- Healing ---- */
 
+/* Returns whether the archive should learn of the last commit now. Under load, the next frame would tell it anyway. */
+static bool archive_is_behind(const struct server *server)
+{
+    return server->settings.history_us > 0 && server->commit_index > server->healing.standing.commit_index &&
+           server->room == MAILRAFT_ROOM_ENOUGH && server->now_us >= server->healing.noted_us + NOTE_COMMIT_US;
+}
+
 /* The frames learn of a new format, and of each committed CONFIG entry (healing_has_all). */
 static void note_commit(struct server *server)
 {
     struct log_standing *standing = &server->healing.standing;
     bool is_news = standing->is_aligned
-                       ? server_is_settled(server) && server->configuration.index > standing->commit_index
+                       ? (server_is_settled(server) && server->configuration.index > standing->commit_index) ||
+                             archive_is_behind(server)
                        : server->format >= FORMAT_HEALING;
     if (!is_news)
         return;
     standing->is_aligned = true;
+    server->healing.noted_us = server->now_us;
     save_standing(server);
 }
 

@@ -7,23 +7,20 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
-#include "base/tag.h"
 #include "raft/applier.h"
+#include "raft/rebuild.h"
 #include "storage/folder.h"
 #include "storage/log_reader.h"
 #include "storage/recovery.h"
 #include "storage/snapshot.h"
-
-#define PORTION_BYTES (64 * 1024)
 
 struct refounding {
     const struct node_settings *settings;
     struct refound_report *report;
     const char *guest; /* see refound_from_backup() */
     struct folder folder;
-    struct storage_opened *opened;      /* the folder's snapshot and log; zeros: there are none */
-    struct snapshot head;               /* describes the state that the machine has */
-    struct mailraft_buffer effects;     /* the parts of a trial that the log has brought so far */
+    struct storage_opened *opened; /* the folder's snapshot and log; zeros: there are none */
+    struct rebuild state;
     char temporary[DISK_PATH_MAX + 32]; /* the path of the new snapshot before step 4 */
 };
 
@@ -82,69 +79,19 @@ static bool has_data(const struct refounding *work)
 
 /* ---- Step 1: loading ---- */
 
-static bool load_snapshot(const struct mailraft_machine *machine, const struct snapshot_source *source,
-                          struct snapshot *head, struct mailraft_error *err)
-{
-    struct snapshot_reader *reader = memory_new(sizeof *reader);
-    const uint8_t *bytes;
-    size_t size;
-    bool good = snapshot_reader_open_source(reader, source, head, err);
-    for (bool first = true, last = false; good && !last; first = false)
-        good = snapshot_reader_next(reader, &bytes, &size, &last, err) &&
-               (machine->restore(machine->context, bytes, size, first, last, err) ||
-                error_prefix(err, "%s", source->path));
-    head->file_bytes = reader->offset;
-    snapshot_reader_close(reader);
-    memory_free(reader);
-    if (!good && folder_is_to_blame(err->os_errno))
-        err->class = &DAMAGED_ERROR;
-    return good;
-}
-
-static bool apply(struct refounding *work, struct entry *entry, struct mailraft_error *err)
-{
-    struct snapshot *head = &work->head;
-    head->index = entry->index;
-    head->term = entry->term;
-    head->time_us = entry->time_us;
-    entry_wall_offset(entry, &head->wall_offset_us);
-    if (entry->kind == ENTRY_CONFIG) {
-        entry_drop(head->config);
-        head->config = entry_hold(entry);
-    }
-    if (head->config == NULL)
-        return error_raise(err, &DAMAGED_ERROR, "The log in %s does not begin with its members", work->folder.path);
-    bool joined = effects_join(&work->effects, entry);
-    if (entry_is_part(entry))
-        return true;
-    size_t size = work->effects.size;
-    const uint8_t *command = joined ? work->effects.bytes : entry_command(entry, &size);
-    buffer_clear(&work->effects); /* the bytes stay until the next entry */
-    const struct mailraft_entry *shown = &(struct mailraft_entry){.index = entry->index,
-                                                                  .time_us = entry->time_us,
-                                                                  .wall_offset_us = head->wall_offset_us,
-                                                                  .command = command,
-                                                                  .size = size,
-                                                                  .feature_level = configuration_level(head->config)};
-    const struct mailraft_machine *machine = work->settings->machine;
-    struct mailraft_standing standing = {.deadline_us = MAILRAFT_NO_DEADLINE};
-    *err = (struct mailraft_error){.class = &SERVER_ERROR}; /* a machine that fails may set only the message */
-    return machine->apply(machine->context, &shown, 1, &standing, err);
-}
-
 static bool load_folder(struct refounding *work, struct mailraft_error *err)
 {
     const struct snapshot *snapshot = &work->opened->snapshot;
     char path[DISK_PATH_MAX];
     struct snapshot_source source = {.path = snapshot_path(work->folder.path, snapshot->index, snapshot->term, path)};
-    bool good = snapshot->index == 0 || load_snapshot(work->settings->machine, &source, &work->head, err);
-    while (good && work->head.index < work->opened->terms.last_index) {
-        struct run run = *catalog_find(&work->opened->catalog, work->head.index + 1);
-        run.first = work->head.index + 1;
+    bool good = snapshot->index == 0 || rebuild_load(&work->state, &source, NULL, err);
+    while (good && work->state.head.index < work->opened->terms.last_index) {
+        struct run run = *catalog_find(&work->opened->catalog, work->state.head.index + 1);
+        run.first = work->state.head.index + 1;
         struct batch *entries = log_reader_read_now(work->folder.path, &run, err);
         good = entries != NULL;
         for (size_t i = 0; good && i < entries->count; i++)
-            good = apply(work, entries->list[i], err);
+            good = rebuild_apply(&work->state, entries->list[i], NULL, err);
         batch_free(entries);
     }
     return good;
@@ -167,14 +114,17 @@ static bool decode_members(const struct snapshot *head, uint32_t feature_highest
 /* Decodes the newest CONFIG entry of what was loaded. */
 static bool read_members(const struct refounding *work, struct configuration *configuration, struct mailraft_error *err)
 {
-    return decode_members(&work->head, work->settings->feature_highest, configuration, err);
+    return decode_members(&work->state.head, work->settings->feature_highest, configuration, err);
 }
 
 bool refound_load_backup(const struct mailraft_machine *machine, uint32_t feature_highest,
                          const struct snapshot_source *backup, struct snapshot *head, struct mailraft_error *err)
 {
     struct configuration configuration;
-    return load_snapshot(machine, backup, head, err) &&
+    struct rebuild state = {.machine = machine};
+    bool is_loaded = rebuild_load(&state, backup, NULL, err);
+    *head = state.head;
+    return is_loaded &&
            (decode_members(head, feature_highest, &configuration, err) || error_prefix(err, "%s", backup->path));
 }
 
@@ -182,9 +132,9 @@ static bool report_old_data(struct refounding *work, struct mailraft_error *err)
 {
     struct refound_report *report = work->report;
     report->source = REFOUND_OLD_DATA;
-    report->last_index = work->head.index;
-    report->last_term = work->head.term;
-    report->last_wall_us = work->head.time_us + work->head.wall_offset_us;
+    report->last_index = work->state.head.index;
+    report->last_term = work->state.head.term;
+    report->last_wall_us = work->state.head.time_us + work->state.head.wall_offset_us;
     return read_members(work, &report->former, err);
 }
 
@@ -196,8 +146,8 @@ static void draw_configuration(struct refounding *work)
     struct configuration *founded = &work->report->founded;
     raft_term voted_term = work->folder.ballot.ballot.term;
     struct data_id data_id;
-    founded->index = work->head.index + REFOUND_INDEX_GAP;
-    founded->term = (voted_term > work->head.term ? voted_term : work->head.term) + REFOUND_TERM_GAP;
+    founded->index = work->state.head.index + REFOUND_INDEX_GAP;
+    founded->term = (voted_term > work->state.head.term ? voted_term : work->state.head.term) + REFOUND_TERM_GAP;
     founded->feature_level = work->report->former.feature_level;
     memcpy(founded->version, work->report->former.version, sizeof founded->version);
     random_bytes(founded->uuid.bytes, sizeof founded->uuid.bytes);
@@ -214,40 +164,20 @@ static bool apply_configuration(struct refounding *work, struct mailraft_error *
     struct mailraft_buffer payload = {.bytes = NULL};
     configuration_encode(founded, &payload);
     struct entry *entry =
-        entry_new(ENTRY_CONFIG, founded->term, founded->index, work->head.time_us, payload.bytes, payload.size);
-    bool good = apply(work, entry, err);
+        entry_new(ENTRY_CONFIG, founded->term, founded->index, work->state.head.time_us, payload.bytes, payload.size);
+    bool good = rebuild_apply(&work->state, entry, NULL, err);
     entry_drop(entry);
     buffer_fini(&payload);
     return good;
 }
 
-static bool write_portions(const struct mailraft_machine *machine, struct snapshot_writer *writer,
-                           struct mailraft_error *err)
-{
-    struct mailraft_buffer portion = {.bytes = NULL};
-    void *snapshot = machine->snapshot_begin(machine->context);
-    bool good = true, more = true;
-    *err = (struct mailraft_error){.class = &SERVER_ERROR};
-    while (good && more) {
-        buffer_clear(&portion);
-        good = machine->snapshot_write(machine->context, snapshot, PORTION_BYTES, &portion, &more, err) &&
-               ((portion.size == 0 && more) || snapshot_writer_add(writer, &portion, !more, err));
-    }
-    machine->snapshot_end(machine->context, snapshot);
-    buffer_fini(&portion);
-    return good;
-}
-
 static bool write_snapshot(struct refounding *work, struct mailraft_error *err)
 {
-    struct snapshot_writer writer;
     struct mailraft_error ignored;
-    work->head.cluster_uuid = work->report->founded.uuid;
-    work->head.written_us = clock_wall_us();
+    work->state.head.cluster_uuid = work->report->founded.uuid;
+    work->state.head.written_us = clock_wall_us();
     disk_unlink(work->temporary, &ignored); /* after a power cut in a rename, it may also name the old snapshot */
-    bool good = snapshot_writer_open(&writer, work->temporary, &work->head, err) &&
-                write_portions(work->settings->machine, &writer, err) && disk_sync(writer.file, err);
-    snapshot_writer_close(&writer);
+    bool good = rebuild_write(&work->state, work->temporary, err);
     if (!good)
         disk_unlink(work->temporary, &ignored); /* it may have filled the disk */
     return good;
@@ -270,7 +200,7 @@ static bool complete(struct refounding *work, struct mailraft_error *err)
 {
     char path[DISK_PATH_MAX];
     return disk_sync_folder(snapshot_folder(work->folder.path, path), err) &&
-           folder_end_founding(&work->folder, work->head.term, work->settings->segment_bytes, err);
+           folder_end_founding(&work->folder, work->state.head.term, work->settings->segment_bytes, err);
 }
 
 /* ---- The whole ---- */
@@ -285,7 +215,8 @@ static bool restore(struct refounding *work, const struct snapshot_source *backu
 {
     if (has_data(work))
         return true;
-    if (!refound_load_backup(work->settings->machine, work->settings->feature_highest, backup, &work->head, err) ||
+    if (!refound_load_backup(work->settings->machine, work->settings->feature_highest, backup, &work->state.head,
+                             err) ||
         !report_old_data(work, err) || (work->folder.lock == NULL && !open_folder(work, err)))
         return false;
     if (has_data(work))
@@ -327,13 +258,13 @@ static bool refound(const struct node_settings *settings, const struct snapshot_
     struct refounding *work = memory_new(sizeof *work);
     memset(report, 0, sizeof *report);
     work->settings = settings;
+    work->state.machine = settings->machine;
     work->report = report;
     work->guest = guest;
     work->opened = memory_new(sizeof *work->opened);
     snprintf(work->temporary, sizeof work->temporary, "%s/snapshot/" SNAPSHOT_WRITING ".tmp", settings->data_dir);
     bool good = run(work, backup, only_plans, err);
-    buffer_fini(&work->effects);
-    snapshot_fini(&work->head);
+    rebuild_fini(&work->state);
     storage_opened_free(work->opened);
     folder_close(&work->folder);
     memory_free(work);

@@ -239,6 +239,7 @@ struct compaction {
 /* Damage to this node's files, and how far it is healed (healing.h). */
 struct healing {
     struct log_standing standing; /* as the scribe was last told, or has found it */
+    int64_t noted_us;             /* when it was last told of a commit */
     struct remnant remnant;       /* only with a debt */
     raft_id source_id;    /* the member whose entries we took last, and ask again when they are durable; 0: none */
     raft_index log_index; /* the files have damage up to this entry, which a snapshot will replace; 0: none */

@@ -37,7 +37,9 @@ struct node_settings {
 
     uint64_t snapshot_log_bytes; /* write a snapshot when the log has grown by this, and by a quarter of the state */
     uint64_t log_keep_bytes;     /* of the newest log files, which stay although a snapshot holds their entries */
-    int64_t scrub_interval_us;   /* from the end of one pass of the scrub to the next (scrub.h); 0: no scrub */
+    int64_t history_us; /* how long older snapshots and files of the log are kept (storage/archive.h); 0: not at all */
+    uint64_t history_bytes;    /* how large they may be together */
+    int64_t scrub_interval_us; /* from the end of one pass of the scrub to the next (scrub.h); 0: no scrub */
 
     uint32_t feature_highest; /* the highest feature level that this program understands (configuration.h) */
     uint32_t feature_allowed; /* the highest level that the operator allows; at most feature_highest */

@@ -8,45 +8,83 @@
 #include "base/thread.h"
 #include "storage/snapshot.h"
 
+#define TRIM_EVERY_US 10000000
+
 struct file_maker {
     char data_dir[DISK_PATH_MAX];
     uint64_t segment_bytes;
     struct pile *pile;    /* its own */
     struct pile *answers; /* the scribe's */
     struct thread thread;
+    struct archive_limits archive;
+
+    /* Only its own thread uses the rest. */
+    bool has_archive;
+    uint64_t needed_bytes; /* of free space, for the last segment that was asked for */
 };
 
 /* Checks that the disk has free space for two segments of this size, and for the unwritten part of a snapshot. So no
  * file is begun in vain, and some space is left for the identity, the state log and other programs. */
-static bool check_space(const struct file_maker *maker, uint64_t size, uint64_t spare_bytes, struct mailraft_error *err)
+static bool check_space(const struct file_maker *maker, uint64_t size, struct mailraft_error *err)
 {
     char folder[DISK_PATH_MAX];
-    uint64_t left = disk_space(segment_folder(maker->data_dir, folder)), needed = 2 * size + spare_bytes;
+    uint64_t left = disk_space(segment_folder(maker->data_dir, folder)), needed = maker->needed_bytes;
     return left >= needed || (left >= 2 * size && left + snapshot_written_bytes(maker->data_dir) >= needed) ||
            error_raise(err, &FULL_ERROR, "%s has %" PRIu64 " KiB of free space, and %" PRIu64 " KiB are needed", folder,
                        left / 1024, needed / 1024);
 }
 
+static bool make_if_room(const struct file_maker *maker, struct segment_header *header, struct mailraft_error *err)
+{
+    return check_space(maker, header->size, err) && segment_make(maker->data_dir, header, err);
+}
+
+/* Trimming does not see a quota. So the whole archive goes if the disk is full all the same. */
+static bool make_segment(struct file_maker *maker, struct segment_header *header, struct mailraft_error *err)
+{
+    maker->has_archive = archive_prepare(maker->data_dir, maker->archive);
+    if (maker->has_archive)
+        archive_trim(maker->data_dir, maker->archive, maker->needed_bytes);
+    if (make_if_room(maker, header, err))
+        return true;
+    if (!maker->has_archive || !error_is(err, &FULL_ERROR))
+        return false;
+    archive_clear(maker->data_dir);
+    return make_if_room(maker, header, err);
+}
+
 /* Returns NULL if the segment was made, and an error otherwise. The caller frees the error. */
-static struct mailraft_error *make(const struct file_maker *maker, const struct letter *request)
+static struct mailraft_error *make(struct file_maker *maker, const struct letter *request)
 {
     struct mailraft_error *err = memory_new(sizeof *err);
     struct segment_header header = {.data_id = request->data_id,
                                     .number = request->number,
                                     .is_aligned = request->is_aligned,
                                     .size = segment_size(request->number, maker->segment_bytes, request->entry_bytes)};
-    if (!check_space(maker, header.size, request->spare_bytes, err) || !segment_make(maker->data_dir, &header, err))
+    maker->needed_bytes = 2 * header.size + request->spare_bytes;
+    if (!make_segment(maker, &header, err))
         return err;
     memory_free(err);
     return NULL;
+}
+
+/* Returns NULL when the pile is closed. */
+static struct letter *take_request(struct file_maker *maker)
+{
+    for (;;) {
+        int64_t now_us, trim_us = maker->has_archive ? clock_now_us() + TRIM_EVERY_US : CLOCK_NEVER;
+        struct letter *request = pile_take(maker->pile, LANE_CONTROL, trim_us, &now_us);
+        if (request != NULL || now_us < trim_us)
+            return request;
+        archive_trim(maker->data_dir, maker->archive, maker->needed_bytes);
+    }
 }
 
 static void file_maker_main(void *context)
 {
     struct file_maker *maker = context;
     struct letter *request;
-    int64_t now_us;
-    while ((request = pile_take(maker->pile, LANE_CONTROL, CLOCK_NEVER, &now_us)) != NULL) {
+    while ((request = take_request(maker)) != NULL) {
         struct letter *answer = letter_new(LETTER_FILE_MADE);
         answer->number = request->number;
         answer->error = make(maker, request);
@@ -62,12 +100,13 @@ static void file_maker_free(struct file_maker *maker)
     memory_free(maker);
 }
 
-struct file_maker *file_maker_start(const char *data_dir, uint64_t segment_bytes, struct pile *answers,
-                                    struct mailraft_error *err)
+struct file_maker *file_maker_start(const char *data_dir, uint64_t segment_bytes, struct archive_limits archive,
+                                    struct pile *answers, struct mailraft_error *err)
 {
     struct file_maker *maker = memory_new(sizeof *maker);
     snprintf(maker->data_dir, sizeof maker->data_dir, "%s", data_dir);
     maker->segment_bytes = segment_bytes;
+    maker->archive = archive;
     maker->pile = pile_new();
     maker->answers = answers;
     if (thread_start(&maker->thread, "file maker", file_maker_main, maker, err))

@@ -6,20 +6,21 @@
  *            file_maker_close() the last letter is LETTER_FILE_MAKER_ENDED. All go to the control lane of `answers`.
  * Space:     a segment is only made if the disk has free space for two of its size, and for the next snapshot.
  *            Otherwise the node could never recover from a full disk, because only a snapshot shortens the log.
+ * Archive:   the maker trims it (archive.h) before each segment, and every ten seconds after the first one.
  * Threads:   any thread may call these functions. Only the maker's own thread touches the disk. */
 #ifndef STORAGE_FILE_MAKER_H
 #define STORAGE_FILE_MAKER_H
 
 #include "base/pile.h"
-#include "storage/segment.h"
+#include "storage/archive.h"
 
 struct file_maker;
 
 /* Starts the thread. segment_bytes: the largest size of a segment, as in scribe.h. answers: borrowed until
  * file_maker_join() returns, or for ever after file_maker_abandon(). Raises SERVER_ERROR if no thread can be
  * started. */
-struct file_maker *file_maker_start(const char *data_dir, uint64_t segment_bytes, struct pile *answers,
-                                    struct mailraft_error *err);
+struct file_maker *file_maker_start(const char *data_dir, uint64_t segment_bytes, struct archive_limits archive,
+                                    struct pile *answers, struct mailraft_error *err);
 
 /* Asks for a segment with the number, data id and version of this header. It gets room for at least one entry of
  * entry_bytes bytes. spare_bytes: how much of the disk must be left beside the log. */

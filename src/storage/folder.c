@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/random.h"
-#include "storage/segment.h"
+#include "storage/archive.h"
 
 #define PATH_MAX_BYTES (DISK_PATH_MAX + 16) /* the path of the folder and a name in it */
 
@@ -30,7 +30,8 @@ static bool has(const struct folder *folder, const char *name, bool *exists, str
 
 static bool is_our_name(const char *name)
 {
-    static const char *const OURS[] = {"identity", "identity.tmp", "ballot", "ballot.tmp", "lock", "log", "snapshot"};
+    static const char *const OURS[] = {"identity", "identity.tmp", "ballot",   "ballot.tmp",
+                                       "lock",     "log",          "snapshot", ARCHIVE_NAME};
     for (size_t i = 0; i < sizeof OURS / sizeof *OURS; i++)
         if (strcmp(name, OURS[i]) == 0)
             return true;
@@ -152,7 +153,7 @@ static bool check_subfolders_unused(const struct folder *folder, struct mailraft
     for (size_t i = 0; i < sizeof SUBFOLDERS / sizeof *SUBFOLDERS; i++)
         if (!check_subfolder_unused(folder, SUBFOLDERS[i], err))
             return false;
-    return true;
+    return check_subfolder_unused(folder, ARCHIVE_NAME, err);
 }
 
 /* Refuses a ballot that is damaged or has a term, because there must have been an identity once: the ballot is durable
@@ -356,6 +357,7 @@ bool folder_end_founding(struct folder *folder, raft_term term, uint64_t segment
     /* After a power cut in a rename, the temporary name may be a second name of the identity itself. */
     disk_unlink(path_of(folder, "identity.tmp", path), &ignored);
     folder->identity = folder->next_identity;
+    archive_clear(folder->path); /* the new log uses the same names again */
     return remove_log(folder, err) && make_log(folder, segment_bytes, &folder->identity, err) &&
            ballot_save(&folder->ballot, (struct ballot){term, NO_ONE}, err) && ballot_copy(&folder->ballot, err) &&
            make_identity(folder, &folder->identity, err) && disk_sync_folder(folder->path, err) &&

@@ -5,6 +5,7 @@
  *     ballot      current term and vote (ballot.h)
  *     log/        the replicated log: one or more segments (segment.h)
  *     snapshot/   the newest snapshot (snapshot.h)
+ *     history/    older snapshots and segments, if the settings ask for them (archive.h)
  *     founding    marks a folder in which a new cluster is being founded; contains the next identity
  *     *.tmp       files that are being made
  * Making:    follows a fixed order: the subfolders; the first segment and the ballot; a sync of the folder; the
@@ -64,7 +65,7 @@ bool folder_save_uuid(struct folder *folder, const struct cluster_uuid *uuid, st
 /* Makes the mark `founding` durable. */
 bool folder_begin_founding(struct folder *folder, const struct identity *next, struct mailraft_error *err);
 
-/* Empties the log, raises the term, replaces the identity by that of the mark, and removes the mark, all durably. A
+/* Empties the log and the archive, raises the term, replaces the identity by that of the mark, and removes the mark, all durably. A
  * crash leaves the mark and a mix of old and new files. The call can then be repeated. */
 bool folder_end_founding(struct folder *folder, raft_term term, uint64_t segment_bytes, struct mailraft_error *err);
 

@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/thread.h"
-#include "storage/segment.h"
+#include "storage/archive.h"
 
 /* A run of frames in memory. It is never out of date, because frames never change. */
 struct cached_run {
@@ -299,7 +299,7 @@ static void remove_files(const struct log_reader *reader, uint64_t first_kept)
     struct mailraft_error ignored;
     bool exists = true;
     for (uint64_t number = first_kept - 1; exists && number > 0; number--)
-        exists = disk_unlink(segment_path(reader->data_dir, number, path), &ignored);
+        exists = archive_retire(reader->data_dir, segment_path(reader->data_dir, number, path), &ignored);
 }
 
 /* ---- Letters ---- */

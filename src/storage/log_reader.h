@@ -39,7 +39,7 @@ void log_reader_read(struct log_reader *reader, uint64_t number, const struct ru
 /* Takes over a LETTER_SCRUB, and checks the run that it names. */
 void log_reader_scrub(struct log_reader *reader, struct letter *step);
 
-/* Removes all segments before this one, after all reads that were asked for earlier. A segment that cannot be removed
+/* Retires all segments before this one (archive.h), after all reads that were asked for earlier. A segment that cannot be removed
  * stays, and the next start of the node removes it. */
 void log_reader_remove(struct log_reader *reader, uint64_t first_kept);
 

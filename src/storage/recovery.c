@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "storage/archive.h"
 #include "storage/replay.h"
 #include "storage/snapshot.h"
 
@@ -738,7 +739,7 @@ static bool remove_earlier_segments(struct recovery *recovery, struct mailraft_e
     for (size_t i = 0; i < recovery->names.count; i++) {
         uint64_t number;
         if (segment_number(recovery->names.names[i], &number) && number < recovery->first_segment &&
-            !disk_unlink(path_of(recovery, number), err))
+            !archive_retire(recovery->settings->data_dir, path_of(recovery, number), err))
             return false;
     }
     return true;

@@ -564,7 +564,7 @@ struct scribe *scribe_start(const struct scribe_settings *settings, struct pile 
     scribe->pile = pile_new();
     scribe->answers = answers;
     scribe->entry_bytes_max = settings->entry_bytes_max;
-    scribe->maker = file_maker_start(settings->data_dir, settings->segment_bytes, scribe->pile, err);
+    scribe->maker = file_maker_start(settings->data_dir, settings->segment_bytes, settings->archive, scribe->pile, err);
     if (scribe->maker == NULL)
         goto free;
     if (thread_start(&scribe->thread, "scribe", scribe_main, scribe, err))

@@ -30,6 +30,7 @@
 
 #include "base/disk.h"
 #include "base/pile.h"
+#include "storage/archive.h"
 #include "storage/identity.h"
 #include "storage/recovery.h"
 
@@ -47,6 +48,7 @@ struct scribe_settings {
     size_t entry_bytes_max; /* each segment but the first has room for an entry of this size */
     size_t cache_bytes;     /* how many bytes of the newest entries come with LETTER_STORAGE_OPENED */
     struct healers healers;
+    struct archive_limits archive;
 };
 
 /* Starts the thread, which opens the data folder or makes it. answers: borrowed until scribe_join() returns, or for

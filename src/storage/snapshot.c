@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/memory.h"
+#include "storage/archive.h"
 
 #define MAGIC              0x50414e53u /* "SNAP" */
 #define VERSION            1u
@@ -160,7 +161,7 @@ static void remove_others(const char *data_dir, raft_index kept_index, raft_term
         struct entry_id id;
         char path[DISK_PATH_MAX + 16];
         if (read_name(names.names[i], "", &id) && (id.index != kept_index || id.term != kept_term))
-            disk_unlink(snapshot_path(data_dir, id.index, id.term, path), &ignored);
+            archive_retire(data_dir, snapshot_path(data_dir, id.index, id.term, path), &ignored);
         if (read_name(names.names[i], SET_ASIDE, &id) && id.index <= kept_index)
             disk_unlink(set_aside_path(data_dir, id, path), &ignored);
     }

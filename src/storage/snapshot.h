@@ -67,7 +67,7 @@ bool snapshot_set_aside(const char *data_dir, struct entry_id id, struct mailraf
 /* Finds the last entry of the newest snapshot that was set aside; zeros: there is none. */
 bool snapshot_find_set_aside(const char *data_dir, struct entry_id *newest, struct mailraft_error *err);
 
-/* Syncs a complete file, which has the name `temporary`, gives it its final name, and removes all older snapshots.
+/* Syncs a complete file, which has the name `temporary`, gives it its final name, and retires all older snapshots.
  * Fails if a newer snapshot exists, because that one may hold acknowledged entries that are gone from the log. */
 bool snapshot_publish(const char *data_dir, const char *temporary, raft_index index, raft_term term,
                       struct mailraft_error *err);

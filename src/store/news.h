@@ -18,7 +18,11 @@ enum report_kind {
     REPORT_SHARD_MESSAGE, /* likewise, from SPUBLISH */
     REPORT_SUBSCRIBED,    /* a node's subscriptions count from here on (channels.h) */
     REPORT_GAP,           /* a snapshot has skipped reports; never in a row */
-    REPORT_WAKE           /* subject: the id of a waiter that should ask again (waiters.h) */
+    REPORT_WAKE,          /* subject: the id of a waiter that should ask again (waiters.h) */
+
+    /* Only after store_report_changes(). body: the number of the database (u8), and an enum key_event (u8). */
+    REPORT_CHANGED, /* subject: the name of a key */
+    REPORT_FLUSHED  /* subject: how many keys the database had (u64) */
 };
 
 struct report {
@@ -42,6 +46,7 @@ enum event_class {
 struct news {
     struct mailraft_buffer *out; /* NULL: nobody listens, or no entry is being applied */
     char events[24];             /* the letters of notify-keyspace-events, with A spelled out */
+    bool has_changes;            /* the present entry's changes are reported */
     uint64_t matched;            /* channels.c: how far this node has used up its steps for counting receivers */
 };
 

@@ -27,12 +27,13 @@
 #define PAUSE_COUNTED_US 250000
 
 struct store {
-    size_t memory_bytes_max;  /* as given to store_new() */
-    struct scripts *scripts;  /* NULL: not enabled */
-    size_t answer_bytes_max;  /* for the answer to one request */
-    uint64_t work_max;        /* likewise for its work (work.h) */
-    uint32_t feature_highest; /* the highest feature level that this program knows */
-    atomic_bool has_secret;   /* the databases have one. Written by the machine's thread; `prepare` reads it */
+    size_t memory_bytes_max;     /* as given to store_new() */
+    struct scripts *scripts;     /* NULL: not enabled */
+    size_t answer_bytes_max;     /* for the answer to one request */
+    uint64_t work_max;           /* likewise for its work (work.h) */
+    uint32_t feature_highest;    /* the highest feature level that this program knows */
+    atomic_bool has_secret;      /* the databases have one. Written by the machine's thread; `prepare` reads it */
+    atomic_bool reports_changes; /* any thread may write it */
 
     /* Only the machine's thread uses what follows, or a query on another thread while that one waits. */
     struct databases *databases;
@@ -169,9 +170,22 @@ static void put_work_error(const struct store_contents *contents, struct mailraf
         reply_put_error(out, "ERR the request goes through too many keys or elements");
 }
 
+static void report_change(const struct store *store, enum key_event event, size_t database, const struct key *key)
+{
+    uint8_t body[] = {(uint8_t)database, (uint8_t)event}, count[sizeof(uint64_t)];
+    bytes_put_u64(count, keyspace_count(databases_at(store->databases, database)));
+    struct text subject = key != NULL ? key_name(key) : (struct text){count, sizeof count};
+    news_put(&store->news,
+             (struct report){key != NULL ? REPORT_CHANGED : REPORT_FLUSHED, subject, {body, sizeof body}});
+}
+
 static void see_key(void *context, enum key_event event, size_t database, const struct key *key)
 {
     struct store *store = context;
+    if (store->news.has_changes && database < DATABASE_COUNT)
+        report_change(store, event, database, key);
+    if (event == KEY_CHANGED)
+        return;
     waiters_see(store->databases, &store->ready, event, database, key);
     if (event == KEY_ADDED && database < DATABASE_COUNT)
         news_put_event(&store->news, EVENT_NEW, "new", database, key_name(key));
@@ -444,6 +458,7 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
     struct store *store = context;
     for (size_t i = 0; i < count; i++) {
         store->news.out = entries[i]->news;
+        store->news.has_changes = atomic_load(&store->reports_changes);
         bool is_known = apply_one(store, entries[i], err);
         store->news.out = NULL;
         if (!is_known)
@@ -574,6 +589,11 @@ void store_limit_work(struct store *store, uint64_t items)
 {
     assert(items > 0 && items <= WORK_MAX);
     store->work_max = items;
+}
+
+void store_report_changes(struct store *store, bool wanted)
+{
+    atomic_store(&store->reports_changes, wanted);
 }
 
 void store_enable_scripts(struct store *store, const struct script_settings *settings)

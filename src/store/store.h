@@ -87,6 +87,9 @@ struct mailraft_machine store_machine(struct store *store);
  * all nodes need the same one from their first entry on, and users cannot set it. */
 void store_limit_work(struct store *store, uint64_t items);
 
+/* Lets the news report every change of a key (news.h), from the next entry on. Any thread may call this. */
+void store_report_changes(struct store *store, bool wanted);
+
 struct log;
 
 struct script_settings {

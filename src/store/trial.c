@@ -36,6 +36,8 @@ static void watch(void *context, size_t database, struct text name, uint64_t id,
 static void see_key(void *context, enum key_event event, size_t database, const struct key *key)
 {
     struct trial *trial = context;
+    if (event == KEY_CHANGED)
+        return;
     if (database < DATABASE_COUNT && key != NULL && key_type(key) == TYPE_STREAM)
         store_wake(&trial->ready, database, key_name(key), TYPE_STREAM);
     else

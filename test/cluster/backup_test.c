@@ -254,3 +254,58 @@ Test(backup, wrong_arguments_are_named)
                    "fails 2 'no address for clients' mailraftd --backup b node1.json");
     cluster_free(cluster);
 }
+
+/* ---- The history, and RDB ---- */
+
+static struct cluster *start_at_highest_level(int count, const char *settings)
+{
+    struct cluster *cluster = serving_start(count, settings);
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
+    return cluster;
+}
+
+Test(backup, the_history_lists_the_changes_of_a_key_and_holds_each_moment)
+{
+    struct cluster *cluster = start_at_highest_level(1, STEADY ",\"history_ms\":3600000");
+    shell(cluster,
+          "cli='redis-cli -p %d'; list='mailraftd --history data1'\n"
+          "$cli SET a 1; $cli SAVE; $cli EVAL \"redis.call('INCR', 'a') redis.call('INCR', 'a')\" 0\n"
+          "$cli SET b 1; $cli MOVE a 2; $cli SAVE; $cli -n 2 PEXPIRE a 1\n"
+          "until $list --key a | grep expired; do sleep 0.05; done; $cli FLUSHALL\n"
+          "until $list --key a >list; grep flushed list; do sleep 0.05; done\n"
+          "test \"$(cut -d ' ' -f 3- list | paste -sd ,)\" = 'begins,wrote db=0,wrote db=0,deleted db=0,wrote db=2,"
+          "wrote db=2,expired db=2,flushed db=0 keys=2,ends'\n"
+          "test $($list | wc -l) = 3\n"
+          "for line in 2:1 3:2 4:3; do\n"
+          "    read time index _ < <(sed -n ${line%%:*}p list)\n"
+          "    for moment in ${index#*=} $time \"$(TZ=XYZ+5:30 date -d $time --rfc-3339=ns)\"; do\n"
+          "        $list --before \"$moment\" --backup old.snap\n"
+          "        mailraftd --verify old.snap | grep \" keys=${line#*:} \"\n"
+          "    done\n"
+          "done\n"
+          "$list --before 2999-01-01T00:00:00Z --backup new.snap; mailraftd --verify new.snap | grep ' keys=0 '\n"
+          "for moment in 1 99999 2001-01-01T00:00:00Z; do\n"
+          "    fails 1 'does not hold' $list --before $moment --backup no.snap\n"
+          "done\n"
+          "for moment in 0 '' 2030-01-31T14:05:00 2030-02-30T14:05:00Z; do\n"
+          "    fails 2 'is not right' $list --before \"$moment\" --backup no.snap\n"
+          "done\n"
+          "fails 2 'needs a file' $list --before 2 --backup -; fails 2 'write --history' $list --before 2\n"
+          "fails 3 'needs the data_dir' mailraftd --history .; test -z \"$(ls | grep no.snap)\"",
+          cluster->nodes[0].client_port);
+    cluster_free(cluster);
+}
+
+Test(backup, redis_cli_gets_an_rdb_file_from_a_follower)
+{
+    struct cluster *cluster = start_at_highest_level(3, STEADY);
+    int leader = cluster_settle(cluster);
+    fill(cluster, leader);
+    shell(cluster,
+          "cli='redis-cli -p %d'; $cli SETRANGE large 3000000 x; $cli -n 5 RPUSH list a b; $cli -n 5 EXPIRE list 9999\n"
+          "$cli SCRIPT LOAD 'return 1'; $cli --rdb dump.rdb; redis-check-rdb dump.rdb | tee said\n"
+          "grep '%d keys read' said; grep '1 expires' said; grep 'Checksum OK' said\n"
+          "fails 1 'feeds no replicas' $cli SYNC",
+          cluster_node(cluster, leader % 3 + 1)->client_port, KEYS + 2);
+    cluster_free(cluster);
+}

@@ -74,6 +74,11 @@ Test(recipes, pods_start_and_take_back_one_that_lost_its_volume)
     follow("pods_start_and_take_back_one_that_lost_its_volume");
 }
 
+Test(recipes, a_flush_is_undone_under_load)
+{
+    follow("a_flush_is_undone_under_load");
+}
+
 Test(recipes, data_moves_from_redis)
 {
     follow("data_moves_from_redis");

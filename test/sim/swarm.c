@@ -7,6 +7,7 @@
 #include "sim/damage.h"
 #include "sim/operators.h"
 #include "sim/rot.h"
+#include "sim/check_archive.h"
 #include "sim/survivor.h"
 #include "sim/swarm_draw.h"
 #include "sim/twin.h"
@@ -759,6 +760,8 @@ static void check_after_faults(struct swarm *swarm)
     if (swarm->broadcast != NULL)
         broadcast_check_calm(swarm->broadcast, 20 * swarm->timeout_us);
     check_all_end(swarm);
+    for (int i = 0; i < swarm->count; i++)
+        check_archive(swarm->sim, swarm->sim->machines[i]->id);
     if (swarm->rovers != NULL)
         twin_replay(swarm->sim->twin);
 }

@@ -102,6 +102,8 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
         settings->segment_bytes = (8 + 24 * scale) * 1024;
         settings->snapshot_log_bytes = snapshot_log_bytes;
         settings->log_keep_bytes = log_keep_bytes;
+        settings->history_us = swarm->sim->seed % 7 == 3 ? id * 10 * timeouts->min_us : 0;
+        settings->history_bytes = (uint64_t)id * 4 * settings->segment_bytes;
         settings->scrub_interval_us = swarm->sim->seed % 5 < 2 ? id * timeouts->min_us : 0;
         settings->feature_highest = is_up_to_date ? FEATURE_HIGHEST : FEATURE_BASIS;
         sim_add_node(swarm->sim, settings);

@@ -28,7 +28,7 @@ static void live(void *context)
     struct mailraft_error err;
     cr_assert(disk_make_folder(FOLDER "/log", &err), "%s", err.message);
     scene->pile = pile_new();
-    scene->maker = file_maker_start(FOLDER, SEGMENT_BYTES, scene->pile, &err);
+    scene->maker = file_maker_start(FOLDER, SEGMENT_BYTES, (struct archive_limits){0}, scene->pile, &err);
     cr_assert_not_null(scene->maker, "%s", err.message);
     scene->play(scene);
     if (!scene->abandons)

@@ -1,0 +1,70 @@
+/* archive.h - keeps old snapshots and old segments of the log for a while, so that an operator can go back in time.
+ *
+ *     history/snapshot/    snapshots that a newer one has replaced
+ *     history/log/         segments that the log does not need any more
+ *
+ * Moments:   a snapshot and the log behind it hold every moment since (archive_reader.h). So does the log alone, as
+ *            long as it has its first segment. The files in use count as the newest part of the archive.
+ * Retiring:  a file is *retired* by a rename, so no byte is copied. It is removed instead if there is no such folder.
+ *            Nothing is synced, because the node itself never reads a retired file.
+ * Trimming:  removes the oldest files. A snapshot goes before the segments behind it, which are useless without it.
+ * Room:      the archive takes at most half of the space that the log and the next snapshot leave.
+ * Errors:    a file that cannot be removed stays, and is tried again later.
+ * Threads:   any thread may retire files. One thread trims. Other processes may read meanwhile. */
+#ifndef STORAGE_ARCHIVE_H
+#define STORAGE_ARCHIVE_H
+
+#include "storage/segment.h"
+
+#define ARCHIVE_NAME "history"
+
+struct archive_limits {
+    int64_t age_us; /* files that only hold older moments are removed; 0: there is no archive */
+    uint64_t bytes; /* of all retired files */
+};
+
+/* Makes the folders if the limits ask for an archive. Returns whether they exist, and so need trimming. */
+bool archive_prepare(const char *data_dir, struct archive_limits limits);
+
+/* Takes a segment or a snapshot out of use. path: begins with data_dir. */
+bool archive_retire(const char *data_dir, const char *path, struct mailraft_error *err);
+
+/* needed_bytes: how much free space the log and the next snapshot need. */
+void archive_trim(const char *data_dir, struct archive_limits limits, uint64_t needed_bytes);
+void archive_clear(const char *data_dir); /* removes all retired files */
+
+/* ---- Finding files ---- */
+
+struct archive_file {
+    uint64_t number; /* of a segment, or the index of a snapshot */
+    raft_term term;  /* of a snapshot; 0: it is a segment */
+    bool is_retired; /* when it was listed */
+};
+
+struct archive_files {
+    struct archive_file *list; /* the oldest first */
+    size_t count;
+};
+
+struct archive {
+    const char *data_dir; /* borrowed */
+    struct archive_files snapshots, segments;
+};
+
+/* Lists the retired files, and those in use. The caller calls archive_fini(), even after a failure. */
+bool archive_list(struct archive *archive, const char *data_dir, struct mailraft_error *err);
+void archive_fini(struct archive *archive);
+
+/* Opens a file for reading, even if it was retired since it was listed. path: gets its present path. */
+struct disk_file *archive_open(const struct archive *archive, struct archive_file file, char path[DISK_PATH_MAX],
+                               struct mailraft_error *err);
+
+/* Reads the head of a snapshot, without its file. The caller frees it (snapshot_fini), even after a failure. */
+struct snapshot;
+bool archive_read_head(const struct archive *archive, struct archive_file file, struct snapshot *head,
+                       struct mailraft_error *err);
+
+/* Returns whether later segments replace all that the segment at this position has behind the entry `index`. */
+bool archive_is_passed(const struct archive *archive, size_t position, raft_index index);
+
+#endif

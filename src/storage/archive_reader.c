@@ -1,0 +1,134 @@
+#include "storage/archive_reader.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/memory.h"
+
+struct reading {
+    struct entry_id shown; /* the last entry that `each` has got, or the base */
+    struct batch *pending; /* the entries behind it, which may still be replaced */
+    bool (*each)(void *context, struct entry *entry);
+    void *context;
+    bool has_ended;
+};
+
+/* ---- From frames to committed entries ---- */
+
+/* Returns whether an entry is the one that was shown last, or is pending. */
+static bool is_known(const struct reading *reading, struct entry_id id)
+{
+    if (id.index < reading->shown.index || id.index - reading->shown.index > reading->pending->count)
+        return false;
+    size_t distance = (size_t)(id.index - reading->shown.index);
+    return id.term == (distance == 0 ? reading->shown.term : reading->pending->list[distance - 1]->term);
+}
+
+static void drop_entry(struct batch *batch, size_t position)
+{
+    batch->bytes -= batch->list[position]->size;
+    entry_drop(batch->list[position]);
+}
+
+/* Adds an entry behind a known one, and in the place of all later ones. */
+static void add_pending(struct reading *reading, struct entry *entry)
+{
+    struct batch *pending = reading->pending;
+    while (reading->shown.index + pending->count >= entry->index)
+        drop_entry(pending, --pending->count);
+    batch_add(pending, entry_hold(entry));
+}
+
+static void show_until(struct reading *reading, raft_index index)
+{
+    struct batch *pending = reading->pending;
+    size_t count = 0;
+    for (; reading->shown.index < index && !reading->has_ended; drop_entry(pending, count++)) {
+        struct entry *entry = pending->list[count];
+        reading->shown = (struct entry_id){entry->index, entry->term};
+        reading->has_ended = !reading->each(reading->context, entry);
+    }
+    pending->count -= count;
+    if (count > 0)
+        memmove(pending->list, pending->list + count, pending->count * sizeof *pending->list);
+}
+
+/* If the frame ends with a known entry, the node's log then had all known entries before it, too (the paper, 5.3). */
+static void take_frame(struct reading *reading, const struct frame_head *head, const struct batch *entries)
+{
+    struct entry_id last = {head->first - 1, head->term_before};
+    for (size_t i = 0; i < entries->count; i++) {
+        struct entry_id id = {entries->list[i]->index, entries->list[i]->term};
+        if (is_known(reading, last) && !is_known(reading, id))
+            add_pending(reading, entries->list[i]);
+        last = id;
+    }
+    if (is_known(reading, last))
+        show_until(reading, head->commit_index < last.index ? head->commit_index : last.index);
+}
+
+/* ---- From segments to frames ---- */
+
+static bool read_whole(struct disk_file *file, uint64_t offset, void *bytes, size_t size)
+{
+    struct mailraft_error ignored;
+    size_t got;
+    return disk_read(file, offset, bytes, size, &got, &ignored) && got == size;
+}
+
+/* Returns the entries of the frame at an offset, or NULL if there is no valid one. */
+static struct batch *read_frame(struct disk_file *file, const struct segment_header *header, uint64_t offset,
+                                struct frame_head *head)
+{
+    uint8_t bytes[ALIGNED_HEAD_BYTES];
+    struct mailraft_error ignored;
+    if (!read_whole(file, offset, bytes, sizeof bytes) || !frame_head_decode(bytes, head) ||
+        head->salt != header->salt || frame_size(head) > header->size - offset)
+        return NULL;
+    uint8_t *body = memory_resize(NULL, (size_t)head->length + 1);
+    bool is_whole = read_whole(file, offset + frame_head_bytes(head), body, head->length) &&
+                    head->body_checksum == bytes_checksum(body, head->length);
+    struct batch *entries = is_whole ? frame_decode(head, body, &ignored) : NULL;
+    memory_free(body);
+    return entries;
+}
+
+static void read_segment(struct reading *reading, struct disk_file *file)
+{
+    struct segment_header header;
+    struct frame_head head;
+    struct mailraft_error ignored;
+    uint64_t size;
+    if (!segment_header_find(file, &header, &ignored) || !disk_size(file, &size, &ignored))
+        return;
+    header.size = size;
+    for (uint64_t offset = SEGMENT_DATA_OFFSET; offset < size && !reading->has_ended;) {
+        struct batch *entries = read_frame(file, &header, offset, &head);
+        offset = entries != NULL ? offset + frame_size(&head) : disk_whole_pages(offset + 1);
+        if (entries != NULL)
+            take_frame(reading, &head, entries);
+        batch_free(entries);
+    }
+    disk_evict(file, 0, 0); /* the node has better uses for the kernel's cache */
+}
+
+bool archive_read(const struct archive *archive, struct entry_id base, bool (*each)(void *context, struct entry *entry),
+                  void *context, struct mailraft_error *err)
+{
+    struct reading reading = {.shown = base, .pending = batch_new(), .each = each, .context = context};
+    size_t position = 0;
+    bool good = true;
+    while (archive_is_passed(archive, position, base.index))
+        position++;
+    for (; position < archive->segments.count && good && !reading.has_ended; position++) {
+        char path[DISK_PATH_MAX];
+        struct disk_file *file = archive_open(archive, archive->segments.list[position], path, err);
+        good = file != NULL || err->os_errno == ENOENT;
+        if (file != NULL)
+            read_segment(&reading, file);
+        disk_close(file);
+    }
+    batch_free(reading.pending);
+    return good;
+}

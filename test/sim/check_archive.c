@@ -1,0 +1,82 @@
+#include "sim/check_archive.h"
+
+#include <inttypes.h>
+
+#include "sim/world.h"
+#include "storage/archive_reader.h"
+
+struct surveying {
+    raft_id id;
+    raft_index last; /* of the present stretch */
+    struct archive_survey survey;
+};
+
+static bool check_entry(void *context, struct entry *entry)
+{
+    struct surveying *work = context;
+
+    if (entry->index != ++work->last)
+        sim_fail("the archive of node %d skips entry %" PRIu64, work->id, work->last);
+    if (entry->index > the_sim->chosen_count || the_sim->chosen[entry->index - 1].entry->term != entry->term)
+        sim_fail("the archive of node %d shows entry %" PRIu64 "@%" PRIu64 ", which is not committed", work->id,
+                 entry->index, entry->term);
+    return true;
+}
+
+static void read_from(struct surveying *work, const struct archive *archive, struct entry_id base)
+{
+    struct archive_survey *survey = &work->survey;
+    struct mailraft_error err;
+
+    work->last = base.index;
+    if (!archive_read(archive, base, check_entry, work, &err))
+        sim_fail("the archive of node %d cannot be read: %s", work->id, err.message);
+    if (work->last <= survey->last)
+        return;
+    survey->spans += survey->last == 0 || base.index > survey->last;
+    if (survey->last == 0)
+        survey->first = base.index > 0 ? base.index : 1;
+    survey->last = work->last;
+}
+
+static uint64_t retired_bytes(const struct archive *archive, const struct archive_files *files)
+{
+    char path[DISK_PATH_MAX];
+    struct mailraft_error err;
+    uint64_t bytes = 0, size;
+
+    for (size_t i = 0; i < files->count; i++) {
+        struct disk_file *file = files->list[i].is_retired ? archive_open(archive, files->list[i], path, &err) : NULL;
+
+        if (file != NULL && disk_size(file, &size, &err))
+            bytes += size;
+        disk_close(file);
+    }
+    return bytes;
+}
+
+static void survey(void *context)
+{
+    struct surveying *work = context;
+    struct archive archive;
+    struct mailraft_error err;
+
+    if (archive_list(&archive, SIM_DATA_DIR, &err)) {
+        read_from(work, &archive, (struct entry_id){0});
+        for (size_t i = 0; i < archive.snapshots.count; i++)
+            read_from(work, &archive,
+                      (struct entry_id){archive.snapshots.list[i].number, archive.snapshots.list[i].term});
+        work->survey.retired_bytes =
+            retired_bytes(&archive, &archive.snapshots) + retired_bytes(&archive, &archive.segments);
+    }
+    archive_fini(&archive);
+}
+
+struct archive_survey check_archive(struct sim *sim, raft_id id)
+{
+    struct surveying work = {.id = id};
+
+    if (!sim_run_on(sim, id, survey, &work))
+        sim_fail("the archive of node %d was not read to its end", id);
+    return work.survey;
+}
