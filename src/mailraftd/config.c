@@ -48,6 +48,7 @@ enum kind {
     REACHABLE,    /* an address that other machines can connect to */
     BIRTH,        /* "majority" or "all" */
     READS,        /* "index" or "lease" */
+    PRESENTATION, /* "standalone", "replicas" or "cluster" */
     LEVEL,        /* the name of a log level */
     NAME,         /* the cluster's name */
     OBJECT,       /* an object with a table of its own */
@@ -67,6 +68,7 @@ static const char *const WRONG[] = {
     [REACHABLE] = "is not an address; write \"host:port\", with a port from 1 to 65535",
     [BIRTH] = "is not right; write \"majority\" or \"all\"",
     [READS] = "is not right; write \"index\" or \"lease\"",
+    [PRESENTATION] = "is not right; write \"standalone\", \"replicas\" or \"cluster\"",
     [LEVEL] = "is no level; write \"error\", \"warn\", \"info\", \"debug\" or \"trace\"",
     [NAME] = "is no name; write 1 to 64 printable ASCII characters without spaces and quotes",
     [PATH] = "is no file; write a path, such as \"node{id}.crt\"",
@@ -128,6 +130,7 @@ static const struct config_key LISTEN[] = {
     {"peer", ADDRESS, TO(node.listen)},
     {"client", ADDRESS, TO(service.clients.listen)},
     {"admin", ADDRESS, TO(listen_admin)},
+    {"operator", ADDRESS, TO(service.clients.listen_operator)},
     {.name = NULL},
 };
 
@@ -171,6 +174,8 @@ static const struct config_key TOP[] = {
     {"max_request_bytes", SIZE, TO(service.sessions.request_bytes_max), 4096, 64 * MIB},
     {"max_clients", WHOLE, TO(service.clients.connections_max), 1, CONFIG_CLIENTS_MAX, 10000},
     {"max_memory_bytes", SIZE, TO(node.memory_bytes_max), MIB, CONFIG_CACHE_BYTES_MAX},
+    {"present_as", PRESENTATION, TO(service.sessions.present_as)},
+    {"refuse_without_leader", FLAG, TO(service.sessions.refuse_without_leader)},
     {"debug_commands", FLAG, TO(service.sessions.debug_commands)},
     {"trusted_network", FLAG, TO(trusted_network)},
     {"requirepass", SECRET, TO(password), 1, CONFIG_SECRET_MAX},
@@ -203,7 +208,7 @@ static bool may_be_secret(const char *text)
 __attribute__((format(printf, 4, 5))) static bool refuse(const char *path, struct json_object *value,
                                                          struct mailraft_error *err, const char *format, ...)
 {
-    char text[VALUE_SHOWN_MAX + 4], reason[640];
+    char text[VALUE_SHOWN_MAX + 4], reason[840];
     va_list arguments;
     va_start(arguments, format);
     vsnprintf(reason, sizeof reason, format, arguments);
@@ -217,7 +222,7 @@ __attribute__((format(printf, 4, 5))) static bool refuse(const char *path, struc
 static bool refuse_unknown(const char *parent, const char *name, struct json_object *value,
                            const struct config_key *table, struct mailraft_error *err)
 {
-    char path[PATH_TEXT_MAX], known[600] = "";
+    char path[PATH_TEXT_MAX], known[800] = "";
     size_t length = (size_t)snprintf(path, sizeof path, "%s%s", parent, parent[0] != '\0' ? "." : "");
     for (size_t i = 0; i < KEY_SHOWN_MAX && name[i] != '\0' && length < sizeof path; i++) {
         unsigned char byte = (unsigned char)name[i];
@@ -249,6 +254,18 @@ static bool put_name(const char *text, char name[CLUSTER_NAME_MAX])
         if (*at <= ' ' || *at > '~' || *at == '"' || *at == '\'')
             return false;
     return text[0] != '\0' && snprintf(name, CLUSTER_NAME_MAX, "%s", text) < CLUSTER_NAME_MAX;
+}
+
+static bool put_presentation(const char *text, enum presentation *presentation)
+{
+    static const char *const NAMES[] = {
+        [PRESENT_STANDALONE] = "standalone", [PRESENT_REPLICAS] = "replicas", [PRESENT_CLUSTER] = "cluster"};
+    for (size_t i = 0; i < sizeof NAMES / sizeof *NAMES; i++)
+        if (strcmp(text, NAMES[i]) == 0) {
+            *presentation = (enum presentation)i;
+            return true;
+        }
+    return false;
 }
 
 /* Returns the bytes of a size as redis.conf writes it, or -1 if the text is none. */
@@ -290,6 +307,8 @@ static bool put_value(const struct config_key *key, struct json_object *value, v
     case READS:
         put_number(key, strcmp(text, "lease") == 0, field);
         return strcmp(text, "lease") == 0 || strcmp(text, "index") == 0;
+    case PRESENTATION:
+        return put_presentation(text, field);
     case LEVEL:
         return log_level_from_name(text, field);
     case NAME:
@@ -430,7 +449,7 @@ static bool is_given(const struct config_secret *secret)
 
 /* Refuses an address that other machines can reach, unless both ports keep strangers out. A stranger at the port for
  * peers could do all that a client can. */
-static bool check_client(const char *path, const struct address *client, const struct config *config,
+static bool check_client(const char *path, const char *key, const struct address *client, const struct config *config,
                          struct mailraft_error *err)
 {
     char text[ADDRESS_TEXT_MAX];
@@ -440,9 +459,9 @@ static bool check_client(const char *path, const struct address *client, const s
     if (!is_given(&config->password) && !(port->required && port->checks_others))
         return error_raise(
             err, &CONFIG_ERROR,
-            "%s.client: \"%s\" can be reached by other machines, and clients need no password; set "
+            "%s.%s: \"%s\" can be reached by other machines, and clients need no password; set "
             "requirepass, use 127.0.0.1, or set \"trusted_network\": true if only trusted machines can reach it",
-            path, address_format(client, text, sizeof text));
+            path, key, address_format(client, text, sizeof text));
     return !config_peers_exposed(config) ||
            error_raise(err, &CONFIG_ERROR,
                        "cluster.secret: is missing, so anybody could pose as a member; set it, "
@@ -469,10 +488,25 @@ static bool check_members(const struct config *config, struct mailraft_error *er
             if (!check_apart(paths[i], &list[i], paths[j], &list[j], err))
                 return false;
         }
-        if (!check_client(paths[i], &list[i].client, config, err))
+        if (!check_client(paths[i], "client", &list[i].client, config, err))
             return false;
     }
     return true;
+}
+
+static bool check_operator(const struct member *listen, const struct config *config, struct mailraft_error *err)
+{
+    const struct address *address = &config->service.clients.listen_operator;
+    char text[ADDRESS_TEXT_MAX];
+    if (address->port == 0)
+        return true;
+    if (listen->client.port == 0)
+        return error_raise(err, &CONFIG_ERROR, "listen.operator: needs an address for clients, too");
+    if (address_same(address, &listen->peer) || address_same(address, &listen->client) ||
+        address_same(address, &listen->admin))
+        return error_raise(err, &CONFIG_ERROR, "listen.operator: \"%s\" is taken; it needs an address of its own",
+                           address_format(address, text, sizeof text));
+    return check_client("listen", "operator", address, config, err);
 }
 
 static bool check_listen(const struct config *config, struct mailraft_error *err)
@@ -480,7 +514,7 @@ static bool check_listen(const struct config *config, struct mailraft_error *err
     const struct member listen = {
         .peer = config->node.listen, .client = config->service.clients.listen, .admin = config->listen_admin};
     return check_apart("listen", &listen, "listen", &listen, err) &&
-           check_client("listen", &listen.client, config, err);
+           check_client("listen", "client", &listen.client, config, err) && check_operator(&listen, config, err);
 }
 
 /* Returns the size of the largest entry that fits into a segment. */

@@ -38,6 +38,7 @@
 struct clients {
     struct connections connections;
     struct door door;
+    struct door operator_door; /* count 0: there is none */
     struct pile *pile;
     struct bell bell; /* rung by the first letter that comes while the thread sleeps, and by clients_stop() */
     struct thread thread;
@@ -52,6 +53,7 @@ struct clients {
     struct letter *early_letter; /* taken while looking for work; NULL: none */
     int64_t accept_us;           /* when to accept clients again; 0: now, CLOCK_NEVER: no more */
     size_t count_at_pause;       /* how many connections there were when accepting failed */
+    bool refuses;                /* `door` takes no connections */
     bool stopping;
     int steps, idle_steps; /* of the stop so far */
     size_t unsent_bytes;   /* at the end of the last step */
@@ -89,7 +91,9 @@ static bool open_epoll(struct clients *clients, int *epoll, struct mailraft_erro
     *epoll = epoll_create1(EPOLL_CLOEXEC);
     if (*epoll < 0)
         return error_raise_os(err, &SERVER_ERROR, "Couldn't make an epoll");
-    if (watch(*epoll, clients->bell.fd, &clients->bell, err) && watch(*epoll, clients->door.fd, &clients->door, err))
+    struct door *second = &clients->operator_door;
+    if (watch(*epoll, clients->bell.fd, &clients->bell, err) && watch(*epoll, clients->door.fd, &clients->door, err) &&
+        (second->count == 0 || watch(*epoll, second->fd, second, err)))
         return true;
     close(*epoll);
     return false;
@@ -100,22 +104,39 @@ static void ring(void *context)
     bell_ring(&((struct clients *)context)->bell);
 }
 
+static bool open_door(struct door *door, const struct address *address, const struct clients_settings *settings,
+                      struct mailraft_error *err)
+{
+    const struct patience patience = {.deadline_us = clock_now_us() + RESOLVE_US, .interrupted = settings->interrupted};
+    if (!door_open(door, address, &patience, err))
+        return false;
+    for (int i = 0; i < door->count; i++)
+        set_options(stream_fd(door->sockets[i]));
+    return true;
+}
+
+static void close_doors(struct clients *clients)
+{
+    if (clients->operator_door.count > 0)
+        door_close(&clients->operator_door);
+    door_close(&clients->door);
+}
+
 static bool open_all(struct clients *clients, const struct clients_settings *settings, int *epoll,
                      struct mailraft_error *err)
 {
-    const struct patience patience = {.deadline_us = clock_now_us() + RESOLVE_US, .interrupted = settings->interrupted};
-    if (!door_open(&clients->door, &settings->listen, &patience, err))
+    if (!open_door(&clients->door, &settings->listen, settings, err))
         return false;
-    for (int i = 0; i < clients->door.count; i++)
-        set_options(stream_fd(clients->door.sockets[i]));
     if (settings->bound != NULL)
         door_format(&clients->door, settings->bound);
-    if (bell_init(&clients->bell, err)) {
+    const struct address *second = &settings->listen_operator;
+    if ((second->port == 0 || open_door(&clients->operator_door, second, settings, err)) &&
+        bell_init(&clients->bell, err)) {
         if (open_epoll(clients, epoll, err))
             return true;
         bell_fini(&clients->bell);
     }
-    door_close(&clients->door);
+    close_doors(clients);
     return false;
 }
 
@@ -137,10 +158,38 @@ struct clients *clients_open(const struct clients_settings *settings, const stru
 
 /* ---- Accepting ---- */
 
-static void watch_door(struct clients *clients, uint32_t events)
+static void watch_door(struct clients *clients, struct door *door, bool wanted)
 {
-    struct epoll_event event = {.events = events, .data.ptr = &clients->door};
-    epoll_ctl(clients->connections.epoll, EPOLL_CTL_MOD, clients->door.fd, &event);
+    struct epoll_event event = {.events = wanted ? EPOLLIN : 0, .data.ptr = door};
+    if (door->count > 0)
+        epoll_ctl(clients->connections.epoll, EPOLL_CTL_MOD, door->fd, &event);
+}
+
+/* Lets epoll report the doors at which clients are accepted now. */
+static void watch_doors(struct clients *clients)
+{
+    watch_door(clients, &clients->door, clients->accept_us == 0 && !clients->refuses);
+    watch_door(clients, &clients->operator_door, clients->accept_us == 0);
+}
+
+/* Begins or ends to refuse connections, as the sessions want it. If listening fails, a pause brings the next try. */
+static void follow_refusal(struct clients *clients)
+{
+    const struct clients_calls *calls = &clients->connections.calls;
+    struct mailraft_error err;
+    if (calls->refuses == NULL || calls->refuses(calls->context) == clients->refuses)
+        return;
+    if (!clients->refuses) {
+        door_refuse(&clients->door);
+        clients->refuses = true;
+    } else if (door_admit(&clients->door, BACKLOG, &err)) {
+        clients->refuses = false;
+    } else if (clients->accept_us == 0) {
+        complaints_put(&clients->connections.complaints, LOG_WARN, &err, "Clients have to wait");
+        clients->accept_us = clients->connections.now_us + ACCEPT_RETRY_US;
+        clients->count_at_pause = 0;
+    }
+    watch_doors(clients);
 }
 
 static void pause_accepting(struct clients *clients)
@@ -148,10 +197,10 @@ static void pause_accepting(struct clients *clients)
     struct mailraft_error err;
     error_raise_os(&err, &NETWORK_ERROR, "Couldn't accept a connection");
     complaints_put(&clients->connections.complaints, LOG_WARN, &err, "Clients have to wait");
-    watch_door(clients, 0);
     connections_end_leaving(&clients->connections);
     clients->accept_us = clients->connections.now_us + ACCEPT_RETRY_US;
     clients->count_at_pause = clients->connections.count;
+    watch_doors(clients);
 }
 
 /* Ends a pause if a client has gone, which gives back what it used, or if it is time to try again. */
@@ -162,7 +211,7 @@ static void resume_accepting(struct clients *clients)
     if (clients->connections.now_us < clients->accept_us && clients->connections.count >= clients->count_at_pause)
         return;
     clients->accept_us = 0;
-    watch_door(clients, EPOLLIN);
+    watch_doors(clients);
 }
 
 /* Returns whether an error of accept(2) concerns only the connection that would have been accepted. */
@@ -187,19 +236,22 @@ static bool concerns_one_client(int error)
 }
 
 /* Accepts new clients. While handshakes wait, most new clients stay in the kernel's queue, which keeps their order. */
-static void accept_some(struct clients *clients)
+static void accept_some(struct clients *clients, const struct door *door)
 {
+    if (door == &clients->door && clients->refuses)
+        return;
     int most = clients->connections.handshakes_wait ? 1 : ACCEPTS_MAX;
     for (int i = 0; i < most && clients->accept_us == 0; i++) {
-        struct stream *knocked = door_knocked(&clients->door);
+        struct stream *knocked = door_knocked(door);
         if (knocked == NULL)
             return;
         struct endpoint peer = {.size = sizeof peer.v6};
         int socket = accept4(stream_fd(knocked), &peer.any, &peer.size, SOCK_NONBLOCK | SOCK_CLOEXEC);
-        if (socket >= 0)
-            connections_add(&clients->connections, socket, &peer);
-        else if (!concerns_one_client(errno))
+        if (socket < 0 && !concerns_one_client(errno))
             pause_accepting(clients);
+        void *session = socket >= 0 ? connections_add(&clients->connections, socket, &peer) : NULL;
+        if (session != NULL && door == &clients->operator_door)
+            clients->connections.calls.mark_operator(session);
     }
 }
 
@@ -296,8 +348,8 @@ static void handle_event(struct clients *clients, const struct epoll_event *even
 {
     if (event->data.ptr == &clients->bell)
         bell_silence(&clients->bell);
-    else if (event->data.ptr == &clients->door)
-        accept_some(clients);
+    else if (event->data.ptr == &clients->door || event->data.ptr == &clients->operator_door)
+        accept_some(clients, event->data.ptr);
     else
         connections_handle(event->data.ptr, event->events);
 }
@@ -309,6 +361,7 @@ static void run_round(struct clients *clients)
     connections_begin(connections, clock_now_us());
     for (int i = 0; i < LETTERS_MAX && take_letter(clients); i++)
         ;
+    follow_refusal(clients); /* before accepting, because a letter may have sent all clients away */
     for (int i = 0; i < clients->ready; i++)
         handle_event(clients, &clients->events[i]);
     connections_resume(connections);
@@ -321,6 +374,7 @@ static void end_round(struct clients *clients)
 {
     struct connections *connections = &clients->connections;
     connections->calls.gathered(connections->calls.context);
+    follow_refusal(clients);
     connections_flush(connections);
     resume_accepting(clients);
 }
@@ -330,7 +384,7 @@ static void begin_stop(struct clients *clients)
     struct connections *connections = &clients->connections;
     clients->stopping = true;
     clients->accept_us = CLOCK_NEVER;
-    watch_door(clients, 0);
+    watch_doors(clients);
     connections_stop_reading(connections);
     while (take_letter(clients))
         ;
@@ -400,6 +454,6 @@ void clients_free(struct clients *clients)
     close(clients->connections.epoll);
     connections_fini(&clients->connections);
     bell_fini(&clients->bell);
-    door_close(&clients->door);
+    close_doors(clients);
     memory_free(clients);
 }

@@ -27,6 +27,8 @@
  *            Strangers must not take room from others. So they are closed if connections or memory for input run out,
  *            or if they do not read.
  * Sockets:   at most connections_max stay open, because the node needs the other descriptors for its files.
+ * Refusing:  after each round, the thread asks `refuses`. While that holds, the kernel refuses new connections. This
+ *            begins before the round's connections are closed, so their clients cannot come straight back.
  * Trouble:   every client that is closed for its behaviour is logged. If descriptors run out, new clients wait until
  *            one is free. */
 #ifndef NET_CLIENTS_H
@@ -64,10 +66,13 @@ struct clients_calls {
     bool (*must_log_in)(void *session); /* NULL: no session must */
     /* Reports that the client has closed its end while reading is paused. `ended` may follow. May be NULL. */
     void (*hung_up)(void *session);
+    bool (*refuses)(void *context);       /* returns whether `listen` must refuse connections now; NULL: never */
+    void (*mark_operator)(void *session); /* follows `opened` if the client has come through listen_operator */
 };
 
 struct clients_settings {
     struct address listen;
+    struct address listen_operator; /* a second address, which never refuses; port 0: none */
     struct tls_port port;
     size_t connections_max;  /* any further client gets too_many, and is closed */
     size_t output_bytes_max; /* this and the rest: see Input, Output, Stalls and Messages above */

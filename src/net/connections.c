@@ -440,12 +440,12 @@ static void make_room(struct connections *set)
     }
 }
 
-void connections_add(struct connections *connections, int socket, const struct endpoint *peer)
+void *connections_add(struct connections *connections, int socket, const struct endpoint *peer)
 {
     make_room(connections);
     if (connections->count >= connections->settings.connections_max) {
         refuse(connections, socket, peer);
-        return;
+        return NULL;
     }
     struct connection *connection = memory_new(sizeof *connection);
     *connection = (struct connection){.set = connections,
@@ -462,7 +462,7 @@ void connections_add(struct connections *connections, int socket, const struct e
         complaints_put(&connections->complaints, LOG_WARN, &err, "Refused client %s", name);
         close(socket);
         memory_free(connection);
-        return;
+        return NULL;
     }
     TAILQ_INSERT_TAIL(&connections->all, connection, in_all);
     connections->count++;
@@ -470,6 +470,7 @@ void connections_add(struct connections *connections, int socket, const struct e
     connection->session =
         connections->calls.opened(connections->calls.context, connection, name, local_name(socket, local));
     set_stranger(connection, connection_has_to_prove(connection));
+    return connection->session;
 }
 
 void connections_end_leaving(struct connections *connections)

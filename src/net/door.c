@@ -74,6 +74,35 @@ struct stream *door_knocked(const struct door *door)
     return epoll_wait(door->fd, &event, 1, 0) > 0 ? event.data.ptr : NULL;
 }
 
+static void allow_reuse(int fd, int allowed)
+{
+    (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &allowed, sizeof allowed);
+}
+
+/* On Linux, shutdown(2) makes a listening socket a bound one again. Another socket could bind to the same address if
+ * both had SO_REUSEADDR. */
+void door_refuse(struct door *door)
+{
+    for (int i = 0; i < door->count; i++) {
+        allow_reuse(stream_fd(door->sockets[i]), false);
+        (void)shutdown(stream_fd(door->sockets[i]), SHUT_RD);
+    }
+}
+
+/* Without SO_REUSEADDR, the connections that were accepted earlier would be in the way. */
+bool door_admit(struct door *door, int backlog, struct mailraft_error *err)
+{
+    for (int i = 0; i < door->count; i++) {
+        allow_reuse(stream_fd(door->sockets[i]), true);
+        if (listen(stream_fd(door->sockets[i]), backlog) != 0) {
+            error_raise_os(err, &BIND_ERROR, "Couldn't listen at %s", stream_peer(door->sockets[i]));
+            door_refuse(door);
+            return false;
+        }
+    }
+    return true;
+}
+
 const char *door_format(const struct door *door, char text[DOOR_TEXT_MAX])
 {
     size_t used = 0;

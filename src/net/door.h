@@ -24,6 +24,13 @@ bool door_open(struct door *door, const struct address *address, const struct pa
 /* Returns a socket at which a connection waits to be accepted; NULL: there is none. Accepting never waits. */
 struct stream *door_knocked(const struct door *door);
 
+/* Makes the kernel refuse connections, and reset those that wait to be accepted. The addresses stay bound, so no other
+ * process can take them. door->fd is readable all the while, and door_knocked() must not be called. */
+void door_refuse(struct door *door);
+
+/* Listens again after door_refuse(). Raises BIND_ERROR; then the door still refuses. */
+bool door_admit(struct door *door, int backlog, struct mailraft_error *err);
+
 #define DOOR_TEXT_MAX (RESOLVED_MAX * ENDPOINT_TEXT_MAX)
 
 /* Writes the addresses of all sockets, such as "127.0.0.1:7101,[::1]:7101". Returns text. */

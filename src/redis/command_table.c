@@ -33,6 +33,22 @@ static const struct command CLIENT_SUBCOMMANDS[] = {
     {0},
 };
 
+static const struct command CLUSTER_SUBCOMMANDS[] = {
+    {"cluster|help", 2, ANY_TIME, NO_KEYS, 0, .run = run_cluster_help},
+    {"cluster|info", 2, CMD_STALE, NO_KEYS, 0, .tips = "nondeterministic_output", .run = run_cluster_info},
+    {"cluster|keyslot", 3, CMD_STALE, NO_KEYS, 0, .run = run_cluster_keyslot},
+    {"cluster|myid", 2, CMD_STALE, NO_KEYS, 0, .run = run_cluster_myid},
+    {"cluster|myshardid", 2, CMD_STALE, NO_KEYS, 0, .tips = "nondeterministic_output", .run = run_cluster_myshardid},
+    {"cluster|nodes", 2, CMD_STALE, NO_KEYS, 0, .tips = "nondeterministic_output", .run = run_cluster_nodes},
+    {"cluster|replicas", 3, CMD_ADMIN | CMD_STALE, NO_KEYS, 0,
+     .tips = "nondeterministic_output", .run = run_cluster_replicas},
+    {"cluster|shards", 2, CMD_STALE, NO_KEYS, 0, .tips = "nondeterministic_output", .run = run_cluster_shards},
+    {"cluster|slaves", 3, CMD_ADMIN | CMD_STALE, NO_KEYS, 0,
+     .tips = "nondeterministic_output", .run = run_cluster_replicas},
+    {"cluster|slots", 2, CMD_STALE, NO_KEYS, 0, .tips = "nondeterministic_output", .run = run_cluster_slots},
+    {0},
+};
+
 static const struct command COMMAND_SUBCOMMANDS[] = {
     {"command|count", 2, ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_command_count},
     {"command|docs", -2, ANY_TIME, NO_KEYS, ACL_CONNECTION,
@@ -132,10 +148,12 @@ static const struct command SLOWLOG_SUBCOMMANDS[] = {
 
 const struct command COMMANDS[] = {
 #include "store/operations.def"
+    {"asking", 1, CMD_FAST, NO_KEYS, ACL_CONNECTION, .run = run_asking},
     {"auth", -2, CMD_NOSCRIPT | ANY_TIME | CMD_FAST | CMD_NO_AUTH | CMD_ALLOW_BUSY, NO_KEYS, ACL_CONNECTION,
      .run = run_auth},
     {"bgsave", -1, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_ASYNC_LOADING, NO_KEYS, 0, .run = run_bgsave},
     {"client", -2, 0, NO_KEYS, 0, .subcommands = CLIENT_SUBCOMMANDS},
+    {"cluster", -2, 0, NO_KEYS, 0, .subcommands = CLUSTER_SUBCOMMANDS},
     {"command", -1, ANY_TIME, NO_KEYS, ACL_CONNECTION,
      .tips = "nondeterministic_output_order", .subcommands = COMMAND_SUBCOMMANDS, .run = run_command},
     {"config", -2, 0, NO_KEYS, 0, .subcommands = CONFIG_SUBCOMMANDS},
@@ -160,6 +178,8 @@ const struct command COMMANDS[] = {
     {"quit", -1, CMD_NOSCRIPT | ANY_TIME | CMD_FAST | CMD_NO_AUTH | CMD_ALLOW_BUSY | CMD_NOT_QUEUED | CMD_SUBSCRIBED,
      NO_KEYS, ACL_CONNECTION, .run = run_quit},
     {"raft", -2, CMD_ADMIN, NO_KEYS, 0, .subcommands = RAFT_SUBCOMMANDS},
+    {"readonly", 1, ANY_TIME | CMD_FAST, NO_KEYS, ACL_CONNECTION, .run = run_readonly},
+    {"readwrite", 1, ANY_TIME | CMD_FAST, NO_KEYS, ACL_CONNECTION, .run = run_readonly},
     {"replconf", -1, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME | CMD_ALLOW_BUSY, NO_KEYS, 0, .run = run_replconf},
     {"reset", 1, CMD_NOSCRIPT | ANY_TIME | CMD_FAST | CMD_NO_AUTH | CMD_ALLOW_BUSY | CMD_NOT_QUEUED | CMD_SUBSCRIBED,
      NO_KEYS, ACL_CONNECTION, .run = run_reset},

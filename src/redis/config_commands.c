@@ -50,6 +50,11 @@ static void get_debug(const struct sessions *sessions, char text[VALUE_BYTES_MAX
     snprintf(text, VALUE_BYTES_MAX, "%s", sessions->settings.debug_commands ? "yes" : "no");
 }
 
+static void get_cluster(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%s", sessions->settings.present_as == PRESENT_CLUSTER ? "yes" : "no");
+}
+
 static void get_password(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
 {
     snprintf(text, VALUE_BYTES_MAX, "%s", secret_is_set(sessions->settings.password) ? "(hidden)" : "");
@@ -143,7 +148,7 @@ static const struct setting SETTINGS[] = {
     {"appendonly", .fixed = "yes"},
     {"bind", .get = get_bind},
     {"client-timeout-ms", .get = get_client_timeout, .number = {set_client_timeout, 1, CLIENT_TIMEOUT_MS_MAX}},
-    {"cluster-enabled", .fixed = "no"},
+    {"cluster-enabled", .get = get_cluster},
     {"databases", .fixed = "16"},
     {"enable-debug-command", .get = get_debug},
     {"latency-monitor-threshold", .get = get_threshold_ms, .number = {set_threshold_ms, 0, INT64_MAX}},

@@ -13,6 +13,7 @@
 #include "base/memory.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
+#include "redis/roles.h"
 #include "redis/subscriptions.h"
 
 struct info_report {
@@ -59,7 +60,7 @@ static void put_server(struct info_report *report)
     put(report, "mailraft_version:" MAILRAFT_VERSION);
     put(report, "redis_git_sha1:00000000");
     put(report, "redis_git_dirty:0");
-    put(report, "redis_mode:standalone");
+    put(report, "redis_mode:%s", report->sessions->settings.present_as == PRESENT_CLUSTER ? "cluster" : "standalone");
     put(report, "arch_bits:%zu", sizeof(void *) * 8);
     put(report, "multiplexing_api:epoll");
     const struct sessions_settings *settings = &report->sessions->settings;
@@ -151,25 +152,47 @@ static void put_stats(struct info_report *report)
     put(report, "acl_access_denied_auth:%" PRIu64, report->sessions->failed_logins);
 }
 
-/* In an outage, this node is like a replica of Redis that has lost its master. */
-static void put_role(struct info_report *report)
+/* Returns how many replicas this node has: none unless it is the master. As in Redis, those that are down are left out. */
+static int count_replicas(const struct roles *roles)
+{
+    int count = 0;
+    for (int i = 0; i < roles->replica_count && roles->is_master; i++)
+        count += roles->replicas[i].is_connected;
+    return count;
+}
+
+static void put_link(struct info_report *report, const struct roles *roles)
 {
     const struct outage *outage = &report->sessions->outage;
-    if (!outage->lasts) {
-        put(report, "role:master");
+    put(report, "master_host:%s", roles->has_master ? roles->master.client->host : "");
+    put(report, "master_port:%u", roles->has_master ? (unsigned)roles->master.client->port : 0);
+    put(report, "master_link_status:%s", roles->has_master ? "up" : "down");
+    if (!roles->has_master)
+        put(report, "master_link_down_since_seconds:%" PRId64,
+            outage->lasts ? (clock_now_us() - outage->began_us) / 1000000 : 0);
+    if (report->sessions->settings.present_as == PRESENT_STANDALONE)
         return;
-    }
-    put(report, "role:slave");
-    put(report, "master_host:");
-    put(report, "master_port:0");
-    put(report, "master_link_status:down");
-    put(report, "master_link_down_since_seconds:%" PRId64, (clock_now_us() - outage->began_us) / 1000000);
+    put(report, "master_last_io_seconds_ago:%d", roles->has_master ? 0 : -1);
+    put(report, "master_sync_in_progress:0");
+    put(report, "slave_repl_offset:%" PRIu64, report->sessions->status.commit_index);
+    put(report, "slave_priority:100");
+    put(report, "slave_read_only:0");
+    put(report, "replica_announced:1");
 }
 
 static void put_replication(struct info_report *report)
 {
-    put_role(report);
-    put(report, "connected_slaves:0");
+    const struct roles roles = roles_of(report->sessions);
+    put(report, "role:%s", roles.is_master ? "master" : "slave");
+    if (!roles.is_master)
+        put_link(report, &roles);
+    put(report, "connected_slaves:%d", count_replicas(&roles));
+    for (int i = 0, number = 0; i < roles.replica_count && roles.is_master; i++) {
+        const struct shown_node *replica = &roles.replicas[i];
+        if (replica->is_connected)
+            put(report, "slave%d:ip=%s,port=%u,state=online,offset=%" PRIu64 ",lag=0", number++, replica->client->host,
+                (unsigned)replica->client->port, replica->offset);
+    }
     put(report, "master_failover_state:no-failover");
     char identity[IDENTITY_TEXT_BYTES];
     /* The id 0 is no member's, so this identity is the cluster's. */
@@ -187,7 +210,7 @@ static void put_cpu(struct info_report *report)
 
 static void put_cluster(struct info_report *report)
 {
-    put(report, "cluster_enabled:0");
+    put(report, "cluster_enabled:%d", report->sessions->settings.present_as == PRESENT_CLUSTER);
 }
 
 static void put_keyspace(struct info_report *report)
@@ -353,24 +376,39 @@ void run_info(struct session *session, const struct text *arguments, size_t coun
 
 /* ---- ROLE ---- */
 
+static void put_replica(struct mailraft_buffer *reply, const struct shown_node *replica)
+{
+    char port[8], offset[24];
+    snprintf(port, sizeof port, "%u", (unsigned)replica->client->port);
+    snprintf(offset, sizeof offset, "%" PRIu64, replica->offset);
+    reply_put_array(reply, 3);
+    reply_put_text(reply, replica->client->host);
+    reply_put_text(reply, port);
+    reply_put_text(reply, offset);
+}
+
 static void finish_role(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)bytes, (void)size;
     struct mailraft_buffer *reply = session_reply(session);
+    const struct roles roles = roles_of(session->sessions);
     int64_t offset = (int64_t)session->sessions->status.commit_index;
-    if (session->sessions->outage.lasts) { /* a replica without a master */
+    if (!roles.is_master) {
         reply_put_array(reply, 5);
         reply_put_text(reply, "slave");
-        reply_put_text(reply, "");
-        reply_put_integer(reply, 0);
-        reply_put_text(reply, "connect");
+        reply_put_text(reply, roles.has_master ? roles.master.client->host : "");
+        reply_put_integer(reply, roles.has_master ? roles.master.client->port : 0);
+        reply_put_text(reply, roles.has_master ? "connected" : "connect");
         reply_put_integer(reply, offset);
         return;
     }
     reply_put_array(reply, 3);
     reply_put_text(reply, "master");
     reply_put_integer(reply, offset);
-    reply_put_array(reply, 0);
+    reply_put_array(reply, (size_t)count_replicas(&roles));
+    for (int i = 0; i < roles.replica_count; i++)
+        if (roles.replicas[i].is_connected)
+            put_replica(reply, &roles.replicas[i]);
 }
 
 void run_role(struct session *session, const struct text *arguments, size_t count)

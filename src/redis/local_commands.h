@@ -21,6 +21,10 @@ local_command run_ping, run_echo, run_select, run_quit, run_reset, run_auth, run
 local_command run_client_id, run_client_getname, run_client_setname, run_client_setinfo, run_client_info,
     run_client_list, run_client_kill, run_client_no_evict, run_client_no_touch, run_client_reply;
 
+/* cluster_commands.c: CLUSTER, and what else clients of Redis Cluster send */
+local_command run_cluster_help, run_cluster_info, run_cluster_keyslot, run_cluster_myid, run_cluster_myshardid,
+    run_cluster_nodes, run_cluster_replicas, run_cluster_shards, run_cluster_slots, run_readonly, run_asking;
+
 /* command_commands.c: COMMAND, and the HELP of every container */
 local_command run_command, run_command_count, run_command_getkeys, run_command_getkeysandflags, run_command_info,
     run_command_list, run_help;

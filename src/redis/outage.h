@@ -6,6 +6,10 @@
  *            for client_timeout_us and is then disconnected, because most look for another node only when they connect.
  *            New clients are accepted, so that operators can ask for the state of this node.
  * End:       there is a route to a leader.
+ * Refusing:  with refuse_without_leader, the port for clients takes no connections while this node cannot serve: in an
+ *            outage, before its first leader, and while it is no member, has wrong data or holds back. The clients
+ *            that it has are disconnected at once. Those at the address for operators are neither refused nor
+ *            disconnected.
  * Threads:   the clients' thread. */
 #ifndef REDIS_OUTAGE_H
 #define REDIS_OUTAGE_H
@@ -14,6 +18,9 @@
 
 /* Takes a new status, before it replaces sessions->status. It may end the outage. */
 void outage_take_status(struct sessions *sessions, const struct status *status);
+
+/* Begins or ends to refuse clients. Called after sessions->status was replaced. */
+void outage_decide_refusal(struct sessions *sessions);
 
 /* Returns when to call outage_go_on(), which begins the outage or disconnects clients. CLOCK_NEVER: not at all. */
 int64_t outage_due_us(const struct sessions *sessions);

@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "redis/local_commands.h"
 #include "redis/outage.h"
+#include "redis/roles.h"
 
 #define FAILOVER_TIMEOUT_MS 180000 /* Sentinel's default, which has no meaning here */
 
@@ -27,22 +28,19 @@ static bool has_master(const struct session *session)
     return !session->sessions->outage.lasts;
 }
 
-/* Returns where clients reach the leader. If it serves none, they reach it through this node. */
+/* Returns the member that is called the master. There must be a route to a leader. */
+static raft_id master_id(const struct sessions *sessions)
+{
+    return sessions->settings.present_as == PRESENT_STANDALONE ? sessions->status.leader_id
+                                                               : roles_of(sessions).master.id;
+}
+
+/* Returns where clients reach the master. If it serves none, they reach it through this node. */
 static const struct address *master_address(const struct session *session)
 {
     const struct sessions *sessions = session->sessions;
-    const struct address *address = client_address_of(&sessions->settings, sessions->status.leader_id);
+    const struct address *address = client_address_of(&sessions->settings, master_id(sessions));
     return address != NULL ? address : &sessions->settings.client;
-}
-
-static bool is_connected(const struct sessions *sessions, raft_id id)
-{
-    if (id == sessions->settings.id)
-        return true;
-    for (int i = 0; i < sessions->status.member_count; i++)
-        if (sessions->status.members[i].id == id)
-            return sessions->status.members[i].connected;
-    return false;
 }
 
 /* Counts the members that serve clients, without one of them. */
@@ -96,7 +94,7 @@ static void put_facts(struct session *session, struct facts *facts)
 static void put_common(struct facts *facts, const struct sessions *sessions, const char *name, raft_id id,
                        const struct address *address, const char *kind)
 {
-    bool is_down = id != sessions->status.leader_id && !is_connected(sessions, id);
+    bool is_down = id != sessions->status.leader_id && !roles_is_connected(sessions, id);
     char identity[IDENTITY_TEXT_BYTES], flags[64];
     snprintf(flags, sizeof flags, "%s%s%s", is_down ? "s_down," : "", kind, is_down ? ",disconnected" : "");
     put_text(facts, "name", name);
@@ -118,7 +116,7 @@ static void put_master(struct session *session)
 {
     const struct sessions *sessions = session->sessions;
     const struct sessions_settings *settings = &sessions->settings;
-    raft_id leader_id = sessions->status.leader_id;
+    raft_id leader_id = master_id(sessions);
     struct facts facts = {.count = 0};
     put_common(&facts, sessions, settings->cluster_name, leader_id, master_address(session), "master");
     put_number(&facts, "info-refresh", 0);
@@ -143,7 +141,7 @@ static void put_replica(struct session *session, raft_id id, const struct addres
     put_text(&facts, "role-reported", "slave");
     put_number(&facts, "role-reported-time", 0);
     put_number(&facts, "master-link-down-time", 0);
-    put_text(&facts, "master-link-status", is_connected(sessions, id) ? "ok" : "err");
+    put_text(&facts, "master-link-status", roles_is_connected(sessions, id) ? "ok" : "err");
     put_text(&facts, "master-host", master_address(session)->host);
     put_number(&facts, "master-port", master_address(session)->port);
     put_number(&facts, "slave-priority", 100);
@@ -253,7 +251,7 @@ void run_sentinel_get_master_addr_by_name(struct session *session, const struct 
 static void finish_replicas(struct session *session)
 {
     if (has_master(session))
-        put_others(session, session->sessions->status.leader_id, put_replica);
+        put_others(session, master_id(session->sessions), put_replica);
     else
         reply_put_array(session_reply(session), 0);
 }

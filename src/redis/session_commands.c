@@ -5,6 +5,7 @@
 #include "redis/census.h"
 #include "redis/local_commands.h"
 #include "redis/outage.h"
+#include "redis/roles.h"
 #include "redis/subscriptions.h"
 #include "redis/transaction.h"
 #include "resp/number.h"
@@ -183,8 +184,8 @@ void run_hello(struct session *session, const struct text *arguments, size_t cou
     put_fact(reply, "version", REDIS_VERSION);
     put_number(reply, "proto", session->protocol);
     put_number(reply, "id", (int64_t)session->id);
-    put_fact(reply, "mode", "standalone");
-    put_fact(reply, "role", session->sessions->outage.lasts ? "replica" : "master");
+    put_fact(reply, "mode", session->sessions->settings.present_as == PRESENT_CLUSTER ? "cluster" : "standalone");
+    put_fact(reply, "role", roles_of(session->sessions).is_master ? "master" : "replica");
     reply_put_text(reply, "modules");
     reply_put_array(reply, 0);
 }

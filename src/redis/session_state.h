@@ -114,6 +114,7 @@ struct session {
     struct connection *connection;
     struct resp_reader *reader;
     bool must_log_in;
+    bool is_operator;   /* it has connected to the address for operators, so an outage does not end it */
     int early_requests; /* sent while must_log_in was set; 0 after a login */
 
     /* The command CLIENT reports and sets these. */
@@ -205,10 +206,13 @@ struct convoy {
 /* See outage.h. */
 struct outage {
     bool lasts;
-    int64_t answered_us; /* when a leader last answered, or this node started; out of date while there is a route */
-    int64_t began_us;    /* these three: valid if it lasts */
-    int64_t checked_us;  /* client_timeout_us later, the next client may have stayed long enough */
-    size_t closed;       /* clients that were disconnected */
+    bool refuses;            /* the port for clients takes no connections ... */
+    bool has_logged_refusal; /* ... and the log says so, which it cannot before the first status */
+    bool has_had_leader;     /* since this node started */
+    int64_t answered_us;     /* when a leader last answered, or this node started; out of date while there is a route */
+    int64_t began_us;        /* these three: valid if it lasts */
+    int64_t checked_us;      /* client_timeout_us later, the next client may have stayed long enough */
+    size_t closed;           /* clients that were disconnected */
 };
 
 /* See errand.h. */

@@ -44,6 +44,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     complaints_init(&sessions->complaints, log);
     sessions->started_us = clock_now_us();
     sessions->outage.answered_us = sessions->started_us;
+    sessions->outage.refuses = settings->refuse_without_leader;
     sessions->timers_us = CLOCK_NEVER;
     sessions->status.leader_id = NO_ONE;
     sessions->told_leader_id = NO_ONE;
@@ -274,6 +275,7 @@ static void take_status(struct sessions *sessions, const struct status *status)
     if (removed && !sessions->ended)
         disconnect_all(sessions, "this node is not a member");
     sessions->ended = sessions->stopped || status->parted;
+    outage_decide_refusal(sessions);
 }
 
 static void take_report(struct sessions *sessions, const struct report *report)
@@ -459,6 +461,18 @@ static bool must_log_in(void *context)
     return session->must_log_in;
 }
 
+static bool refuses(void *context)
+{
+    const struct sessions *sessions = context;
+    return sessions->outage.refuses;
+}
+
+static void mark_operator(void *context)
+{
+    struct session *session = context;
+    session->is_operator = true;
+}
+
 struct clients_calls sessions_calls(struct sessions *sessions)
 {
     return (struct clients_calls){.context = sessions,
@@ -473,5 +487,7 @@ struct clients_calls sessions_calls(struct sessions *sessions)
                                   .deadline_us = deadline_us,
                                   .due = due,
                                   .stopping = stopping,
+                                  .refuses = refuses,
+                                  .mark_operator = mark_operator,
                                   .must_log_in = must_log_in};
 }

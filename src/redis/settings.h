@@ -8,12 +8,17 @@
 #include "mailraft/buffer.h"
 #include "net/clients.h"
 
+/* How the cluster presents itself to clients (roles.h). */
+enum presentation { PRESENT_STANDALONE, PRESENT_REPLICAS, PRESENT_CLUSTER };
+
 struct sessions_settings {
     raft_id id; /* of this node */
     char cluster_name[CLUSTER_NAME_MAX];
     struct members members; /* clients are told their addresses; each status brings the present members */
     struct address client;  /* where this node serves clients */
     const char *bound;      /* the addresses that are bound for them; read at the first status; NULL: not known */
+    enum presentation present_as;
+    bool refuse_without_leader; /* see outage.h */
     int64_t client_timeout_us;
     int64_t script_timeout_us;
     int64_t leader_timeout_us; /* an outage begins if no leader has answered this node for this long (outage.h) */
