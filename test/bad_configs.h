@@ -99,7 +99,7 @@ static const struct bad_config {
      "log_keep_bytes, history_ms, history_bytes, scrub_interval_ms, disk_stall_ms, machine_stall_ms, "
      "script_timeout_ms, feature_level_max, "
      "client_timeout_ms, client_stall_ms, client_output_bytes, max_request_bytes, max_clients, max_memory_bytes, "
-     "debug_commands, trusted_network, requirepass, tls, log"},
+     "present_as, refuse_without_leader, debug_commands, trusted_network, requirepass, tls, log"},
 
     /* id */
     {"{'data_dir':'d'," CLUSTER_OF(THREE_MEMBERS) "}",
@@ -187,7 +187,7 @@ static const struct bad_config {
     /* listen */
     {WITH(",'listen':'127.0.0.1:1'"), "listen: '127.0.0.1:1' must be an object: {...}"},
     {WITH(",'listen':{'peers':'127.0.0.1:1'}"),
-     "listen.peers: '127.0.0.1:1' is not known; the keys here are peer, client, admin"},
+     "listen.peers: '127.0.0.1:1' is not known; the keys here are peer, client, admin, operator"},
     {WITH(",'listen':{'peer':'127.0.0.1'}"), "listen.peer: '127.0.0.1' " ADDRESS_RIGHT},
     {WITH(",'listen':{'client':'127.0.0.1:7101'}"),
      "listen.client: '127.0.0.1:7101' is taken by listen.peer; each needs an address of its own"},
@@ -260,6 +260,14 @@ static const struct bad_config {
      "max_request_bytes: 4095 is not right; write a whole number from 4096 to 67108864"},
     {WITH(",'max_request_bytes':16776193"),
      "max_request_bytes: 16776193 is too large; with max_entry_bytes at 16777216 it must be at most 16776192"},
+    {WITH(",'present_as':'sentinel'"),
+     "present_as: 'sentinel' is not right; write 'standalone', 'replicas' or 'cluster'"},
+    {WITH(",'listen':{'operator':'127.0.0.1:6380'}"), "listen.operator: needs an address for clients, too"},
+    {WITH(",'listen':{'client':'127.0.0.1:6379','operator':'127.0.0.1:6379'}"),
+     "listen.operator: '127.0.0.1:6379' is taken; it needs an address of its own"},
+    {WITH(",'listen':{'client':'127.0.0.1:6379','operator':'0.0.0.0:6380'}"),
+     "listen.operator: '0.0.0.0:6380' can be reached by other machines, and clients need no password; set "
+     "requirepass, use 127.0.0.1, or set 'trusted_network': true if only trusted machines can reach it"},
     {WITH(",'debug_commands':1"), "debug_commands: 1 must be true or false"},
 
     /* TLS and passwords. No error shows a password. */

@@ -127,8 +127,8 @@ static void check_facts(const struct real_redis *redis, struct client *client, c
 static bool is_of_redis(const struct command *command)
 {
     return strncmp(command->name, "raft", 4) != 0 && strncmp(command->name, "sentinel", 8) != 0 &&
-           strcmp(command->name, "client|setinfo") != 0 && strcmp(command->name, "client|no-touch") != 0 &&
-           command->op != STORE_DELEX && command->op != STORE_DELIFEQ;
+           strcmp(command->name, "cluster|myshardid") != 0 && strcmp(command->name, "client|setinfo") != 0 &&
+           strcmp(command->name, "client|no-touch") != 0 && command->op != STORE_DELEX && command->op != STORE_DELIFEQ;
 }
 
 Test(command_commands, every_fact_about_a_command_is_that_of_redis)
@@ -283,6 +283,8 @@ Test(command_commands, help_lists_the_subcommands_of_a_container)
         char lines[64], error[64];
         if (!each->subcommands || each->op != 0)
             continue;
+        if (strcmp(each->name, "cluster") == 0)
+            continue; /* it is disabled here; cluster_commands_test.c asks for its help */
         snprintf(lines, sizeof lines, "%s help\r\n", each->name);
         cr_assert_eq(desk_answers(lines)[0], '*');
         snprintf(error, sizeof error, "-ERR wrong number of arguments for '%s|help' command\r\n", each->name);
