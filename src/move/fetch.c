@@ -114,6 +114,20 @@ enum sync fetch_sync(struct remote *remote, struct position *position, struct te
     return offset != NULL && number_read(text_from(offset + 1), &position->offset) ? SYNC_FULL : SYNC_REFUSED;
 }
 
+/* Asks as redis-cli --rdb does, because mailraft has no PSYNC. Returns whether the file follows. */
+static bool ask_for_rdb(struct remote *remote)
+{
+    remote_say(remote, "REPLCONF capa eof rdb-only 1");
+    if (remote_take(remote).type != '+')
+        return false;
+    remote_say(remote, "SYNC");
+    struct text first = remote_peek(remote, 1);
+    if (remote->failed || first.bytes[0] != '-')
+        return !remote->failed;
+    remote_take(remote);
+    return false;
+}
+
 /* Copies bytes up to a mark. The server sends nothing behind the mark until we acknowledge it. */
 static void copy_marked(struct remote *remote, struct spool *spool, const uint8_t *mark)
 {
@@ -314,7 +328,8 @@ bool fetch(const struct plan *plan, const struct side *side, struct spool *spool
     remote_say(&remote, "PING");
     remote_expect(&remote);
     bool good = false;
-    if (!plan->scans && fetch_sync(&remote, &(struct position){.offset = 0}, &refusal) == SYNC_FULL) {
+    if (!plan->scans && (fetch_sync(&remote, &(struct position){.offset = 0}, &refusal) == SYNC_FULL ||
+                         (text_begins(refusal, "ERR unknown command") && ask_for_rdb(&remote)))) {
         good = spool_create(spool, side->name, err) && fetch_rdb(&remote, spool);
     } else if (!remote.failed) {
         report_line("Reading %s key by key. Nobody may write to it meanwhile.", side->name);
