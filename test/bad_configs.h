@@ -98,7 +98,8 @@ static const struct bad_config {
      "fast_failover, reads, lease_ms, segment_bytes, log_cache_bytes, max_entry_bytes, snapshot_log_bytes, "
      "log_keep_bytes, history_ms, history_bytes, scrub_interval_ms, disk_stall_ms, machine_stall_ms, "
      "script_timeout_ms, feature_level_max, "
-     "client_timeout_ms, client_stall_ms, client_output_bytes, max_request_bytes, max_clients, max_memory_bytes, "
+     "client_timeout_ms, client_stall_ms, client_output_bytes, tracking_bytes, max_request_bytes, max_clients, "
+     "max_memory_bytes, "
      "present_as, refuse_without_leader, debug_commands, trusted_network, requirepass, tls, log"},
 
     /* id */

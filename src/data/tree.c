@@ -570,6 +570,20 @@ void tree_flush(struct tree_writer *writer)
     writer->size = 0;
 }
 
+void tree_put_address(struct forest *forest, struct tree *tree, uint64_t order, void *address)
+{
+    tree_put(forest, tree, (struct item){order, text_from(""), {(const uint8_t *)&address, sizeof address}});
+}
+
+void *tree_get_address(const struct tree *tree, uint64_t order)
+{
+    void *address = NULL;
+    struct text value = tree_get(tree, order, text_from(""));
+    if (value.size > 0)
+        memcpy(&address, value.bytes, sizeof address);
+    return address;
+}
+
 void tree_write(struct tree_writer *writer, struct item item)
 {
     uint8_t head[HEAD_BYTES_MAX];

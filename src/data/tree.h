@@ -98,6 +98,10 @@ bool tree_put(struct forest *forest, struct tree *tree, struct item item);
 /* Removes an item from a sorted tree, if it is there. */
 void tree_remove(struct forest *forest, struct tree *tree, uint64_t order, struct text name);
 
+/* These two use a sorted tree as a map from orders to addresses. The names are empty. NULL: the order is absent. */
+void tree_put_address(struct forest *forest, struct tree *tree, uint64_t order, void *address);
+void *tree_get_address(const struct tree *tree, uint64_t order);
+
 /* Inserts many neighbouring items, a whole leaf at a time. Set the first three fields, and leave the rest zero. The
  * tree has all items only after tree_flush(). The items must not be borrowed from this tree. */
 struct tree_writer {

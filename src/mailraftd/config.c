@@ -171,6 +171,7 @@ static const struct config_key TOP[] = {
     {"client_timeout_ms", MILLISECONDS, TO(service.sessions.client_timeout_us), 1, CONFIG_CLIENT_MS_MAX, 5000},
     {"client_stall_ms", MILLISECONDS, TO(service.clients.client_stall_us), 1, CONFIG_CLIENT_MS_MAX, 30000},
     {"client_output_bytes", SIZE, TO(service.clients.output_bytes_max), MIB, CONFIG_CACHE_BYTES_MAX, 64 * MIB},
+    {"tracking_bytes", SIZE, TO(service.sessions.tracking_bytes_max), 4096, CONFIG_CACHE_BYTES_MAX, 32 * MIB},
     {"max_request_bytes", SIZE, TO(service.sessions.request_bytes_max), 4096, 64 * MIB},
     {"max_clients", WHOLE, TO(service.clients.connections_max), 1, CONFIG_CLIENTS_MAX, 10000},
     {"max_memory_bytes", SIZE, TO(node.memory_bytes_max), MIB, CONFIG_CACHE_BYTES_MAX},

@@ -36,6 +36,7 @@ struct service *service_new(const struct service_settings *settings)
     service->settings.sessions.bound = service->bound;
     service->store = store_new(settings->sessions.memory_bytes_max, settings->feature_highest);
     service->machine = store_machine(service->store);
+    service->settings.sessions.store = service->store;
     if (settings->clients.listen.port != 0)
         service->pile = pile_new();
     return service;

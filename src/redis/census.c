@@ -76,8 +76,22 @@ bool census_gives_up(struct sessions *sessions, int64_t now_us)
     int64_t progress_us = errand_progress_us(sessions, &sessions->errands[ERRAND_SUBSCRIPTIONS]);
     int64_t overdue_us = progress_us + patience_us(&sessions->settings);
     bool gives_up = progress_us == 0 || overdue_us <= now_us;
-    sessions->census->overdue_us = gives_up ? CLOCK_NEVER : overdue_us;
+    int64_t again_us = sessions->census->wants_proof ? now_us + patience_us(&sessions->settings) : CLOCK_NEVER;
+    sessions->census->overdue_us = gives_up ? again_us : overdue_us;
     return gives_up;
+}
+
+/* A deadline from earlier subscribers does not count, because nobody has renewed since. */
+void census_want_proof(struct sessions *sessions, bool wanted)
+{
+    struct census *census = sessions->census;
+    census->wants_proof = wanted;
+    if (!wanted)
+        return;
+    if (census->names == 0 || census->overdue_us == CLOCK_NEVER)
+        census->overdue_us = clock_now_us() + ERRAND_RENEWAL_US + patience_us(&sessions->settings);
+    if (!sessions->errands[ERRAND_SUBSCRIPTIONS].is_wanted)
+        errand_want(&sessions->errands[ERRAND_SUBSCRIPTIONS], clock_now_us() + ERRAND_RENEWAL_US);
 }
 
 static void confirm(struct sessions *sessions, uint64_t ticket)
@@ -261,7 +275,8 @@ static void take_answer(struct sessions *sessions, struct text answer)
     errand->is_wanted = false;
     if (is_urgent)
         errand_want(errand, 0);
-    else if (census->names > 0 || !TAILQ_EMPTY(&census->awaited)) /* a snapshot may skip the awaited report */
+    else if (census->names > 0 || census->wants_proof ||
+             !TAILQ_EMPTY(&census->awaited)) /* a snapshot may skip the awaited report */
         errand_want(errand, clock_now_us() + ERRAND_RENEWAL_US);
 }
 

@@ -22,7 +22,8 @@
 struct census {
     uint64_t issued, confirmed; /* the newest tickets; 0: none */
     int64_t overdue_us;         /* without another confirmation, messages may be missing by then; or CLOCK_NEVER */
-    struct forest forest;       /* the memory of `changes` */
+    bool wants_proof;
+    struct forest forest; /* the memory of `changes` */
 
     /* Only census.c uses the rest. */
     struct tree changes;    /* the store may lack these; oldest first, and the last has the ticket `issued` */
@@ -56,6 +57,9 @@ void census_await(struct session *session);
 /* Does the same for RESET, which succeeds even if the leader refuses the change. Like a closed connection, it promises
  * nothing about the counts. */
 void census_await_reset(struct session *session);
+
+/* Lets the node renew even without subscribers, and give up again and again, because caches depend on the news. */
+void census_want_proof(struct sessions *sessions, bool wanted);
 
 void census_take_report(struct sessions *sessions, struct text subject); /* of a REPORT_SUBSCRIBED */
 

@@ -8,7 +8,9 @@
 #include "base/memory.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
+#include "redis/session.h"
 #include "redis/subscriptions.h"
+#include "redis/tracking.h"
 #include "redis/transaction.h"
 #include "resp/number.h"
 
@@ -88,7 +90,7 @@ void run_client_id(struct session *session, const struct text *arguments, size_t
 /* ---- INFO and LIST ---- */
 
 /* Writes the letters by which Redis describes a client. */
-static const char *flags_of(const struct session *session, char text[8])
+static const char *flags_of(const struct session *session, char text[12])
 {
     size_t size = 0;
     if (session->subscriptions != NULL)
@@ -99,6 +101,12 @@ static const char *flags_of(const struct session *session, char text[8])
         text[size++] = 'c';
     if (session->transaction != NULL)
         text[size++] = 'x';
+    if (session->tracker != NULL)
+        text[size++] = 't';
+    if (session->tracker != NULL && session->tracker->has_lost_target)
+        text[size++] = 'R';
+    if (session->tracker != NULL && session->tracker->options.is_broadcast)
+        text[size++] = 'B';
     if (session->no_evict)
         text[size++] = 'e';
     if (size == 0)
@@ -116,21 +124,21 @@ static const char *or_empty(const char *text)
  * not know, are -1 or 0. */
 static void put_client(struct mailraft_buffer *out, const struct session *session, int64_t now_us)
 {
-    char line[LINE_BYTES_MAX], flags[8];
+    char line[LINE_BYTES_MAX], flags[12];
     size_t output = session->sessions->connection.load(session->connection).output_bytes;
-    int size =
-        snprintf(line, sizeof line,
-                 "id=%" PRIu64 " addr=%s laddr=%s fd=-1 name=%s age=%" PRId64 " idle=%" PRId64
-                 " flags=%s db=%u sub=%zu psub=%zu ssub=%zu multi=%d watch=%zu qbuf=0 qbuf-free=0 argv-mem=0 "
-                 "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%zu tot-mem=%zu events=r cmd=%s user=default redir=-1 "
-                 "resp=%d lib-name=%s lib-ver=%s\n",
-                 session->id, session->peer, session->local, or_empty(session->name),
-                 (now_us - session->opened_us) / 1000000, (now_us - session->active_us) / 1000000,
-                 flags_of(session, flags), session->database, subscriptions_count(session, SUBSCRIPTION_CHANNEL),
-                 subscriptions_count(session, SUBSCRIPTION_PATTERN), subscriptions_count(session, SUBSCRIPTION_SHARD),
-                 transaction_queue_count(session), transaction_watch_count(session), output, session->counted + output,
-                 session->command != NULL ? session->command->name : "NULL", session->protocol,
-                 or_empty(session->lib_name), or_empty(session->lib_version));
+    int size = snprintf(
+        line, sizeof line,
+        "id=%" PRIu64 " addr=%s laddr=%s fd=-1 name=%s age=%" PRId64 " idle=%" PRId64
+        " flags=%s db=%u sub=%zu psub=%zu ssub=%zu multi=%d watch=%zu qbuf=0 qbuf-free=0 argv-mem=0 "
+        "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%zu tot-mem=%zu events=r cmd=%s user=default redir=%" PRId64 " "
+        "resp=%d lib-name=%s lib-ver=%s\n",
+        session->id, session->peer, session->local, or_empty(session->name), (now_us - session->opened_us) / 1000000,
+        (now_us - session->active_us) / 1000000, flags_of(session, flags), session->database,
+        subscriptions_count(session, SUBSCRIPTION_CHANNEL), subscriptions_count(session, SUBSCRIPTION_PATTERN),
+        subscriptions_count(session, SUBSCRIPTION_SHARD), transaction_queue_count(session),
+        transaction_watch_count(session), output, session->counted + output,
+        session->command != NULL ? session->command->name : "NULL", tracking_redirect_of(session), session->protocol,
+        or_empty(session->lib_name), or_empty(session->lib_version));
     mailraft_buffer_put(out, line, (size_t)size);
 }
 
@@ -147,15 +155,6 @@ void run_client_info(struct session *session, const struct text *arguments, size
     struct mailraft_buffer lines = {.bytes = NULL};
     put_client(&lines, session, clock_now_us());
     put_lines(session, &lines);
-}
-
-static const struct session *session_of(const struct sessions *sessions, int64_t id)
-{
-    const struct session *each;
-    TAILQ_FOREACH (each, &sessions->all, in_all)
-        if ((int64_t)each->id == id)
-            return each;
-    return NULL;
 }
 
 enum client_type { TYPE_ANY, TYPE_NORMAL, TYPE_PUBSUB, TYPE_REPLICA, TYPE_UNKNOWN }; /* no client is a replica */
@@ -204,7 +203,7 @@ static void list_by_id(struct session *session, const struct text *ids, size_t c
             reply_put_error(session_reply(session), "ERR Invalid client ID");
             return;
         }
-        const struct session *found = session_of(session->sessions, id);
+        const struct session *found = session_find(session->sessions, id);
         if (found != NULL)
             put_client(&lines, found, now_us);
     }

@@ -17,7 +17,9 @@
 /* A row has its facts in the first line, and how the command is carried out in the second, if one line is too short. */
 /* clang-format off */
 static const struct command CLIENT_SUBCOMMANDS[] = {
+    {"client|caching", 3, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_caching},
     {"client|getname", 2, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_getname},
+    {"client|getredir", 2, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_getredir},
     {"client|help", 2, ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_help},
     {"client|id", 2, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_id},
     {"client|info", 2, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION,
@@ -30,6 +32,8 @@ static const struct command CLIENT_SUBCOMMANDS[] = {
     {"client|reply", 3, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_reply},
     {"client|setinfo", 4, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_setinfo},
     {"client|setname", 3, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_setname},
+    {"client|tracking", -3, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_tracking},
+    {"client|trackinginfo", 2, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_trackinginfo},
     {0},
 };
 

@@ -15,6 +15,7 @@
 #include "redis/queue.h"
 #include "redis/roles.h"
 #include "redis/subscriptions.h"
+#include "redis/tracking.h"
 
 struct info_report {
     const struct sessions *sessions;
@@ -89,6 +90,7 @@ static void put_clients(struct info_report *report)
     put(report, "cluster_connections:0");
     put(report, "maxclients:%zu", report->sessions->settings.connections_max);
     put(report, "blocked_clients:%zu", blocked);
+    put(report, "tracking_clients:%zu", tracking_count(report->sessions).clients);
 }
 
 static void put_memory(struct info_report *report)
@@ -149,6 +151,8 @@ static void put_stats(struct info_report *report)
     put(report, "pubsub_channels:%zu", subscriptions_topic_count(report->sessions, SUBSCRIPTION_CHANNEL));
     put(report, "pubsub_patterns:%zu", subscriptions_topic_count(report->sessions, SUBSCRIPTION_PATTERN));
     put(report, "pubsubshard_channels:%zu", subscriptions_topic_count(report->sessions, SUBSCRIPTION_SHARD));
+    put(report, "tracking_total_items:%zu", tracking_count(report->sessions).keys);
+    put(report, "tracking_total_prefixes:%zu", tracking_count(report->sessions).prefixes);
     put(report, "acl_access_denied_auth:%" PRIu64, report->sessions->failed_logins);
 }
 

@@ -25,6 +25,9 @@ local_command run_client_id, run_client_getname, run_client_setname, run_client_
 local_command run_cluster_help, run_cluster_info, run_cluster_keyslot, run_cluster_myid, run_cluster_myshardid,
     run_cluster_nodes, run_cluster_replicas, run_cluster_shards, run_cluster_slots, run_readonly, run_asking;
 
+/* tracking_commands.c */
+local_command run_client_tracking, run_client_caching, run_client_getredir, run_client_trackinginfo;
+
 /* command_commands.c: COMMAND, and the HELP of every container */
 local_command run_command, run_command_count, run_command_getkeys, run_command_getkeysandflags, run_command_info,
     run_command_list, run_help;

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "redis/queue.h"
+#include "redis/tracking.h"
 #include "resp/reply.h"
 
 #define NO_LEADER "no leader answers this node"
@@ -95,6 +96,7 @@ static void begin(struct sessions *sessions, int64_t now_us)
     if (sessions->status.view != 0) /* before the first status, the line would show a wrong term */
         log_begin(sessions);
     outage_decide_refusal(sessions);
+    tracking_invalidate_all(sessions);
 }
 
 /* Disconnects the clients that have been connected for client_timeout_us. They are the first in the list, because it is

@@ -11,6 +11,7 @@
 #include "redis/errand.h"
 #include "redis/latency.h"
 #include "redis/precedence.h"
+#include "redis/tracking.h"
 #include "resp/reply.h"
 #include "store/feature.h"
 
@@ -606,11 +607,16 @@ void queue_end_step(struct session *session)
     session->sessions->spare = reply;
 }
 
+bool queue_may_block(const struct exchange *exchange)
+{
+    return exchange->list == &exchange->session->sessions->timers || exchange->is_repeatable;
+}
+
 bool queue_push(struct session *session, struct mailraft_buffer *message)
 {
     struct sessions *sessions = session->sessions;
     const struct exchange *first = STAILQ_FIRST(&session->queue);
-    if (first == NULL || (session->exchange_count == 1 && (first->list == &sessions->timers || first->is_repeatable)))
+    if (first == NULL || (session->exchange_count == 1 && queue_may_block(first)))
         return sessions->connection.push(session->connection, message);
     size_t room = sessions->settings.flight_bytes_max;
     bool has_little = session->message_bytes + message->size <= ANSWER_SMALL; /* so others have filled the room */
@@ -790,6 +796,8 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
     case OUTCOME_REFUSED:
         if (letter->reply.index > exchange->session->last_index)
             exchange->session->last_index = letter->reply.index;
+        if (exchange->session->tracker != NULL && outcome == OUTCOME_APPLIED)
+            tracking_note_entry(exchange->session, letter->reply.index);
         take_answer(exchange, &letter->reply.bytes);
         break;
     case OUTCOME_READ:

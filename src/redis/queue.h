@@ -92,6 +92,8 @@ void queue_send_ahead(struct session *session);
 /* Ends the step. Answers the command with session_reply(), unless it has asked for more. */
 void queue_end_step(struct session *session);
 
+bool queue_may_block(const struct exchange *exchange); /* for a time that client_timeout_us does not limit */
+
 /* Sends a message to a subscriber, after its pending answers. But a message overtakes a command that may block for
  * long. Returns false, and sends nothing, if too many messages wait already. */
 bool queue_push(struct session *session, struct mailraft_buffer *message);

@@ -9,11 +9,30 @@
 #include "redis/latency.h"
 #include "redis/queue.h"
 #include "redis/subscriptions.h"
+#include "redis/tracking.h"
 #include "redis/transaction.h"
 
 /* A client must log in within this many requests. An error is up to 30 times as long as its request, so a stranger
  * could otherwise cheaply fill the kernel's buffers and the thread's time. */
 #define EARLY_REQUESTS_MAX 256
+
+/* Each node has a range of ids of its own, so that an id never names another client by mistake, as in a REDIRECT to a
+ * connection at another node. JavaScript's numbers hold all of them. */
+#define ID_RANGE  UINT64_C(1000000000000)
+#define ID_RANGES 8192
+
+struct session *session_find(const struct sessions *sessions, int64_t id)
+{
+    return tree_get_address(&sessions->by_id, (uint64_t)id);
+}
+
+void session_disconnect(struct session *session, const char *reason)
+{
+    struct mailraft_error err;
+    error_raise(&err, &SERVER_ERROR, "%s", reason);
+    complaints_warn(&session->sessions->complaints, &err, "Closed the connection of client %s", session->peer);
+    queue_dismiss(session);
+}
 
 struct session *session_new(struct sessions *sessions, struct connection *connection, const char *peer,
                             const char *local)
@@ -22,7 +41,8 @@ struct session *session_new(struct sessions *sessions, struct connection *connec
     session->sessions = sessions;
     session->connection = connection;
     session->reader = resp_reader_new(sessions->settings.request_bytes_max);
-    session->id = ++sessions->last_id;
+    session->id = (uint64_t)(sessions->settings.id - 1) % ID_RANGES * ID_RANGE + ++sessions->last_id;
+    tree_put_address(&sessions->forest, &sessions->by_id, session->id, session);
     session->must_log_in = secret_is_set(sessions->settings.password);
     session->protocol = 2;
     session->unproven_bytes = UNPROVEN_FIRST;
@@ -52,10 +72,13 @@ void session_free(struct session *session)
 {
     TAILQ_REMOVE(&session->sessions->all, session, in_all);
     session->sessions->count--;
+    tree_remove(&session->sessions->forest, &session->sessions->by_id, session->id, text_from(""));
+    forest_sweep(&session->sessions->forest, SIZE_MAX);
     stand_in(session, NULL);
     queue_clear(session);
     transaction_forget(session);
     subscriptions_forget(session);
+    tracking_end(session);
     resp_reader_free(session->reader);
     memory_free(session->name);
     memory_free(session->lib_name);
@@ -99,6 +122,8 @@ static void carry_out(struct session *session, const struct text *arguments, siz
     const struct command *command = command_of(arguments, count, session_reply(session));
     session->command = command;
     session->sessions->commands++;
+    if (session->tracker != NULL)
+        tracking_pass_command(session, command);
     if (command == NULL || !is_permitted(session, command) || !subscriptions_allow(session, command) ||
         !transaction_allows(session, command)) {
         refuse(session, arguments[0]);
@@ -113,6 +138,8 @@ static void carry_out(struct session *session, const struct text *arguments, siz
     } else if (command->op != 0) {
         if (!session_read_now(session, command, arguments + 1, count - 1))
             session_ask_store(session, command->op, arguments + 1, count - 1, NULL, NULL, NULL);
+        if (session->tracker != NULL)
+            tracking_note_keys(session, command, arguments, count);
         latency_begin(session, arguments, count);
     } else {
         queue_send(session);

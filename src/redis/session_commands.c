@@ -7,6 +7,7 @@
 #include "redis/outage.h"
 #include "redis/roles.h"
 #include "redis/subscriptions.h"
+#include "redis/tracking.h"
 #include "redis/transaction.h"
 #include "resp/number.h"
 
@@ -62,6 +63,7 @@ void run_reset(struct session *session, const struct text *arguments, size_t cou
     uint64_t issued = session->sessions->census->issued;
     transaction_forget(session);
     subscriptions_forget(session);
+    tracking_end(session);
     session->must_log_in = secret_is_set(session->sessions->settings.password);
     session->protocol = 2;
     session->database = 0;

@@ -23,6 +23,7 @@ struct latency;       /* latency.h */
 struct resp_reader;   /* resp.h */
 struct session;       /* below */
 struct subscriptions; /* subscriptions.c */
+struct tracker;       /* tracking.h */
 struct transaction;   /* transaction.c */
 struct watches;       /* transaction.c */
 
@@ -118,7 +119,7 @@ struct session {
     int early_requests; /* sent while must_log_in was set; 0 after a login */
 
     /* The command CLIENT reports and sets these. */
-    uint64_t id;       /* counts up from 1 in the order of connecting */
+    uint64_t id;       /* counts up in the order of connecting, from a start that differs between nodes */
     int protocol;      /* 2 or 3 */
     unsigned database; /* that SELECT has chosen */
     char peer[SESSION_ADDRESS_MAX], local[SESSION_ADDRESS_MAX];
@@ -182,6 +183,7 @@ struct session {
     struct transaction *transaction;     /* between MULTI and EXEC; otherwise NULL */
     struct watches *watches;             /* the keys that WATCH named; NULL: none */
     struct subscriptions *subscriptions; /* NULL: none */
+    struct tracker *tracker;             /* NULL: tracking is off */
     struct exchange *subscribing;        /* the newest that needs a ticket; NULL: none */
 };
 
@@ -245,7 +247,9 @@ struct sessions {
 
     struct session_list all; /* by id */
     size_t count;
-    uint64_t last_id;       /* of the newest session */
+    struct tree by_id;      /* their addresses */
+    struct forest forest;   /* its memory */
+    uint64_t last_id;       /* how many there ever were */
     uint64_t commands;      /* that clients have given, since the start or CONFIG RESETSTAT */
     uint64_t failed_logins; /* since the start or CONFIG RESETSTAT */
     int64_t started_us;
@@ -265,6 +269,7 @@ struct sessions {
     struct errand errands[ERRAND_COUNT];
     struct blocked_clients *blocked; /* blocked.c */
     struct audience *audience;       /* subscriptions.c */
+    struct tracking *tracking;       /* tracking.c */
     struct census *census;           /* census.h */
     struct precedence *precedence;   /* precedence.c */
 

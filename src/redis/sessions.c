@@ -17,6 +17,7 @@
 #include "redis/queue.h"
 #include "redis/session.h"
 #include "redis/subscriptions.h"
+#include "redis/tracking.h"
 #include "redis/transaction.h"
 #include "store/news.h"
 
@@ -60,6 +61,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     precedence_init(sessions);
     blocked_init(sessions);
     subscriptions_init(sessions);
+    tracking_init(sessions);
     return sessions;
 }
 
@@ -92,10 +94,12 @@ void sessions_free(struct sessions *sessions)
         diary_fini(&sessions->testimonies[i].diary);
     blocked_fini(sessions);
     subscriptions_fini(sessions);
+    tracking_fini(sessions);
     precedence_fini(sessions);
     queue_fini(sessions);
     latency_free(sessions->latency);
     slots_fini(&sessions->flights);
+    forest_fini(&sessions->forest);
     buffer_fini(&sessions->spare);
     buffer_fini(&sessions->query);
     complaints_fini(&sessions->complaints);
@@ -280,10 +284,14 @@ static void take_status(struct sessions *sessions, const struct status *status)
 
 static void take_report(struct sessions *sessions, const struct report *report)
 {
-    if (report->kind == REPORT_GAP)
+    if (report->kind == REPORT_GAP) {
         blocked_wake_all(sessions);
+        tracking_invalidate_all(sessions);
+    }
     if (report->kind == REPORT_WAKE)
         blocked_wake(sessions, report->subject);
+    else if (report->kind == REPORT_CHANGED || report->kind == REPORT_FLUSHED)
+        sessions->news_steps += tracking_take_report(sessions, report);
     else
         sessions->news_steps += subscriptions_take_report(sessions, report);
 }
@@ -338,6 +346,7 @@ static void gathered(void *context)
         let_go_on(sessions);
     }
     sessions->news_steps = 0;
+    tracking_send(sessions);
     queue_flush_dismissed(sessions);
     publish(sessions);
     let_gather(sessions);

@@ -25,6 +25,7 @@ struct sessions_settings {
     size_t request_bytes_max;  /* of one request */
     size_t flight_bytes_max;   /* of the requests of all clients that have no answer yet; beyond it, nothing is read */
     size_t memory_bytes_max;   /* of the data, on this node: reported by CONFIG */
+    size_t tracking_bytes_max; /* of the keys and prefixes that are tracked for all clients (tracking.h) */
     size_t connections_max;    /* only reported */
     size_t connections_wanted; /* by the operator; above connections_max if the process may not open that many files */
     uint64_t files_max;        /* that this process may open */
@@ -32,6 +33,7 @@ struct sessions_settings {
     int32_t pid;
     struct client_stats *stats;                  /* borrowed; NULL: none */
     struct shortcut *shortcut;                   /* borrowed; NULL: none */
+    struct store *store;                         /* borrowed, only for store_report_changes(); NULL: none */
     struct secret *password;                     /* borrowed; NULL or not set: clients need none */
     const _Atomic int64_t *certificate_expiry_s; /* only reported; NULL: there is no certificate */
 };

@@ -12,6 +12,8 @@
 #include "redis/census.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
+#include "redis/session.h"
+#include "redis/tracking.h"
 
 #define AUDIENCE_BYTES_MAX (256 * 1024 * 1024) /* the memory for all subscriptions of a node */
 #define STEPS_PER_TELL     100                 /* handing a message to a subscriber takes about as long */
@@ -332,14 +334,6 @@ static bool hears_log(const struct subscription *subscription)
     return subscription->ticket != 0 && subscription->ticket <= subscription->session->sessions->census->confirmed;
 }
 
-static void disconnect(struct session *session, const char *reason)
-{
-    struct mailraft_error err;
-    error_raise(&err, &SERVER_ERROR, "%s", reason);
-    complaints_warn(&session->sessions->complaints, &err, "Closed the connection of client %s", session->peer);
-    queue_dismiss(session);
-}
-
 static void disconnect_all(struct sessions *sessions, uint64_t last_ticket, const char *reason)
 {
     for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
@@ -348,7 +342,7 @@ static void disconnect_all(struct sessions *sessions, uint64_t last_ticket, cons
             const struct subscription *each;
             LIST_FOREACH (each, &topic->subscriptions, in_topic)
                 if (each->ticket != 0 && each->ticket <= last_ticket && !each->session->closing)
-                    disconnect(each->session, reason);
+                    session_disconnect(each->session, reason);
         }
 }
 
@@ -359,8 +353,10 @@ int64_t subscriptions_due_us(const struct sessions *sessions)
 
 void subscriptions_time_out(struct sessions *sessions, int64_t now_us)
 {
-    if (census_gives_up(sessions, now_us))
-        disconnect_all(sessions, sessions->census->confirmed, "it has subscribed, and no messages reach this node");
+    if (!census_gives_up(sessions, now_us))
+        return;
+    disconnect_all(sessions, sessions->census->confirmed, "it has subscribed, and no messages reach this node");
+    tracking_invalidate_all(sessions);
 }
 
 /* ---- Messages ---- */
@@ -387,7 +383,7 @@ static void tell(struct session *session, enum subscription_kind kind, struct te
     reply_put_bulk(out, delivery->channel.bytes, delivery->channel.size);
     reply_put_bulk(out, delivery->body.bytes, delivery->body.size);
     if (!queue_push(session, out))
-        disconnect(session, "too many messages wait behind its commands or answers");
+        session_disconnect(session, "too many messages wait behind its commands or answers");
 }
 
 static void tell_all(const struct topic *topic, enum subscription_kind kind, struct text name,
@@ -402,7 +398,7 @@ static void tell_all(const struct topic *topic, enum subscription_kind kind, str
 static void disconnect_costly(struct session *session)
 {
     if (!session->closing)
-        disconnect(session, "its patterns take too long to match");
+        session_disconnect(session, "its patterns take too long to match");
 }
 
 /* Delivers a message if a pattern matches. The pattern's newest subscriber pays for the match. If it cannot, it is

@@ -37,7 +37,8 @@ bool subscriptions_delay(struct session *session, struct text command);
 /* Returns how much work that was, in steps (allowance.h). */
 uint64_t subscriptions_take_report(struct sessions *sessions, const struct report *report);
 
-/* Returns when to call subscriptions_time_out(), which disconnects the subscribers if news has stopped arriving. */
+/* Returns when to call subscriptions_time_out(), which disconnects the subscribers and invalidates all caches
+ * if news has stopped arriving. */
 int64_t subscriptions_due_us(const struct sessions *sessions);
 void subscriptions_time_out(struct sessions *sessions, int64_t now_us);
 

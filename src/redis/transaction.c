@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
+#include "redis/tracking.h"
 
 #define WATCHED_LATELY 256 /* keys among which WATCH looks for one that is watched already */
 
@@ -452,6 +453,8 @@ static void put_command(struct store_request *request, const struct transaction 
         store_request_op(request, STORE_LITERAL, arguments, 1);
     else
         store_request_op(request, queued->command->op, arguments + 1, queued->count - 1);
+    if (!queued->is_literal && transaction->session->tracker != NULL)
+        tracking_note_keys(transaction->session, queued->command, arguments, queued->count);
     memory_free(arguments);
 }
 

@@ -20,10 +20,13 @@ enum report_kind {
     REPORT_GAP,           /* a snapshot has skipped reports; never in a row */
     REPORT_WAKE,          /* subject: the id of a waiter that should ask again (waiters.h) */
 
-    /* Only after store_report_changes(). body: the number of the database (u8), and an enum key_event (u8). */
+    /* Only after store_report_changes(). body: the number of the database (u8), an enum key_event (u8), and the index
+     * of the entry (u64). That is 0 unless one client's command has made the change by itself. */
     REPORT_CHANGED, /* subject: the name of a key */
     REPORT_FLUSHED  /* subject: how many keys the database had (u64) */
 };
+
+#define CHANGE_INDEX_AT 2
 
 struct report {
     enum report_kind kind;
@@ -47,6 +50,7 @@ struct news {
     struct mailraft_buffer *out; /* NULL: nobody listens, or no entry is being applied */
     char events[24];             /* the letters of notify-keyspace-events, with A spelled out */
     bool has_changes;            /* the present entry's changes are reported */
+    uint64_t command_index;      /* of the entry, while its command runs outside of a trial; otherwise 0 */
     uint64_t matched;            /* channels.c: how far this node has used up its steps for counting receivers */
 };
 

@@ -172,7 +172,8 @@ static void put_work_error(const struct store_contents *contents, struct mailraf
 
 static void report_change(const struct store *store, enum key_event event, size_t database, const struct key *key)
 {
-    uint8_t body[] = {(uint8_t)database, (uint8_t)event}, count[sizeof(uint64_t)];
+    uint8_t body[CHANGE_INDEX_AT + sizeof(uint64_t)] = {(uint8_t)database, (uint8_t)event}, count[sizeof(uint64_t)];
+    bytes_put_u64(body + CHANGE_INDEX_AT, event != KEY_EXPIRED ? store->news.command_index : 0);
     bytes_put_u64(count, keyspace_count(databases_at(store->databases, database)));
     struct text subject = key != NULL ? key_name(key) : (struct text){count, sizeof count};
     news_put(&store->news,
@@ -412,8 +413,9 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
         put_read_error(out, &contents);
     } else if ((contents.flags & STORE_TRIED) == 0) {
         struct store_call call = call_for(store, &contents, entry->time_us, out);
-        call.index = entry->index;
+        call.index = store->news.command_index = entry->index;
         run(store, &contents, &call);
+        store->news.command_index = 0;
     } else if (still_holds(store, &contents, entry->index)) {
         repeat_trial(store, &contents, entry->index);
     } else {

@@ -485,6 +485,7 @@ static void desk_open(void)
                                          .memory_bytes_max = MEMORY_MAX,
                                          .connections_max = CLIENTS_MAX,
                                          .flight_bytes_max = 16 * 1024,
+                                         .tracking_bytes_max = 4096,
                                          .password = password,
                                          .debug_commands = true};
 

@@ -396,6 +396,7 @@ void desk_open_unconnected(void)
                                          .leader_timeout_us = DESK_OUTAGE_US,
                                          .request_bytes_max = DESK_REQUEST_MAX,
                                          .flight_bytes_max = DESK_FLIGHT_MAX,
+                                         .tracking_bytes_max = 4096,
                                          .connections_max = CLIENTS_MAX};
     char name[] = "/tmp/desk.XXXXXX";
     desk.file = mkstemp(name);
