@@ -9,6 +9,8 @@
 #include "base/memory.h"
 #include "storage/snapshot.h"
 
+#define MARGIN_BYTES (1024 * 1024) /* archive_give_way() keeps this much free for the node's small files */
+
 /* Returns the folder that has log/ and snapshot/ in it. */
 static const char *root_of(const char *data_dir, bool is_retired, char root[DISK_PATH_MAX])
 {
@@ -156,11 +158,14 @@ static uint64_t size_of(const struct archive *archive, struct archive_file file)
     return is_known ? size : 0;
 }
 
-static uint64_t retired_bytes(const struct archive *archive, const struct archive_files *files)
+/* Notes the size of each retired file, because another thread may remove it first. Returns the sum. */
+static uint64_t measure_retired(const struct archive *archive, const struct archive_files *files)
 {
     uint64_t bytes = 0;
-    for (size_t i = 0; i < files->count; i++)
-        bytes += files->list[i].is_retired ? size_of(archive, files->list[i]) : 0;
+    for (size_t i = 0; i < files->count; i++) {
+        files->list[i].bytes = files->list[i].is_retired ? size_of(archive, files->list[i]) : 0;
+        bytes += files->list[i].bytes;
+    }
     return bytes;
 }
 
@@ -194,7 +199,7 @@ static bool has_room(const char *data_dir, uint64_t bytes, uint64_t needed_bytes
 static void remove_oldest(const struct archive *archive, struct archive_limits limits, uint64_t needed_bytes)
 {
     const struct archive_files *snapshots = &archive->snapshots, *segments = &archive->segments;
-    uint64_t bytes = retired_bytes(archive, snapshots) + retired_bytes(archive, segments);
+    uint64_t bytes = measure_retired(archive, snapshots) + measure_retired(archive, segments);
     size_t snapshot = next_retired(snapshots, 0), segment = next_retired(segments, 0);
     while (snapshot < snapshots->count || segment < segments->count) {
         bool has_base = snapshot < snapshots->count;
@@ -206,10 +211,9 @@ static void remove_oldest(const struct archive *archive, struct archive_limits l
             return;
         struct archive_file file = is_segment ? segments->list[segment++] : snapshots->list[snapshot++];
         char path[DISK_PATH_MAX];
-        struct mailraft_error ignored;
-        uint64_t size = size_of(archive, file);
-        if (disk_unlink(path_of(archive->data_dir, file, path), &ignored))
-            bytes -= size < bytes ? size : bytes;
+        struct mailraft_error err;
+        if (disk_unlink(path_of(archive->data_dir, file, path), &err) || err.os_errno == ENOENT)
+            bytes -= file.bytes;
         snapshot = next_retired(snapshots, snapshot);
         segment = next_retired(segments, segment);
     }
@@ -227,4 +231,11 @@ void archive_trim(const char *data_dir, struct archive_limits limits, uint64_t n
 void archive_clear(const char *data_dir)
 {
     archive_trim(data_dir, (struct archive_limits){.age_us = 0}, 0);
+}
+
+void archive_give_way(const char *data_dir, uint64_t write_bytes)
+{
+    uint64_t needed_bytes = write_bytes + MARGIN_BYTES;
+    if (disk_space(data_dir) < needed_bytes)
+        archive_trim(data_dir, (struct archive_limits){INT64_MAX, UINT64_MAX}, needed_bytes);
 }

@@ -10,7 +10,7 @@
  * Trimming:  removes the oldest files. A snapshot goes before the segments behind it, which are useless without it.
  * Room:      the archive takes at most half of the space that the log and the next snapshot leave.
  * Errors:    a file that cannot be removed stays, and is tried again later.
- * Threads:   any thread may retire files. One thread trims. Other processes may read meanwhile. */
+ * Threads:   any thread may retire or trim files. Other processes may read meanwhile. */
 #ifndef STORAGE_ARCHIVE_H
 #define STORAGE_ARCHIVE_H
 
@@ -33,12 +33,16 @@ bool archive_retire(const char *data_dir, const char *path, struct mailraft_erro
 void archive_trim(const char *data_dir, struct archive_limits limits, uint64_t needed_bytes);
 void archive_clear(const char *data_dir); /* removes all retired files */
 
+/* Trims the archive if a write of this size would nearly fill the disk. Otherwise it costs one call of the disk. */
+void archive_give_way(const char *data_dir, uint64_t write_bytes);
+
 /* ---- Finding files ---- */
 
 struct archive_file {
     uint64_t number; /* of a segment, or the index of a snapshot */
     raft_term term;  /* of a snapshot; 0: it is a segment */
     bool is_retired; /* when it was listed */
+    uint64_t bytes;  /* only trimming fills this in */
 };
 
 struct archive_files {

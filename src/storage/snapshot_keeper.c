@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/thread.h"
+#include "storage/archive.h"
 #include "storage/transcoder.h"
 
 /* A transfer that has not moved for this long is given up, because its file takes space on the disk. */
@@ -97,6 +98,7 @@ static bool write_portion(struct snapshot_keeper *keeper, struct letter *letter,
 {
     char path[DISK_PATH_MAX];
     temporary_path(keeper, SNAPSHOT_WRITING, path);
+    archive_give_way(keeper->data_dir, letter->portion.bytes.size);
     if (letter->portion.snapshot != NULL) {
         keeper->written = letter->portion.snapshot;
         letter->portion.snapshot = NULL;
@@ -197,6 +199,7 @@ static void publish_received(struct snapshot_keeper *keeper)
 
 static bool write_part(struct snapshot_keeper *keeper, const struct part *part, struct mailraft_error *err)
 {
+    archive_give_way(keeper->data_dir, part->bytes.size);
     if (part->offset == 0 && !(is_same(&keeper->received, part) && keeper->received.offset > 0) &&
         !begin_receiving(keeper, part, err))
         return false;
@@ -339,6 +342,8 @@ static bool convert_part(struct snapshot_keeper *keeper, struct sent *sent, stru
 static bool fetch_part(struct snapshot_keeper *keeper, struct fetch *fetch, struct mailraft_error *err)
 {
     struct sent *sent = find_fetched(keeper, fetch->transfer);
+    if (fetch->offset == 0 && fetch->converter != NULL && sent->snapshot.index > 0)
+        return error_raise(err, &SERVER_ERROR, "this node is sending %d files already; try again later", FETCHED_MAX);
     if (fetch->offset == 0) {
         stop_sending(sent);
         sent->transfer = fetch->transfer;
@@ -361,8 +366,19 @@ static bool fetch_part(struct snapshot_keeper *keeper, struct fetch *fetch, stru
     return true;
 }
 
+static void end_fetch(struct snapshot_keeper *keeper, uint64_t transfer)
+{
+    struct sent *sent = find_fetched(keeper, transfer);
+    if (sent->transfer == transfer)
+        stop_sending(sent);
+}
+
 static void answer_fetch(struct snapshot_keeper *keeper, const struct letter *request)
 {
+    if (request->fetch.asker == NULL) {
+        end_fetch(keeper, request->fetch.transfer);
+        return;
+    }
     struct mailraft_error err;
     struct letter *letter = letter_new(LETTER_FETCHED);
     letter->number = request->number;

@@ -14,6 +14,9 @@
  *            sending a snapshot after a newer one has replaced it.
  * Fetched:   keeper_fetch() does the same for a client, and is answered by a LETTER_FETCHED. Each transfer has an
  *            open file of its own, because two snapshots may have the same index and yet differ in their bytes.
+ *            If all places are taken, a new transfer with a converter is refused, and any other one displaces the
+ *            idlest. A fetch without an asker ends its transfer, and gets no answer.
+ * Room:      old files of the archive (archive.h) are removed before a snapshot would fill the disk.
  * Scrub:     each LETTER_SCRUB checks the next portions of the newest snapshot, past the kernel's cache, and comes back
  *            as a LETTER_SCRUBBED. The check is done as soon as a newer snapshot has replaced the file.
  * Stalled:   a transfer in either direction is given up after a minute without a part.

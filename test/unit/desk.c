@@ -177,6 +177,8 @@ static void on_ask(void *context, struct letter_list *letters)
             put("STATUS");
         } else if (letter->kind == LETTER_SAVE_WANTED) {
             put("SAVE %llu", (unsigned long long)letter->index);
+        } else if (letter->kind == LETTER_FETCH && letter->number == 0) {
+            put("END OF FETCH");
         } else if (letter->kind == LETTER_FETCH) {
             put("FETCH %llu", (unsigned long long)letter->fetch.offset);
         } else if (letter->kind == LETTER_ADMIN) {

@@ -1,4 +1,6 @@
 /* BGSAVE, SAVE, LASTSAVE, RAFT BACKUP and RAFT FETCH. */
+#include <string.h>
+
 #include "base/bytes.h"
 #include "unit/desk.h"
 
@@ -129,6 +131,17 @@ Test(saving, raft_fetch_waits_until_the_client_has_read_the_last_part)
     desk_pass(LOOK_US);
     cr_assert_str_eq(client_hears(client), "$4\r\nSNAP\r\n");
     cr_assert_str_eq(desk_asked(), "FETCH 4");
+}
+
+Test(saving, the_keeper_learns_that_a_client_has_left_during_sync)
+{
+    client_says(client, "REPLCONF capa eof rdb-only 1\r\nSYNC\r\n");
+    name_index(0, 41);
+    write_snapshot(41);
+    cr_assert_not_null(strstr(desk_asked(), "FETCH 0"));
+    client_close(client);
+    desk_pass(LOOK_US);
+    cr_assert_str_eq(desk_asked(), "END OF FETCH");
 }
 
 Test(saving, save_is_not_allowed_in_a_transaction)

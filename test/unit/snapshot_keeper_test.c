@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "check.h"
 #include "sim/sim.h"
+#include "storage/archive.h"
 #include "storage/snapshot.h"
 
 #define LEADER   SIM_DATA_DIR "/leader"
@@ -20,6 +21,8 @@ static struct scene {
     void (*play)(void);
     struct pile *server, *applier;
     struct snapshot_keeper *leader, *follower;
+    const struct snapshot_converter *converter; /* for fetch() */
+    int conversions;                            /* that have begun, and not ended */
 } scene;
 
 static struct snapshot_keeper *start(const char *data_dir)
@@ -246,12 +249,37 @@ Test(snapshot_keeper, a_snapshot_goes_to_a_follower_in_parts_and_is_checked_ther
     play(send);
 }
 
+static void give_way(void)
+{
+    struct archive_limits limits = {INT64_MAX, UINT64_MAX};
+    struct mailraft_error err;
+    cr_assert(disk_make_folder(LEADER "/log", &err) && disk_make_folder(FOLLOWER "/log", &err));
+    cr_assert(archive_prepare(LEADER, limits) && archive_prepare(FOLLOWER, limits));
+    save(5);
+    save(6);
+    sim_disk_put(scene.sim, 1, FOLLOWER "/history/log/00000001.seg", 0, "old", 3);
+    struct part part = read_part(6, 0);
+    cr_assert(exists(LEADER "/history", 5));
+    sim_disk_fill(scene.sim, 1, true);
+    give(7, 100, true, NULL);
+    cr_assert(!is_written() && !is_saved(7)); /* the simulated disk stays full */
+    cr_assert(exists(LEADER, 6) && !exists(LEADER "/history", 5));
+    keeper_save_part(scene.follower, &part);
+    cr_assert_not(is_saved(6));
+    cr_assert_not(sim_disk_exists(scene.sim, 1, FOLLOWER "/history/log/00000001.seg"));
+}
+
+Test(snapshot_keeper, the_archive_gives_way_to_a_snapshot_that_is_written_or_received)
+{
+    play(give_way);
+}
+
 /* ---- On the way to a client ---- */
 
 /* Returns the size of a part, or -1 if it was refused. */
 static long fetch(uint64_t transfer, uint64_t offset)
 {
-    keeper_fetch(scene.leader, 77, &(struct fetch){.transfer = transfer, .offset = offset, .asker = scene.server});
+    keeper_fetch(scene.leader, 77, &(struct fetch){transfer, offset, scene.server, .converter = scene.converter});
     struct letter *letter = expect(scene.server, LANE_INNER, LETTER_FETCHED);
     long size = letter->fetch.failure != NULL ? -1 : (long)letter->fetch.bytes.size;
     cr_assert_eq(letter->number, 77);
@@ -280,4 +308,45 @@ static void fetch_while_replaced(void)
 Test(snapshot_keeper, a_client_keeps_its_file_while_another_one_replaces_it)
 {
     play(fetch_while_replaced);
+}
+
+static void *begin_copy(void)
+{
+    scene.conversions++;
+    return NULL;
+}
+
+static bool copy(void *state, const uint8_t *bytes, size_t size, bool last, struct mailraft_buffer *out,
+                 struct mailraft_error *err)
+{
+    (void)state, (void)last, (void)err;
+    mailraft_buffer_put(out, bytes, size);
+    return true;
+}
+
+static void end_copy(void *state)
+{
+    (void)state;
+    scene.conversions--;
+}
+
+static void convert_five(void)
+{
+    static const struct snapshot_converter COPIER = {begin_copy, copy, end_copy};
+    scene.converter = &COPIER;
+    save(5);
+    for (uint64_t transfer = 1; transfer <= 4; transfer++)
+        cr_assert_eq(fetch(transfer, 0), SNAPSHOT_PART_BYTES);
+    cr_assert_eq(fetch(5, 0), -1);
+    keeper_fetch(scene.leader, 0, &(struct fetch){.transfer = 5});
+    keeper_fetch(scene.leader, 0, &(struct fetch){.transfer = 2});
+    cr_assert_eq(fetch(2, 1), -1, "it has ended");
+    cr_assert_eq(scene.conversions, 3);
+    cr_assert_eq(fetch(5, 0), SNAPSHOT_PART_BYTES);
+    cr_assert_gt(fetch(1, 1), 0);
+}
+
+Test(snapshot_keeper, a_fifth_conversion_is_refused_until_a_client_has_left)
+{
+    play(convert_five);
 }
