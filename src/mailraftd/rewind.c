@@ -308,6 +308,17 @@ static bool reach_moment(struct rewinding *work)
                        work->archive.data_dir);
 }
 
+/* The node may have been idle since its last entry. But it may also have been down or cut off, or have a damaged log. */
+static void warn_if_history_ends_early(const struct rewinding *work)
+{
+    char time[TIME_TEXT_MAX];
+    if (work->before_us != INT64_MAX && !work->is_reached)
+        fprintf(stderr,
+                "mailraftd: warning: this node's history ends at %s, before that time. If the cluster has written "
+                "since, the backup lacks those writes\n",
+                format_time(wall_us_of(&work->state.head), time));
+}
+
 static bool write_backup(struct rewinding *work, const char *path)
 {
     char time[TIME_TEXT_MAX];
@@ -320,9 +331,11 @@ static bool write_backup(struct rewinding *work, const char *path)
     head->written_us = wall_us_of(head);
     good = good && rebuild_write(&work->state, draft.temporary, work->err) && draft_publish(&draft, work->err);
     draft_close(&draft);
-    if (good)
-        printf("%s: good backup index=%" PRIu64 " time=%s\n", path, head->index, format_time(wall_us_of(head), time));
-    return good;
+    if (!good)
+        return false;
+    warn_if_history_ends_early(work);
+    printf("%s: good backup index=%" PRIu64 " time=%s\n", path, head->index, format_time(wall_us_of(head), time));
+    return true;
 }
 
 bool rewind_write(const struct rewind_settings *settings, const char *path, struct mailraft_error *err)
