@@ -5,6 +5,7 @@
 #   kubectl apply -f kubernetes.yaml
 #
 # Clients connect to mailraft:6379. Sentinel clients in another namespace need full host names in "client".
+# A pod without a leader refuses that port. To ask it all the same, use its port 6380.
 #
 # Begin a rolling update only while all pods are ready: Kubernetes stops the last pod first, whatever the others do.
 #
@@ -19,6 +20,7 @@ data:
     {
         "data_dir": "/var/lib/mailraft",
         "history_ms": 86400000,
+        "refuse_without_leader": true,
         "requirepass": {"file": "password"},
         "cluster": {
             "name": "mailraft",
@@ -32,7 +34,8 @@ data:
                  "admin": "mailraft-3.mailraft-nodes:8101"}
             ]
         },
-        "listen": {"peer": "0.0.0.0:7101", "client": "0.0.0.0:6379", "admin": "0.0.0.0:8101"}
+        "listen": {"peer": "0.0.0.0:7101", "client": "0.0.0.0:6379", "operator": "0.0.0.0:6380",
+                   "admin": "0.0.0.0:8101"}
     }
 ---
 apiVersion: v1

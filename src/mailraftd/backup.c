@@ -43,8 +43,11 @@ static bool take_config(struct client_settings *client, const struct config *con
 {
     const struct members *members = &config->node.members;
     const struct tls_port *port = &config->service.clients.port;
-    if (client->address.port == 0)
+    if (client->address.port == 0) {
         client->address = members->list[members_find(members, config->node.id)].client;
+        /* Only the port is taken. The host of listen.operator could mean another node on the machine that we run on. */
+        client->second_port = config->service.clients.listen_operator.port;
+    }
     if (port->used && client->authorities == NULL)
         client->authorities = config->tls_files.authorities;
     if (port->used && port->checks_others && client->certificate == NULL && client->key == NULL) {

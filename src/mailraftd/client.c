@@ -200,17 +200,30 @@ static bool log_in(struct node_client *client, struct mailraft_error *err)
     return good;
 }
 
-bool client_connect(struct node_client *client, struct mailraft_error *err)
+static bool call(struct node_client *client, const struct address *address, int64_t wait_us, struct mailraft_error *err)
 {
-    int wait_s = client->settings.timeout_s < CONNECT_S ? client->settings.timeout_s : CONNECT_S;
-    int64_t wait_us = (int64_t)wait_s * 1000000;
     struct resolved resolved;
-    if (!resolve(&client->settings.address, &(struct patience){.deadline_us = clock_now_us() + wait_us}, &resolved,
-                 err))
+    if (!resolve(address, &(struct patience){.deadline_us = clock_now_us() + wait_us}, &resolved, err))
         return false;
     for (int i = 0; i < resolved.count && client->stream == NULL; i++)
         client->stream = stream_connect(&resolved.list[i], clock_now_us() + wait_us, NULL, err);
-    if (client->stream == NULL)
+    return client->stream != NULL;
+}
+
+/* If both ports fail, the error is that of the first. */
+static bool call_either(struct node_client *client, int64_t wait_us, struct mailraft_error *err)
+{
+    struct address second = client->settings.address;
+    struct mailraft_error ignored;
+    second.port = client->settings.second_port;
+    return call(client, &client->settings.address, wait_us, err) ||
+           (second.port != 0 && call(client, &second, wait_us, &ignored));
+}
+
+bool client_connect(struct node_client *client, struct mailraft_error *err)
+{
+    int wait_s = client->settings.timeout_s < CONNECT_S ? client->settings.timeout_s : CONNECT_S;
+    if (!call_either(client, (int64_t)wait_s * 1000000, err))
         return false;
     limit_silence(client, wait_s);
     client->io = BIO_new_socket(stream_fd(client->stream), BIO_NOCLOSE);

@@ -6,7 +6,7 @@
 #include "check.h"
 #include "cluster/cluster.h"
 
-#define PORT_COUNT 18 /* three for each of six machines */
+#define PORT_COUNT 24 /* four for each of six machines */
 
 TestSuite(recipes, .timeout = 300);
 

@@ -275,6 +275,8 @@ static void configure(struct service_settings *settings, const struct node_setti
     *settings = (struct service_settings){
         .sessions = {.id = node->id,
                      .members = node->members,
+                     .present_as = the_sim->guides_clients ? PRESENT_CLUSTER : PRESENT_STANDALONE,
+                     .refuse_without_leader = the_sim->guides_clients,
                      .client_timeout_us = the_sim->client_timeout_us,
                      .leader_timeout_us = 2 * node->election_timeout_max_us,
                      .script_timeout_us = SCRIPT_US_MAX,
@@ -295,6 +297,15 @@ static void configure(struct service_settings *settings, const struct node_setti
     settings->sessions.client.port = settings->clients.listen.port = 6400;
 }
 
+/* Gives each member an address for clients, so that they can be told of it. */
+static void guide_clients(struct node_settings *node)
+{
+    for (int i = 0; i < node->members.count; i++) {
+        node->members.list[i].client = node->members.list[i].peer;
+        node->members.list[i].client.port = 6400;
+    }
+}
+
 void sim_serve(struct sim *sim, int64_t client_timeout_us)
 {
     sim->serving = true;
@@ -306,6 +317,8 @@ void serving_begin(struct life *life)
     struct node_settings *node = &life->machine->settings;
     struct service_settings settings;
 
+    if (the_sim->guides_clients)
+        guide_clients(node);
     configure(&settings, node);
     life->service = service_new(&settings);
     if (the_sim->work_max != 0)

@@ -70,6 +70,10 @@ static void await_news(struct clients *clients)
 
 void clients_ring(struct clients *clients, struct cable *cable)
 {
+    if (clients->calls.refuses != NULL && clients->calls.refuses(clients->calls.context)) {
+        cable_hang_up(cable);
+        return;
+    }
     struct connection *connection = memory_new(sizeof *connection);
     struct connection **end = &clients->first;
 

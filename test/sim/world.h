@@ -381,6 +381,7 @@ struct sim {
     bool counting;             /* new lives have a counter machine and a client */
     bool serving;              /* new lives have the key-value service */
     int64_t client_timeout_us; /* for that service */
+    bool guides_clients;       /* it presents itself as a Redis Cluster, and has refuse_without_leader */
     bool has_filled_a_disk;
     int64_t refused_us; /* when a leader last had a reason to leave no entry for a command */
     bool slow_scripts;  /* a trial may take longer than an election */

@@ -94,3 +94,33 @@ Test(door, stays_closed_if_one_address_is_taken)
     cr_assert_str_eq(err.message, expected);
     close(taken);
 }
+
+/* Returns the errno of binding or connecting a new socket to the door's port, or 0. */
+static int attempt(bool binds)
+{
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    struct sockaddr_in at = loopback(address.port);
+    cr_assert_eq(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
+    int result = binds ? bind(fd, (struct sockaddr *)&at, sizeof at) : connect(fd, (struct sockaddr *)&at, sizeof at);
+    int error = result == 0 ? 0 : errno;
+    close(fd);
+    return error;
+}
+
+Test(door, keeps_its_port_while_it_refuses)
+{
+    cr_assert(open_at(POST_MANY_HOST), "%s", err.message);
+    for (int round = 0; round < 2; round++) {
+        knock_at("127.0.0.1"); /* leaves a connection in TIME_WAIT */
+        int waiting = plain_connect(address.port);
+        await_readable(door.fd);
+        door_refuse(&door);
+        await_close(waiting);
+        close(waiting);
+        cr_assert_eq(attempt(false), ECONNREFUSED);
+        cr_assert_eq(attempt(true), EADDRINUSE);
+        cr_assert(door_admit(&door, 8, &err), "%s", err.message);
+    }
+    knock_at("127.0.0.1");
+    door_close(&door);
+}

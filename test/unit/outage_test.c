@@ -150,3 +150,58 @@ Test(outage, begins_at_once_on_a_node_that_is_not_a_member)
     cr_assert_str_eq(client_hears(later), "-MASTERDOWN no leader answers this node\r\n"
                                           "-CLUSTERDOWN this node is not a member; not executed\r\n");
 }
+
+/* ---- Refusing ---- */
+
+static bool refuses(void)
+{
+    return sessions_calls(desk_sessions()).refuses(desk_sessions());
+}
+
+static void allow_refusing(void)
+{
+    desk_sessions()->settings.refuse_without_leader = true;
+    desk_status(1, true);
+}
+
+Test(outage, refuses_nobody_by_default)
+{
+    begin();
+    cr_assert_not(refuses());
+}
+
+Test(outage, refuses_and_disconnects_clients_at_once_but_never_an_operator)
+{
+    allow_refusing();
+    struct client *client = client_open(), *owner = client_open();
+    sessions_calls(desk_sessions()).mark_operator(client_session(owner));
+    desk_tells(&(struct status){.view = 2, .role = "CANDIDATE", .leader_id = NO_ONE, .answered_us = clock_now_us()});
+    client_says(client, "GET a\r\n");
+    cr_assert_not(refuses(), "this may be an ordinary election");
+    desk_pass(2 * SECOND);
+    cr_assert(refuses());
+    cr_assert_str_eq(client_hears(client), REFUSED);
+    cr_assert(client_is_closing(client));
+    desk_pass(60 * SECOND);
+    cr_assert_str_eq(ask(owner, "PING\r\n"), DOWN);
+    desk_status(3, true);
+    cr_assert_not(refuses());
+    cr_assert_eq(desk_count_lines("Refusing clients: no leader answers this node level=warn"), 1);
+    cr_assert_eq(desk_count_lines("Accepting clients"), 1);
+}
+
+Test(outage, refuses_while_the_node_cannot_serve_for_another_reason)
+{
+    static const struct status HINDERED[] = {{.view = 2, .role = "FOLLOWER", .excluded = true},
+                                             {.view = 2, .role = "FOLLOWER", .parted = true},
+                                             {.view = 2, .role = "FOLLOWER", .holds_back = true}};
+    allow_refusing();
+    for (size_t i = 0; i < sizeof HINDERED / sizeof *HINDERED; i++) {
+        struct client *client = client_open();
+        desk_tells(&HINDERED[i]);
+        cr_assert(refuses(), "%zu", i);
+        cr_assert(client_is_closing(client), "%zu", i);
+        desk_status(3, true);
+        cr_assert_not(refuses(), "%zu", i);
+    }
+}
