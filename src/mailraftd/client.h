@@ -16,7 +16,7 @@
 struct client_settings { /* the texts are borrowed */
     struct address address;
     uint16_t second_port; /* of the same host, which is tried if `address` is not reached; 0: none */
-    const char *user;                             /* NULL: the default one */
+    const char *user;     /* NULL: the default one */
     const char *passwords[SECRET_VALUES_MAX + 1]; /* are tried in turn; NULL ends them */
     const char *authorities;                      /* a file in PEM; NULL: no TLS */
     const char *certificate, *key;                /* likewise; NULL: none is shown */

@@ -184,9 +184,9 @@ Test(cluster_commands, the_node_says_that_it_is_a_part_of_a_cluster)
 
 Test(cluster_commands, other_presentations_have_no_cluster)
 {
-    static const char *const LINES[] = {"CLUSTER SLOTS", "CLUSTER SHARDS",    "CLUSTER NODES",     "CLUSTER INFO",
-                                        "CLUSTER MYID",  "CLUSTER MYSHARDID", "CLUSTER KEYSLOT a", "CLUSTER REPLICAS a",
-                                        "CLUSTER HELP",  "ASKING"};
+    static const char *const LINES[] = {
+        "CLUSTER SLOTS",     "CLUSTER SHARDS",    "CLUSTER NODES",      "CLUSTER INFO", "CLUSTER MYID",
+        "CLUSTER MYSHARDID", "CLUSTER KEYSLOT a", "CLUSTER REPLICAS a", "CLUSTER HELP", "ASKING"};
     for (enum presentation each = PRESENT_STANDALONE; each <= PRESENT_REPLICAS; each++) {
         present_as(each);
         for (size_t i = 0; i < sizeof LINES / sizeof *LINES; i++)
