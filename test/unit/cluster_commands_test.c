@@ -53,11 +53,11 @@ static const char *identity(raft_id id)
     return identity_of(&desk_sessions()->settings, id, text);
 }
 
-static void replace(char *text, const char *part, const char *shorter)
+static void shorten_identity(char *text, raft_id id)
 {
-    for (char *at; (at = strstr(text, part)) != NULL;) {
-        memmove(at + strlen(shorter), at + strlen(part), strlen(at + strlen(part)) + 1);
-        memcpy(at, shorter, strlen(shorter));
+    for (char *at; (at = strstr(text, identity(id))) != NULL;) {
+        const char *rest = at + IDENTITY_TEXT_BYTES - 1;
+        memmove(at + sprintf(at, "ID%d", id), rest, strlen(rest) + 1);
     }
 }
 
@@ -71,7 +71,7 @@ static const char *heard(void)
             snprintf(words + strlen(words), sizeof words - strlen(words), "%s%.*s", words[0] != '\0' ? " " : "",
                      (int)strcspn(line, "\r"), line);
     for (raft_id id = 0; id <= 3; id++)
-        replace(words, identity(id), (char[]){'I', 'D', (char)('0' + id), '\0'});
+        shorten_identity(words, id);
     return words;
 }
 
