@@ -384,7 +384,11 @@ void queue_send(struct session *session)
         if (is_overtaken(exchange) && session->is_acting)
             return; /* no answer may leave during a step; the session sends again after it */
         if (is_overtaken(exchange)) {
-            give_up(exchange, false, "the leader's refusal was lost, and a later command may have been executed");
+            const char *reason = "the leader's refusal was lost, and a later command may have been executed";
+            if (exchange->was_dropped)
+                reason =
+                    "it could not run among the scripts of its pipeline, and a later command may have been executed";
+            give_up(exchange, false, reason);
             continue;
         }
         release(exchange);

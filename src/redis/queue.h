@@ -125,8 +125,8 @@ bool queue_is_full(const struct session *session);
 #define QUEUE_NAMESAKE "another cluster has the same name" /* why requests fail while status.holds_back is set */
 
 #define QUEUE_UNLOGGABLE                                                                                               \
-    "ERR the script's answer is too large for the log, which takes less than usual while disks are full. The script "  \
-    "was undone. The leader can run it for its own clients"
+    "ERR the script's answer is too large for the log, so the script was undone. The leader can run it for its own "   \
+    "clients"
 
 void queue_reply(struct sessions *sessions, struct letter *letter); /* LETTER_REPLY */
 void queue_time_out(struct exchange *exchange, int64_t now_us);     /* client_timeout_us have passed */

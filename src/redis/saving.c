@@ -19,8 +19,9 @@
 #include "resp/number.h"
 #include "store/exporter.h"
 
-#define LOOK_EVERY_US 10000    /* while a command waits */
-#define FETCH_US      60000000 /* how long the keeper may take for a part */
+#define LOOK_EVERY_US  10000 /* while a command waits */
+#define LOOKS_PER_SIGN 500
+#define FETCH_US       60000000 /* how long the keeper may take for a part */
 
 static const struct snapshot_status *newest(const struct session *session)
 {
@@ -56,10 +57,15 @@ static void look_again(struct session *session);
 static void look(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)bytes, (void)size;
-    if (newest(session)->ended == session->saves_before || newest(session)->asked)
-        session_await_time(session, clock_now_us() + LOOK_EVERY_US, look_again);
-    else
+    if (newest(session)->ended != session->saves_before && !newest(session)->asked) {
         answer(session);
+        return;
+    }
+    if (session->save_kind == SAVE_RDB && ++session->save_looks % LOOKS_PER_SIGN == 0) {
+        buffer_print(session_reply(session), "\n"); /* a sign of life, as from Redis */
+        queue_send_ahead(session);
+    }
+    session_await_time(session, clock_now_us() + LOOK_EVERY_US, look_again);
 }
 
 static void look_again(struct session *session)

@@ -184,6 +184,24 @@ static bool is_closed(struct sim *sim, void *context)
     return ((struct download *)context)->is_closed;
 }
 
+Test(archives, a_client_that_waits_long_for_rdb_gets_signs_of_life)
+{
+    static const char ASK[] = "REPLCONF capa eof rdb-only 1\r\nSYNC\r\n";
+    static const struct cable_calls CALLS = {take_bytes, take_end};
+    struct download download = {.size = 0};
+    struct sim *sim = open_cluster(3, 0, 0);
+    raft_id follower = sim_leader(sim) % 3 + 1;
+    write_many(sim, 3);
+    sim_run_us(sim, SECOND);
+    sim_disk_hang(sim, follower, true);
+    struct cable *cable = cable_open(sim, follower, &CALLS, &download);
+    cable_send(cable, ASK, strlen(ASK));
+    sim_run_us(sim, 12 * SECOND);
+    cr_assert_str_eq(download.bytes, "+OK\r\n\n\n");
+    cable_close(cable);
+    sim_free(sim);
+}
+
 Test(archives, a_follower_that_was_away_sends_all_acknowledged_writes_as_rdb)
 {
     static const char ASK[] = "REPLCONF capa eof rdb-only 1\r\nSYNC\r\n", HEAD[] = "+OK\r\n$EOF:";
