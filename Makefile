@@ -72,6 +72,8 @@ RELEASE        := 3e199b5
 RELEASE_FOLDER := .build/releases/$(RELEASE)
 FIRST_FOLDER   := .build/releases/cadd401
 CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/release_test.c),$(CLUSTER_TESTS))
+# client_table_test.c tests a text and other people's programs, which one run does well enough.
+CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/client_table_test.c),$(CLUSTER_TESTS))
 # The recipes and the real clients test texts and other people's programs. They add no race to those of the other tests.
 CLUSTER_TESTS  := $(filter-out $(if $(findstring thread,$(SANITIZE)),%/recipes_test.c %/real_clients_test.c),\
                     $(CLUSTER_TESTS))
@@ -87,7 +89,7 @@ RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev lib
                  lua-bitop-dev libssl-dev libhttp-parser-dev libsystemd-dev liblzf-dev util-linux
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm \
                   python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl \
-                  ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz
+                  ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-nrk-predis
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-dev openssl
 DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
 LINT_PACKAGES := clang-format clang-tidy cppcheck shellcheck pyflakes3 eslint
@@ -118,7 +120,7 @@ JOBS      = $(if $(findstring -j,$(MAKEFLAGS)),,-j$(shell nproc))
 .DELETE_ON_ERROR:
 .PHONY: all programs tests run check test test-unit test-sim test-cluster test-chaos sim sim-mutants chaos fuzz \
         fuzz-programs fuzz-corpus fuzz-seeds release-program lint packages bench clean install deb test-package \
-        test-failovers test-threads tests-with-threads help
+        test-failovers test-clients test-threads tests-with-threads help
 
 all: programs
 
@@ -190,6 +192,13 @@ test-failovers:
 	@$(MAKE_ALL) $(JOBS) programs $(B)/cluster
 	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay KILLS=$(or $(KILLS),1000) \
 	    test/run "failovers" $(B)/failovers.log $(B)/cluster --filter 'failovers/of_every_kind*'
+
+test-clients:
+	@bin/install-packages $(TEST_PACKAGES)
+	@$(MAKE_ALL) $(JOBS) programs $(B)/resolver.so
+	@test/cluster/clients/install .build/clients
+	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay RESOLVER=$(B)/resolver.so CLIENTS=.build/clients \
+	    test/run "client libraries" $(B)/clients.log test/cluster/clients/matrix $(if $(FILTER),'$(FILTER)')
 
 release-program:
 	@test/cluster/releases/build $(RELEASE) $(RELEASE_FOLDER)
@@ -290,7 +299,9 @@ $(B)/wrong/strings.o: src/store/strings.c $(B)/flags
 # A library that tests preload into mailraftd, to make its disk or name server fail or hang. It is built without a
 # sanitizer, because the program may already have one.
 $(B)/preload.so: test/cluster/preload.c $(B)/flags
-	$(CC) -std=c11 -D_GNU_SOURCE $(WARNINGS) -O2 -g -shared -fPIC -o $@ $<
+$(B)/resolver.so: test/cluster/clients/resolver.c $(B)/flags
+$(B)/preload.so $(B)/resolver.so:
+	$(CC) -std=c11 -D_GNU_SOURCE $(WARNINGS) -O2 -g -shared -fPIC -o $@ $(filter %.c,$^)
 
 $(B)/bench: $(call objects,$(filter-out test/bench/proposerd.c,$(wildcard test/bench/*.c))) $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) -lhiredis
@@ -467,6 +478,8 @@ help:
 	@echo '                          SEED=s repeats the faults of an earlier run.'
 	@echo 'make test-failovers       kill KILLS=n leaders (default: 1000), with pauses, partitions and broken connections'
 	@echo '                          in between. The clients of a living node must get every answer.'
+	@echo 'make test-clients         run each client library of the manual while its node is killed, silent or cut off.'
+	@echo '                          FILTER="ioredis/Sentinel/*" selects some.'
 	@echo 'make fuzz SECONDS=n       fuzz each target for n seconds (default: $(FUZZ_SECONDS)). TARGET=x selects one of:'
 	@echo '                          $(FUZZ_TARGETS)'
 	@echo 'make fuzz-corpus          fuzz each target for 3 seconds'
