@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/memory.h"
 #include "raft/compaction.h"
 #include "raft/lease.h"
 #include "raft/membership.h"
@@ -266,13 +267,36 @@ bool healing_objects(const struct server *server, const struct message *request)
     return !request->has_all && entry_id_is_behind(theirs, server->healing.standing.debt);
 }
 
+static bool announces_no_change(const struct configuration *configuration)
+{
+    return configuration->joining_id == 0 && configuration->leaving_id == 0;
+}
+
+/* Returns whether the newest CONFIG entry leaves the voters alone, and follows one that announces no change. That one
+ * is committed, because a leader appends no other before. */
+static bool keeps_voters(const struct server *server)
+{
+    const struct raft_log *log = &server->raft_log;
+    const struct configuration *newest = &server->configuration;
+    struct configuration *before = memory_new(sizeof *before);
+    struct mailraft_error ignored;
+    bool keeps = log->config_count > 1 && configuration_decode(log->configs[log->config_count - 2], before, &ignored) &&
+                 announces_no_change(before);
+    for (int i = 0; keeps && i < before->members.count; i++)
+        keeps = (before->suffrages[i] == VOTER) == configuration_has_voter(newest, before->members.list[i].id);
+    for (int i = 0; keeps && i < newest->members.count; i++)
+        keeps = (newest->suffrages[i] == VOTER) == configuration_has_voter(before, newest->members.list[i].id);
+    memory_free(before);
+    return keeps;
+}
+
 /* A change of the voters is announced by a CONFIG entry first (joining.h), and that entry needs both voters. */
 bool healing_has_all(const struct server *server)
 {
     const struct configuration *configuration = &server->configuration;
     return server->healing.standing.is_aligned && quorum_voters(server) == 2 && quorum_counts(server, server->self) &&
-           configuration->joining_id == 0 && configuration->leaving_id == 0 &&
-           configuration->index <= server_known_commit(server);
+           announces_no_change(configuration) &&
+           (configuration->index <= server_known_commit(server) || keeps_voters(server));
 }
 
 /* A leader that steps down because of damage has cut its log already. */

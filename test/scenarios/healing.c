@@ -5,6 +5,7 @@
 #include "scenarios/hands.h"
 #include "sim/platter.h"
 #include "sim/rot.h"
+#include "sim/world.h"
 #include "storage/snapshot.h"
 
 /* ---- Clusters ---- */
@@ -332,6 +333,29 @@ Test(healing, one_of_two_voters_still_knows_that_it_has_all_after_it_has_healed_
     kill_all(&trio);
     rot_entry(&trio, trio.leader, 1);
     cut_before_entry(&trio, trio.second, last);
+    restart_all(&trio);
+    expect_whole(&trio);
+    hands_close(trio.sim);
+}
+
+static bool has_open_config(struct sim *sim, void *id)
+{
+    const struct server *server = sim_server(sim, *(raft_id *)id);
+    return server != NULL && server->configuration.index > server_known_commit(server) &&
+           server->configuration.index <= server->raft_log.durable_index && server->leader_id != NO_ONE;
+}
+
+Test(healing, one_of_two_voters_has_all_although_a_new_memory_limit_is_not_known_to_be_committed)
+{
+    struct trio trio = trio_open(6, 2, with_large_files);
+    raft_index last = add(&trio, 3);
+    sim_kill(trio.sim, trio.second);
+    sim_machine(trio.sim, trio.second)->settings.memory_bytes_max = 1000000;
+    sim_restart(trio.sim, trio.second);
+    cr_assert(sim_run_until(trio.sim, SECOND, has_open_config, &trio.second));
+    sim_kill(trio.sim, trio.leader);
+    kill_all(&trio);
+    cut_before_entry(&trio, trio.leader, last - 1);
     restart_all(&trio);
     expect_whole(&trio);
     hands_close(trio.sim);
