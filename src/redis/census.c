@@ -7,6 +7,7 @@
 #include "redis/errand.h"
 #include "redis/precedence.h"
 #include "redis/queue.h"
+#include "redis/tracking.h"
 
 #define ERRAND_BYTES_MAX (60 * 1024) /* the store takes this much even if the disks are nearly full */
 #define HEADS_BYTES      64          /* of an errand without changes, rounded up */
@@ -238,6 +239,7 @@ static bool take_probe(struct sessions *sessions, struct text answer)
         return true;
     precedence_settle_changes(sessions, census->ticket);
     confirm(sessions, census->ticket);
+    tracking_invalidate_all(sessions);
     return census->issued > census->ticket;
 }
 

@@ -11,7 +11,8 @@
  *            ones, which the store has accepted, only wait for their report.
  * Levels:    below FEATURE_TYPES the leader refuses the errand. That proves nothing, because a deposed leader may
  *            refuse it, too. So the next errand is a *probe*: a query of that level, which only the true leader
- *            answers. Its refusal confirms all earlier tickets, because nobody can publish yet.
+ *            answers. Its refusal confirms all earlier tickets, because nobody can publish yet. But keys can change,
+ *            and a probe does not prove that entries reach this node. So it invalidates all caches (tracking.h).
  * Threads:   the clients' thread. */
 #ifndef REDIS_CENSUS_H
 #define REDIS_CENSUS_H

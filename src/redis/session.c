@@ -235,6 +235,8 @@ static bool may_take(struct session *session, struct text name)
 
 static void refuse_too_large(struct session *session)
 {
+    if (session->tracker != NULL)
+        tracking_pass_command(session, NULL);
     queue_begin_step(session, NULL);
     reply_put_error(session_reply(session), "ERR the request is too large; max_request_bytes is %zu",
                     session->sessions->settings.request_bytes_max);

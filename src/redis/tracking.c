@@ -147,7 +147,7 @@ static void invalidate_key(struct tracker *tracker, struct text name, raft_index
         add_due(tracker, head, name);
 }
 
-void tracking_invalidate_all(struct sessions *sessions)
+static void invalidate_caches(struct sessions *sessions)
 {
     struct tracking *tracking = sessions->tracking;
     struct tracker *tracker;
@@ -201,7 +201,7 @@ uint64_t tracking_take_report(struct sessions *sessions, const struct report *re
 {
     struct tracking *tracking = sessions->tracking;
     if (report->kind == REPORT_FLUSHED) {
-        tracking_invalidate_all(sessions);
+        invalidate_caches(sessions);
         return STEPS_PER_CHANGE * tracking->numbers.tally.count;
     }
     raft_index index = bytes_get_u64(report->body.bytes + CHANGE_INDEX_AT);
@@ -384,6 +384,16 @@ static void send_due(struct tracker *tracker)
         tracker->due.size -= at;
         tracker->last_due_at -= at;
     }
+}
+
+/* Answers may take long when this node is in trouble. So a tracker that waits for some is told twice. */
+void tracking_invalidate_all(struct sessions *sessions)
+{
+    struct tracker *tracker;
+    invalidate_caches(sessions);
+    LIST_FOREACH (tracker, &sessions->tracking->all, in_all)
+        if (!has_turn(tracker->session, (struct invalidation){.behind = tracker->session->last_number}))
+            send_message(tracker, NULL, 0);
 }
 
 void tracking_send(struct sessions *sessions)

@@ -10,7 +10,8 @@
  *            Otherwise the client would cache an answer whose key is not tracked any more.
  * Own write: the leader may answer before this node applies. So a write invalidates its session's own keys at once.
  * Doubt:     if changes may be missing, the whole cache is invalidated: when this node loads a snapshot, has no leader
- *            (outage.h), or gets no entries (census.h). A tracker that cannot be told anything is disconnected.
+ *            (outage.h), or gets no entries (census.h). That happens at once, and again behind the answers that are
+ *            under way. A tracker that cannot be told anything is disconnected.
  * Memory:    if the tables exceed tracking_bytes_max, random keys are invalidated. A tracker that leaves, or whose
  *            whole cache is invalidated, gives up its number. Its keys stay until they change, or are drawn.
  * Threads:   the clients' thread. */
@@ -70,7 +71,8 @@ void tracking_add_prefix(struct session *session, struct text prefix);
 
 /* ---- For the requests of a tracker ---- */
 
-void tracking_pass_command(struct session *session, const struct command *command); /* before each one is carried out */
+/* Call it before each request is carried out or refused. command: NULL if it names none. */
+void tracking_pass_command(struct session *session, const struct command *command);
 
 /* Notes the keys of a command of the store. Call it in the step that asks the store, and after asking. */
 void tracking_note_keys(struct session *session, const struct command *command, const struct text *words, size_t count);
@@ -82,7 +84,7 @@ void tracking_note_entry(struct session *session, raft_index index); /* it holds
 /* Takes a REPORT_CHANGED or REPORT_FLUSHED. Returns how much work that was, in steps (allowance.h). */
 uint64_t tracking_take_report(struct sessions *sessions, const struct report *report);
 
-void tracking_invalidate_all(struct sessions *sessions);
+void tracking_invalidate_all(struct sessions *sessions); /* because changes may be missing */
 void tracking_send(struct sessions *sessions); /* the invalidations whose turn has come; at the end of a round */
 
 #endif

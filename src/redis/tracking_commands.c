@@ -154,7 +154,9 @@ void run_client_caching(struct session *session, const struct text *arguments, s
                         "ERR CLIENT CACHING %s is only valid when tracking is enabled in %s mode.",
                         is_yes ? "YES" : "NO", is_yes ? "OPTIN" : "OPTOUT");
     } else {
-        tracker->caching = CACHING_NEXT;
+        /* EXEC notes all its keys at the end. So a NO in a transaction would also hit the reads before it. */
+        if (is_yes || session->command->run == run_client_caching)
+            tracker->caching = CACHING_NEXT;
         reply_put_simple(session_reply(session), "OK");
     }
 }

@@ -145,6 +145,23 @@ Test(tracking, client_caching_counts_for_the_next_command_or_transaction)
     cr_assert_str_eq(client_hears(out), OF("b"));
 }
 
+Test(tracking, client_caching_no_never_reaches_a_read_that_the_client_caches)
+{
+    char large[DESK_REQUEST_MAX + 100];
+    struct client *client = tracker("OPTOUT");
+    client_says(client, "MULTI\r\nGET a\r\nCLIENT CACHING NO\r\nGET x\r\nEXEC\r\n");
+    desk_applies(questions++, "*0\r\n");
+    read_value(client, "GET b\r\n");
+    snprintf(large, sizeof large, "CLIENT CACHING NO\r\n*2\r\n$3\r\nGET\r\n$%d\r\n%0*d\r\n", DESK_REQUEST_MAX,
+             DESK_REQUEST_MAX, 0);
+    client_says(client, large);
+    cr_assert_not_null(strstr(client_hears(client), "too large"));
+    read_value(client, "GET c\r\n");
+    for (char key[] = "a"; *key <= 'c'; ++*key)
+        change(key);
+    cr_assert_str_eq(client_hears(client), OF("a") OF("b") OF("c"));
+}
+
 Test(tracking, the_keys_of_a_script_are_tracked)
 {
     struct client *client = tracker("");
@@ -187,6 +204,17 @@ Test(tracking, a_flush_a_gap_an_outage_and_silence_invalidate_everything)
     desk_status(2, false);
     desk_pass(2 * DESK_OUTAGE_US);
     cr_assert_str_eq(client_hears(client), OF_ALL);
+}
+
+Test(tracking, doubt_does_not_wait_for_answers_and_covers_them_too)
+{
+    struct client *client = tracker("");
+    read_value(client, "GET a\r\n");
+    client_says(client, "GET b\r\n");
+    hand_over(letter_new(LETTER_NEWS));
+    cr_assert_str_eq(client_hears(client), OF_ALL);
+    desk_reads(1, VALUE);
+    cr_assert_str_eq(client_hears(client), VALUE OF_ALL);
 }
 
 Test(tracking, a_full_table_invalidates_the_keys_that_it_drops)
