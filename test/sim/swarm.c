@@ -128,6 +128,8 @@ static void proposal_fire(struct event *event)
             rovers_call(swarm->rovers);
         if (swarm->restorer != NULL)
             restorer_call(swarm->restorer);
+        if (swarm->cachers != NULL)
+            cachers_call(swarm->cachers);
         swarm->proposal_due_us = next_proposal_us(swarm);
         if (swarm->ambush != NULL && !swarm->is_mended)
             ambush_prepare(swarm->ambush);
@@ -479,6 +481,8 @@ static void end_calls(struct swarm *swarm)
         broadcast_check(swarm->broadcast, agreement_us(swarm));
     if (swarm->workers != NULL)
         workers_check(swarm->workers, swarm->left_out, agreement_us(swarm));
+    if (swarm->cachers != NULL)
+        cachers_check(swarm->cachers, agreement_us(swarm));
 }
 
 /* After the last proposal, all logs must become equal, all entries must be applied, and all proposals answered. */
@@ -788,6 +792,7 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
         users_free(swarm->users);
     rovers_free(swarm->rovers);
     restorer_free(swarm->restorer);
+    cachers_free(swarm->cachers);
     ambush_free(swarm->ambush);
     broadcast_free(swarm->broadcast);
     workers_free(swarm->workers);

@@ -86,7 +86,7 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
     uint64_t snapshot_log_bytes = scale * (uint64_t)sim_draw(swarm->sim, 2000, 60000);
     uint64_t log_keep_bytes = scale * (uint64_t)sim_draw(swarm->sim, 0, 20000);
     bool needs_features = swarm_has_scripts(swarm->sim) || swarm->workers != NULL || swarm->rovers != NULL ||
-                          swarm->restorer != NULL || swarm->sim->leases;
+                          swarm->restorer != NULL || swarm->cachers != NULL || swarm->sim->leases;
     bool is_up_to_date = needs_features && sim_chance(swarm->sim, 0.9); /* or their calls are mostly refused */
 
     swarm->sim->feature_level_max = !is_up_to_date && sim_chance(swarm->sim, 0.3) ? FEATURE_BASIS : FEATURE_HIGHEST;
@@ -163,6 +163,14 @@ static void add_restorer(struct swarm *swarm)
         swarm->restorer = restorer_new(sim, 20 * swarm->delay_mended_us + 5 * swarm->timeout_us);
 }
 
+static void add_cachers(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+
+    if (swarm->users != NULL && sim->seed % 17 == 8 && sim->memory_bytes_max == 0)
+        swarm->cachers = cachers_new(sim, swarm->timeout_us);
+}
+
 static void trace_swarm(const struct swarm *swarm)
 {
     const struct sim *sim = swarm->sim;
@@ -220,6 +228,7 @@ void swarm_draw(struct swarm *swarm)
     sim->suspends = sim->leases && swarm->users == NULL; /* clients expect keys to expire in time */
     draw_memory(swarm);
     add_restorer(swarm);
+    add_cachers(swarm);
     add_nodes(swarm, timeouts, !sim_chance(sim, 0.25));
     swarm_draw_disks(swarm, sim_flip_coin() ? FAST_SYNC_US_MAX : timeouts->min_us / 4);
     trace_swarm(swarm);

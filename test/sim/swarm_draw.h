@@ -4,6 +4,7 @@
 
 #include "sim/ambush.h"
 #include "sim/broadcast.h"
+#include "sim/cachers.h"
 #include "sim/faults.h"
 #include "sim/restorer.h"
 #include "sim/rovers.h"
@@ -27,6 +28,7 @@ struct swarm {
     struct broadcast *broadcast; /* NULL: no client publishes or subscribes */
     struct rovers *rovers;       /* NULL: no client uses the other types */
     struct restorer *restorer;   /* NULL: no client uses DUMP and RESTORE */
+    struct cachers *cachers;     /* NULL: no client caches */
     int count;                   /* of machines */
     int founders;                /* the first machines; the others wait to be added */
     int64_t timeout_us;          /* longest election timeout; durations are multiples of it */
