@@ -17,6 +17,7 @@
 #include "redis/commands.h"
 #include "redis/session_state.h"
 #include "redis/sessions.h"
+#include "redis/tracking.h"
 #include "replies.h"
 #include "resp/resp.h"
 #include "store/feature.h"
@@ -72,8 +73,9 @@ static struct desk {
     struct mailraft_machine machine;
     uint64_t index;
     bool stopped;
-    bool may_know; /* as for a client, but for any of them */
-    bool is_deaf;  /* subscribers get no messages, because their place among the answers depends on timing */
+    bool may_know;    /* as for a client, but for any of them */
+    bool is_deaf;     /* subscribers get no messages, because their place among the answers depends on timing */
+    bool has_tracked; /* so any client may get invalidations, whose number and place depend on timing */
 } desk;
 
 static struct secret *password; /* set only if the input asks for it */
@@ -177,7 +179,8 @@ static void tell_news(struct mailraft_buffer news)
     struct letter *letter = letter_new(LETTER_NEWS);
     struct report first;
     letter->news = news;
-    if (news_take(&(struct text){news.bytes, news.size}, &first) && (!desk.is_deaf || first.kind == REPORT_SUBSCRIBED))
+    if (news_take(&(struct text){news.bytes, news.size}, &first) &&
+        (!desk.is_deaf || desk.has_tracked || first.kind == REPORT_SUBSCRIBED))
         desk.calls.letter(desk.calls.context, letter);
     else
         letter_free(letter);
@@ -315,6 +318,7 @@ static void count_requests(struct client *client, size_t size)
             client->requests += count > 0;
             for (size_t i = 0; i < count && i < 2; i++)
                 client->is_irregular |= is_irregular(words[i]);
+            desk.has_tracked |= count > 2 && text_is(words[0], "client") && text_is(words[1], "tracking");
         }
         if (state != RESP_ERROR) {
             memmove(rest->bytes, rest->bytes + used, rest->size - used);
@@ -407,7 +411,7 @@ static void check_paired(const struct client *client)
     const struct session *session = client->session;
     long replies = replies_count(client->out.bytes, client->out.size) + (long)session->exchange_count;
 
-    if (client->is_irregular)
+    if (client->is_irregular || desk.has_tracked)
         return;
     if (session->closing)
         assert(replies >= client->taken - 1 && replies <= client->requests + 1);
@@ -496,6 +500,7 @@ static void desk_open(void)
     desk.store = store_new(MEMORY_MAX, FEATURE_HIGHEST);
     desk.machine = store_machine(desk.store);
     apply_no_op();
+    settings.store = desk.store;
     desk.sessions = sessions_new(&settings, &CONNECTION, desk.pile, on_ask, &desk, desk.log);
     desk.calls = sessions_calls(desk.sessions);
     desk.status = (struct status){.view = 1, .open = true, .role = "FOLLOWER", .leader_id = 2, .member_count = 0};
@@ -510,6 +515,7 @@ static void check_nothing_left(void)
     assert(desk.stopped || sessions->counted == 0); /* a request without an answer stays on its way */
     assert(sessions->gathered == 0 && sessions->foremost == NULL && TAILQ_EMPTY(&sessions->gathering));
     assert(TAILQ_EMPTY(&sessions->unanswered) && TAILQ_EMPTY(&sessions->timers) && sessions->status_awaited == 0);
+    assert(tracking_count(sessions).clients + tracking_count(sessions).keys + tracking_count(sessions).prefixes == 0);
     assert(TAILQ_EMPTY(&sessions->holding) && TAILQ_EMPTY(&sessions->waiting));
 }
 
@@ -581,7 +587,12 @@ static bool asks_for_times(const uint8_t *bytes, size_t size)
 static void compare_pieces(const uint8_t *bytes, size_t size)
 {
     uint8_t seed = size > 0 ? bytes[--size] : 0;
-    struct mailraft_buffer whole = hear(bytes, size, 0, 0), pieces = hear(bytes, size, 1 + seed % 16u, seed);
+    struct mailraft_buffer whole = hear(bytes, size, 0, 0);
+    if (desk.has_tracked) {
+        buffer_fini(&whole);
+        return;
+    }
+    struct mailraft_buffer pieces = hear(bytes, size, 1 + seed % 16u, seed);
 
     if (tells_of_present(&whole) || asks_for_times(bytes, size)) {
         assert(replies_count(whole.bytes, whole.size) == replies_count(pieces.bytes, pieces.size));
