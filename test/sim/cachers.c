@@ -120,11 +120,11 @@ static void check_copy(const struct client *client, int key, struct copy *copy)
 
     if (machine->life == NULL || machine->life->paused || waits(client) || applied_index != copy->applied_index)
         copy->since_us = sim->now_us;
-    copy->applied_index = applied_index;
-    if (copy->since_us + allowed_us < sim->now_us && machine->life->resumed_us + allowed_us < sim->now_us &&
-        client->answered_us + allowed_us < sim->now_us)
+    else if (copy->since_us + allowed_us < sim->now_us && machine->life->resumed_us + allowed_us < sim->now_us &&
+             client->answered_us + allowed_us < sim->now_us)
         sim_fail("cacher %s keeps a stale value of key %d in silence, and node %d has applied %s",
                  HABITS[client->habit], key, client->node, has_change ? "the change" : "nothing for too long");
+    copy->applied_index = applied_index;
 }
 
 static void check_copies(struct cachers *cachers)
