@@ -12,7 +12,8 @@
 
 /* A logged answer may be as large as the effects. It may take only this part of an entry ... */
 #define READ_SHARE  16  /* ... if its command has only read, and so can usually run again */
-#define SHORT_SHARE 256 /* ... while the disks are short of room */
+#define SHORT_SHARE 256 /* ... while the disks are short of room, ... */
+#define SHORT_LEAST 256 /* ... but always this many bytes, which hardly count in a frame of a whole block */
 
 /* ---- Planning ---- */
 
@@ -45,8 +46,9 @@ size_t trial_log_plan(struct server *server)
 
 static size_t logged_bytes_max(const struct server *server, const struct letter *command)
 {
+    size_t short_bytes = server->settings.entry_bytes_max / SHORT_SHARE;
     if (server->clients_room != MAILRAFT_ROOM_ENOUGH)
-        return server->settings.entry_bytes_max / SHORT_SHARE;
+        return short_bytes > SHORT_LEAST ? short_bytes : SHORT_LEAST;
     return command->has_only_read ? server->settings.entry_bytes_max / READ_SHARE : server->trials.log.bytes_max;
 }
 

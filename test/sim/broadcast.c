@@ -42,6 +42,7 @@ struct client {
 };
 
 struct broadcast {
+    uint64_t heard_bytes; /* by all clients */
     struct sim *sim;
     struct messages *messages;
     bool is_calm; /* there are no faults, and subscriptions do not change while a PUBLISH is under way */
@@ -194,6 +195,7 @@ static void hear(void *context, const uint8_t *bytes, size_t size)
     struct mailraft_buffer *input = &client->input;
     size_t at = 0;
 
+    client->broadcast->heard_bytes += size;
     mailraft_buffer_put(input, bytes, size);
     mailraft_buffer_put(input, "", 1);
     while ((size = take_next(client, (char *)input->bytes + at)) > 0)
@@ -378,8 +380,13 @@ static bool none_waits(struct sim *sim, void *broadcast)
 
 static void await_all(struct broadcast *broadcast, int64_t within_us)
 {
-    if (sim_run_until(broadcast->sim, within_us, none_waits, broadcast))
-        return;
+    uint64_t heard_bytes;
+
+    do { /* a long pipeline may need more time, and keep later clients of its node waiting */
+        heard_bytes = broadcast->heard_bytes;
+        if (sim_run_until(broadcast->sim, within_us, none_waits, broadcast))
+            return;
+    } while (broadcast->heard_bytes > heard_bytes);
     const struct client *client = find_waiting(broadcast);
 
     if (client->has_failed)

@@ -16,8 +16,7 @@
 #define SCRIPT_US_MAX    2000 /* how long a command takes in a trial */
 
 /* A command that has only read is not logged if its answer is larger: a sixteenth of an entry (raft/trial_log.h). */
-#define READ_LOGGED_BYTES_MAX  256
-#define SHORT_LOGGED_BYTES_MAX 16
+#define LOGGED_BYTES_MAX 256 /* of an answer, if its command only reads or the disks are short of room */
 
 /* ---- The machine ---- */
 
@@ -109,7 +108,10 @@ static uint64_t hash_state(const struct mailraft_machine *store, int64_t time_us
         put_answer(store, i, STORE_MGET, keys, SIM_KEYS_MAX / SIM_DATABASES, time_us, &answers);
         put_answer(store, i, STORE_VERSIONS, keys, SIM_KEYS_MAX / SIM_DATABASES, time_us, &answers);
     }
+    size_t state_at = answers.size;
     put_answer(store, 0, STORE_STATE, NULL, 0, time_us, &answers);
+    if (the_sim->flushes) /* the memory then includes what is not freed yet, which a node with a snapshot never had */
+        bytes_put_u64(answers.bytes + state_at, 0);
     hash = bytes_checksum(answers.bytes, answers.size);
     buffer_fini(&answers);
     return hash == 0 ? 1 : hash;
@@ -224,12 +226,6 @@ static void machine_trial_begin(void *context, const struct mailraft_trial *tria
     store->trial_begin(store->context, trial);
 }
 
-/* Returns how large the answer of a command with effects may certainly be. Room may run short during the trial. */
-static size_t logged_bytes_max(const struct life *life)
-{
-    return !the_sim->has_filled_a_disk ? life->trial.effects_bytes_max : SHORT_LOGGED_BYTES_MAX;
-}
-
 /* The clock stands still in a script. So time passes before it, to let entries and elections come during a trial. */
 static enum mailraft_verdict machine_trial_run(void *context, const void *command, size_t size,
                                                struct mailraft_buffer *answer)
@@ -243,8 +239,8 @@ static enum mailraft_verdict machine_trial_run(void *context, const void *comman
     if (the_sim->slow_scripts && sim_chance(the_sim, 0.1))
         thread_load(life->machine);
     enum mailraft_verdict verdict = store->trial_run(store->context, command, size, answer);
-    bool may_be_unloggable = verdict == MAILRAFT_TRIED && answer->size > logged_bytes_max(life);
-    if (may_be_unloggable || (verdict == MAILRAFT_ONLY_READ && answer->size > READ_LOGGED_BYTES_MAX))
+    bool may_be_unloggable = verdict == MAILRAFT_TRIED && answer->size > LOGGED_BYTES_MAX;
+    if (answer->size > LOGGED_BYTES_MAX)
         the_sim->refused_us = the_sim->now_us;
     if (the_sim->twin != NULL && may_be_unloggable)
         twin_note_unloggable(the_sim->twin, (struct text){command, size});

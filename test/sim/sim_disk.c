@@ -501,7 +501,6 @@ void sim_disk_fail_write(struct sim *sim, raft_id id, bool full)
 void sim_disk_fill(struct sim *sim, raft_id id, bool full)
 {
     sim_machine(sim, id)->disk.full = full;
-    sim->has_filled_a_disk |= full;
 }
 
 void sim_disk_delay(struct sim *sim, raft_id id, int64_t us)

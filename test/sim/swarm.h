@@ -23,8 +23,8 @@
  *             paths (rovers.h). At the end, a second store repeats their requests in log order (twin.h).
  * Restorer:   in the seeds 6, 28, 50 and so on, one more client uses DUMP and RESTORE, unless memory is short
  *             (restorer.h).
- * Cachers:    in the seeds 3400008, 3400042 and so on, below 3500000, more clients cache what they read, unless memory
- *             is short (cachers.h).
+ * Cachers:    in the seeds 8, 42, 76 and so on, more clients cache what they read, unless memory is short
+ *             (cachers.h).
  * Members:    seeds that end in 3, 4, 8 or 9 have spare machines, and operators who change members during the faults
  *             (operators.h). Afterwards, each change must end, and each node must learn whether it is a member.
  * Format:     in the seeds 0, 1, 2, 13, 14, 15 and so on, frames stay packed, and a node refuses a damaged log.

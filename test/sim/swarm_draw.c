@@ -167,8 +167,9 @@ static void add_cachers(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
 
-    if (swarm->users != NULL && sim->seed / 100000 == 34 && sim->seed % 17 == 8 && sim->memory_bytes_max == 0)
+    if (swarm->users != NULL && sim->seed % 17 == 8 && sim->memory_bytes_max == 0)
         swarm->cachers = cachers_new(sim, swarm->timeout_us);
+    sim->flushes = swarm->cachers != NULL;
 }
 
 static void trace_swarm(const struct swarm *swarm)

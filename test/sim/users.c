@@ -19,6 +19,7 @@
 #define LONG_TEXT    60     /* values of this length are not appended to any more */
 #define SPAN_US_MIN  5000
 #define SPAN_US_MAX  300000
+#define UNLOGGABLE   "ERR the script's answer is too large for the log"
 #define LEVEL_ERROR  "ERR this command or database needs feature level "
 #define DATE_US      (USERS_CLOCKS_US / 2) /* how far the dates are away at which keys expire */
 
@@ -560,7 +561,8 @@ static bool take_no_answer(const struct user *user, struct history_record *recor
     snprintf(error, sizeof error, "%.*s", (int)reply->text.size, reply->text.bytes);
     if (reply->kind == '-')
         check_no_answer(user->node, record->call.called_us, error);
-    if (served || says(reply, '-', "CLUSTERDOWN ") || (says(reply, '-', "MISCONF ") && !is_read)) {
+    if (served || says(reply, '-', "CLUSTERDOWN ") ||
+        ((says(reply, '-', "MISCONF ") || says(reply, '-', UNLOGGABLE)) && !is_read)) {
         users->served += served;
         users->unanswered.refused += !served;
         record->refused = true;

@@ -382,12 +382,12 @@ struct sim {
     bool serving;              /* new lives have the key-value service */
     int64_t client_timeout_us; /* for that service */
     bool guides_clients;       /* it presents itself as a Redis Cluster, and has refuse_without_leader */
-    bool has_filled_a_disk;
-    int64_t refused_us; /* when a leader last had a reason to leave no entry for a command */
-    bool slow_scripts;  /* a trial may take longer than an election */
-    int64_t script_us;  /* each command of a trial takes this much longer, unless it is cancelled */
-    bool leases;        /* each life of a node draws the lease that it allows */
-    bool suspends;      /* a pause stops the monotonic clock */
+    bool flushes;              /* clients flush a database */
+    int64_t refused_us;        /* when a leader last had a reason to leave no entry for a command */
+    bool slow_scripts;         /* a trial may take longer than an election */
+    int64_t script_us;         /* each command of a trial takes this much longer, unless it is cancelled */
+    bool leases;               /* each life of a node draws the lease that it allows */
+    bool suspends;             /* a pause stops the monotonic clock */
     /* Each life of a node draws its memory limit from this range. 0: no node has a limit. */
     size_t memory_bytes_min, memory_bytes_max;
     uint64_t work_max;          /* of all stores (store/work.h); 0: the usual limit, which no run reaches */
