@@ -45,6 +45,7 @@ struct cage {
     size_t limit;                   /* of bytes: bytes_max, plus what earlier tasks have left */
     size_t collect_at;              /* with more bytes than this, the hook collects all garbage */
     size_t largest;                 /* the size of the largest block that the task can reach, or QUICK_BLOCK_MAX */
+    size_t largest_ever;            /* of all tasks of this state */
     bool has_ticker;
     volatile sig_atomic_t wary_looks; /* for this many looks, the stride is as short as without a ticker */
     volatile sig_atomic_t late_looks; /* since must_stop() has said yes; 0: it has not */
@@ -160,6 +161,7 @@ static void expect_block(struct cage *cage, size_t size)
     if (size <= cage->largest)
         return;
     cage->largest = size;
+    cage->largest_ever = MAX(cage->largest_ever, size);
     cage->has_ticker = ticker_start(tick, cage);
     if (cage->lua != NULL)
         set_stride(cage->lua, 1);
@@ -205,7 +207,7 @@ static void drop_state(struct cage *cage)
     }
     LIST_INIT(&cage->blocks);
     cage->lua = NULL;
-    cage->bytes = cage->tidy_at = 0;
+    cage->bytes = cage->tidy_at = cage->largest_ever = 0;
 }
 
 /* Collects the garbage of the last task. Each collection only halves Lua's stack, buffer and table of strings. So if
@@ -307,6 +309,11 @@ void cage_admit_arguments(lua_State *lua)
 void cage_expect_string(lua_State *lua, size_t size)
 {
     expect_block(cage_of(lua), size);
+}
+
+void cage_expect_kept(lua_State *lua)
+{
+    expect_block(cage_of(lua), cage_of(lua)->largest_ever);
 }
 
 /* A coroutine inherits this stride and keeps it, because the allocator can only shorten the main thread's stride. */

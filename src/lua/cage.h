@@ -54,6 +54,9 @@ void cage_admit_arguments(lua_State *lua);
 /* Must be called before a task gets a long string. An earlier task may have made it, and then nothing is allocated. */
 void cage_expect_string(lua_State *lua, size_t size);
 
+/* Must be called before a task gets variables that earlier tasks have set. */
+void cage_expect_kept(lua_State *lua);
+
 /* Must be called before a coroutine is made. */
 void cage_expect_coroutine(lua_State *lua);
 

@@ -16,13 +16,14 @@
 #define COMMAND_STEPS   (1 << 20)   /* the work for a command. It is set high, so that must_stop() follows each */
 
 struct interpreter {
-    struct cage *cage;                     /* its state's registry maps SHAs to compiled scripts */
+    struct cage *cage;                     /* its state's registry maps SHAs to compiled scripts and libraries */
     unsigned next_share;                   /* of the compiled scripts, for forget() */
     struct mailraft_buffer words, scratch; /* a command as struct text[]; its reply, or a line for the log */
 
     /* These are valid while a script is compiled or run. */
     const struct script *script;
     const struct script_host *host;
+    const struct library_listener *listener; /* NULL, unless a library is new */
     struct conversion answer;
     size_t size_before; /* of answer.out */
     uint64_t random;
@@ -211,6 +212,7 @@ static void furnish(lua_State *lua, void *context)
     lua_setfield(lua, -2, "REDIS_VERSION");
     lua_setglobal(lua, "redis");
     sandbox_open(lua, &interpreter->random);
+    library_furnish(lua);
 }
 
 /* Forgets the compiled scripts of one share. The shares take turns, whatever was used lately. Otherwise scripts that
@@ -220,7 +222,8 @@ static void forget(lua_State *lua, void *context)
     struct interpreter *interpreter = context;
     unsigned share = interpreter->next_share++ % CAGE_SHARES;
     for (lua_pushnil(lua); lua_next(lua, LUA_REGISTRYINDEX); lua_pop(lua, 1))
-        if (lua_isfunction(lua, -1) && (unsigned)lua_tostring(lua, -2)[0] % CAGE_SHARES == share) {
+        if (lua_type(lua, -2) == LUA_TSTRING && lua_objlen(lua, -2) == SCRIPT_SHA_BYTES - 1 &&
+            (unsigned)lua_tostring(lua, -2)[0] % CAGE_SHARES == share) {
             lua_pushvalue(lua, -2);
             lua_pushnil(lua);
             lua_rawset(lua, LUA_REGISTRYINDEX);
@@ -348,7 +351,33 @@ static void compile(lua_State *lua, void *context)
     lua_setfield(lua, LUA_REGISTRYINDEX, script->sha);
 }
 
-static void set_list(lua_State *lua, const char *name, const struct text *texts, size_t from, size_t to)
+/* Pushes the table of a library's functions, or fails. A new library begins anew even if the same code is compiled. */
+static void compile_library(lua_State *lua, void *context)
+{
+    struct interpreter *interpreter = context;
+    const struct script *script = interpreter->script;
+    lua_getfield(lua, LUA_REGISTRYINDEX, script->sha);
+    if (lua_istable(lua, -1) && interpreter->listener == NULL)
+        return;
+    lua_pop(lua, 1);
+    const uint8_t *end = memchr(script->body.bytes, '\n', script->body.size);
+    struct text source = {end, end != NULL ? script->body.size - (size_t)(end - script->body.bytes) : 0};
+    cage_expect_string(lua, source.size);
+    if (cage_compile(lua, source, "@user_function") != 0) {
+        fail(interpreter, "ERR Error compiling function: ", lua_tostring(lua, -1));
+    } else if (!library_run(lua, interpreter->listener)) {
+        const char *text = lua_tostring(lua, -1); /* redis.log() raises a table */
+        if (text == NULL && conversion_push_field(lua, lua_gettop(lua), "err", LUA_TSTRING))
+            fail(interpreter, "ERR Error registering functions: ", lua_tostring(lua, -1));
+        else
+            fail(interpreter, "ERR Error registering functions: ERR ", text != NULL ? text : "unknown error");
+    } else {
+        lua_pushvalue(lua, -1);
+        lua_setfield(lua, LUA_REGISTRYINDEX, script->sha);
+    }
+}
+
+static void push_list(lua_State *lua, const struct text *texts, size_t from, size_t to)
 {
     lua_createtable(lua, (int)(to - from), 0);
     for (size_t i = from; i < to; i++) {
@@ -356,6 +385,11 @@ static void set_list(lua_State *lua, const char *name, const struct text *texts,
         lua_pushlstring(lua, texts[i].size > 0 ? (const char *)texts[i].bytes : "", texts[i].size);
         lua_rawseti(lua, -2, (int)(i - from + 1));
     }
+}
+
+static void set_list(lua_State *lua, const char *name, const struct text *texts, size_t from, size_t to)
+{
+    push_list(lua, texts, from, to);
     sandbox_set_global(lua, name);
 }
 
@@ -378,11 +412,15 @@ static int describe_error(lua_State *lua)
     } else if (!conversion_push_field(lua, 1, "err", LUA_TSTRING)) {
         lua_pushliteral(lua, "ERR unknown error");
     }
+    const struct script *script = interpreter_of(lua)->script;
+    struct text name = script->function.size > 0 ? script->function : text_from(script->sha);
+    lua_pushlstring(lua, (const char *)name.bytes, name.size);
+    lua_insert(lua, -2);
     lua_Debug place;
     for (int level = 1; lua_getstack(lua, level, &place) && lua_getinfo(lua, "Sl", &place); level++)
         if (strcmp(place.what, "C") != 0) {
-            lua_pushfstring(lua, "%s script: %s, on %s:%d.", lua_tostring(lua, -1), interpreter_of(lua)->script->sha,
-                            place.source, place.currentline);
+            lua_pushfstring(lua, "%s script: %s, on %s:%d.", lua_tostring(lua, -1), lua_tostring(lua, -2), place.source,
+                            place.currentline);
             break;
         }
     return 1;
@@ -394,26 +432,58 @@ static int put_answer(lua_State *lua)
     return 0;
 }
 
-/* Only the two protected calls can raise an error, because a lack of memory aborts (cage.h). */
-static void run(lua_State *lua, void *context)
+static void push_handlers(lua_State *lua, struct interpreter *interpreter)
 {
-    struct interpreter *interpreter = context;
-    const struct script *script = interpreter->script;
     lua_pushlightuserdata(lua, interpreter);
     lua_pushcclosure(lua, describe_error, 1);
     lua_pushlightuserdata(lua, interpreter);
     lua_pushcclosure(lua, put_answer, 1);
+}
+
+/* Calls what lies above the handlers, and puts its answer. Only these two protected calls can raise an error, because a
+ * lack of memory aborts (cage.h). */
+static void call_and_answer(lua_State *lua, struct interpreter *interpreter, int argument_count)
+{
+    int status = lua_pcall(lua, argument_count, 1, 1);
+    if (status == 0)
+        status = lua_pcall(lua, 1, 0, 1);
+    if (status != 0)
+        fail(interpreter, status == LUA_ERRRUN ? "" : "ERR ", lua_tostring(lua, -1));
+}
+
+static void run_function(lua_State *lua, void *context)
+{
+    struct interpreter *interpreter = context;
+    const struct script *script = interpreter->script;
+    push_handlers(lua, interpreter);
+    compile_library(lua, interpreter);
+    if (interpreter->failed)
+        return;
+    cage_expect_kept(lua);
+    lua_pushnil(lua);
+    sandbox_set_global(lua, "KEYS");
+    lua_pushnil(lua);
+    sandbox_set_global(lua, "ARGV");
+    lua_pushlstring(lua, (const char *)script->function.bytes, script->function.size);
+    lua_rawget(lua, -2);
+    lua_remove(lua, -2);
+    push_list(lua, script->arguments, 0, script->key_count);
+    push_list(lua, script->arguments, script->key_count, script->count);
+    call_and_answer(lua, interpreter, 2);
+}
+
+static void run(lua_State *lua, void *context)
+{
+    struct interpreter *interpreter = context;
+    const struct script *script = interpreter->script;
+    push_handlers(lua, interpreter);
     compile(lua, interpreter); /* the script may have been forgotten since it was loaded */
     if (interpreter->failed)
         return;
     cage_expect_string(lua, script->body.size); /* for its constants */
     set_list(lua, "KEYS", script->arguments, 0, script->key_count);
     set_list(lua, "ARGV", script->arguments, script->key_count, script->count);
-    int status = lua_pcall(lua, 0, 1, 1);
-    if (status == 0)
-        status = lua_pcall(lua, 1, 0, 1);
-    if (status != 0)
-        fail(interpreter, status == LUA_ERRRUN ? "" : "ERR ", lua_tostring(lua, -1));
+    call_and_answer(lua, interpreter, 0);
     clear_list(lua, "KEYS");
     clear_list(lua, "ARGV");
 }
@@ -444,11 +514,22 @@ enum script_end interpreter_load(struct interpreter *interpreter, struct script 
     return read_header(script, out) ? carry_out(interpreter, script, host, compile) : SCRIPT_FAILED;
 }
 
+enum script_end interpreter_load_library(struct interpreter *interpreter, const struct script *script,
+                                         const struct script_host *host, struct library_listener listener,
+                                         struct mailraft_buffer *out)
+{
+    interpreter->answer = (struct conversion){.out = out};
+    interpreter->listener = &listener;
+    enum script_end end = carry_out(interpreter, script, host, compile_library);
+    interpreter->listener = NULL;
+    return end;
+}
+
 enum script_end interpreter_run(struct interpreter *interpreter, const struct script *script,
                                 const struct script_host *host, struct mailraft_buffer *out)
 {
     interpreter->answer =
         (struct conversion){.out = out, .bytes_max = script->answer_bytes_max, .client_resp3 = script->resp3};
     interpreter->random = script->random;
-    return carry_out(interpreter, script, host, run);
+    return carry_out(interpreter, script, host, script->function.size > 0 ? run_function : run);
 }

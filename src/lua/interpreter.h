@@ -3,13 +3,15 @@
  *
  * The interpreter knows nothing about the data. A script reaches them through its host.
  *
- * Isolation: a script leaves nothing behind that a later one could see, and reaches nothing outside of Lua.
+ * Isolation: a script leaves nothing behind that a later one could see, and reaches nothing outside of Lua. Only
+ *            the functions of a library (library.h) share its local variables, for as long as it stays compiled.
  * Bounds:    every script can be stopped (cage.h), and its memory is limited. So is that of the compiled scripts.
  * Threads:   one at a time. The host's functions are called on the same thread.
  * Ownership: all arguments are borrowed until the function returns. */
 #ifndef LUA_INTERPRETER_H
 #define LUA_INTERPRETER_H
 
+#include "lua/library.h"
 #include "mailraft/buffer.h"
 #include "resp/text.h"
 
@@ -34,6 +36,7 @@ struct script_host {
 struct script {
     char sha[SCRIPT_SHA_BYTES]; /* of the body */
     struct text body;
+    struct text function;         /* empty, or the body is a library, and this names its function in lower case */
     unsigned flags;               /* enum script_flag; set by interpreter_load() */
     const struct text *arguments; /* first those for KEYS, then those for ARGV */
     size_t key_count, count;      /* count: of both together */
@@ -60,7 +63,12 @@ void interpreter_sha(struct text body, char sha[SCRIPT_SHA_BYTES]);
 enum script_end interpreter_load(struct interpreter *interpreter, struct script *script, const struct script_host *host,
                                  struct mailraft_buffer *out);
 
-/* Runs the script that was loaded last, and appends its reply to `out`. */
+/* Compiles the body as a library, and lets it register its functions. Otherwise like interpreter_load(). */
+enum script_end interpreter_load_library(struct interpreter *interpreter, const struct script *script,
+                                         const struct script_host *host, struct library_listener listener,
+                                         struct mailraft_buffer *out);
+
+/* Runs the script that was loaded last, or any function, and appends its reply to `out`. */
 enum script_end interpreter_run(struct interpreter *interpreter, const struct script *script,
                                 const struct script_host *host, struct mailraft_buffer *out);
 

@@ -376,6 +376,14 @@ static void open_libraries(lua_State *lua)
     keep_only(lua, "string", " byte char find format gfind gmatch gsub len lower match rep reverse sub upper ");
 }
 
+static void refuse_unknown_fields(lua_State *lua, int table)
+{
+    lua_newtable(lua);
+    lua_pushcfunction(lua, refuse_unknown_global);
+    lua_setfield(lua, -2, "__index");
+    lua_setmetatable(lua, table);
+}
+
 static void seal_globals(lua_State *lua)
 {
     for (lua_pushnil(lua); lua_next(lua, LUA_GLOBALSINDEX);) {
@@ -383,10 +391,7 @@ static void seal_globals(lua_State *lua)
             seal(lua);
         lua_setglobal(lua, lua_tostring(lua, -2));
     }
-    lua_newtable(lua);
-    lua_pushcfunction(lua, refuse_unknown_global);
-    lua_setfield(lua, -2, "__index");
-    lua_setmetatable(lua, LUA_GLOBALSINDEX);
+    refuse_unknown_fields(lua, LUA_GLOBALSINDEX);
     lua_getglobal(lua, "_G");
     lua_replace(lua, LUA_GLOBALSINDEX);
 }
@@ -410,6 +415,12 @@ void sandbox_open(lua_State *lua, uint64_t *random)
     replace_functions(lua, random);
     seal_globals(lua);
     seal_metatable_of_strings(lua);
+}
+
+void sandbox_seal_as_globals(lua_State *lua)
+{
+    refuse_unknown_fields(lua, lua_gettop(lua));
+    seal(lua);
 }
 
 void sandbox_set_global(lua_State *lua, const char *name)

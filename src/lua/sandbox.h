@@ -11,6 +11,9 @@
  * random: the state of math.random, which must live as long as the Lua state. */
 void sandbox_open(lua_State *lua, uint64_t *random);
 
+/* Replaces the table on top of the stack by a proxy, which also refuses to read a field that the table lacks. */
+void sandbox_seal_as_globals(lua_State *lua);
+
 /* Pops a value, and makes it a global in spite of the seal. */
 void sandbox_set_global(lua_State *lua, const char *name);
 

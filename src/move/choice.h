@@ -1,4 +1,5 @@
-/* choice.h - a sink that passes on the keys which the plan chooses, and names what mailraft cannot hold. */
+/* choice.h - a sink that passes on the keys which the plan chooses, and names what mailraft cannot hold. It gives each
+ * library of functions its name, and counts it as a key. */
 #ifndef MOVE_CHOICE_H
 #define MOVE_CHOICE_H
 
@@ -22,5 +23,6 @@ struct rdb_sink choice_sink(struct choice *choice);
 bool choice_takes(const struct plan *plan, uint64_t database, struct text name); /* both of the next two */
 bool choice_takes_database(const struct plan *plan, uint64_t database);
 bool choice_takes_name(const struct plan *plan, struct text name);
+bool choice_takes_libraries(const struct plan *plan); /* only if all keys are chosen */
 
 #endif

@@ -7,6 +7,7 @@
 #include "data/keyspace.h"
 #include "mailraftd/draft.h"
 #include "move/fetch.h"
+#include "move/libraries.h"
 #include "move/report.h"
 #include "move/sender.h"
 
@@ -49,7 +50,11 @@ static bool ask_exists(void *context, const struct rdb_key *key, struct mailraft
 {
     struct pipeline *pipeline = context;
     (void)err; /* the remote has it */
-    pipeline_put(pipeline, key, MEANS_EXISTS, (struct text[]){text_from("EXISTS"), key->name}, 2);
+    const struct text list[] = {text_from("FUNCTION"), text_from("LIST"), text_from("LIBRARYNAME"), key->name};
+    if (key->database == RDB_LIBRARIES)
+        pipeline_put(pipeline, key, MEANS_EXISTS, list, 4);
+    else
+        pipeline_put(pipeline, key, MEANS_EXISTS, (struct text[]){text_from("EXISTS"), key->name}, 2);
     return !pipeline->remote->failed;
 }
 
@@ -61,7 +66,7 @@ static bool ignore_part(void *context, const struct rdb_part *part, struct mailr
 
 static bool check_target(const struct plan *plan, const struct spool *spool, struct remote *target)
 {
-    bool is_empty = true;
+    bool is_empty = !libraries_exist(target);
     for (uint64_t database = 0; database < DATABASE_COUNT; database++)
         is_empty &= !fetch_select(target, database);
     if (target->failed || is_empty || plan->conflict != CONFLICT_REFUSE)

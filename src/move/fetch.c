@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "data/keyspace.h"
+#include "move/libraries.h"
 #include "move/names.h"
 #include "move/report.h"
 #include "rdb/format.h"
@@ -308,7 +309,9 @@ static bool fetch_by_scan(const struct plan *plan, struct remote *remote, struct
     if (remote->failed)
         return false;
     begin_filling(&scan.filling, plan, name);
-    for (remote->failed = scan.filling.failed; scan.database < count && !remote->failed; scan.database++)
+    remote->failed = scan.filling.failed;
+    libraries_fetch(remote, &scan.filling.sink);
+    for (; scan.database < count && !remote->failed; scan.database++)
         if (fetch_select(remote, scan.database))
             fetch_names(remote, take_page, &scan);
     names_fini(&scan.seen);

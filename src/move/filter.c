@@ -11,11 +11,10 @@
 /* A command reaches a set of these. With both, it cannot be repeated, and cannot be left out. */
 enum { CHOSEN = 1, OTHERS = 2, BOTH = CHOSEN | OTHERS };
 
-static bool changes_no_key(const struct plan *plan, struct text command)
+static bool changes_no_key(struct text command)
 {
     return text_is(command, "ping") || text_is(command, "replconf") || text_is(command, "publish") ||
-           text_is(command, "spublish") || text_is(command, "script") ||
-           (plan->leaves_out && text_is(command, "function"));
+           text_is(command, "spublish") || text_is(command, "script");
 }
 
 /* ---- Databases ---- */
@@ -35,8 +34,6 @@ static unsigned reach_of_number(const struct plan *plan, struct text word)
 static unsigned databases_of(const struct plan *plan, int64_t database, const struct text *words, size_t count)
 {
     unsigned reach = reach_of_database(plan, database);
-    if (text_is(words[0], "function"))
-        return CHOSEN;
     if (plan->databases != 0 && (text_is(words[0], "eval") || text_is(words[0], "evalsha")))
         return BOTH; /* Redis 6 can send a script in place of its effects */
     if (count == 3 && text_is(words[0], "swapdb"))
@@ -91,7 +88,7 @@ static unsigned keys_of(const struct plan *plan, const struct text *words, size_
 bool filter_command(const struct plan *plan, struct portion *portion, int64_t database, struct text *words,
                     size_t count, struct mailraft_error *err)
 {
-    if (changes_no_key(plan, words[0]))
+    if (changes_no_key(words[0]))
         return true;
     if (text_is(words[0], "flushall")) {
         portion_add_flush(portion, plan->databases);

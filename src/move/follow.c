@@ -14,6 +14,7 @@
 #include "move/fetch.h"
 #include "move/filter.h"
 #include "move/holding.h"
+#include "move/libraries.h"
 #include "move/portion.h"
 #include "move/report.h"
 #include "redis/commands.h"
@@ -49,6 +50,7 @@ struct following {
     uint64_t taken_before; /* stream.taken at the applied position */
     int64_t database;
     bool is_in_transaction;
+    bool changes_libraries; /* a script cannot repeat FUNCTION, so the libraries are mirrored before the portion */
     struct portion portion;
     struct words words; /* of the present command */
 };
@@ -141,8 +143,21 @@ static void take_command(struct following *following)
         number_read(words[1], &following->database);
     else if (text_is(words[0], "multi") || text_is(words[0], "exec"))
         following->is_in_transaction = text_is(words[0], "multi");
+    else if (text_is(words[0], "function"))
+        following->changes_libraries = choice_takes_libraries(following->plan);
     else if (!filter_command(following->plan, &following->portion, following->database, words, count, following->err))
         following->stream.failed = true;
+}
+
+static bool mirror_libraries(struct following *following)
+{
+    if (!following->changes_libraries)
+        return true;
+    following->changes_libraries = false;
+    check_bookmark(following);
+    if (!following->target.failed)
+        libraries_mirror(&following->source, &following->target);
+    return !following->source.failed && !following->target.failed;
 }
 
 /* Applies the commands that have come. Returns false after an error. Many commands may be too much work together. So if
@@ -156,7 +171,7 @@ static bool take_portion(struct following *following)
     while (!stream->failed && (following->is_in_transaction ||
                                (stream->taken - following->taken_before < bytes_max && remote_has_input(stream, 0))));
     int64_t end = following->applied.offset + (int64_t)(stream->taken - following->taken_before);
-    if (!stream->failed && commit_position(following))
+    if (!stream->failed && mirror_libraries(following) && commit_position(following))
         return true;
     if (bytes_max == 0 || error_is(following->err, &NETWORK_ERROR))
         return false;
@@ -266,7 +281,6 @@ static bool end_switch(struct following *following)
 static bool may_copy(struct following *following)
 {
     struct remote *target = &following->target;
-    bool is_empty = true;
     if (following->plan->task == TASK_SWITCH)
         return error_raise(following->err, &SERVER_ERROR, "%s does not follow %s up to now. Run --follow first",
                            target->name, following->plan->source.name);
@@ -279,11 +293,12 @@ static bool may_copy(struct following *following)
                            "%s cannot go on, because its copy is not complete, a command has failed, or the source no "
                            "longer has the writes since then. --replace empties the target, and copies all data again",
                            target->name);
+    bool is_empty = !choice_takes_libraries(following->plan) || !libraries_exist(target);
     for (uint64_t database = 0; database < DATABASE_COUNT; database++)
         is_empty &= !choice_takes_database(following->plan, database) || !fetch_select(target, database);
     return !target->failed &&
-           (is_empty || error_raise(following->err, &SERVER_ERROR, "--follow needs an empty target, but %s has keys",
-                                    target->name));
+           (is_empty || error_raise(following->err, &SERVER_ERROR,
+                                    "--follow needs an empty target, but %s has keys or functions", target->name));
 }
 
 /* The keys of a copy do not check the bookmark. So if another mover has taken over meanwhile, they may have replaced
@@ -304,6 +319,15 @@ static bool end_copy(struct following *following)
                        target->name);
 }
 
+static bool remove_libraries(struct following *following)
+{
+    if (choice_takes_libraries(following->plan) && libraries_exist(&following->target)) {
+        remote_say(&following->target, "FUNCTION FLUSH");
+        remote_expect(&following->target);
+    }
+    return !following->target.failed;
+}
+
 static bool copy_anew(struct following *following)
 {
     struct spool spool;
@@ -317,7 +341,8 @@ static bool copy_anew(struct following *following)
         portion_add_flush(&following->portion, following->plan->databases);
     snprintf(bookmark, sizeof bookmark, "%s%" PRId64, following->copying, clock_now_us());
     good = good && copy_check(following->plan, &spool, following->err) && commit(following, bookmark) &&
-           copy_all(following->plan, &spool, &following->target, holding_date) && end_copy(following);
+           remove_libraries(following) && copy_all(following->plan, &spool, &following->target, holding_date) &&
+           end_copy(following);
     spool_close(&spool);
     return good;
 }
@@ -378,7 +403,7 @@ static void end_attempt(struct following *following)
     remote_close(&following->target);
     portion_fini(&following->portion);
     words_fini(&following->words);
-    following->is_in_transaction = false;
+    following->is_in_transaction = following->changes_libraries = false;
 }
 
 bool follow(const struct plan *plan, struct mailraft_error *err)

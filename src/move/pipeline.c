@@ -23,7 +23,8 @@ static bool says_exists(enum meaning meaning, struct answer answer)
     if (meaning == MEANS_EXISTS)
         return answer.number > 0;
     if (answer.type == '-')
-        return meaning == MEANS_STORED && text_begins(answer.text, "BUSYKEY");
+        return meaning == MEANS_STORED &&
+               (text_begins(answer.text, "BUSYKEY") || text_begins(answer.text, "ERR Library '"));
     return meaning == MEANS_STORED && (answer.type == ':' || answer.type == '$') && answer.number <= 0;
 }
 
@@ -31,8 +32,10 @@ static void take_answer(struct pipeline *pipeline, const struct rdb_key *key, en
 {
     char name[REPORT_NAME_MAX];
     struct answer answer = remote_take(pipeline->remote);
-    for (int64_t i = 0; answer.type == '*' && i < answer.number; i++) /* the ids of XCLAIM */
-        remote_take(pipeline->remote);
+    for (int64_t left = answer.type == '*' ? answer.number : 0; left > 0 && !pipeline->remote->failed; left--) {
+        struct answer element = remote_take(pipeline->remote); /* of XCLAIM or FUNCTION LIST */
+        left += element.type == '*' && element.number > 0 ? element.number : 0;
+    }
     if (says_exists(meaning, answer)) {
         report_key(pipeline->existing, key);
         pipeline->existing_count++;
@@ -86,6 +89,8 @@ static void prepare(struct pipeline *pipeline, const struct rdb_key *key)
         return;
     pipeline->has_selected = true;
     pipeline->database = key->database;
+    if (key->database == RDB_LIBRARIES)
+        return;
     remote_say(pipeline->remote, "SELECT %" PRIu64, key->database);
     note_question(pipeline, key->name, MEANS_NOTHING);
 }

@@ -10,8 +10,8 @@
 /* The meanings that the answer to a command can have. */
 enum meaning {
     MEANS_NOTHING,
-    MEANS_EXISTS, /* of EXISTS */
-    MEANS_STORED  /* of SET NX, RESTORE and RENAMENX: a refusal says that the key exists */
+    MEANS_EXISTS, /* of EXISTS and FUNCTION LIST */
+    MEANS_STORED  /* of SET NX, RESTORE, RENAMENX and FUNCTION LOAD: a refusal says that the key exists */
 };
 
 /* The caller sets the first two fields, and leaves the rest zero. */

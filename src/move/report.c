@@ -15,7 +15,9 @@ static bool has_progress; /* a terminal shows a line of it */
 
 const char *report_name(uint64_t database, struct text name, char text[REPORT_NAME_MAX])
 {
-    size_t size = (size_t)sprintf(text, "db=%" PRIu64 " key=\"", database), at = 0;
+    int head =
+        database == RDB_LIBRARIES ? sprintf(text, "library=\"") : sprintf(text, "db=%" PRIu64 " key=\"", database);
+    size_t size = (size_t)head, at = 0;
     for (size_t length; at < name.size && size < REPORT_NAME_MAX - TAIL_BYTES; at += length) {
         int32_t code = bytes_get_utf8(name.bytes + at, name.size - at, &length);
         bool is_plain = code >= FIRST_LETTER ? code != 0x2028 && code != 0x2029 : code >= ' ' && code <= '~';

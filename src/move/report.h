@@ -6,7 +6,8 @@
 
 #define REPORT_NAME_MAX 300
 
-/* Writes `db=0 key="name"`. A long name is cut, and bytes that are not plain text are escaped as redis-cli reads them. */
+/* Writes `db=0 key="name"`, or `library="name"`. A long name is cut, and bytes that are not plain text are escaped
+ * as redis-cli reads them. */
 const char *report_name(uint64_t database, struct text name, char text[REPORT_NAME_MAX]);
 
 void report_line(const char *format, ...) __attribute__((format(printf, 1, 2)));

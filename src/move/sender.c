@@ -65,6 +65,12 @@ static void send_large_string(struct sender *sender, struct text value)
     }
 }
 
+static void send_library(struct sender *sender, struct text code)
+{
+    struct text words[] = {WORD("FUNCTION"), WORD("LOAD"), sender->keeps ? code : WORD("REPLACE"), code};
+    put(sender, MEANS_STORED, words, sender->keeps ? 3 : 4);
+}
+
 /* ---- Collections ---- */
 
 static struct text end_payload(struct sender *sender)
@@ -125,7 +131,9 @@ static bool take_part(void *context, const struct rdb_part *part, struct mailraf
 {
     struct sender *sender = context;
     (void)err; /* the remote has it */
-    if (sender->key.type == RDB_STRING)
+    if (sender->key.database == RDB_LIBRARIES)
+        send_library(sender, part->name);
+    else if (sender->key.type == RDB_STRING)
         (part->name.size <= SMALL_BYTES ? send_small_string : send_large_string)(sender, part->name);
     else
         (sender->is_large ? send_element : take_collected)(sender, part);

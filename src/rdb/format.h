@@ -4,6 +4,7 @@
  *            opcode or the encoding of a value. A value's record holds its key's name, and the value. The last opcode
  *            is RDB_EOF. From version 5 on, a checksum follows it.
  * Payload:   of DUMP and RESTORE: the encoding, the value, the version (u16) and the checksum.
+ *            That of FUNCTION DUMP has RDB_FUNCTION and a string for each library, in place of the first two.
  * Checksum:  CRC-64 with Jones's polynomial, of all bytes before it (u64). In a file, 0 means that there is none.
  * Length:    the two upper bits of its first byte are 0 for 6 bits, and 1 for 14 bits. The bytes 0x80 and 0x81 precede
  *            32 and 64 bits. Unlike all other numbers, lengths and the ids of streams are big-endian.

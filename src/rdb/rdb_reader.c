@@ -248,12 +248,21 @@ static void skip_lengths(struct rdb_input *input, int count)
         rdb_take_length(input);
 }
 
+static void read_library(struct rdb_reading *reading)
+{
+    struct rdb_input *input = reading->input;
+    struct text code = rdb_take_string(input, &reading->value);
+    input->failed = input->failed || !rdb_show_library(reading->sink, code, input->err);
+}
+
 static void read_record(struct rdb_reading *reading, uint64_t first)
 {
     struct rdb_input *input = reading->input;
     switch (first) {
     case RDB_SELECT:
         reading->key.database = rdb_take_length(input);
+        if (reading->key.database == RDB_LIBRARIES)
+            rdb_input_refuse(input, "it selects an impossible database");
         break;
     case RDB_EXPIRY_MS:
         reading->key.expiry_ms = (int64_t)rdb_take_number(input, 8);
@@ -274,8 +283,7 @@ static void read_record(struct rdb_reading *reading, uint64_t first)
         rdb_take_string(input, &reading->value);
         break;
     case RDB_FUNCTION:
-        report_lack(reading, NULL, "a library of functions");
-        rdb_take_string(input, &reading->value);
+        read_library(reading);
         break;
     case RDB_MODULE_AUX:
         report_lack(reading, NULL, "the state of a module");
@@ -328,4 +336,21 @@ bool rdb_read_payload(struct text payload, struct rdb_key key, uint64_t *unpacke
         rdb_input_refuse(&input, "it has bytes behind its value");
     *unpacked_left = input.unpacked_left;
     return finish(&reading);
+}
+
+bool rdb_read_libraries(struct text payload, uint64_t unpacked_left,
+                        bool (*each)(void *context, struct text code, struct mailraft_error *err), void *context,
+                        struct mailraft_error *err)
+{
+    struct rdb_input input = {
+        .left = {payload.bytes, payload.size - RDB_FOOTER_BYTES}, .unpacked_left = unpacked_left, .err = err};
+    struct mailraft_buffer buffer = {.bytes = NULL};
+    while (input.left.size > 0 && !input.failed) {
+        if (rdb_take_number(&input, 1) != RDB_FUNCTION)
+            rdb_input_refuse(&input, "given type is not a function");
+        struct text code = rdb_take_string(&input, &buffer);
+        input.failed = input.failed || !each(context, code, err);
+    }
+    buffer_fini(&buffer);
+    return !input.failed;
 }

@@ -20,4 +20,9 @@ bool rdb_is_payload(struct text payload);
 bool rdb_read_payload(struct text payload, struct rdb_key key, uint64_t *unpacked_left, const struct rdb_sink *sink,
                       struct mailraft_error *err);
 
+/* Calls `each` with the code of every library in a payload of FUNCTION DUMP that rdb_is_payload() has accepted. */
+bool rdb_read_libraries(struct text payload, uint64_t unpacked_left,
+                        bool (*each)(void *context, struct text code, struct mailraft_error *err), void *context,
+                        struct mailraft_error *err);
+
 #endif

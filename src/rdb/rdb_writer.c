@@ -205,6 +205,11 @@ static bool begin(void *context, const struct rdb_key *key, struct mailraft_erro
     struct rdb_writer *writer = context;
     (void)err;
     writer->began = writer->out.size;
+    if (key->database == RDB_LIBRARIES) {
+        put_number(&writer->out, RDB_FUNCTION, 1);
+        writer->type = RDB_STRING;
+        return true;
+    }
     if (writer->is_file)
         put_place(writer, key);
     put_number(&writer->out, ENCODINGS[key->type], 1);
@@ -279,4 +284,16 @@ void rdb_writer_fini(struct rdb_writer *writer)
     buffer_fini(&writer->names.bytes);
     buffer_fini(&writer->entries.bytes);
     buffer_fini(&writer->consumers);
+}
+
+void rdb_put_library(struct mailraft_buffer *payload, struct text code)
+{
+    put_number(payload, RDB_FUNCTION, 1);
+    put_string(payload, code);
+}
+
+void rdb_put_footer(struct mailraft_buffer *payload)
+{
+    put_number(payload, RDB_VERSION_WRITTEN, 2);
+    put_number(payload, rdb_checksum(0, payload->bytes, payload->size), 8);
 }

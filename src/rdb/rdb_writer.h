@@ -38,4 +38,8 @@ void rdb_writer_begin_file(struct rdb_writer *writer);
 void rdb_writer_end_file(struct rdb_writer *writer);
 void rdb_writer_fini(struct rdb_writer *writer);
 
+/* These two make a payload of FUNCTION DUMP, in a buffer that holds nothing else. */
+void rdb_put_library(struct mailraft_buffer *payload, struct text code);
+void rdb_put_footer(struct mailraft_buffer *payload);
+
 #endif

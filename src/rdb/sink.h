@@ -8,6 +8,8 @@
  *     stream               an ENTRY for each, by rising id, and the HEAD. Then for each GROUP its CONSUMERs, each of them
  *                          followed by its PENDING entries
  *
+ * A library of functions passes as a string in the database RDB_LIBRARIES. Its value is the code, and its name is empty.
+ *
  * Ownership: a key is borrowed until `end` has returned, and a part for one call.
  * Errors:    a call that returns false has raised an error. No further call follows, not even `end`. */
 #ifndef RDB_SINK_H
@@ -18,6 +20,8 @@
 
 #define RDB_STAYS   INT64_MAX  /* in place of an expiry */
 #define RDB_UNKNOWN UINT64_MAX /* in place of the number of entries that a group has read */
+
+#define RDB_LIBRARIES (UINT64_MAX - 1) /* in place of a database */
 
 __extension__ typedef unsigned __int128 rdb_id; /* of a stream's entry: its time, and below it its sequence number */
 
@@ -53,6 +57,14 @@ struct rdb_sink {
      * key: has no type; NULL if the thing is no key. */
     bool (*lack)(void *context, const struct rdb_key *key, const char *what, struct mailraft_error *err);
 };
+
+static inline bool rdb_show_library(const struct rdb_sink *sink, struct text code, struct mailraft_error *err)
+{
+    const struct rdb_key key = {.database = RDB_LIBRARIES, .type = RDB_STRING, .expiry_ms = RDB_STAYS};
+    return sink->begin(sink->context, &key, err) &&
+           sink->part(sink->context, &(struct rdb_part){RDB_ELEMENT, .name = code}, err) &&
+           sink->end(sink->context, err);
+}
 
 static inline rdb_id rdb_id_of(uint64_t ms, uint64_t sequence)
 {

@@ -71,7 +71,7 @@ void session_ask_store(struct session *session, enum store_op op, const struct t
     session_put_request(session, op, arguments, count, &exchange->bytes);
     exchange->has_script = store_op_is_script(op);
     exchange->may_join = finish == NULL && store_op_may_join(op);
-    exchange->is_once = op == STORE_SCRIPT_KILL;
+    exchange->is_once = store_op_kills(op);
     await(session, store_op_is_read(op) ? NEEDS_QUERY : NEEDS_COMMAND,
           (struct continuation){.finish = finish, .drop = drop, .context = context});
 }

@@ -274,6 +274,8 @@ static void begin_rdb(struct session *session)
 {
     struct download *download = memory_new(sizeof *download);
     *download = (struct download){{.asker = session->sessions->pile, .converter = &RDB_CONVERTER}, session->sessions};
+    if (session->wants_only_functions)
+        download->fetch.converter = &FUNCTIONS_CONVERTER;
     random_bytes(&download->fetch.transfer, sizeof download->fetch.transfer);
     ask_keeper(session, download, NULL, 0);
 }
@@ -305,8 +307,11 @@ void run_replconf(struct session *session, const struct text *arguments, size_t 
             session->knows_marks |= text_is(arguments[i + 1], "eof");
         } else if (text_is(arguments[i], "rdb-only")) {
             session->wants_only_rdb = text_is(arguments[i + 1], "1");
+        } else if (text_is(arguments[i], "rdb-filter-only") && text_is(arguments[i + 1], "functions")) {
+            session->wants_only_functions = true;
         } else {
-            reply_put_error(session_reply(session), "ERR REPLCONF knows only the options CAPA and RDB-ONLY");
+            reply_put_error(session_reply(session),
+                            "ERR REPLCONF knows only the options CAPA, RDB-ONLY and RDB-FILTER-ONLY functions");
             return;
         }
     }

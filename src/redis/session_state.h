@@ -171,10 +171,10 @@ struct session {
 
     /* SAVE, BGSAVE, RAFT BACKUP and SYNC. A session carries out one at a time, because each waits for its turn. */
     enum save_kind { SAVE_PLAIN, SAVE_BACKGROUND, SAVE_BACKUP, SAVE_RDB } save_kind;
-    bool knows_marks, wants_only_rdb; /* as REPLCONF has said */
-    unsigned save_looks;              /* how often it has looked whether the snapshot is written */
-    raft_index save_index;            /* the snapshot should hold this entry */
-    uint64_t saves_before;            /* how many snapshots had ended when it began */
+    bool knows_marks, wants_only_rdb, wants_only_functions; /* as REPLCONF has said */
+    raft_index save_index;                                  /* the snapshot should hold this entry */
+    uint64_t saves_before;                                  /* how many snapshots had ended when it began */
+    unsigned save_looks; /* how often it has looked whether the snapshot is written */
 
     uint64_t waiter_number; /* by which the store knows its blocking commands (blocked.h); 0: none yet */
 

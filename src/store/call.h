@@ -80,6 +80,7 @@ struct store_call {
     bool *gave_way;               /* NULL, or the operation must be short. It sets this instead of being long */
     bool is_overworked;           /* a write was refused as too much work, so the whole request must be undone */
     bool is_read;                 /* the operation is a read */
+    bool is_scripted;             /* a script or a function has called the operation */
     bool is_spared;               /* the operation may use the whole reserve */
     bool is_repeated;             /* a trial has run the operation, and its client has got that answer */
     struct opened *opened;        /* the collections of store_open(), the newest first */

@@ -5,19 +5,23 @@
 #include "data/snapshot_codec.h"
 #include "rdb/rdb_writer.h"
 #include "store/dump.h"
+#include "store/functions.h"
 
 struct exporter {
     struct rdb_sink sink;
     struct load *load;          /* NULL: the last portion was read */
     struct mailraft_error *err; /* of the present exporter_read() */
     bool has_failed;            /* the sink has */
+    bool skips_keys;
 };
 
 static void show_key(void *context, const struct loaded_key *loaded)
 {
     struct exporter *exporter = context;
     struct rdb_key shown = {.database = loaded->database, .expiry_ms = RDB_STAYS};
-    if (loaded->database >= DATABASE_COUNT || exporter->has_failed)
+    if (loaded->database == KEYSPACE_SETTINGS && !exporter->has_failed)
+        exporter->has_failed = !functions_show(loaded->databases, loaded->key, &exporter->sink, exporter->err);
+    if (loaded->database >= DATABASE_COUNT || exporter->has_failed || exporter->skips_keys)
         return;
     if (key_expires(loaded->key) &&
         (__builtin_add_overflow(key_expiry_ms(loaded->key), loaded->wall_offset_us / 1000, &shown.expiry_ms) ||
@@ -70,6 +74,13 @@ static void *begin_file(void)
     return conversion;
 }
 
+static void *begin_file_of_functions(void)
+{
+    struct rdb_conversion *conversion = begin_file();
+    conversion->exporter->skips_keys = true;
+    return conversion;
+}
+
 static bool convert_portion(void *state, const uint8_t *bytes, size_t size, bool last, struct mailraft_buffer *out,
                             struct mailraft_error *err)
 {
@@ -92,3 +103,4 @@ static void end_file(void *state)
 }
 
 const struct snapshot_converter RDB_CONVERTER = {begin_file, convert_portion, end_file};
+const struct snapshot_converter FUNCTIONS_CONVERTER = {begin_file_of_functions, convert_portion, end_file};

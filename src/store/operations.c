@@ -33,6 +33,11 @@ bool store_op_is_script(enum store_op op)
     return (unsigned)op <= STORE_OP_LAST && STORE_OPERATIONS[op].script;
 }
 
+bool store_op_kills(enum store_op op)
+{
+    return op == STORE_SCRIPT_KILL || op == STORE_FUNCTION_KILL;
+}
+
 bool store_op_may_join(enum store_op op)
 {
     return (unsigned)op <= STORE_OP_LAST && !STORE_OPERATIONS[op].script && !STORE_OPERATIONS[op].all_keys;

@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdatomic.h>
+#include <string.h>
 
 #include "base/buffer.h"
 #include "base/bytes.h"
@@ -10,7 +11,6 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/tag.h"
-#include "lua/interpreter.h"
 
 #define MIB ((size_t)1024 * 1024)
 
@@ -129,6 +129,7 @@ static void call_command(void *context, const struct text *words, size_t count, 
     call.count = count - 1;
     call.out = out;
     call.resp3 = resp3;
+    call.is_scripted = true;
     call.random = store_next_random(&scripts->call.random);
     if (op == STORE_TIME) /* a script may wait for it in a loop */
         call.time_us += clock_now_us() - scripts->trial_began_us;
@@ -179,19 +180,24 @@ static const struct key *find(struct scripts *scripts, struct text sha)
     return loaded != NULL ? loaded : find_in(scripts, KEYSPACE_EVALUATED);
 }
 
+static bool run_quietly(struct scripts *scripts, enum store_op op, unsigned keyspace, struct store_call *call)
+{
+    size_t began = call->out->size;
+    trial_run(scripts->trial, op, keyspace, call);
+    if (call->out->bytes[began] == '-')
+        return false;
+    call->out->size = began;
+    return true;
+}
+
 /* Runs STORE_SET for scripts->script, or STORE_FLUSHDB. Returns false after putting an error, and puts nothing else. */
 static bool change(struct scripts *scripts, enum store_op op, unsigned keyspace, struct store_call call)
 {
     const struct text arguments[] = {name_of(&scripts->script), scripts->script.body};
-    size_t began = call.out->size;
     call.arguments = arguments;
     call.count = op == STORE_SET ? 2 : 0;
     call.reserve_quarters = QUARTERS_LOAD;
-    trial_run(scripts->trial, op, keyspace, &call);
-    if (call.out->bytes[began] == '-')
-        return false;
-    call.out->size = began;
-    return true;
+    return run_quietly(scripts, op, keyspace, &call);
 }
 
 /* Makes the script of an EVAL known if there is room. Otherwise it still runs, for example to delete keys. */
@@ -254,6 +260,8 @@ static void execute(struct scripts *scripts, bool read_only, struct store_call *
     if (!check_flags(flags, read_only, call))
         return;
     uint64_t name = bytes_get_u64((const uint8_t *)scripts->script.sha);
+    if (scripts->script.function.size > 0)
+        name ^= bytes_checksum(scripts->script.function.bytes, scripts->script.function.size);
     uint64_t *place = &scripts->long_scripts[name % LONG_PLACES];
     if (*place == name && should_postpone(scripts) && stop(scripts, CANCELLED))
         return;
@@ -303,6 +311,42 @@ static void evalsha(struct scripts *scripts, bool read_only, struct store_call *
     if (compile(scripts, joined.size > 0 ? body : key_value(key), call->out))
         execute(scripts, read_only, call);
     buffer_fini(&joined);
+}
+
+/* ---- Functions ---- */
+
+struct trial *scripts_trial(const struct scripts *scripts)
+{
+    return scripts->trial;
+}
+
+bool scripts_change(struct scripts *scripts, enum store_op op, unsigned keyspace, const struct text *arguments,
+                    size_t count, struct store_call call)
+{
+    call.arguments = arguments;
+    call.count = count;
+    return !must_stop(scripts) && run_quietly(scripts, op, keyspace, &call);
+}
+
+bool scripts_load_library(struct scripts *scripts, const char *sha, struct text code, struct library_listener listener,
+                          struct mailraft_buffer *out)
+{
+    scripts->script = (struct script){.body = code};
+    memcpy(scripts->script.sha, sha, sizeof scripts->script.sha);
+    return interpreter_load_library(scripts->interpreter, &scripts->script, &scripts->host, listener, out) ==
+           SCRIPT_RETURNED;
+}
+
+void scripts_call(struct scripts *scripts, const struct script *function, bool read_only, struct store_call *call)
+{
+    struct script *script = &scripts->script;
+    if (!read_arguments(script, call))
+        return;
+    memcpy(script->sha, function->sha, sizeof script->sha);
+    script->body = function->body;
+    script->function = function->function;
+    script->flags = function->flags;
+    execute(scripts, read_only, call);
 }
 
 /* ---- SCRIPT: the first argument is the subcommand ---- */
@@ -370,7 +414,7 @@ void store_script(struct store_call *call)
         script_exists(scripts, call);
     else if (op == STORE_SCRIPT_FLUSH)
         script_flush(scripts, call);
-    else /* SCRIPT KILL in a transaction */
+    else /* SCRIPT KILL or FUNCTION KILL in a transaction */
         reply_put_error(call->out, NOT_BUSY);
 }
 

@@ -13,6 +13,7 @@
 #ifndef STORE_SCRIPTS_H
 #define STORE_SCRIPTS_H
 
+#include "lua/interpreter.h"
 #include "store/trial.h"
 
 struct scripts;
@@ -32,5 +33,20 @@ enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffe
 
 /* Stops the request that runs, and puts the reply to SCRIPT KILL. Any thread may call this. */
 void scripts_kill(struct scripts *scripts, struct mailraft_buffer *out);
+
+/* ---- For functions.c. A call that returns false has put an error, or the request was stopped ---- */
+
+struct trial *scripts_trial(const struct scripts *scripts);
+
+/* Runs a write in any keyspace, and puts nothing but an error. */
+bool scripts_change(struct scripts *scripts, enum store_op op, unsigned keyspace, const struct text *arguments,
+                    size_t count, struct store_call call);
+
+/* Lets a library register its functions, within the bounds of a script. */
+bool scripts_load_library(struct scripts *scripts, const char *sha, struct text code, struct library_listener listener,
+                          struct mailraft_buffer *out);
+
+/* Runs a function with the keys and arguments of the call. function: has `sha`, `body`, `function` and `flags`. */
+void scripts_call(struct scripts *scripts, const struct script *function, bool read_only, struct store_call *call);
 
 #endif

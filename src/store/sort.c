@@ -11,6 +11,7 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "store/call.h"
+#include "store/feature.h"
 
 #define WORK_PER_SORTED  4
 #define WORK_PER_LOOK_UP 2
@@ -136,15 +137,17 @@ static bool read_options(struct sort *sort)
     return true;
 }
 
-/* Opens the collection to sort. A set has no order to keep: Redis never reverses it, and stores it sorted. */
+/* Opens the collection to sort. A set has no order to keep: Redis never reverses it, and sorts it for a key or a
+ * script. */
 static bool open_source(struct sort *sort)
 {
     struct text name = sort->call->arguments[0];
     const struct key *key = keyspace_find(sort->call->keyspace, name);
     enum value_type type = key != NULL ? key_type(key) : TYPE_LIST;
     if (type == TYPE_SET && sort->keeps_order) {
-        sort->keeps_order = sort->target == NULL;
-        sort->descends &= sort->target != NULL;
+        bool is_for_script = sort->call->is_scripted && sort->call->feature_level >= FEATURE_ANSWERS;
+        sort->keeps_order = sort->target == NULL && !is_for_script;
+        sort->descends &= !sort->keeps_order;
         sort->is_alpha = true;
         sort->by = ITSELF;
     }

@@ -97,7 +97,7 @@ static bool prepare(void *context, const struct mailraft_proposal *proposal, str
         store_put_level_error(command, contents.feature_level, proposal->feature_level);
         return false;
     }
-    if (contents.script == STORE_SCRIPT_KILL && (contents.flags & STORE_TRANSACTION) == 0) {
+    if (store_op_kills(contents.script) && (contents.flags & STORE_TRANSACTION) == 0) {
         scripts_kill(store->scripts, command); /* here, because the machine's thread is busy with the script */
         return false;
     }

@@ -70,6 +70,7 @@ bool store_is_disk_refusal(struct text answer); /* the command was refused becau
 
 bool store_op_is_read(enum store_op op);   /* the operation changes nothing, so it may be a query */
 bool store_op_is_script(enum store_op op); /* a request with this operation needs a trial */
+bool store_op_kills(enum store_op op);     /* SCRIPT KILL or FUNCTION KILL */
 bool store_op_may_join(enum store_op op);  /* it is no script, and does not conflict with every other entry */
 bool store_op_blocks(enum store_op op);    /* the operation may wait (waiters.h) */
 

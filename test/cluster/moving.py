@@ -249,13 +249,65 @@ def what_we_cannot_hold_is_named_before_anything_is_written():
         for key, size in (("small", 1), ("large", 1000)):
             origin("HSET", key, *range(2 * size))
             origin("HEXPIRE", key, 1000, "FIELDS", 1, 0)
-        origin("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() return 1 end)")
         for options in ([], ["--scan"]):
             said = move(*options, origin.url, node.url, status=1)
             assert 'expire: db=0 key="small"' in said and 'expire: db=0 key="large"' in said, said
             assert "Nothing was written" in said and node("DBSIZE") == 0
-        assert "Copied keys=1 kept=0 expired=0 left_out=3 " in move("--leave-out", origin.url, node.url)
+        assert "Copied keys=1 kept=0 expired=0 left_out=2 " in move("--leave-out", origin.url, node.url)
         assert node("GETDEL", "plain") == kind.encode()
+
+
+def library(name, value):
+    return f"#!lua name={name}\nredis.register_function('{name}_f', function() return '{value}' end) --{'x' * 300}"
+
+
+def codes(server):
+    return sorted(each[7].decode() for each in server("FUNCTION", "LIST", "WITHCODE"))
+
+
+def libraries_travel_in_every_way():
+    origin, file, backup = start_server("redis7"), FOLDER + "/data.rdb", FOLDER + "/backup.snap"
+    both = [library("a", 1), library("b", 2)]
+    origin("SET", "key", 1)
+    for code in both:
+        origin("FUNCTION", "LOAD", code)
+    assert 'Not chosen: library="a"' in move("--db", "1", origin.url, node.url) and codes(node) == []
+    node("FUNCTION", "LOAD", library("a", "other"))
+    assert 'Exists already: library="a"' in move(origin.url, node.url, status=1) and node("DBSIZE") == 0
+    said = move("--compare", origin.url, node.url, status=1)
+    assert 'values differ: library="a"' in said and 'Only in the source: library="b"' in said, said
+    assert 'Kept: library="a"' in move("--keep", origin.url, node.url) and node("FCALL", "a_f", 0) == b"other"
+    move("--replace", "--scan", origin.url, node.url)
+    assert codes(node) == both and node("FCALL", "a_f", 0) == b"1"
+    move("--compare", origin.url, node.url)
+
+    subprocess.run([os.environ["MAILRAFTD"], "--backup", backup, "--node", "127.0.0.1:" + NODE], check=True)
+    move(backup, file)
+    for option, path in (("--rdb", "/all.rdb"), ("--functions-rdb", "/functions.rdb")):
+        subprocess.run(["redis-cli", "-p", NODE, option, FOLDER + path], check=True, capture_output=True)
+    for name, size in (("data.rdb", 1), ("all.rdb", 1), ("functions.rdb", 0)):
+        loaded = start_server("redis7", "--dbfilename", name)
+        assert codes(loaded) == both and loaded("DBSIZE") == size, name
+    loaded("FUNCTION", "FLUSH")
+    move("--scan", node.url, loaded.url)
+    assert codes(loaded) == both
+
+
+def libraries_are_followed():
+    origin = start_server("redis7")
+    origin("FUNCTION", "LOAD", library("a", 1))
+    node("FUNCTION", "LOAD", library("own", 1))
+    assert "needs an empty target" in move("--follow", origin.url, node.url, status=1)
+    node("FUNCTION", "FLUSH")
+    mover = start_following(origin)
+    assert codes(node) == [library("a", 1)]
+    origin("FUNCTION", "LOAD", library("b", 1))
+    origin("FUNCTION", "DELETE", "a")
+    wait_for("the change", lambda: codes(node) == [library("b", 1)])
+    origin("FUNCTION", "LOAD", "REPLACE", library("b", 2))
+    move("--switch", origin.url, node.url)
+    await_end(mover, 0)
+    assert codes(node) == [library("b", 2)]
 
 
 def keys_are_chosen_kept_and_compared():
@@ -567,9 +619,14 @@ def the_data_of_cadd401_moves_out_of_its_program():
         assert reply == row["reply"] if "reply" in row else row["reply_between"][0] <= reply <= row["reply_between"][1], row
 
 
+def main(tests):
+    try:
+        node("FLUSHALL")
+        tests[TEST]()
+    finally:
+        step("the end")
+
+
 node = Server(NODE)
-try:
-    node("FLUSHALL")
-    globals()[TEST]()
-finally:
-    step("the end")
+if __name__ == "__main__":
+    main(globals())

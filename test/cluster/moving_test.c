@@ -23,16 +23,16 @@ static void restart(struct cluster *cluster, int id, struct process *script)
     process_write(script, "done\n");
 }
 
-static void run_script(const char *test, int node_count)
+static void run_script(const char *path, const char *test, int node_count)
 {
     struct cluster *cluster = serving_start(node_count, STEADY);
     struct process script = {0};
     char ports[1 + SPARE_PORTS][8];
-    const char *arguments[6 + SPARE_PORTS] = {"/usr/bin/python3", "test/cluster/moving.py", test, cluster->folder};
+    const char *arguments[7 + SPARE_PORTS] = {"/usr/bin/python3", "-B", path, test, cluster->folder};
     int holder; /* the ports stay reserved until the test's process ends */
     for (int i = 0; i <= SPARE_PORTS; i++) {
         snprintf(ports[i], sizeof ports[i], "%d", i == 0 ? cluster_node(cluster, 1)->client_port : port_hold(&holder));
-        arguments[4 + i] = ports[i];
+        arguments[5 + i] = ports[i];
     }
     cluster_settle(cluster);
     serving_await_feature_level(cluster, FEATURE_HIGHEST);
@@ -50,12 +50,14 @@ static void run_script(const char *test, int node_count)
     Test(moving, Name)                                                                                                 \
     {                                                                                                                  \
         Needs;                                                                                                         \
-        run_script(#Name, Nodes);                                                                                      \
+        run_script("test/cluster/moving.py", #Name, Nodes);                                                            \
     }
 
 SCRIPTED(data_of_redis_7_goes_there_and_back, 1, )
 SCRIPTED(keys_are_chosen_kept_and_compared, 1, )
 SCRIPTED(a_backup_is_a_source_and_a_damaged_file_is_none, 1, )
+SCRIPTED(libraries_travel_in_every_way, 1, )
+SCRIPTED(libraries_are_followed, 1, )
 SCRIPTED(redis_7_is_followed_through_failures, 3, )
 SCRIPTED(a_command_that_we_lack_stops_the_following, 1, )
 SCRIPTED(chosen_databases_are_followed, 1, )
@@ -100,6 +102,12 @@ SCRIPTED(redis_8_is_followed_through_failures, 3, need_servers())
 SCRIPTED(bullmq_is_switched_over_from_redis_7, 1, need_bullmq())
 SCRIPTED(bullmq_is_switched_over_from_redis_8, 1, (need_bullmq(), need_servers()))
 SCRIPTED(the_data_of_cadd401_moves_out_of_its_program, 1, need_first_release())
+
+Test(moving, drawn_commands_on_functions_are_answered_as_by_newer_servers)
+{
+    need_servers();
+    run_script("test/cluster/newer.py", "functions_are_the_same", 1);
+}
 
 #endif
 #endif

@@ -120,7 +120,8 @@ static bool is_plain(enum store_op op)
 
 static bool runs_no_script(enum store_op op)
 {
-    return op != STORE_EVAL && op != STORE_EVAL_RO && op != STORE_EVALSHA && op != STORE_EVALSHA_RO;
+    return op != STORE_EVAL && op != STORE_EVAL_RO && op != STORE_EVALSHA && op != STORE_EVALSHA_RO &&
+           op != STORE_FCALL && op != STORE_FCALL_RO;
 }
 
 static bool all_ops(struct store_contents contents, bool (*passes)(enum store_op op))

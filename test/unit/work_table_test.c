@@ -26,6 +26,8 @@ static const char BOUNDED[] =
  * counts each name. The command of each waiter is a request with a count of its own. */
 static const char LIMITED_ELSEWHERE[] =
     " eval evalsha eval_ro evalsha_ro script|load script|exists script|flush script|kill"
+    " fcall fcall_ro function|load function|delete function|flush function|restore function|list function|dump"
+    " function|stats function|kill"
     " pubsub|channels pubsub|numpat pubsub|shardchannels await attend serve serve-readers ";
 
 /* The count of these grows with the data of fill(). # stands for their size. */

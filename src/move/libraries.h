@@ -1,0 +1,18 @@
+/* libraries.h - the libraries of functions in a server, by FUNCTION DUMP and FUNCTION RESTORE.
+ *
+ * Errors:    those of the remotes. */
+#ifndef MOVE_LIBRARIES_H
+#define MOVE_LIBRARIES_H
+
+#include "move/remote.h"
+#include "rdb/sink.h"
+
+bool libraries_exist(struct remote *remote); /* false if the server does not show them */
+
+/* Feeds the libraries to a sink. A server that knows functions but refuses to show them is only reported. */
+void libraries_fetch(struct remote *remote, const struct rdb_sink *sink);
+
+/* Gives the target the source's present libraries, and no others. So it does no harm to repeat the call. */
+void libraries_mirror(struct remote *source, struct remote *target);
+
+#endif

@@ -1,0 +1,101 @@
+"""newer.py TEST FOLDER NODE-PORT SPARE-PORT... - compares mailraft with Redis 8.8 and Valkey 9.1, for moving_test.c."""
+import socket
+
+from moving import NODE, draw, main, start_server
+
+
+class Raw:
+    """A connection that returns each reply as its type and its contents."""
+
+    def __init__(self, port, protocol):
+        self.socket = socket.create_connection(("127.0.0.1", int(port)))
+        self.file = self.socket.makefile("rb")
+        self("HELLO", protocol)
+
+    def __call__(self, *words):
+        words = [each if isinstance(each, bytes) else str(each).encode() for each in words]
+        self.socket.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(each), each) for each in words))
+        return self.read()
+
+    def read(self):
+        line = self.file.readline()
+        kind, rest = line[:1].decode(), line[1:-2]
+        if kind == "$" and rest != b"-1":
+            return kind, self.file.read(int(rest) + 2)[:-2]
+        if kind in ("*", "~", "%"):
+            return kind, [self.read() for _ in range(int(rest) * (2 if kind == "%" else 1))]
+        return kind, rest
+
+
+# ---- Functions ----
+
+BODIES = ["return {keys, args}", "return redis.call('INCR', 'n')", "return redis.call('GET', 'n')", "error('no')",
+          "return redis.pcall('SET', 'n', #args)", "return KEYS", "x = 1", "redis.setresp(3) return {double = 1.5}",
+          "return redis.call('SORT', 'set', 'BY', 'nothing', 'DESC')", "return redis.pcall('FUNCTION', 'FLUSH')",
+          "return cjson.encode(args)", "return redis.register_function"]
+BAD_HEADS = ["", "#!lua", "#!js name=a", "#!lua name=a name=b", "#!lua x=1", "#!lua name=a-b", "#!lua name="]
+BAD_CODES = ["x x", "x = 1", "redis.x = 1", "redis.call('PING')", "math.random()"] + [
+    "redis.register_function" + each for each in [
+        "()", "('f')", "({}, 1)", "('f', 1)", "('a-b', function() end)", "{}", "{function_name = 'f'}", "{callback = 1}",
+        "{function_name = {}}", "{description = {}}", "{flags = 1}", "{flags = {'x'}}", "{x = 1}"]]
+
+
+def draw_registration(name):
+    callback = f"function(keys, args) {draw.choice(BODIES)} end"
+    if draw.random() < 0.4:
+        return f"redis.register_function('{name}', {callback})"
+    flags = draw.sample(["'no-writes'", "'allow-oom'", "'allow-stale'", "'no-cluster'"], draw.randrange(3))
+    description = draw.choice(["", "description = '',", "description = 'a b # c',"])
+    return f"redis.register_function{{function_name = '{name}', {description} flags = {{{', '.join(flags)}}}, callback = {callback}}}"
+
+
+def draw_library():
+    head = draw.choice(BAD_HEADS) if draw.random() < 0.1 else draw.choice(["#!lua name=", "#!LUA  NAME="]) + draw.choice("abB")
+    lines = [draw_registration(name) for name in draw.sample("fghij", draw.choice([0, 1, 1, 1, 2]))]
+    return "\n".join([head, *lines, draw.choice(BAD_CODES) if draw.random() < 0.25 else ""])
+
+
+def draw_command(payloads):
+    def some(*choices):
+        return draw.choice(choices).split()
+    return draw.choice([
+        ["FUNCTION", "LOAD", *some("", "REPLACE", "replace", "REPLACE", "x"), draw_library()],
+        ["FUNCTION", "LOAD", "REPLACE", draw_library()],
+        [draw.choice(["FCALL", "FCALL", "FCALL_RO"]), draw.choice("fghijF"), *some("0", "0 a", "1 k a", "2 k", "-1", "x")],
+        ["FCALL", draw.choice("fghij"), 1, "k", "a"],
+        ["FUNCTION", "LIST", *some("", "WITHCODE", "LIBRARYNAME b", "withcode libraryname [a]", "LIBRARYNAME", "x")],
+        ["FUNCTION", *some("STATS", "KILL", "DELETE a", "DELETE b", "DELETE B", "FLUSH x", "FLUSH x y", "FLUSH SYNC")],
+        ["FUNCTION", "RESTORE", draw.choice(payloads), *some("", "APPEND", "REPLACE", "FLUSH", "x", "x y")]])
+
+
+def unify(words, reply, has_other_words):
+    """Takes out what may differ: the order of a list, and which of several names an error gives."""
+    kind, contents = reply
+    if kind == "-" and (has_other_words or contents.endswith(b"already exists")):
+        return kind, contents.split()[0]
+    if words[1] == "LIST" and kind == "*":
+        for library in contents:
+            library[1][5][1].sort()
+        contents.sort()
+    return reply
+
+
+def functions_are_the_same():
+    for kind in ("redis8", "valkey9"):
+        port = start_server(kind).port
+        for protocol in (2, 3):
+            ours, theirs, payloads, calls = Raw(NODE, protocol), Raw(port, protocol), [b"x"], 0
+            for server in (ours, theirs):
+                for words in ("FUNCTION FLUSH", "FLUSHALL", "SADD set b c a"):
+                    server(*words.split())
+            for i in range(400):
+                if i % 20 == 0:
+                    payloads.append(draw.choice([ours, theirs])("FUNCTION", "DUMP")[1])
+                words = draw_command(payloads)
+                found, expected = (unify(words, each(*words), kind == "valkey9") for each in (ours, theirs))
+                assert found == expected, (kind, words, found, expected)
+                calls += words[0] == "FCALL" and found[0] != "-"
+            assert calls >= 5, calls
+
+
+main(globals())
