@@ -51,7 +51,7 @@ static const char *const SCRIPTS[SCRIPT_COUNT] = {
 enum awaited_kind {
     AWAITED_ANSWER, /* a call */
     AWAITED_BEGUN,  /* MULTI or SELECT; always answered with OK */
-    AWAITED_LOADED, /* SCRIPT LOAD */
+    AWAITED_LOADED, /* SCRIPT LOAD or FUNCTION LOAD */
     AWAITED_QUEUED, /* a command in MULTI */
     AWAITED_END     /* EXEC, with the answers of a call */
 };
@@ -86,7 +86,9 @@ struct users {
     double script_share; /* of all calls */
     struct known_script {
         char sha[SCRIPT_SHA_BYTES];
-        bool loaded; /* a client has got the answer to SCRIPT LOAD, so no client may ever get NOSCRIPT */
+        bool loaded;      /* a client has got the answer to SCRIPT LOAD, so no client may ever get NOSCRIPT */
+        char name[8];     /* of a library, and of its only function, which does what the script does */
+        bool is_function; /* a client has got the answer to FUNCTION LOAD, so the function must always be found */
     } scripts[SCRIPT_COUNT];
     char last_words[SIM_KEYS_MAX][MODEL_WORD_MAX]; /* the last word that was chosen for each key */
     uint64_t words;                                /* number of written words; makes each word unique */
@@ -294,6 +296,11 @@ static void add_deed(struct user *user, struct history_record *record, struct mo
 
         eval = by_sha ? "EVALSHA" : deed.verb < MODEL_CHANGING ? "EVAL_RO" : "EVAL";
         script = by_sha ? known->sha : SCRIPTS[kind];
+        /* With a full memory, a function is refused even if it would only read. The model does not know that. */
+        if (known->is_function && !user->users->little_memory && user->users->words % 2 == 1) {
+            eval = "FCALL";
+            script = known->name;
+        }
         record->call.has_script = true;
     }
     record->call.deeds[record->call.deed_count++] = deed;
@@ -323,7 +330,17 @@ static void call_randomly(struct user *user, int group)
 
 static void load_script(struct user *user)
 {
-    put_words(&user->output, 3, "SCRIPT", "LOAD", SCRIPTS[sim_draw(user->users->sim, 0, SCRIPT_COUNT)]);
+    int kind = (int)sim_draw(user->users->sim, 0, SCRIPT_COUNT);
+    struct known_script *known = &user->users->scripts[kind];
+    char code[512];
+
+    snprintf(known->name, sizeof known->name, "f%c", '0' + kind);
+    snprintf(code, sizeof code, "#!lua name=%s\nredis.register_function('%s', function(KEYS, ARGV) %s end)",
+             known->name, known->name, SCRIPTS[kind]);
+    if (user->users->words % 3 == 0)
+        put_words(&user->output, 4, "FUNCTION", "LOAD", "REPLACE", code);
+    else
+        put_words(&user->output, 3, "SCRIPT", "LOAD", SCRIPTS[kind]);
     await(user, AWAITED_LOADED, NULL, NULL);
 }
 
@@ -606,11 +623,16 @@ static void take_loaded(struct users *users, const struct heard *reply)
         if (says(reply, '$', users->scripts[i].sha)) {
             users->scripts[i].loaded = true;
             return;
+        } else if (users->scripts[i].name[0] != '\0' && reply->text.size == 2 &&
+                   says(reply, '$', users->scripts[i].name)) {
+            users->scripts[i].is_function = true;
+            return;
         }
     for (size_t i = 0; i < sizeof ERRORS / sizeof *ERRORS; i++)
         if (says(reply, '-', ERRORS[i]))
             return;
-    sim_fail("SCRIPT LOAD is answered with %c%.*s", reply->kind, (int)reply->text.size, reply->text.bytes);
+    sim_fail("SCRIPT LOAD or FUNCTION LOAD is answered with %c%.*s", reply->kind, (int)reply->text.size,
+             reply->text.bytes);
 }
 
 /* Takes the reply to EXEC. Returns false if it is not complete yet. */
