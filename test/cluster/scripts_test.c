@@ -4,6 +4,7 @@
 
 #include "check.h"
 #include "cluster/serving.h"
+#include "store/feature.h"
 
 #define CLIENTS 200
 #define ROUNDS  18
@@ -102,6 +103,34 @@ static void begin_endless(struct cluster *cluster, redisContext *client)
     redisAppendCommand(client, "EVAL %s 0", ENDLESS);
     serving_flush(client);
     cluster_expect(cluster, cluster->leader, "text=\"I loop\"");
+}
+
+Test(scripts, functions_survive_a_restart_of_all_and_can_be_killed)
+{
+    const char *library = "#!lua name=l\nredis.register_function('count', function() " COUNT " end) "
+                          "redis.register_function('endless', function() " ENDLESS " end)";
+    struct cluster *cluster = serving_start(3, STEADY);
+    cluster_settle(cluster);
+    serving_await_feature_level(cluster, FEATURE_ANSWERS);
+    assert_answer_of(cluster, 1, "\"l\"", "FUNCTION LOAD %s", library);
+    assert_answer_of(cluster, 2, "1", "FCALL count 0");
+    for (int id = 1; id <= 3; id++)
+        assert_answer_of(cluster, id, "OK", "SAVE");
+    for (int id = 1; id <= 3; id++)
+        cluster_kill(cluster, id);
+    for (int id = 1; id <= 3; id++)
+        cluster_start_node(cluster, id, NULL);
+    int leader = cluster_settle(cluster), follower = leader % 3 + 1;
+    redisContext *client = serving_connect(cluster, follower);
+    assert_answer(client, "2", "FCALL count 0");
+    redisAppendCommand(client, "FCALL endless 0");
+    serving_flush(client);
+    cluster_expect(cluster, leader, "text=\"I loop\"");
+    assert_answer_of(cluster, follower % 3 + 1, "OK", "FUNCTION KILL");
+    cr_assert_not_null(strstr(serving_take(client), "-ERR Script killed by user"));
+    assert_answer(client, "0", "EXISTS trace");
+    redisFree(client);
+    cluster_free(cluster);
 }
 
 Test(scripts, may_change_more_than_an_entry_holds)
