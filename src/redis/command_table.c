@@ -94,6 +94,13 @@ static const struct command LATENCY_SUBCOMMANDS[] = {
     {0},
 };
 
+static const struct command MODULE_SUBCOMMANDS[] = {
+    {"module|help", 2, ANY_TIME, NO_KEYS, 0, .run = run_help},
+    {"module|list", 2, CMD_ADMIN | CMD_NOSCRIPT, NO_KEYS, 0,
+     .tips = "nondeterministic_output_order", .run = run_module_list},
+    {0},
+};
+
 static const struct command OBJECT_SUBCOMMANDS[] = {
     {"object|encoding", 3, CMD_READONLY, SUBCOMMAND_KEY, ACL_KEYSPACE,
      .op = STORE_OBJECT, .key_flags = {KEY_RO}, .tips = "nondeterministic_output"},
@@ -173,6 +180,8 @@ const struct command COMMANDS[] = {
     {"lastsave", 1, ANY_TIME | CMD_FAST, NO_KEYS, ACL_ADMIN | ACL_DANGEROUS,
      .tips = "nondeterministic_output", .run = run_lastsave},
     {"latency", -2, 0, NO_KEYS, 0, .subcommands = LATENCY_SUBCOMMANDS},
+    {"lolwut", -1, CMD_READONLY | CMD_FAST, NO_KEYS, 0, .run = run_lolwut},
+    {"module", -2, 0, NO_KEYS, 0, .subcommands = MODULE_SUBCOMMANDS},
     {"multi", 1, CMD_NOSCRIPT | ANY_TIME | CMD_FAST | CMD_ALLOW_BUSY | CMD_NOT_QUEUED, NO_KEYS, ACL_TRANSACTION,
      .run = run_multi},
     {"ping", -1, CMD_FAST | CMD_SUBSCRIBED, NO_KEYS, ACL_CONNECTION,

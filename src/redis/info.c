@@ -415,6 +415,19 @@ static void finish_role(struct session *session, void *context, const uint8_t *b
             put_replica(reply, &roles.replicas[i]);
 }
 
+void run_lolwut(struct session *session, const struct text *arguments, size_t count)
+{
+    static const char TEXT[] = "mailraft " MAILRAFT_VERSION ", as Redis ver. " REDIS_VERSION "\n";
+    (void)arguments, (void)count;
+    reply_put_verbatim(session_reply(session), TEXT, strlen(TEXT), session_is_resp3(session));
+}
+
+void run_module_list(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    reply_put_array(session_reply(session), 0);
+}
+
 void run_role(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;

@@ -42,7 +42,7 @@ local_command run_command_docs;
 local_command run_config_get, run_config_set, run_config_resetstat, run_config_rewrite;
 
 /* info.c: the state of the node */
-local_command run_info, run_role;
+local_command run_info, run_role, run_lolwut, run_module_list;
 
 /* latency_commands.c: SLOWLOG and LATENCY */
 local_command run_slowlog_get, run_slowlog_len, run_slowlog_reset, run_latency_doctor, run_latency_graph,

@@ -20,6 +20,13 @@ Test(session_commands, ping_and_echo_answer)
     check("ECHO hi\r\n", "$2\r\nhi\r\n");
 }
 
+Test(session_commands, lolwut_names_the_version_and_no_module_is_listed)
+{
+    cr_assert_not_null(strstr(desk_answers("LOLWUT\r\n"), ", as Redis ver. 7."));
+    cr_assert_not_null(strstr(desk_answers("LOLWUT VERSION 5\r\n"), "\r\nmailraft "));
+    check("MODULE LIST\r\n", "*0\r\n");
+}
+
 Test(session_commands, select_chooses_the_database_of_later_commands)
 {
     struct client *client = client_open();
