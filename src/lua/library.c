@@ -108,6 +108,7 @@ static void require(lua_State *lua, bool holds, const char *error)
         return;
     lua_pushstring(lua, error);
     lua_error(lua);
+    __builtin_unreachable();
 }
 
 /* Reads the list on top of the stack, and pops it. */

@@ -139,9 +139,10 @@ struct adding {
 static void note_function(void *context, const struct function_facts *facts)
 {
     struct adding *adding = context;
+    const uint8_t flags = (uint8_t)facts->flags;
     put_lower(&adding->library, facts->name);
     mailraft_buffer_put(&adding->library, " ", 1);
-    mailraft_buffer_put(&adding->values, &(uint8_t){(uint8_t)facts->flags}, 1);
+    mailraft_buffer_put(&adding->values, &flags, 1);
     mailraft_buffer_put(&adding->values, facts->name.bytes, facts->name.size);
     mailraft_buffer_put(&adding->values, " ", facts->description.bytes != NULL ? 1 : 0);
     mailraft_buffer_put(&adding->values, facts->description.bytes, facts->description.size);

@@ -121,7 +121,7 @@ static bool is_plain(enum store_op op)
 static bool runs_no_script(enum store_op op)
 {
     return op != STORE_EVAL && op != STORE_EVAL_RO && op != STORE_EVALSHA && op != STORE_EVALSHA_RO &&
-           op != STORE_FCALL && op != STORE_FCALL_RO;
+           op != STORE_FCALL && op != STORE_FCALL_RO && op != STORE_FUNCTION_LOAD && op != STORE_FUNCTION_RESTORE;
 }
 
 static bool all_ops(struct store_contents contents, bool (*passes)(enum store_op op))
