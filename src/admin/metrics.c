@@ -62,10 +62,20 @@ static void put_histogram(struct mailraft_buffer *out, const char *name, const s
 
 /* ---- The metrics ---- */
 
+uint64_t metrics_resident_bytes(void)
+{
+    uint64_t pages;
+    FILE *file = fopen("/proc/self/statm", "re");
+    if (file == NULL)
+        return 0;
+    bool is_read = fscanf(file, "%*u %" SCNu64, &pages) == 1;
+    fclose(file);
+    return is_read ? pages * (uint64_t)getpagesize() : 0;
+}
+
 static void put_process(struct mailraft_buffer *out, const struct facts *facts)
 {
     int64_t user_us, system_us;
-    uint64_t pages;
     clock_cpu_us(&user_us, &system_us);
     put_head(out, "mailraft_build_info", "The version of the program.");
     buffer_print(out, "mailraft_build_info{version=\"" MAILRAFT_VERSION "\"} 1\n");
@@ -79,12 +89,9 @@ static void put_process(struct mailraft_buffer *out, const struct facts *facts)
         "1 if the changed config, certificates or passwords could not be loaded.");
     put(out, "mailraft_passwords", facts->board->passwords, "Passwords that clients may use: 2 during a change.");
     put(out, "mailraft_cluster_secrets", facts->board->secrets, "Secrets that peers may use: 2 during a change.");
-    FILE *file = fopen("/proc/self/statm", "re");
-    if (file == NULL)
-        return;
-    if (fscanf(file, "%*u %" SCNu64, &pages) == 1)
-        put(out, "process_resident_memory_bytes", pages * (uint64_t)getpagesize(), "Resident memory of the process.");
-    fclose(file);
+    uint64_t resident_bytes = metrics_resident_bytes();
+    if (resident_bytes > 0)
+        put(out, "process_resident_memory_bytes", resident_bytes, "Resident memory of the process.");
 }
 
 static void put_raft(struct mailraft_buffer *out, const struct facts *facts)

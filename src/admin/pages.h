@@ -31,6 +31,8 @@ typedef int page_function(const struct facts *facts, struct mailraft_buffer *bod
 page_function page_leader, page_replica, page_livez, page_readyz, page_healthz, page_status; /* health.c */
 page_function page_metrics;                                                                  /* metrics.c */
 
+uint64_t metrics_resident_bytes(void); /* of this process; 0: not known */
+
 bool health_leads(const struct facts *facts);      /* this node leads, and a majority has answered lately */
 bool health_has_leader(const struct facts *facts); /* health_leads(), or this node hears a leader */
 

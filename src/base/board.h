@@ -5,6 +5,8 @@
 #ifndef BASE_BOARD_H
 #define BASE_BOARD_H
 
+#include <stdatomic.h>
+
 #include "base/status.h"
 
 /* Bucket i counts durations of up to 2^i microseconds that no earlier bucket counts. The last one has no limit. */
@@ -33,5 +35,11 @@ struct board {         /* all zeros at first */
 };
 
 void histogram_add(struct histogram *histogram, int64_t duration_us);
+
+/* Adds to a figure that has one writer at a time, without the cost of a locked instruction. */
+static inline void figure_add(_Atomic uint64_t *figure, uint64_t more)
+{
+    atomic_store_explicit(figure, atomic_load_explicit(figure, memory_order_relaxed) + more, memory_order_relaxed);
+}
 
 #endif

@@ -77,6 +77,8 @@ enum letter_kind {
     LETTER_OWN_ANSWERS,    /* the applier's small answers to commands that this node has forwarded [body] */
     LETTER_TRIED,          /* the answer to LETTER_TRY [trial] */
     LETTER_SCRUBBED,       /* the answer to LETTER_SCRUB, in the same letter [scrub] */
+    LETTER_CLIENTS_WANTED, /* the watcher wants the lists of the other members' clients [number] */
+    LETTER_CLIENTS_LISTED, /* the watcher's answer to another member that wants its list [number, link: peer, large] */
     LETTER_ROOM,           /* the disk has more or less room for the log than before [room, error: why; or NULL] */
 
     /* To the server, in the clients' lane. */
@@ -139,7 +141,7 @@ enum letter_kind {
     LETTER_FETCHED, /* the keeper's answer to LETTER_FETCH [number, fetch] */
     LETTER_NEWS,    /* from the state machine (struct mailraft_entry). Empty: a snapshot has skipped some [news] */
     /* LETTER_FLOWING: the requests of this node take long, but the work that delays them moves (raft/backlog.h) */
-    /* LETTER_MESSAGE: a RESPONSE_DIARY of this node or another one */
+    /* LETTER_MESSAGE: a RESPONSE_DIARY of this node or another one, or a REQUEST_DIARY about clients */
 };
 
 struct ballot {

@@ -19,10 +19,11 @@ typedef uint64_t raft_term;  /* the first term is 1; 0: none */
 typedef uint64_t raft_index; /* the position of an entry in the log. The first entry has index 1; 0: none */
 typedef int32_t raft_id;     /* of a member: 1 to 2147483647, or NO_ONE */
 
-#define NO_ONE              ((raft_id)-1)
-#define MEMBERS_MAX         31
-#define PEERS_MAX           64            /* members, and nodes that are about to be added or were removed */
-#define SNAPSHOT_PART_BYTES (1024 * 1024) /* the largest part of a snapshot that one message brings */
+#define NO_ONE                ((raft_id)-1)
+#define MEMBERS_MAX           31
+#define PEERS_MAX             64                /* members, and nodes that are about to be added or were removed */
+#define SNAPSHOT_PART_BYTES   (1024 * 1024)     /* the largest part of a snapshot that one message brings */
+#define CLIENT_LIST_BYTES_MAX (8 * 1024 * 1024) /* of one member */
 
 enum message_type {
     HELLO = 1,            /* the first message on each connection, in both directions. Never reaches the server */
@@ -117,6 +118,10 @@ struct message {
     uint32_t entry_count;
     uint32_t round_trip_max_us; /* in a heartbeat: the longest recent round trip between the leader and a follower */
     int64_t time_us;            /* the cluster's time when the message was sent (raft/cluster_time.h) */
+
+    /* REQUEST_DIARY, RESPONSE_DIARY: a list of the member's clients takes the place of the diary (redis/roll_call.h).
+     * An older member ignores this, and answers with its diary. */
+    bool about_clients;
 
     /* RESPONSE_APPEND_ENTRIES. A RESPONSE_PRE_VOTE has room, is_damaged and wants_snapshot, too (raft/fitness.h). */
     bool entries_appended;     /* the sender has the entry before the new ones, which prev_index and prev_term named */

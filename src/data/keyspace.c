@@ -101,6 +101,7 @@ struct databases {
     size_t removal_count;     /* how many there ever were */
     size_t looks;             /* at removals, during the present entry */
     uint64_t digest;          /* of the secret and the removals (fingerprint.h) */
+    struct lookups lookups;
 };
 
 _Static_assert(KEYSPACE_VALUE_MAX < 1u << KEY_SIZE_BITS, "every size fits");
@@ -485,10 +486,24 @@ size_t keyspace_bytes_of(size_t name_size, size_t value_size, bool expires)
 
 /* ---- Looking ---- */
 
-struct key *keyspace_find(const struct keyspace *keyspace, struct text name)
+struct key *keyspace_peek(const struct keyspace *keyspace, struct text name)
 {
     void **link = find_link(keyspace, hash_of(keyspace, name), name);
     return link != NULL && !key_is_gone(keyspace, *link) ? *link : NULL;
+}
+
+struct key *keyspace_find(const struct keyspace *keyspace, struct text name)
+{
+    struct key *key = keyspace_peek(keyspace, name);
+    struct databases *databases = keyspace->databases;
+    if (keyspace < databases->keyspaces + DATABASE_COUNT)
+        ++*(key != NULL ? &databases->lookups.hits : &databases->lookups.misses);
+    return key;
+}
+
+struct lookups databases_lookups(const struct databases *databases)
+{
+    return databases->lookups;
 }
 
 uint64_t keyspace_prefetch_slot(const struct keyspace *keyspace, struct text name)

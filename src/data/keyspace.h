@@ -146,6 +146,13 @@ size_t keyspace_bytes_of(size_t name_size, size_t value_size, bool expires); /* 
 
 struct key *keyspace_find(const struct keyspace *keyspace, struct text name); /* NULL: absent */
 
+/* Counts the calls of keyspace_find() in the databases that are not hidden. The counts differ between nodes. */
+struct lookups {
+    uint64_t hits, misses;
+};
+struct lookups databases_lookups(const struct databases *databases);
+struct key *keyspace_peek(const struct keyspace *keyspace, struct text name); /* finds a key without counting that */
+
 /* Returns whether a snapshot or a trial may need a key as it is now. */
 bool keyspace_may_keep(const struct keyspace *keyspace, const struct key *key);
 

@@ -243,6 +243,11 @@ struct cage *cage_new(size_t bytes_max, struct cage_owner owner)
     return cage;
 }
 
+size_t cage_bytes(const struct cage *cage)
+{
+    return cage->bytes;
+}
+
 void cage_free(struct cage *cage)
 {
     drop_state(cage);

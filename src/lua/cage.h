@@ -36,6 +36,7 @@ struct cage_owner {
 /* bytes_max: for each task. In addition, the state keeps up to half as much from earlier tasks, and at most 64 MiB. */
 struct cage *cage_new(size_t bytes_max, struct cage_owner owner);
 void cage_free(struct cage *cage);
+size_t cage_bytes(const struct cage *cage); /* the memory of the state, garbage included */
 
 /* Calls a task, which must catch its Lua errors. Keeps the state for the next task, unless it was aborted. */
 enum cage_end cage_run(struct cage *cage, const struct script_host *host, void (*task)(lua_State *lua, void *context));

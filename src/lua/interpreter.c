@@ -237,6 +237,11 @@ struct interpreter *interpreter_new(size_t memory_bytes_max)
     return interpreter;
 }
 
+size_t interpreter_bytes(const struct interpreter *interpreter)
+{
+    return cage_bytes(interpreter->cage);
+}
+
 void interpreter_free(struct interpreter *interpreter)
 {
     if (interpreter == NULL)

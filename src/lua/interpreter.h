@@ -56,6 +56,8 @@ struct interpreter;
 struct interpreter *interpreter_new(size_t memory_bytes_max); /* needs hardly any memory before the first script */
 void interpreter_free(struct interpreter *interpreter);       /* NULL is fine */
 
+size_t interpreter_bytes(const struct interpreter *interpreter); /* the memory that Lua holds now */
+
 void interpreter_sha(struct text body, char sha[SCRIPT_SHA_BYTES]);
 
 /* Reads a script's header and compiles its body, unless that was done lately. Needs only `sha` and `body`. Appends

@@ -122,6 +122,7 @@ static struct frame *write_packet(const struct message *message, size_t body_siz
     packet.is_damaged = message->is_damaged;
     packet.has_all = message->has_all;
     packet.has_whole_term = message->has_whole_term;
+    packet.about_clients = message->about_clients;
     packet.resignation = message->resignation;
     return frame_pack(&packet, body_size, entries, droppable);
 }
@@ -279,14 +280,15 @@ static bool check_numbers(const Mailraft__RaftMessage *packet, struct mailraft_e
 }
 
 /* Returns how many bytes may follow the frame of a message. */
-static uint64_t large_bytes_max(enum message_type type, const struct wire_rules *rules)
+static uint64_t large_bytes_max(const Mailraft__RaftMessage *packet, const struct wire_rules *rules)
 {
+    uint32_t type = packet->type_of_message;
     if (type == FORWARDED)
         return UINT64_MAX;
     if (type == FORWARD)
         return rules->entry_bytes_max;
     if (type == RESPONSE_DIARY)
-        return DIARY_BYTES_MAX;
+        return packet->about_clients ? CLIENT_LIST_BYTES_MAX : DIARY_BYTES_MAX;
     return type == REQUEST_INSTALL_SNAPSHOT ? SNAPSHOT_PART_BYTES : 0;
 }
 
@@ -301,7 +303,7 @@ static bool check_message(const Mailraft__RaftMessage *packet, const struct wire
                            type, CHANNEL_NAMES[rules->channel]);
     if (packet->server_id != rules->sender)
         return error_raise(err, &PROTOCOL_ERROR, "a message claims to be from member %" PRId32, packet->server_id);
-    if (packet->large_bytes > large_bytes_max(type, rules))
+    if (packet->large_bytes > large_bytes_max(packet, rules))
         return error_raise(err, &PROTOCOL_ERROR, "a %s announces %" PRIu64 " more bytes, which is too much",
                            message_type_name(type), packet->large_bytes);
     return check_numbers(packet, err);
@@ -345,6 +347,7 @@ static void copy_message(struct message *message, const Mailraft__RaftMessage *p
         .is_damaged = packet->is_damaged,
         .has_all = packet->has_all,
         .has_whole_term = packet->has_whole_term,
+        .about_clients = packet->about_clients,
         .loading = packet->loading,
     };
     if (packet->data_id.len == DATA_ID_SIZE)

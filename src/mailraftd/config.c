@@ -177,6 +177,7 @@ static const struct config_key TOP[] = {
     {"max_memory_bytes", SIZE, TO(node.memory_bytes_max), MIB, CONFIG_CACHE_BYTES_MAX},
     {"present_as", PRESENTATION, TO(service.sessions.present_as)},
     {"refuse_without_leader", FLAG, TO(service.sessions.refuse_without_leader)},
+    {"list_all_clients", FLAG, TO(service.sessions.list_all_clients)},
     {"debug_commands", FLAG, TO(service.sessions.debug_commands)},
     {"trusted_network", FLAG, TO(trusted_network)},
     {"requirepass", SECRET, TO(password), 1, CONFIG_SECRET_MAX},

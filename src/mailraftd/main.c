@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "admin/http.h"
+#include "admin/pages.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/memory_limit.h"
 #include "mailraftd/new_cluster.h"
@@ -217,6 +218,7 @@ static void complete_config(struct config *config, const struct program_options 
 {
     config->node.rejoin_empty = options->rejoin_empty;
     config->node.pid = config->service.sessions.pid = getpid();
+    config->service.sessions.resident_bytes = metrics_resident_bytes;
     char real[PATH_MAX], source[LINE_MAX_BYTES / 4], shown[LINE_MAX_BYTES / 2];
     const char *path = options->path;
     static struct memory_limit memory; /* static, because it is large */

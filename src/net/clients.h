@@ -116,10 +116,16 @@ bool connection_admit(struct connection *connection, size_t size);
  * session has to close the connection. */
 bool connection_push(struct connection *connection, struct mailraft_buffer *message);
 
+struct connection_totals {  /* since the start */
+    uint64_t refused;       /* clients, because of connections_max */
+    uint64_t reads, writes; /* how often the thread has turned to a socket for that */
+};
+
 struct connection_load {
-    size_t room;         /* how much more output would make the connection full */
-    size_t output_bytes; /* that wait for this client */
-    size_t total_bytes;  /* of the input and output of all clients */
+    size_t room;                            /* how much more output would make the connection full */
+    size_t output_bytes;                    /* that wait for this client */
+    size_t total_bytes;                     /* of the input and output of all clients */
+    const struct connection_totals *totals; /* NULL: not counted */
 };
 
 struct connection_load connection_load(const struct connection *connection); /* (thread) */

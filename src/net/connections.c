@@ -417,6 +417,7 @@ static void refuse(struct connections *set, int socket, const struct endpoint *p
     struct mailraft_error err;
     error_raise(&err, &NETWORK_ERROR, "%zu clients are connected, the maximum (max_clients)", set->count);
     complaints_put(&set->complaints, LOG_INFO, &err, "Refused client %s", endpoint_format(peer, name, sizeof name));
+    set->totals.refused++;
     if (set->settings.too_many != NULL)
         (void)send(socket, set->settings.too_many, strlen(set->settings.too_many), MSG_NOSIGNAL | MSG_DONTWAIT);
     shutdown(socket, SHUT_WR);

@@ -44,6 +44,7 @@ struct connections {
     bool handshakes_wait; /* the last round had too many */
     size_t count;         /* connections with a session: all but those that are leaving */
     size_t midway_count, leaving_count;
+    struct connection_totals totals;
     size_t input_bytes;      /* size of all connections' own input buffers */
     size_t output_bytes;     /* that wait to be sent, on all connections */
     size_t message_bytes;    /* the part of them that counts as messages */

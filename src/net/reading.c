@@ -177,6 +177,7 @@ void reading_read(struct connection *connection)
     size_t held = connection->input_size, room;
     uint8_t *bytes = choose_buffer(connection, &room);
     ssize_t got = receive(connection, bytes + held, room - held);
+    connection->set->totals.reads++;
     connection->heard_us = connection->set->now_us;
     connection_mark_changed(connection);
     if (got > 0)

@@ -85,6 +85,7 @@ void sending_send(struct connection *connection)
 {
     size_t before = connection->output.bytes;
     struct mailraft_error err;
+    connection->set->totals.writes += before > 0;
     bool good = output_send(&connection->output, connection->socket, connection->tls, &err);
     uncount_output(connection, before - connection->output.bytes);
     connection->has_reads &= connection->output.bytes > 0;
@@ -173,7 +174,8 @@ struct connection_load connection_load(const struct connection *connection)
     size_t full = full_bytes(connection->set), waiting = connection->output.bytes;
     return (struct connection_load){.room = waiting < full ? full - waiting : 0,
                                     .output_bytes = waiting,
-                                    .total_bytes = connection->set->input_bytes + connection->set->output_bytes};
+                                    .total_bytes = connection->set->input_bytes + connection->set->output_bytes,
+                                    .totals = &connection->set->totals};
 }
 
 /* ---- Clients that do not read ---- */

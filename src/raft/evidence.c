@@ -360,12 +360,53 @@ void evidence_gather(struct server *server)
             server_send(server, server->peers[i].id, &request);
 }
 
+static struct message clients_response(const struct server *server, raft_id id, uint64_t round)
+{
+    return (struct message){.type_of_message = RESPONSE_DIARY,
+                            .curr_term = server->current_term,
+                            .server_id = id,
+                            .about_clients = true,
+                            .round = round};
+}
+
+void evidence_gather_clients(struct server *server)
+{
+    struct message request = {.type_of_message = REQUEST_DIARY,
+                              .curr_term = server->current_term,
+                              .about_clients = true,
+                              .round = server->letter->number};
+    for (int i = 0; i < server->peer_count; i++) {
+        if (i != server->self && can_answer(&server->peers[i])) {
+            server_send(server, server->peers[i].id, &request);
+        } else {
+            struct letter *empty = letter_new(LETTER_MESSAGE);
+            empty->message = clients_response(server, server->peers[i].id, request.round);
+            pile_put(server->settings.watcher, LANE_INNER, empty);
+        }
+    }
+}
+
+/* Returns whether an answer may be sent. The outbox of the clients' channel has no limit of its own. */
+static bool has_room_for(const struct server *server, raft_id id, size_t bytes)
+{
+    return mailbox_waiting_bytes(server->mailbox, id, CHANNEL_CLIENTS) <= bytes;
+}
+
+void evidence_send_clients(struct server *server, raft_id id, uint64_t round, struct mailraft_buffer *list)
+{
+    struct message response = clients_response(server, server->settings.id, round);
+    struct mailraft_buffer none = {.bytes = NULL};
+    if (has_room_for(server, id, 2 * CLIENT_LIST_BYTES_MAX))
+        server_forward(server, id, &response, &none, list);
+}
+
 void evidence_pass_on(struct server *server)
 {
     raft_id id = server->message->server_id;
-    if (server->message->type_of_message == REQUEST_DIARY) {
-        if (mailbox_waiting_bytes(server->mailbox, id, CHANNEL_CLIENTS) > 2 * SNAPSHOT_PART_BYTES)
-            return; /* this outbox has no limit of its own */
+    bool is_request = server->message->type_of_message == REQUEST_DIARY;
+    if (is_request && !server->message->about_clients) {
+        if (!has_room_for(server, id, 2 * SNAPSHOT_PART_BYTES))
+            return;
         struct letter *answer = write_diary(server, server->message->round);
         server_forward(server, id, &answer->message, &answer->body, &answer->large);
         letter_free(answer);
@@ -374,5 +415,7 @@ void evidence_pass_on(struct server *server)
         pile_put(server->settings.watcher, LANE_INNER, server->letter);
         server->letter = NULL;
         server->message = NULL;
+    } else if (is_request) {
+        evidence_send_clients(server, id, server->message->round, &(struct mailraft_buffer){.bytes = NULL});
     }
 }

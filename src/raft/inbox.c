@@ -340,6 +340,12 @@ static enum mail open_letter(struct server *server)
     case LETTER_DIARIES_WANTED:
         evidence_gather(server);
         break;
+    case LETTER_CLIENTS_WANTED:
+        evidence_gather_clients(server);
+        break;
+    case LETTER_CLIENTS_LISTED:
+        evidence_send_clients(server, letter->link.peer, letter->number, &server->letter->large);
+        break;
     case LETTER_ROOM:
         room_note(server);
         break;

@@ -62,7 +62,9 @@ void node_propose(struct node *node, const void *request, size_t size, const str
 void node_ask(struct node *node, struct letter_list *letters)
 {
     bool urgent = letters->first != NULL && letters->first->kind == LETTER_DIARIES_WANTED;
-    bool overtakes = letters->first != NULL && letters->first->kind == LETTER_PROPOSE && letters->first->overtakes;
+    const struct letter *first = letters->first;
+    bool overtakes = first != NULL && ((first->kind == LETTER_PROPOSE && first->overtakes) ||
+                                       first->kind == LETTER_CLIENTS_WANTED || first->kind == LETTER_CLIENTS_LISTED);
     pile_put_all(node->pile, urgent ? LANE_CONTROL : overtakes ? LANE_INNER : LANE_CLIENTS, letters);
 }
 

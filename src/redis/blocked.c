@@ -146,7 +146,8 @@ static finish_function take_answer;
 /* Sends the STORE_AWAIT in exchange->bytes. head: where enum await_field is in it. */
 static void send_await(struct blocked *blocked, uint8_t *head, finish_function *finish)
 {
-    bytes_put_u64(head + AWAIT_IS_LAST * sizeof(uint64_t), clock_now_us() >= blocked->until_us);
+    bytes_put_u64(head + AWAIT_IS_LAST * sizeof(uint64_t),
+                  blocked->exchange->is_unblocked || clock_now_us() >= blocked->until_us);
     blocked->is_woken = false;
     await(blocked, NEEDS_COMMAND, finish);
     want_attend(blocked->exchange->session->sessions, false); /* the lease begins with the entry, not with the answer */
@@ -165,7 +166,8 @@ static void fall_asleep(struct blocked *blocked, uint64_t timeout_ms)
         blocked->until_us = blocked->began_us + (int64_t)timeout_ms * 1000;
     blocked->exchange->has_slept = true;
     await(blocked, NEEDS_TIME, ask);
-    queue_wake_at(blocked->exchange, blocked->is_woken ? clock_now_us() : blocked->until_us);
+    bool is_due = blocked->is_woken || blocked->exchange->is_unblocked;
+    queue_wake_at(blocked->exchange, is_due ? clock_now_us() : blocked->until_us);
 }
 
 static void deliver(struct blocked *blocked, const uint8_t *answer, size_t size)

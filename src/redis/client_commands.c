@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
+#include "redis/roll_call.h"
 #include "redis/session.h"
 #include "redis/subscriptions.h"
 #include "redis/tracking.h"
@@ -93,6 +94,8 @@ void run_client_id(struct session *session, const struct text *arguments, size_t
 static const char *flags_of(const struct session *session, char text[12])
 {
     size_t size = 0;
+    if (session->is_monitor)
+        text[size++] = 'O';
     if (session->subscriptions != NULL)
         text[size++] = 'P';
     if (session->blocking != NULL)
@@ -177,14 +180,19 @@ static enum client_type type_of(struct session *session, struct text type)
     return TYPE_UNKNOWN;
 }
 
+static void put_of_type(struct mailraft_buffer *out, const struct sessions *sessions, enum client_type type)
+{
+    int64_t now_us = clock_now_us();
+    const struct session *each;
+    TAILQ_FOREACH (each, &sessions->all, in_all)
+        if (is_of_type(each, type))
+            put_client(out, each, now_us);
+}
+
 static void list_by_type(struct session *session, enum client_type type)
 {
     struct mailraft_buffer lines = {.bytes = NULL};
-    int64_t now_us = clock_now_us();
-    const struct session *each;
-    TAILQ_FOREACH (each, &session->sessions->all, in_all)
-        if (is_of_type(each, type))
-            put_client(&lines, each, now_us);
+    put_of_type(&lines, session->sessions, type);
     put_lines(session, &lines);
 }
 
@@ -210,9 +218,16 @@ static void list_by_id(struct session *session, const struct text *ids, size_t c
     put_lines(session, &lines);
 }
 
+void client_put_all(struct mailraft_buffer *out, const struct sessions *sessions)
+{
+    put_of_type(out, sessions, TYPE_ANY);
+}
+
 void run_client_list(struct session *session, const struct text *arguments, size_t count)
 {
-    if (count == 2) {
+    if (count == 2 && session->sessions->settings.list_all_clients) {
+        roll_call_begin(session);
+    } else if (count == 2) {
         list_by_type(session, TYPE_ANY);
     } else if (count == 4 && text_is(arguments[2], "type")) {
         enum client_type type = type_of(session, arguments[3]);
@@ -230,9 +245,21 @@ void run_client_list(struct session *session, const struct text *arguments, size
 struct kill_filter {         /* a client is closed if it has all of these */
     int64_t id;              /* 0: any */
     struct text peer, local; /* addresses; without bytes: any */
+    int64_t age_s;           /* it has been connected for at least this long */
     enum client_type type;
     bool spare_self;
 };
+
+static bool take_age(struct session *session, struct kill_filter *filter, struct text value)
+{
+    if (!number_read(value, &filter->age_s))
+        reply_put_error(session_reply(session), "ERR maxage is not an integer or out of range");
+    else if (filter->age_s <= 0)
+        reply_put_error(session_reply(session), "ERR maxage should be greater than 0");
+    else
+        return true;
+    return false;
+}
 
 /* Takes one option of CLIENT KILL. Returns false, with an error in session_reply(), if it is wrong. */
 static bool take_option(struct session *session, struct kill_filter *filter, struct text option, struct text value)
@@ -253,6 +280,8 @@ static bool take_option(struct session *session, struct kill_filter *filter, str
         reply_put_error(session_reply(session), "ERR No such user '%.*s'", (int)value.size, (const char *)value.bytes);
         return false;
     }
+    if (text_is(option, "maxage"))
+        return take_age(session, filter, value);
     if (text_is(option, "addr")) {
         filter->peer = value;
     } else if (text_is(option, "laddr")) {
@@ -269,6 +298,7 @@ static bool take_option(struct session *session, struct kill_filter *filter, str
 static bool passes(const struct session *session, const struct kill_filter *filter)
 {
     return !session->closing && is_of_type(session, filter->type) &&
+           (filter->age_s == 0 || (clock_now_us() - session->opened_us) / 1000000 >= filter->age_s) &&
            (filter->id == 0 || (int64_t)session->id == filter->id) &&
            (filter->peer.bytes == NULL || text_equals_string(filter->peer, session->peer)) &&
            (filter->local.bytes == NULL || text_equals_string(filter->local, session->local));
@@ -307,6 +337,46 @@ void run_client_kill(struct session *session, const struct text *arguments, size
         if (!take_option(session, &filter, arguments[i], arguments[i + 1]))
             return;
     reply_put_integer(session_reply(session), kill_all(session, &filter));
+}
+
+/* ---- UNBLOCK ---- */
+
+/* Lets a blocking command or WAIT end as if its time were over. Returns false if the session is in none. */
+static bool unblock(struct session *session, bool wants_error)
+{
+    struct exchange *exchange = session->blocking;
+    if (exchange == NULL || exchange->command == NULL || exchange->is_unblocked)
+        return false;
+    bool is_wait = (exchange->command->flags & (CMD_WAITS | CMD_ADMIN)) == CMD_WAITS;
+    if (!exchange->is_repeatable && !is_wait)
+        return false;
+    exchange->is_unblocked = true;
+    exchange->wants_error = wants_error;
+    if (is_wait) {
+        session->wait_us = 0;
+        session->wait_until_us = clock_now_us();
+    }
+    if (exchange->list == &session->sessions->timers)
+        queue_wake_at(exchange, clock_now_us());
+    return true;
+}
+
+void run_client_unblock(struct session *session, const struct text *arguments, size_t count)
+{
+    struct mailraft_buffer *reply = session_reply(session);
+    bool wants_error = count == 4 && text_is(arguments[3], "error");
+    int64_t id;
+    if (count > 4) {
+        reply_put_error(reply, "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try CLIENT HELP.",
+                        (int)arguments[1].size, (const char *)arguments[1].bytes);
+    } else if (count == 4 && !wants_error && !text_is(arguments[3], "timeout")) {
+        reply_put_error(reply, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+    } else if (!number_read(arguments[2], &id)) {
+        reply_put_error(reply, "ERR value is not an integer or out of range");
+    } else {
+        struct session *found = session_find(session->sessions, id);
+        reply_put_integer(reply, found != NULL && unblock(found, wants_error));
+    }
 }
 
 /* ---- NO-EVICT, NO-TOUCH, REPLY ---- */

@@ -34,6 +34,7 @@ static const struct command CLIENT_SUBCOMMANDS[] = {
     {"client|setname", 3, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_setname},
     {"client|tracking", -3, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_tracking},
     {"client|trackinginfo", 2, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_trackinginfo},
+    {"client|unblock", -3, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_unblock},
     {0},
 };
 
@@ -155,6 +156,7 @@ static const struct command SLOWLOG_SUBCOMMANDS[] = {
 #define OP(number, NAME, function, level, kind, type, variant, ...) {__VA_ARGS__, .op = STORE_##NAME},
 #define INNER_OP(...)
 #define CONTAINER(name, ...) {name, -2, 0, NO_KEYS, 0, .subcommands = (const struct command[]){__VA_ARGS__ {0}}},
+#define LOCAL(...) {__VA_ARGS__},
 #define HELP(name, categories) {name "|help", 2, ANY_TIME, NO_KEYS, categories, .run = run_help},
 
 const struct command COMMANDS[] = {
@@ -182,6 +184,7 @@ const struct command COMMANDS[] = {
     {"latency", -2, 0, NO_KEYS, 0, .subcommands = LATENCY_SUBCOMMANDS},
     {"lolwut", -1, CMD_READONLY | CMD_FAST, NO_KEYS, 0, .run = run_lolwut},
     {"module", -2, 0, NO_KEYS, 0, .subcommands = MODULE_SUBCOMMANDS},
+    {"monitor", 1, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_monitor},
     {"multi", 1, CMD_NOSCRIPT | ANY_TIME | CMD_FAST | CMD_ALLOW_BUSY | CMD_NOT_QUEUED, NO_KEYS, ACL_TRANSACTION,
      .run = run_multi},
     {"ping", -1, CMD_FAST | CMD_SUBSCRIBED, NO_KEYS, ACL_CONNECTION,

@@ -132,6 +132,22 @@ static void put_unknown_subcommand(const struct command *container, struct text 
                     (const char *)name.bytes, upper);
 }
 
+const struct command *command_named(const struct text *words, size_t count)
+{
+    const struct command *command = command_find(words[0]);
+    return command != NULL && command->subcommands != NULL && count > 1 ? subcommand_find(command, words[1]) : command;
+}
+
+/* In a mistyped AUTH or HELLO, any argument may be a password. */
+bool command_word_is_secret(const struct text *words, size_t i)
+{
+    if (i > 0 && text_is(words[0], "config"))
+        return text_is(words[i - 1], "requirepass") || text_is(words[i - 1], "masterauth");
+    if (i > 1 && text_is(words[0], "acl"))
+        return text_is(words[1], "setuser");
+    return i > 0 && (text_is(words[0], "auth") || text_is(words[0], "hello"));
+}
+
 const struct command *command_of(const struct text *arguments, size_t count, struct mailraft_buffer *error)
 {
     assert(count > 0);
@@ -189,13 +205,13 @@ static void answer_script(const struct text *words, size_t count, unsigned *data
 enum store_op command_for_script(const struct text *words, size_t count, unsigned *database,
                                  struct mailraft_buffer *out)
 {
-    const struct command *command = command_find(words[0]);
-    if (command != NULL && command->subcommands != NULL && count > 1)
-        command = subcommand_find(command, words[1]);
+    const struct command *command = command_named(words, count);
     if (command == NULL)
         reply_put_error(out, "ERR Unknown Redis command called from script");
     else if (!command_takes(command, count))
         reply_put_error(out, "ERR Wrong number of args calling Redis command from script");
+    else if (text_is(words[0], "info"))
+        return STORE_SCRIPT_INFO;
     else if (command->op == 0 || store_op_is_script(command->op))
         answer_script(words, count, database, out);
     else

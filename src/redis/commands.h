@@ -100,6 +100,11 @@ extern const size_t COMMAND_COUNT;
  * arguments is wrong, returns NULL and puts Redis's error. */
 const struct command *command_of(const struct text *arguments, size_t count, struct mailraft_buffer *error);
 
+/* Finds the same, whatever the number of arguments is, and puts no error. */
+const struct command *command_named(const struct text *words, size_t count);
+
+bool command_word_is_secret(const struct text *words, size_t i); /* words[i] may be a password */
+
 /* Finds the operation of a command that a script calls: `resolve` of struct script_settings. */
 enum store_op command_for_script(const struct text *words, size_t count, unsigned *database,
                                  struct mailraft_buffer *out);

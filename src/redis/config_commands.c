@@ -9,6 +9,7 @@
 #include "redis/latency.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
+#include "redis/statistics.h"
 #include "resp/number.h"
 #include "store/channels.h"
 #include "store/feature.h"
@@ -101,6 +102,20 @@ static void set_threshold_ms(struct sessions *sessions, int64_t number)
     sessions->latency->threshold_ms = number;
 }
 
+static void get_list_all(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%s", sessions->settings.list_all_clients ? "yes" : "no");
+}
+
+static const char *set_list_all(struct sessions *sessions, struct text value)
+{
+    if (!text_is(value, "yes") && !text_is(value, "no"))
+        return "argument must be 'yes' or 'no'";
+    if (sessions != NULL)
+        sessions->settings.list_all_clients = text_is(value, "yes");
+    return NULL;
+}
+
 static void get_log_level(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
 {
     snprintf(text, VALUE_BYTES_MAX, "%s", LOG_LEVEL_NAMES[log_level(sessions->log)]);
@@ -152,6 +167,7 @@ static const struct setting SETTINGS[] = {
     {"databases", .fixed = "16"},
     {"enable-debug-command", .get = get_debug},
     {"latency-monitor-threshold", .get = get_threshold_ms, .number = {set_threshold_ms, 0, INT64_MAX}},
+    {"list-all-clients", .get = get_list_all, .set = set_list_all},
     {"loglevel", .get = get_log_level, .set = set_log_level},
     {"maxclients", .size_at = offsetof(struct sessions_settings, connections_max)},
     {"maxmemory", .size_at = offsetof(struct sessions_settings, memory_bytes_max)},
@@ -325,8 +341,7 @@ void run_config_set(struct session *session, const struct text *arguments, size_
 void run_config_resetstat(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
-    session->sessions->commands = 0;
-    session->sessions->failed_logins = 0;
+    statistics_reset(session);
     reply_put_simple(session_reply(session), "OK");
 }
 

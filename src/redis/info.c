@@ -1,4 +1,4 @@
-/* info.c - INFO and ROLE: the state of this node.
+/* info.c - INFO, MEMORY STATS and ROLE: the state of this node.
  *
  * INFO first asks the server for its status. If the section Keyspace or Memory is wanted, it then asks the leader about
  * keys and scripts. Without a leader it does not wait, but leaves those figures out. */
@@ -14,12 +14,14 @@
 #include "redis/local_commands.h"
 #include "redis/queue.h"
 #include "redis/roles.h"
+#include "redis/statistics.h"
 #include "redis/subscriptions.h"
 #include "redis/tracking.h"
+#include "redis/transaction.h"
 
 struct info_report {
     const struct sessions *sessions;
-    const struct connection *connection; /* of the client that asks */
+    const struct session *session; /* that asks */
     struct {
         uint64_t keys, expiring_keys; /* 0 if they are not known */
     } databases[DATABASE_COUNT];
@@ -82,24 +84,66 @@ static void put_server(struct info_report *report)
 
 static void put_clients(struct info_report *report)
 {
-    size_t blocked = 0;
+    size_t blocked = 0, timed = 0, subscribers = 0, watchers = 0;
     const struct session *each;
-    TAILQ_FOREACH (each, &report->sessions->all, in_all)
+    TAILQ_FOREACH (each, &report->sessions->all, in_all) {
         blocked += each->blocking != NULL;
+        timed += each->blocking != NULL && each->blocking->has_slept && each->blocking->wake_us != CLOCK_NEVER &&
+                 each->blocking->is_repeatable;
+        subscribers += each->subscriptions != NULL;
+        watchers += transaction_watch_count(each) > 0;
+    }
     put(report, "connected_clients:%zu", report->sessions->count);
     put(report, "cluster_connections:0");
     put(report, "maxclients:%zu", report->sessions->settings.connections_max);
     put(report, "blocked_clients:%zu", blocked);
     put(report, "tracking_clients:%zu", tracking_count(report->sessions).clients);
+    put(report, "pubsub_clients:%zu", subscribers);
+    put(report, "watching_clients:%zu", watchers);
+    put(report, "clients_in_timeout_table:%zu", timed);
+}
+
+struct memory_figures {
+    uint64_t used, peak;
+    uint64_t keys;     /* the part of `used` that is keys and values */
+    uint64_t clients;  /* their requests and answers, which are no part of `used` */
+    uint64_t resident; /* 0: not known */
+};
+
+/* The store's figures may be a moment newer than the status, so they are fitted to it. */
+static struct memory_figures memory_of(const struct session *session)
+{
+    const struct sessions *sessions = session->sessions;
+    const struct sessions_settings *settings = &sessions->settings;
+    uint64_t used = sessions->status.memory_bytes;
+    uint64_t peak = settings->store != NULL ? store_figures(settings->store)->peak_bytes : 0;
+    uint64_t keys = settings->store != NULL ? store_figures(settings->store)->key_bytes : 0;
+    return (struct memory_figures){.used = used,
+                                   .peak = peak > used ? peak : used,
+                                   .keys = keys < used ? keys : used,
+                                   .clients = sessions->counted + sessions->gathered +
+                                              sessions->connection.load(session->connection).total_bytes,
+                                   .resident = settings->resident_bytes != NULL ? settings->resident_bytes() : 0};
 }
 
 static void put_memory(struct info_report *report)
 {
     char text[32];
     const struct status *status = &report->sessions->status;
-    size_t used = status->memory_bytes, max = status->memory_bytes_max < SIZE_MAX ? status->memory_bytes_max : 0;
-    put(report, "used_memory:%zu", used);
-    put(report, "used_memory_human:%s", human(used, text));
+    const struct memory_figures memory = memory_of(report->session);
+    size_t max = status->memory_bytes_max < SIZE_MAX ? status->memory_bytes_max : 0;
+    put(report, "used_memory:%" PRIu64, memory.used);
+    put(report, "used_memory_human:%s", human(memory.used, text));
+    if (memory.resident > 0) {
+        put(report, "used_memory_rss:%" PRIu64, memory.resident);
+        put(report, "used_memory_rss_human:%s", human(memory.resident, text));
+    }
+    put(report, "used_memory_peak:%" PRIu64, memory.peak);
+    put(report, "used_memory_peak_human:%s", human(memory.peak, text));
+    put(report, "used_memory_overhead:%" PRIu64, memory.used - memory.keys);
+    put(report, "used_memory_dataset:%" PRIu64, memory.keys);
+    if (report->sessions->settings.store != NULL)
+        put(report, "used_memory_lua:%" PRIu64, store_figures(report->sessions->settings.store)->lua_bytes);
     if (report->knows_scripts) {
         put(report, "number_of_cached_scripts:%" PRIu64, report->scripts);
         put(report, "used_memory_scripts:%" PRIu64, report->script_bytes);
@@ -108,9 +152,7 @@ static void put_memory(struct info_report *report)
     put(report, "maxmemory:%zu", max);
     put(report, "maxmemory_human:%s", human(max, text));
     put(report, "maxmemory_policy:noeviction");
-    const struct sessions *sessions = report->sessions;
-    put(report, "mem_clients_normal:%zu",
-        sessions->counted + sessions->gathered + sessions->connection.load(report->connection).total_bytes);
+    put(report, "mem_clients_normal:%" PRIu64, memory.clients);
 }
 
 /* Returns how much room a member's disk has for the log, as far as this node knows. */
@@ -145,14 +187,26 @@ static void put_persistence(struct info_report *report)
 
 static void put_stats(struct info_report *report)
 {
+    const struct statistics *statistics = report->sessions->statistics;
+    const struct outer_counts outer = statistics_outer(report->session);
     put(report, "total_connections_received:%" PRIu64, report->sessions->last_id);
     put(report, "total_commands_processed:%" PRIu64, report->sessions->commands);
+    put(report, "instantaneous_ops_per_sec:%" PRIu64, statistics_rate(report->sessions));
+    put(report, "total_net_input_bytes:%" PRIu64, statistics->input_bytes);
+    put(report, "total_net_output_bytes:%" PRIu64, statistics->output_bytes);
+    put(report, "rejected_connections:%" PRIu64, outer.refused);
+    put(report, "expired_keys:%" PRIu64, outer.expired);
     put(report, "evicted_keys:0");
+    put(report, "keyspace_hits:%" PRIu64, outer.hits);
+    put(report, "keyspace_misses:%" PRIu64, outer.misses);
     put(report, "pubsub_channels:%zu", subscriptions_topic_count(report->sessions, SUBSCRIPTION_CHANNEL));
     put(report, "pubsub_patterns:%zu", subscriptions_topic_count(report->sessions, SUBSCRIPTION_PATTERN));
     put(report, "pubsubshard_channels:%zu", subscriptions_topic_count(report->sessions, SUBSCRIPTION_SHARD));
     put(report, "tracking_total_items:%zu", tracking_count(report->sessions).keys);
     put(report, "tracking_total_prefixes:%zu", tracking_count(report->sessions).prefixes);
+    put(report, "total_reads_processed:%" PRIu64, outer.reads);
+    put(report, "total_writes_processed:%" PRIu64, outer.writes);
+    put(report, "total_error_replies:%" PRIu64, statistics->errors);
     put(report, "acl_access_denied_auth:%" PRIu64, report->sessions->failed_logins);
 }
 
@@ -210,6 +264,49 @@ static void put_cpu(struct info_report *report)
     clock_cpu_us(&user_us, &system_us);
     put(report, "used_cpu_sys:%" PRId64 ".%06d", system_us / 1000000, (int)(system_us % 1000000));
     put(report, "used_cpu_user:%" PRId64 ".%06d", user_us / 1000000, (int)(user_us % 1000000));
+}
+
+static void put_commandstats(struct info_report *report)
+{
+    const struct command_counts *all = report->sessions->statistics->commands;
+    for (const struct command_counts *each = all; each < all + STATISTICS_COMMANDS_MAX; each++)
+        if (each->command != NULL)
+            put(report,
+                "cmdstat_%s:calls=%" PRIu64 ",usec=%" PRIu64 ",usec_per_call=%.2f,rejected_calls=%" PRIu64
+                ",failed_calls=%" PRIu64,
+                each->command->name, each->calls, each->us,
+                each->calls > 0 ? (double)each->us / (double)each->calls : 0, each->rejected, each->failed);
+}
+
+static void put_errorstats(struct info_report *report)
+{
+    const struct statistics *statistics = report->sessions->statistics;
+    for (size_t i = 0; i < statistics->code_count; i++)
+        put(report, "errorstat_%s:count=%" PRIu64, statistics->codes[i].code, statistics->codes[i].count);
+}
+
+/* Returns the upper end of the bucket that this many thousandths of all times do not exceed. */
+static int64_t percentile_us(const struct histogram *times, uint64_t thousandths)
+{
+    uint64_t calls = 0, sum = 0;
+    for (int i = 0; i < HISTOGRAM_BUCKETS; i++)
+        calls += times->counts[i];
+    int bucket = 0;
+    while ((sum += times->counts[bucket]) * 1000 < calls * thousandths)
+        bucket++;
+    return INT64_C(1) << bucket;
+}
+
+static void put_latencystats(struct info_report *report)
+{
+    const struct client_stats *stats = report->sessions->settings.stats;
+    for (size_t i = 0; stats != NULL && i < STATS_COMMANDS_MAX; i++) {
+        const struct command_times *each = &stats->commands[i];
+        if (each->name != NULL)
+            put(report, "latency_percentiles_usec_%s:p50=%" PRId64 ".000,p99=%" PRId64 ".000,p99.9=%" PRId64 ".000",
+                each->name, percentile_us(&each->times, 500), percentile_us(&each->times, 990),
+                percentile_us(&each->times, 999));
+    }
 }
 
 static void put_cluster(struct info_report *report)
@@ -287,6 +384,9 @@ static const struct section {
     {"Stats", "stats", put_stats},
     {"Replication", "replication", put_replication},
     {"CPU", "cpu", put_cpu},
+    {"Commandstats", "commandstats", put_commandstats},
+    {"Errorstats", "errorstats", put_errorstats},
+    {"Latencystats", "latencystats", put_latencystats},
     {"Cluster", "cluster", put_cluster},
     {"Keyspace", "keyspace", put_keyspace},
     {"Raft", "raft", put_raft},
@@ -299,13 +399,16 @@ static const struct section {
 /* Which sections the client wants, by position in SECTIONS. */
 struct wanted_sections {
     bool is_wanted[SECTION_COUNT];
+    finish_function *finish; /* puts the answer */
 };
 
 static void want(struct wanted_sections *wanted, struct text name)
 {
-    bool all = text_is(name, "all") || text_is(name, "default") || text_is(name, "everything");
-    for (size_t i = 0; i < SECTION_COUNT; i++)
-        wanted->is_wanted[i] |= all || text_is(name, SECTIONS[i].name);
+    bool all = text_is(name, "all") || text_is(name, "everything"), usual = text_is(name, "default");
+    for (size_t i = 0; i < SECTION_COUNT; i++) {
+        bool is_long = SECTIONS[i].put == put_commandstats || SECTIONS[i].put == put_latencystats;
+        wanted->is_wanted[i] |= all || (usual && !is_long) || text_is(name, SECTIONS[i].name);
+    }
 }
 
 static bool needs_store(const struct wanted_sections *wanted)
@@ -337,7 +440,7 @@ static void take_state(struct info_report *report, const uint8_t *bytes, size_t 
 static void finish_info(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     const struct wanted_sections *wanted = context;
-    struct info_report report = {.sessions = session->sessions, .connection = session->connection};
+    struct info_report report = {.sessions = session->sessions, .session = session};
     take_state(&report, bytes, size);
     for (size_t i = 0; i < SECTION_COUNT; i++) {
         if (!wanted->is_wanted[i])
@@ -354,16 +457,25 @@ static void finish_info(struct session *session, void *context, const uint8_t *b
 static void ask_keys(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)bytes, (void)size;
+    const struct wanted_sections *wanted = context;
     struct exchange *exchange = session->current;
     if (needs_store(context) && queue_may_ask(session)) {
-        session_try_store(session, STORE_STATE, (struct text[]){text_from("scripts")}, 1, finish_info, memory_free,
+        session_try_store(session, STORE_STATE, (struct text[]){text_from("scripts")}, 1, wanted->finish, memory_free,
                           context);
     } else if (needs_store(context) && exchange != STAILQ_FIRST(&session->queue)) {
         exchange->then = (struct continuation){.finish = ask_keys, .drop = memory_free, .context = context};
         queue_await(exchange, NEEDS_TURN); /* earlier requests of the client are not sent yet */
     } else {
-        finish_info(session, context, NULL, 0);
+        wanted->finish(session, context, NULL, 0);
     }
+}
+
+static void gather(struct session *session, struct wanted_sections *wanted, finish_function *finish)
+{
+    wanted->finish = finish;
+    session_ask_status(session, ask_keys, memory_free, wanted);
+    if (needs_store(wanted))
+        session->blocking = session->current; /* later requests must not get ahead of the question for the keys */
 }
 
 void run_info(struct session *session, const struct text *arguments, size_t count)
@@ -373,9 +485,46 @@ void run_info(struct session *session, const struct text *arguments, size_t coun
         want(wanted, (struct text){(const uint8_t *)"default", 7});
     for (size_t i = 1; i < count; i++)
         want(wanted, arguments[i]);
-    session_ask_status(session, ask_keys, memory_free, wanted);
-    if (needs_store(wanted))
-        session->blocking = session->current; /* later requests must not get ahead of the question for the keys */
+    gather(session, wanted, finish_info);
+}
+
+/* ---- MEMORY STATS ---- */
+
+static void finish_memory_stats(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context;
+    struct info_report report = {.sessions = session->sessions, .session = session};
+    const struct memory_figures memory = memory_of(session);
+    uint64_t keys = 0;
+    take_state(&report, bytes, size);
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        keys += report.databases[i].keys;
+    const struct {
+        const char *name;
+        uint64_t value;
+    } fields[] = {{"peak.allocated", memory.peak},
+                  {"total.allocated", memory.used},
+                  {"clients.normal", memory.clients},
+                  {"overhead.total", memory.used - memory.keys},
+                  {"dataset.bytes", memory.keys},
+                  /* The last three need the leader's answer. */
+                  {"lua.caches", report.script_bytes},
+                  {"keys.count", keys},
+                  {"keys.bytes-per-key", keys > 0 ? memory.used / keys : 0}};
+    size_t count = sizeof fields / sizeof *fields - (report.knows_scripts ? 0 : 3);
+    reply_put_map(session_reply(session), count, session_is_resp3(session));
+    for (size_t i = 0; i < count; i++) {
+        reply_put_text(session_reply(session), fields[i].name);
+        reply_put_integer(session_reply(session), (int64_t)fields[i].value);
+    }
+}
+
+void run_memory_stats(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    struct wanted_sections *wanted = memory_new(sizeof *wanted);
+    want(wanted, text_from("memory"));
+    gather(session, wanted, finish_memory_stats);
 }
 
 /* ---- ROLE ---- */

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/statistics.h"
 #include "resp/reply.h"
 #include "store/request.h"
 
@@ -91,14 +92,6 @@ static bool is_event(const struct latency *latency, int64_t us)
 
 /* ---- The slow log ---- */
 
-/* Returns whether a word may be a password. In a mistyped AUTH or HELLO, any argument may be one. */
-static bool is_secret(const struct text *words, size_t i)
-{
-    if (i > 0 && text_is(words[0], "config"))
-        return text_is(words[i - 1], "requirepass") || text_is(words[i - 1], "masterauth");
-    return i > 0 && (text_is(words[0], "auth") || text_is(words[0], "hello"));
-}
-
 /* Puts the first bytes of a word, and says how much is left out. */
 static void put_cut(struct mailraft_buffer *out, const uint8_t *bytes, size_t size, size_t more, const char *unit)
 {
@@ -116,12 +109,20 @@ static void put_words(struct mailraft_buffer *out, const struct text *words, siz
     for (size_t i = 0; i < count && i < WORDS_MAX; i++)
         if (i == WORDS_MAX - 1 && count > WORDS_MAX)
             put_cut(out, words[i].bytes, 0, count - i, "arguments");
-        else if (is_secret(words, i))
+        else if (command_word_is_secret(words, i))
             reply_put_text(out, "(redacted)");
         else if (words[i].size > WORD_BYTES_MAX)
             put_cut(out, words[i].bytes, WORD_BYTES_MAX, words[i].size - WORD_BYTES_MAX, "bytes");
         else
             reply_put_bulk(out, words[i].bytes, words[i].size);
+}
+
+static uint32_t capitals_of(struct text name)
+{
+    uint32_t capitals = 0;
+    for (size_t i = 0; i < name.size && i < 32; i++)
+        capitals |= (uint32_t)(name.bytes[i] < 'a') << i;
+    return capitals;
 }
 
 /* Finds the words of a command in its request to the store. So a fast command needs no copy of them. */
@@ -132,7 +133,8 @@ static void put_request(struct mailraft_buffer *out, const struct exchange *exch
     uint8_t name[WORD_BYTES_MAX] = {0};
     size_t count = 0, length = strcspn(exchange->command->name, "|");
     for (size_t i = 0; i < length; i++)
-        name[i] = (uint8_t)toupper(exchange->command->name[i]);
+        name[i] = (uint8_t)((exchange->capitals >> i & 1) != 0 ? toupper(exchange->command->name[i])
+                                                               : exchange->command->name[i]);
     if (store_contents_read(&contents, exchange->bytes.bytes, exchange->bytes.size, false)) {
         if (contents.arguments_max >= WORDS_MAX)
             words = memory_new((1 + contents.arguments_max) * sizeof *words);
@@ -174,12 +176,13 @@ static void divide(int64_t us[LATENCY_EVENT_COUNT], const struct laps *laps)
 
 /* Records a command that ends now. If it enters the slow log, returns where its words belong. Otherwise NULL. */
 static struct mailraft_buffer *record(const struct session *session, const struct command *command, int64_t began_us,
-                                      const struct laps *laps)
+                                      const struct laps *laps, const struct mailraft_buffer *answer)
 {
     struct latency *latency = session->sessions->latency;
     int64_t took_us = clock_now_us() - began_us;
     bool is_slow = latency->slow_us >= 0 && took_us >= latency->slow_us && latency->slow_count_max > 0;
     count_time(session->sessions->settings.stats, command, took_us);
+    statistics_count_call(session->sessions, command, took_us, answer);
     if ((!is_slow && !is_event(latency, took_us)) || (command->flags & CMD_WAITS) != 0)
         return NULL;
 
@@ -201,7 +204,8 @@ void latency_begin(struct session *session, const struct text *words, size_t cou
 {
     struct exchange *exchange = session->current;
     if (exchange == NULL) {
-        struct mailraft_buffer *out = record(session, session->command, session->active_us, &(struct laps){{0}});
+        struct mailraft_buffer *out =
+            record(session, session->command, session->active_us, &(struct laps){{0}}, &session->reply);
         if (out != NULL)
             put_words(out, words, count);
         return;
@@ -210,13 +214,20 @@ void latency_begin(struct session *session, const struct text *words, size_t cou
     exchange->began_us = session->active_us;
     if (exchange->command->op == 0)
         put_words(&exchange->words, words, count);
+    else
+        exchange->capitals = capitals_of(words[0]);
 }
 
-void latency_end(const struct exchange *exchange)
+void latency_end(const struct exchange *exchange, const struct mailraft_buffer *answer)
 {
     if (exchange->command == NULL)
         return;
-    struct mailraft_buffer *out = record(exchange->session, exchange->command, exchange->began_us, &exchange->laps);
+    if (exchange->is_repeatable) {
+        statistics_count_call(exchange->session->sessions, exchange->command, 0, answer);
+        return;
+    }
+    struct mailraft_buffer *out =
+        record(exchange->session, exchange->command, exchange->began_us, &exchange->laps, answer);
     if (out == NULL)
         return;
     if (exchange->command->op == 0)

@@ -1,7 +1,8 @@
 /* latency.h - records how long commands take, from their arrival at this node to their answer.
  *
  * There are three records: histograms (admin/client_stats.h), the slow log, and the history of events.
- * latency_commands.c shows them. Commands that are refused, or only queued for a transaction, are not timed.
+ * latency_commands.c shows them. Commands that may block, are refused, or are only queued for a transaction, are not
+ * timed. The end of a command is also counted in statistics.h.
  *
  * Threads:   the clients' thread. */
 #ifndef REDIS_LATENCY_H
@@ -50,7 +51,7 @@ void latency_trim(struct latency *latency, int64_t count); /* keeps at most this
 void latency_begin(struct session *session, const struct text *words, size_t count);
 
 /* Records the command of an exchange that is about to be answered. */
-void latency_end(const struct exchange *exchange);
+void latency_end(const struct exchange *exchange, const struct mailraft_buffer *answer);
 
 /* Returns the place of a command among the figures. It has no name yet if the command was never used. */
 struct command_times *latency_times_of(struct client_stats *stats, const struct command *command);

@@ -10,8 +10,6 @@
 #include "redis/commands.h"
 #include "redis/continuation.h"
 
-#define REDIS_VERSION "7.0.15" /* whose behaviour clients can expect */
-
 typedef void local_command(struct session *session, const struct text *arguments, size_t count);
 
 /* session_commands.c: the connection */
@@ -19,7 +17,8 @@ local_command run_ping, run_echo, run_select, run_quit, run_reset, run_auth, run
 
 /* client_commands.c: CLIENT */
 local_command run_client_id, run_client_getname, run_client_setname, run_client_setinfo, run_client_info,
-    run_client_list, run_client_kill, run_client_no_evict, run_client_no_touch, run_client_reply;
+    run_client_list, run_client_kill, run_client_no_evict, run_client_no_touch, run_client_reply, run_client_unblock;
+void client_put_all(struct mailraft_buffer *out, const struct sessions *sessions); /* the lines of CLIENT LIST */
 
 /* cluster_commands.c: CLUSTER, and what else clients of Redis Cluster send */
 local_command run_cluster_help, run_cluster_info, run_cluster_keyslot, run_cluster_myid, run_cluster_myshardid,
@@ -42,7 +41,10 @@ local_command run_command_docs;
 local_command run_config_get, run_config_set, run_config_resetstat, run_config_rewrite;
 
 /* info.c: the state of the node */
-local_command run_info, run_role, run_lolwut, run_module_list;
+local_command run_info, run_memory_stats, run_role, run_lolwut, run_module_list;
+
+/* monitor.c */
+local_command run_monitor;
 
 /* latency_commands.c: SLOWLOG and LATENCY */
 local_command run_slowlog_get, run_slowlog_len, run_slowlog_reset, run_latency_doctor, run_latency_graph,

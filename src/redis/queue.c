@@ -11,6 +11,7 @@
 #include "redis/errand.h"
 #include "redis/latency.h"
 #include "redis/precedence.h"
+#include "redis/statistics.h"
 #include "redis/tracking.h"
 #include "resp/reply.h"
 #include "store/feature.h"
@@ -467,7 +468,10 @@ bool queue_admit(struct session *session, size_t answer_bytes)
 
 static void send_answer(struct session *session, bool silent, struct mailraft_buffer *answer)
 {
-    if (!silent && answer->size > 0 && !session->sessions->connection.send(session->connection, answer))
+    if (silent || answer->size == 0)
+        return;
+    session->sessions->statistics->output_bytes += answer->size;
+    if (!session->sessions->connection.send(session->connection, answer))
         choke(session);
 }
 
@@ -553,10 +557,24 @@ static void settle(struct exchange *exchange)
     exchange->state = EXCHANGE_ANSWERED;
 }
 
+/* Puts the error of CLIENT UNBLOCK. A pop that was served just before keeps its answer, which would be lost otherwise. */
+static void put_unblocked(const struct exchange *exchange, struct mailraft_buffer *answer)
+{
+    struct text text = {answer->bytes, answer->size};
+    bool is_null = text_begins(text, "*-1") || text_begins(text, "_");
+    if (exchange->is_repeatable && !is_null)
+        return;
+    buffer_clear(answer);
+    reply_put_error(answer, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
+}
+
 void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
 {
     struct session *session = exchange->session;
-    latency_end(exchange);
+    if (exchange->wants_error)
+        put_unblocked(exchange, answer);
+    latency_end(exchange, answer);
+    statistics_count_answer(session->sessions, answer);
     settle(exchange);
     if (STAILQ_FIRST(&session->queue) == exchange) {
         send_answer(session, exchange->silent, answer);
@@ -597,14 +615,16 @@ void queue_end_step(struct session *session)
     session->is_acting = false;
     session->current = NULL;
     session->reply = (struct mailraft_buffer){.bytes = NULL};
-    if (exchange == NULL && STAILQ_EMPTY(&session->queue))
+    if (exchange == NULL && STAILQ_EMPTY(&session->queue)) {
+        statistics_count_answer(session->sessions, &reply);
         send_answer(session, session->reply_mode != REPLY_ON, &reply);
-    else if (exchange == NULL)
+    } else if (exchange == NULL) {
         queue_answer(queue_put(session), &reply);
-    else if (exchange->state == EXCHANGE_ANSWERED)
+    } else if (exchange->state == EXCHANGE_ANSWERED) {
         queue_answer(exchange, &reply);
-    else
+    } else {
         queue_recount(exchange);
+    }
     if (session->sessions->spare.bytes != NULL)
         buffer_fini(&session->sessions->spare);
     buffer_clear(&reply);
@@ -620,8 +640,10 @@ bool queue_push(struct session *session, struct mailraft_buffer *message)
 {
     struct sessions *sessions = session->sessions;
     const struct exchange *first = STAILQ_FIRST(&session->queue);
-    if (first == NULL || (session->exchange_count == 1 && queue_may_block(first)))
+    if (first == NULL || (session->exchange_count == 1 && queue_may_block(first))) {
+        sessions->statistics->output_bytes += message->size;
         return sessions->connection.push(session->connection, message);
+    }
     size_t room = sessions->settings.flight_bytes_max;
     bool has_little = session->message_bytes + message->size <= ANSWER_SMALL; /* so others have filled the room */
     if (session->message_bytes > room / 4 * 3 || (sessions->message_bytes > 4 * room && !has_little))

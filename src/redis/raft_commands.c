@@ -199,7 +199,8 @@ void raft_take_diary(struct sessions *sessions, const struct letter *letter)
     const struct message *message = &letter->message;
     struct testimony *testimony = place_of(sessions, message->server_id);
     int64_t wall_us = clock_wall_us(), now_us = clock_now_us(), asked_us = (int64_t)message->round;
-    if (testimony == NULL || asked_us > sessions->diaries_asked_us || asked_us < testimony->asked_us)
+    if (message->about_clients || testimony == NULL || asked_us > sessions->diaries_asked_us ||
+        asked_us < testimony->asked_us)
         return;
     testimony->asked_us = asked_us;
     testimony->blur_us = now_us - asked_us;

@@ -7,7 +7,9 @@
 #include "redis/blocked.h"
 #include "redis/continuation.h"
 #include "redis/latency.h"
+#include "redis/monitor.h"
 #include "redis/queue.h"
+#include "redis/statistics.h"
 #include "redis/subscriptions.h"
 #include "redis/tracking.h"
 #include "redis/transaction.h"
@@ -79,6 +81,7 @@ void session_free(struct session *session)
     transaction_forget(session);
     subscriptions_forget(session);
     tracking_end(session);
+    monitor_end(session);
     resp_reader_free(session->reader);
     memory_free(session->name);
     memory_free(session->lib_name);
@@ -116,35 +119,54 @@ static bool is_permitted(struct session *session, const struct command *command)
     return false;
 }
 
-/* Puts the answer into session_reply(), or asks for what it takes. */
-static void carry_out(struct session *session, const struct text *arguments, size_t count)
+/* Returns whether this node may pass a command on to the store. Otherwise puts an error. */
+static bool may_pass_on(struct session *session)
 {
-    const struct command *command = command_of(arguments, count, session_reply(session));
-    session->command = command;
-    session->sessions->commands++;
-    if (session->tracker != NULL)
-        tracking_pass_command(session, command);
-    if (command == NULL || !is_permitted(session, command) || !subscriptions_allow(session, command) ||
-        !transaction_allows(session, command)) {
-        refuse(session, arguments[0]);
-    } else if (transaction_takes(session, arguments[0])) {
-        transaction_queue(session, command, arguments, count);
-    } else if (command->op != 0 && session->sessions->removed) {
+    if (session->sessions->removed)
         reply_put_error(session_reply(session), "CLUSTERDOWN this node is not a member; not executed");
-    } else if (command->op != 0 && session->sessions->status.holds_back) {
+    else if (session->sessions->status.holds_back)
         reply_put_error(session_reply(session), "CLUSTERDOWN " QUEUE_NAMESAKE "; not executed");
-    } else if (blocked_takes(command->op, arguments + 1, count - 1)) {
+    else
+        return true;
+    return false;
+}
+
+static void begin(struct session *session, const struct command *command, const struct text *arguments, size_t count)
+{
+    if (blocked_takes(command->op, arguments + 1, count - 1)) {
         blocked_begin(session, command->op, arguments + 1, count - 1);
     } else if (command->op != 0) {
         if (!session_read_now(session, command, arguments + 1, count - 1))
             session_ask_store(session, command->op, arguments + 1, count - 1, NULL, NULL, NULL);
         if (session->tracker != NULL)
             tracking_note_keys(session, command, arguments, count);
-        latency_begin(session, arguments, count);
     } else {
         queue_send(session);
         command->run(session, arguments, count);
-        latency_begin(session, arguments, count);
+    }
+    latency_begin(session, arguments, count);
+    if (monitor_is_on(session->sessions))
+        monitor_show(session, command, arguments, count);
+}
+
+/* Puts the answer into session_reply(), or asks for what it takes. */
+static void carry_out(struct session *session, const struct text *arguments, size_t count)
+{
+    const struct command *command = command_of(arguments, count, session_reply(session));
+    session->command = command;
+    statistics_count_request(session);
+    if (session->tracker != NULL)
+        tracking_pass_command(session, command);
+    if (command == NULL || !is_permitted(session, command) || !subscriptions_allow(session, command) ||
+        !transaction_allows(session, command)) {
+        statistics_count_rejection(session->sessions, command_named(arguments, count));
+        refuse(session, arguments[0]);
+    } else if (transaction_takes(session, arguments[0])) {
+        transaction_queue(session, command, arguments, count);
+    } else if (command->op != 0 && !may_pass_on(session)) {
+        statistics_count_rejection(session->sessions, command);
+    } else {
+        begin(session, command, arguments, count);
     }
 }
 
@@ -285,6 +307,7 @@ size_t session_bytes(void *context, const uint8_t *bytes, size_t size, size_t *w
             break;
         }
         done += used;
+        session->sessions->statistics->input_bytes += used;
     }
     queue_send(session); /* only now, because the path of a query depends on what follows it */
     resp_forget(session->reader);

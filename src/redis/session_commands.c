@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "redis/census.h"
 #include "redis/local_commands.h"
+#include "redis/monitor.h"
 #include "redis/outage.h"
 #include "redis/roles.h"
 #include "redis/subscriptions.h"
@@ -64,6 +65,7 @@ void run_reset(struct session *session, const struct text *arguments, size_t cou
     transaction_forget(session);
     subscriptions_forget(session);
     tracking_end(session);
+    monitor_end(session);
     session->must_log_in = secret_is_set(session->sessions->settings.password);
     session->protocol = 2;
     session->database = 0;

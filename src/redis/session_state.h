@@ -22,6 +22,7 @@ struct command;       /* commands.h */
 struct latency;       /* latency.h */
 struct resp_reader;   /* resp.h */
 struct session;       /* below */
+struct statistics;    /* statistics.h */
 struct subscriptions; /* subscriptions.c */
 struct tracker;       /* tracking.h */
 struct transaction;   /* transaction.c */
@@ -96,10 +97,13 @@ struct exchange {
     bool is_kept;             /* it holds an answer that had to wait for earlier ones */
     uint64_t ticket;          /* of the last change of subscriptions that it must not overtake (precedence.h) */
     bool has_slept;           /* WAIT or a blocking command has not ended at its first try, so it may wait for ever */
+    bool is_unblocked;        /* CLIENT UNBLOCK has ended its wait ... */
+    bool wants_error;         /* ... and an error takes the place of the answer for a timeout */
     bool is_once;             /* the command acts without an entry in the log, so it must never be repeated */
 
     /* For latency.h. */
-    const struct command *command; /* NULL: the exchange is not timed */
+    const struct command *command; /* NULL: the exchange is neither counted nor timed */
+    uint32_t capitals;             /* bit i: the client has sent letter i of the command's name in upper case */
     int64_t began_us;              /* when the command came */
     struct laps laps;              /* from all replies of the leader */
     struct mailraft_buffer words;  /* for the slow log, unless the command is the store's: then `bytes` has them */
@@ -110,7 +114,7 @@ TAILQ_HEAD(exchange_list, exchange);
 TAILQ_HEAD(session_list, session);
 
 struct session {
-    TAILQ_ENTRY(session) in_all, in_holding, in_line; /* lists of struct sessions */
+    TAILQ_ENTRY(session) in_all, in_holding, in_line, in_monitors; /* lists of struct sessions */
     struct sessions *sessions;
     struct connection *connection;
     struct resp_reader *reader;
@@ -181,6 +185,9 @@ struct session {
     struct admin admin; /* the RAFT command that blocks the session; zeros: none. It uses wait_until_us, too */
     raft_term why_term; /* the argument of RAFT WHY, which uses wait_until_us, too; 0: none */
 
+    bool is_monitor;
+    size_t monitor_from; /* the bytes of sessions->monitor_lines before this are older than its MONITOR */
+
     struct transaction *transaction;     /* between MULTI and EXEC; otherwise NULL */
     struct watches *watches;             /* the keys that WATCH named; NULL: none */
     struct subscriptions *subscriptions; /* NULL: none */
@@ -245,6 +252,7 @@ struct sessions {
     struct log *log; /* borrowed */
     struct complaints complaints;
     struct latency *latency;
+    struct statistics *statistics;
 
     struct session_list all; /* by id */
     size_t count;
@@ -286,6 +294,12 @@ struct sessions {
     /* For RAFT WHY: the newest diary of each other member, at its place in the settings. This node's is the last. */
     struct testimony testimonies[MEMBERS_MAX + 1];
     int64_t diaries_asked_us; /* when the server was last asked for them */
+
+    LIST_HEAD(, roll_call) roll_calls; /* roll_call.c */
+    uint64_t last_roll_call;
+
+    struct session_list monitors;
+    struct mailraft_buffer monitor_lines; /* of this round (monitor.h) */
 
     struct letter_list letters; /* for the server; they leave together at the end of a round */
     struct convoy convoy;

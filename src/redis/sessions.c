@@ -12,10 +12,13 @@
 #include "redis/errand.h"
 #include "redis/latency.h"
 #include "redis/local_commands.h"
+#include "redis/monitor.h"
 #include "redis/outage.h"
 #include "redis/precedence.h"
 #include "redis/queue.h"
+#include "redis/roll_call.h"
 #include "redis/session.h"
+#include "redis/statistics.h"
 #include "redis/subscriptions.h"
 #include "redis/tracking.h"
 #include "redis/transaction.h"
@@ -42,6 +45,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     sessions->ask_context = context;
     sessions->log = log;
     sessions->latency = latency_new();
+    sessions->statistics = memory_new(sizeof *sessions->statistics);
     complaints_init(&sessions->complaints, log);
     sessions->started_us = clock_now_us();
     sessions->outage.answered_us = sessions->started_us;
@@ -52,6 +56,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     random_bytes(&sessions->process_id, sizeof sessions->process_id);
     slots_init(&sessions->flights, sizeof(struct flight));
     TAILQ_INIT(&sessions->all);
+    TAILQ_INIT(&sessions->monitors);
     TAILQ_INIT(&sessions->holding);
     TAILQ_INIT(&sessions->waiting);
     TAILQ_INIT(&sessions->gathering);
@@ -98,6 +103,8 @@ void sessions_free(struct sessions *sessions)
     precedence_fini(sessions);
     queue_fini(sessions);
     latency_free(sessions->latency);
+    memory_free(sessions->statistics);
+    buffer_fini(&sessions->monitor_lines);
     slots_fini(&sessions->flights);
     forest_fini(&sessions->forest);
     buffer_fini(&sessions->spare);
@@ -269,6 +276,8 @@ static void take_status(struct sessions *sessions, const struct status *status)
     if (status->configured.count > 0)
         sessions->settings.members = status->configured;
     sessions->status_asked_us = 0;
+    if (sessions->settings.store != NULL)
+        store_count_logged_reads(sessions->settings.store, status->leader_id == sessions->settings.id);
     subscriptions_publish(sessions);
     finish_awaiting(sessions, NEEDS_STATUS);
     if (status->open)
@@ -314,6 +323,12 @@ static void take_news(struct sessions *sessions)
     }
 }
 
+static void take_message(struct sessions *sessions, const struct letter *letter)
+{
+    roll_call_take(sessions, letter);
+    raft_take_diary(sessions, letter);
+}
+
 static void take_letter(void *context, struct letter *letter)
 {
     struct sessions *sessions = context;
@@ -328,7 +343,7 @@ static void take_letter(void *context, struct letter *letter)
     else if (letter->kind == LETTER_REPLY && !errands_take_reply(sessions, letter))
         queue_reply(sessions, letter);
     else if (letter->kind == LETTER_MESSAGE)
-        raft_take_diary(sessions, letter);
+        take_message(sessions, letter);
     else if (letter->kind == LETTER_FETCHED)
         saving_take_part(sessions, letter);
     else if (letter->kind == LETTER_FLOWING)
@@ -347,6 +362,7 @@ static void gathered(void *context)
     }
     sessions->news_steps = 0;
     tracking_send(sessions);
+    monitor_send(sessions);
     queue_flush_dismissed(sessions);
     publish(sessions);
     let_gather(sessions);

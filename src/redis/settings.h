@@ -19,6 +19,7 @@ struct sessions_settings {
     const char *bound;      /* the addresses that are bound for them; read at the first status; NULL: not known */
     enum presentation present_as;
     bool refuse_without_leader; /* see outage.h */
+    bool list_all_clients;      /* see roll_call.h */
     int64_t client_timeout_us;
     int64_t script_timeout_us;
     int64_t leader_timeout_us; /* an outage begins if no leader has answered this node for this long (outage.h) */
@@ -31,9 +32,10 @@ struct sessions_settings {
     uint64_t files_max;        /* that this process may open */
     bool debug_commands;       /* whether DEBUG is allowed */
     int32_t pid;
+    uint64_t (*resident_bytes)(void);            /* returns the memory of the process, or 0; NULL: not known */
     struct client_stats *stats;                  /* borrowed; NULL: none */
     struct shortcut *shortcut;                   /* borrowed; NULL: none */
-    struct store *store;                         /* borrowed, only for store_report_changes(); NULL: none */
+    struct store *store;                         /* borrowed, only for calls from any thread; NULL: none */
     struct secret *password;                     /* borrowed; NULL or not set: clients need none */
     const _Atomic int64_t *certificate_expiry_s; /* only reported; NULL: there is no certificate */
 };

@@ -7,7 +7,9 @@
 #include "base/bytes.h"
 #include "base/memory.h"
 #include "redis/local_commands.h"
+#include "redis/monitor.h"
 #include "redis/queue.h"
+#include "redis/statistics.h"
 #include "redis/tracking.h"
 
 #define WATCHED_LATELY 256 /* keys among which WATCH looks for one that is watched already */
@@ -525,12 +527,25 @@ static bool take_answer(struct transaction *transaction)
     return false;
 }
 
+/* Counts a command, and shows it to monitors. Its time and its errors are part of EXEC's answer. */
+static void report(const struct transaction *transaction, const struct queued_command *queued)
+{
+    const struct session *session = transaction->session;
+    statistics_count_call(session->sessions, queued->command, 0, NULL);
+    if (!monitor_is_on(session->sessions))
+        return;
+    struct text *arguments = read_arguments(transaction, queued);
+    monitor_show(session, queued->command, arguments, queued->count);
+    memory_free(arguments);
+}
+
 /* Carries out the session's own commands from list[done] on. Returns false if EXEC has to wait, or was answered. */
 static bool carry_out(struct transaction *transaction)
 {
     struct session *session = transaction->session;
     for (; transaction->done < transaction->count; transaction->done++) {
         struct queued_command *queued = &transaction->list[transaction->done];
+        report(transaction, queued);
         if (queued->command->op != 0) {
             queued->database = session->database;
             continue;

@@ -87,6 +87,8 @@ struct store_call {
     struct news *news;            /* may be NULL, like the next one */
     struct collection *ready;     /* see store_wake() */
     struct blocking *blocking;    /* NULL: the command must not wait, as in a transaction or a script */
+
+    struct store_figures *figures; /* NULL: hits and misses are not counted */
 };
 
 /* The functions of all operations. */

@@ -56,7 +56,7 @@ static bool open_sources(struct store_call *call, struct combining *job)
 {
     for (size_t i = 0; i < job->key_count; i++) {
         struct text name = call->arguments[job->first_key + i];
-        const struct key *key = keyspace_find(call->keyspace, name);
+        const struct key *key = keyspace_peek(call->keyspace, name);
         bool is_sorted = job->is_sorted && key != NULL && key_type(key) == TYPE_ZSET;
         job->sources[i] = (struct source){store_open(call, name, is_sorted ? TYPE_ZSET : TYPE_SET), 1, i};
         if (job->sources[i].members == NULL)

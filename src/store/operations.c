@@ -1,5 +1,6 @@
 #include "store/operations.h"
 
+#include "base/board.h"
 #include "store/feature.h"
 
 enum { WRITES = 0, READS = 1, GROWS = 2, TRIED = 4, ANY_KEY = 8, PUBLISHES = 16, BLOCKS = 32 };
@@ -48,10 +49,23 @@ bool store_op_blocks(enum store_op op)
     return (unsigned)op <= STORE_OP_LAST && STORE_OPERATIONS[op].blocks;
 }
 
+/* Counts the keys that a read has looked up. As in Redis, WATCH does not count. A read that may block does
+ * not either, because it runs again and again. */
+static void count_lookups(const struct store_call *call, struct lookups before)
+{
+    if (call->op == STORE_VERSIONS || call->blocking != NULL)
+        return;
+    struct lookups after = databases_lookups(call->databases);
+    figure_add(&call->figures->hits, after.hits - before.hits);
+    figure_add(&call->figures->misses, after.misses - before.misses);
+}
+
 void store_run(enum store_op op, struct store_call *call)
 {
     const struct store_operation *operation = &STORE_OPERATIONS[op];
     int words = (int)call->count + 1;
+    bool is_counted = operation->read && call->figures != NULL;
+    struct lookups before = is_counted ? databases_lookups(call->databases) : (struct lookups){0, 0};
     call->op = op;
     call->answer_began = call->out->size;
     call->is_read = operation->read;
@@ -65,4 +79,6 @@ void store_run(enum store_op op, struct store_call *call)
         operation->run(call);
     while (call->opened != NULL)
         store_close(call);
+    if (is_counted)
+        count_lookups(call, before);
 }

@@ -468,6 +468,11 @@ struct scripts *scripts_new(const struct script_settings *settings, struct trial
     return scripts;
 }
 
+size_t scripts_lua_bytes(const struct scripts *scripts)
+{
+    return interpreter_bytes(scripts->interpreter);
+}
+
 void scripts_free(struct scripts *scripts)
 {
     if (scripts == NULL)

@@ -21,6 +21,7 @@ struct scripts;
 /* trial: borrowed until scripts_free(). memory_bytes_max: as for store_new(). */
 struct scripts *scripts_new(const struct script_settings *settings, struct trial *trial, size_t memory_bytes_max);
 void scripts_free(struct scripts *scripts); /* NULL is fine */
+size_t scripts_lua_bytes(const struct scripts *scripts);
 
 /* Begins a request. If it has a script, its time runs from now on, and it can be killed. */
 void scripts_begin(struct scripts *scripts, bool has_script);

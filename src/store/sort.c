@@ -142,7 +142,7 @@ static bool read_options(struct sort *sort)
 static bool open_source(struct sort *sort)
 {
     struct text name = sort->call->arguments[0];
-    const struct key *key = keyspace_find(sort->call->keyspace, name);
+    const struct key *key = keyspace_peek(sort->call->keyspace, name);
     enum value_type type = key != NULL ? key_type(key) : TYPE_LIST;
     if (type == TYPE_SET && sort->keeps_order) {
         bool is_for_script = sort->call->is_scripted && sort->call->feature_level >= FEATURE_ANSWERS;

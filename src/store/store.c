@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 #include <string.h>
 
+#include "base/board.h"
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/error.h"
@@ -33,7 +34,9 @@ struct store {
     uint64_t work_max;           /* likewise for its work (work.h) */
     uint32_t feature_highest;    /* the highest feature level that this program knows */
     atomic_bool has_secret;      /* the databases have one. Written by the machine's thread; `prepare` reads it */
-    atomic_bool reports_changes; /* any thread may write it */
+    atomic_bool reports_changes; /* any thread may write it ... */
+    atomic_bool counts_logged;   /* ... and this: store_count_logged_reads() */
+    struct store_figures figures;
 
     /* Only the machine's thread uses what follows, or a query on another thread while that one waits. */
     struct databases *databases;
@@ -190,8 +193,10 @@ static void see_key(void *context, enum key_event event, size_t database, const 
     waiters_see(store->databases, &store->ready, event, database, key);
     if (event == KEY_ADDED && database < DATABASE_COUNT)
         news_put_event(&store->news, EVENT_NEW, "new", database, key_name(key));
-    if (event == KEY_EXPIRED && database < DATABASE_COUNT)
+    if (event == KEY_EXPIRED && database < DATABASE_COUNT) {
+        figure_add(&store->figures.expired, 1);
         news_put_event(&store->news, EVENT_EXPIRED, "expired", database, key_name(key));
+    }
 }
 
 /* Runs all operations. If they are too much work, takes back their changes, their answers, their news, and what they
@@ -285,6 +290,7 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
         return MAILRAFT_POSTPONED;
     struct store_call call = call_for(store, &contents, store->trial.given.time_us, answer);
     call.wall_offset_us = store->trial.given.wall_offset_us;
+    call.figures = &store->figures;
     call.scripts = store->scripts;
     trial_serve(&store->trial, call);
     struct trial_mark mark = trial_mark(&store->trial);
@@ -306,6 +312,7 @@ static void end_trial(void *context, struct mailraft_buffer *effects)
 {
     struct store *store = context;
     trial_end(&store->trial, effects);
+    store->figures.lua_bytes = scripts_lua_bytes(store->scripts);
 }
 
 /* ---- Applying the effects of a trial ---- */
@@ -413,6 +420,7 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
         put_read_error(out, &contents);
     } else if ((contents.flags & STORE_TRIED) == 0) {
         struct store_call call = call_for(store, &contents, entry->time_us, out);
+        call.figures = store->counts_logged ? &store->figures : NULL;
         call.index = store->news.command_index = entry->index;
         run(store, &contents, &call);
         store->news.command_index = 0;
@@ -454,6 +462,16 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
     return is_known;
 }
 
+static void note_memory(struct store *store, size_t bytes)
+{
+    size_t key_bytes = 0;
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        key_bytes += keyspace_bytes(databases_at(store->databases, i));
+    atomic_store_explicit(&store->figures.key_bytes, key_bytes, memory_order_relaxed);
+    if (bytes > store->figures.peak_bytes)
+        store->figures.peak_bytes = bytes;
+}
+
 static bool apply(void *context, const struct mailraft_entry *const *entries, size_t count,
                   struct mailraft_standing *standing, struct mailraft_error *err)
 {
@@ -470,6 +488,7 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
                                            .memory_bytes = databases_bytes(store->databases),
                                            .snapshot_bytes = databases_walk_bytes(store->databases),
                                            .digest = databases_digest(store->databases)};
+    note_memory(store, standing->memory_bytes);
     return true;
 }
 
@@ -519,6 +538,7 @@ static void read_one(void *context, const void *query, size_t size, int64_t time
         return;
     }
     struct store_call call = call_for(store, &contents, time_us, reply);
+    call.figures = &store->figures;
     call.random = next_random(store);
     run(store, &contents, &call);
 }
@@ -596,6 +616,16 @@ void store_limit_work(struct store *store, uint64_t items)
 void store_report_changes(struct store *store, bool wanted)
 {
     atomic_store(&store->reports_changes, wanted);
+}
+
+const struct store_figures *store_figures(const struct store *store)
+{
+    return &store->figures;
+}
+
+void store_count_logged_reads(struct store *store, bool wanted)
+{
+    atomic_store(&store->counts_logged, wanted);
 }
 
 void store_enable_scripts(struct store *store, const struct script_settings *settings)

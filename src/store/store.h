@@ -29,6 +29,8 @@
 #include "data/keyspace.h"
 #include "mailraft/machine.h"
 
+#define REDIS_VERSION "7.0.15" /* whose behaviour clients can expect */
+
 #define STORE_ARGUMENTS_MAX (1024 * 1024) /* of one operation */
 #define STORE_LEASE_MS      2000          /* the store keeps the waiters and subscribers of a silent node this long */
 
@@ -90,6 +92,21 @@ void store_limit_work(struct store *store, uint64_t items);
 
 /* Lets the news report every change of a key (news.h), from the next entry on. Any thread may call this. */
 void store_report_changes(struct store *store, bool wanted);
+
+/* The figures that this node's store has gathered since its start. Any thread may read them. */
+struct store_figures {
+    _Atomic uint64_t hits, misses; /* keys that the reads of clients have looked up */
+    _Atomic uint64_t expired;      /* keys that were removed because their time had come */
+    _Atomic uint64_t key_bytes;    /* the present memory of the keys of clients */
+    _Atomic uint64_t peak_bytes;   /* the most memory that all data have taken */
+    _Atomic uint64_t lua_bytes;    /* the memory of Lua after the last trial */
+};
+
+const struct store_figures *store_figures(const struct store *store);
+
+/* Sets whether reads in the log count as hits and misses. Only the leader wants that, because a client's own node runs
+ * them, too. Any thread may call this. */
+void store_count_logged_reads(struct store *store, bool wanted);
 
 struct log;
 

@@ -169,6 +169,7 @@ Test(crowd, a_client_beyond_max_clients_gets_an_error)
     contexts[5] = serving_connect(cluster, 1);
     cr_assert_str_eq(serving_take(contexts[5]), "-ERR max number of clients reached");
     cr_assert_eq(count_answers(contexts[5]), 0);
+    cr_assert(strstr(serving_ask(contexts[0], "INFO stats"), "rejected_connections:1\r") != NULL);
     for (int i = 0; i < 6; i++)
         redisFree(contexts[i]);
     cluster_free(cluster);

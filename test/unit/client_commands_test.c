@@ -262,3 +262,32 @@ Test(client_commands, client_info_has_the_fields_of_redis)
              behind_multi);
     cr_assert_str_eq(ours, wanted);
 }
+
+/* ---- MAXAGE and UNBLOCK ---- */
+
+Test(client_commands, maxage_closes_only_the_clients_that_are_old_enough)
+{
+    struct client *old = client_open(), *young = client_open();
+    client_session(old)->opened_us -= INT64_C(7200) * 1000 * 1000;
+    check("CLIENT KILL MAXAGE 3600\r\nCLIENT KILL MAXAGE 0\r\nCLIENT KILL MAXAGE x\r\n",
+          ":1\r\n-ERR maxage should be greater than 0\r\n-ERR maxage is not an integer or out of range\r\n");
+    cr_assert(client_is_closing(old) && !client_is_closing(young));
+}
+
+Test(client_commands, unblock_refuses_what_redis_refuses)
+{
+    struct real_redis redis;
+    real_redis_start(&redis);
+    assert_same_as_redis(&redis, "CLIENT UNBLOCK\r\nCLIENT UNBLOCK x\r\nCLIENT UNBLOCK 1 x\r\nCLIENT UNBLOCK 99999\r\n"
+                                 "CLIENT UNBLOCK 1 ERROR x\r\n");
+    real_redis_stop(&redis);
+}
+
+Test(client_commands, unblock_never_takes_the_place_of_an_element_that_was_popped)
+{
+    struct client *client = client_open();
+    client_says(client, "BLPOP a 0\r\n");
+    check("CLIENT UNBLOCK 1 ERROR\r\nCLIENT UNBLOCK 1\r\n", ":1\r\n:0\r\n");
+    desk_applies(0, "A*2\r\n$1\r\na\r\n$1\r\nb\r\n");
+    cr_assert_str_eq(client_hears(client), "*2\r\n$1\r\na\r\n$1\r\nb\r\n");
+}

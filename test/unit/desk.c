@@ -181,6 +181,8 @@ static void on_ask(void *context, struct letter_list *letters)
             put("END OF FETCH");
         } else if (letter->kind == LETTER_FETCH) {
             put("FETCH %llu", (unsigned long long)letter->fetch.offset);
+        } else if (letter->kind == LETTER_CLIENTS_WANTED) {
+            put("CLIENTS %llu", (unsigned long long)letter->number);
         } else if (letter->kind == LETTER_ADMIN) {
             put("ADMIN");
             note(letter);

@@ -239,7 +239,8 @@ Test(info, sections_have_only_facts_that_redis_has)
         shape_of(client_hears(client), ours, sizeof ours);
         for (char *rest = ours, *name; (name = strtok_r(rest, "\n", &rest));)
             cr_assert(strstr(theirs, name) != NULL || strcmp(name, "mailraft_version") == 0 ||
-                          strcmp(name, "acl_access_denied_auth") == 0, /* Redis has it since 7.2 */
+                          strcmp(name, "acl_access_denied_auth") == 0 || /* Redis has these since 7.2 and 7.4 */
+                          strcmp(name, "pubsub_clients") == 0 || strcmp(name, "watching_clients") == 0,
                       "%s", name);
     }
     real_redis_stop(&redis);

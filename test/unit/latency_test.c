@@ -62,11 +62,11 @@ Test(latency, shapes_and_errors_are_those_of_redis)
 Test(latency, the_slow_log_has_commands_that_waited_but_no_passwords_and_no_deliberate_waits)
 {
     client_says(client_open(), LOG_ALL "HELLO 2 AUTH default secret\r\nAUTH secret\r\nCONFIG SET requirepass secret\r\n"
-                                       "ATUH secret\r\nWAIT x 0\r\ndel" TEN(" a b c d") "\r\nINFO server\r\n");
+                                       "ATUH secret\r\nWAIT x 0\r\ndEl" TEN(" a b c d") "\r\nINFO server\r\n");
     desk_applies(0, ":0\r\n");
     desk_status(1, true);
     const char *log = desk_answers("SLOWLOG GET -1\r\n");
-    cr_assert(strstr(log, "*32\r\n$3\r\nDEL\r\n$1\r\na\r\n") && strstr(log, "... (10 more arguments)"), "%s", log);
+    cr_assert(strstr(log, "*32\r\n$3\r\ndEl\r\n$1\r\na\r\n") && strstr(log, "... (10 more arguments)"), "%s", log);
     cr_assert(strstr(log, "*2\r\n$4\r\nINFO\r\n$6\r\nserver\r\n") && strstr(log, "HELLO"), "%s", log);
     cr_assert(!strstr(log, "secret") && !strstr(log, "WAIT"), "%s", log);
 }

@@ -61,6 +61,7 @@ static struct message full_message(enum message_type type)
         .part_offset = 1ull << 48,
         .file_bytes = 1ull << 49,
         .wants_snapshot = true,
+        .about_clients = true,
     };
 }
 
@@ -182,6 +183,7 @@ static void assert_same(const struct message *left, const struct message *right)
     cr_assert_eq(left->part_offset, right->part_offset);
     cr_assert_eq(left->file_bytes, right->file_bytes);
     cr_assert_eq(left->wants_snapshot, right->wants_snapshot);
+    cr_assert_eq(left->about_clients, right->about_clients);
 }
 
 Test(wire, every_field_of_every_type_comes_back_as_it_was_written)

@@ -15,6 +15,7 @@ static const char BOUNDED[] =
     " mget mset msetnx delex delifeq getbit bitfield_ro"
     " del unlink exists type rename renamenx touch dbsize flushdb flushall object time move"
     " expire pexpire expireat pexpireat expiretime pexpiretime ttl pttl persist"
+    " memory|usage info"
     " llen lindex lpush lpushx rpush rpushx lset ltrim"
     " hlen hdel hexists hget hincrby hmget hmset hset hsetnx hstrlen"
     " scard srem sadd sismember smismember smove"

@@ -1,0 +1,122 @@
+/* Scenarios about what clients can find out about a cluster, and about CLIENT UNBLOCK. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "check.h"
+#include "scenarios/caller.h"
+#include "scenarios/served.h"
+
+static struct sim *sim;
+static struct caller *at[4]; /* by node */
+static raft_id leader, follower, other;
+
+static void start(void)
+{
+    sim = served_cluster(1, 3);
+    leader = sim_leader(sim);
+    follower = leader % 3 + 1;
+    other = follower % 3 + 1;
+    for (raft_id id = 1; id <= 3; id++) {
+        at[id] = caller_open(sim, id);
+        cr_assert_str_eq(caller_ask(at[id], "CLIENT SETNAME worker"), "OK");
+    }
+}
+
+static void stop(void)
+{
+    for (raft_id id = 1; id <= 3; id++)
+        caller_close(at[id]);
+    sim_free(sim);
+}
+
+static int count_workers(raft_id id)
+{
+    int count = 0;
+    for (const char *rest = caller_ask(at[id], "CLIENT LIST"); (rest = strstr(rest, "name=worker")) != NULL; rest++)
+        count++;
+    return count;
+}
+
+static long figure(raft_id id, const char *name)
+{
+    return strtol(strstr(caller_ask(at[id], "INFO stats"), name) + strlen(name) + 1, NULL, 10);
+}
+
+Test(inspection, client_list_has_all_members_that_answer_if_the_operator_wants_that)
+{
+    start();
+    cr_assert_eq(count_workers(follower), 1);
+    cr_assert_str_eq(caller_ask(at[follower], "CONFIG SET list-all-clients yes"), "OK");
+    int64_t began_us = sim_now_us(sim);
+    cr_assert_eq(count_workers(follower), 3);
+    cr_assert_eq(count_workers(leader), 1);
+
+    struct server *server = sim_server(sim, follower);
+    server->peers[server_find(server, other)].hello.version_highest = 1;
+    cr_assert_eq(count_workers(follower), 2);
+    cr_assert_lt(sim_now_us(sim) - began_us, 200 * MS);
+    server->peers[server_find(server, other)].hello.version_highest = VERSION_DIARIES;
+
+    sim_pause(sim, other);
+    cr_assert_eq(count_workers(follower), 2);
+    sim_resume(sim, other);
+    cr_assert_eq(count_workers(follower), 3);
+    stop();
+}
+
+Test(inspection, only_the_leader_counts_hits_and_misses)
+{
+    start();
+    cr_assert_str_eq(caller_ask(at[follower], "SET a 1"), "OK");
+    caller_ask(at[follower], "GET a");
+    caller_ask(at[other], "MULTI");
+    caller_ask(at[other], "MGET a b");
+    cr_assert_str_eq(caller_ask(at[other], "EXEC"), "[[\"1\", nil]]");
+    sim_run_us(sim, SECOND);
+    for (raft_id id = 1; id <= 3; id++) {
+        cr_assert_eq(figure(id, "keyspace_hits"), id == leader ? 2 : 0);
+        cr_assert_eq(figure(id, "keyspace_misses"), id == leader ? 1 : 0);
+    }
+    caller_ask(at[leader], "CONFIG RESETSTAT");
+    cr_assert_eq(figure(leader, "keyspace_hits"), 0);
+    stop();
+}
+
+Test(inspection, the_rate_is_that_of_the_last_whole_second)
+{
+    start();
+    for (int i = 0; i < 30; i++) {
+        caller_say(at[leader], "PING");
+        sim_run_us(sim, 100 * MS);
+    }
+    while (caller_waits(at[leader]) > 0)
+        caller_wait(at[leader]);
+    cr_assert_leq(labs(figure(leader, "instantaneous_ops_per_sec") - 10), 1);
+    sim_run_us(sim, 3 * SECOND);
+    cr_assert_eq(figure(leader, "instantaneous_ops_per_sec"), 0);
+    stop();
+}
+
+Test(inspection, client_unblock_ends_a_wait_as_a_timeout_or_with_an_error)
+{
+    static const char *const CASES[][2] = {
+        {"BLPOP l 0", "nil"}, {"XREAD BLOCK 900000 STREAMS s $", "nil"}, {"WAIT 9 0", "2"}};
+    start();
+    struct caller *client = caller_open(sim, follower);
+    long long id = strtoll(caller_ask(client, "CLIENT ID"), NULL, 10);
+    for (int i = 0; i < 9; i++) {
+        bool is_early = i / 3 == 2, wants_error = i / 3 >= 1; /* early: before the leader has answered at all */
+        caller_say(client, "%s", CASES[i % 3][0]);
+        sim_run_us(sim, is_early ? 0 : SECOND);
+        while (strcmp(caller_ask(at[follower], "CLIENT UNBLOCK %lld %s", id, wants_error ? "ERROR" : "TIMEOUT"), "1") !=
+               0)
+            cr_assert(is_early);
+        cr_assert_str_eq(caller_wait(client),
+                         wants_error ? "-UNBLOCKED client unblocked via CLIENT UNBLOCK" : CASES[i % 3][1]);
+        cr_assert_str_eq(caller_ask(at[follower], "CLIENT UNBLOCK %lld", id), "0");
+    }
+    cr_assert_str_eq(caller_ask(at[leader], "RPUSH l x"), "1");
+    cr_assert_str_eq(caller_ask(client, "BLPOP l 0"), "[\"l\", \"x\"]"); /* no ended command has taken it */
+    caller_close(client);
+    stop();
+}
