@@ -180,7 +180,8 @@ bool collection_remove(struct collection *collection, struct text name)
 
 void collection_remove_ranks(struct collection *collection, size_t rank, size_t count)
 {
-    bool has_side = collection->side.tally.count > 0, keeps_few = count > collection_count(collection) / 2;
+    bool has_side = collection->type != TYPE_HASH && collection->side.tally.count > 0;
+    bool keeps_few = count > collection_count(collection) / 2;
     for (size_t i = 0; has_side && !keeps_few && i < count; i++) {
         struct text name = tree_at(&collection->items, rank + i).name;
         tree_remove(collection->forest, &collection->side, hash_of(collection, name), name);

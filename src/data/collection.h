@@ -3,7 +3,7 @@
  *                  items                                        side
  *     list         name: the element                            empty
  *     set          order: a hash; name: the member              empty
- *     hash         order: a hash; name: the field; value        empty
+ *     hash         order: a hash; name: the field; value        when fields expire (fields.h)
  *     sorted set   order: the score; name: the member           order: a hash; name: the member; value: the score
  *     stream       the entries                                  all the rest (xstream.h)
  *

@@ -7,6 +7,7 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "data/dues.h"
+#include "data/fields.h"
 #include "data/fingerprint.h"
 #include "data/table.h"
 #include "mailraft/machine.h"
@@ -46,6 +47,7 @@ struct keyspace {
     struct databases *databases; /* that it belongs to */
     struct table keys;           /* hash -> first struct key with this hash */
     void *dues;                  /* when they expire (dues.h) */
+    void *field_dues;            /* when the first field of each hash expires */
     size_t count, expiring, bytes;
     uint64_t digest; /* of the keys (fingerprint.h) */
 };
@@ -59,8 +61,8 @@ struct cursor {
 /* A keyspace held this before it was cleared. */
 struct waste {
     struct waste *next;
-    struct table keys; /* these two: as in struct keyspace */
-    void *dues;
+    struct table keys; /* these three: as in struct keyspace */
+    void *dues, *field_dues;
     size_t database;
     struct cursor walked; /* how far the walk was then; without a walk: at the end */
 };
@@ -89,7 +91,8 @@ struct databases {
     bool has_secret;
     uint8_t secret[KEYSPACE_SECRET_BYTES];
     struct moment moment;
-    int64_t soonest_ms; /* no key of any database expires earlier */
+    int64_t soonest_ms;       /* no key of any database expires earlier */
+    int64_t soonest_field_ms; /* likewise for fields */
     struct waste *waste;
     size_t waste_bytes; /* of its keys and tables */
     struct forest forest;
@@ -181,6 +184,38 @@ static int64_t first_due_ms(const struct keyspace *keyspace)
     return keyspace->expiring > 0 && dues_first(keyspace->dues, &time_ms, &hash) ? time_ms : KEY_STAYS;
 }
 
+static int64_t field_due_of(const struct key *key)
+{
+    return key->has_trees ? fields_first_expiry_ms(key_trees(key)) : KEY_STAYS;
+}
+
+/* The next three do for the fields of hashes what those above do for keys. */
+static void link_field_due(struct keyspace *keyspace, uint64_t hash, const struct key *key)
+{
+    int64_t due_ms = field_due_of(key), *soonest_ms = &keyspace->databases->soonest_field_ms;
+    if (due_ms != KEY_STAYS)
+        dues_add(&keyspace->field_dues, due_ms, hash);
+    if (due_ms < *soonest_ms)
+        *soonest_ms = due_ms;
+}
+
+static void unlink_field_due(struct keyspace *keyspace, uint64_t hash, const struct key *key)
+{
+    int64_t due_ms = field_due_of(key);
+    if (due_ms == KEY_STAYS)
+        return;
+    for (const struct key *twin = *table_find(&keyspace->keys, hash); twin != NULL; twin = twin->next)
+        if (twin != key && field_due_of(twin) == due_ms)
+            return;
+    dues_remove(&keyspace->field_dues, due_ms, hash);
+}
+
+static int64_t first_field_due_ms(const struct keyspace *keyspace, uint64_t *hash)
+{
+    int64_t time_ms;
+    return keyspace->field_dues != NULL && dues_first(keyspace->field_dues, &time_ms, hash) ? time_ms : KEY_STAYS;
+}
+
 /* Adds a key to the tables. */
 static void link_key(struct keyspace *keyspace, uint64_t hash, struct key *key)
 {
@@ -194,6 +229,7 @@ static void link_key(struct keyspace *keyspace, uint64_t hash, struct key *key)
     keyspace->bytes += key_memory_bytes(key);
     keyspace->digest += key_fingerprint(key, false);
     link_due(keyspace, hash, key);
+    link_field_due(keyspace, hash, key);
 }
 
 static void note_removal(struct databases *databases, struct removal removal)
@@ -209,6 +245,7 @@ static struct key *unlink_key(struct keyspace *keyspace, uint64_t hash, void **l
 {
     struct key *key = *link;
     struct databases *databases = keyspace->databases;
+    unlink_field_due(keyspace, hash, key);
     unlink_due(keyspace, hash, key);
     keyspace->digest -= key_fingerprint(key, false);
     keyspace->bytes -= key_memory_bytes(key);
@@ -315,7 +352,7 @@ struct databases *databases_new(void)
     struct databases *databases = memory_new(sizeof *databases);
     for (size_t i = 0; i < KEYSPACE_COUNT; i++)
         databases->keyspaces[i].databases = databases;
-    databases->soonest_ms = KEY_STAYS;
+    databases->soonest_ms = databases->soonest_field_ms = KEY_STAYS;
     return databases;
 }
 
@@ -381,6 +418,11 @@ void databases_set_moment(struct databases *databases, struct moment moment)
 struct moment databases_moment(const struct databases *databases)
 {
     return databases->moment;
+}
+
+int64_t databases_now_ms(const struct databases *databases)
+{
+    return databases->moment.time_us / US_PER_MS;
 }
 
 size_t databases_removals(const struct databases *databases)
@@ -520,13 +562,24 @@ void keyspace_prefetch_key(const struct keyspace *keyspace, uint64_t hash)
         memory_prefetch(*link, KEY_PREFETCH_BYTES);
 }
 
+static bool has_gone_fields(const struct keyspace *keyspace, const struct key *key)
+{
+    const struct databases *databases = keyspace->databases;
+    if (!key->has_trees || field_due_of(key) > databases_now_ms(databases))
+        return false;
+    if (databases->journal != NULL)
+        databases->journal->met_expired = true;
+    return true;
+}
+
 bool key_is_gone(const struct keyspace *keyspace, const struct key *key)
 {
     const struct databases *databases = keyspace->databases;
     bool is_gone = key->expires && key_expiry_ms(key) <= databases->moment.time_us / US_PER_MS;
     if (is_gone && databases->journal != NULL)
         databases->journal->met_expired = true;
-    return is_gone;
+    return is_gone ||
+           (has_gone_fields(keyspace, key) && fields_are_all_gone(key_trees(key), databases_now_ms(databases)));
 }
 
 size_t key_memory_bytes(const struct key *key)
@@ -594,7 +647,7 @@ bool keyspace_is_unchanged(const struct keyspace *keyspace, struct text name, ui
     bool is_there = link != NULL && !key_is_gone(keyspace, *link);
     if (is_there != (watched & 1) || (link != NULL && key_version(*link) > since))
         return false;
-    return is_there || !was_there(keyspace, hash, since);
+    return is_there ? !has_gone_fields(keyspace, *link) : !was_there(keyspace, hash, since);
 }
 
 /* ---- Changing ---- */
@@ -663,6 +716,7 @@ struct key *keyspace_put(struct keyspace *keyspace, struct text name, struct tex
         return add_new(keyspace, hash, key_new(name, value), index);
     if (key_type(*link) != TYPE_STRING)
         announce(keyspace, KEY_REMOVED, *link);
+    unlink_field_due(keyspace, hash, *link);
     begin_change(keyspace, hash, link);
     *link = key_put(*link, value);
     if (!keep_expiry) /* comes second, because `value` may lie in the key */
@@ -673,7 +727,8 @@ struct key *keyspace_put(struct keyspace *keyspace, struct text name, struct tex
 struct key *keyspace_put_collection(struct keyspace *keyspace, struct text name, const struct collection *collection,
                                     bool keep_expiry, uint64_t index)
 {
-    if (collection_is_empty(collection)) {
+    int64_t now_ms = databases_now_ms(keyspace->databases);
+    if (collection_is_empty(collection) || fields_are_all_gone(collection, now_ms)) {
         keyspace_remove(keyspace, name);
         return NULL;
     }
@@ -681,6 +736,9 @@ struct key *keyspace_put_collection(struct keyspace *keyspace, struct text name,
     void **link = find_living(keyspace, hash, name);
     if (link == NULL)
         return add_new(keyspace, hash, key_new_collection(name, collection, index, KEY_STAYS), index);
+    if (fields_gone(key_trees(*link), now_ms) > fields_gone(collection, now_ms))
+        announce(keyspace, KEY_THINNED, *link);
+    unlink_field_due(keyspace, hash, *link);
     begin_change(keyspace, hash, link);
     struct key *old = *link, *key = key_new_collection(name, collection, index, key_expiry_ms(old));
     if (key_type(old) != collection->type) {
@@ -690,6 +748,7 @@ struct key *keyspace_put_collection(struct keyspace *keyspace, struct text name,
     key->next = old->next;
     *link = key;
     key_free(old);
+    link_field_due(keyspace, hash, key);
     if (!keep_expiry)
         change_expiry(keyspace, hash, link, KEY_STAYS);
     return end_change(keyspace, link, index);
@@ -762,7 +821,11 @@ static void add_waste(const struct keyspace *keyspace, size_t database)
     struct databases *databases = keyspace->databases;
     struct waste *waste = memory_new(sizeof *waste);
     *waste =
-        (struct waste){databases->waste, keyspace->keys, keyspace->dues, database,
+        (struct waste){databases->waste,
+                       keyspace->keys,
+                       keyspace->dues,
+                       keyspace->field_dues,
+                       database,
                        databases->walk.active ? databases->walk.cursor : (struct cursor){.database = KEYSPACE_COUNT}};
     databases->waste = waste;
     databases->waste_bytes += keyspace->bytes + TABLE_BYTES_LEAST;
@@ -964,7 +1027,7 @@ static void free_waste(struct databases *databases, size_t most)
 {
     struct waste *waste;
     for (; (waste = databases->waste) != NULL && most > 0; most--) {
-        if (remove_first_due(&waste->dues) || free_first_keys(databases, waste))
+        if (remove_first_due(&waste->dues) || remove_first_due(&waste->field_dues) || free_first_keys(databases, waste))
             continue;
         databases->waste = waste->next;
         databases->waste_bytes -= TABLE_BYTES_LEAST;
@@ -995,15 +1058,57 @@ void databases_free(struct databases *databases)
     memory_free(databases);
 }
 
+static size_t portion_for(int64_t passed_us)
+{
+    if (passed_us < TIDY_MOST * US_PER_MS / TIDY_PER_MS)
+        return TIDY_LEAST + (size_t)passed_us * TIDY_PER_MS / US_PER_MS;
+    return TIDY_MOST;
+}
+
 void databases_tidy(struct databases *databases, int64_t passed_us)
 {
-    size_t most = TIDY_MOST;
-    if (passed_us < TIDY_MOST * US_PER_MS / TIDY_PER_MS)
-        most = TIDY_LEAST + (size_t)passed_us * TIDY_PER_MS / US_PER_MS;
+    size_t most = portion_for(passed_us);
     size_t removed = remove_expired(databases, most);
     if (databases->walk.kept_bytes < WALK_BYTES_AHEAD)
         free_waste(databases, most - removed);
     forest_sweep(&databases->forest, most);
+}
+
+/* Removes at most `most` fields that are gone from a key of this hash, or a whole key. Returns how many, at least 1. */
+static size_t thin(struct keyspace *keyspace, uint64_t hash, size_t most)
+{
+    struct databases *databases = keyspace->databases;
+    if (find_gone(keyspace, hash) != NULL) {
+        remove_gone(keyspace, hash);
+        return 1;
+    }
+    struct key *key = NULL; /* the order of keys with the same hash differs between nodes, so their names decide */
+    for (struct key *twin = *table_find(&keyspace->keys, hash); twin != NULL; twin = twin->next)
+        if (has_gone_fields(keyspace, twin) && (key == NULL || text_compare(key_name(twin), key_name(key)) < 0))
+            key = twin;
+    assert(key != NULL);
+    struct collection fields = collection_copy(key_trees(key));
+    size_t gone = fields_gone(&fields, databases_now_ms(databases)), count = gone == 0 ? 1 : gone < most ? gone : most;
+    fields_remove_first(&fields, count);
+    keyspace_put_collection(keyspace, key_name(key), &fields, true, databases->moment.index);
+    collection_clear(&fields);
+    return count;
+}
+
+void databases_tidy_fields(struct databases *databases, int64_t passed_us)
+{
+    int64_t now_ms = databases_now_ms(databases), soonest_ms = KEY_STAYS;
+    if (now_ms < databases->soonest_field_ms)
+        return;
+    size_t left = portion_for(passed_us);
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++) {
+        uint64_t hash;
+        int64_t due_ms;
+        while ((due_ms = first_field_due_ms(&databases->keyspaces[i], &hash)) <= now_ms && left > 0)
+            left -= thin(&databases->keyspaces[i], hash, left);
+        soonest_ms = due_ms < soonest_ms ? due_ms : soonest_ms;
+    }
+    databases->soonest_field_ms = soonest_ms;
 }
 
 int64_t databases_deadline_us(const struct databases *databases)
@@ -1012,6 +1117,10 @@ int64_t databases_deadline_us(const struct databases *databases)
     for (size_t i = 0; i < KEYSPACE_COUNT; i++)
         if (first_due_ms(&databases->keyspaces[i]) < first_ms)
             first_ms = first_due_ms(&databases->keyspaces[i]);
+    for (size_t i = 0; i < KEYSPACE_COUNT && databases->soonest_field_ms < first_ms; i++) {
+        int64_t due_ms = first_field_due_ms(&databases->keyspaces[i], &(uint64_t){0});
+        first_ms = due_ms < first_ms ? due_ms : first_ms;
+    }
     if (databases->waste != NULL || databases->forest.dead_bytes > 0 ||
         first_ms <= databases->moment.time_us / US_PER_MS)
         return databases->moment.time_us;

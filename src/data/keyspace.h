@@ -16,6 +16,8 @@
  *            back. As soon as an entry's time has reached it, the key is gone for everybody. But millions of keys may
  *            expire together, so each entry removes only a portion of them from memory. Until then they still count,
  *            for example in keyspace_count(). A cleared keyspace is also freed in portions.
+ * Fields:    the fields of a hash expire in the same way (fields.h). The key is gone with its last field. Removing fields
+ *            changes the key's version, and a key counts as changed for WATCH while it has fields that are gone.
  * Versions:  the version of a key is the index of the log entry that changed it last. A transaction finds out by
  *            versions whether a watched key has changed. A key may also come and go between WATCH and EXEC. So the
  *            databases remember the last REMOVALS_MAX keys that were removed, with their versions. A watched key that
@@ -85,7 +87,8 @@ enum key_event {
     KEY_REMOVED, /* or replaced by a key of another type ... */
     KEY_RETYPED, /* ... which is this collection */
     KEY_EXPIRED,
-    KEYS_CLEARED /* the key is NULL */
+    KEYS_CLEARED, /* the key is NULL */
+    KEY_THINNED   /* a change removes fields that are gone; KEY_CHANGED follows */
 };
 
 /* An observer learns when keys are added, changed or removed. `see` must not look up or change keys. */
@@ -101,16 +104,21 @@ struct collection databases_collection(struct databases *databases, enum value_t
 /* Sets the entry that is being applied. Keys expire by its time. */
 void databases_set_moment(struct databases *databases, struct moment moment);
 struct moment databases_moment(const struct databases *databases);
+int64_t databases_now_ms(const struct databases *databases); /* an expiry up to this one has come */
 
 /* Frees a portion of what is gone: expired keys, cleared keyspaces, trees. passed_us: the time since the entry
  * before. The portion depends on it, because thousands of entries may be applied at once. Then their portions together
  * must not delay anybody either. */
 void databases_tidy(struct databases *databases, int64_t passed_us);
 
+/* Removes a portion of the fields that are gone. Their keys get the present entry as their version. So call it after
+ * the entry's request, whose journal needs a version that no key has. */
+void databases_tidy_fields(struct databases *databases, int64_t passed_us);
+
 /* Frees cleared keyspaces at once until databases_waste() is at most bytes_max, because the memory is needed. */
 void databases_limit_waste(struct databases *databases, size_t bytes_max);
 
-/* Returns the cluster's time at which the next key expires, or MAILRAFT_NO_DEADLINE. If something is left to tidy,
+/* Returns the cluster's time at which the next key or field expires, or MAILRAFT_NO_DEADLINE. If something is left to tidy,
  * returns the present time. */
 int64_t databases_deadline_us(const struct databases *databases);
 
@@ -172,7 +180,7 @@ bool keyspace_is_unchanged(const struct keyspace *keyspace, struct text name, ui
 /* Walks over the keys in their order, beginning at a place, and calls `each` for every key. After `each` has returned
  * false, the walk still visits the other keys of the same place, and then stops. Returns the place at which the next
  * walk goes on, or 0 if there are no more keys. The walk also visits keys that are gone but not removed yet. */
-bool key_is_gone(const struct keyspace *keyspace, const struct key *key); /* its expiry has come */
+bool key_is_gone(const struct keyspace *keyspace, const struct key *key); /* it has expired, or all its fields have */
 uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*each)(void *context, struct key *key),
                        void *context);
 
@@ -181,7 +189,8 @@ uint64_t keyspace_walk(const struct keyspace *keyspace, uint64_t place, bool (*e
 /* Sets a key's value, and adds the key if it is absent. keep_expiry: an expiry stays; otherwise it is removed. */
 struct key *keyspace_put(struct keyspace *keyspace, struct text name, struct text value, bool keep_expiry,
                          uint64_t index);
-/* Sets a key to a copy of a collection. If the collection is empty, removes the key, and returns NULL. */
+/* Sets a key to a copy of a collection. If the collection is empty, or all its fields are gone, removes the key, and
+ * returns NULL. */
 struct key *keyspace_put_collection(struct keyspace *keyspace, struct text name, const struct collection *collection,
                                     bool keep_expiry, uint64_t index);
 /* Writes a part of a value, beginning at an offset, and marks the value as raw. Adds the key if it is absent. A value

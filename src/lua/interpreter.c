@@ -187,7 +187,7 @@ struct named_number {
 
 static const struct named_number CONSTANTS[] = {
     {"LOG_DEBUG", 0}, {"LOG_VERBOSE", 1}, {"LOG_NOTICE", 2},   {"LOG_WARNING", 3}, {"REPL_NONE", 0},
-    {"REPL_AOF", 1},  {"REPL_SLAVE", 2},  {"REPL_REPLICA", 2}, {"REPL_ALL", 3},    {"REDIS_VERSION_NUM", 0x07000f},
+    {"REPL_AOF", 1},  {"REPL_SLAVE", 2},  {"REPL_REPLICA", 2}, {"REPL_ALL", 3},    {"REDIS_VERSION_NUM", 0x070400},
 };
 
 static const struct named_number FLAGS[] = {
@@ -208,7 +208,7 @@ static void furnish(lua_State *lua, void *context)
         lua_pushnumber(lua, CONSTANTS[i].number);
         lua_setfield(lua, -2, CONSTANTS[i].name);
     }
-    lua_pushliteral(lua, "7.0.15");
+    lua_pushliteral(lua, "7.4.0");
     lua_setfield(lua, -2, "REDIS_VERSION");
     lua_setglobal(lua, "redis");
     sandbox_open(lua, &interpreter->random);

@@ -81,6 +81,8 @@ static bool pass_part(void *context, const struct rdb_part *part, struct mailraf
     if (choice->key.database == RDB_LIBRARIES)
         return pass_library(choice, part, err);
     bool is_first = !choice->has_begun;
+    if (part->kind == RDB_ELEMENT && part->time_ms != 0 && (int64_t)part->time_ms <= choice->now_ms)
+        return true;
     choice->has_begun = choice->is_chosen;
     if (!choice->is_chosen || next->part == NULL)
         return true;

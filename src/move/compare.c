@@ -8,12 +8,14 @@
 #include "move/fetch.h"
 #include "move/names.h"
 #include "move/report.h"
+#include "rdb/format.h"
 
 #define HLL_HEAD_BYTES 16 /* it holds the encoding, and a count that each server keeps for itself */
 
 struct summary {
     uint64_t type, hash;
     int64_t expiry_ms;
+    uint64_t expiring, field_expiries_ms; /* how many fields expire, and the sum of their dates */
 };
 
 struct comparer {
@@ -53,7 +55,7 @@ static uint64_t hash_element(struct comparer *comparison, const struct rdb_part 
     if (comparison->key.type == RDB_STRING && text_begins(element->name, "HYLL") && element->name.size > HLL_HEAD_BYTES)
         return mix_text(element->name.bytes[4],
                         (struct text){element->name.bytes + HLL_HEAD_BYTES, element->name.size - HLL_HEAD_BYTES});
-    uint64_t place = comparison->key.type == RDB_LIST ? comparison->element_count++ : bits;
+    uint64_t place = comparison->key.type == RDB_LIST ? comparison->element_count++ : bits + (element->time_ms != 0);
     return mix_text(mix_text(place, element->name), element->value);
 }
 
@@ -94,6 +96,13 @@ static bool expiries_differ(const struct comparer *comparison, int64_t a, int64_
     return (a > b ? a - b : b - a) > comparison->plan->tolerance_ms;
 }
 
+/* The mean is compared, because the dates of all fields would need much memory. */
+static bool field_expiries_differ(const struct comparer *comparison, const struct summary *source)
+{
+    uint64_t ahead = source->field_expiries_ms - comparison->summary.field_expiries_ms;
+    return (ahead <= INT64_MAX ? ahead : -ahead) > source->expiring * (uint64_t)comparison->plan->tolerance_ms;
+}
+
 static void match(struct comparer *comparison)
 {
     const struct rdb_key *key = &comparison->key;
@@ -111,7 +120,8 @@ static void match(struct comparer *comparison)
         differ(comparison, "The types differ", key);
     else if (source.hash != comparison->summary.hash)
         differ(comparison, "The values differ", key);
-    else if (expiries_differ(comparison, source.expiry_ms, key->expiry_ms))
+    else if (expiries_differ(comparison, source.expiry_ms, key->expiry_ms) ||
+             field_expiries_differ(comparison, &source))
         differ(comparison, "The expiries differ", key);
 }
 
@@ -143,6 +153,11 @@ static bool add_part(void *context, const struct rdb_part *part, struct mailraft
     struct comparer *comparison = context;
     (void)err;
     comparison->summary.hash += hash_part(comparison, part);
+    if (part->kind == RDB_ELEMENT && part->time_ms != 0) {
+        comparison->summary.expiring++;
+        comparison->summary.field_expiries_ms +=
+            part->time_ms < RDB_FIELD_EXPIRY_MAX ? part->time_ms : RDB_FIELD_EXPIRY_MAX;
+    }
     return true;
 }
 

@@ -139,10 +139,32 @@ static bool end_filed_key(void *context, struct mailraft_error *err)
            (filing->writer.out.size < WRITE_BYTES || write_out(filing, err));
 }
 
+static bool note_expiring(void *context, const struct rdb_key *key, struct mailraft_error *err)
+{
+    (void)err;
+    *(bool *)context |= key->has_expiring_fields;
+    return true;
+}
+
+/* Checks the data, and gives the writer a dialect if they need one. */
+static bool check_for_file(const struct plan *plan, const struct spool *spool, struct rdb_writer *writer,
+                           struct mailraft_error *err)
+{
+    bool needs_dialect = false;
+    if (!check(plan, spool, (struct rdb_sink){&needs_dialect, note_expiring, ignore_part, NULL, NULL}, err))
+        return false;
+    writer->dialect = needs_dialect ? plan->dialect : RDB_FOR_ANY;
+    return !needs_dialect || plan->dialect != RDB_FOR_ANY ||
+           error_raise(err, &SERVER_ERROR,
+                       "Nothing was written, because %s has hashes with fields that expire, which Redis and Valkey "
+                       "save differently. Use --for redis or --for valkey",
+                       spool->name);
+}
+
 static bool write_file(const struct plan *plan, struct spool *spool, struct filing *filing, struct mailraft_error *err)
 {
     int64_t began_us = clock_now_us();
-    if (!fetch(plan, &plan->source, spool, err) || !copy_check(plan, spool, err))
+    if (!fetch(plan, &plan->source, spool, err) || !check_for_file(plan, spool, &filing->writer, err))
         return false;
     struct choice choice = choose(plan, rdb_writer_sink(&filing->writer));
     choice.next.end = end_filed_key;

@@ -38,6 +38,7 @@ struct following {
     char copying[48];      /* begins the bookmarks of this mover's copies */
     char choice[24];       /* ends the bookmarks of positions */
 
+    bool is_source_old; /* it cannot let fields expire, so the switch need not look into hashes */
     bool has_changes;
     int64_t changes, saves; /* as the source has counted them when the switch began */
 
@@ -265,7 +266,7 @@ static bool end_switch(struct following *following)
 {
     struct remote *target = &following->target;
     following->has_begun = following->has_switched = true;
-    holding_release(target);
+    holding_release(target, !following->is_source_old);
     remote_say(target, "SELECT 0");
     remote_say(target, "DEL " BOOKMARK_KEY);
     remote_expect(target);
@@ -387,6 +388,10 @@ static bool attempt(struct following *following)
         return true;
     }
     remote_open(&following->source, &plan->source.server, following->err);
+    if (plan->task == TASK_SWITCH) {
+        remote_say(&following->source, "HTTL"); /* the error shows whether the command is known */
+        following->is_source_old = text_begins(remote_take(&following->source).text, "ERR unknown command");
+    }
     if (plan->task == TASK_SWITCH && !following->has_changes && !stays_quiet(following))
         return false;
     int64_t last = plan->task == TASK_SWITCH ? source_offset(following) : INT64_MAX;

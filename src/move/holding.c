@@ -1,5 +1,7 @@
 #include "move/holding.h"
 
+#include <string.h>
+
 #include "data/keyspace.h"
 #include "move/fetch.h"
 #include "redis/commands.h"
@@ -7,6 +9,7 @@
 
 #define HOLD_MS         (INT64_C(1) << 60)
 #define FIRST_MS        1000000 /* earlier dates count as this one, so that a clock's drift cannot make them look unheld */
+#define FIELD_HOLD_MS   (INT64_C(1) << 45) /* held dates of fields lie below 1.5 times this */
 #define COUNT_OF(array) (sizeof(array) / sizeof *(array))
 
 struct unit {
@@ -20,12 +23,22 @@ static const struct unit SET_OPTIONS[] = {
 static const struct unit SETTERS[] = {{"setex", 1000, true}, {"psetex", 1, true}};
 static const struct unit EXPIRERS[] = {
     {"expire", 1000, true}, {"pexpire", 1, true}, {"expireat", 1000, false}, {"pexpireat", 1, false}};
+static const struct unit FIELD_EXPIRERS[] = {
+    {"hexpire", 1000, true}, {"hpexpire", 1, true}, {"hexpireat", 1000, false}, {"hpexpireat", 1, false}};
 
 int64_t holding_date(int64_t date_ms)
 {
     if (date_ms >= HOLD_MS) /* such a date needs no holding, and must not look held */
         return date_ms > 2 * HOLD_MS + FIRST_MS ? date_ms : 2 * HOLD_MS + FIRST_MS;
     return HOLD_MS + (date_ms > FIRST_MS ? date_ms : FIRST_MS);
+}
+
+int64_t holding_field_date(int64_t date_ms)
+{
+    const int64_t unheld_ms = FIELD_HOLD_MS / 2 * 3 + FIRST_MS;
+    if (date_ms < FIELD_HOLD_MS / 2 - FIRST_MS)
+        return FIELD_HOLD_MS + (date_ms > FIRST_MS ? date_ms : FIRST_MS);
+    return date_ms < FIELD_HOLD_MS - FIRST_MS || date_ms > unheld_ms ? date_ms : unheld_ms;
 }
 
 /* ---- Commands ---- */
@@ -39,17 +52,34 @@ static const struct unit *find(const struct unit *units, size_t count, struct te
 }
 
 /* The source has accepted the time, so it is a number, and the date fits. */
-static struct text hold(struct text time, const struct unit *unit, int64_t now_ms, char date[RDB_DIGITS_MAX])
+static int64_t date_of(struct text time, const struct unit *unit, int64_t now_ms)
 {
     int64_t number = 0;
     number_read(time, &number);
-    uint64_t date_ms = (uint64_t)number * (uint64_t)unit->ms + (uint64_t)(unit->is_relative ? now_ms : 0);
-    return rdb_digits(date, holding_date((int64_t)date_ms));
+    return (int64_t)((uint64_t)number * (uint64_t)unit->ms + (uint64_t)(unit->is_relative ? now_ms : 0));
 }
 
-static void change_set(struct text *words, size_t count, int64_t now_ms, char date[RDB_DIGITS_MAX])
+static struct text hold(struct text time, const struct unit *unit, int64_t now_ms, char date[RDB_DIGITS_MAX])
 {
-    for (size_t i = 3; i + 1 < count; i++) {
+    return rdb_digits(date, holding_date(date_of(time, unit, now_ms)));
+}
+
+/* Holds the time among the options of HSETEX or HGETEX. */
+static void change_field_options(struct text *words, size_t count, int64_t now_ms, char date[RDB_DIGITS_MAX])
+{
+    for (size_t i = 2; i + 1 < count && !text_is(words[i], "fields"); i++) {
+        const struct unit *unit = find(SET_OPTIONS, COUNT_OF(SET_OPTIONS), words[i]);
+        if (unit != NULL) {
+            words[i++] = text_from("PXAT");
+            words[i] = rdb_digits(date, holding_field_date(date_of(words[i], unit, now_ms)));
+        }
+    }
+}
+
+/* first: where the options of SET or MSETEX begin. */
+static void change_set(struct text *words, size_t first, size_t count, int64_t now_ms, char date[RDB_DIGITS_MAX])
+{
+    for (size_t i = first; i + 1 < count; i++) {
         const struct unit *unit = find(SET_OPTIONS, COUNT_OF(SET_OPTIONS), words[i]);
         if (unit != NULL) {
             words[i++] = text_from("PXAT");
@@ -91,7 +121,16 @@ size_t holding_change(struct text *words, size_t count, int64_t now_ms, char dat
     if (count >= 4 && (text_is(words[0], "restore") || text_is(words[0], "restore-asking")))
         return change_restore(words, count, now_ms, date);
     if (text_is(words[0], "set"))
-        change_set(words, count, now_ms, date);
+        change_set(words, 3, count, now_ms, date);
+    int64_t pairs;
+    if (count > 1 && text_is(words[0], "msetex") && number_read(words[1], &pairs))
+        change_set(words, 2 + 2 * (size_t)pairs, count, now_ms, date);
+    if (text_is(words[0], "hsetex") || text_is(words[0], "hgetex"))
+        change_field_options(words, count, now_ms, date);
+    if (count >= 3 && (expirer = find(FIELD_EXPIRERS, COUNT_OF(FIELD_EXPIRERS), words[0])) != NULL) {
+        words[0] = text_from("HPEXPIREAT"); /* a condition stays, because held dates keep their order */
+        words[2] = rdb_digits(date, holding_field_date(date_of(words[2], expirer, now_ms)));
+    }
     return count;
 }
 
@@ -115,9 +154,64 @@ static void release_page(void *context, const struct text *names, size_t count)
         remote_expect(remote);
 }
 
-void holding_release(struct remote *target)
+/* Takes one step of HSCAN, from the cursor ARGV[1], in each key that is a hash. Returns the next cursors. */
+static const char RELEASE_FIELDS[] =
+    "local hold, cursors = 2 ^ 45, {}\n"
+    "for i, key in ipairs(KEYS) do\n"
+    "    local page = redis.pcall('HSCAN', key, ARGV[1], 'COUNT', 200, 'NOVALUES')\n"
+    "    local fields = page[2] or {}\n"
+    "    for at = 1, #fields, 1000 do\n"
+    "        local part = {unpack(fields, at, math.min(at + 999, #fields))}\n"
+    "        for k, date in ipairs(redis.call('HPEXPIRETIME', key, 'FIELDS', #part, unpack(part))) do\n"
+    "            if date >= hold and date < 1.5 * hold then\n"
+    "                redis.call('HPEXPIREAT', key, string.format('%.0f', date - hold), 'FIELDS', 1, part[k])\n"
+    "            end\n"
+    "        end\n"
+    "    end\n"
+    "    assert(not page.err or page.err:find('WRONGTYPE') or page.err:find('syntax'), page.err)\n"
+    "    cursors[i] = page[1] or '0'\n"
+    "end\n"
+    "return cursors";
+
+#define SCRIPT_KEYS 50
+
+static void release_step(struct remote *remote, const struct text *names, size_t count, struct text cursor,
+                         struct words *cursors)
+{
+    char digits[RDB_DIGITS_MAX];
+    struct text words[4 + SCRIPT_KEYS] = {text_from("EVAL"), text_from(RELEASE_FIELDS),
+                                          rdb_digits(digits, (int64_t)count)};
+    memcpy(words + 3, names, count * sizeof *names);
+    words[3 + count] = cursor;
+    remote_put(remote, words, 4 + count);
+    remote_take_words(remote, cursors);
+}
+
+static void release_fields(void *context, const struct text *names, size_t count)
+{
+    struct remote *remote = context;
+    struct words firsts = {.count = 0}, next = {.count = 0};
+    for (size_t at = 0; at < count; at += SCRIPT_KEYS) {
+        size_t taken = count - at < SCRIPT_KEYS ? count - at : SCRIPT_KEYS;
+        release_step(remote, names + at, taken, text_from("0"), &firsts);
+        for (size_t i = 0; i < firsts.count && i < taken; i++)
+            for (struct text cursor = firsts.list[i]; !text_is(cursor, "0");
+                 cursor = next.count > 0 ? next.list[0] : text_from("0"))
+                release_step(remote, names + at + i, 1, cursor, &next);
+    }
+    words_fini(&firsts);
+    words_fini(&next);
+}
+
+static void release_page_and_fields(void *context, const struct text *names, size_t count)
+{
+    release_page(context, names, count);
+    release_fields(context, names, count);
+}
+
+void holding_release(struct remote *target, bool with_fields)
 {
     for (uint64_t database = 0; database < DATABASE_COUNT; database++)
         if (fetch_select(target, database))
-            fetch_names(target, release_page, target);
+            fetch_names(target, with_fields ? release_page_and_fields : release_page, target);
 }

@@ -52,7 +52,7 @@ static void flush(struct pipeline *pipeline)
     for (size_t at = 0; at < sent.size && !pipeline->remote->failed;) {
         struct question question;
         memcpy(&question, sent.bytes + at, sizeof question);
-        struct rdb_key key = {question.database, {sent.bytes + at + sizeof question, question.name_size}, 0, 0};
+        struct rdb_key key = {question.database, {sent.bytes + at + sizeof question, question.name_size}, .type = 0};
         take_answer(pipeline, &key, question.meaning);
         at += sizeof question + question.name_size;
     }

@@ -26,6 +26,7 @@ const char PLAN_USAGE[] =
     "  --replace                    replace keys, or a file, that the target has already\n"
     "  --keep                       keep such keys, and list them\n"
     "  --leave-out                  leave out what mailraft cannot hold, such as the values of modules\n"
+    "  --for redis|valkey           which server will load the file; needed if fields of hashes expire\n"
     "  --scan                       read a server by SCAN, without trying PSYNC\n"
     "  --tolerance MS               for --compare: expiries may differ by this much (default: 1000)\n"
     "  --source-password-file FILE  the default is $MAILRAFT_SOURCE_PASSWORD\n"
@@ -51,6 +52,7 @@ static const struct option OPTIONS[] = {{"compare", no_argument, NULL, TASKS + T
                                         {"replace", no_argument, NULL, 'r'},
                                         {"keep", no_argument, NULL, 'k'},
                                         {"leave-out", no_argument, NULL, 'l'},
+                                        {"for", required_argument, NULL, 'f'},
                                         {"scan", no_argument, NULL, 's'},
                                         {"tolerance", required_argument, NULL, 't'},
                                         {"source-password-file", required_argument, NULL, SOURCE_FILES + PASSWORD_FILE},
@@ -179,6 +181,10 @@ static bool take_option(struct plan *plan, int option, struct mailraft_error *er
         return true;
     case 'l':
         return plan->leaves_out = true;
+    case 'f':
+        plan->dialect = strcmp(optarg, "redis") == 0 ? RDB_FOR_REDIS : RDB_FOR_VALKEY;
+        return plan->dialect == RDB_FOR_REDIS || strcmp(optarg, "valkey") == 0 ||
+               error_raise(err, &CONFIG_ERROR, "--for needs redis or valkey");
     case 's':
         return plan->scans = true;
     case 't':
@@ -200,6 +206,8 @@ static bool check(const struct plan *plan, struct mailraft_error *err)
         return error_raise(err, &CONFIG_ERROR, "--follow and --switch do not work with --scan or --keep");
     if (plan->conflict == CONFLICT_KEEP && plan->target.path != NULL)
         return error_raise(err, &CONFIG_ERROR, "--keep needs a server as the target");
+    if (plan->dialect != RDB_FOR_ANY && plan->target.path == NULL)
+        return error_raise(err, &CONFIG_ERROR, "--for needs a file as the target");
     return strcmp(side_name(&plan->source), side_name(&plan->target)) != 0 ||
            error_raise(err, &CONFIG_ERROR, "the source and the target are the same");
 }

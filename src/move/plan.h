@@ -4,6 +4,7 @@
 
 #include "mailraftd/client.h"
 #include "mailraftd/secret_file.h"
+#include "rdb/rdb_writer.h"
 
 enum task { TASK_COPY, TASK_COMPARE, TASK_FOLLOW, TASK_SWITCH, TASK_HELP, TASK_VERSION };
 enum conflict { CONFLICT_REFUSE, CONFLICT_REPLACE, CONFLICT_KEEP }; /* what to do if the target has a key already */
@@ -26,6 +27,7 @@ struct plan {
     bool leaves_out;     /* what mailraft cannot hold is no error */
     bool scans;          /* PSYNC is not tried */
     int64_t tolerance_ms;
+    enum rdb_dialect dialect; /* of a target file, if it needs one */
 };
 
 extern const char PLAN_USAGE[];

@@ -60,12 +60,7 @@ static size_t simplify_trimming(struct text *words, size_t count)
 
 size_t portion_simplify(struct text *words, size_t count)
 {
-    if (text_is(words[0], "xadd") || text_is(words[0], "xtrim"))
-        return simplify_trimming(words, count);
-    if (count != 7 || !text_is(words[0], "hsetex") || !text_is(words[2], "keepttl"))
-        return count;
-    words[0] = text_from("HSET"); /* Redis 8 sends HINCRBYFLOAT in this way */
-    return drop(words, count, 2, 3);
+    return text_is(words[0], "xadd") || text_is(words[0], "xtrim") ? simplify_trimming(words, count) : count;
 }
 
 /* ---- Arguments ---- */

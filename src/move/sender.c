@@ -4,7 +4,9 @@
 #include <stdio.h>
 
 #include "base/bytes.h"
+#include "move/holding.h"
 #include "move/stream_sender.h"
+#include "rdb/format.h"
 
 #define SMALL_BYTES (128 * 1024)
 #define WORD        text_from
@@ -88,6 +90,15 @@ static void send_small_collection(struct sender *sender, struct text payload)
     put(sender, MEANS_STORED, words, sender->keeps ? 5 : 6);
 }
 
+static void send_field_expiry(struct sender *sender, const struct rdb_part *field)
+{
+    char digits[RDB_DIGITS_MAX];
+    int64_t date_ms = (int64_t)(field->time_ms < RDB_FIELD_EXPIRY_MAX ? field->time_ms : RDB_FIELD_EXPIRY_MAX);
+    struct text date = rdb_digits(digits, sender->date_of != NULL ? holding_field_date(date_ms) : date_ms);
+    put(sender, MEANS_NOTHING,
+        (struct text[]){WORD("HPEXPIREAT"), WORD(sender->temporary), date, WORD("FIELDS"), WORD("1"), field->name}, 6);
+}
+
 static void send_element(struct sender *sender, const struct rdb_part *element)
 {
     static const char *const COMMANDS[] = {
@@ -100,6 +111,8 @@ static void send_element(struct sender *sender, const struct rdb_part *element)
         words[1] = element->name;
     }
     pipeline_extend(sender->pipeline, &sender->key, COMMANDS[type], &temporary, words, type >= RDB_HASH ? 2 : 1);
+    if (element->time_ms != 0)
+        send_field_expiry(sender, element);
 }
 
 /* Gathers a payload. If it becomes large, it is the beginning of the key, and commands add the other elements. */
@@ -123,6 +136,8 @@ static bool begin(void *context, const struct rdb_key *key, struct mailraft_erro
     if (sender->date_of != NULL && key->expiry_ms != RDB_STAYS)
         sender->key.expiry_ms = sender->date_of(key->expiry_ms);
     sender->is_large = false;
+    if (key->has_expiring_fields)
+        begin_large(sender);
     buffer_clear(&sender->writer.out);
     return sink.begin(sink.context, key, err);
 }

@@ -1,7 +1,8 @@
 /* sender.h - a sink that stores keys in a server: mailraft, Redis from 7.0 on, or Valkey.
  *
  * Each key appears at once, with its expiry. A small one is a single SET or RESTORE. A large one may not fit into a
- * request, so it is built under a temporary name, and then renamed. Only a stream is kept in memory as a whole. */
+ * request, so it is built under a temporary name, and then renamed. So is a hash with fields that expire,
+ * because servers differ in its payload. Only a stream is kept in memory as a whole. */
 #ifndef MOVE_SENDER_H
 #define MOVE_SENDER_H
 
@@ -12,7 +13,7 @@
 struct sender {
     struct pipeline *pipeline;
     bool keeps;                         /* a key that exists stays; otherwise it is replaced */
-    int64_t (*date_of)(int64_t expiry); /* changes each expiry; may be NULL */
+    int64_t (*date_of)(int64_t expiry); /* holds each expiry (holding.h); may be NULL */
 
     struct rdb_key key;
     struct rdb_writer writer;

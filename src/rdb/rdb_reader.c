@@ -90,6 +90,52 @@ static void read_nodes(struct rdb_reading *reading, enum packed_form form)
             read_packed(reading, form);
 }
 
+/* ---- Hashes with fields that expire ---- */
+
+static void show_field(const struct rdb_reading *reading, struct rdb_part field)
+{
+    if (field.time_ms > RDB_STAYS)
+        rdb_input_refuse(reading->input, "a field expires before 1970");
+    field.time_ms -= field.time_ms == RDB_STAYS;
+    show(reading, field);
+}
+
+/* The listpack has a name, a value and an expiry for each field. */
+static void read_packed_fields(struct rdb_reading *reading)
+{
+    char name[RDB_DIGITS_MAX], value[RDB_DIGITS_MAX];
+    struct rdb_input *input = reading->input;
+    struct packed packed = packed_open(input, PACKED_LISTPACK, rdb_take_string(input, &reading->name));
+    while (packed_has_more(&packed)) {
+        struct rdb_part field = {RDB_ELEMENT, .name = packed_take(&packed, name)};
+        field.value = packed_take(&packed, value);
+        field.time_ms = (uint64_t)packed_take_integer(&packed);
+        show_field(reading, field);
+    }
+}
+
+/* Redis writes an expiry in front of its field, as a length that is 1 for the earliest one, and 0 for none. Valkey
+ * writes it behind the value, and -1 for none. */
+static void read_fields(struct rdb_reading *reading, enum rdb_encoding encoding)
+{
+    struct rdb_input *input = reading->input;
+    bool is_valkeys = input->version == RDB_VERSION_VALKEY;
+    uint64_t earliest_ms = encoding >= RDB_AS_HASH_EXPIRING_2 ? rdb_take_number(input, 8) : 1;
+    if (encoding == RDB_AS_HASH_EXPIRING_LISTPACK || encoding == RDB_AS_HASH_EXPIRING_LISTPACK_2) {
+        read_packed_fields(reading);
+        return;
+    }
+    for (uint64_t left = rdb_take_length(input); left > 0 && !input->failed; left--) {
+        uint64_t time = is_valkeys ? 0 : rdb_take_length(input);
+        struct rdb_part field = {RDB_ELEMENT, .time_ms = time != 0 ? earliest_ms + time - 1 : 0};
+        field.name = rdb_take_string(input, &reading->name);
+        field.value = rdb_take_string(input, &reading->value);
+        if (is_valkeys && (time = rdb_take_number(input, 8)) != UINT64_MAX)
+            field.time_ms = time > 0 ? time : 1;
+        show_field(reading, field);
+    }
+}
+
 /* ---- What we cannot hold ---- */
 
 static void report_lack(const struct rdb_reading *reading, const struct rdb_key *key, const char *what)
@@ -113,26 +159,6 @@ static void skip_module(struct rdb_reading *reading)
             rdb_take_string(input, &reading->value);
         else
             rdb_input_refuse(input, "the data of a module have an unknown form");
-}
-
-static void skip_expiring_hash(struct rdb_reading *reading, enum rdb_encoding encoding)
-{
-    struct rdb_input *input = reading->input;
-    bool is_valkeys = input->version == RDB_VERSION_VALKEY;
-    if (encoding >= RDB_AS_HASH_EXPIRING_2)
-        rdb_take_number(input, 8);
-    if (encoding == RDB_AS_HASH_EXPIRING_LISTPACK || encoding == RDB_AS_HASH_EXPIRING_LISTPACK_2) {
-        rdb_take_string(input, &reading->value);
-        return;
-    }
-    for (uint64_t left = rdb_take_length(input); left > 0 && !input->failed; left--) {
-        if (!is_valkeys)
-            rdb_take_length(input);
-        rdb_take_string(input, &reading->name);
-        rdb_take_string(input, &reading->value);
-        if (is_valkeys)
-            rdb_take_number(input, 8);
-    }
 }
 
 /* ---- Values ---- */
@@ -166,10 +192,10 @@ static const struct encoding {
     [RDB_AS_STREAM_4] = {STREAM, RDB_STREAM, 0},
     [RDB_AS_STREAM_5] = {STREAM, RDB_STREAM, 0},
     [RDB_AS_MODULE_2] = {.layout = MODULE},
-    [RDB_AS_HASH_EXPIRING] = {.layout = EXPIRING},
-    [RDB_AS_HASH_EXPIRING_LISTPACK] = {.layout = EXPIRING},
-    [RDB_AS_HASH_EXPIRING_2] = {.layout = EXPIRING},
-    [RDB_AS_HASH_EXPIRING_LISTPACK_2] = {.layout = EXPIRING},
+    [RDB_AS_HASH_EXPIRING] = {EXPIRING, RDB_HASH, 0},
+    [RDB_AS_HASH_EXPIRING_LISTPACK] = {EXPIRING, RDB_HASH, 0},
+    [RDB_AS_HASH_EXPIRING_2] = {EXPIRING, RDB_HASH, 0},
+    [RDB_AS_HASH_EXPIRING_LISTPACK_2] = {EXPIRING, RDB_HASH, 0},
 };
 
 static enum layout layout_of(const struct rdb_input *input, uint64_t encoding)
@@ -184,6 +210,7 @@ static void read_parts(struct rdb_reading *reading, enum rdb_encoding encoding)
     const struct rdb_sink *sink = reading->sink;
     struct rdb_input *input = reading->input;
     reading->key.type = row->type;
+    reading->key.has_expiring_fields = row->layout == EXPIRING;
     input->failed = input->failed || !sink->begin(sink->context, &reading->key, input->err);
     if (row->layout == PLAIN)
         read_plain(reading, encoding);
@@ -191,6 +218,8 @@ static void read_parts(struct rdb_reading *reading, enum rdb_encoding encoding)
         read_packed(reading, row->form);
     else if (row->layout == NODES)
         read_nodes(reading, row->form);
+    else if (row->layout == EXPIRING)
+        read_fields(reading, encoding);
     else
         rdb_read_stream(input, encoding, sink);
     input->failed = input->failed || !sink->end(sink->context, input->err);
@@ -205,10 +234,6 @@ static void read_value(struct rdb_reading *reading, uint64_t encoding)
     case MODULE:
         report_lack(reading, &reading->key, "a value of a module");
         skip_module(reading);
-        break;
-    case EXPIRING:
-        report_lack(reading, &reading->key, "a hash with fields that expire");
-        skip_expiring_hash(reading, (enum rdb_encoding)encoding);
         break;
     default:
         read_parts(reading, (enum rdb_encoding)encoding);

@@ -177,9 +177,13 @@ static void put_element(struct rdb_writer *writer, const struct rdb_part *elemen
 {
     uint64_t score;
     memcpy(&score, &element->score, sizeof score);
+    if (writer->has_expiring_fields && writer->dialect != RDB_FOR_VALKEY)
+        put_length(&writer->out, element->time_ms < RDB_FIELD_EXPIRY_MAX ? element->time_ms : RDB_FIELD_EXPIRY_MAX);
     put_string(&writer->out, element->name);
     if (writer->type == RDB_HASH)
         put_string(&writer->out, element->value);
+    if (writer->has_expiring_fields && writer->dialect == RDB_FOR_VALKEY)
+        put_number(&writer->out, element->time_ms != 0 ? element->time_ms : UINT64_MAX, 8);
     if (writer->type == RDB_ZSET)
         put_number(&writer->out, score, 8);
     writer->items.count++;
@@ -212,9 +216,13 @@ static bool begin(void *context, const struct rdb_key *key, struct mailraft_erro
     }
     if (writer->is_file)
         put_place(writer, key);
-    put_number(&writer->out, ENCODINGS[key->type], 1);
+    uint8_t expiring = writer->dialect == RDB_FOR_VALKEY ? RDB_AS_HASH_EXPIRING : RDB_AS_HASH_EXPIRING_2;
+    put_number(&writer->out, key->has_expiring_fields ? expiring : ENCODINGS[key->type], 1);
     if (writer->is_file)
         put_string(&writer->out, key->name);
+    if (key->has_expiring_fields && expiring == RDB_AS_HASH_EXPIRING_2)
+        put_number(&writer->out, 1, 8); /* as the earliest expiry, so that those of the fields are plain dates */
+    writer->has_expiring_fields = key->has_expiring_fields;
     writer->type = key->type;
     writer->items = (struct rdb_count){writer->out.size, 0};
     writer->length = 0;
@@ -249,7 +257,7 @@ static bool end(void *context, struct mailraft_error *err)
     if (writer->type != RDB_STRING)
         insert_count(&writer->out, writer->items);
     if (!writer->is_file)
-        put_number(&writer->out, RDB_VERSION_WRITTEN, 2);
+        put_number(&writer->out, writer->has_expiring_fields ? RDB_VERSION_FIELDS : RDB_VERSION_WRITTEN, 2);
     sum(writer);
     if (!writer->is_file)
         put_number(&writer->out, writer->checksum, 8);
@@ -266,7 +274,11 @@ void rdb_writer_begin_file(struct rdb_writer *writer)
     writer->is_file = true;
     writer->began = writer->out.size;
     writer->database = UINT64_MAX;
-    buffer_print(&writer->out, "REDIS%04d", RDB_VERSION_WRITTEN);
+    if (writer->dialect == RDB_FOR_VALKEY)
+        buffer_print(&writer->out, "VALKEY%03d", RDB_VERSION_VALKEY);
+    else
+        buffer_print(&writer->out, "REDIS%04d",
+                     writer->dialect == RDB_FOR_REDIS ? RDB_VERSION_FIELDS : RDB_VERSION_WRITTEN);
     sum(writer);
 }
 

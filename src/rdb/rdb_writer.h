@@ -2,7 +2,11 @@
  *
  * The writer appends to `out`. Its owner may take the bytes out between two keys. The memory holds a whole key, because
  * RDB begins a collection with its count. Collections get their plain encodings, and a server packs them as it loads
- * them. No call fails. */
+ * them. No call fails.
+ *
+ * Redis 7.0 has no fields that expire, and later servers differ in how they write them. So the owner may name a dialect.
+ * Without one, such a hash is written as Redis 7.4 does. A file still claims the version of 7.0 then, because its head
+ * is written first. Redis from 7.4 on loads it, and other servers stop at that hash. */
 #ifndef RDB_RDB_WRITER_H
 #define RDB_RDB_WRITER_H
 
@@ -14,15 +18,19 @@ struct rdb_count {
     uint64_t count;
 };
 
+enum rdb_dialect { RDB_FOR_ANY, RDB_FOR_REDIS, RDB_FOR_VALKEY };
+
 /* Begins as zeros. Then each key becomes a payload of DUMP, unless rdb_writer_begin_file() is called. */
 struct rdb_writer {
     struct mailraft_buffer out;
+    enum rdb_dialect dialect; /* of a file; set it before the file begins */
 
     /* Only rdb_writer.c uses the rest. */
     bool is_file;
     uint64_t checksum, database; /* of the file so far; that it has selected last */
     size_t began;                /* in `out`: the present key */
     enum rdb_type type;
+    bool has_expiring_fields;
     struct rdb_count items; /* elements, or a stream's nodes and then its groups */
 
     struct listpack names, entries; /* of a stream's present node */

@@ -31,7 +31,8 @@ struct rdb_key {
     uint64_t database;
     struct text name;
     enum rdb_type type;
-    int64_t expiry_ms; /* since 1970, or RDB_STAYS */
+    int64_t expiry_ms;        /* since 1970, or RDB_STAYS */
+    bool has_expiring_fields; /* a hash: its elements may have an expiry */
 };
 
 enum rdb_part_kind { RDB_ELEMENT, RDB_ENTRY, RDB_HEAD, RDB_GROUP, RDB_CONSUMER, RDB_PENDING };
@@ -44,7 +45,8 @@ struct rdb_part {
     rdb_id deleted_id;         /* HEAD: the highest one that XDEL has removed */
     const struct text *fields; /* ENTRY: names and values in turn */
     uint64_t count;            /* ENTRY: of these texts; HEAD: entries ever added; GROUP: read; PENDING: deliveries */
-    uint64_t time_ms;          /* CONSUMER: when it was seen; PENDING: when it was delivered */
+    uint64_t time_ms;          /* CONSUMER: when it was seen; PENDING: when it was delivered; ELEMENT: when the
+                                * field expires, since 1970 and below RDB_STAYS, or 0 */
 };
 
 struct rdb_sink {

@@ -124,7 +124,7 @@ static void put_command(struct mailraft_buffer *reply, const struct command *com
     put_bits(reply, command->flags, FLAG_NAMES, resp3);
     reply_put_integer(reply, command->first_key);
     reply_put_integer(reply, command->last_key);
-    reply_put_integer(reply, command->key_step);
+    reply_put_integer(reply, command->first_key > 0 ? command->key_step : 0);
     put_bits(reply, command_categories(command), CATEGORY_NAMES, resp3);
     put_words(reply, command->tips, resp3);
     put_key_specs(reply, command, resp3);

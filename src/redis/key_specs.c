@@ -59,7 +59,8 @@ static size_t find_sort_destination(const struct text *words, size_t count)
 
 /* Sets *first and *size to the range of words that a specification selects. Returns false if the request does not fit
  * the specification. */
-static bool find_keys(const struct key_spec *spec, const struct text *words, size_t count, size_t *first, size_t *size)
+static bool find_keys(const struct key_spec *spec, size_t step, const struct text *words, size_t count, size_t *first,
+                      size_t *size)
 {
     *first = (size_t)spec->first;
     *size = 0;
@@ -69,6 +70,8 @@ static bool find_keys(const struct key_spec *spec, const struct text *words, siz
         return spec->last == 0; /* a single key may be optional */
     int64_t wanted = spec->last + 1 + (spec->last < 0 ? (int64_t)(count - *first) : 0);
     if (spec->is_counted && !number_read(words[(*first)++], &wanted))
+        return false;
+    if (spec->is_counted && __builtin_mul_overflow(wanted, step, &wanted))
         return false;
     wanted /= spec->limit > 0 ? spec->limit : 1;
     if (wanted > 0 && (size_t)wanted <= count - *first)
@@ -94,7 +97,8 @@ bool key_specs_visit(const struct command *command, const struct text *words, si
     size_t spec_count = key_specs_of(command, specs), step = (size_t)key_step_of(command);
     size_t first[KEY_SPECS_MAX], size[KEY_SPECS_MAX];
     for (size_t i = 0; i < spec_count; i++)
-        if (!find_keys(&specs[i], words, count, &first[i], &size[i]) && (command->flags & CMD_NO_MANDATORY_KEYS) == 0)
+        if (!find_keys(&specs[i], step, words, count, &first[i], &size[i]) &&
+            (command->flags & CMD_NO_MANDATORY_KEYS) == 0)
             return false;
     for (size_t i = 0; i < spec_count; i++) {
         unsigned flags = flags_of(command->op, &specs[i], words, count);

@@ -69,7 +69,7 @@ local_command run_subscription;
 local_command run_multi, run_exec, run_discard, run_watch, run_unwatch;
 
 /* wait.c */
-local_command run_wait;
+local_command run_wait, run_waitaof;
 
 /* Sets the client's name. Returns false, with an error in session_reply(), if it is not allowed. For CLIENT SETNAME and
  * HELLO. */

@@ -171,6 +171,7 @@ struct session {
 
     /* WAIT. A session carries out one at a time, because WAIT blocks it. */
     int64_t replicas_wanted, replicas_counted;
+    bool waits_for_disks;           /* the command is WAITAOF */
     int64_t wait_us, wait_until_us; /* how long it may take from its turn on, and when that is over; or CLOCK_NEVER */
 
     /* SAVE, BGSAVE, RAFT BACKUP and SYNC. A session carries out one at a time, because each waits for its turn. */

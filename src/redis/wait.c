@@ -3,7 +3,10 @@
  *
  * WAIT begins when all earlier requests are answered, because only then is the last write known. It asks the leader
  * every ASK_AGAIN_US until there are enough, or until the time is over. As in Redis, the first number is the answer if
- * WAIT is part of a transaction. */
+ * WAIT is part of a transaction.
+ *
+ * WAITAOF numlocal numreplicas timeout does the same. Its first number is always 1, because an answered write is on the
+ * disks of a majority. */
 #include <string.h>
 
 #include "base/clock.h"
@@ -31,6 +34,10 @@ static bool read_timeout(struct session *session, struct text text, int64_t *wai
 
 static void answer(struct session *session)
 {
+    if (session->waits_for_disks) {
+        reply_put_array(session_reply(session), 2);
+        reply_put_integer(session_reply(session), 1);
+    }
     reply_put_integer(session_reply(session), session->replicas_counted);
 }
 
@@ -66,18 +73,31 @@ static void begin(struct session *session)
 
 void run_wait(struct session *session, const struct text *arguments, size_t count)
 {
-    (void)count;
     int64_t wanted;
-    if (!number_read(arguments[1], &wanted)) {
+    if (!number_read(arguments[count - 2], &wanted)) {
         reply_put_error(session_reply(session), "ERR value is not an integer or out of range");
         return;
     }
-    if (!read_timeout(session, arguments[2], &session->wait_us))
+    if (!read_timeout(session, arguments[count - 1], &session->wait_us))
         return;
     bool is_in_transaction = session->current != NULL; /* EXEC's, which carries this out */
     if (is_in_transaction)
         session->wait_us = session->sessions->settings.client_timeout_us;
     session->replicas_wanted = is_in_transaction ? 0 : wanted;
     session->replicas_counted = 0;
+    session->waits_for_disks = count == 4;
     session_await_turn(session, begin);
+}
+
+void run_waitaof(struct session *session, const struct text *arguments, size_t count)
+{
+    int64_t local, others;
+    if (!number_read(arguments[1], &local))
+        reply_put_error(session_reply(session), "ERR value is not an integer or out of range");
+    else if (local < 0 || local > 1)
+        reply_put_error(session_reply(session), "ERR value is out of range, value must between 0 and 1");
+    else if (!number_read(arguments[2], &others) || others < 0)
+        reply_put_error(session_reply(session), "ERR value is out of range, must be positive");
+    else
+        run_wait(session, arguments, count);
 }

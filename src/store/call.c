@@ -8,6 +8,7 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
+#include "data/fields.h"
 #include "resp/number.h"
 #include "store/feature.h"
 
@@ -176,7 +177,7 @@ struct collection *store_open_in_place(struct store_call *call, enum value_type 
     if (!store_find(call, call->arguments[0], type, &key))
         return NULL;
     struct collection *lender = key != NULL ? (struct collection *)key_trees(key) : NULL;
-    if (lender == NULL || (type != TYPE_LIST && collection_by_hash(lender) == NULL) ||
+    if (lender == NULL || (type != TYPE_LIST && collection_by_hash(lender) == NULL) || fields_expiring(lender) > 0 ||
         keyspace_may_keep(call->keyspace, key) || !has_room_for_arguments(call))
         return add_opened(call, databases_collection(call->databases, type, key));
     struct collection *collection = add_opened(call, *lender);
@@ -229,11 +230,11 @@ bool store_may_change(struct store_call *call, int64_t growth)
 
 void store_keep(struct store_call *call, struct text name, const struct collection *collection, const char *event)
 {
-    keyspace_put_collection(call->keyspace, name, collection, true, call->index);
+    bool is_removed = keyspace_put_collection(call->keyspace, name, collection, true, call->index) == NULL;
     if (call->opened != NULL)
         call->opened->lender = NULL;
     store_notify(call, CLASSES[collection->type], event, name);
-    if (collection_is_empty(collection))
+    if (is_removed)
         store_notify(call, EVENT_GENERIC, "del", name);
 }
 

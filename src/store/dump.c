@@ -1,5 +1,6 @@
 #include "store/dump.h"
 
+#include "data/fields.h"
 #include "rdb/rdb_reader.h"
 #include "rdb/rdb_writer.h"
 #include "store/expiry.h"
@@ -18,6 +19,7 @@ struct showing {
     const struct rdb_sink *sink;
     struct mailraft_error *err;
     bool good;
+    int64_t now_ms, wall_offset_ms;
 };
 
 static void show(struct showing *showing, struct rdb_part part)
@@ -37,13 +39,26 @@ static void show_string(struct showing *showing, const struct key *key)
     buffer_fini(&joined);
 }
 
+static uint64_t date_of_field(const struct showing *showing, int64_t expiry_ms)
+{
+    int64_t date_ms;
+    if (expiry_ms == KEY_STAYS)
+        return 0;
+    if (__builtin_add_overflow(expiry_ms, showing->wall_offset_ms, &date_ms) || date_ms == RDB_STAYS)
+        return RDB_STAYS - 1;
+    return date_ms > 0 ? (uint64_t)date_ms : 1;
+}
+
 static void show_elements(struct showing *showing, const struct collection *collection)
 {
     struct tree_reader reader = {.tree = &collection->items};
     for (size_t i = 0; i < collection_count(collection) && showing->good; i++) {
         struct item item = tree_read(&reader, i);
         double score = collection->type == TYPE_ZSET ? score_of_order(item.order) : 0;
-        show(showing, (struct rdb_part){RDB_ELEMENT, .name = item.name, .value = item.value, .score = score});
+        int64_t expiry_ms = fields_expiry_ms(collection, item.name);
+        if (expiry_ms > showing->now_ms)
+            show(showing, (struct rdb_part){RDB_ELEMENT, .name = item.name, .value = item.value, .score = score,
+                                            .time_ms = date_of_field(showing, expiry_ms)});
     }
 }
 
@@ -85,12 +100,14 @@ static void show_stream(struct showing *showing, struct collection *data)
     }
 }
 
-bool dump_show(struct databases *databases, const struct key *key, struct rdb_key shown, const struct rdb_sink *sink,
-               struct mailraft_error *err)
+bool dump_show(struct databases *databases, const struct key *key, struct rdb_key shown, int64_t wall_offset_ms,
+               const struct rdb_sink *sink, struct mailraft_error *err)
 {
     shown.name = key_name(key);
     shown.type = (enum rdb_type)key_type(key);
-    struct showing showing = {sink, err, sink->begin(sink->context, &shown, err)};
+    int64_t now_ms = databases_now_ms(databases);
+    shown.has_expiring_fields = fields_expiring(key_trees(key)) > fields_gone(key_trees(key), now_ms);
+    struct showing showing = {sink, err, sink->begin(sink->context, &shown, err), now_ms, wall_offset_ms};
     if (key_type(key) == TYPE_STRING) {
         show_string(&showing, key);
     } else {
@@ -123,7 +140,8 @@ void store_dump(struct store_call *call)
     struct mailraft_error err;
     if (key == NULL)
         reply_put_null(call->out, call->resp3);
-    else if (may_dump(call, key) && dump_show(call->databases, key, (struct rdb_key){.database = 0}, &sink, &err))
+    else if (may_dump(call, key) &&
+             dump_show(call->databases, key, (struct rdb_key){.database = 0}, store_wall_offset_ms(call), &sink, &err))
         store_put_bulk(call, (struct text){writer.out.bytes, writer.out.size});
     rdb_writer_fini(&writer);
 }
@@ -151,6 +169,18 @@ static bool begin_value(void *context, const struct rdb_key *key, struct mailraf
     return true;
 }
 
+static bool add_expiring_field(struct restoring *restoring, const struct rdb_part *field)
+{
+    int64_t expiry_ms;
+    if (__builtin_sub_overflow(field->time_ms, store_wall_offset_ms(restoring->call), &expiry_ms) ||
+        expiry_ms == KEY_STAYS)
+        expiry_ms = KEY_STAYS - 1;
+    bool is_new = collection_put(restoring->collection, (struct item){0, field->name, field->value});
+    fields_set_expiry(restoring->collection, field->name, expiry_ms);
+    store_count_work(restoring->call, ELEMENT_WORK);
+    return is_new;
+}
+
 /* Returns false if the element is there already, or too large. */
 static bool add_element(struct restoring *restoring, const struct rdb_part *part)
 {
@@ -159,6 +189,8 @@ static bool add_element(struct restoring *restoring, const struct rdb_part *part
         return false;
     if (collection == NULL)
         mailraft_buffer_put(&restoring->string, part->name.bytes, part->name.size);
+    else if (part->time_ms != 0)
+        return add_expiring_field(restoring, part);
     else if (collection->type == TYPE_LIST)
         collection_splice(collection, SIZE_MAX, 0, &(struct item){.name = part->name});
     else
@@ -315,7 +347,7 @@ static void keep(const struct restoring *restoring, int64_t expiry_ms)
     if (!store_may_change(call, (int64_t)bytes - (int64_t)key_memory_bytes(keyspace_find(call->keyspace, name))))
         return;
     reply_put_simple(call->out, "OK");
-    if (store_is_due(call, expiry_ms)) {
+    if (store_is_due(call, expiry_ms) || fields_are_all_gone(collection, databases_now_ms(call->databases))) {
         store_remove(call, name);
         return;
     }

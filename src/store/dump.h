@@ -5,8 +5,9 @@
 #include "data/keyspace.h"
 #include "rdb/sink.h"
 
-/* Feeds a key to a sink. shown: its database and expiry; the rest is filled in. Returns false if the sink fails. */
-bool dump_show(struct databases *databases, const struct key *key, struct rdb_key shown, const struct rdb_sink *sink,
-               struct mailraft_error *err);
+/* Feeds a key to a sink. shown: its database and expiry; the rest is filled in. wall_offset_ms: turns the expiries of
+ * fields into dates. Returns false if the sink fails. */
+bool dump_show(struct databases *databases, const struct key *key, struct rdb_key shown, int64_t wall_offset_ms,
+               const struct rdb_sink *sink, struct mailraft_error *err);
 
 #endif

@@ -10,8 +10,8 @@ static int64_t now_ms(const struct store_call *call)
     return call->time_us / US_PER_MS + (call->time_us % US_PER_MS > 0);
 }
 
-/* Returns how far the wall clock is ahead of the cluster's time, rounded down: a date must not come too early. */
-static int64_t wall_offset_ms(const struct store_call *call)
+/* Rounds down, because a date must not come too early. */
+int64_t store_wall_offset_ms(const struct store_call *call)
 {
     return call->wall_offset_us / US_PER_MS - (call->wall_offset_us % US_PER_MS < 0);
 }
@@ -21,15 +21,14 @@ bool store_is_due(const struct store_call *call, int64_t expiry_ms)
     return expiry_ms <= now_ms(call);
 }
 
-/* Returns when a key expires, by the wall clock. */
-static int64_t date_ms(const struct store_call *call, int64_t expiry_ms)
+int64_t store_date_ms(const struct store_call *call, int64_t expiry_ms)
 {
     int64_t date;
-    return __builtin_add_overflow(expiry_ms, wall_offset_ms(call), &date) ? INT64_MAX : date;
+    return __builtin_add_overflow(expiry_ms, store_wall_offset_ms(call), &date) ? INT64_MAX : date;
 }
 
-/* Returns how long a key still lives. A query may come after its end, but before the entry that lets it expire. */
-static int64_t left_ms(const struct store_call *call, int64_t expiry_ms)
+/* A query may come after its end, but before the entry that lets it expire. */
+int64_t store_left_ms(const struct store_call *call, int64_t expiry_ms)
 {
     return expiry_ms > now_ms(call) ? expiry_ms - now_ms(call) : 0;
 }
@@ -40,9 +39,9 @@ static bool find_expiry(const struct store_call *call, int64_t number, struct st
 {
     int64_t ms, date;
     if (__builtin_mul_overflow(number, format.unit_ms, &ms) ||
-        __builtin_add_overflow(ms, format.date ? 0 : date_ms(call, now_ms(call)), &date))
+        __builtin_add_overflow(ms, format.date ? 0 : store_date_ms(call, now_ms(call)), &date))
         return false;
-    if (__builtin_add_overflow(ms, format.date ? -wall_offset_ms(call) : now_ms(call), expiry_ms))
+    if (__builtin_add_overflow(ms, format.date ? -store_wall_offset_ms(call) : now_ms(call), expiry_ms))
         *expiry_ms = ms > 0 ? KEY_STAYS : INT64_MIN;
     if (*expiry_ms == KEY_STAYS)
         (*expiry_ms)--; /* the latest expiry that there is */
@@ -61,6 +60,20 @@ bool store_read_expiry(struct store_call *call, struct text argument, struct sto
     if (!store_read_integer(call, argument, &number))
         return false;
     if (number > 0 && find_expiry(call, number, format, expiry_ms))
+        return true;
+    put_invalid_expiry(call);
+    return false;
+}
+
+bool store_read_field_expiry(struct store_call *call, struct text argument, struct store_time_format format,
+                             int64_t *expiry_ms)
+{
+    int64_t number;
+    if (!store_read_integer(call, argument, &number))
+        return false;
+    if (number < 0)
+        return store_refuse(call, "invalid expire time, must be >= 0");
+    if (find_expiry(call, number, format, expiry_ms))
         return true;
     put_invalid_expiry(call);
     return false;
@@ -194,20 +207,20 @@ static void put_time(struct store_call *call, int64_t (*ms_of)(const struct stor
 
 void store_expiretime(struct store_call *call)
 {
-    put_time(call, date_ms, 1000);
+    put_time(call, store_date_ms, 1000);
 }
 
 void store_pexpiretime(struct store_call *call)
 {
-    put_time(call, date_ms, 1);
+    put_time(call, store_date_ms, 1);
 }
 
 void store_ttl(struct store_call *call)
 {
-    put_time(call, left_ms, 1000);
+    put_time(call, store_left_ms, 1000);
 }
 
 void store_pttl(struct store_call *call)
 {
-    put_time(call, left_ms, 1);
+    put_time(call, store_left_ms, 1);
 }

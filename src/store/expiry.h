@@ -29,6 +29,14 @@ struct store_time_format { /* how a client writes a time */
 bool store_read_expiry(struct store_call *call, struct text argument, struct store_time_format format,
                        int64_t *expiry_ms);
 
+/* Does the same for a field of a hash, whose time may be zero. */
+bool store_read_field_expiry(struct store_call *call, struct text argument, struct store_time_format format,
+                             int64_t *expiry_ms);
+
+int64_t store_wall_offset_ms(const struct store_call *call); /* the wall clock's lead over the cluster's time */
+int64_t store_date_ms(const struct store_call *call, int64_t expiry_ms); /* returns it by the wall clock */
+int64_t store_left_ms(const struct store_call *call, int64_t expiry_ms); /* returns the time until then */
+
 /* Returns whether a key that gets this expiry is gone at once. EXPIRE with 0 seconds must remove it. */
 bool store_is_due(const struct store_call *call, int64_t expiry_ms);
 

@@ -27,7 +27,8 @@ static void show_key(void *context, const struct loaded_key *loaded)
         (__builtin_add_overflow(key_expiry_ms(loaded->key), loaded->wall_offset_us / 1000, &shown.expiry_ms) ||
          shown.expiry_ms == RDB_STAYS))
         shown.expiry_ms = RDB_STAYS - 1;
-    exporter->has_failed = !dump_show(loaded->databases, loaded->key, shown, &exporter->sink, exporter->err);
+    exporter->has_failed = !dump_show(loaded->databases, loaded->key, shown, loaded->wall_offset_us / 1000,
+                                      &exporter->sink, exporter->err);
 }
 
 struct exporter *exporter_new(struct rdb_sink sink)

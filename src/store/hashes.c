@@ -1,21 +1,34 @@
-/* hashes.c - operations on hashes: HSET, HGETALL, HINCRBY and their like. More are in keys.c and scan.c. */
+/* hashes.c - operations on hashes: HSET, HGETALL, HINCRBY and their like. More are in hash_fields.c, keys.c
+ * and scan.c. */
+#include "store/hashes.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "resp/number.h"
-#include "store/call.h"
 
 static struct collection *open_hash(struct store_call *call)
 {
     return store_open(call, call->arguments[0], TYPE_HASH);
 }
 
-/* Finds the value of a field. *value stays as it is if the field is absent. */
-static bool find_value(const struct collection *hash, struct text field, struct text *value)
+bool store_field_is_gone(const struct store_call *call, const struct collection *hash, struct text field)
+{
+    return fields_expiring(hash) > 0 && fields_expiry_ms(hash, field) <= databases_now_ms(call->databases);
+}
+
+size_t store_living_count(const struct store_call *call, const struct collection *collection)
+{
+    return collection_count(collection) - fields_gone(collection, databases_now_ms(call->databases));
+}
+
+bool store_find_field(const struct store_call *call, struct collection *hash, struct text field, struct text *value)
 {
     size_t rank;
+    if (store_field_is_gone(call, hash, field))
+        fields_remove(hash, field);
     bool found = collection_find(hash, field, &rank);
-    if (found)
+    if (found && value != NULL)
         *value = tree_at(&hash->items, rank).value;
     return found;
 }
@@ -25,14 +38,14 @@ static bool find_value(const struct collection *hash, struct text field, struct 
 /* HGET, HMGET, HEXISTS and HSTRLEN. */
 void store_hget(struct store_call *call)
 {
-    const struct collection *hash = open_hash(call);
+    struct collection *hash = open_hash(call);
     if (hash == NULL)
         return;
     if (call->op == STORE_HMGET)
         reply_put_array(call->out, call->count - 1);
     for (size_t i = 1; i < call->count; i++) {
         struct text value = {NULL, 0};
-        bool found = find_value(hash, call->arguments[i], &value);
+        bool found = store_find_field(call, hash, call->arguments[i], &value);
         if (call->op == STORE_HEXISTS)
             reply_put_integer(call->out, found);
         else if (call->op == STORE_HSTRLEN)
@@ -50,13 +63,16 @@ void store_hgetall(struct store_call *call)
     const struct collection *hash = open_hash(call);
     if (hash == NULL || !store_may_work(call, collection_count(hash)))
         return;
+    size_t living = store_living_count(call, hash);
     if (call->op == STORE_HGETALL)
-        reply_put_map(call->out, collection_count(hash), call->resp3);
+        reply_put_map(call->out, living, call->resp3);
     else
-        reply_put_array(call->out, collection_count(hash));
+        reply_put_array(call->out, living);
     struct tree_reader reader = {.tree = &hash->items};
     for (size_t i = 0; i < collection_count(hash) && !call->too_large; i++) {
         struct item field = tree_read(&reader, i);
+        if (living < collection_count(hash) && store_field_is_gone(call, hash, field.name))
+            continue;
         if (call->op != STORE_HVALS)
             store_put_bulk(call, field.name);
         if (call->op != STORE_HKEYS)
@@ -65,6 +81,15 @@ void store_hgetall(struct store_call *call)
 }
 
 /* ---- Setting ---- */
+
+/* Sets a field, which loses its expiry. Returns whether it is new. */
+static bool put_field(const struct store_call *call, struct collection *hash, struct text field, struct text value)
+{
+    if (store_field_is_gone(call, hash, field))
+        fields_remove(hash, field);
+    fields_set_expiry(hash, field, KEY_STAYS);
+    return collection_put(hash, (struct item){0, field, value});
+}
 
 /* HSET, HMSET and HSETNX. */
 void store_hset(struct store_call *call)
@@ -76,10 +101,10 @@ void store_hset(struct store_call *call)
     struct collection *hash = store_open_in_place(call, TYPE_HASH);
     if (hash == NULL)
         return;
-    bool sets = call->op != STORE_HSETNX || !collection_find(hash, call->arguments[1], NULL);
+    bool sets = call->op != STORE_HSETNX || !store_find_field(call, hash, call->arguments[1], NULL);
     int64_t added = 0;
     for (size_t i = 1; sets && i < call->count; i += 2)
-        added += collection_put(hash, (struct item){0, call->arguments[i], call->arguments[i + 1]});
+        added += put_field(call, hash, call->arguments[i], call->arguments[i + 1]);
     if (sets && !store_save(call, call->arguments[0], hash, "hset"))
         return;
     if (call->op == STORE_HMSET)
@@ -90,10 +115,10 @@ void store_hset(struct store_call *call)
 
 /* ---- Counting ---- */
 
-static struct text counter_of(const struct store_call *call, const struct collection *hash)
+static struct text counter_of(const struct store_call *call, struct collection *hash)
 {
     struct text value = text_from("0");
-    find_value(hash, call->arguments[1], &value);
+    store_find_field(call, hash, call->arguments[1], &value);
     return value;
 }
 

@@ -8,8 +8,8 @@
 
 #include "base/bytes.h"
 #include "resp/number.h"
-#include "store/call.h"
 #include "store/feature.h"
+#include "store/hashes.h"
 
 #define US_PER_S           1000000
 #define EMBEDDED_BYTES_MAX 44 /* Redis keeps values up to this size beside the object's header ("embstr") */
@@ -53,7 +53,7 @@ void store_length(struct store_call *call)
 {
     const struct collection *collection = store_open_typed(call);
     if (collection != NULL)
-        reply_put_integer(call->out, (int64_t)collection_count(collection));
+        reply_put_integer(call->out, (int64_t)store_living_count(call, collection));
 }
 
 /* HDEL, SREM and ZREM. */
@@ -64,7 +64,10 @@ void store_remove_members(struct store_call *call)
         return;
     int64_t removed = 0;
     for (size_t i = 1; i < call->count; i++)
-        removed += collection_remove(members, call->arguments[i]);
+        if (fields_expiring(members) == 0)
+            removed += collection_remove(members, call->arguments[i]);
+        else if (store_find_field(call, members, call->arguments[i], NULL))
+            removed += fields_remove(members, call->arguments[i]);
     if (removed > 0)
         store_keep(call, call->arguments[0], members, call->name);
     reply_put_integer(call->out, removed);

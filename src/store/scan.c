@@ -8,7 +8,7 @@
 
 #include "base/buffer.h"
 #include "resp/glob.h"
-#include "store/call.h"
+#include "store/hashes.h"
 
 #define SCAN_COUNT_DEFAULT 10 /* keys that SCAN visits if the client does not say how many */
 #define PLACE_SHIFT        (64 - KEYSPACE_PLACE_BITS)
@@ -25,6 +25,7 @@ struct search { /* a walk over keys or members that collects the matching names 
     const struct text *type; /* the name of the only type that matches; NULL: all do */
     size_t left;             /* how many more names to visit */
     size_t steps;            /* how much may be done to match the names (glob.h) */
+    bool omits_values;       /* HSCAN has got NOVALUES */
     size_t found;
     struct mailraft_buffer names; /* those found, as bulk strings; a value or a score follows its member */
 };
@@ -124,7 +125,14 @@ static bool begin_scan(struct store_call *call, size_t i, struct search *search)
 {
     *search = (struct search){call, text_from("*"), .steps = STEPS_MORE};
     int64_t count = SCAN_COUNT_DEFAULT;
-    for (; i + 1 < call->count && count > 0; i += 2) {
+    for (; i < call->count && count > 0; i += 2) {
+        if (call->op == STORE_HSCAN && store_is_option(call->arguments[i], "NOVALUES")) {
+            search->omits_values = true;
+            i--; /* it has no argument */
+            continue;
+        }
+        if (i + 1 == call->count)
+            break;
         if (store_is_option(call->arguments[i], "MATCH"))
             search->pattern = call->arguments[i + 1];
         else if (store_is_option(call->arguments[i], "TYPE") && call->op == STORE_SCAN)
@@ -150,12 +158,13 @@ void store_scan(struct store_call *call)
 
 /* ---- HSCAN, SSCAN and ZSCAN ---- */
 
-static void visit_member(struct search *search, enum value_type type, struct item member)
+static void visit_member(struct search *search, const struct collection *members, struct item member)
 {
-    if (!visit(search, member.name))
+    enum value_type type = members->type;
+    if (!visit(search, member.name) || store_field_is_gone(search->call, members, member.name))
         return;
     collect(search, member.name);
-    if (type == TYPE_HASH)
+    if (type == TYPE_HASH && !search->omits_values)
         collect(search, member.value);
     if (type == TYPE_ZSET) {
         char score[STORE_SCORE_MAX];
@@ -176,7 +185,7 @@ static uint64_t walk_hashed(struct search *search, const struct collection *memb
             return member.order >> PLACE_SHIFT;
         place = member.order >> PLACE_SHIFT;
         member.order = text_u64(member.value, 0); /* the score, if it has one */
-        visit_member(search, members->type, member);
+        visit_member(search, members, member);
     }
     return 0;
 }
@@ -187,7 +196,7 @@ static uint64_t walk_members(struct search *search, const struct collection *mem
         return walk_hashed(search, members, place);
     struct tree_reader reader = {.tree = &members->items};
     for (size_t i = 0; i < collection_count(members) && search->steps > 0; i++)
-        visit_member(search, members->type, tree_read(&reader, i));
+        visit_member(search, members, tree_read(&reader, i));
     return 0;
 }
 
@@ -295,6 +304,10 @@ void store_draw_members(struct store_call *call)
     struct collection *members;
     if ((call->count > 1 && !read_draw_count(call, &count)) || (members = store_open_typed(call)) == NULL)
         return;
+    size_t gone = collection_count(members) - store_living_count(call, members);
+    if (gone > 0 && !store_may_work(call, gone * REMOVAL_WORK))
+        return;
+    fields_remove_first(members, gone);
     if (call->count > 1)
         draw_many(call, members, (size_t)imaxabs(count), count < 0);
     else if (collection_count(members) == 0)

@@ -10,8 +10,8 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
-#include "store/call.h"
 #include "store/feature.h"
+#include "store/hashes.h"
 
 #define WORK_PER_SORTED  4
 #define WORK_PER_LOOK_UP 2
@@ -70,7 +70,7 @@ static bool append_field(struct sort *sort, const struct key *key, struct text f
 {
     struct collection hash = databases_collection(sort->call->databases, TYPE_HASH, key);
     size_t rank;
-    bool found = collection_find(&hash, field, &rank);
+    bool found = collection_find(&hash, field, &rank) && !store_field_is_gone(sort->call, &hash, field);
     if (found)
         append(sort, tree_at(&hash.items, rank).value);
     collection_clear(&hash);

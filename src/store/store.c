@@ -183,9 +183,25 @@ static void report_change(const struct store *store, enum key_event event, size_
              (struct report){key != NULL ? REPORT_CHANGED : REPORT_FLUSHED, subject, {body, sizeof body}});
 }
 
+/* A hash that has expired before its own time has lost its last field. */
+static void notify_expired(struct store *store, size_t database, const struct key *key)
+{
+    if (key_expiry_ms(key) <= databases_now_ms(store->databases)) {
+        figure_add(&store->figures.expired, 1);
+        news_put_event(&store->news, EVENT_EXPIRED, "expired", database, key_name(key));
+        return;
+    }
+    news_put_event(&store->news, EVENT_HASH, "hexpired", database, key_name(key));
+    news_put_event(&store->news, EVENT_GENERIC, "del", database, key_name(key));
+}
+
 static void see_key(void *context, enum key_event event, size_t database, const struct key *key)
 {
     struct store *store = context;
+    if (event == KEY_THINNED) {
+        news_put_event(&store->news, EVENT_HASH, "hexpired", database, key_name(key));
+        return;
+    }
     if (store->news.has_changes && database < DATABASE_COUNT)
         report_change(store, event, database, key);
     if (event == KEY_CHANGED)
@@ -193,10 +209,8 @@ static void see_key(void *context, enum key_event event, size_t database, const 
     waiters_see(store->databases, &store->ready, event, database, key);
     if (event == KEY_ADDED && database < DATABASE_COUNT)
         news_put_event(&store->news, EVENT_NEW, "new", database, key_name(key));
-    if (event == KEY_EXPIRED && database < DATABASE_COUNT) {
-        figure_add(&store->figures.expired, 1);
-        news_put_event(&store->news, EVENT_EXPIRED, "expired", database, key_name(key));
-    }
+    if (event == KEY_EXPIRED && database < DATABASE_COUNT)
+        notify_expired(store, database, key);
 }
 
 /* Runs all operations. If they are too much work, takes back their changes, their answers, their news, and what they
@@ -459,6 +473,7 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
     bool is_known = entry->command == NULL || is_tried || execute(store, entry, err);
     if (!collection_is_empty(&store->ready))
         serve_waiters(store, entry);
+    databases_tidy_fields(store->databases, passed_us);
     return is_known;
 }
 

@@ -29,7 +29,7 @@
 #include "data/keyspace.h"
 #include "mailraft/machine.h"
 
-#define REDIS_VERSION "7.0.15" /* whose behaviour clients can expect */
+#define REDIS_VERSION "7.4.0" /* whose commands clients can expect */
 
 #define STORE_ARGUMENTS_MAX (1024 * 1024) /* of one operation */
 #define STORE_LEASE_MS      2000          /* the store keeps the waiters and subscribers of a silent node this long */

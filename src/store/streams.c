@@ -3,6 +3,7 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
+#include "store/feature.h"
 #include "store/xstream.h"
 
 /* These belong to the feature level. The first four are Redis's defaults. */
@@ -356,6 +357,11 @@ static bool read_position(const struct xreading *reading, struct xsource *source
                             "history of this consumer by specifying a proper ID, or use the > ID to get new "
                             "messages. The $ ID would just return an empty result set.");
     }
+    if (store_is_option(id, "+") && reading->names == NULL && reading->call->feature_level >= FEATURE_ANSWERS) {
+        size_t count = collection_count(source->stream->data);
+        source->after = count > 0 ? xstream_id_at(source->stream, count - 1) - 1 : source->stream->last_id;
+        return true;
+    }
     if (!store_is_option(id, ">"))
         return xid_read(reading->call, id, &source->after);
     source->after = XID_MAX;
@@ -515,7 +521,8 @@ static void wait_for_entries(const struct xreading *reading)
     if (reading->names != NULL && reading->call->blocking != NULL)
         reading->call->blocking->group_at = (size_t)(reading->names - reading->call->arguments);
     for (size_t i = 0, at = reading->first_key + reading->key_count; i < reading->key_count; i++)
-        if (store_is_option(reading->call->arguments[at + i], "$"))
+        if (store_is_option(reading->call->arguments[at + i], "$") ||
+            store_is_option(reading->call->arguments[at + i], "+"))
             store_pin(reading->call, at + i, xid_write(id, reading->sources[i].after));
 }
 

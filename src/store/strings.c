@@ -527,3 +527,42 @@ void store_msetnx(struct store_call *call)
     if (put_pairs(call))
         reply_put_integer(call->out, 1);
 }
+
+/* Checks the room for MSETEX like put_pairs(). end: of the pairs. */
+static bool may_hold_pairs(struct store_call *call, size_t end, unsigned options)
+{
+    size_t more = 0;
+    for (size_t i = 1; i < end; i += 2) {
+        const struct key *key = keyspace_find(call->keyspace, call->arguments[i]);
+        bool expires = (options & TIMES) != 0 || ((options & KEEPTTL) != 0 && key_expires(key));
+        size_t wanted = keyspace_bytes_of(call->arguments[i].size, call->arguments[i + 1].size, expires);
+        more += wanted > key_memory_bytes(key) ? wanted - key_memory_bytes(key) : 0;
+    }
+    return more == 0 || store_may_grow(call, more);
+}
+
+void store_msetex(struct store_call *call)
+{
+    int64_t count, expiry_ms = KEY_STAYS;
+    struct given_options options;
+    if (!store_read_between(call, call->arguments[0], 1, INT32_MAX, "invalid numkeys value", &count))
+        return;
+    size_t end = 1 + 2 * (size_t)count;
+    if (end > call->count) {
+        store_refuse(call, "wrong number of key-value pairs");
+        return;
+    }
+    if (!read_options(call, end, NX | XX | KEEPTTL | TIMES, &options) || !read_time(call, &options, &expiry_ms))
+        return;
+    bool sets = true;
+    for (size_t i = 1; i < end; i += 2)
+        sets &= (options.set & (keyspace_find(call->keyspace, call->arguments[i]) != NULL ? NX : XX)) == 0;
+    if (sets && !may_hold_pairs(call, end, options.set))
+        return;
+    for (size_t i = 1; sets && i < end; i += 2) {
+        struct key *key = set(call, call->arguments[i], call->arguments[i + 1], (options.set & KEEPTTL) != 0);
+        if (expiry_ms != KEY_STAYS)
+            store_set_expiry(call, call->arguments[i], key, expiry_ms);
+    }
+    reply_put_integer(call->out, sets);
+}

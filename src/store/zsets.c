@@ -153,15 +153,22 @@ void store_zscore(struct store_call *call)
 /* ZRANK and ZREVRANK. */
 void store_zrank(struct store_call *call)
 {
-    const struct collection *zset = open_zset(call);
+    const struct collection *zset;
+    bool has_score = call->count == 3;
     size_t rank;
-    if (zset == NULL)
+    if (!store_check_count(call, call->name, 2, 3) ||
+        (has_score && !store_is_option(call->arguments[2], "WITHSCORE") && !store_refuse(call, "syntax error")) ||
+        (zset = open_zset(call)) == NULL)
         return;
-    if (collection_find(zset, call->arguments[1], &rank))
-        reply_put_integer(call->out,
-                          (int64_t)((call->variant & AS_REV) == 0 ? rank : collection_count(zset) - 1 - rank));
-    else
-        reply_put_null(call->out, call->resp3);
+    if (!collection_find(zset, call->arguments[1], &rank)) {
+        (has_score ? reply_put_null_array : reply_put_null)(call->out, call->resp3);
+        return;
+    }
+    if (has_score)
+        reply_put_array(call->out, 2);
+    reply_put_integer(call->out, (int64_t)((call->variant & AS_REV) == 0 ? rank : collection_count(zset) - 1 - rank));
+    if (has_score)
+        store_put_double(call, score_of_order(tree_at(&zset->items, rank).order));
 }
 
 /* ---- Finding ranges ---- */

@@ -244,16 +244,15 @@ def data_of_valkey_9_goes_there_and_back():
 
 def what_we_cannot_hold_is_named_before_anything_is_written():
     for kind in ("redis8", "valkey9"):
-        origin = start_server(kind)
+        origin = start_server(kind, "--databases", "17")
         origin("SET", "plain", kind)
-        for key, size in (("small", 1), ("large", 1000)):
-            origin("HSET", key, *range(2 * size))
-            origin("HEXPIRE", key, 1000, "FIELDS", 1, 0)
+        origin("SELECT", 16)
+        origin("SET", "far", 1)
         for options in ([], ["--scan"]):
             said = move(*options, origin.url, node.url, status=1)
-            assert 'expire: db=0 key="small"' in said and 'expire: db=0 key="large"' in said, said
+            assert 'above 15: db=16 key="far"' in said, said
             assert "Nothing was written" in said and node("DBSIZE") == 0
-        assert "Copied keys=1 kept=0 expired=0 left_out=2 " in move("--leave-out", origin.url, node.url)
+        assert "Copied keys=1 kept=0 expired=0 left_out=1 " in move("--leave-out", origin.url, node.url)
         assert node("GETDEL", "plain") == kind.encode()
 
 
@@ -308,6 +307,106 @@ def libraries_are_followed():
     move("--switch", origin.url, node.url)
     await_end(mover, 0)
     assert codes(node) == [library("b", 2)]
+
+
+def draw_newer_command(date):
+    key = draw.choice("aab")
+    names = draw.sample("fghij", draw.randint(1, 3))
+    fields = f"FIELDS {len(names)} {' '.join(names)}"
+    pairs = f"FIELDS {len(names)} " + " ".join(f"{name} {draw.randrange(9)}" for name in names)
+    condition, times = draw.choice(["", "NX", "XX", "GT", "LT"]), ["", f"PXAT {date}", f"EXAT {date // 1000}"]
+    return draw.choice([
+        f"HSET {key} f 1 g 2 h 3", f"HINCRBY {key} {names[0]} 1", f"HDEL {key} {names[0]}", f"HLEN {key}",
+        f"HPEXPIREAT {key} {date} {condition} {fields}", f"HEXPIREAT {key} {date // 1000} {condition} {fields}",
+        f"HEXPIRE {key} 0 {condition} {fields}", f"HPERSIST {key} {fields}", f"HEXPIRETIME {key} {fields}",
+        f"HEXPIRETIME {key} FIELDS 5 f g h i j", f"HGETEX {key} {draw.choice(times + ['PERSIST', 'PXAT 1'])} {fields}",
+        f"HSETEX {key} {draw.choice(['', 'FNX', 'FXX'])} {draw.choice(times + ['KEEPTTL'])} {pairs}",
+        f"HGETDEL {key} {fields}", f"HGETDEL s {fields}", f"HTTL {key} FIELDS 2 f", f"HPEXPIRE {key} -1 {fields}",
+        "COPY a b REPLACE", f"EXISTS {key}", "HSCAN one 0 NOVALUES", "HSCAN one 0 NOVALUES MATCH x",
+        f"MSETEX 2 s 1 t 2 {draw.choice(['', 'NX', 'XX'])} {draw.choice(times + ['KEEPTTL'])}", "MSETEX 2 s 1",
+        "DEL t", "EXPIRETIME t", f"ZRANK z {names[0]} WITHSCORE", f"ZREVRANK z {names[0]} WITHSCORE", "ZRANK z f x",
+        "XREAD STREAMS x none + +", "COMMAND GETKEYS MSETEX 2 s 1 t 2 NX"])
+
+
+def raw_answer(server, command):
+    """Returns the bytes of an answer, but of an error only its first word."""
+    server.connection.connect()
+    server.connection._sock.sendall(command.encode() + b"\r\nECHO end\r\n")
+    answer = b""
+    while not answer.endswith(b"$3\r\nend\r\n"):
+        answer += server.connection._sock.recv(65536)
+    return answer.split()[0] if answer.startswith(b"-") else answer
+
+
+def newer_commands_answer_as_in_redis_and_valkey():
+    servers = [node, start_server("redis8"), start_server("valkey9")]
+    for server in servers:
+        write(server, "HSET one f v", "ZADD z 1.5 f 2 g", "XADD x 1 f v", "XADD x 2 g w")
+    for name in ("hexpire hpexpire hexpireat hpexpireat hpersist httl hpttl hexpiretime hpexpiretime hgetex hgetdel "
+                 "hsetex msetex zrank zrevrank").split():
+        ours, theirs = (server("COMMAND", "INFO", name)[0] for server in servers[:2])
+        assert ours[:8] == theirs[:8] and ours[8][0] == theirs[8][0][-6:], (ours, theirs)
+    assert node("WAITAOF", 1, 0, 0) == [1, 0]
+    for protocol in (2, 3):
+        for server in servers:
+            raw_answer(server, f"HELLO {protocol}")
+        for second in draw.sample(range(protocol, 2000, 2), 300):  # all differ, because a date may drift a little
+            command = draw_newer_command(FAR_MS + 1000 * second)
+            ours, *theirs = (raw_answer(server, command) for server in servers)
+            assert ours == theirs[0] == theirs[1], (command, ours, theirs)
+
+
+def fill_with_expiring_fields(server):
+    for key, size in (("small", 3), ("large", 1000)):
+        server("HSET", key, *range(2 * size))
+        server("HPEXPIREAT", key, FAR_MS, "FIELDS", 1, 0)
+        server("HPEXPIREAT", key, FAR_MS + 60000, "FIELDS", 1, 4)
+
+
+def assert_fields_expire(server):
+    for key, size in (("small", 3), ("large", 1000)):
+        dates = server("HPEXPIRETIME", key, "FIELDS", 3, 0, 2, 4)
+        assert server("HLEN", key) == size and server("HGET", key, 4) == b"5" and dates[1] == -1, dates
+        assert abs(dates[0] - FAR_MS) < 1000 and abs(dates[2] - FAR_MS - 60000) < 1000, dates
+
+
+def expiring_fields_go_there_and_back():
+    for kind, target in (("redis8", "redis"), ("valkey9", "valkey")):
+        origin, port = start_server(kind), SPARE[-1]
+        fill_with_expiring_fields(origin)
+        move("--replace", origin.url, node.url)
+        assert_fields_expire(node)
+        move("--compare", origin.url, node.url)
+        node("HPEXPIREAT", "small", FAR_MS + 9000, "FIELDS", 1, 0)
+        assert 'expiries differ: db=0 key="small"' in move("--compare", origin.url, node.url, status=1)
+        for key in ("small", "large"):
+            node("RESTORE", key, 0, origin("DUMP", key), "REPLACE")
+            if kind == "redis8":
+                origin("RESTORE", key, 0, node("DUMP", key), "REPLACE")
+        assert_fields_expire(origin)
+        origin("FLUSHALL")
+        move(node.url, origin.url)
+        assert_fields_expire(origin)
+        assert "Use --for redis or --for valkey" in move(node.url, f"{FOLDER}/{port}.rdb", status=1)
+        move("--for", target, node.url, f"{FOLDER}/{port}.rdb")
+        assert_fields_expire(start_server(kind))
+
+
+def expiring_fields_are_followed():
+    for kind in ("redis8", "valkey9"):
+        origin = start_server(kind)
+        fill_with_expiring_fields(origin)
+        mover = start_following(origin)
+        write(origin, f"HSETEX new PXAT {FAR_MS} FIELDS 3 a 1 b 2 c 3", "HINCRBYFLOAT new a 0.5", "HSET new d 4 e 5 f 6",
+              "HPERSIST new FIELDS 1 b", "HGETEX new EX 9000 FIELDS 1 d", "HEXPIRE new 9000 NX FIELDS 2 a e",
+              "HGETDEL new FIELDS 1 c", "HPEXPIRE new 1 FIELDS 1 f", "MSETEX 2 s ex t 2 EX 9000")
+        wait_for("the field's end", lambda: origin("HLEN", "new") == 4 and node("EXISTS", "t") and node("HLEN", "new") == 4)
+        assert min(node("HPEXPIRETIME", "new", "FIELDS", 3, "a", "d", "e") + [node("PEXPIRETIME", "s")]) > 2 ** 45
+        move("--switch", origin.url, node.url)
+        await_end(mover, 0)
+        assert_fields_expire(node)
+        move("--compare", origin.url, node.url)
+        node("FLUSHALL")
 
 
 def keys_are_chosen_kept_and_compared():

@@ -79,8 +79,10 @@ void bare_run(enum store_op op, const struct text *arguments, size_t count)
     cr_assert(op > 0 && !operation->script);
     call.index = operation->read ? 0 : ++bare.index;
     databases_set_moment(bare.databases, (struct moment){bare.index, bare.time_us});
-    if (!bare_untidy)
+    if (!bare_untidy) {
         databases_tidy(bare.databases, INT64_MAX);
+        databases_tidy_fields(bare.databases, INT64_MAX);
+    }
     size_t keys = keyspace_count(bare.keyspace), bytes = databases_bytes(bare.databases);
     uint64_t digest = databases_digest(bare.databases);
     call.arguments = arguments;

@@ -18,6 +18,18 @@ static char *without_goodbye(char *answer)
     return answer;
 }
 
+/* Replaces the version in each answer to HELLO. Ours is not longer. */
+static void claim_our_version(char *answer)
+{
+    static const char HEAD[] = "$7\r\nversion\r\n", OURS[] = "$5\r\n7.4.0";
+    for (char *at = answer; (at = strstr(at, HEAD)) != NULL;) {
+        at += strlen(HEAD);
+        const char *end = strchr(strchr(at, '\n'), '\r');
+        memmove(at + strlen(OURS), end, strlen(end) + 1);
+        memcpy(at, OURS, sizeof OURS - 1);
+    }
+}
+
 char *redis_answers(const struct real_redis *redis, const char *lines)
 {
     char *answer = malloc(ANSWER_MAX);
@@ -28,6 +40,7 @@ char *redis_answers(const struct real_redis *redis, const char *lines)
     cr_assert_lt(got, (size_t)ANSWER_MAX - 1);
     answer[got] = '\0';
     close(fd);
+    claim_our_version(answer);
     return without_goodbye(answer);
 }
 

@@ -150,7 +150,7 @@ Test(dump, a_payload_that_lies_is_refused_and_changes_nothing)
         cr_assert_str_eq(restore("0", "replace"), BAD, "case %zu", i);
     }
     seal(TEXT("\x16\x00"), RDB_VERSION_VALKEY);
-    cr_assert_str_eq(restore("0", "replace"), "-ERR mailraft cannot hold a hash with fields that expire");
+    cr_assert_str_eq(restore("0", "replace"), BAD);
     assert_answer("get new", "$3 old");
 }
 

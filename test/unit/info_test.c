@@ -92,7 +92,7 @@ Test(info, info_asks_the_leader_for_the_number_of_keys)
     cr_assert_str_eq(client_hears(client), "");
     answer_keys(0, 0, 12, 3);
     const char *answer = client_hears(client);
-    check_fact(answer, "redis_version:7.0.15");
+    check_fact(answer, "redis_version:7.4.0");
     check_fact(answer, "mailraft_version:" MAILRAFT_VERSION);
     check_fact(answer, "redis_mode:standalone");
     check_fact(answer, "tcp_port:6401");

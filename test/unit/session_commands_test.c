@@ -70,7 +70,7 @@ Test(session_commands, reset_makes_a_connection_as_it_was)
 }
 
 #define HELLO_FACTS(proto)                                                                                             \
-    "$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$6\r\n7.0.15\r\n$5\r\nproto\r\n:" proto "\r\n$2\r\nid\r\n:1\r\n"  \
+    "$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.4.0\r\n$5\r\nproto\r\n:" proto "\r\n$2\r\nid\r\n:1\r\n"   \
     "$4\r\nmode\r\n$10\r\nstandalone\r\n$4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n*0\r\n"
 
 Test(session_commands, hello_agrees_upon_a_version_and_answers_in_it)

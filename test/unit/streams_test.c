@@ -11,7 +11,7 @@ Test(streams, drawn_commands_answer_as_in_redis)
         "c=@A|@A|@A;@A;@A;@A|@E|@E|@R|@R|@G|@G|@P|@P|@I",
         "A=xadd @k #3-* @f|xadd a 3-* @f|xadd b @i @f|xadd @k @t @j @f|xadd b @t @t #3-* @f @e",
         "E=xlen @k|xrange @k @b @b @o|xrevrange @k @b @b @o|xdel @k @i @j|xtrim b @t @t|xtrim @k @t|"
-        "xsetid b @j @h @h|xread @o @r streams @k @j|xread @o streams @k @k @i @j|@X",
+        "xsetid b @j @h @h|xread @o @r streams @k @J|xread @o streams @k @k @i @J|@X",
         "X=del b|del b|del @k|set s 1|type @k|xread streams a b 0|xread count 1 streams|xread block @n streams a x|"
         "xreadgroup count 1 noack streams a >|xreadgroup group g u streams a b >|xsetid @k 3-#9|xtrim @k maxlen ~ 0",
         "R=xreadgroup group @g @u @o @r streams @k @p|xreadgroup group @g @u count #3 streams @k @k @p @p;@I",
@@ -29,7 +29,9 @@ Test(streams, drawn_commands_answer_as_in_redis)
         "e=#9|#9|#9|''|^254|^255",
         "i=#3-#3|3-#9|3-#40|#3",
         "j=@i|@i|@i|@i|@i|0|$|@z",
-        "z=x|''|-|+|>|1-|-1|1--1|01-+2|1-2-*|@M|4-@M|@M-@M|@M0",
+        "J=@i|@i|@i|@i|@i|0|$|@Z", /* Redis 7.0 has no + in XREAD */
+        "z=+|@Z|@Z|@Z|@Z|@Z|@Z|@Z|@Z|@Z|@Z|@Z|@Z|@Z",
+        "Z=x|''|-|>|1-|-1|1--1|01-+2|1-2-*|@M|4-@M|@M-@M|@M0",
         "M=18446744073709551615",
         "b=-|+|@j|(@j",
         "p=>|>|>|0|@j",
@@ -149,6 +151,8 @@ Test(streams, a_waiting_reader_keeps_its_id_and_looks_only_at_the_ready_key)
     assert_answer("xread block 7 streams b a $ $", "*-1");
     cr_assert(blocking.first_key == 3 && blocking.key_count == 2 && blocking.timeout_ms == 7);
     cr_assert(text_equals(tree_at(&blocking.arguments.items, 6).name, text_from("0-1")));
+    assert_answer("xread block 7 streams b b + +", "*-1");
+    cr_assert(text_equals(tree_at(&blocking.arguments.items, 6).name, text_from("0-0")));
 
     blocking.ready = &READY;
     add_entries(1);

@@ -18,6 +18,7 @@ static const char BOUNDED[] =
     " memory|usage info"
     " llen lindex lpush lpushx rpush rpushx lset ltrim"
     " hlen hdel hexists hget hincrby hmget hmset hset hsetnx hstrlen"
+    " hexpire hpexpire hexpireat hpexpireat hpersist httl hpttl hexpiretime hpexpiretime hgetex hgetdel hsetex msetex"
     " scard srem sadd sismember smismember smove"
     " zcard zrem zadd zcount zincrby zlexcount zmscore zrank zrevrank zscore geoadd geodist geohash geopos"
     " xlen xack xadd xclaim xdel xsetid xtrim xgroup|create xgroup|createconsumer xgroup|destroy xgroup|setid"
