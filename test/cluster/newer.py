@@ -1,4 +1,5 @@
 """newer.py TEST FOLDER NODE-PORT SPARE-PORT... - compares mailraft with Redis 8.8 and Valkey 9.1, for moving_test.c."""
+import re
 import socket
 
 from moving import NODE, draw, main, start_server
@@ -96,6 +97,34 @@ def functions_are_the_same():
                 assert found == expected, (kind, words, found, expected)
                 calls += words[0] == "FCALL" and found[0] != "-"
             assert calls >= 5, calls
+
+
+# ---- The list of commands ----
+
+def commands_of(port):
+    return {name.decode() for _, name in Raw(port, 2)("COMMAND", "LIST")[1]}
+
+
+def listed_as_missing(names):
+    """Reads the manual's table. Between two commas are either commands, or a container and some of its subcommands. A
+    container alone stands for all of them."""
+    with open("conf/manual/commands.md") as file:
+        section = file.read().split("## Missing commands")[1].split("\n## ")[0]
+    listed = set()
+    for commands, reason in re.findall(r"^\| ([A-Z][^|]*) \|([^|]*)\|$", section, re.MULTILINE):
+        assert reason.strip(), commands
+        for first, *rest in (group.lower().split() for group in commands.split(",")):
+            inner = {name for name in names if name.startswith(first + "|")}
+            listed |= {f"{first}|{each}" for each in rest} if inner and rest else {first, *rest} | inner
+    return listed
+
+
+def commands_are_known_or_listed():
+    both = commands_of(start_server("redis8").port) & commands_of(start_server("valkey9").port)
+    missing, listed = both - commands_of(NODE), listed_as_missing(both)
+    assert len(both) > 350, len(both)
+    assert not missing - listed, f"neither known nor in the manual: {sorted(missing - listed)}"
+    assert not listed - missing, f"in the manual, but known here or not in both servers: {sorted(listed - missing)}"
 
 
 main(globals())
