@@ -100,7 +100,8 @@ static const struct bad_config {
      "script_timeout_ms, feature_level_max, "
      "client_timeout_ms, client_stall_ms, client_output_bytes, tracking_bytes, max_request_bytes, max_clients, "
      "max_memory_bytes, "
-     "present_as, refuse_without_leader, list_all_clients, debug_commands, trusted_network, requirepass, tls, log"},
+     "present_as, refuse_without_leader, list_all_clients, debug_commands, trusted_network, requirepass, "
+     "unlock_default_user, tls, log"},
 
     /* id */
     {"{'data_dir':'d'," CLUSTER_OF(THREE_MEMBERS) "}",

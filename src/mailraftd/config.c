@@ -181,6 +181,7 @@ static const struct config_key TOP[] = {
     {"debug_commands", FLAG, TO(service.sessions.debug_commands)},
     {"trusted_network", FLAG, TO(trusted_network)},
     {"requirepass", SECRET, TO(password), 1, CONFIG_SECRET_MAX},
+    {"unlock_default_user", FLAG, TO(service.sessions.unlocks_default_user)},
     {"tls", OBJECT, .inner = TLS},
     {"log", OBJECT, .inner = LOG},
     {.name = NULL},

@@ -231,6 +231,9 @@ static void complete_config(struct config *config, const struct program_options 
              line_escape(realpath(path, real) != NULL ? real : path, shown, sizeof shown));
     if (config->paths.warning[0] != '\0')
         config->node.warnings[2] = config->paths.warning;
+    if (config->service.sessions.unlocks_default_user)
+        config->node.warnings[3] =
+            "The default user has all rights at this node: remove unlock_default_user when you are back in";
     if (config_peers_exposed(config))
         config->node.warnings[0] =
             "What peers say to each other is neither encrypted nor authenticated: let only trusted "

@@ -32,6 +32,7 @@ const char OPTIONS_USAGE[] =
     "\n"
     "Options of --backup:\n"
     "  --node HOST:PORT      the node's address for clients\n"
+    "  --user NAME           log in as this user, and not as the default one\n"
     "  --password-file FILE  log in with this password. Default: that of the config; without one, $REDISCLI_AUTH\n"
     "  --tls-ca FILE         use TLS, and trust these authorities\n"
     "  --tls-cert FILE --tls-key FILE\n"
@@ -95,6 +96,7 @@ enum {
     OPTION_BACKUP,
     /* The rest needs --backup. */
     OPTION_NODE,
+    OPTION_USER,
     OPTION_PASSWORD_FILE,
     OPTION_TLS_CA,
     OPTION_TLS_CERT,
@@ -121,6 +123,9 @@ static bool parse_backup_option(int option, struct backup_settings *backup, stru
         return address_parse(optarg, &backup->client.address) ||
                error_raise(err, &CONFIG_ERROR, "--node \"%.80s\" is not right; write HOST:PORT, or [IPV6]:PORT",
                            optarg);
+    case OPTION_USER:
+        backup->client.user = optarg;
+        return true;
     case OPTION_PASSWORD_FILE:
         backup->password_file = optarg;
         return true;
@@ -227,6 +232,7 @@ bool options_parse(int count, char **arguments, struct program_options *options,
                                          {"before", required_argument, NULL, OPTION_BEFORE},
                                          {"backup", required_argument, NULL, OPTION_BACKUP},
                                          {"node", required_argument, NULL, OPTION_NODE},
+                                         {"user", required_argument, NULL, OPTION_USER},
                                          {"password-file", required_argument, NULL, OPTION_PASSWORD_FILE},
                                          {"tls-ca", required_argument, NULL, OPTION_TLS_CA},
                                          {"tls-cert", required_argument, NULL, OPTION_TLS_CERT},

@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "mail/arrivals.h"
 #include "net/door.h"
+#include "redis/acl_check.h"
 #include "redis/commands.h"
 #include "store/store.h"
 
@@ -99,7 +100,8 @@ static bool start_clients(struct service *service, struct log *log, struct mailr
 
 bool service_start(struct service *service, struct node *node, struct log *log, struct mailraft_error *err)
 {
-    const struct script_settings scripts = {service->settings.sessions.script_timeout_us, log, command_for_script};
+    const struct script_settings scripts = {service->settings.sessions.script_timeout_us, log, command_for_script,
+                                            &ACL_SCRIPT_RIGHTS};
     store_enable_scripts(service->store, &scripts);
     service->node = node;
     if (service->pile == NULL)

@@ -59,7 +59,7 @@ struct node_settings {
 
     int32_t pid;                         /* named to another process that finds the data folder locked */
     char about[2 * DISK_PATH_MAX + 256]; /* key=value facts for the first line of the state log */
-    const char *warnings[3];             /* the next lines of the state log; NULL: none */
+    const char *warnings[4];             /* the next lines of the state log; NULL: none */
 };
 
 #endif

@@ -7,10 +7,12 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/commands.h"
 #include "redis/continuation.h"
 #include "redis/errand.h"
 #include "redis/precedence.h"
 #include "redis/queue.h"
+#include "store/request.h"
 #include "store/waiters.h"
 
 #define KEPT_MS_LEAST      (10 * 60 * 1000)
@@ -312,6 +314,25 @@ void blocked_begin(struct session *session, enum store_op op, const struct text 
     put_request(blocked, op, arguments, count);
     blocked->exchange->is_repeatable = true;
     await(blocked, NEEDS_TURN, ask);
+}
+
+bool blocked_is_allowed(const struct session *session,
+                        bool (*allows)(const struct session *session, const struct text *words, size_t count))
+{
+    void **found = JudyLGet(session->sessions->blocked->by_number, session->waiter_number, PJE0);
+    if (found == NULL)
+        return true;
+    const struct blocked *blocked = *found;
+    const struct mailraft_buffer *request = blocked->request.size > 0 ? &blocked->request : &blocked->exchange->bytes;
+    struct store_contents contents;
+    size_t count;
+    store_contents_read(&contents, request->bytes, request->size, false);
+    struct text *words = memory_new(contents.arguments_max * sizeof *words);
+    store_contents_take_op(&contents, words, &count);
+    words[0] = text_from(session->command->name); /* in the place of the head */
+    bool is_allowed = allows(session, words, count);
+    memory_free(words);
+    return is_allowed;
 }
 
 /* ---- Waking ---- */

@@ -21,6 +21,10 @@ void blocked_fini(struct sessions *sessions);
 bool blocked_takes(enum store_op op, const struct text *arguments, size_t count);
 void blocked_begin(struct session *session, enum store_op op, const struct text *arguments, size_t count);
 
+/* Returns whether `allows` holds for the words of the session's blocking command, or there is none. */
+bool blocked_is_allowed(const struct session *session,
+                        bool (*allows)(const struct session *session, const struct text *words, size_t count));
+
 /* Notes that the route to the leader has changed, so that later requests wait for stragglers (precedence.h). */
 void blocked_leave_route(struct sessions *sessions);
 

@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/acl.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
 #include "redis/roll_call.h"
@@ -17,7 +18,7 @@
 
 #define CLIENT_TEXT_MAX 512  /* bytes of a client's name, or of its library's name or version */
 #define LIST_IDS_MAX    4096 /* in one CLIENT LIST */
-#define LINE_BYTES_MAX  2560 /* of a client in CLIENT LIST: three such texts, two addresses and the rest */
+#define LINE_BYTES_MAX  2816 /* of a client in CLIENT LIST: three such texts, a user, two addresses and the rest */
 
 static void put_syntax_error(struct session *session)
 {
@@ -133,16 +134,21 @@ static void put_client(struct mailraft_buffer *out, const struct session *sessio
         line, sizeof line,
         "id=%" PRIu64 " addr=%s laddr=%s fd=-1 name=%s age=%" PRId64 " idle=%" PRId64
         " flags=%s db=%u sub=%zu psub=%zu ssub=%zu multi=%d watch=%zu qbuf=0 qbuf-free=0 argv-mem=0 "
-        "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%zu tot-mem=%zu events=r cmd=%s user=default redir=%" PRId64 " "
+        "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%zu tot-mem=%zu events=r cmd=%s user=%s redir=%" PRId64 " "
         "resp=%d lib-name=%s lib-ver=%s\n",
         session->id, session->peer, session->local, or_empty(session->name), (now_us - session->opened_us) / 1000000,
         (now_us - session->active_us) / 1000000, flags_of(session, flags), session->database,
         subscriptions_count(session, SUBSCRIPTION_CHANNEL), subscriptions_count(session, SUBSCRIPTION_PATTERN),
         subscriptions_count(session, SUBSCRIPTION_SHARD), transaction_queue_count(session),
         transaction_watch_count(session), output, session->counted + output,
-        session->command != NULL ? session->command->name : "NULL", tracking_redirect_of(session), session->protocol,
-        or_empty(session->lib_name), or_empty(session->lib_version));
+        session->command != NULL ? session->command->name : "NULL", session->user->name, tracking_redirect_of(session),
+        session->protocol, or_empty(session->lib_name), or_empty(session->lib_version));
     mailraft_buffer_put(out, line, (size_t)size);
+}
+
+void client_describe(const struct session *session, struct mailraft_buffer *out)
+{
+    put_client(out, session, clock_now_us());
 }
 
 /* Answers with lines, and frees them. */
@@ -156,7 +162,7 @@ void run_client_info(struct session *session, const struct text *arguments, size
 {
     (void)arguments, (void)count;
     struct mailraft_buffer lines = {.bytes = NULL};
-    put_client(&lines, session, clock_now_us());
+    client_describe(session, &lines);
     put_lines(session, &lines);
 }
 
@@ -242,10 +248,11 @@ void run_client_list(struct session *session, const struct text *arguments, size
 
 /* ---- KILL ---- */
 
-struct kill_filter {         /* a client is closed if it has all of these */
-    int64_t id;              /* 0: any */
-    struct text peer, local; /* addresses; without bytes: any */
-    int64_t age_s;           /* it has been connected for at least this long */
+struct kill_filter {             /* a client is closed if it has all of these */
+    int64_t id;                  /* 0: any */
+    struct text peer, local;     /* addresses; without bytes: any */
+    int64_t age_s;               /* it has been connected for at least this long */
+    const struct acl_user *user; /* NULL: any */
     enum client_type type;
     bool spare_self;
 };
@@ -275,7 +282,8 @@ static bool take_option(struct session *session, struct kill_filter *filter, str
         return filter->type != TYPE_UNKNOWN;
     }
     if (text_is(option, "user")) {
-        if (text_equals_string(value, "default"))
+        filter->user = acl_find(session->sessions, value);
+        if (filter->user != NULL)
             return true;
         reply_put_error(session_reply(session), "ERR No such user '%.*s'", (int)value.size, (const char *)value.bytes);
         return false;
@@ -299,6 +307,7 @@ static bool passes(const struct session *session, const struct kill_filter *filt
 {
     return !session->closing && is_of_type(session, filter->type) &&
            (filter->age_s == 0 || (clock_now_us() - session->opened_us) / 1000000 >= filter->age_s) &&
+           (filter->user == NULL || session->user == filter->user) &&
            (filter->id == 0 || (int64_t)session->id == filter->id) &&
            (filter->peer.bytes == NULL || text_equals_string(filter->peer, session->peer)) &&
            (filter->local.bytes == NULL || text_equals_string(filter->local, session->local));

@@ -16,6 +16,22 @@
 
 /* A row has its facts in the first line, and how the command is carried out in the second, if one line is too short. */
 /* clang-format off */
+static const struct command ACL_SUBCOMMANDS[] = {
+    {"acl|cat", -2, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_cat},
+    {"acl|deluser", -3, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_deluser},
+    {"acl|dryrun", -4, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_dryrun},
+    {"acl|genpass", -2, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_genpass},
+    {"acl|getuser", 3, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_getuser},
+    {"acl|help", 2, ANY_TIME, NO_KEYS, 0, .run = run_help},
+    {"acl|list", 2, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_list},
+    {"acl|log", -2, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_log},
+    {"acl|save", 2, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_save},
+    {"acl|setuser", -3, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_setuser},
+    {"acl|users", 2, CMD_ADMIN | CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_list},
+    {"acl|whoami", 2, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, 0, .run = run_acl_whoami},
+    {0},
+};
+
 static const struct command CLIENT_SUBCOMMANDS[] = {
     {"client|caching", 3, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_caching},
     {"client|getname", 2, CMD_NOSCRIPT | ANY_TIME, NO_KEYS, ACL_CONNECTION, .run = run_client_getname},
@@ -161,6 +177,7 @@ static const struct command SLOWLOG_SUBCOMMANDS[] = {
 
 const struct command COMMANDS[] = {
 #include "store/operations.def"
+    {"acl", -2, 0, NO_KEYS, 0, .subcommands = ACL_SUBCOMMANDS},
     {"asking", 1, CMD_FAST, NO_KEYS, ACL_CONNECTION, .run = run_asking},
     {"auth", -2, CMD_NOSCRIPT | ANY_TIME | CMD_FAST | CMD_NO_AUTH | CMD_ALLOW_BUSY, NO_KEYS, ACL_CONNECTION,
      .run = run_auth},

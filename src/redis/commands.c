@@ -99,6 +99,14 @@ unsigned command_categories(const struct command *command)
     return (categories & ACL_FAST) != 0 ? categories : categories | ACL_SLOW;
 }
 
+unsigned command_category_find(struct text name)
+{
+    for (unsigned i = 0; CATEGORY_NAMES[i] != NULL; i++)
+        if (text_is(name, CATEGORY_NAMES[i] + 1))
+            return 1u << i;
+    return 0;
+}
+
 bool command_takes(const struct command *command, size_t count)
 {
     return command->arity < 0 ? count >= (size_t)-command->arity : count == (size_t)command->arity;

@@ -122,6 +122,9 @@ const char *subcommand_name(const struct command *subcommand);
 /* Returns the set of all categories of a command (enum command_category). */
 unsigned command_categories(const struct command *command);
 
+extern const char *const CATEGORY_NAMES[];        /* such as "@read", from the lowest bit on; ended by NULL */
+unsigned command_category_find(struct text name); /* in any case, without the @; 0: there is none */
+
 /* Returns whether a request may have this many arguments. */
 bool command_takes(const struct command *command, size_t count);
 

@@ -6,6 +6,7 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
+#include "redis/acl_log.h"
 #include "redis/latency.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
@@ -342,6 +343,7 @@ void run_config_resetstat(struct session *session, const struct text *arguments,
 {
     (void)arguments, (void)count;
     statistics_reset(session);
+    acl_log_reset_counts(session->sessions->denials);
     reply_put_simple(session_reply(session), "OK");
 }
 

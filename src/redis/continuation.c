@@ -5,6 +5,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "raft/shortcut.h"
+#include "redis/acl.h"
 #include "redis/commands.h"
 #include "redis/queue.h"
 
@@ -70,6 +71,8 @@ void session_ask_store(struct session *session, enum store_op op, const struct t
     struct exchange *exchange = queue_current(session);
     session_put_request(session, op, arguments, count, &exchange->bytes);
     exchange->has_script = store_op_is_script(op);
+    if (exchange->has_script)
+        acl_sign(session, &exchange->bytes);
     exchange->may_join = finish == NULL && store_op_may_join(op);
     exchange->is_once = store_op_kills(op);
     await(session, store_op_is_read(op) ? NEEDS_QUERY : NEEDS_COMMAND,

@@ -35,7 +35,7 @@ static int64_t due_us_of(const struct sessions *sessions, const struct errand *e
     if (!sessions->status.open || sessions->ended)
         return CLOCK_NEVER;
     if (errand->is_in_flight)
-        return errand->sent_us + ERRAND_RENEWAL_US;
+        return errand->put_reminder != NULL ? errand->sent_us + ERRAND_RENEWAL_US : CLOCK_NEVER;
     if (!errand->is_wanted)
         return CLOCK_NEVER;
     return errand->view == sessions->status.view && errand->retry_us != 0 ? errand->retry_us : errand->due_us;

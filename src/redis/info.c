@@ -11,6 +11,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/acl_log.h"
 #include "redis/local_commands.h"
 #include "redis/queue.h"
 #include "redis/roles.h"
@@ -208,6 +209,9 @@ static void put_stats(struct info_report *report)
     put(report, "total_writes_processed:%" PRIu64, outer.writes);
     put(report, "total_error_replies:%" PRIu64, statistics->errors);
     put(report, "acl_access_denied_auth:%" PRIu64, report->sessions->failed_logins);
+    put(report, "acl_access_denied_cmd:%" PRIu64, acl_log_count(report->sessions->denials, ACL_DENIED_COMMAND));
+    put(report, "acl_access_denied_key:%" PRIu64, acl_log_count(report->sessions->denials, ACL_DENIED_KEY));
+    put(report, "acl_access_denied_channel:%" PRIu64, acl_log_count(report->sessions->denials, ACL_DENIED_CHANNEL));
 }
 
 /* Returns how many replicas this node has: none unless it is the master. As in Redis, those that are down are left out. */

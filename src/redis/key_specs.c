@@ -1,5 +1,7 @@
 #include "redis/key_specs.h"
 
+#include <string.h>
+
 #include "resp/number.h"
 #include "store/call.h"
 
@@ -44,14 +46,26 @@ static size_t find_word(const struct text *words, size_t count, size_t first, co
     return first;
 }
 
+/* Returns the position behind a keyword, or more than `count` if it is absent. The names behind GROUP are skipped, as
+ * the store skips them. Otherwise a group with the name STREAMS could hide a key from the check of rights. */
+static size_t find_behind(const struct text *words, size_t count, size_t first, const char *keyword)
+{
+    if (strcmp(keyword, "STREAMS") != 0)
+        return find_word(words, count, first, keyword) + 1;
+    size_t at = 1;
+    while (at < count && !store_is_option(words[at], keyword))
+        at += store_is_option(words[at], "GROUP") ? 3 : 1;
+    return at + 1;
+}
+
 /* Returns the position of the key that SORT stores into, or `count` if there is none. */
 static size_t find_sort_destination(const struct text *words, size_t count)
 {
     size_t found = count;
     for (size_t i = 2; i + 1 < count; i++) {
-        if (text_is(words[i], "store"))
+        if (store_is_option(words[i], "STORE"))
             found = ++i;
-        else if (text_is(words[i], "by") || text_is(words[i], "get"))
+        else if (store_is_option(words[i], "BY") || store_is_option(words[i], "GET"))
             i++;
     }
     return found;
@@ -65,7 +79,7 @@ static bool find_keys(const struct key_spec *spec, size_t step, const struct tex
     *first = (size_t)spec->first;
     *size = 0;
     if (spec->keyword != NULL)
-        *first = *first > 0 ? find_word(words, count, *first, spec->keyword) + 1 : find_sort_destination(words, count);
+        *first = *first > 0 ? find_behind(words, count, *first, spec->keyword) : find_sort_destination(words, count);
     if (*first == 0 || *first >= count)
         return spec->last == 0; /* a single key may be optional */
     int64_t wanted = spec->last + 1 + (spec->last < 0 ? (int64_t)(count - *first) : 0);

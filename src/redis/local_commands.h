@@ -15,6 +15,10 @@ typedef void local_command(struct session *session, const struct text *arguments
 /* session_commands.c: the connection */
 local_command run_ping, run_echo, run_select, run_quit, run_reset, run_auth, run_hello, run_debug;
 
+/* acl_commands.c, and acl_log.c for the last one */
+local_command run_acl_cat, run_acl_deluser, run_acl_dryrun, run_acl_genpass, run_acl_getuser, run_acl_list,
+    run_acl_save, run_acl_setuser, run_acl_whoami, run_acl_log;
+
 /* client_commands.c: CLIENT */
 local_command run_client_id, run_client_getname, run_client_setname, run_client_setinfo, run_client_info,
     run_client_list, run_client_kill, run_client_no_evict, run_client_no_touch, run_client_reply, run_client_unblock;
@@ -70,6 +74,8 @@ local_command run_multi, run_exec, run_discard, run_watch, run_unwatch;
 
 /* wait.c */
 local_command run_wait, run_waitaof;
+
+void client_describe(const struct session *session, struct mailraft_buffer *out); /* its line of CLIENT LIST */
 
 /* Sets the client's name. Returns false, with an error in session_reply(), if it is not allowed. For CLIENT SETNAME and
  * HELLO. */

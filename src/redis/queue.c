@@ -225,7 +225,8 @@ static bool may_send(const struct session *session, enum exchange_needs needs, b
 {
     const struct sessions *sessions = session->sessions;
     size_t in_flight = session->commands_in_flight + session->queries_in_flight;
-    if (!sessions->status.open || sessions->ended || sessions->resume_us != 0 || session->choked)
+    if (!sessions->status.open || sessions->ended || sessions->resume_us != 0 || session->choked ||
+        sessions->awaits_users || session->is_shut_out)
         return false;
     if (in_flight == 0) /* the first in the queue needs no room, because all kept answers wait for it */
         return session->kept_bytes == 0 || STAILQ_FIRST(&session->queue)->number == number || has_room(session, 0);
@@ -534,7 +535,9 @@ void queue_flush_dismissed(struct sessions *sessions)
         sessions->has_dismissed = false;
         struct session *session;
         TAILQ_FOREACH (session, &sessions->all, in_all)
-            if (session->closing)
+            if (session->is_shut_out && session->unsent != NULL)
+                queue_end(session, "this connection's user has changed");
+            else if (session->closing)
                 queue_flush(session);
     }
 }

@@ -205,6 +205,10 @@ void run_raft_fetch(struct session *session, const struct text *arguments, size_
         reply_put_error(session_reply(session), "ERR value is not an integer or out of range");
         return;
     }
+    if (session->sessions->awaits_users && (session->sessions->status.view == 0 || newest(session)->loading)) {
+        reply_put_error(session_reply(session), "LOADING this node does not know its users yet");
+        return;
+    }
     struct fetch *fetch = memory_new(sizeof *fetch);
     *fetch =
         (struct fetch){.transfer = (uint64_t)transfer, .offset = (uint64_t)offset, .asker = session->sessions->pile};

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/acl.h"
 #include "redis/blocked.h"
 #include "redis/continuation.h"
 #include "redis/latency.h"
@@ -45,7 +46,7 @@ struct session *session_new(struct sessions *sessions, struct connection *connec
     session->reader = resp_reader_new(sessions->settings.request_bytes_max);
     session->id = (uint64_t)(sessions->settings.id - 1) % ID_RANGES * ID_RANGE + ++sessions->last_id;
     tree_put_address(&sessions->forest, &sessions->by_id, session->id, session);
-    session->must_log_in = secret_is_set(sessions->settings.password);
+    acl_log_out(session);
     session->protocol = 2;
     session->unproven_bytes = UNPROVEN_FIRST;
     snprintf(session->peer, sizeof session->peer, "%s", peer);
@@ -111,10 +112,10 @@ static void refuse(struct session *session, struct text name)
 
 /* Returns whether the client may give a command. Otherwise puts an error. Every command of a client passes here, before
  * it is carried out or queued. */
-static bool is_permitted(struct session *session, const struct command *command)
+static bool is_permitted(struct session *session, const struct command *command, const struct text *words, size_t count)
 {
     if (!session->must_log_in || (command->flags & CMD_NO_AUTH) != 0)
-        return true;
+        return acl_permits(session, command, words, count);
     reply_put_error(session_reply(session), "NOAUTH Authentication required.");
     return false;
 }
@@ -157,8 +158,8 @@ static void carry_out(struct session *session, const struct text *arguments, siz
     statistics_count_request(session);
     if (session->tracker != NULL)
         tracking_pass_command(session, command);
-    if (command == NULL || !is_permitted(session, command) || !subscriptions_allow(session, command) ||
-        !transaction_allows(session, command)) {
+    if (command == NULL || !is_permitted(session, command, arguments, count) ||
+        !subscriptions_allow(session, command) || !transaction_allows(session, command)) {
         statistics_count_rejection(session->sessions, command_named(arguments, count));
         refuse(session, arguments[0]);
     } else if (transaction_takes(session, arguments[0])) {

@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/acl.h"
 #include "redis/census.h"
 #include "redis/local_commands.h"
 #include "redis/monitor.h"
@@ -66,7 +67,7 @@ void run_reset(struct session *session, const struct text *arguments, size_t cou
     subscriptions_forget(session);
     tracking_end(session);
     monitor_end(session);
-    session->must_log_in = secret_is_set(session->sessions->settings.password);
+    acl_log_out(session);
     session->protocol = 2;
     session->database = 0;
     session->reply_mode = REPLY_ON;
@@ -79,37 +80,36 @@ void run_reset(struct session *session, const struct text *arguments, size_t cou
 
 /* ---- AUTH ---- */
 
-/* Logs the client in. There is only one user, who may give any password if none is set. Returns false after putting an
- * error. A client that was logged in stays so. */
-static bool log_in(struct session *session, struct text user, struct text password)
+/* Returns whether a login needs no word with the leader: it is that of requirepass, in a cluster without users. */
+static bool is_plain_login(const struct sessions *sessions, struct text user, struct text password)
 {
-    struct sessions *sessions = session->sessions;
-    struct secret *secret = sessions->settings.password;
-    if (text_equals_string(user, "default") &&
-        (!secret_is_set(secret) || secret_matches(secret, password.bytes, password.size))) {
-        session->must_log_in = false;
-        session->early_requests = 0;
-        return true;
-    }
-    struct mailraft_error err;
-    error_raise(&err, &PROTOCOL_ERROR, "wrong user or password");
-    complaints_warn(&sessions->complaints, &err, "Refused the login of client %s", session->peer);
-    sessions->failed_logins++;
-    reply_put_error(session_reply(session), "WRONGPASS invalid username-password pair or user is disabled.");
-    return false;
+    return sessions->users->version == 0 && acl_accepts(sessions, user, password);
+}
+
+static struct text user_of_auth(const struct text *arguments, size_t count)
+{
+    return count == 3 ? arguments[1] : text_from(ACL_DEFAULT_NAME);
+}
+
+static void authenticate(struct session *session, const struct text *arguments, size_t count)
+{
+    struct mailraft_buffer *reply = session_reply(session);
+    struct text user = user_of_auth(arguments, count);
+    if (count == 2 && !acl_needs_password(session->sessions, acl_find(session->sessions, user)))
+        reply_put_error(reply, "ERR AUTH <password> called without any password configured for the default user. Are "
+                               "you sure your configuration is correct?");
+    else if (acl_log_in(session, user, arguments[count - 1]))
+        reply_put_simple(reply, "OK");
 }
 
 void run_auth(struct session *session, const struct text *arguments, size_t count)
 {
-    struct mailraft_buffer *reply = session_reply(session);
-    const struct text default_user = {(const uint8_t *)"default", 7};
     if (count > 3)
-        reply_put_error(reply, "ERR syntax error");
-    else if (count == 2 && !secret_is_set(session->sessions->settings.password))
-        reply_put_error(reply, "ERR AUTH <password> called without any password configured for the default user. Are "
-                               "you sure your configuration is correct?");
-    else if (log_in(session, count == 3 ? arguments[1] : default_user, arguments[count - 1]))
-        reply_put_simple(reply, "OK");
+        reply_put_error(session_reply(session), "ERR syntax error");
+    else if (is_plain_login(session->sessions, user_of_auth(arguments, count), arguments[count - 1]))
+        authenticate(session, arguments, count);
+    else
+        acl_refresh(session, arguments, count, false, authenticate);
 }
 
 /* ---- HELLO ---- */
@@ -143,7 +143,7 @@ static bool take_options(struct session *session, const struct text *options, si
     for (size_t i = 0; i < count; i++) {
         size_t behind = count - 1 - i;
         if (text_is(options[i], "auth") && behind >= 2) {
-            if (!log_in(session, options[i + 1], options[i + 2]))
+            if (!acl_log_in(session, options[i + 1], options[i + 2]))
                 return false;
             i += 2;
         } else if (text_is(options[i], "setname") && behind >= 1) {
@@ -170,7 +170,7 @@ static void put_number(struct mailraft_buffer *reply, const char *name, int64_t 
     reply_put_integer(reply, value);
 }
 
-void run_hello(struct session *session, const struct text *arguments, size_t count)
+static void greet(struct session *session, const struct text *arguments, size_t count)
 {
     struct mailraft_buffer *reply = session_reply(session);
     if (count > 1 && (!check_version(session, arguments[1]) || !take_options(session, arguments + 2, count - 2)))
@@ -192,6 +192,16 @@ void run_hello(struct session *session, const struct text *arguments, size_t cou
     put_fact(reply, "role", roles_of(session->sessions).is_master ? "master" : "replica");
     reply_put_text(reply, "modules");
     reply_put_array(reply, 0);
+}
+
+void run_hello(struct session *session, const struct text *arguments, size_t count)
+{
+    for (size_t i = 2; i + 2 < count; i++)
+        if (text_is(arguments[i], "auth") && !is_plain_login(session->sessions, arguments[i + 1], arguments[i + 2])) {
+            acl_refresh(session, arguments, count, false, greet);
+            return;
+        }
+    greet(session, arguments, count);
 }
 
 /* ---- DEBUG ---- */

@@ -18,6 +18,9 @@
 
 #define SESSION_ADDRESS_MAX 80 /* bytes of an address as text, the final zero included */
 
+struct acl_log;       /* acl_log.c */
+struct acl_table;     /* acl.h */
+struct acl_user;      /* acl_user.h */
 struct command;       /* commands.h */
 struct latency;       /* latency.h */
 struct resp_reader;   /* resp.h */
@@ -118,7 +121,9 @@ struct session {
     struct sessions *sessions;
     struct connection *connection;
     struct resp_reader *reader;
+    const struct acl_user *user; /* of sessions->users; the default one before a login */
     bool must_log_in;
+    bool is_shut_out;   /* its user has changed, so the requests that have not left never will (acl.h) */
     bool is_operator;   /* it has connected to the address for operators, so an outage does not end it */
     int early_requests; /* sent while must_log_in was set; 0 after a login */
 
@@ -230,7 +235,7 @@ struct outage {
 struct errand {
     /* Adds one operation. If the outcome stays unknown, `put` is called again, so repeating it must do no harm. */
     void (*put)(struct sessions *sessions, struct store_request *request);
-    void (*put_reminder)(struct sessions *sessions, struct store_request *request);
+    void (*put_reminder)(struct sessions *sessions, struct store_request *request); /* NULL: it has no lease */
     void (*done)(struct sessions *sessions, struct text answer); /* the answer may be an error, or empty */
     bool is_wanted, is_in_flight;
     bool is_query;          /* `put` adds a read, which needs no entry */
@@ -242,7 +247,7 @@ struct errand {
     int64_t answered_us;    /* ... and the first answer to a request that was sent after the last one; 0: none yet */
 };
 
-enum { ERRAND_WAITERS, ERRAND_SUBSCRIPTIONS, ERRAND_COUNT };
+enum { ERRAND_WAITERS, ERRAND_SUBSCRIPTIONS, ERRAND_USERS, ERRAND_COUNT };
 
 struct sessions {
     struct sessions_settings settings;
@@ -277,6 +282,9 @@ struct sessions {
     uint64_t last_arrival; /* of the newest exchange */
     uint64_t process_id;   /* random; the store knows this node's waiters and subscribers by it */
     struct errand errands[ERRAND_COUNT];
+    struct acl_table *users;
+    struct acl_log *denials;
+    bool awaits_users;               /* they may be old, so no request of a client leaves (acl.h) */
     struct blocked_clients *blocked; /* blocked.c */
     struct audience *audience;       /* subscriptions.c */
     struct tracking *tracking;       /* tracking.c */

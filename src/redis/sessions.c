@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "redis/acl.h"
 #include "redis/blocked.h"
 #include "redis/convoy.h"
 #include "redis/errand.h"
@@ -67,6 +68,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     blocked_init(sessions);
     subscriptions_init(sessions);
     tracking_init(sessions);
+    acl_init(sessions);
     return sessions;
 }
 
@@ -100,6 +102,7 @@ void sessions_free(struct sessions *sessions)
     blocked_fini(sessions);
     subscriptions_fini(sessions);
     tracking_fini(sessions);
+    acl_fini(sessions);
     precedence_fini(sessions);
     queue_fini(sessions);
     latency_free(sessions->latency);
@@ -296,9 +299,12 @@ static void take_report(struct sessions *sessions, const struct report *report)
     if (report->kind == REPORT_GAP) {
         blocked_wake_all(sessions);
         tracking_invalidate_all(sessions);
+        acl_take_own(sessions);
     }
     if (report->kind == REPORT_WAKE)
         blocked_wake(sessions, report->subject);
+    else if (report->kind == REPORT_USERS)
+        acl_take_report(sessions, report->subject);
     else if (report->kind == REPORT_CHANGED || report->kind == REPORT_FLUSHED)
         sessions->news_steps += tracking_take_report(sessions, report);
     else
@@ -332,6 +338,7 @@ static void take_message(struct sessions *sessions, const struct letter *letter)
 static void take_letter(void *context, struct letter *letter)
 {
     struct sessions *sessions = context;
+    bool awaited_users = sessions->awaits_users;
     if (letter->kind == LETTER_NEWS) {
         letter_list_add(&sessions->news, letter);
         take_news(sessions);
@@ -349,6 +356,8 @@ static void take_letter(void *context, struct letter *letter)
     else if (letter->kind == LETTER_FLOWING)
         sessions->flowing_us = clock_now_us();
     letter_free(letter);
+    if (awaited_users && !sessions->awaits_users)
+        send_held(sessions);
     let_go_on(sessions);
 }
 

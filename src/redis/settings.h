@@ -30,6 +30,7 @@ struct sessions_settings {
     size_t connections_max;    /* only reported */
     size_t connections_wanted; /* by the operator; above connections_max if the process may not open that many files */
     uint64_t files_max;        /* that this process may open */
+    bool unlocks_default_user; /* the stored rules of the default user do not count at this node */
     bool debug_commands;       /* whether DEBUG is allowed */
     int32_t pid;
     uint64_t (*resident_bytes)(void);            /* returns the memory of the process, or 0; NULL: not known */

@@ -185,6 +185,17 @@ void subscriptions_forget(struct session *session)
             take_out(session, kind, tree_at(&session->subscriptions->names[kind], 0).name);
 }
 
+bool subscriptions_are_allowed(const struct session *session,
+                               bool (*allows)(const struct session *session, enum subscription_kind kind,
+                                              struct text name))
+{
+    for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
+        for (size_t i = 0; i < subscriptions_count(session, kind); i++)
+            if (!allows(session, kind, tree_at(&session->subscriptions->names[kind], i).name))
+                return false;
+    return true;
+}
+
 static void recount(struct sessions *sessions)
 {
     for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)

@@ -26,6 +26,11 @@ size_t subscriptions_topic_count(const struct sessions *sessions, enum subscript
 size_t subscriptions_count(const struct session *session, enum subscription_kind kind);
 void subscriptions_forget(struct session *session); /* ends all of a session's subscriptions */
 
+/* Returns whether `allows` holds for each of the session's subscriptions. */
+bool subscriptions_are_allowed(const struct session *session,
+                               bool (*allows)(const struct session *session, enum subscription_kind kind,
+                                              struct text name));
+
 /* Returns whether the session may give this command. If not, puts Redis's error into session_reply(). A subscriber with
  * RESP2 may give only few commands, because it could not tell their answers from news. */
 bool subscriptions_allow(struct session *session, const struct command *command);

@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/memory.h"
+#include "redis/acl.h"
 #include "redis/local_commands.h"
 #include "redis/monitor.h"
 #include "redis/queue.h"
@@ -484,6 +485,8 @@ static void propose(struct transaction *transaction)
         put_command(&request, transaction, &transaction->list[i]);
         exchange->has_script |= store_op_is_script(transaction->list[i].command->op);
     }
+    if (exchange->has_script)
+        acl_sign(session, &exchange->bytes);
     queue_await(exchange, NEEDS_COMMAND);
     if (session->database == transaction->database)
         return;
@@ -586,6 +589,18 @@ static void go_on(struct session *session, void *context, const uint8_t *bytes, 
     }
 }
 
+/* Checks all commands again, because the user may have lost a right since they were queued. */
+static bool is_still_permitted(struct session *session, const struct transaction *transaction)
+{
+    bool is_permitted = true;
+    for (size_t i = 0; i < transaction->count && is_permitted && !acl_user_may_do_all(session->user); i++) {
+        struct text *words = read_arguments(transaction, &transaction->list[i]);
+        is_permitted = acl_permits(session, transaction->list[i].command, words, transaction->list[i].count);
+        memory_free(words);
+    }
+    return is_permitted;
+}
+
 void run_exec(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
@@ -595,6 +610,8 @@ void run_exec(struct session *session, const struct text *arguments, size_t coun
     } else if (transaction->refusal != NULL) {
         reply_put_error(session_reply(session), "EXECABORT Transaction discarded %s.", transaction->refusal);
         transaction_forget(session);
+    } else if (!is_still_permitted(session, transaction)) {
+        transaction_abort(session);
     } else if (transaction->count == 0 && session->watches == NULL) {
         transaction_forget(session);
         reply_put_array(session_reply(session), 0);

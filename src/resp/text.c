@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/memory.h"
 
 struct text text_from(const char *string)
 {
@@ -45,4 +46,28 @@ struct text text_from_u64s(uint64_t *numbers, size_t count)
     for (size_t i = 0; i < count; i++)
         bytes_put_u64((uint8_t *)&numbers[i], numbers[i]);
     return (struct text){(const uint8_t *)numbers, count * sizeof *numbers};
+}
+
+struct text text_take_until(struct text *rest, uint8_t separator)
+{
+    const uint8_t *found = rest->size > 0 ? memchr(rest->bytes, separator, rest->size) : NULL;
+    struct text taken = {rest->bytes, found != NULL ? (size_t)(found - rest->bytes) : rest->size};
+    *rest = found != NULL ? (struct text){found + 1, rest->size - taken.size - 1} : (struct text){rest->bytes, 0};
+    return taken;
+}
+
+struct text_list *text_list_copy(const struct text *texts, size_t count)
+{
+    size_t size = sizeof(struct text_list) + count * sizeof *texts;
+    for (size_t i = 0; i < count; i++)
+        size += texts[i].size;
+    struct text_list *copy = memory_new(size);
+    uint8_t *at = (uint8_t *)&copy->list[count];
+    copy->count = count;
+    for (size_t i = 0; i < count; at += texts[i++].size) {
+        copy->list[i] = (struct text){at, texts[i].size};
+        if (texts[i].size > 0)
+            memcpy(at, texts[i].bytes, texts[i].size);
+    }
+    return copy;
 }

@@ -24,4 +24,14 @@ uint64_t text_u64(struct text text, size_t i);
 /* Converts numbers in place to a row of little-endian u64, and returns the row. */
 struct text text_from_u64s(uint64_t *numbers, size_t count);
 
+/* Takes the bytes before the first separator, or all, from *rest, and skips the separator. */
+struct text text_take_until(struct text *rest, uint8_t separator);
+
+struct text_list { /* owns the bytes of its texts, in the same allocation */
+    size_t count;
+    struct text list[];
+};
+
+struct text_list *text_list_copy(const struct text *texts, size_t count); /* the caller frees it (memory_free) */
+
 #endif

@@ -6,7 +6,7 @@
 #include "store/feature.h"
 #include "store/operations.h"
 
-#define FLAGS            (STORE_RESP3 | STORE_TRANSACTION | STORE_SETTLED | STORE_TRIED | STORE_JOINS)
+#define FLAGS            (STORE_RESP3 | STORE_TRANSACTION | STORE_SETTLED | STORE_TRIED | STORE_JOINS | STORE_SIGNED)
 #define TRIED_FLAGS      (STORE_TRANSACTION | STORE_SETTLED | STORE_TRIED)
 #define WATCH_HEAD_BYTES 13 /* a watch without the key's name */
 #define OP_HEAD_BYTES    7  /* an operation without its arguments */
@@ -55,6 +55,11 @@ void store_request_begin(struct store_request *request, struct mailraft_buffer *
 void store_request_join(struct mailraft_buffer *bytes)
 {
     bytes->bytes[0] |= STORE_JOINS;
+}
+
+void store_request_sign(struct mailraft_buffer *bytes)
+{
+    bytes->bytes[0] |= STORE_SIGNED;
 }
 
 static void put_database(const struct store_request *request)
@@ -236,6 +241,11 @@ bool store_contents_read(struct store_contents *contents, const void *bytes, siz
     check_watches(contents, &cursor);
     check_ops(contents, &cursor);
     contents->needs_trial = contents->script != 0 || (contents->flags & STORE_JOINS) != 0;
+    if ((contents->flags & STORE_SIGNED) != 0) {
+        cursor.invalid |= contents->script == 0 || cursor.left == 0;
+        contents->rights = (struct text){cursor.at, cursor.left};
+        cursor.left = 0;
+    }
     if (cursor.invalid || cursor.left > 0)
         return false;
     return (contents->flags & STORE_TRANSACTION) != 0 || (contents->watches == 0 && contents->ops == 1);

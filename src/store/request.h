@@ -32,6 +32,7 @@
  *                (8 bytes)                 i64  the wall clock's lead over that time, microseconds
  *                00                        u8   1: all keys count as watched
  *
+ * Signed:    with the flag STORE_SIGNED, all bytes behind the last operation are the rights of a user.
  * Errors:    requests come from sessions, from other nodes and from the log, and may hold any bytes.
  *            store_contents_read() checks every byte. After it has returned true, the other functions need no more
  *            checks: every operation and database exists, and no operation has more than STORE_ARGUMENTS_MAX arguments.
@@ -66,6 +67,7 @@ struct store_contents {
     bool is_costly;                  /* a write may be much work (work.h) */
     enum store_op script;            /* the last operation that needs a trial; 0: there is none */
     bool needs_trial;                /* it has such an operation, or STORE_JOINS */
+    struct text rights;              /* with STORE_SIGNED; otherwise empty */
     unsigned database;               /* of the watch or operation that was taken last */
     const uint8_t *watch_at, *op_at; /* the next watch and operation to be taken */
     const char *unknown;             /* "flag", "operation" or "database": only a newer program knows ... */

@@ -39,6 +39,7 @@ struct scripts {
     size_t lua_bytes_max;
     struct script_host host;
     _Atomic enum script_state state; /* of the request; scripts_kill() changes it from RUNS to KILLED */
+    void *user;                      /* whose rights limit the request; NULL: it has no limits */
     int64_t trial_began_us, deadline_us;
     int64_t line_second; /* in which redis.log() has written ... */
     int line_count;      /* ... this many lines */
@@ -120,6 +121,8 @@ static void run_command(struct scripts *scripts, enum store_op op, struct store_
 static void call_command(void *context, const struct text *words, size_t count, bool resp3, struct mailraft_buffer *out)
 {
     struct scripts *scripts = context;
+    if (scripts->user != NULL && !scripts->settings.rights->permits(scripts->user, words, count, out))
+        return;
     enum store_op op = scripts->settings.resolve(words, count, &scripts->database, out);
     if (op == 0 || !may_call(scripts, &STORE_OPERATIONS[op], out))
         return;
@@ -387,8 +390,10 @@ void scripts_kill(struct scripts *scripts, struct mailraft_buffer *out)
 
 /* ---- Requests ---- */
 
-void scripts_begin(struct scripts *scripts, bool has_script)
+void scripts_begin(struct scripts *scripts, bool has_script, struct text rights)
 {
+    if (rights.size > 0 && scripts->settings.rights != NULL)
+        scripts->user = scripts->settings.rights->open(rights);
     int64_t now_us = clock_now_us();
     if (scripts->trial->commands == 1) {
         scripts->trial_began_us = now_us;
@@ -431,6 +436,9 @@ void scripts_run(struct scripts *scripts, enum store_op op, unsigned database, s
 
 enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffer *answer)
 {
+    if (scripts->user != NULL)
+        scripts->settings.rights->close(scripts->user);
+    scripts->user = NULL;
     enum script_state state = atomic_exchange(&scripts->state, IDLE);
     if (state == IDLE) /* a request without a script, which has not given way */
         state = RUNS;

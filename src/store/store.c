@@ -17,6 +17,7 @@
 #include "store/operations.h"
 #include "store/request.h"
 #include "store/scripts.h"
+#include "store/stored_users.h"
 #include "store/waiters.h"
 
 #define SHORT_NAME_BYTES 256 /* hashing a longer name once more would cost more than prefetching saves */
@@ -37,6 +38,7 @@ struct store {
     atomic_bool reports_changes; /* any thread may write it ... */
     atomic_bool counts_logged;   /* ... and this: store_count_logged_reads() */
     struct store_figures figures;
+    struct users_copy users;
 
     /* Only the machine's thread uses what follows, or a query on another thread while that one waits. */
     struct databases *databases;
@@ -46,6 +48,7 @@ struct store {
     size_t arguments_room;
     struct mailraft_buffer scratch; /* for answers that nobody on this node waits for */
     struct load *load;              /* the snapshot that restore() reads; NULL: none */
+    bool has_new_settings;          /* the present entry has changed a key in KEYSPACE_SETTINGS */
     struct trial trial;
     struct news news;
     struct collection ready; /* for waiters.h; empty between entries */
@@ -204,6 +207,7 @@ static void see_key(void *context, enum key_event event, size_t database, const 
     }
     if (store->news.has_changes && database < DATABASE_COUNT)
         report_change(store, event, database, key);
+    store->has_new_settings |= database == KEYSPACE_SETTINGS;
     if (event == KEY_CHANGED)
         return;
     waiters_see(store->databases, &store->ready, event, database, key);
@@ -308,7 +312,7 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
     call.scripts = store->scripts;
     trial_serve(&store->trial, call);
     struct trial_mark mark = trial_mark(&store->trial);
-    scripts_begin(store->scripts, contents.script != 0);
+    scripts_begin(store->scripts, contents.script != 0, contents.rights);
     run(store, &contents, &call);
     enum mailraft_verdict verdict = scripts_end(store->scripts, answer);
     if (verdict == MAILRAFT_TRIED && store->trial.is_overworked) {
@@ -474,6 +478,9 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
     if (!collection_is_empty(&store->ready))
         serve_waiters(store, entry);
     databases_tidy_fields(store->databases, passed_us);
+    if (store->has_new_settings)
+        users_copy_update(&store->users, store->databases);
+    store->has_new_settings = false;
     return is_known;
 }
 
@@ -586,6 +593,7 @@ static void replace_databases(struct store *store, struct databases *databases)
     store->ready = databases_collection(databases, TYPE_LIST, NULL);
     databases_set_observer(databases, (struct observer){see_key, store});
     channels_load_events(databases, &store->news);
+    users_copy_update(&store->users, databases);
     atomic_store(&store->has_secret, databases_secret(databases) != NULL);
 }
 
@@ -618,6 +626,7 @@ struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest)
     store->work_max = WORK_MAX;
     store->feature_highest = feature_highest;
     atomic_init(&store->has_secret, false);
+    users_copy_init(&store->users);
     replace_databases(store, databases_new());
     return store;
 }
@@ -626,6 +635,11 @@ void store_limit_work(struct store *store, uint64_t items)
 {
     assert(items > 0 && items <= WORK_MAX);
     store->work_max = items;
+}
+
+struct users_copy *store_users(struct store *store)
+{
+    return &store->users;
 }
 
 void store_report_changes(struct store *store, bool wanted)
@@ -657,6 +671,7 @@ void store_free(struct store *store)
     memory_free(store->arguments);
     buffer_fini(&store->scratch);
     load_abandon(store->load);
+    users_copy_fini(&store->users);
     memory_free(store);
 }
 

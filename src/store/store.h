@@ -48,7 +48,8 @@ enum store_flag {
     STORE_TRANSACTION = 2, /* there may be watches, and any number of operations */
     STORE_SETTLED = 4, /* the leader has prepared the request for the log (request.h). Sessions never set this ... */
     STORE_TRIED = 8,   /* ... nor this: the request holds the effects of a trial (request.h) */
-    STORE_JOINS = 16   /* the request runs in a trial, although it has no script. This flag is never logged */
+    STORE_JOINS = 16,  /* the request runs in a trial, although it has no script. This flag is never logged */
+    STORE_SIGNED = 32  /* the request has a script, and ends with the rights of its user. This flag is never logged */
 };
 
 /* A request that is being built. Call store_request_begin(), then store_request_watch() for each watched key, then
@@ -62,6 +63,9 @@ struct store_request {
 
 /* Lets a complete request run in a trial, so that it keeps its place among scripts. Needs FEATURE_ANSWERS. */
 void store_request_join(struct mailraft_buffer *bytes);
+
+/* Says that the caller appends the rights of a user to a complete request (struct script_rights). */
+void store_request_sign(struct mailraft_buffer *bytes);
 
 void store_request_begin(struct store_request *request, struct mailraft_buffer *bytes, unsigned flags);
 void store_request_watch(struct store_request *request, struct text key, uint64_t version);
@@ -108,6 +112,15 @@ const struct store_figures *store_figures(const struct store *store);
  * them, too. Any thread may call this. */
 void store_count_logged_reads(struct store *store, bool wanted);
 
+struct users_copy *store_users(struct store *store); /* stored_users.h */
+
+/* Checks the commands of a script for a user. The store does not read the rights itself. */
+struct script_rights {
+    void *(*open)(struct text rights);
+    bool (*permits)(const void *user, const struct text *words, size_t count, struct mailraft_buffer *error);
+    void (*close)(void *user);
+};
+
 struct log;
 
 struct script_settings {
@@ -117,6 +130,7 @@ struct script_settings {
     /* Returns the operation of a command that a script calls. If there is none, puts the reply and returns 0. SELECT
      * changes *database. */
     enum store_op (*resolve)(const struct text *words, size_t count, unsigned *database, struct mailraft_buffer *out);
+    const struct script_rights *rights; /* NULL: they are not checked */
 };
 
 /* Lets the store run scripts. Call it before the node runs. A store that only applies entries does not need it. */

@@ -310,3 +310,27 @@ Test(backup, redis_cli_gets_an_rdb_file_from_a_follower)
           cluster_node(cluster, leader % 3 + 1)->client_port, KEYS + 2);
     cluster_free(cluster);
 }
+
+Test(backup, holds_the_users_but_no_password_and_an_operator_gets_back_in)
+{
+    struct cluster *cluster = start_at_highest_level(1, STEADY);
+    int port = cluster->nodes[0].client_port;
+    shell(cluster,
+          "printf '%%s\\n' 'ACL SETUSER saver on >swordfish +raft|backup +raft|fetch' 'ACL SETUSER default off' |"
+          "redis-cli -p %d; echo swordfish >password\n"
+          "fails 1 'Use --password-file' mailraftd --backup b.snap node1.json\n"
+          "mailraftd --backup b.snap --user saver --password-file password node1.json\n"
+          "grep -c saver b.snap; test -z \"$(grep -rl swordfish b.snap data1)\"",
+          port);
+    cluster_kill(cluster, 1);
+    shell(cluster,
+          "rm -r data1; mailraftd --restore b.snap node1.json; cli='redis-cli -p %d'\n"
+          "sed 's/^{/{\"unlock_default_user\":true,/' node1.json >unlocked.json\n"
+          "run() { setpriv --pdeathsig KILL mailraftd $1 >log & }\n"
+          "run node1.json; until $cli DBSIZE | grep NOAUTH; do sleep 0.05; done; kill $!; wait $!\n"
+          "run unlocked.json; until $cli ACL USERS | grep saver; do sleep 0.05; done; grep 'has all rights' log\n"
+          "until $cli ACL SETUSER default on | grep OK; do sleep 0.05; done; kill $!; wait $!\n"
+          "run node1.json; until test \"$($cli DBSIZE)\" = 1; do sleep 0.05; done; kill $!; wait $!",
+          port);
+    cluster_free(cluster);
+}

@@ -239,7 +239,7 @@ Test(info, sections_have_only_facts_that_redis_has)
         shape_of(client_hears(client), ours, sizeof ours);
         for (char *rest = ours, *name; (name = strtok_r(rest, "\n", &rest));)
             cr_assert(strstr(theirs, name) != NULL || strcmp(name, "mailraft_version") == 0 ||
-                          strcmp(name, "acl_access_denied_auth") == 0 || /* Redis has these since 7.2 and 7.4 */
+                          text_begins(text_from(name), "acl_access_denied_") || /* Redis has these since 7.2 and 7.4 */
                           strcmp(name, "pubsub_clients") == 0 || strcmp(name, "watching_clients") == 0,
                       "%s", name);
     }

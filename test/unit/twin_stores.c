@@ -44,7 +44,8 @@ void twins_open(int64_t script_timeout_us)
                            .proposal = {.memory_bytes_max = LIMIT,
                                         .feature_level = FEATURE_HIGHEST,
                                         .random = "8 bytes.and the secret....."}};
-    store_enable_scripts(twins.leader.context, &(struct script_settings){script_timeout_us, NULL, command_for_script});
+    store_enable_scripts(twins.leader.context,
+                         &(struct script_settings){script_timeout_us, NULL, command_for_script, NULL});
     twins_pass_time(INT64_C(1800000000000000));
 }
 

@@ -1,0 +1,174 @@
+/* Scenarios about the users of ACL in a cluster. */
+#include <string.h>
+
+#include "check.h"
+#include "raft/server.h"
+#include "scenarios/caller.h"
+#include "scenarios/served.h"
+#include "sim/world.h"
+
+#define SEEDS  10
+#define NO_KEY "-NOPERM No permissions to access a key"
+#define NOAUTH "-NOAUTH Authentication required."
+
+TestSuite(rights, .timeout = 120);
+
+static const char *ask_once(struct sim *sim, raft_id id, const char *command)
+{
+    static char answer[500];
+    struct caller *caller = caller_open(sim, id);
+    snprintf(answer, sizeof answer, "%s", caller_ask(caller, "%s", command));
+    caller_close(caller);
+    return answer;
+}
+
+static struct caller *log_in(struct sim *sim, raft_id id)
+{
+    struct caller *caller = caller_open(sim, id);
+    cr_assert_str_eq(caller_ask(caller, "AUTH bob secret"), "OK");
+    return caller;
+}
+
+static struct sim *open_with_bob(uint64_t seed)
+{
+    struct sim *sim = served_cluster_patient(seed, 3, 5 * SECOND);
+    cr_assert_str_eq(ask_once(sim, 1 + (raft_id)(seed % 3), "ACL SETUSER bob on >secret ~a* &a +@all"), "OK");
+    return sim;
+}
+
+static void restart_all(struct sim *sim)
+{
+    for (raft_id id = 1; id <= 3; id++)
+        sim_power_cut(sim, id);
+    for (raft_id id = 1; id <= 3; id++)
+        sim_restart(sim, id);
+    served_settle(sim);
+}
+
+Test(rights, a_user_counts_at_once_at_every_node_and_survives_a_flush_a_snapshot_and_a_restart)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct sim *sim = open_with_bob(seed);
+        for (int round = 0; round < 3; round++) {
+            for (raft_id id = 1; id <= 3; id++) {
+                struct caller *caller = log_in(sim, id);
+                cr_assert_str_eq(caller_ask(caller, "SET a 1"), "OK");
+                cr_assert_str_eq(caller_ask(caller, "SET b 1"), NO_KEY);
+                cr_assert_str_eq(caller_ask(caller, round == 0 ? "FLUSHALL" : "SAVE"), "OK");
+                caller_close(caller);
+            }
+            restart_all(sim);
+        }
+        sim_free(sim);
+    }
+}
+
+Test(rights, changes_at_all_nodes_at_once_and_through_a_failover_all_count)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct sim *sim = open_with_bob(seed);
+        raft_id leader = sim_leader(sim);
+        struct caller *callers[4];
+        for (int i = 0; i < 4; i++) {
+            callers[i] = caller_open(sim, (leader + i % 2) % 3 + 1);
+            caller_say(callers[i], "ACL SETUSER bob ~k%d", i);
+        }
+        sim_run_us(sim, sim_draw_us(sim, 4 * MS));
+        sim_kill(sim, leader);
+        for (int i = 0; i < 4; i++) {
+            cr_assert_str_eq(caller_wait(callers[i]), "OK");
+            caller_close(callers[i]);
+        }
+        cr_assert_str_eq(ask_once(sim, leader % 3 + 1, "ACL DRYRUN bob MGET k0 k1 k2 k3"), "OK");
+        sim_free(sim);
+    }
+}
+
+Test(rights, the_leader_checks_each_command_of_a_script_from_a_follower)
+{
+    struct sim *sim = open_with_bob(1);
+    struct caller *caller = log_in(sim, sim_leader(sim) % 3 + 1);
+    const char *script = "EVAL \"return redis.call('INCR', ARGV[1])\" 0 %s";
+    cr_assert_str_eq(caller_ask(caller, script, "a"), "1");
+    cr_assert_not_null(
+        strstr(caller_ask(caller, script, "b"), "ACL failure in script: No permissions to access a key"));
+    caller_ask(caller, "MULTI");
+    caller_ask(caller, script, "b");
+    cr_assert_not_null(strstr(caller_ask(caller, "EXEC"), "ACL failure in script"));
+    caller_close(caller);
+    cr_assert_eq(served_count(sim, "b"), 0);
+    sim_free(sim);
+}
+
+Test(rights, a_blocked_client_that_loses_its_key_takes_no_element)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct sim *sim = open_with_bob(seed);
+        struct caller *worker = log_in(sim, 1), *admin = caller_open(sim, 2);
+        caller_say(worker, "BLPOP a 0");
+        sim_run_us(sim, 50 * MS);
+        caller_say(admin, "ACL SETUSER bob resetkeys");
+        caller_say(admin, "RPUSH a job");
+        cr_assert_str_eq(caller_wait(worker), "lost");
+        cr_assert_str_eq(ask_once(sim, 3, "BLPOP a 10"), "[\"a\", \"job\"]");
+        caller_close(worker);
+        caller_close(admin);
+        sim_free(sim);
+    }
+}
+
+Test(rights, a_node_that_was_away_passes_on_no_command_of_a_user_who_is_off)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct sim *sim = open_with_bob(seed);
+        raft_id leader = sim_leader(sim), away = leader % 3 + 1;
+        bool is_killed = seed % 2 == 0;
+        (is_killed ? sim_kill : sim_isolate)(sim, away);
+        cr_assert_str_eq(ask_once(sim, leader, "ACL SETUSER default off"), "OK");
+        sim_run_us(sim, SECOND);
+        if (is_killed)
+            sim_restart(sim, away);
+        sim_disk_sync_us(sim, away, 40 * MS, 60 * MS);
+        sim_isolate(sim, away);
+        sim_run_us(sim, 400 * MS);
+        struct caller *stranger = caller_open(sim, away);
+        caller_say(stranger, "INCR a");
+        sim_run_us(sim, 10 * MS);
+        sim_heal(sim);
+        cr_assert(is_clusterdown(caller_wait(stranger)));
+        cr_assert_str_eq(ask_once(sim, away, "INCR a"), NOAUTH);
+        struct caller *bob = log_in(sim, away);
+        cr_assert_str_eq(caller_ask(bob, "GET a"), "nil");
+        caller_close(bob);
+        caller_close(stranger);
+        sim_free(sim);
+    }
+}
+
+Test(rights, a_node_whose_disk_hangs_learns_of_a_deleted_user_within_a_second)
+{
+    struct sim *sim = open_with_bob(1);
+    raft_id leader = sim_leader(sim), follower = leader % 3 + 1;
+    struct caller *bob = log_in(sim, follower);
+    sim_disk_hang(sim, follower, true);
+    cr_assert_str_eq(ask_once(sim, leader, "SET a 1"), "OK");
+    cr_assert_str_eq(ask_once(sim, leader, "ACL DELUSER bob nobody"), "1");
+    sim_run_us(sim, SECOND);
+    cr_assert(caller_is_lost(bob));
+    caller_close(bob);
+    sim_free(sim);
+}
+
+Test(rights, a_node_that_starts_without_a_leader_keeps_strangers_out_and_lets_users_in)
+{
+    struct sim *sim = open_with_bob(1);
+    cr_assert_str_eq(ask_once(sim, 2, "ACL SETUSER default off"), "OK");
+    sim_run_us(sim, SECOND);
+    for (raft_id id = 1; id <= 3; id++)
+        sim_power_cut(sim, id);
+    sim_restart(sim, 1);
+    sim_run_us(sim, SECOND);
+    cr_assert_str_eq(ask_once(sim, 1, "RAFT FETCH 1 0"), NOAUTH);
+    caller_close(log_in(sim, 1));
+    sim_free(sim);
+}
