@@ -383,6 +383,14 @@ size_t databases_bytes(const struct databases *databases)
     return bytes;
 }
 
+size_t databases_key_bytes(const struct databases *databases)
+{
+    size_t bytes = 0;
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        bytes += databases->keyspaces[i].bytes;
+    return bytes;
+}
+
 size_t databases_waste(const struct databases *databases)
 {
     return databases->waste_bytes + databases->forest.dead_bytes;

@@ -486,10 +486,7 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
 
 static void note_memory(struct store *store, size_t bytes)
 {
-    size_t key_bytes = 0;
-    for (size_t i = 0; i < DATABASE_COUNT; i++)
-        key_bytes += keyspace_bytes(databases_at(store->databases, i));
-    atomic_store_explicit(&store->figures.key_bytes, key_bytes, memory_order_relaxed);
+    atomic_store_explicit(&store->figures.key_bytes, databases_key_bytes(store->databases), memory_order_relaxed);
     if (bytes > store->figures.peak_bytes)
         store->figures.peak_bytes = bytes;
 }
