@@ -16,8 +16,8 @@
  *            back. As soon as an entry's time has reached it, the key is gone for everybody. But millions of keys may
  *            expire together, so each entry removes only a portion of them from memory. Until then they still count,
  *            for example in keyspace_count(). A cleared keyspace is also freed in portions.
- * Fields:    the fields of a hash expire in the same way (fields.h). The key is gone with its last field. Removing fields
- *            changes the key's version, and a key counts as changed for WATCH while it has fields that are gone.
+ * Fields:    the fields of a hash expire in the same way (fields.h). The key is gone with its last field. Removing
+ *            fields changes its version. For WATCH, it counts as changed while it has fields that are gone.
  * Versions:  the version of a key is the index of the log entry that changed it last. A transaction finds out by
  *            versions whether a watched key has changed. A key may also come and go between WATCH and EXEC. So the
  *            databases remember the last REMOVALS_MAX keys that were removed, with their versions. A watched key that
@@ -119,8 +119,8 @@ void databases_tidy_fields(struct databases *databases, int64_t passed_us);
 /* Frees cleared keyspaces at once until databases_waste() is at most bytes_max, because the memory is needed. */
 void databases_limit_waste(struct databases *databases, size_t bytes_max);
 
-/* Returns the cluster's time at which the next key or field expires, or MAILRAFT_NO_DEADLINE. If something is left to tidy,
- * returns the present time. */
+/* Returns the cluster's time at which the next key or field expires, or MAILRAFT_NO_DEADLINE. If something is left to
+ * tidy, returns the present time. */
 int64_t databases_deadline_us(const struct databases *databases);
 
 /* The last removals, for a snapshot. */

@@ -4,7 +4,7 @@
  * RDB begins a collection with its count. Collections get their plain encodings, and a server packs them as it loads
  * them. No call fails.
  *
- * Redis 7.0 has no fields that expire, and later servers differ in how they write them. So the owner may name a dialect.
+ * Redis 7.0 has no fields that expire, and later servers differ in how they write them. The owner may name a dialect.
  * Without one, such a hash is written as Redis 7.4 does. A file still claims the version of 7.0 then, because its head
  * is written first. Redis from 7.4 on loads it, and other servers stop at that hash. */
 #ifndef RDB_RDB_WRITER_H

@@ -1,4 +1,4 @@
-/* hash_fields.c - the operations on hashes that name their fields behind the word FIELDS: HEXPIRE, HTTL, HGETEX, HSETEX,
+/* hash_fields.c - operations on hashes that name their fields behind the word FIELDS: HEXPIRE, HTTL, HGETEX, HSETEX,
  * HGETDEL and their like. Times work as for keys (expiry.h). If Redis and Valkey differ, the answers are Redis's. */
 #include <string.h>
 

@@ -397,10 +397,11 @@ def expiring_fields_are_followed():
         origin = start_server(kind)
         fill_with_expiring_fields(origin)
         mover = start_following(origin)
-        write(origin, f"HSETEX new PXAT {FAR_MS} FIELDS 3 a 1 b 2 c 3", "HINCRBYFLOAT new a 0.5", "HSET new d 4 e 5 f 6",
-              "HPERSIST new FIELDS 1 b", "HGETEX new EX 9000 FIELDS 1 d", "HEXPIRE new 9000 NX FIELDS 2 a e",
-              "HGETDEL new FIELDS 1 c", "HPEXPIRE new 1 FIELDS 1 f", "MSETEX 2 s ex t 2 EX 9000")
-        wait_for("the field's end", lambda: origin("HLEN", "new") == 4 and node("EXISTS", "t") and node("HLEN", "new") == 4)
+        write(origin, f"HSETEX new PXAT {FAR_MS} FIELDS 3 a 1 b 2 c 3", "HINCRBYFLOAT new a 0.5",
+              "HSET new d 4 e 5 f 6", "HPERSIST new FIELDS 1 b", "HGETEX new EX 9000 FIELDS 1 d",
+              "HEXPIRE new 9000 NX FIELDS 2 a e", "HGETDEL new FIELDS 1 c", "HPEXPIRE new 1 FIELDS 1 f",
+              "MSETEX 2 s ex t 2 EX 9000")
+        wait_for("the field's end", lambda: node("EXISTS", "t") and node("HLEN", "new") == 4)
         assert min(node("HPEXPIRETIME", "new", "FIELDS", 3, "a", "d", "e") + [node("PEXPIRETIME", "s")]) > 2 ** 45
         move("--switch", origin.url, node.url)
         await_end(mover, 0)

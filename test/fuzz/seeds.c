@@ -823,6 +823,9 @@ static void make_types(void)
     save_lines("hashes_and_sets", "hset h f 1 g ^ ^ ^;sadd a 1 2 x ^;;hincrbyfloat h f 1.5;hscan h 0 match * count 1;"
                                   "hrandfield h -3 withvalues;hdel h g;smove a b x;sunionstore c a b;sdiff c b;"
                                   "sintercard 2 a c limit 1;spop c 2");
+    save_lines("expiring_fields",
+               "hset h f 1 g ^;hpexpire h 1 nx fields 1 f;hsetex h px 2 fields 1 ^ v;;hgetall h;"
+               "hgetex h persist fields 1 g;httl h fields 1 f;hgetdel h fields 1 g;msetex 1 a b px 1");
     save_lines("sorted_sets", "zadd a 1 ^ 2 ^2 inf m;;zadd a gt ch incr 1 n;zrangestore b a (9 0 byscore rev limit 0 2;"
                               "zunionstore c 2 a b weights 0 2 aggregate max;zrange c 0 -1 withscores;"
                               "zremrangebylex c [m +;zpopmax a 2;geoadd g 13 38 p 15 37 q;geodist g p q km;"

@@ -82,7 +82,7 @@ static void check_again(struct databases *databases, const struct snapshot_codec
     buffer_fini(&second);
 }
 
-/* Keys whose deadline has passed must expire, and no others. */
+/* Keys and fields whose deadline has passed must expire, and no others. */
 static void let_pass(struct databases *databases, int64_t time_us)
 {
     int64_t deadline_us = databases_deadline_us(databases);
@@ -95,9 +95,14 @@ static void let_pass(struct databases *databases, int64_t time_us)
         moment.time_us = time_us;
     databases_set_moment(databases, moment);
     databases_tidy(databases, 0);
-    assert((sum(databases, keyspace_count) < before) == (deadline_us <= moment.time_us));
-    while (databases_deadline_us(databases) <= moment.time_us)
+    bool has_lost_keys = sum(databases, keyspace_count) < before;
+    uint64_t digest = databases_digest(databases);
+    databases_tidy_fields(databases, 0);
+    assert((has_lost_keys || databases_digest(databases) != digest) == (deadline_us <= moment.time_us));
+    while (databases_deadline_us(databases) <= moment.time_us) {
         databases_tidy(databases, 0);
+        databases_tidy_fields(databases, 0);
+    }
 }
 
 static void check_accepted(struct databases *databases, const struct snapshot_codec_head *head, int64_t time_us)

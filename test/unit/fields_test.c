@@ -1,9 +1,11 @@
 /* Tests of fields that expire. test/cluster/moving.py compares the commands with Redis and Valkey. */
 #include <stdio.h>
 
+#include "base/buffer.h"
 #include "check.h"
 #include "mailraft/machine.h"
 #include "unit/bare_store.h"
+#include "unit/twin_stores.h"
 
 TestSuite(fields, .init = bare_open, .fini = bare_close);
 
@@ -116,4 +118,47 @@ Test(fields, an_expiry_without_room_changes_nothing)
     bare.limit = databases_bytes(bare.databases) / 2;
     assert_answer("hgetex h ex 9 fields 1 a", "-OOM command not allowed when used memory > 'maxmemory'.");
     assert_answer("httl h fields 1 a", "*1 :-1");
+}
+
+/* ---- In a whole store ---- */
+
+static void open_twins(void)
+{
+    twins_open(INT64_C(60000000));
+}
+
+TestSuite(stored_fields, .init = open_twins, .fini = twins_close);
+
+Test(stored_fields, each_change_of_an_expiry_is_notified)
+{
+    struct mailraft_buffer request = {.bytes = NULL}, news = request, events = request;
+    struct store_request building;
+    struct report report;
+    store_request_begin(&building, &request, 0);
+    store_request_ops(&building);
+    store_request_op(&building, STORE_SET_EVENTS, (struct text[]){text_from("Kgh")}, 1);
+    twins.news = &news;
+    twins_run(&request);
+    twins_ask("hsetex|h|px|5|fields|2|a|1|b|2");
+    twins_ask("hpersist|h|fields|1|b");
+    twins_pass_time(6000);
+    twins_ask("hpexpire|h|5|fields|1|b");
+    twins_pass_time(6000);
+    for (struct text row = {news.bytes, news.size}; news_take(&row, &report);)
+        buffer_print(&events, "%.*s ", QUOTED(report.body));
+    mailraft_buffer_put(&events, "", 1);
+    cr_assert_str_eq((char *)events.bytes, "hset hexpire hpersist hexpired hexpire hexpired del ");
+    buffer_fini(&request);
+    buffer_fini(&news);
+    buffer_fini(&events);
+}
+
+Test(stored_fields, a_trial_does_not_bring_back_a_field_that_has_expired_since)
+{
+    twins_ask("hset|h|a|1|b|2");
+    twins_ask("hpexpire|h|5|fields|1|a");
+    twins_try((const char *[]){"eval|return redis.call('hpersist', 'h', 'fields', 1, 'a')|0", NULL});
+    twins_pass_time(6000);
+    cr_assert_not(twins_apply_effects());
+    cr_assert_str_eq(twins_ask("hkeys|h"), "*1 $1 b");
 }
