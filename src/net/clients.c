@@ -54,6 +54,7 @@ struct clients {
     int64_t accept_us;           /* when to accept clients again; 0: now, CLOCK_NEVER: no more */
     size_t count_at_pause;       /* how many connections there were when accepting failed */
     bool refuses;                /* `door` takes no connections */
+    int64_t listen_us;           /* when to try again, after `door` could not listen; 0: it has not failed */
     bool stopping;
     int steps, idle_steps; /* of the stop so far */
     size_t unsent_bytes;   /* at the end of the last step */
@@ -172,22 +173,24 @@ static void watch_doors(struct clients *clients)
     watch_door(clients, &clients->operator_door, clients->accept_us == 0);
 }
 
-/* Begins or ends to refuse connections, as the sessions want it. If listening fails, a pause brings the next try. */
+/* Begins or ends to refuse connections, as the sessions want it. If listening fails, it is tried again later. */
 static void follow_refusal(struct clients *clients)
 {
     const struct clients_calls *calls = &clients->connections.calls;
     struct mailraft_error err;
-    if (calls->refuses == NULL || calls->refuses(calls->context) == clients->refuses)
+    if (calls->refuses == NULL || clients->connections.now_us < clients->listen_us)
+        return;
+    clients->listen_us = 0;
+    if (calls->refuses(calls->context) == clients->refuses)
         return;
     if (!clients->refuses) {
         door_refuse(&clients->door);
         clients->refuses = true;
     } else if (door_admit(&clients->door, BACKLOG, &err)) {
         clients->refuses = false;
-    } else if (clients->accept_us == 0) {
+    } else {
         complaints_put(&clients->connections.complaints, LOG_WARN, &err, "Clients have to wait");
-        clients->accept_us = clients->connections.now_us + ACCEPT_RETRY_US;
-        clients->count_at_pause = 0;
+        clients->listen_us = clients->connections.now_us + ACCEPT_RETRY_US;
     }
     watch_doors(clients);
 }
@@ -270,6 +273,7 @@ static int64_t next_deadline_us(const struct clients *clients)
         calls->deadline_us(calls->context),
         connections_deadline_us(&clients->connections),
         clients->accept_us == 0 ? CLOCK_NEVER : clients->accept_us,
+        clients->listen_us == 0 ? CLOCK_NEVER : clients->listen_us,
         clients->stop_us,
     };
     int64_t next_us = CLOCK_NEVER;

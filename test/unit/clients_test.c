@@ -674,6 +674,56 @@ Test(clients, a_stop_handles_the_letters_that_were_put_before_it)
     cr_assert_eq(letters_then, LETTERS);
 }
 
+static atomic_bool must_refuse;
+
+static bool refuses(void *context)
+{
+    cr_assert_eq(context, &settings);
+    return must_refuse;
+}
+
+static void mark_operator(void *session)
+{
+    cr_assert_not_null(session);
+}
+
+static void await_listening(uint16_t port)
+{
+    const struct sockaddr_in address = loopback(port);
+    int64_t until_us = clock_now_us() + WAIT_MS * 1000;
+    for (bool listens = false; !listens; poll(NULL, 0, 1)) {
+        cr_assert_lt(clock_now_us(), until_us, "the port still refuses");
+        int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        listens = connect(fd, (const struct sockaddr *)&address, sizeof address) == 0;
+        close(fd);
+    }
+}
+
+/* Without SO_REUSEADDR, the socket that holds the port is in the way of listen(2). */
+Test(clients, a_port_that_cannot_listen_again_is_tried_until_it_can_and_keeps_no_operator_out)
+{
+    settings.listen_operator = settings.listen;
+    int second_holder = hold_port(&settings.listen_operator.port);
+    calls.refuses = refuses;
+    calls.mark_operator = mark_operator;
+    must_refuse = true;
+    start();
+    int early = plain_connect(settings.listen_operator.port);
+    ask(early);
+    cr_assert_eq(setsockopt(holder, SOL_SOCKET, SO_REUSEADDR, &(int){0}, sizeof(int)), 0);
+    must_refuse = false;
+    ask(early);
+    await_logged("Clients have to wait: Couldn't listen at");
+    int late = plain_connect(settings.listen_operator.port);
+    ask(late);
+    ask(early);
+    cr_assert_eq(setsockopt(holder, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
+    await_listening(settings.listen.port);
+    close(late);
+    close(early);
+    close(second_holder);
+}
+
 Test(clients, a_stop_waits_only_briefly_for_a_client_that_does_not_read)
 {
     start();
