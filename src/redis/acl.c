@@ -15,6 +15,8 @@
 #include "redis/subscriptions.h"
 #include "store/stored_users.h"
 
+#define LOOK_EVERY_US 20000 /* while a request waits for the users of a node that starts */
+
 /* ---- The table ---- */
 
 static int compare_users(const void *one, const void *other)
@@ -108,8 +110,10 @@ static const char *renew_user(struct session *session)
     session->user = user != NULL ? user : acl_find(sessions, text_from(ACL_DEFAULT_NAME));
     if (user == NULL)
         return "its user was deleted";
-    if (session->must_log_in)
+    if (session->must_log_in) {
+        acl_log_out(session); /* the default user may need no login any more */
         return NULL;
+    }
     if (sessions->awaits_users && !is_same(old, user))
         return "its user had changed before this node knew";
     if (acl_user_may_do_all(user) || (allows_monitor(session) && blocked_is_allowed(session, allows_blocked) &&
@@ -291,6 +295,74 @@ void acl_sign(const struct session *session, struct mailraft_buffer *request)
         return;
     store_request_sign(request);
     acl_user_describe(session->user, false, request);
+}
+
+/* ---- The start ---- */
+
+static bool is_loading(const struct sessions *sessions)
+{
+    return sessions->awaits_users && (sessions->status.view == 0 || sessions->status.snapshot.loading);
+}
+
+/* Returns whether this node cannot ask for the users yet, but will soon know more of them. */
+static bool is_starting(const struct sessions *sessions)
+{
+    return sessions->awaits_users && !sessions->status.open && (is_loading(sessions) || !sessions->outage.lasts);
+}
+
+static bool is_refused_login(const struct sessions *sessions, const struct text *words, size_t count)
+{
+    if (text_is(words[0], "auth") && count > 1)
+        return !acl_accepts(sessions, count > 2 ? words[1] : text_from(ACL_DEFAULT_NAME), words[count - 1]);
+    for (size_t i = 2; i + 2 < count && text_is(words[0], "hello"); i++)
+        if (text_is(words[i], "auth"))
+            return !acl_accepts(sessions, words[i + 1], words[i + 2]);
+    return false;
+}
+
+/* Returns whether a command changes this node without a word with the leader. */
+static bool changes_node(const struct text *words, size_t count)
+{
+    const struct command *command = command_named(words, count);
+    return command != NULL && (strcmp(command->name, "config|set") == 0 || strcmp(command->name, "client|kill") == 0 ||
+                               strcmp(command->name, "debug") == 0);
+}
+
+/* The server does not report the end of loading by itself. */
+static void look_later(struct session *session, void (*look)(struct session *session))
+{
+    if (is_loading(session->sessions))
+        letter_list_add(&session->sessions->letters, letter_new(LETTER_STATUS_WANTED));
+    session_await_time(session, clock_now_us() + LOOK_EVERY_US, look);
+}
+
+static void await_loading(struct session *session)
+{
+    acl_take_own(session->sessions); /* the status may say that the snapshot is loaded before the news do */
+    if (is_loading(session->sessions) && !session->closing)
+        look_later(session, await_loading);
+}
+
+static void await_start(struct session *session)
+{
+    acl_take_own(session->sessions);
+    if (is_starting(session->sessions) && !session->closing)
+        look_later(session, await_start);
+}
+
+/* The wait is an exchange without an answer. */
+bool acl_delays(struct session *session, const struct text *words, size_t count)
+{
+    const struct sessions *sessions = session->sessions;
+    if (!sessions->awaits_users)
+        return false;
+    bool logs_in = is_starting(sessions) && is_refused_login(sessions, words, count);
+    if (!logs_in && !(is_loading(sessions) && !session->must_log_in && changes_node(words, count)))
+        return false;
+    queue_begin_step(session, NULL);
+    look_later(session, logs_in ? await_start : await_loading);
+    queue_end_step(session);
+    return true;
 }
 
 /* ---- The whole ---- */

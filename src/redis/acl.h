@@ -54,6 +54,10 @@ bool acl_accepts(const struct sessions *sessions, struct text name, struct text 
 /* Returns false after putting an error. A client that was logged in then stays so. */
 bool acl_log_in(struct session *session, struct text name, struct text password);
 
+/* Returns whether a request must be read again later, because this node has just started and lacks its users. A login
+ * that would be refused waits for a leader or an outage, and a change of the node waits for the snapshot. */
+bool acl_delays(struct session *session, const struct text *words, size_t count);
+
 /* Returns whether the session's user may give a command. Otherwise puts an error, and notes it for ACL LOG. */
 bool acl_permits(struct session *session, const struct command *command, const struct text *words, size_t count);
 

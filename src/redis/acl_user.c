@@ -164,6 +164,8 @@ static const char *change_selector(struct acl_selector *selector, struct text ru
         return reset_rules(&selector->commands, &selector->has_all_commands, true);
     if (text_is(rule, "nocommands") || text_is(rule, "-@all"))
         return reset_rules(&selector->commands, &selector->has_all_commands, false);
+    if (text_is(rule, "alldbs")) /* Valkey 9.1 lists this. Here every user has all databases */
+        return NULL;
     if (rule.bytes[0] == '~' || rule.bytes[0] == '%')
         return add_keys(selector, rule);
     if (rule.bytes[0] == '+' || rule.bytes[0] == '-')

@@ -243,9 +243,10 @@ static bool may_read(struct session *session)
 
 /* Returns whether a request may be taken now. Otherwise the session waits until there is room for what the request adds
  * to its transaction, or until it cannot overtake earlier ones. */
-static bool may_take(struct session *session, struct text name)
+static bool may_take(struct session *session, const struct text *words, size_t count)
 {
-    if (subscriptions_delay(session, name)) {
+    struct text name = words[0];
+    if (subscriptions_delay(session, name) || acl_delays(session, words, count)) {
         pause(session);
         return false;
     }
@@ -280,7 +281,7 @@ static bool take(struct session *session)
         return true;
     else if (is_browser(arguments[0]))
         break_off_browser(session);
-    else if (may_take(session, arguments[0]))
+    else if (may_take(session, arguments, count))
         take_request(session, arguments, count);
     else
         return false;

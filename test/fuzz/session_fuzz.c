@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
+#include "redis/acl.h"
 #include "redis/commands.h"
 #include "redis/session_state.h"
 #include "redis/sessions.h"
@@ -452,7 +453,8 @@ static void check_heard(const struct client *client)
     assert(replies >= 0);
     if (replies > 1)
         fuzz_reach(answered);
-    if (secret_is_set(password) && !client->may_know)
+    bool may_have_user = desk.may_know && desk.sessions->users->version > 0; /* which another client has made */
+    if (secret_is_set(password) && !client->may_know && !may_have_user)
         check_kept_out(&client->out);
 }
 

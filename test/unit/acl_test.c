@@ -160,6 +160,52 @@ Test(acl, requirepass_is_a_password_of_the_default_user_while_it_is_on)
     secret_free(secret);
 }
 
+Test(acl, a_connected_client_needs_no_login_once_the_default_user_needs_none)
+{
+    set_users("default off\n");
+    struct client *client = client_open();
+    client_says(client, "PING\r\n");
+    set_users("default on nopass +@all\n");
+    client_says(client, "PING\r\n");
+    cr_assert_str_eq(client_hears(client), "-NOAUTH Authentication required.\r\n+PONG\r\n");
+}
+
+/* ---- The start ---- */
+
+Test(acl, a_login_waits_until_a_node_that_starts_knows_its_users)
+{
+    desk_status(2, false);
+    desk_sessions()->awaits_users = true;
+    struct client *client = client_open(), *greeter = client_open();
+    client_says(client, "PING\r\nAUTH bob any\r\nACL WHOAMI\r\n");
+    client_says(greeter, "HELLO 2 AUTH bob any\r\n");
+    desk_pass(1000000);
+    cr_assert_str_eq(client_hears(client), "+PONG\r\n");
+    cr_assert_str_eq(client_hears(greeter), "");
+    set_users("bob on nopass +@all\n");
+    desk_status(3, true);
+    desk_pass(2000000);
+    cr_assert_str_eq(client_hears(client), "+OK\r\n$3\r\nbob\r\n");
+    cr_assert_not_null(strstr(client_hears(greeter), "proto"));
+}
+
+Test(acl, a_stranger_cannot_change_a_node_that_loads_its_users)
+{
+    desk_tells(&(struct status){.view = 2, .snapshot.loading = true});
+    desk_sessions()->awaits_users = true;
+    struct client *stranger = client_open(), *other = client_open();
+    client_says(stranger, "CLIENT KILL TYPE normal\r\n");
+    desk_pass(1000000);
+    cr_assert_str_eq(client_hears(stranger), "");
+    cr_assert_not(client_session(other)->closing);
+    cr_assert_not_null(strstr(desk_asked(), "STATUS"));
+    desk_status(3, false); /* the snapshot had no users */
+    desk_pass(2000000);
+    cr_assert_str_eq(client_hears(stranger), ":1\r\n");
+}
+
+/* ---- The log ---- */
+
 Test(acl, the_log_counts_repeated_refusals_once)
 {
     set_users("bob on nopass ~a +get\n");

@@ -44,6 +44,16 @@ static enum acl_reason reason_for(const struct acl_user *user, const char *reque
     return acl_check(user, command, words, count).reason;
 }
 
+Test(acl_user, a_line_of_valkey_is_taken_unless_it_limits_the_databases)
+{
+    struct acl_user *user = acl_user_read(text_from("bob on sanitize-payload ~a alldbs -@all (~b alldbs +get)"));
+    cr_assert_not_null(user);
+    cr_assert_str_eq(described(user), "bob on ~a resetchannels -@all (~b resetchannels -@all +get)");
+    acl_user_free(user);
+    cr_assert_null(acl_user_read(text_from("bob db=1")));
+    cr_assert_null(acl_user_read(text_from("bob resetdbs")));
+}
+
 Test(acl_user, the_text_has_only_hashes_and_the_rules_that_still_count)
 {
     struct acl_user *user = acl_user_read(
