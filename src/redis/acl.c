@@ -32,13 +32,13 @@ static int compare_name(const void *name, const void *user)
 struct acl_user *acl_find(const struct sessions *sessions, struct text name)
 {
     const struct acl_table *table = sessions->users;
-    struct acl_user **found = bsearch(&name, table->users, table->count, sizeof *table->users, compare_name);
+    struct acl_user **found = bsearch(&name, table->users, table->count, sizeof(struct acl_user *), compare_name);
     return found != NULL ? *found : NULL;
 }
 
 static void add_user(struct acl_table *table, struct acl_user *user)
 {
-    table->users = memory_resize(table->users, (table->count + 1) * sizeof *table->users);
+    table->users = memory_resize(table->users, (table->count + 1) * sizeof(struct acl_user *));
     table->users[table->count++] = user;
 }
 
@@ -60,7 +60,7 @@ static struct acl_table *read_table(uint64_t version, struct text text, bool unl
     }
     if (!has_default)
         add_user(table, acl_user_read(text_from(ACL_DEFAULT_NAME " " ACL_DEFAULT_RULES)));
-    qsort(table->users, table->count, sizeof *table->users, compare_users);
+    qsort(table->users, table->count, sizeof(struct acl_user *), compare_users);
     return table;
 }
 
