@@ -137,7 +137,6 @@ static void take_table(struct sessions *sessions, uint64_t version, struct text 
         session_disconnect(session, reason);
     }
     free_table(old);
-    errand_want(&sessions->errands[ERRAND_USERS], clock_now_us() + ERRAND_RENEWAL_US);
 }
 
 bool acl_take_answer(struct sessions *sessions, struct text answer)
@@ -182,8 +181,7 @@ static void take_errands_answer(struct sessions *sessions, struct text answer)
 {
     acl_take_answer(sessions, answer);
     sessions->awaits_users = false;
-    if (sessions->users->version > 0)
-        errand_want(&sessions->errands[ERRAND_USERS], clock_now_us() + ERRAND_RENEWAL_US);
+    errand_want(&sessions->errands[ERRAND_USERS], clock_now_us() + ERRAND_RENEWAL_US);
 }
 
 void acl_doubt(struct sessions *sessions)

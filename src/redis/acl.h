@@ -4,8 +4,8 @@
  * newer version, wherever they see it: in this node's store, or in an answer of the leader.
  *
  * Current:   a node that has just started, or was cut off, may have old users. So it sends no client's request to the
- *            leader until it has asked for them. While there are users, it asks again twice a second, because it may be
- *            unable to apply entries. A login asks, too, if there is a leader.
+ *            leader until it has asked for them. It asks again twice a second, because it may be unable to apply
+ *            entries. A login asks, too, if there is a leader.
  * Changes:   a session is disconnected if its user is deleted, or may no longer hear one of its channels, or give the
  *            command in which it is blocked or monitors. So is one that was let in, or has requests waiting, on old users.
  * Scripts:   a request with a script carries the rights of its user, and the leader checks each command of the script.
