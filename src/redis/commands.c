@@ -152,7 +152,7 @@ bool command_word_is_secret(const struct text *words, size_t i)
     if (i > 0 && text_is(words[0], "config"))
         return text_is(words[i - 1], "requirepass") || text_is(words[i - 1], "masterauth");
     if (i > 1 && text_is(words[0], "acl"))
-        return text_is(words[1], "setuser");
+        return text_is(words[1], "setuser") || (i > 3 && text_is(words[1], "dryrun"));
     return i > 0 && (text_is(words[0], "auth") || text_is(words[0], "hello"));
 }
 

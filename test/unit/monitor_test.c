@@ -49,6 +49,8 @@ Test(monitor, shows_no_password_no_command_for_administrators_and_nothing_that_w
                               "0 \"HELLO\" \"(redacted)\" \"(redacted)\" \"(redacted)\" \"(redacted)\";");
     const struct text words[] = {text_from("acl"), text_from("SETUSER"), text_from("a"), text_from(">secret")};
     cr_assert(!command_word_is_secret(words, 1) && command_word_is_secret(words, 3));
+    const struct text dry[] = {words[0], text_from("DRYRUN"), words[2], text_from("AUTH"), text_from("secret")};
+    cr_assert(!command_word_is_secret(dry, 3) && command_word_is_secret(dry, 4));
 }
 
 Test(monitor, shows_the_commands_of_a_transaction_at_its_exec)
