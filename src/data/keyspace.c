@@ -383,10 +383,10 @@ size_t databases_bytes(const struct databases *databases)
     return bytes;
 }
 
-size_t databases_key_bytes(const struct databases *databases)
+size_t databases_hidden_bytes(const struct databases *databases)
 {
-    size_t bytes = 0;
-    for (size_t i = 0; i < DATABASE_COUNT; i++)
+    size_t bytes = EMPTY_BYTES;
+    for (size_t i = DATABASE_COUNT; i < KEYSPACE_COUNT; i++)
         bytes += databases->keyspaces[i].bytes;
     return bytes;
 }

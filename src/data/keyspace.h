@@ -78,9 +78,9 @@ const uint8_t *databases_secret(const struct databases *databases); /* NULL: not
 /* Returns the memory of all keys and tables. The removals do not count, because they never shrink: if the limit is
  * small, they would take the place of the data for good. */
 size_t databases_bytes(const struct databases *databases);
-size_t databases_key_bytes(const struct databases *databases);  /* its part that is keys which are not hidden */
-size_t databases_waste(const struct databases *databases);      /* memory of what is gone, but not freed yet */
-size_t databases_tree_bytes(const struct databases *databases); /* memory of all trees, even of old copies */
+size_t databases_hidden_bytes(const struct databases *databases); /* its part that is not the users' keys */
+size_t databases_waste(const struct databases *databases);        /* memory of what is gone, but not freed yet */
+size_t databases_tree_bytes(const struct databases *databases);   /* memory of all trees, even of old copies */
 
 enum key_event {
     KEY_ADDED,

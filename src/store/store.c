@@ -486,7 +486,8 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
 
 static void note_memory(struct store *store, size_t bytes)
 {
-    atomic_store_explicit(&store->figures.key_bytes, databases_key_bytes(store->databases), memory_order_relaxed);
+    size_t key_bytes = bytes - databases_hidden_bytes(store->databases);
+    atomic_store_explicit(&store->figures.key_bytes, key_bytes, memory_order_relaxed);
     if (bytes > store->figures.peak_bytes)
         store->figures.peak_bytes = bytes;
 }
