@@ -159,13 +159,17 @@ Test(rights, a_node_whose_disk_hangs_learns_of_a_deleted_user_within_a_second)
     sim_free(sim);
 }
 
-Test(rights, a_node_whose_disk_hangs_learns_of_the_first_change_within_a_second)
+Test(rights, a_node_whose_disk_is_full_learns_of_the_first_change_within_a_second)
 {
     struct sim *sim = served_cluster_patient(1, 3, 5 * SECOND);
     raft_id leader = sim_leader(sim), follower = leader % 3 + 1;
     cr_assert_str_eq(ask_once(sim, follower, "SET a 1"), "OK");
-    sim_disk_hang(sim, follower, true);
-    cr_assert_str_eq(ask_once(sim, leader, "SET a 2"), "OK");
+    sim_disk_fill(sim, follower, true);
+    for (int i = 0; sim_server(sim, follower)->commit_index + 10 > sim_server(sim, leader)->commit_index; i++) {
+        cr_assert_lt(i, 10000, "the follower keeps up");
+        cr_assert_str_eq(ask_once(sim, leader, "SET a 2"), "OK");
+        sim_run_us(sim, 200 * MS);
+    }
     cr_assert_str_eq(ask_once(sim, leader, "ACL SETUSER default off"), "OK");
     sim_run_us(sim, SECOND);
     cr_assert_str_eq(ask_once(sim, follower, "GET a"), NOAUTH);
