@@ -122,8 +122,9 @@ static struct acl_verdict check_selector(const struct acl_selector *selector, co
     for (size_t i = count_channels(command, count), at = 1; at <= i; at++)
         if (!allows_channel(selector, words[at], strcmp(command->name, "psubscribe") == 0))
             return (struct acl_verdict){ACL_DENIED_CHANNEL, words[at]};
-    return selector->has_all_keys ? (struct acl_verdict){.reason = ACL_ALLOWED}
-                                  : check_keys(selector, command, words, count);
+    if (selector->has_all_keys)
+        return (struct acl_verdict){.reason = ACL_ALLOWED};
+    return check_keys(selector, command, words, count);
 }
 
 /* ---- A user ---- */

@@ -51,7 +51,7 @@ static void show_until(struct reading *reading, raft_index index)
     }
     pending->count -= count;
     if (count > 0)
-        memmove(pending->list, pending->list + count, pending->count * sizeof *pending->list);
+        memmove(pending->list, pending->list + count, pending->count * sizeof(struct entry *));
 }
 
 /* If the frame ends with a known entry, the node's log then had all known entries before it, too (the paper, 5.3). */

@@ -104,7 +104,8 @@ Test(acl_user, no_option_hides_a_key)
 
 /* clang-format off */
 static const char *const RULES[] = {
-    "on", "off", "nopass", "resetpass", ">a", "<a", "#" HASH_OF_A, "!" HASH_OF_A, "#12", "reset", "what", "~a*", "~b",
+    "on", "off", "nopass", "resetpass", ">a", "<a", ("#" HASH_OF_A), ("!" HASH_OF_A), "#12", "reset", "what",
+    "~a*", "~b",
     "%R~a*", "%W~a*", "%W~b", "%RW~c", "%X~a", "%R~*", "~*", "allkeys", "resetkeys", "&a*", "&b", "&*", "resetchannels",
     "+@all", "+@all", "-@all", "allcommands", "nocommands", "+@read", "+@write", "-@read", "-@dangerous", "+@pubsub",
     "-@admin", "+@fast", "-@string", "+@none", "+get", "-GET", "+set", "-set", "+config", "-config", "+config|get",

@@ -43,6 +43,8 @@ async function until(what, holds) {
         assert(Date.now() < deadline, `waited in vain for ${what}`);
 }
 
+const untilState = (kind, id, state) => until(id, async () => (await queueOf(kind).getJobState(id)) === state);
+
 async function work(job) {
     console.log(`run ${job.id}`);
     ticks += job.name === 'tick';
@@ -73,11 +75,10 @@ async function runOld() {
         for (const kind of KINDS.slice(0, KINDS.indexOf('parent')))
             await queueOf(kind).add(kind, {}, job(kind).opts);
         await flows.add({ ...job('parent'), children: [job('child1'), job('child2')] });
-        for (const kind of KINDS) {
-            const id = `${batch}-${kind}`;
-            await until(id, async () => (await queueOf(kind).getJobState(id)) === STATES[kind][1] &&
-                (kind !== 'backoff' || (await queues.busy.getJob(id)).attemptsMade === 1));
-        }
+        for (const kind of KINDS)
+            await untilState(kind, `${batch}-${kind}`, STATES[kind][1]);
+        await until('the first attempt', async () => (await queues.busy.getJob(`${batch}-backoff`)).attemptsMade === 1);
+        await untilState('backoff', `${batch}-backoff`, STATES.backoff[1]);
         await tickTwice();
         console.log('ready');
     }
@@ -101,7 +102,7 @@ async function runNew() {
     Object.keys(queues).forEach(serve);
     await queues.paused.resume();
     for (const [kind, id] of jobs)
-        await until(id, async () => (await queueOf(kind).getJobState(id)) === 'completed');
+        await untilState(kind, id, 'completed');
     await tickTwice();
 }
 
