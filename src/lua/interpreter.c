@@ -92,6 +92,21 @@ static int redis_call(lua_State *lua)
     return lua_error(lua);
 }
 
+static int redis_acl_check_cmd(lua_State *lua)
+{
+    struct interpreter *interpreter = interpreter_of(lua);
+    const char *error = collect_words(lua, &interpreter->words);
+    if (error != NULL)
+        return raise_error(lua, error);
+    enum script_right right = interpreter->host->check(interpreter->host->context,
+                                                       (const void *)interpreter->words.bytes, (size_t)lua_gettop(lua));
+    cage_work(lua, COMMAND_STEPS);
+    if (right == SCRIPT_NO_COMMAND)
+        return raise_error(lua, "ERR Invalid command passed to redis.acl_check_cmd()");
+    lua_pushboolean(lua, right == SCRIPT_PERMITTED);
+    return 1;
+}
+
 static int redis_error_reply(lua_State *lua)
 {
     if (lua_gettop(lua) != 1 || lua_type(lua, 1) != LUA_TSTRING)
@@ -171,6 +186,7 @@ static int redis_set_repl(lua_State *lua)
 static const luaL_Reg FUNCTIONS[] = {
     {"call", redis_call},
     {"pcall", redis_pcall},
+    {"acl_check_cmd", redis_acl_check_cmd},
     {"error_reply", redis_error_reply},
     {"status_reply", redis_status_reply},
     {"sha1hex", redis_sha1hex},

@@ -20,6 +20,8 @@
 /* A script's first line may be a header such as `#!lua flags=no-writes`. Redis's other flags have no effect here. */
 enum script_flag { SCRIPT_HAS_HEADER = 1, SCRIPT_NO_WRITES = 2, SCRIPT_ALLOW_OOM = 4 };
 
+enum script_right { SCRIPT_PERMITTED, SCRIPT_DENIED, SCRIPT_NO_COMMAND };
+
 struct script_host {
     void *context; /* the first argument of every call */
 
@@ -31,6 +33,9 @@ struct script_host {
 
     /* Takes a line of redis.log(), which may hold any bytes. level: 0 (LOG_DEBUG) to 3 (LOG_WARNING). */
     void (*log)(void *context, int level, struct text line);
+
+    /* Returns whether the script's user may give a command. words: as for `call`. */
+    enum script_right (*check)(void *context, const struct text *words, size_t count);
 };
 
 struct script {

@@ -186,18 +186,20 @@ static void *open_user(struct text description)
     return user != NULL ? user : acl_user_new(text_from("unknown"));
 }
 
-/* A command that does not exist is left to the caller, which has a better error for it. */
-static bool permits(const void *user, const struct text *words, size_t count, struct mailraft_buffer *out)
+/* A command that does not exist gets no error here, because the caller has a better one. */
+static enum script_right check_for_script(const void *user, const struct text *words, size_t count,
+                                          struct mailraft_buffer *out)
 {
     struct mailraft_buffer ignored = {.bytes = NULL};
     const struct command *command = command_of(words, count, &ignored);
     buffer_fini(&ignored);
-    if (command == NULL)
-        return true;
+    if (command == NULL || user == NULL)
+        return command == NULL ? SCRIPT_NO_COMMAND : SCRIPT_PERMITTED;
     struct acl_verdict verdict = acl_check(user, command, words, count);
-    if (verdict.reason != ACL_ALLOWED)
-        acl_put_error(user, verdict, "ERR ACL failure in script: ", out);
-    return verdict.reason == ACL_ALLOWED;
+    if (verdict.reason == ACL_ALLOWED)
+        return SCRIPT_PERMITTED;
+    acl_put_error(user, verdict, "ERR ACL failure in script: ", out);
+    return SCRIPT_DENIED;
 }
 
 static void close_user(void *user)
@@ -205,4 +207,4 @@ static void close_user(void *user)
     acl_user_free(user);
 }
 
-const struct script_rights ACL_SCRIPT_RIGHTS = {open_user, permits, close_user};
+const struct script_rights ACL_SCRIPT_RIGHTS = {open_user, check_for_script, close_user};

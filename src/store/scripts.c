@@ -121,7 +121,7 @@ static void run_command(struct scripts *scripts, enum store_op op, struct store_
 static void call_command(void *context, const struct text *words, size_t count, bool resp3, struct mailraft_buffer *out)
 {
     struct scripts *scripts = context;
-    if (scripts->user != NULL && !scripts->settings.rights->permits(scripts->user, words, count, out))
+    if (scripts->user != NULL && scripts->settings.rights->check(scripts->user, words, count, out) == SCRIPT_DENIED)
         return;
     enum store_op op = scripts->settings.resolve(words, count, &scripts->database, out);
     if (op == 0 || !may_call(scripts, &STORE_OPERATIONS[op], out))
@@ -140,6 +140,16 @@ static void call_command(void *context, const struct text *words, size_t count, 
     run_command(scripts, op, &call);
     note_write(scripts, &STORE_OPERATIONS[op], scripts->trial->op_count > op_count);
     store_bound_answer(&call, began);
+}
+
+static enum script_right check_command(void *context, const struct text *words, size_t count)
+{
+    const struct scripts *scripts = context;
+    const struct script_rights *rights = scripts->settings.rights;
+    struct mailraft_buffer ignored = {.bytes = NULL};
+    enum script_right right = rights != NULL ? rights->check(scripts->user, words, count, &ignored) : SCRIPT_PERMITTED;
+    buffer_fini(&ignored);
+    return right;
 }
 
 static void log_line(void *context, int level, struct text line)
@@ -472,7 +482,7 @@ struct scripts *scripts_new(const struct script_settings *settings, struct trial
     scripts->trial = trial;
     scripts->lua_bytes_max = trial_bytes_max(memory_bytes_max);
     scripts->interpreter = interpreter_new(scripts->lua_bytes_max);
-    scripts->host = (struct script_host){scripts, call_command, must_stop, log_line};
+    scripts->host = (struct script_host){scripts, call_command, must_stop, log_line, check_command};
     return scripts;
 }
 

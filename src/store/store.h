@@ -27,6 +27,7 @@
 #define STORE_STORE_H
 
 #include "data/keyspace.h"
+#include "lua/interpreter.h"
 #include "mailraft/machine.h"
 
 #define REDIS_VERSION "7.4.0" /* whose commands clients can expect */
@@ -117,7 +118,8 @@ struct users_copy *store_users(struct store *store); /* stored_users.h */
 /* Checks the commands of a script for a user. The store does not read the rights itself. */
 struct script_rights {
     void *(*open)(struct text rights);
-    bool (*permits)(const void *user, const struct text *words, size_t count, struct mailraft_buffer *error);
+    /* Puts an error if the command is denied. user: NULL: one who may do everything. */
+    enum script_right (*check)(const void *user, const struct text *words, size_t count, struct mailraft_buffer *error);
     void (*close)(void *user);
 };
 

@@ -100,6 +100,23 @@ Test(rights, the_leader_checks_each_command_of_a_script_from_a_follower)
     sim_free(sim);
 }
 
+Test(rights, a_script_can_ask_for_its_rights)
+{
+    struct sim *sim = open_with_bob(1);
+    struct caller *bob = log_in(sim, sim_leader(sim) % 3 + 1), *admin = caller_open(sim, sim_leader(sim));
+    const char *script = "EVAL \"return tostring(redis.acl_check_cmd(unpack(ARGV)))\" 0 %s";
+    cr_assert_str_eq(caller_ask(bob, script, "INCR a"), "\"true\"");
+    cr_assert_str_eq(caller_ask(bob, script, "INCR b"), "\"false\"");
+    cr_assert_str_eq(caller_ask(admin, script, "INCR b"), "\"true\"");
+    cr_assert_not_null(strstr(caller_ask(admin, script, "NOSUCH b"), "Invalid command passed"));
+    cr_assert_not_null(strstr(caller_ask(bob, script, "INCR"), "Invalid command passed"));
+    cr_assert_not_null(strstr(caller_ask(bob, script, ""), "at least one argument"));
+    caller_close(bob);
+    caller_close(admin);
+    cr_assert_eq(served_count(sim, "a") + served_count(sim, "b"), 0);
+    sim_free(sim);
+}
+
 Test(rights, a_blocked_client_that_loses_its_key_takes_no_element)
 {
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {

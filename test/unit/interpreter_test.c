@@ -67,7 +67,7 @@ TestSuite(interpreter, .init = set_up, .fini = tear_down);
 
 static void load_and_run(void *context)
 {
-    const struct script_host host = {context, call, must_stop, log_line};
+    const struct script_host host = {context, call, must_stop, log_line, NULL};
     end = interpreter_load(interpreter, &script, &host, &out);
     if (end == SCRIPT_RETURNED)
         end = interpreter_run(interpreter, &script, &host, &out);
