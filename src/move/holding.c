@@ -4,6 +4,7 @@
 
 #include "data/keyspace.h"
 #include "move/fetch.h"
+#include "rdb/format.h"
 #include "redis/commands.h"
 #include "resp/number.h"
 
@@ -90,6 +91,17 @@ static void change_set(struct text *words, size_t first, size_t count, int64_t n
     }
 }
 
+static bool is_restore(const struct text *words, size_t count)
+{
+    return count >= 4 && (text_is(words[0], "restore") || text_is(words[0], "restore-asking"));
+}
+
+bool holding_is_possible(const struct text *words, size_t count)
+{
+    return !is_restore(words, count) || words[3].size == 0 || words[3].bytes[0] < RDB_AS_HASH_EXPIRING ||
+           words[3].bytes[0] > RDB_AS_HASH_EXPIRING_LISTPACK_2;
+}
+
 static size_t change_restore(struct text *words, size_t count, int64_t now_ms, char date[RDB_DIGITS_MAX])
 {
     struct unit unit = {"", 1, true};
@@ -118,7 +130,7 @@ size_t holding_change(struct text *words, size_t count, int64_t now_ms, char dat
         words[2] = hold(words[2], expirer, now_ms, date);
         return 3; /* without its conditions, which were met in the source */
     }
-    if (count >= 4 && (text_is(words[0], "restore") || text_is(words[0], "restore-asking")))
+    if (is_restore(words, count))
         return change_restore(words, count, now_ms, date);
     if (text_is(words[0], "set"))
         change_set(words, 3, count, now_ms, date);

@@ -408,6 +408,12 @@ def expiring_fields_are_followed():
         assert_fields_expire(node)
         move("--compare", origin.url, node.url)
         node("FLUSHALL")
+        mover = start_following(origin)
+        write(origin, "HSET plain a 1")
+        origin("RESTORE", "copy", 0, origin("DUMP", "plain"))
+        origin("RESTORE", "early", 0, origin("DUMP", "small"))
+        assert "could expire too early" in await_end(mover, 1) and not node("EXISTS", "early")
+        node("FLUSHALL")
 
 
 def keys_are_chosen_kept_and_compared():
