@@ -7,6 +7,7 @@
 #include "move/holding.h"
 #include "rdb/input.h"
 #include "redis/commands.h"
+#include "resp/number.h"
 #include "resp/reply.h"
 
 #define WORDS_MAX 6000 /* even; Lua passes fewer than 8000 values to a function */
@@ -58,8 +59,27 @@ static size_t simplify_trimming(struct text *words, size_t count)
     return count;
 }
 
+/* Redis 8 also takes options behind the fields, and passes them on there. Moves them in front of the word FIELDS.
+ * step: the words for each field. */
+static void put_options_first(struct text *words, size_t count, size_t step)
+{
+    size_t at = 2;
+    int64_t fields;
+    while (at < count && !text_is(words[at], "fields"))
+        at++;
+    if (at + 1 >= count || !number_read(words[at + 1], &fields) || (uint64_t)fields > count)
+        return;
+    for (size_t size = 2 + step * (size_t)fields; at + size < count; at++) {
+        struct text option = words[at + size];
+        memmove(words + at + 1, words + at, size * sizeof *words);
+        words[at] = option;
+    }
+}
+
 size_t portion_simplify(struct text *words, size_t count)
 {
+    if (text_is(words[0], "hsetex") || text_is(words[0], "hpexpireat"))
+        put_options_first(words, count, text_is(words[0], "hsetex") ? 2 : 1);
     return text_is(words[0], "xadd") || text_is(words[0], "xtrim") ? simplify_trimming(words, count) : count;
 }
 

@@ -397,12 +397,16 @@ def expiring_fields_are_followed():
         origin = start_server(kind)
         fill_with_expiring_fields(origin)
         mover = start_following(origin)
+        if kind == "redis8":  # it takes options behind the fields, and passes them on there
+            write(origin, "HSETEX late FNX FIELDS 2 fields 1 ex 2 EX 9000", "HSETEX late FIELDS 1 c 3 FNX",
+                  "HEXPIRE late 8000 FIELDS 1 c NX", f"HPEXPIREAT late {FAR_MS} FIELDS 1 ex GT")
         write(origin, f"HSETEX new PXAT {FAR_MS} FIELDS 3 a 1 b 2 c 3", "HINCRBYFLOAT new a 0.5",
               "HSET new d 4 e 5 f 6", "HPERSIST new FIELDS 1 b", "HGETEX new EX 9000 FIELDS 1 d",
               "HEXPIRE new 9000 NX FIELDS 2 a e", "HGETDEL new FIELDS 1 c", "HPEXPIRE new 1 FIELDS 1 f",
               "MSETEX 2 s ex t 2 EX 9000")
         wait_for("the field's end", lambda: node("EXISTS", "t") and node("HLEN", "new") == 4)
         assert min(node("HPEXPIRETIME", "new", "FIELDS", 3, "a", "d", "e") + [node("PEXPIRETIME", "s")]) > 2 ** 45
+        assert kind != "redis8" or min(node("HPEXPIRETIME", "late", "FIELDS", 3, "fields", "ex", "c")) > 2 ** 45
         move("--switch", origin.url, node.url)
         await_end(mover, 0)
         assert_fields_expire(node)
