@@ -111,12 +111,13 @@ struct memory_figures {
     uint64_t resident; /* 0: not known */
 };
 
-/* The store's figures may be a moment newer than the status, so they are fitted to it. */
+/* Prefers the store's figures, because the status has only an estimate between a snapshot's load and the next command.
+ * They may change while they are read, so they are fitted to each other. */
 static struct memory_figures memory_of(const struct session *session)
 {
     const struct sessions *sessions = session->sessions;
     const struct sessions_settings *settings = &sessions->settings;
-    uint64_t used = sessions->status.memory_bytes;
+    uint64_t used = settings->store != NULL ? store_figures(settings->store)->bytes : sessions->status.memory_bytes;
     uint64_t peak = settings->store != NULL ? store_figures(settings->store)->peak_bytes : 0;
     uint64_t keys = settings->store != NULL ? store_figures(settings->store)->key_bytes : 0;
     return (struct memory_figures){.used = used,

@@ -487,6 +487,7 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
 static void note_memory(struct store *store, size_t bytes)
 {
     size_t key_bytes = bytes - databases_hidden_bytes(store->databases);
+    atomic_store_explicit(&store->figures.bytes, bytes, memory_order_relaxed);
     atomic_store_explicit(&store->figures.key_bytes, key_bytes, memory_order_relaxed);
     if (bytes > store->figures.peak_bytes)
         store->figures.peak_bytes = bytes;
@@ -593,6 +594,7 @@ static void replace_databases(struct store *store, struct databases *databases)
     channels_load_events(databases, &store->news);
     users_copy_update(&store->users, databases);
     atomic_store(&store->has_secret, databases_secret(databases) != NULL);
+    note_memory(store, databases_bytes(databases));
 }
 
 static bool restore(void *context, const void *bytes, size_t size, bool first, bool last, struct mailraft_error *err)

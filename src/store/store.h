@@ -102,7 +102,8 @@ void store_report_changes(struct store *store, bool wanted);
 struct store_figures {
     _Atomic uint64_t hits, misses; /* keys that the reads of clients have looked up */
     _Atomic uint64_t expired;      /* keys that were removed because their time had come */
-    _Atomic uint64_t key_bytes;    /* the present memory of the keys of clients */
+    _Atomic uint64_t bytes;        /* the present memory of all data ... */
+    _Atomic uint64_t key_bytes;    /* ... and of the keys of clients */
     _Atomic uint64_t peak_bytes;   /* the most memory that all data have taken */
     _Atomic uint64_t lua_bytes;    /* the memory of Lua after the last trial */
 };

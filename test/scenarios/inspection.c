@@ -39,7 +39,7 @@ static int count_workers(raft_id id)
 
 static long figure(raft_id id, const char *name)
 {
-    return strtol(strstr(caller_ask(at[id], "INFO stats"), name) + strlen(name) + 1, NULL, 10);
+    return strtol(strstr(caller_ask(at[id], "INFO stats memory"), name) + strlen(name) + 1, NULL, 10);
 }
 
 Test(inspection, client_list_has_all_members_that_answer_if_the_operator_wants_that)
@@ -83,6 +83,24 @@ Test(inspection, only_the_leader_counts_hits_and_misses)
     }
     caller_ask(at[leader], "CONFIG RESETSTAT");
     cr_assert_eq(figure(leader, "keyspace_hits"), 0);
+    stop();
+}
+
+Test(inspection, the_memory_is_known_after_a_snapshot_was_loaded)
+{
+    start();
+    cr_assert_str_eq(caller_ask(at[follower], "SETRANGE a 4999 x"), "5000");
+    sim_run_us(sim, SECOND);
+    long used = figure(follower, "used_memory"), dataset = figure(follower, "used_memory_dataset");
+    cr_assert_gt(dataset, 5000);
+    cr_assert_str_eq(caller_ask(at[follower], "SAVE"), "OK");
+    caller_close(at[follower]);
+    sim_kill(sim, follower);
+    sim_restart(sim, follower);
+    sim_run_us(sim, SECOND);
+    at[follower] = caller_open(sim, follower);
+    cr_assert_eq(figure(follower, "used_memory"), used);
+    cr_assert_eq(figure(follower, "used_memory_dataset"), dataset);
     stop();
 }
 
