@@ -191,7 +191,7 @@ static void put_stats(struct info_report *report)
 {
     const struct statistics *statistics = report->sessions->statistics;
     const struct outer_counts outer = statistics_outer(report->session);
-    put(report, "total_connections_received:%" PRIu64, report->sessions->last_id);
+    put(report, "total_connections_received:%" PRIu64, outer.connections);
     put(report, "total_commands_processed:%" PRIu64, report->sessions->commands);
     put(report, "instantaneous_ops_per_sec:%" PRIu64, statistics_rate(report->sessions));
     put(report, "total_net_input_bytes:%" PRIu64, statistics->input_bytes);

@@ -109,6 +109,7 @@ struct outer_counts statistics_outer(const struct session *session)
     return (struct outer_counts){.hits = figures->hits - base->hits,
                                  .misses = figures->misses - base->misses,
                                  .expired = figures->expired - base->expired,
+                                 .connections = sessions->last_id - base->connections,
                                  .refused = totals.refused - base->refused,
                                  .reads = totals.reads - base->reads,
                                  .writes = totals.writes - base->writes};

@@ -21,7 +21,7 @@ struct command_counts {
 
 /* Other modules count these since the start, and never reset them. */
 struct outer_counts {
-    uint64_t hits, misses, expired, refused, reads, writes;
+    uint64_t hits, misses, expired, connections, refused, reads, writes;
 };
 
 struct statistics {

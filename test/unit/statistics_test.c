@@ -76,6 +76,7 @@ Test(statistics, commands_of_the_store_count_until_a_reset)
     answer = info("INFO commandstats errorstats stats\r\n");
     cr_assert(!strstr(answer, "incr") && !strstr(answer, "errorstat_"), "%s", answer);
     cr_assert(strstr(answer, "total_net_input_bytes:60\r\ntotal_net_output_bytes:12\r\n") != NULL, "%s", answer);
+    cr_assert(strstr(answer, "total_connections_received:1\r\n") != NULL, "%s", answer);
 }
 
 Test(statistics, invented_codes_neither_break_a_line_nor_fill_the_memory)
