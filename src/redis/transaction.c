@@ -548,15 +548,16 @@ static bool carry_out(struct transaction *transaction)
     struct session *session = transaction->session;
     for (; transaction->done < transaction->count; transaction->done++) {
         struct queued_command *queued = &transaction->list[transaction->done];
-        report(transaction, queued);
         if (queued->command->op != 0) {
             queued->database = session->database;
+            report(transaction, queued);
             continue;
         }
         struct text *arguments = read_arguments(transaction, queued);
         buffer_clear(session_reply(session));
         queued->command->run(session, arguments, queued->count);
         memory_free(arguments);
+        report(transaction, queued); /* only now, because the line of SELECT has the new database */
         if (!take_answer(transaction))
             return false;
     }

@@ -112,6 +112,12 @@ Test(moving, drawn_commands_on_functions_are_answered_as_by_newer_servers)
     run_script("test/cluster/newer.py", "functions_are_the_same", 1);
 }
 
+Test(moving, memory_usage_unblock_and_monitor_are_as_in_newer_servers)
+{
+    need_servers();
+    run_script("test/cluster/newer.py", "inspection_is_the_same", 1);
+}
+
 Test(moving, each_command_of_newer_servers_is_known_or_listed_in_the_manual)
 {
     need_servers();

@@ -2,7 +2,7 @@
 import re
 import socket
 
-from moving import NODE, draw, main, start_server
+from moving import NODE, draw, main, start_server, wait_for
 
 
 class Raw:
@@ -97,6 +97,57 @@ def functions_are_the_same():
                 assert found == expected, (kind, words, found, expected)
                 calls += words[0] == "FCALL" and found[0] != "-"
             assert calls >= 5, calls
+
+
+# ---- MEMORY USAGE, CLIENT UNBLOCK and MONITOR ----
+
+USAGES = ["", "k", "absent", "k SAMPLES", "k samples 0", "k SAMPLES -1", "k SAMPLES x", "k x 1", "absent x",
+          "k SAMPLES 1 SAMPLES 2", "k SAMPLES 1 x"]
+REFUSED = ["MEMORY", "MEMORY x", "MEMORY STATS x", "CLIENT UNBLOCK", "CLIENT UNBLOCK x", "CLIENT UNBLOCK x x",
+           "CLIENT UNBLOCK 1 x", "CLIENT UNBLOCK -1", "MONITOR x", "MULTI", "MONITOR", "EXEC"]
+BLOCKING = ["BLPOP l 0", "BLMOVE l m LEFT LEFT 0", "BZMPOP 0 1 z MIN", "XREAD BLOCK 0 STREAMS s $", "WAIT 9 0"]
+SHOWN = ["AUTH secret", "MULTI", "SELECT 2", "GET k", "EXEC", "SELECT 0", "GET", "LPOP k x", "CLIENT LIST", "memory usage k"]
+
+
+def usages(client):
+    """The number of bytes may differ."""
+    replies = (client("MEMORY", "USAGE", *each.split()) for each in USAGES)
+    return [(kind, int(contents) > 0 if kind == ":" else contents) for kind, contents in replies]
+
+
+def unblocked(client, blocked, command, *reason):
+    number = blocked("CLIENT", "ID")[1]
+    blocked.socket.sendall(f"{command}\r\nPING\r\n".encode())
+    wait_for(command, lambda: client("CLIENT", "UNBLOCK", number, *reason) == (":", b"1"))
+    return command, blocked.read(), blocked.read(), client("CLIENT", "UNBLOCK", number)
+
+
+def monitored(client, monitor):
+    """Returns the lines without their times and ports."""
+    replies = [monitor("MONITOR")]
+    for words in [["sEt", "a b", bytes(range(256))], *(each.split() for each in SHOWN), ["ECHO", "end"]]:
+        client(*words)
+    while not replies[-1][1].endswith(b'"end"'):
+        kind, line = monitor.read()
+        replies.append((kind, re.sub(rb"^\d+\.\d{6} (\[\d+ 127\.0\.0\.1):\d+", rb"\1", line)))
+    return replies + [monitor("RESET")]
+
+
+def inspect(port, protocol):
+    client, other = Raw(port, protocol), Raw(port, protocol)
+    client("SET", "k", "v")
+    return [*usages(client), *(client(*each.split()) for each in REFUSED),
+            *(unblocked(client, other, each, *reason) for each in BLOCKING for reason in ([], ["ERROR"])),
+            *monitored(client, other)]
+
+
+def inspection_is_the_same():
+    ports = {kind: start_server(kind).port for kind in ("redis8", "valkey9")}
+    for protocol in (2, 3):
+        ours = inspect(NODE, protocol)
+        for kind, port in ports.items():
+            for found, expected in zip(ours, inspect(port, protocol), strict=True):
+                assert found == expected, (kind, protocol, found, expected)
 
 
 # ---- The list of commands ----
