@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#define DEPTH_MAX 8
+#define DEPTH_MAX 16 /* COMMAND DOCS nests most */
 
 struct reply_reader {
     const uint8_t *at;

@@ -991,6 +991,7 @@ static void put_event(unsigned client, unsigned event)
 static void make_events(void)
 {
     put_u8(128);
+    put_event(0, 2); /* the node learns the users */
     put_say(0, "SET a 1\r\nGET a\r\n");
     put_say(1, "INCR a\r\nWATCH a\r\nMULTI\r\nGET a\r\nEXEC\r\n");
     put_event(0, 1);

@@ -416,12 +416,23 @@ static void open_client(struct client *client)
         desk.calls.opened(desk.calls.context, (struct connection *)client, "127.0.0.1:50322", "127.0.0.1:6401");
 }
 
+/* A request that waits for the node's users is not taken yet. Its wait is an exchange without a command or a reply. */
+static long count_owed(const struct session *session)
+{
+    const struct exchange *exchange;
+    long count = 0;
+
+    STAILQ_FOREACH (exchange, &session->queue, in_queue)
+        count += exchange->command != NULL || exchange->needs != NEEDS_TIME;
+    return count;
+}
+
 /* Each request has one reply, or still waits for it. A session that closes ignores the requests that follow, may
  * complain about the protocol once, and does not answer a blocking command. */
 static void check_paired(const struct client *client)
 {
     const struct session *session = client->session;
-    long replies = replies_count(client->out.bytes, client->out.size) + (long)session->exchange_count;
+    long replies = replies_count(client->out.bytes, client->out.size) + count_owed(session);
 
     if (client->is_irregular || desk.has_tracked)
         return;
