@@ -221,7 +221,6 @@ Test(failovers, script_kill_is_not_repeated_at_the_next_leader)
 {
     struct scene scene = scene_open(1, false);
     struct caller *caller = caller_open(scene.sim, scene.node);
-    cr_assert_str_eq(caller_ask(caller, "GET n"), "nil"); /* no request leaves a node before it knows the users */
     caller_say(caller, "SCRIPT KILL");
     lose_answers_and_leader(&scene);
     cr_assert(is_uncertain(caller_wait(caller)));

@@ -51,6 +51,26 @@ Test(members, a_removed_node_stands_if_only_it_has_the_entry_that_removes_it)
     hands_close(sim);
 }
 
+Test(members, a_deposed_leader_forgets_the_change_that_only_it_has_logged)
+{
+    struct sim *sim = hands_open(1, 3);
+    raft_id deposed = sim_leader(sim);
+    hands_lose(deposed, hands_next(deposed, 1, 3), ENTRIES);
+    hands_lose(deposed, hands_next(deposed, 2, 3), ENTRIES);
+    raft_index before = sim_server(sim, deposed)->configuration.index;
+    order(sim, 0, hands_next(deposed, 1, 3));
+    sim_run_us(sim, 20 * US);
+    cr_assert_gt(sim_server(sim, deposed)->configuration.index, before);
+    sim_isolate(sim, deposed);
+    hands_lose_nothing();
+    sim_run_us(sim, SECOND);
+    sim_heal(sim);
+    sim_run_us(sim, SECOND);
+    hands_write(sim, sim_leader(sim), "add 1");
+    cr_assert_eq(sim_server(sim, deposed)->configuration.index, before);
+    hands_close(sim);
+}
+
 Test(members, a_learner_that_has_not_heard_of_its_promotion_votes)
 {
     struct sim *sim = hands_open(1, 3);

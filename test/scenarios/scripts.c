@@ -149,7 +149,7 @@ Test(scripts, writes_wait_from_the_start_only_if_the_last_run_had_a_long_command
 
 /* Appends to a key in small pieces, so a part that is lost or doubled shows in the value. */
 #define LARGE_SCRIPT                                                                                                   \
-    "EVAL \"for i = 1, 30 do redis.call('APPEND', 'large', string.rep(i %% 10, 1000)) end "                            \
+    "EVAL \"for i = 1, 30 do redis.call('APPEND', 'large', string.char(97 + i %% 10):rep(1000)) end "                  \
     "return redis.call('INCR', 'n')\" 0"
 
 static struct sim *open_cluster(uint64_t seed, uint64_t segment_bytes)
@@ -240,17 +240,20 @@ Test(scripts, other_writes_wait_for_the_last_part)
 
 Test(scripts, large_effects_begin_again_behind_a_change_of_members)
 {
-    struct sim *sim = open_cluster(1, 64 * 1024);
-    raft_id leader = sim_leader(sim);
-    struct caller *caller = caller_open(sim, leader), *admin = caller_open(sim, leader);
-    caller_say(caller, LARGE_SCRIPT);
-    run_until_parts(sim, leader);
-    cr_assert_str_eq(caller_ask(admin, "RAFT REMOVE %d", leader % 3 + 1), "OK");
-    cr_assert_str_eq(caller_wait(caller), "1");
-    cr_assert_eq(atol(caller_ask(caller, "STRLEN large")), LARGE_BYTES);
-    caller_close(caller);
-    caller_close(admin);
-    sim_free(sim);
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        struct sim *sim = open_cluster(seed, 64 * 1024);
+        raft_id leader = sim_leader(sim);
+        struct caller *caller = caller_open(sim, leader), *admin = caller_open(sim, leader);
+        cr_assert_str_eq(caller_ask(admin, "DBSIZE"), "0"); /* so the node knows the users, and delays no request */
+        caller_say(caller, LARGE_SCRIPT);
+        run_until_parts(sim, leader);
+        cr_assert_str_eq(caller_ask(admin, "RAFT REMOVE %d", leader % 3 + 1), "OK");
+        cr_assert_str_eq(caller_wait(caller), "1");
+        cr_assert_eq(atol(caller_ask(caller, "STRLEN large")), LARGE_BYTES);
+        caller_close(caller);
+        caller_close(admin);
+        sim_free(sim);
+    }
 }
 
 static void fill_disks(struct sim *sim, bool full)

@@ -14,6 +14,14 @@ struct sim *served_cluster(uint64_t seed, int count)
     return served_cluster_patient(seed, count, SECOND);
 }
 
+/* No request leaves a node before it knows the users, so a scenario's first requests would be late. */
+static void await_users(struct sim *sim, raft_id id)
+{
+    struct caller *caller = caller_open(sim, id);
+    cr_assert_str_eq(caller_ask(caller, "DBSIZE"), "0");
+    caller_close(caller);
+}
+
 struct sim *served_cluster_patient(uint64_t seed, int count, int64_t client_timeout_us)
 {
     struct sim *sim = sim_new(seed);
@@ -26,6 +34,8 @@ struct sim *served_cluster_patient(uint64_t seed, int count, int64_t client_time
         sim_add_node(sim, &settings);
     }
     served_settle(sim);
+    for (raft_id id = 1; id <= count; id++)
+        await_users(sim, id);
     return sim;
 }
 
