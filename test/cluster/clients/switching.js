@@ -1,7 +1,8 @@
 // switching.js PORT old|new - an application of BullMQ before and after a switch of servers, for ../moving.py.
 //
-// It prints "run ID" whenever a worker begins a job. The old application adds a batch of jobs for each line of its input,
-// and prints "ready" when they are in the states of STATES. The new one does the jobs of the batches "early" and "late".
+// A worker prints "run ID" whenever it begins a job. The old application adds a batch of jobs for each line of its
+// input, and prints "ready" when they are in the states of STATES. The new one does the jobs of the batches "early" and
+// "late".
 'use strict';
 
 const assert = require('assert');
