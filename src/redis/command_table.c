@@ -232,7 +232,7 @@ const struct command COMMANDS[] = {
     {"unwatch", 1, CMD_NOSCRIPT | ANY_TIME | CMD_FAST | CMD_ALLOW_BUSY, NO_KEYS, ACL_TRANSACTION, .run = run_unwatch},
     {"wait", 3, CMD_NOSCRIPT | CMD_WAITS, NO_KEYS, ACL_CONNECTION,
      .tips = "request_policy:all_shards response_policy:agg_min", .run = run_wait},
-    {"waitaof", 4, CMD_NOSCRIPT | CMD_WAITS, NO_KEYS, ACL_CONNECTION,
+    {"waitaof", 4, CMD_NOSCRIPT | CMD_WAITS, NO_KEYS, ACL_BLOCKING | ACL_CONNECTION,
      .tips = "request_policy:all_shards response_policy:agg_min", .run = run_waitaof},
     {"watch", -2, CMD_NOSCRIPT | ANY_TIME | CMD_FAST | CMD_ALLOW_BUSY | CMD_NOT_QUEUED, ALL_KEYS, ACL_TRANSACTION,
      .key_flags = {KEY_RO}, .run = run_watch},

@@ -106,6 +106,15 @@ Test(acl, every_command_is_refused_to_a_user_who_lacks_it_or_its_keys)
 
 /* ---- Changes ---- */
 
+Test(acl, waitaof_is_blocking_as_in_newer_servers_but_wait_stays_as_in_redis_7_0)
+{
+    set_users("bob on nopass +@all -@blocking\n");
+    struct client *client = log_in("bob");
+    client_says(client, "WAITAOF x 0 0\r\nWAIT x 0\r\n");
+    cr_assert_str_eq(client_hears(client), "-NOPERM User bob has no permissions to run the 'waitaof' command\r\n"
+                                           "-ERR value is not an integer or out of range\r\n");
+}
+
 Test(acl, a_transaction_is_checked_again_at_exec)
 {
     set_users("bob on nopass ~a +@all\n");
