@@ -149,7 +149,7 @@ static finish_function take_answer;
 static void send_await(struct blocked *blocked, uint8_t *head, finish_function *finish)
 {
     bytes_put_u64(head + AWAIT_IS_LAST * sizeof(uint64_t),
-                  blocked->exchange->is_unblocked || clock_now_us() >= blocked->until_us);
+                  blocked->exchange->unblocker_id != 0 || clock_now_us() >= blocked->until_us);
     blocked->is_woken = false;
     await(blocked, NEEDS_COMMAND, finish);
     want_attend(blocked->exchange->session->sessions, false); /* the lease begins with the entry, not with the answer */
@@ -168,7 +168,7 @@ static void fall_asleep(struct blocked *blocked, uint64_t timeout_ms)
         blocked->until_us = blocked->began_us + (int64_t)timeout_ms * 1000;
     blocked->exchange->has_slept = true;
     await(blocked, NEEDS_TIME, ask);
-    bool is_due = blocked->is_woken || blocked->exchange->is_unblocked;
+    bool is_due = blocked->is_woken || blocked->exchange->unblocker_id != 0;
     queue_wake_at(blocked->exchange, is_due ? clock_now_us() : blocked->until_us);
 }
 

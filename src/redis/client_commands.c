@@ -351,15 +351,15 @@ void run_client_kill(struct session *session, const struct text *arguments, size
 /* ---- UNBLOCK ---- */
 
 /* Lets a blocking command or WAIT end as if its time were over. Returns false if the session is in none. */
-static bool unblock(struct session *session, bool wants_error)
+static bool unblock(struct session *session, uint64_t unblocker_id, bool wants_error)
 {
     struct exchange *exchange = session->blocking;
-    if (exchange == NULL || exchange->command == NULL || exchange->is_unblocked)
+    if (exchange == NULL || exchange->command == NULL || exchange->unblocker_id != 0)
         return false;
     bool is_wait = (exchange->command->flags & (CMD_WAITS | CMD_ADMIN)) == CMD_WAITS;
     if (!exchange->is_repeatable && !is_wait)
         return false;
-    exchange->is_unblocked = true;
+    exchange->unblocker_id = unblocker_id;
     exchange->wants_error = wants_error;
     if (is_wait) {
         session->wait_us = 0;
@@ -368,6 +368,23 @@ static bool unblock(struct session *session, bool wants_error)
     if (exchange->list == &session->sessions->timers)
         queue_wake_at(exchange, clock_now_us());
     return true;
+}
+
+static void answer_unblock(struct session *session)
+{
+    if (session->unblocks != NULL)
+        reply_put_error(session_reply(session), "UNCERTAIN the client's command has not ended yet");
+    else
+        reply_put_integer(session_reply(session), session->has_unblocked);
+    session->unblocks = NULL;
+}
+
+/* Waits until a blocking command has ended, because only the leader knows whether it was served before. Without a
+ * leader, that command times out first. */
+static void await_unblocked(struct session *session, const struct exchange *exchange)
+{
+    session->unblocks = exchange;
+    session_await_time(session, clock_now_us() + 2 * session->sessions->settings.client_timeout_us, answer_unblock);
 }
 
 void run_client_unblock(struct session *session, const struct text *arguments, size_t count)
@@ -384,7 +401,11 @@ void run_client_unblock(struct session *session, const struct text *arguments, s
         reply_put_error(reply, "ERR value is not an integer or out of range");
     } else {
         struct session *found = session_find(session->sessions, id);
-        reply_put_integer(reply, found != NULL && unblock(found, wants_error));
+        bool is_blocked = found != NULL && unblock(found, session->id, wants_error);
+        if (is_blocked && found->blocking->is_repeatable)
+            await_unblocked(session, found->blocking);
+        else
+            reply_put_integer(reply, is_blocked);
     }
 }
 

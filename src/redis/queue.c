@@ -11,6 +11,7 @@
 #include "redis/errand.h"
 #include "redis/latency.h"
 #include "redis/precedence.h"
+#include "redis/session.h"
 #include "redis/statistics.h"
 #include "redis/tracking.h"
 #include "resp/reply.h"
@@ -542,6 +543,18 @@ void queue_flush_dismissed(struct sessions *sessions)
     }
 }
 
+/* Lets the CLIENT UNBLOCK that waits for an exchange answer. */
+static void wake_unblocker(const struct exchange *exchange, bool has_unblocked)
+{
+    struct session *unblocker = session_find(exchange->session->sessions, (int64_t)exchange->unblocker_id);
+    if (unblocker == NULL || unblocker->unblocks != exchange)
+        return;
+    unblocker->unblocks = NULL;
+    unblocker->has_unblocked = has_unblocked;
+    if (unblocker->blocking != NULL)
+        queue_wake_at(unblocker->blocking, clock_now_us());
+}
+
 /* Ends every wait of an exchange. */
 static void settle(struct exchange *exchange)
 {
@@ -560,12 +573,14 @@ static void settle(struct exchange *exchange)
     exchange->state = EXCHANGE_ANSWERED;
 }
 
-/* Puts the error of CLIENT UNBLOCK. A pop that was served just before keeps its answer, which would be lost otherwise. */
-static void put_unblocked(const struct exchange *exchange, struct mailraft_buffer *answer)
+/* Completes a CLIENT UNBLOCK. A pop that was served just before keeps its answer, which would be lost otherwise. */
+static void end_unblocked(const struct exchange *exchange, struct mailraft_buffer *answer)
 {
     struct text text = {answer->bytes, answer->size};
     bool is_null = text_begins(text, "*-1") || text_begins(text, "_");
-    if (exchange->is_repeatable && !is_null)
+    bool has_unblocked = !exchange->is_repeatable || is_null;
+    wake_unblocker(exchange, has_unblocked);
+    if (!has_unblocked || !exchange->wants_error)
         return;
     buffer_clear(answer);
     reply_put_error(answer, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
@@ -574,8 +589,8 @@ static void put_unblocked(const struct exchange *exchange, struct mailraft_buffe
 void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
 {
     struct session *session = exchange->session;
-    if (exchange->wants_error)
-        put_unblocked(exchange, answer);
+    if (exchange->unblocker_id != 0)
+        end_unblocked(exchange, answer);
     latency_end(exchange, answer);
     statistics_count_answer(session->sessions, answer);
     settle(exchange);
@@ -697,6 +712,8 @@ void queue_clear(struct session *session)
 {
     struct exchange *first;
     while ((first = STAILQ_FIRST(&session->queue)) != NULL) {
+        if (first->unblocker_id != 0)
+            wake_unblocker(first, false);
         abandon_flight(first);
         settle(first);
         pop(session);

@@ -100,7 +100,7 @@ struct exchange {
     bool is_kept;             /* it holds an answer that had to wait for earlier ones */
     uint64_t ticket;          /* of the last change of subscriptions that it must not overtake (precedence.h) */
     bool has_slept;           /* WAIT or a blocking command has not ended at its first try, so it may wait for ever */
-    bool is_unblocked;        /* CLIENT UNBLOCK has ended its wait ... */
+    uint64_t unblocker_id;    /* the session whose CLIENT UNBLOCK has ended its wait; 0: none ... */
     bool wants_error;         /* ... and an error takes the place of the answer for a timeout */
     bool is_once;             /* the command acts without an entry in the log, so it must never be repeated */
 
@@ -178,6 +178,10 @@ struct session {
     int64_t replicas_wanted, replicas_counted;
     bool waits_for_disks;           /* the command is WAITAOF */
     int64_t wait_us, wait_until_us; /* how long it may take from its turn on, and when that is over; or CLOCK_NEVER */
+
+    /* CLIENT UNBLOCK, which blocks the session until the other client's command has ended. */
+    const struct exchange *unblocks; /* that command; NULL: it has ended */
+    bool has_unblocked;              /* it has ended without being served */
 
     /* SAVE, BGSAVE, RAFT BACKUP and SYNC. A session carries out one at a time, because each waits for its turn. */
     enum save_kind { SAVE_PLAIN, SAVE_BACKGROUND, SAVE_BACKUP, SAVE_RDB } save_kind;

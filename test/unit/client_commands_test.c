@@ -285,9 +285,32 @@ Test(client_commands, unblock_refuses_what_redis_refuses)
 
 Test(client_commands, unblock_never_takes_the_place_of_an_element_that_was_popped)
 {
-    struct client *client = client_open();
-    client_says(client, "BLPOP a 0\r\n");
-    check("CLIENT UNBLOCK 1 ERROR\r\nCLIENT UNBLOCK 1\r\n", ":1\r\n:0\r\n");
+    struct client *client = open_blocked("BLPOP a 0\r\n"), *admin = open_blocked("CLIENT UNBLOCK 1 ERROR\r\n");
+    check("CLIENT UNBLOCK 1\r\n", ":0\r\n");
+    cr_assert_str_eq(client_hears(admin), "");
     desk_applies(0, "A*2\r\n$1\r\na\r\n$1\r\nb\r\n");
     cr_assert_str_eq(client_hears(client), "*2\r\n$1\r\na\r\n$1\r\nb\r\n");
+    desk_pass(1);
+    cr_assert_str_eq(client_hears(admin), ":0\r\n");
+}
+
+Test(client_commands, unblock_answers_1_once_the_wait_has_ended_without_an_element)
+{
+    struct client *client = open_blocked("BLPOP a 0\r\n"), *admin = open_blocked("CLIENT UNBLOCK 1\r\nPING\r\n");
+    desk_applies(0, "A*-1\r\n");
+    desk_pass(1);
+    cr_assert_str_eq(client_hears(client), "*-1\r\n");
+    cr_assert_str_eq(client_hears(admin), ":1\r\n+PONG\r\n");
+}
+
+Test(client_commands, either_client_may_leave_while_unblock_waits)
+{
+    struct client *first = open_blocked("BLPOP a 0\r\n"), *second = open_blocked("BLPOP a 0\r\n");
+    struct client *admin = open_blocked("CLIENT UNBLOCK 1\r\n");
+    client_close(open_blocked("CLIENT UNBLOCK 2\r\n"));
+    client_close(first);
+    desk_applies(1, "A*-1\r\n");
+    desk_pass(1);
+    cr_assert_str_eq(client_hears(admin), ":0\r\n");
+    cr_assert_str_eq(client_hears(second), "*-1\r\n");
 }
