@@ -179,6 +179,37 @@ void acl_put_error(const struct acl_user *user, struct acl_verdict verdict, cons
 
 /* ---- Scripts ---- */
 
+#define SCRIPT_ERROR "ERR ACL failure in script: "
+
+/* The error has Redis's words. A key or a channel follows them, because the client's node needs it for ACL LOG. */
+static void put_script_error(const struct acl_user *user, struct acl_verdict verdict, struct mailraft_buffer *out)
+{
+    struct mailraft_buffer why = {.bytes = NULL};
+    int shown = (int)(verdict.object.size < OBJECT_BYTES_SHOWN ? verdict.object.size : OBJECT_BYTES_SHOWN);
+    acl_explain(user, verdict, false, &why);
+    if (verdict.reason != ACL_DENIED_COMMAND)
+        buffer_print(&why, " '%.*s'", shown, shown > 0 ? (const char *)verdict.object.bytes : "");
+    reply_put_error(out, SCRIPT_ERROR "%.*s", (int)why.size, (const char *)why.bytes);
+    buffer_fini(&why);
+}
+
+struct acl_verdict acl_read_script_error(struct text line)
+{
+    static const char *const BEFORE_OBJECT[] = {[ACL_DENIED_COMMAND] = " has no permissions to run the '",
+                                                [ACL_DENIED_KEY] = ": No permissions to access a key '",
+                                                [ACL_DENIED_CHANNEL] = ": No permissions to access a channel '"};
+    if (!text_begins(line, "-" SCRIPT_ERROR))
+        return (struct acl_verdict){.reason = ACL_ALLOWED};
+    const uint8_t *end = memrchr(line.bytes, '\'', line.size);
+    for (enum acl_reason reason = ACL_DENIED_COMMAND; end != NULL && reason <= ACL_DENIED_CHANNEL; reason++) {
+        size_t size = strlen(BEFORE_OBJECT[reason]);
+        const uint8_t *found = memmem(line.bytes, (size_t)(end - line.bytes), BEFORE_OBJECT[reason], size);
+        if (found != NULL)
+            return (struct acl_verdict){reason, {found + size, (size_t)(end - found) - size}};
+    }
+    return (struct acl_verdict){.reason = ACL_ALLOWED};
+}
+
 /* A user whose rules this version cannot read may do nothing. */
 static void *open_user(struct text description)
 {
@@ -198,7 +229,7 @@ static enum script_right check_for_script(const void *user, const struct text *w
     struct acl_verdict verdict = acl_check(user, command, words, count);
     if (verdict.reason == ACL_ALLOWED)
         return SCRIPT_PERMITTED;
-    acl_put_error(user, verdict, "ERR ACL failure in script: ", out);
+    put_script_error(user, verdict, out);
     return SCRIPT_DENIED;
 }
 

@@ -17,7 +17,7 @@
 struct denial {
     TAILQ_ENTRY(denial) in_log;
     enum acl_reason reason;
-    bool is_in_transaction;
+    const char *context; /* static */
     struct mailraft_buffer object, user, client;
     int64_t id, count, first_us, last_us; /* by the wall clock */
 };
@@ -76,14 +76,13 @@ static bool holds(const struct mailraft_buffer *buffer, struct text text)
     return text_equals((struct text){buffer->bytes, buffer->size}, cut(text));
 }
 
-void acl_log_add(const struct session *session, struct acl_verdict verdict, struct text user)
+static void add(const struct session *session, struct acl_verdict verdict, struct text user, const char *context)
 {
     struct acl_log *log = session->sessions->denials;
     int64_t now_us = clock_wall_us();
-    bool is_in_transaction = session->transaction != NULL;
     struct denial *denial;
     TAILQ_FOREACH (denial, &log->denials, in_log)
-        if (denial->reason == verdict.reason && denial->is_in_transaction == is_in_transaction &&
+        if (denial->reason == verdict.reason && strcmp(denial->context, context) == 0 &&
             now_us - denial->last_us < REPEATED_US && holds(&denial->object, verdict.object) &&
             holds(&denial->user, user))
             break;
@@ -91,8 +90,8 @@ void acl_log_add(const struct session *session, struct acl_verdict verdict, stru
         TAILQ_REMOVE(&log->denials, denial, in_log);
     } else {
         denial = memory_new(sizeof *denial);
-        *denial = (struct denial){
-            .reason = verdict.reason, .is_in_transaction = is_in_transaction, .id = log->next_id++, .first_us = now_us};
+        *denial =
+            (struct denial){.reason = verdict.reason, .context = context, .id = log->next_id++, .first_us = now_us};
         mailraft_buffer_put(&denial->object, verdict.object.bytes, cut(verdict.object).size);
         mailraft_buffer_put(&denial->user, user.bytes, cut(user).size);
         log->size++;
@@ -104,6 +103,26 @@ void acl_log_add(const struct session *session, struct acl_verdict verdict, stru
     client_describe(session, &denial->client);
     log->counts[verdict.reason]++;
     trim(log, DENIALS_MAX);
+}
+
+void acl_log_add(const struct session *session, struct acl_verdict verdict, struct text user)
+{
+    add(session, verdict, user, session->transaction != NULL ? "multi" : "toplevel");
+}
+
+/* Strings are skipped, because they may hold anything. */
+void acl_log_add_scripts(const struct session *session, struct text answer)
+{
+    while (answer.size > 0 && !acl_user_may_do_all(session->user)) {
+        struct text line = text_take_until(&answer, '\n');
+        int64_t size;
+        if (line.size > 2 && (line.bytes[0] == '$' || line.bytes[0] == '=') &&
+            number_read((struct text){line.bytes + 1, line.size - 2}, &size) && (uint64_t)size < answer.size)
+            answer = (struct text){answer.bytes + size + 1, answer.size - (size_t)size - 1};
+        struct acl_verdict verdict = acl_read_script_error(line);
+        if (verdict.reason != ACL_ALLOWED)
+            add(session, verdict, text_from(session->user->name), "lua");
+    }
 }
 
 /* ---- ACL LOG ---- */
@@ -123,13 +142,12 @@ static void put_integer(struct mailraft_buffer *reply, const char *name, int64_t
 static void put_denial(struct mailraft_buffer *reply, const struct denial *denial, bool resp3)
 {
     static const char *const REASONS[] = {NULL, "command", "key", "channel", "auth"};
-    const char *context = denial->is_in_transaction ? "multi" : "toplevel";
     char age[32];
     snprintf(age, sizeof age, "%.3f", (double)(clock_wall_us() - denial->last_us) / 1000000);
     reply_put_map(reply, 10, resp3);
     put_integer(reply, "count", denial->count);
     put_bytes(reply, "reason", REASONS[denial->reason], strlen(REASONS[denial->reason]));
-    put_bytes(reply, "context", context, strlen(context));
+    put_bytes(reply, "context", denial->context, strlen(denial->context));
     put_bytes(reply, "object", denial->object.bytes, denial->object.size);
     put_bytes(reply, "username", denial->user.bytes, denial->user.size);
     reply_put_text(reply, "age-seconds");

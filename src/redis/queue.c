@@ -1,3 +1,4 @@
+#include "redis/acl_log.h"
 #include "redis/queue.h"
 
 #include <assert.h>
@@ -591,6 +592,8 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
     struct session *session = exchange->session;
     if (exchange->unblocker_id != 0)
         end_unblocked(exchange, answer);
+    if (exchange->has_script)
+        acl_log_add_scripts(session, (struct text){answer->bytes, answer->size});
     latency_end(exchange, answer);
     statistics_count_answer(session->sessions, answer);
     settle(exchange);

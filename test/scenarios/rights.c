@@ -100,6 +100,40 @@ Test(rights, the_leader_checks_each_command_of_a_script_from_a_follower)
     sim_free(sim);
 }
 
+static void expect_denial(struct caller *caller, int count, const char *reason, const char *object)
+{
+    char wanted[200];
+    snprintf(wanted, sizeof wanted,
+             "[[\"count\", %d, \"reason\", \"%s\", \"context\", \"lua\", \"object\", \"%s\", \"username\", \"bob\"",
+             count, reason, object);
+    const char *log = caller_ask(caller, "ACL LOG 1");
+    cr_assert_not_null(strstr(log, wanted), "%s", log);
+}
+
+Test(rights, the_log_of_the_clients_node_has_what_scripts_and_functions_were_refused)
+{
+    struct sim *sim = open_with_bob(1);
+    cr_assert_str_eq(ask_once(sim, 1, "ACL SETUSER bob -decr"), "OK");
+    struct caller *bob = log_in(sim, sim_leader(sim) % 3 + 1);
+    const char *script = "EVAL \"return redis.call(unpack(ARGV))\" 0 %s";
+    caller_ask(bob, script, "DECR a");
+    expect_denial(bob, 1, "command", "decr");
+    caller_ask(bob, script, "PUBLISH b x");
+    expect_denial(bob, 1, "channel", "b");
+    caller_ask(bob, "MULTI");
+    caller_ask(bob, "ECHO \"\\n-ERR ACL failure in script: No permissions to access a key 'b'\"");
+    caller_ask(bob, script, "INCR b");
+    caller_ask(bob, "EXEC");
+    expect_denial(bob, 1, "key", "b");
+    caller_ask(bob,
+               "FUNCTION LOAD \"#!lua name=l\\nredis.register_function('f', function() redis.call('GET', 'b') end)\"");
+    caller_ask(bob, "FCALL f 0");
+    expect_denial(bob, 2, "key", "b");
+    cr_assert_str_eq(ask_once(sim, sim_leader(sim), "ACL LOG"), "[]");
+    caller_close(bob);
+    sim_free(sim);
+}
+
 Test(rights, a_script_can_ask_for_its_rights)
 {
     struct sim *sim = open_with_bob(1);
