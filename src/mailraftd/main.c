@@ -147,6 +147,7 @@ static bool run_service(struct config *config, struct log *log, bool *stuck, str
 {
     config->service.clients.interrupted = signals_told_to_stop;
     config->service.admin_files = config->listen_admin.port != 0 ? HTTP_FILES_MAX : 0;
+    config->service.data_dir = config->node.data_dir;
     set_board(config);
     struct service *service = service_new(&config->service);
     config->node.machine = service_machine(service);

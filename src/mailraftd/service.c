@@ -11,6 +11,7 @@
 #include "redis/acl_check.h"
 #include "redis/commands.h"
 #include "store/store.h"
+#include "store/stored_users.h"
 
 #define LAST_WORDS_US 200000 /* how long the last replies may take, unless clients are still reading */
 
@@ -103,6 +104,8 @@ bool service_start(struct service *service, struct node *node, struct log *log, 
     const struct script_settings scripts = {service->settings.sessions.script_timeout_us, log, command_for_script,
                                             &ACL_SCRIPT_RIGHTS};
     store_enable_scripts(service->store, &scripts);
+    if (service->settings.data_dir != NULL)
+        users_copy_open_file(store_users(service->store), service->settings.data_dir, log);
     service->node = node;
     if (service->pile == NULL)
         return true;

@@ -126,8 +126,6 @@ static void take_table(struct sessions *sessions, uint64_t version, struct text 
 {
     struct acl_table *old = sessions->users;
     struct session *session;
-    if (version <= old->version)
-        return;
     sessions->users = read_table(version, text, sessions->settings.unlocks_default_user);
     TAILQ_FOREACH (session, &sessions->all, in_all) {
         const char *reason = renew_user(session);
@@ -143,8 +141,12 @@ bool acl_take_answer(struct sessions *sessions, struct text answer)
 {
     if (answer.size < USERS_HEAD_BYTES || answer.bytes[0] == '-')
         return false;
-    take_table(sessions, text_u64((struct text){answer.bytes + 1, answer.size - 1}, 0),
-               (struct text){answer.bytes + USERS_HEAD_BYTES, answer.size - USERS_HEAD_BYTES});
+    uint64_t version = text_u64((struct text){answer.bytes + 1, answer.size - 1}, 0);
+    struct acl_table *table = sessions->users;
+    bool is_wanted = table->is_from_file ? version != table->version : version > table->version;
+    table->is_from_file = false;
+    if (is_wanted)
+        take_table(sessions, version, (struct text){answer.bytes + USERS_HEAD_BYTES, answer.size - USERS_HEAD_BYTES});
     return true;
 }
 
@@ -159,8 +161,8 @@ void acl_take_own(struct sessions *sessions)
     buffer_fini(&text);
 }
 
-/* The mark says that the default user has changed. Without a leader, a node applies no entry after its start, and would
- * let strangers in unless its snapshot has that change. */
+/* The mark says that the default user has changed. A snapshot with that change keeps strangers out at a start without a
+ * leader, even if the file of the users is lost. */
 void acl_take_report(struct sessions *sessions, struct text mark)
 {
     acl_take_own(sessions);
@@ -365,9 +367,21 @@ bool acl_delays(struct session *session, const struct text *words, size_t count)
 
 /* ---- The whole ---- */
 
+static struct acl_table *read_first_table(const struct sessions_settings *settings)
+{
+    if (settings->store == NULL)
+        return read_table(0, text_from(""), false);
+    const struct users_copy *copy = store_users(settings->store);
+    struct text text = {copy->text_at_start.bytes, copy->text_at_start.size};
+    struct acl_table *table =
+        read_table(copy->file_version, text.size > 0 ? text : text_from(""), settings->unlocks_default_user);
+    table->is_from_file = true;
+    return table;
+}
+
 void acl_init(struct sessions *sessions)
 {
-    sessions->users = read_table(0, text_from(""), false);
+    sessions->users = read_first_table(&sessions->settings);
     sessions->denials = acl_log_new();
     sessions->errands[ERRAND_USERS] =
         (struct errand){.put = put_question, .done = take_errands_answer, .is_query = true};

@@ -1,7 +1,8 @@
 /* acl.h - the users that this node knows, the logins of its clients, and the check of each command.
  *
  * The store has all users as one text (store/stored_users.h), with a line for each (acl_user.h). The sessions take each
- * newer version, wherever they see it: in this node's store, or in an answer of the leader.
+ * newer version, wherever they see it: in this node's store, or in an answer of the leader. They begin with the users of
+ * the node's last run, which are in a file.
  *
  * Current:   a node that has just started, or was cut off, may have old users. So it sends no client's request to the
  *            leader until it has asked for them. It asks again twice a second, because it may be unable to apply
@@ -19,6 +20,7 @@
 
 struct acl_table {
     uint64_t version;
+    bool is_from_file; /* the leader may have a lower version then, if the cluster was founded anew */
     struct mailraft_buffer text;
     struct acl_user **users; /* sorted by name; "default" is among them */
     size_t count;

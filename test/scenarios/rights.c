@@ -1,4 +1,5 @@
 /* Scenarios about the users of ACL in a cluster. */
+#include <stdio.h>
 #include <string.h>
 
 #include "check.h"
@@ -6,6 +7,7 @@
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 #include "sim/world.h"
+#include "store/stored_users.h"
 
 #define SEEDS  10
 #define NO_KEY "-NOPERM No permissions to access a key"
@@ -237,6 +239,76 @@ Test(rights, a_node_that_starts_without_a_leader_keeps_strangers_out_and_lets_us
     sim_restart(sim, 1);
     sim_run_us(sim, SECOND);
     cr_assert_str_eq(ask_once(sim, 1, "RAFT FETCH 1 0"), NOAUTH);
+    caller_close(log_in(sim, 1));
+    sim_free(sim);
+}
+
+static bool is_loading(struct sim *sim, void *context)
+{
+    (void)context;
+    return sim_server(sim, 1) != NULL && server_loads(sim_server(sim, 1));
+}
+
+/* Restarts node 1 alone, and lets its disk hang while it loads its snapshot. */
+static void restart_into_loading(struct sim *sim)
+{
+    for (raft_id id = 1; id <= 3; id++)
+        sim_power_cut(sim, id);
+    sim_restart(sim, 1);
+    cr_assert(sim_run_until(sim, SECOND, is_loading, NULL));
+    sim_disk_hang(sim, 1, true);
+}
+
+Test(rights, a_node_that_loads_its_snapshot_knows_its_users)
+{
+    struct sim *sim = open_with_bob(1);
+    cr_assert_str_eq(ask_once(sim, 1, "SAVE"), "OK");
+    cr_assert_str_eq(ask_once(sim, 1, "ACL SETUSER default off"), "OK");
+    sim_run_us(sim, SECOND);
+    restart_into_loading(sim);
+    static const char *const LOCAL[] = {"CONFIG GET maxmemory", "SAVE", "RAFT WHY", "INFO", "MONITOR"};
+    for (size_t i = 0; i < sizeof LOCAL / sizeof *LOCAL; i++)
+        cr_assert_str_eq(ask_once(sim, 1, LOCAL[i]), NOAUTH);
+    struct caller *bob = log_in(sim, 1);
+    cr_assert_not_null(strstr(caller_ask(bob, "INFO persistence"), "loading:1"));
+    caller_close(bob);
+    sim_free(sim);
+}
+
+Test(rights, a_node_without_users_answers_while_it_loads_its_snapshot)
+{
+    struct sim *sim = served_cluster_patient(1, 3, 5 * SECOND);
+    cr_assert_str_eq(ask_once(sim, 1, "SET a 1"), "OK");
+    cr_assert_str_eq(ask_once(sim, 1, "SAVE"), "OK");
+    restart_into_loading(sim);
+    cr_assert_str_eq(ask_once(sim, 1, "PING"), "PONG");
+    cr_assert_not_null(strstr(ask_once(sim, 1, "CONFIG GET maxmemory"), "maxmemory"));
+    cr_assert_not_null(strstr(ask_once(sim, 1, "INFO persistence"), "loading:1"));
+    sim_free(sim);
+}
+
+Test(rights, users_that_are_newer_than_the_snapshot_count_without_a_leader_unless_their_file_is_damaged)
+{
+    char path[DISK_PATH_MAX + sizeof USERS_FILE];
+    struct sim *sim = open_with_bob(1);
+    snprintf(path, sizeof path, "%s/" USERS_FILE, sim_machine(sim, 1)->settings.data_dir);
+    cr_assert_str_eq(ask_once(sim, 1, "SAVE"), "OK");
+    cr_assert_str_eq(ask_once(sim, 1, "ACL SETUSER bob -echo"), "OK");
+    sim_run_us(sim, SECOND);
+    sim_power_cut(sim, 2);
+    sim_power_cut(sim, 3);
+    for (int start = 0; start < 3; start++) { /* the snapshot's older users must not get into the file */
+        sim_power_cut(sim, 1);
+        if (start == 2)
+            sim_disk_flip(sim, 1, path, 20);
+        sim_restart(sim, 1);
+        sim_run_us(sim, SECOND);
+        struct caller *bob = log_in(sim, 1);
+        const char *answer = caller_ask(bob, "ECHO allowed");
+        cr_assert_not_null(strstr(answer, start < 2 ? "NOPERM" : "allowed"), "start %d: %s", start, answer);
+        caller_close(bob);
+    }
+    restart_into_loading(sim); /* the snapshot has mended the file */
     caller_close(log_in(sim, 1));
     sim_free(sim);
 }

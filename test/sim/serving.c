@@ -316,6 +316,7 @@ void serving_begin(struct life *life)
     if (the_sim->guides_clients)
         guide_clients(node);
     configure(&settings, node);
+    settings.data_dir = node->data_dir;
     life->service = service_new(&settings);
     if (the_sim->work_max != 0)
         store_limit_work(model_of(life)->context, the_sim->work_max);

@@ -181,6 +181,14 @@ Test(acl, a_connected_client_needs_no_login_once_the_default_user_needs_none)
 
 /* ---- The start ---- */
 
+Test(acl, the_leaders_users_replace_those_of_the_file_even_if_their_version_is_lower)
+{
+    set_users("bob on nopass +@all\n");
+    desk_sessions()->users->is_from_file = true;
+    cr_assert(acl_take_answer(desk_sessions(), (struct text){(const uint8_t *)"U\0\0\0\0\0\0\0\0", 9}));
+    cr_assert_null(acl_find(desk_sessions(), text_from("bob")));
+}
+
 Test(acl, a_login_waits_until_a_node_that_starts_knows_its_users)
 {
     desk_status(2, false);
