@@ -328,7 +328,8 @@ Test(backup, holds_the_users_but_no_password_and_an_operator_gets_back_in)
           "sed 's/^{/{\"unlock_default_user\":true,/' node1.json >unlocked.json\n"
           "run() { setpriv --pdeathsig KILL mailraftd $1 >log & }\n"
           "run node1.json; until $cli DBSIZE | grep NOAUTH; do sleep 0.05; done; kill $!; wait $!\n"
-          "run unlocked.json; until $cli ACL USERS | grep saver; do sleep 0.05; done; grep 'has all rights' log\n"
+          "run unlocked.json; until $cli ACL USERS | grep saver; do sleep 0.05; done\n"
+          "until grep 'has all rights' log; do sleep 0.05; done\n"
           "until $cli ACL SETUSER default on | grep OK; do sleep 0.05; done; kill $!; wait $!\n"
           "run node1.json; until test \"$($cli DBSIZE)\" = 1; do sleep 0.05; done; kill $!; wait $!",
           port);
