@@ -105,10 +105,8 @@ bool filter_command(const struct plan *plan, struct portion *portion, int64_t da
             "Couldn't follow the source's %.*s in database %" PRId64 ", because it may use both chosen %s and others",
             (int)words[0].size, (const char *)words[0].bytes, database, databases == BOTH ? "databases" : "keys");
     if (!holding_is_possible(words, count))
-        return error_raise(err, &SERVER_ERROR,
-                           "Couldn't follow the source's RESTORE in database %" PRId64
-                           ", because the fields of its hash could expire too early in the target",
-                           database);
+        return portion_add_restore(portion, database, words, count, err) ||
+               error_prefix(err, "Couldn't follow the source's RESTORE in database %" PRId64, database);
     /* SWAPDB works in any database, but the selected one may not exist in the target. */
     portion_add(portion, text_is(words[0], "swapdb") ? 0 : database, words, count);
     return true;

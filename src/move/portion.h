@@ -24,6 +24,11 @@ size_t portion_simplify(struct text *words, size_t count);
 /* Adds a command, with its expiry held (holding.h). Changes the list of words, which must have room for two more. */
 void portion_add(struct portion *portion, int64_t database, struct text *words, size_t count);
 
+/* Adds a RESTORE of a hash with fields that expire: first the hash without their dates, and then each date, held. So
+ * the payload also suits every target. Raises an error if it cannot be read. words: as for portion_add(). */
+bool portion_add_restore(struct portion *portion, int64_t database, struct text *words, size_t count,
+                         struct mailraft_error *err);
+
 /* Adds commands that empty a set of databases, which is given as in struct plan. */
 void portion_add_flush(struct portion *portion, uint32_t databases);
 

@@ -412,11 +412,58 @@ def expiring_fields_are_followed():
         assert_fields_expire(node)
         move("--compare", origin.url, node.url)
         node("FLUSHALL")
+
+
+def switch_and_compare(origin, mover):
+    move("--switch", origin.url, node.url)
+    await_end(mover, 0)
+    move("--compare", origin.url, node.url)
+
+
+def await_followed(origin, mover):
+    origin("SET", "last", 1)
+    wait_for("the last write", lambda: mover.poll() is not None or node("EXISTS", "last"))
+    assert mover.poll() is None, mover.communicate()[0]
+
+
+def a_restore_of_expiring_fields_is_followed():
+    for kind in ("redis8", "valkey9"):
+        origin = start_server(kind)
+        fill_with_expiring_fields(origin)
+        payloads = {key: origin("DUMP", key) for key in ("small", "large")}
+        write(origin, "FLUSHALL", "HSET small old 1")
         mover = start_following(origin)
-        write(origin, "HSET plain a 1")
-        origin("RESTORE", "copy", 0, origin("DUMP", "plain"))
-        origin("RESTORE", "early", 0, origin("DUMP", "small"))
-        assert "could expire too early" in await_end(mover, 1) and not node("EXISTS", "early")
+        origin("RESTORE", "small", 0, payloads["small"], "REPLACE")
+        origin("RESTORE", "large", FAR_MS, payloads["large"], "ABSTTL")
+        origin("SELECT", 3)
+        origin("RESTORE", "other", 9000000, payloads["small"])
+        origin("SELECT", 0)
+        await_followed(origin, mover)
+        assert min(node("PEXPIRETIME", "large"), *node("HPEXPIRETIME", "small", "FIELDS", 2, 0, 4)) > 2 ** 45
+        switch_and_compare(origin, mover)
+        assert_fields_expire(node)
+        node("FLUSHALL")
+
+
+def long_commands_with_counted_words_are_followed():
+    names = [f"n{i}" for i in range(9000)]
+    pairs = [each for name in [*names[:4500], names[0]] for each in (name, draw.randrange(1000))]  # one name twice
+    for kind in ("redis8", "valkey9"):
+        origin = start_server(kind)
+        origin("HSET", "plain", *(each for name in names for each in (name, 1)))
+        mover = start_following(origin)
+        key = "nx" if kind == "redis8" else "new"  # Valkey takes such a key for an option when it passes HSETEX on
+        assert origin("HSETEX", key, "FNX", "PXAT", FAR_MS, "FIELDS", 4501, *pairs) == 1
+        assert origin("MSETEX", 4501, *pairs, "NX", "PXAT", FAR_MS) == 1
+        origin("HPEXPIREAT", "plain", FAR_MS, "FIELDS", 1, names[-1])
+        origin("HPEXPIREAT", "plain", FAR_MS + 60000, "NX", "FIELDS", 9000, *names)
+        origin("HPERSIST", "plain", "FIELDS", 8500, *names[:8500])
+        await_followed(origin, mover)
+        assert min(node("PEXPIRETIME", "n4499"), *node("HPEXPIRETIME", key, "FIELDS", 1, "n4499")) > 2 ** 45
+        switch_and_compare(origin, mover)
+        dates = [round(each, -4) for each in node("HPEXPIRETIME", "plain", "FIELDS", 9000, *names)]
+        assert dates == [0] * 8500 + [FAR_MS + 60000] * 499 + [FAR_MS], collections.Counter(dates)
+        assert node("HLEN", key) == 4500 and node("MGET", *names[:4500]) == origin("MGET", *names[:4500])
         node("FLUSHALL")
 
 
