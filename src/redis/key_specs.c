@@ -81,7 +81,7 @@ static bool find_keys(const struct key_spec *spec, size_t step, const struct tex
     if (spec->keyword != NULL)
         *first = *first > 0 ? find_behind(words, count, *first, spec->keyword) : find_sort_destination(words, count);
     if (*first == 0 || *first >= count)
-        return spec->last == 0; /* a single key may be optional */
+        return spec->last == 0 || spec->keyword == NULL; /* optional, like STORE's key or the sources of PFMERGE */
     int64_t wanted = spec->last + 1 + (spec->last < 0 ? (int64_t)(count - *first) : 0);
     if (spec->is_counted && !number_read(words[(*first)++], &wanted))
         return false;
