@@ -120,6 +120,18 @@ Test(moving, memory_usage_unblock_and_monitor_are_as_in_newer_servers)
     run_script("test/cluster/newer.py", "inspection_is_the_same", 1);
 }
 
+Test(moving, drawn_commands_are_measured_unblocked_and_monitored_as_in_newer_servers)
+{
+    need_servers();
+    run_script("test/cluster/newer.py", "drawn_inspection_is_the_same", 1);
+}
+
+Test(moving, drawn_rules_allow_and_refuse_what_they_do_in_newer_servers)
+{
+    need_servers();
+    run_script("test/cluster/newer.py", "rights_are_the_same", 1);
+}
+
 Test(moving, each_command_of_newer_servers_is_known_or_listed_in_the_manual)
 {
     need_servers();

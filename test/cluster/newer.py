@@ -1,4 +1,6 @@
 """newer.py TEST FOLDER NODE-PORT SPARE-PORT... - compares mailraft with Redis 8.8 and Valkey 9.1, for moving_test.c."""
+import collections
+import itertools
 import re
 import socket
 
@@ -14,16 +16,19 @@ class Raw:
         self("HELLO", protocol)
 
     def __call__(self, *words):
+        self.send(*words)
+        return self.read()
+
+    def send(self, *words):
         words = [each if isinstance(each, bytes) else str(each).encode() for each in words]
         self.socket.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(each), each) for each in words))
-        return self.read()
 
     def read(self):
         line = self.file.readline()
         kind, rest = line[:1].decode(), line[1:-2]
-        if kind == "$" and rest != b"-1":
+        if kind in ("$", "=") and rest != b"-1":
             return kind, self.file.read(int(rest) + 2)[:-2]
-        if kind in ("*", "~", "%"):
+        if kind in ("*", "~", "%", ">"):
             return kind, [self.read() for _ in range(int(rest) * (2 if kind == "%" else 1))]
         return kind, rest
 
@@ -148,6 +153,224 @@ def inspection_is_the_same():
         for kind, port in ports.items():
             for found, expected in zip(ours, inspect(port, protocol), strict=True):
                 assert found == expected, (kind, protocol, found, expected)
+
+
+# ---- Commands that are drawn from their documentation ----
+
+def plain(reply):
+    kind, contents = reply
+    if kind == "%":
+        return {name.decode(): plain(value) for (_, name), value in zip(contents[::2], contents[1::2])}
+    return [plain(each) for each in contents] if isinstance(contents, list) else contents.decode()
+
+
+def draw_argument(argument, times, draw_word):
+    """times: how often each repeatable argument of this command occurs, so that its counts are right."""
+    flags, kind = argument.get("flags", []), argument["type"]
+    if "optional" in flags and draw.random() < 0.6:
+        return []
+    words = []
+    for i in range(times if "multiple" in flags else 1):
+        words += [argument["token"]] if "token" in argument and (i == 0 or "multiple_token" in flags) else []
+        if kind in ("oneof", "block"):
+            for each in [draw.choice(argument["arguments"])] if kind == "oneof" else argument["arguments"]:
+                words += draw_argument(each, times, draw_word)
+        elif kind != "pure-token":
+            words.append(draw_word() if kind in ("key", "string", "pattern") else times)
+    return words
+
+
+class Trio:
+    """Has mailraft, Redis and Valkey, in this order, and the commands that all three know."""
+
+    def __init__(self):
+        self.ports = [NODE, start_server("redis8").port, start_server("valkey9").port]
+        self.compared, self.differences = collections.Counter(), []
+        valkey = Raw(self.ports[2], 3)
+        docs = plain(valkey("COMMAND", "DOCS"))
+        docs |= {name: each for top in docs.values() for name, each in top.get("subcommands", {}).items()}
+        known = set.intersection(*(commands_of(port) for port in self.ports))
+        known -= {name for name in known if "subcommands" in docs[name]}
+        self.arguments = {name: docs[name].get("arguments", []) for name in sorted(known)}
+        reads, writes, waits, admin, scripts = (
+            set(plain(valkey("ACL", "CAT", each))) for each in ("read", "write", "blocking", "admin", "scripting"))
+        self.names = list(self.arguments)
+        self.data_names = sorted((known & (reads | writes | {"publish", "spublish"})) - waits - admin - scripts - {"migrate"})
+
+    def connect(self, protocol):
+        return [Raw(port, protocol) for port in self.ports]
+
+    def draw(self, names, draw_word):
+        name, times = draw.choice(names), draw.choice([1, 1, 2])
+        return [draw.choice([str.upper, str.lower])(each) for each in name.split("|")] + [
+            word for each in self.arguments[name] for word in draw_argument(each, times, draw_word)]
+
+    def compare(self, topic, about, results):
+        """Only a result counts on which both newer servers agree."""
+        ours, of_redis, of_valkey = results
+        self.compared[topic] += of_redis == of_valkey
+        if of_redis == of_valkey != ours:
+            self.differences.append(f"{topic}: {about}: {ours} instead of {of_redis}")
+
+    def finish(self, **least):
+        assert not self.differences, "\n".join(self.differences[:20])
+        assert all(self.compared[topic] >= count for topic, count in least.items()), self.compared
+
+
+# ---- Users ----
+
+CATEGORIES = ("all read write keyspace string list set sortedset hash stream bitmap hyperloglog geo pubsub admin fast slow "
+              "blocking dangerous connection transaction scripting").split()
+PATTERNS = ["a", "a*", "b", "?b", "[bc]"]
+ODD_RULES = ["allkeys", "resetkeys", "allchannels", "resetchannels", "allcommands", "nocommands", "clearselectors", "what",
+             "+none", "-@none", "%X~a", "%~a", "#12", "<absent", "(on)", "+config|none", "+select|1", "-select|1", ""]
+# These commands are not tried. The first three keep the arity or the categories of Redis 7.0, WAITAOF has those of WAIT,
+# and SORT has its own rule for patterns (users.md).
+UNTRIED = {"command|getkeys", "command|getkeysandflags", "wait", "waitaof", "sort", "sort_ro"}
+IN_SCRIPT = "return redis.pcall(unpack(ARGV))"
+
+
+def draw_name():
+    return draw.choice(["a", "a", "ab", "b", "c", "a*"])
+
+
+def draw_rule(trio, may_nest=True):
+    if may_nest and draw.random() < 0.12:
+        return "(" + " ".join(draw_rule(trio, False) for _ in range(draw.randrange(1, 5))) + ")"
+    return draw.choice([
+        draw.choice("++-") + "@" + draw.choice(CATEGORIES), draw.choice(["+@all", "+@read", "+@write"]),
+        draw.choice("+-") + draw.choice(trio.names), draw.choice("+-") + draw.choice(trio.names).split("|")[0].upper(),
+        draw.choice(["~", "%R~", "%W~", "%rw~"]) + draw.choice(PATTERNS), draw.choice("~&") + draw.choice(PATTERNS),
+        draw.choice(["~*", "%R~*", "&*", *ODD_RULES])])
+
+
+def refusal(reply):
+    """Returns the text of an error about rights, or None for every other reply. In a script, mailraft adds the key or the
+    channel for its ACL LOG, and that name is taken out."""
+    kind, text = reply
+    if kind != "-" or not (text.startswith(b"NOPERM") or b"ACL" in text):
+        return None
+    return re.sub(rb"^(ERR ACL failure in script: No permissions to access a \w+) '.*'$", rb"\1", text)
+
+
+def tried(names):
+    return [name for name in names if name not in UNTRIED]
+
+
+def compare_dry_run(trio, admins, words, rules):
+    """With several selectors, each may refuse another key, and the answer may name any of them."""
+    replies = [admin("ACL", "DRYRUN", "bob", *words) for admin in admins]
+    if any(rule.startswith("(") for rule in rules):
+        replies = [(kind, re.sub(rb"'.*' (key|channel)$", rb"\1", text)) for kind, text in replies]
+    trio.compare("dryrun", (words, rules), replies)
+
+
+def use_rights(trio, protocol, rules):
+    users = trio.connect(protocol)
+    for user in users:
+        assert user("AUTH", "bob", "secret") == ("+", b"OK")
+    for _ in range(6):
+        words = trio.draw(tried(trio.data_names), draw_name)
+        words = draw.choice([words, words, ["EVAL", IN_SCRIPT, 0, *words]])
+        refusals = [refusal(user(*words)) for user in users]
+        trio.compare("refused" if refusals[1] else "allowed", (words, rules), refusals)
+    words = trio.draw(["subscribe", "psubscribe", "ssubscribe", "watch"], draw_name)
+    trio.compare("last", (words, rules), [refusal(user(*words)) for user in users])
+
+
+def rights_are_the_same():
+    trio = Trio()
+    for protocol in (2, 3):
+        admins = trio.connect(protocol)
+        for admin in admins:
+            admin("ACL", "SETUSER", "bob", "reset", "+@all", "~a")
+        for command in ("PFMERGE a", "PFMERGE b", "SUNSUBSCRIBE"):  # their lists of keys are empty
+            compare_dry_run(trio, admins, command.split(), [])
+        for _ in range(100):
+            rules = []
+            for i in range(4):
+                added = [draw_rule(trio) for _ in range(draw.randrange(1, 4))] if i > 0 else [
+                    "reset", "on", ">secret", *draw.choice([[], ["+@all"], ["+@all", "~a*"]])]
+                replies = [admin("ACL", "SETUSER", "bob", *added) for admin in admins]
+                trio.compare("rules", (added, rules), replies)
+                if len({kind for kind, _ in replies}) > 1:
+                    break  # the users differ now
+                rules += added if replies[0][0] == "+" else []
+            else:
+                for _ in range(30):
+                    compare_dry_run(trio, admins, trio.draw(tried(trio.names), draw_name), rules)
+                use_rights(trio, protocol, rules)
+    trio.finish(rules=600, dryrun=4000, refused=400, allowed=200, last=150)
+
+
+# ---- Drawn commands for MONITOR, MEMORY USAGE and CLIENT UNBLOCK ----
+
+NUMBERS = [0, 1, 5, -1, "", "x", "01", "+1", " 1", "1.0", 2 ** 63 - 1, 2 ** 63]
+WAITING = ["BLPOP l m 0", "BRPOP l 900", "BRPOPLPUSH l m 0", "BLMOVE l m RIGHT LEFT 900", "BLMPOP 0 2 l m LEFT COUNT 2",
+           "BZPOPMIN z 0", "BZPOPMAX z y 900.5", "BZMPOP 900 1 z MAX", "XREAD COUNT 1 BLOCK 900000 STREAMS s t $ $",
+           "XREADGROUP GROUP g c BLOCK 0 STREAMS s >", "WAIT 9 0", "WAIT 9 900000"]
+FILLING = ["FLUSHALL", "SET string v", "SET empty ", "RPUSH list a", "SADD set a", "HSET hash a b", "ZADD zset 1 a",
+           "XGROUP CREATE s g $ MKSTREAM", "SET expired v PXAT 1"]
+
+
+def draw_bytes():
+    return bytes(draw.choice([draw.randrange(256), draw.choice(b"\\\"' \r\n\t\a\b\0\x7f%a")]) for _ in range(draw.randrange(6)))
+
+
+def compare_monitors(trio, clients, protocol):
+    monitors = trio.connect(protocol)
+    for monitor in monitors:
+        monitor("MONITOR")
+    for i in range(200):
+        words = trio.draw(trio.data_names, draw_bytes) if i % 10 else ["SELECT", draw.randrange(16)]
+        shown = []
+        for client, monitor in zip(clients, monitors):
+            client(*words)
+            client("ECHO", "end")
+            lines = iter(lambda: re.sub(rb"^\d+\.\d{6} (\[\d+) 127\.0\.0\.1:\d+", rb"\1", monitor.read()[1]), None)
+            shown.append(list(itertools.takewhile(lambda line: not line.endswith(b'"ECHO" "end"'), lines)))
+        trio.compare("lines", words, shown)
+
+
+def compare_usages(trio, clients):
+    for _ in range(200):
+        words = [draw.choice(["string", "empty", "list", "set", "hash", "zset", "s", "expired", "absent", "SAMPLES"])]
+        for _ in range(draw.randrange(3)):
+            words += [draw.choice(["SAMPLES", "samples", "SAMPLES", "x"]), draw.choice(NUMBERS)][:draw.choice([1, 2, 2, 2, 2])]
+        replies = [client("MEMORY", "USAGE", *words) for client in clients]
+        trio.compare("usages", words, [(kind, int(text) > 0 if kind == ":" else text) for kind, text in replies])
+
+
+def unblock(client, blocked, command, wrong, reason):
+    """wrong: the arguments of a first attempt, which names no blocked client or is wrong. None stands for the right id."""
+    number = blocked("CLIENT", "ID")[1]
+    blocked.send(*command.split())
+    blocked.send("PING")
+    first = client("CLIENT", "UNBLOCK", *(number if each is None else each for each in wrong))
+    wait_for(command, lambda: client("CLIENT", "UNBLOCK", number, *reason) == (":", b"1"))
+    return first, blocked.read(), blocked.read(), client("CLIENT", "UNBLOCK", number, *reason)
+
+
+def compare_unblocking(trio, clients, protocol):
+    others = trio.connect(protocol)
+    for _ in range(40):
+        reason = draw.choice([[], ["TIMEOUT"], ["timeout"], ["ERROR"], ["eRRor"]])
+        wrong = draw.choice([[None, draw.choice(["", "x", "ERRORS"])],
+                             [draw.choice([each for each in NUMBERS if each not in (1, 5)]), *draw.choice([reason, ["x"]])]])
+        drawn = draw.choice(WAITING), wrong, reason
+        trio.compare("unblocked", drawn, [unblock(*pair, *drawn) for pair in zip(clients, others)])
+
+
+def drawn_inspection_is_the_same():
+    trio = Trio()
+    for protocol in (2, 3):
+        clients = trio.connect(protocol)
+        for client, command in itertools.product(clients, FILLING):
+            assert client(*command.split(" "))[0] != "-", command
+        compare_usages(trio, clients)
+        compare_unblocking(trio, clients, protocol)
+        compare_monitors(trio, clients, protocol)
+    trio.finish(usages=350, unblocked=60, lines=350)
 
 
 # ---- The list of commands ----
