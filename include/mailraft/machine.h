@@ -241,6 +241,10 @@ struct mailraft_machine {
     /* Announces the next entries for apply, at most MAILRAFT_PREFETCH_MAX. The machine may load the memory that they
      * need into the processor's cache. Must not change the state. May be NULL. */
     void (*prefetch)(void *context, const struct mailraft_entry *const *entries, size_t count);
+
+    /* Returns how much memory the state takes, as standing->memory_bytes would. Called after a snapshot was restored.
+     * May be NULL: then the size of the snapshot counts until the next entry is applied. */
+    size_t (*memory_bytes)(void *context);
 };
 
 #endif

@@ -647,6 +647,13 @@ static bool load_file(struct applier *applier, struct snapshot *wanted, struct m
     return good;
 }
 
+static size_t memory_after_load(const struct mailraft_machine *machine, const struct snapshot *snapshot)
+{
+    if (machine->size > offsetof(struct mailraft_machine, memory_bytes) && machine->memory_bytes != NULL)
+        return machine->memory_bytes(machine->context);
+    return snapshot->file_bytes; /* an estimate, until the next entry is applied */
+}
+
 static void load(struct applier *applier, struct snapshot *snapshot)
 {
     struct mailraft_error err;
@@ -667,7 +674,7 @@ static void load(struct applier *applier, struct snapshot *snapshot)
     applier->feature_level = configuration_level(snapshot->config);
     applier->noted_second = snapshot->time_us / 1000000;
     applier->digest = (struct digest){.index = 0};
-    applier->standing.memory_bytes = snapshot->file_bytes; /* an estimate, until the next entry is applied */
+    applier->standing.memory_bytes = memory_after_load(applier->machine, snapshot);
     applier->loads++;
     if (applier->watcher != NULL)
         send_news(applier);

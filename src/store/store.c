@@ -616,6 +616,12 @@ static bool restore(void *context, const void *bytes, size_t size, bool first, b
     return databases != NULL;
 }
 
+static size_t measure_memory(void *context)
+{
+    const struct store *store = context;
+    return databases_bytes(store->databases);
+}
+
 /* ---- The whole ---- */
 
 struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest)
@@ -690,5 +696,6 @@ struct mailraft_machine store_machine(struct store *store)
                                      .trial_begin = begin_trial,
                                      .trial_run = try_command,
                                      .trial_end = end_trial,
-                                     .prefetch = prefetch};
+                                     .prefetch = prefetch,
+                                     .memory_bytes = measure_memory};
 }

@@ -100,6 +100,23 @@ __attribute__((format(printf, 2, 3))) static void shell(const struct cluster *cl
 
 /* ---- Pages ---- */
 
+Test(http, the_memory_is_exact_before_any_entry_follows_a_snapshot)
+{
+    struct cluster *cluster = new_nodes(3, STEADY);
+    int leader = start_nodes(cluster);
+    assert_answer_of(cluster, leader, "OK", "SAVE");
+    const char *field = strstr(serving_ask_node(cluster, leader, "INFO memory"), "used_memory:");
+    char line[64];
+    snprintf(line, sizeof line, "\nmailraft_memory_used_bytes %ld\n", strtol(strchr(field, ':') + 1, NULL, 10));
+    for (int id = 1; id <= 3; id++)
+        cluster_kill(cluster, id);
+    cluster_start_node(cluster, leader, NULL);
+    for (int life = 1; life <= 2; life++)
+        cluster_expect(cluster, leader, "Clients connect to");
+    await_page(cluster, leader, "/metrics", 200, line);
+    cluster_free(cluster);
+}
+
 Test(http, pages_tell_leader_follower_and_a_lost_majority_apart)
 {
     struct cluster *cluster = new_nodes(3, STEADY);
