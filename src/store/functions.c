@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/clock.h"
 #include "base/tag.h"
 #include "rdb/rdb_reader.h"
 #include "rdb/rdb_writer.h"
@@ -379,26 +380,68 @@ void store_function_dump(struct store_call *call)
     collection_clear(&libraries);
 }
 
-static void put_count(struct store_call *call, const char *field, const char *name)
+/* ---- FUNCTION STATS ---- */
+
+static size_t count_of(const struct store_call *call, const char *name)
 {
     struct collection hash = open_hash(call, name);
-    reply_put_text(call->out, field);
-    reply_put_integer(call->out, (int64_t)collection_count(&hash));
+    size_t count = collection_count(&hash);
     collection_clear(&hash);
+    return count;
 }
 
-/* No function runs now, because this command has waited for its end. */
+static void put_running(const struct running_function *running, bool resp3, struct mailraft_buffer *out)
+{
+    const struct store_call *call = running->call;
+    reply_put_map(out, 3, resp3);
+    reply_put_text(out, "name");
+    reply_put_bulk(out, running->name.bytes, running->name.size);
+    reply_put_text(out, "command");
+    reply_put_array(out, 1 + call->count);
+    reply_put_text(out, call->name);
+    for (size_t i = 0; i < call->count; i++)
+        reply_put_bulk(out, call->arguments[i].bytes, call->arguments[i].size);
+    reply_put_text(out, "duration_ms");
+    reply_put_integer(out, (clock_now_us() - running->began_us) / 1000);
+}
+
+static void put_stats(const struct running_function *running, bool resp3, struct mailraft_buffer *out)
+{
+    reply_put_map(out, 2, resp3);
+    reply_put_text(out, "running_script");
+    if (running->call != NULL)
+        put_running(running, resp3, out);
+    else
+        reply_put_null(out, resp3);
+    reply_put_text(out, "engines");
+    reply_put_map(out, 1, resp3);
+    reply_put_text(out, "LUA");
+    reply_put_map(out, 2, resp3);
+    reply_put_text(out, "libraries_count");
+    reply_put_integer(out, (int64_t)running->library_count);
+    reply_put_text(out, "functions_count");
+    reply_put_integer(out, (int64_t)running->function_count);
+}
+
+bool functions_put_running(struct running_function *running, bool resp3, struct mailraft_buffer *out)
+{
+    mutex_lock(&running->mutex);
+    bool runs = running->call != NULL;
+    if (runs)
+        put_stats(running, resp3, out);
+    mutex_unlock(&running->mutex);
+    return runs;
+}
+
+/* No function runs now, because this command is in a trial itself. */
 void store_function_stats(struct store_call *call)
 {
-    reply_put_map(call->out, 2, call->resp3);
-    put_field(call, "running_script", (struct text){NULL, 0});
-    reply_put_text(call->out, "engines");
-    reply_put_map(call->out, 1, call->resp3);
-    reply_put_text(call->out, "LUA");
-    reply_put_map(call->out, 2, call->resp3);
-    put_count(call, "libraries_count", LIBRARIES);
-    put_count(call, "functions_count", FUNCTIONS);
+    const struct running_function none = {.library_count = count_of(call, LIBRARIES),
+                                          .function_count = count_of(call, FUNCTIONS)};
+    put_stats(&none, call->resp3, call->out);
 }
+
+/* ---- RDB files ---- */
 
 bool functions_show(struct databases *databases, const struct key *key, const struct rdb_sink *sink,
                     struct mailraft_error *err)
@@ -415,6 +458,26 @@ bool functions_show(struct databases *databases, const struct key *key, const st
 
 /* ---- FCALL ---- */
 
+static void note_beginning(const struct store_call *call, struct text name, size_t library_count, size_t function_count)
+{
+    struct running_function *running = call->figures->running;
+    int64_t now_us = clock_now_us();
+    mutex_lock(&running->mutex);
+    running->call = call;
+    running->name = name;
+    running->began_us = now_us;
+    running->library_count = library_count;
+    running->function_count = function_count;
+    mutex_unlock(&running->mutex);
+}
+
+static void note_end(struct running_function *running)
+{
+    mutex_lock(&running->mutex);
+    running->call = NULL;
+    mutex_unlock(&running->mutex);
+}
+
 void store_fcall(struct store_call *call)
 {
     struct collection functions = open_hash(call, FUNCTIONS), libraries = open_hash(call, LIBRARIES);
@@ -430,7 +493,9 @@ void store_fcall(struct store_call *call)
                                 .flags = function.facts.flags | SCRIPT_HAS_HEADER,
                                 .function = text_in(&field)};
         memcpy(script.sha, function.sha, SHA_DIGITS);
+        note_beginning(call, function.facts.name, collection_count(&libraries), collection_count(&functions));
         scripts_call(call->scripts, &script, call->op == STORE_FCALL_RO, call);
+        note_end(call->figures->running);
     }
     buffer_fini(&field);
     collection_clear(&functions);

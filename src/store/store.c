@@ -14,6 +14,7 @@
 #include "data/snapshot_codec.h"
 #include "store/channels.h"
 #include "store/feature.h"
+#include "store/functions.h"
 #include "store/operations.h"
 #include "store/request.h"
 #include "store/scripts.h"
@@ -38,6 +39,7 @@ struct store {
     atomic_bool reports_changes; /* any thread may write it ... */
     atomic_bool counts_logged;   /* ... and this: store_count_logged_reads() */
     struct store_figures figures;
+    struct running_function running;
     struct users_copy users;
 
     /* Only the machine's thread uses what follows, or a query on another thread while that one waits. */
@@ -107,6 +109,9 @@ static bool prepare(void *context, const struct mailraft_proposal *proposal, str
         scripts_kill(store->scripts, command); /* here, because the machine's thread is busy with the script */
         return false;
     }
+    if (contents.script == STORE_FUNCTION_STATS && (contents.flags & STORE_TRANSACTION) == 0 &&
+        functions_put_running(store->figures.running, (contents.flags & STORE_RESP3) != 0, command))
+        return false;
     if (!check_room(proposal, &contents, command))
         return false;
     struct store_settled settled = settle(store, proposal);
@@ -632,6 +637,8 @@ struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest)
     store->work_max = WORK_MAX;
     store->feature_highest = feature_highest;
     atomic_init(&store->has_secret, false);
+    mutex_init(&store->running.mutex);
+    store->figures.running = &store->running;
     users_copy_init(&store->users);
     replace_databases(store, databases_new());
     return store;
@@ -678,6 +685,7 @@ void store_free(struct store *store)
     buffer_fini(&store->scratch);
     load_abandon(store->load);
     users_copy_fini(&store->users);
+    mutex_fini(&store->running.mutex);
     memory_free(store);
 }
 

@@ -21,8 +21,8 @@
  * Leases:    the store knows the waiters and subscribers of a node for STORE_LEASE_MS after its last renewal. From
  *            FEATURE_ANSWERS on, a long pause in the log hardly counts, because no node could renew anything then.
  * Scripts:   a request with a script is not logged. The leader runs it in a trial, and logs what it did (trial.h).
- * Threads:   as machine.h says. `prepare` runs beside the other functions, and shares two atomic variables with
- *            them. */
+ * Threads:   as machine.h says. `prepare` runs beside the other functions, and shares with them two atomic
+ *            variables and the function that runs. */
 #ifndef STORE_STORE_H
 #define STORE_STORE_H
 
@@ -100,12 +100,13 @@ void store_report_changes(struct store *store, bool wanted);
 
 /* The figures that this node's store has gathered since its start. Any thread may read them. */
 struct store_figures {
-    _Atomic uint64_t hits, misses; /* keys that the reads of clients have looked up */
-    _Atomic uint64_t expired;      /* keys that were removed because their time had come */
-    _Atomic uint64_t bytes;        /* the present memory of all data ... */
-    _Atomic uint64_t key_bytes;    /* ... and of the keys of clients */
-    _Atomic uint64_t peak_bytes;   /* the most memory that all data have taken */
-    _Atomic uint64_t lua_bytes;    /* the memory of Lua after the last trial */
+    _Atomic uint64_t hits, misses;    /* keys that the reads of clients have looked up */
+    _Atomic uint64_t expired;         /* keys that were removed because their time had come */
+    _Atomic uint64_t bytes;           /* the present memory of all data ... */
+    _Atomic uint64_t key_bytes;       /* ... and of the keys of clients */
+    _Atomic uint64_t peak_bytes;      /* the most memory that all data have taken */
+    _Atomic uint64_t lua_bytes;       /* the memory of Lua after the last trial */
+    struct running_function *running; /* functions.h */
 };
 
 const struct store_figures *store_figures(const struct store *store);

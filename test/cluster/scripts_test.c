@@ -123,12 +123,23 @@ Test(scripts, functions_survive_a_restart_of_all_and_can_be_killed)
     int leader = cluster_settle(cluster), follower = leader % 3 + 1;
     redisContext *client = serving_connect(cluster, follower);
     assert_answer(client, "2", "FCALL count 0");
-    redisAppendCommand(client, "FCALL endless 0");
+    redisAppendCommand(client, "FCALL ENDLESS 1 k v");
     serving_flush(client);
     cluster_expect(cluster, leader, "text=\"I loop\"");
+    const char *running = "[\"running_script\", [\"name\", \"endless\", \"command\", [\"fcall\", \"ENDLESS\", \"1\", "
+                          "\"k\", \"v\"], \"duration_ms\", ";
+    const char *engines = "\"engines\", [\"LUA\", [\"libraries_count\", 1, \"functions_count\", 2]]]";
+    for (long duration_ms = 0; duration_ms < 2;) {
+        const char *stats = serving_ask_node(cluster, follower % 3 + 1, "FUNCTION STATS");
+        cr_assert(strncmp(stats, running, strlen(running)) == 0 && strstr(stats, engines) != NULL, "%s", stats);
+        duration_ms = strtol(stats + strlen(running), NULL, 10);
+        cr_assert_lt(duration_ms, 60000);
+    }
     assert_answer_of(cluster, follower % 3 + 1, "OK", "FUNCTION KILL");
     cr_assert_not_null(strstr(serving_take(client), "-ERR Script killed by user"));
     assert_answer(client, "0", "EXISTS trace");
+    const char *stats = serving_ask(client, "FUNCTION STATS");
+    cr_assert(strstr(stats, "[\"running_script\", nil, ") == stats && strstr(stats, engines) != NULL, "%s", stats);
     redisFree(client);
     cluster_free(cluster);
 }
