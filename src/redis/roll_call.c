@@ -10,12 +10,21 @@
 
 struct roll_call {
     LIST_ENTRY(roll_call) in_all;
+    struct session *session;
     struct exchange *exchange;
     uint64_t round;               /* the answers repeat it */
     raft_id missing[MEMBERS_MAX]; /* the members that have not answered */
     int missing_count;
     struct mailraft_buffer lines;
+    size_t counted; /* their share of session->counted and sessions->counted */
 };
+
+static void recount(struct roll_call *call, size_t bytes)
+{
+    call->session->counted += bytes - call->counted;
+    call->session->sessions->counted += bytes - call->counted;
+    call->counted = bytes;
+}
 
 static void send_alone(struct sessions *sessions, struct letter *letter)
 {
@@ -34,6 +43,7 @@ static void put_lines(struct session *session, void *context, const uint8_t *byt
 static void drop(void *context)
 {
     struct roll_call *call = context;
+    recount(call, 0);
     LIST_REMOVE(call, in_all);
     buffer_fini(&call->lines);
     memory_free(call);
@@ -45,7 +55,9 @@ void roll_call_begin(struct session *session)
     const struct members *members = &sessions->settings.members;
     struct roll_call *call = memory_new(sizeof *call);
     LIST_INSERT_HEAD(&sessions->roll_calls, call, in_all);
+    call->session = session;
     client_put_all(&call->lines, sessions);
+    recount(call, call->lines.size);
     for (int i = 0; i < members->count; i++)
         if (members->list[i].id != sessions->settings.id)
             call->missing[call->missing_count++] = members->list[i].id;
@@ -84,6 +96,7 @@ static void take_answer(struct roll_call *call, const struct letter *letter)
             continue;
         if (letter->message.about_clients)
             mailraft_buffer_put(&call->lines, letter->large.bytes, letter->large.size);
+        recount(call, call->lines.size);
         call->missing[i] = call->missing[--call->missing_count];
         if (call->missing_count == 0)
             queue_finish(call->exchange, NULL, 0);

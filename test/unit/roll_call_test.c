@@ -48,3 +48,16 @@ Test(roll_call, a_client_may_leave_while_it_waits)
     client_close(client);
     cr_assert(LIST_EMPTY(&desk_sessions()->roll_calls));
 }
+
+Test(roll_call, the_lines_that_wait_count_as_the_clients_memory)
+{
+    const struct sessions *sessions = desk_sessions();
+    const struct session *session = TAILQ_FIRST(&sessions->all);
+    client_says(client, "CLIENT LIST\r\n");
+    size_t before = session->counted;
+    answer(2, 1, true, "second\n");
+    cr_assert_eq(session->counted, before + strlen("second\n"));
+    cr_assert_eq(sessions->counted, session->counted);
+    answer(3, 1, true, "third\n");
+    cr_assert(session->counted == 0 && sessions->counted == 0);
+}
