@@ -49,7 +49,8 @@ struct keyspace {
     void *dues;                  /* when they expire (dues.h) */
     void *field_dues;            /* when the first field of each hash expires */
     size_t count, expiring, bytes;
-    uint64_t digest; /* of the keys (fingerprint.h) */
+    uint64_t expiry_sums[2]; /* of the upper and the lower 32 bits of all expiry times; one sum would overflow */
+    uint64_t digest;         /* of the keys (fingerprint.h) */
 };
 
 /* How far the walk is: it has visited all databases before this one, and here all hashes below this one. */
@@ -153,6 +154,8 @@ static void link_due(struct keyspace *keyspace, uint64_t hash, const struct key 
         return;
     dues_add(&keyspace->dues, expiry_ms, hash);
     keyspace->expiring++;
+    keyspace->expiry_sums[0] += (uint64_t)expiry_ms >> 32;
+    keyspace->expiry_sums[1] += (uint32_t)expiry_ms;
     if (expiry_ms < *soonest_ms)
         *soonest_ms = expiry_ms;
 }
@@ -172,6 +175,8 @@ static void unlink_due(struct keyspace *keyspace, uint64_t hash, const struct ke
     if (!key_expires(key))
         return;
     keyspace->expiring--;
+    keyspace->expiry_sums[0] -= (uint64_t)key_expiry_ms(key) >> 32;
+    keyspace->expiry_sums[1] -= (uint32_t)key_expiry_ms(key);
     if (!has_due_twin(keyspace, hash, key))
         dues_remove(&keyspace->dues, key_expiry_ms(key), hash);
 }
@@ -383,6 +388,11 @@ size_t databases_bytes(const struct databases *databases)
     return bytes;
 }
 
+size_t databases_empty_bytes(void)
+{
+    return EMPTY_BYTES;
+}
+
 size_t databases_hidden_bytes(const struct databases *databases)
 {
     size_t bytes = EMPTY_BYTES;
@@ -522,6 +532,15 @@ size_t keyspace_count(const struct keyspace *keyspace)
 size_t keyspace_expiring(const struct keyspace *keyspace)
 {
     return keyspace->expiring;
+}
+
+uint64_t keyspace_mean_ttl_ms(const struct keyspace *keyspace, int64_t now_ms)
+{
+    uint64_t count = keyspace->expiring, upper = keyspace->expiry_sums[0], lower = keyspace->expiry_sums[1];
+    if (count == 0)
+        return 0;
+    uint64_t mean_ms = (upper / count << 32) + lower / count + ((upper % count << 32) + lower % count) / count;
+    return mean_ms > (uint64_t)now_ms ? mean_ms - (uint64_t)now_ms : 0;
 }
 
 size_t keyspace_bytes(const struct keyspace *keyspace)

@@ -78,6 +78,7 @@ const uint8_t *databases_secret(const struct databases *databases); /* NULL: not
 /* Returns the memory of all keys and tables. The removals do not count, because they never shrink: if the limit is
  * small, they would take the place of the data for good. */
 size_t databases_bytes(const struct databases *databases);
+size_t databases_empty_bytes(void);                               /* its value without any key */
 size_t databases_hidden_bytes(const struct databases *databases); /* its part that is not the users' keys */
 size_t databases_waste(const struct databases *databases);        /* memory of what is gone, but not freed yet */
 size_t databases_tree_bytes(const struct databases *databases);   /* memory of all trees, even of old copies */
@@ -150,6 +151,9 @@ size_t keyspace_count(const struct keyspace *keyspace);                      /* 
 size_t keyspace_expiring(const struct keyspace *keyspace);                   /* how many of them have an expiry */
 size_t keyspace_bytes(const struct keyspace *keyspace);                      /* memory of its keys */
 size_t keyspace_bytes_of(size_t name_size, size_t value_size, bool expires); /* memory that one more key would take */
+
+/* Returns the mean time that the keys with an expiry have left, or 0. now_ms: the cluster's time. */
+uint64_t keyspace_mean_ttl_ms(const struct keyspace *keyspace, int64_t now_ms);
 
 /* ---- Looking ---- */
 

@@ -116,13 +116,26 @@ bool connection_admit(struct connection *connection, size_t size);
  * session has to close the connection. */
 bool connection_push(struct connection *connection, struct mailraft_buffer *message);
 
+#define PEAK_SECONDS 8
+
+/* The largest buffer that any client had in a second. */
+struct buffer_peak {
+    int64_t second; /* of the clock */
+    size_t bytes;
+};
+
 struct connection_totals {  /* since the start */
     uint64_t refused;       /* clients, because of connections_max */
     uint64_t reads, writes; /* how often the thread has turned to a socket for that */
+
+    /* A buffer is noted when it ends or changes its size, at the place that the second chooses. Requests that are used
+     * at once, and answers that the socket takes at once, are not noted. */
+    struct buffer_peak inputs[PEAK_SECONDS], outputs[PEAK_SECONDS];
 };
 
 struct connection_load {
     size_t room;                            /* how much more output would make the connection full */
+    size_t input_bytes;                     /* of the buffer for this client's unused requests */
     size_t output_bytes;                    /* that wait for this client */
     size_t total_bytes;                     /* of the input and output of all clients */
     const struct connection_totals *totals; /* NULL: not counted */

@@ -57,6 +57,9 @@ void connection_mark_changed(struct connection *connection);
 /* Makes connections_resume() look at the connection, in this round or, without waiting for events, in the next. */
 void connection_mark_resumed(struct connection *connection);
 
+/* Notes the size of a buffer in totals.inputs or totals.outputs. */
+void connection_note_peak(const struct connection *connection, struct buffer_peak peaks[PEAK_SECONDS], size_t bytes);
+
 void connection_set_midway(struct connection *connection, bool is_midway);
 
 /* Gives up a connection that has failed. */

@@ -100,9 +100,19 @@ static void stop_waiting(struct connection *connection)
     if (connection->leaving) {
         TAILQ_REMOVE(&connection->set->leaving, connection, in_waiting);
         connection->set->leaving_count--;
-    } else if (connection->blocked)
+    } else if (connection->blocked) {
         TAILQ_REMOVE(&connection->set->blocked, connection, in_waiting);
+        connection_note_peak(connection, connection->set->totals.outputs, connection->output.bytes);
+    }
     connection->blocked = false;
+}
+
+void connection_note_peak(const struct connection *connection, struct buffer_peak peaks[PEAK_SECONDS], size_t bytes)
+{
+    int64_t second = connection->set->now_us / 1000000;
+    struct buffer_peak *peak = &peaks[second % PEAK_SECONDS];
+    if (peak->second != second || peak->bytes < bytes)
+        *peak = (struct buffer_peak){second, bytes};
 }
 
 static void set_stranger(struct connection *connection, bool is_stranger)

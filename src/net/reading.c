@@ -43,6 +43,7 @@ static void resize_input(struct connection *connection, size_t room)
 {
     struct connections *set = connection->set;
     bool was_full = is_input_full(set);
+    connection_note_peak(connection, set->totals.inputs, connection->input_room);
     if (room > 0)
         connection->input = memory_resize(connection->input, room);
     else {

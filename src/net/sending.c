@@ -44,6 +44,7 @@ static void uncount_output(struct connection *connection, size_t bytes)
 void sending_drop(struct connection *connection)
 {
     set_put_off(connection, 0);
+    connection_note_peak(connection, connection->set->totals.outputs, connection->output.bytes);
     uncount_output(connection, connection->output.bytes);
     output_clear(&connection->output);
 }
@@ -173,6 +174,7 @@ struct connection_load connection_load(const struct connection *connection)
 {
     size_t full = full_bytes(connection->set), waiting = connection->output.bytes;
     return (struct connection_load){.room = waiting < full ? full - waiting : 0,
+                                    .input_bytes = connection->input_room,
                                     .output_bytes = waiting,
                                     .total_bytes = connection->set->input_bytes + connection->set->output_bytes,
                                     .totals = &connection->set->totals};

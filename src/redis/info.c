@@ -24,7 +24,7 @@ struct info_report {
     const struct sessions *sessions;
     const struct session *session; /* that asks */
     struct {
-        uint64_t keys, expiring_keys; /* 0 if they are not known */
+        uint64_t keys, expiring_keys, mean_ttl_ms; /* 0 if they are not known */
     } databases[DATABASE_COUNT];
     bool knows_scripts;
     uint64_t scripts, script_bytes;
@@ -97,6 +97,9 @@ static void put_clients(struct info_report *report)
     put(report, "connected_clients:%zu", report->sessions->count);
     put(report, "cluster_connections:0");
     put(report, "maxclients:%zu", report->sessions->settings.connections_max);
+    const struct largest_buffers largest = statistics_largest_buffers(report->session);
+    put(report, "client_recent_max_input_buffer:%zu", largest.input_bytes);
+    put(report, "client_recent_max_output_buffer:%zu", largest.output_bytes);
     put(report, "blocked_clients:%zu", blocked);
     put(report, "tracking_clients:%zu", tracking_count(report->sessions).clients);
     put(report, "pubsub_clients:%zu", subscribers);
@@ -111,8 +114,7 @@ struct memory_figures {
     uint64_t resident; /* 0: not known */
 };
 
-/* Prefers the store's figures, because the status has only an estimate between a snapshot's load and the next command.
- * They may change while they are read, so they are fitted to each other. */
+/* The store's figures may change while they are read, so they are fitted to each other. */
 static struct memory_figures memory_of(const struct session *session)
 {
     const struct sessions *sessions = session->sessions;
@@ -143,6 +145,7 @@ static void put_memory(struct info_report *report)
     put(report, "used_memory_peak:%" PRIu64, memory.peak);
     put(report, "used_memory_peak_human:%s", human(memory.peak, text));
     put(report, "used_memory_overhead:%" PRIu64, memory.used - memory.keys);
+    put(report, "used_memory_startup:%zu", databases_empty_bytes());
     put(report, "used_memory_dataset:%" PRIu64, memory.keys);
     if (report->sessions->settings.store != NULL)
         put(report, "used_memory_lua:%" PRIu64, store_figures(report->sessions->settings.store)->lua_bytes);
@@ -154,6 +157,7 @@ static void put_memory(struct info_report *report)
     put(report, "maxmemory:%zu", max);
     put(report, "maxmemory_human:%s", human(max, text));
     put(report, "maxmemory_policy:noeviction");
+    put(report, "mem_not_counted_for_evict:0"); /* all of used_memory counts against the limit */
     put(report, "mem_clients_normal:%" PRIu64, memory.clients);
 }
 
@@ -204,6 +208,7 @@ static void put_stats(struct info_report *report)
     put(report, "pubsub_channels:%zu", subscriptions_topic_count(report->sessions, SUBSCRIPTION_CHANNEL));
     put(report, "pubsub_patterns:%zu", subscriptions_topic_count(report->sessions, SUBSCRIPTION_PATTERN));
     put(report, "pubsubshard_channels:%zu", subscriptions_topic_count(report->sessions, SUBSCRIPTION_SHARD));
+    put(report, "tracking_total_keys:%zu", tracking_count(report->sessions).names);
     put(report, "tracking_total_items:%zu", tracking_count(report->sessions).keys);
     put(report, "tracking_total_prefixes:%zu", tracking_count(report->sessions).prefixes);
     put(report, "total_reads_processed:%" PRIu64, outer.reads);
@@ -323,8 +328,8 @@ static void put_keyspace(struct info_report *report)
 {
     for (int i = 0; i < DATABASE_COUNT; i++)
         if (report->databases[i].keys > 0)
-            put(report, "db%d:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=0", i, report->databases[i].keys,
-                report->databases[i].expiring_keys);
+            put(report, "db%d:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=%" PRIu64, i, report->databases[i].keys,
+                report->databases[i].expiring_keys, report->databases[i].mean_ttl_ms);
 }
 
 /* address: NULL or port 0: none, which gives an empty text. */
@@ -427,8 +432,9 @@ static bool needs_store(const struct wanted_sections *wanted)
 /* Takes the store's answer to STORE_STATE. */
 static void take_state(struct info_report *report, const uint8_t *bytes, size_t size)
 {
-    const size_t scripts_at = 8 + DATABASE_COUNT * 16;
-    report->knows_scripts = size == scripts_at + 16; /* a leader of version 0.1 ends its answer before them */
+    const size_t scripts_at = 8 + DATABASE_COUNT * 16, ttls_at = scripts_at + 16;
+    bool knows_ttls = size == ttls_at + 8 * DATABASE_COUNT; /* older leaders end their answers earlier */
+    report->knows_scripts = knows_ttls || size == ttls_at;
     if (size != scripts_at && !report->knows_scripts)
         return; /* there is no answer, or it is an error */
     if (report->knows_scripts) {
@@ -438,6 +444,7 @@ static void take_state(struct info_report *report, const uint8_t *bytes, size_t 
     for (size_t i = 0; i < DATABASE_COUNT; i++) {
         report->databases[i].keys = bytes_get_u64(bytes + 8 + 16 * i);
         report->databases[i].expiring_keys = bytes_get_u64(bytes + 16 + 16 * i);
+        report->databases[i].mean_ttl_ms = knows_ttls ? bytes_get_u64(bytes + ttls_at + 8 * i) : 0;
     }
 }
 
@@ -465,8 +472,8 @@ static void ask_keys(struct session *session, void *context, const uint8_t *byte
     const struct wanted_sections *wanted = context;
     struct exchange *exchange = session->current;
     if (needs_store(context) && queue_may_ask(session)) {
-        session_try_store(session, STORE_STATE, (struct text[]){text_from("scripts")}, 1, wanted->finish, memory_free,
-                          context);
+        session_try_store(session, STORE_STATE, (struct text[]){text_from("scripts"), text_from("ttls")}, 2,
+                          wanted->finish, memory_free, context);
     } else if (needs_store(context) && exchange != STAILQ_FIRST(&session->queue)) {
         exchange->then = (struct continuation){.finish = ask_keys, .drop = memory_free, .context = context};
         queue_await(exchange, NEEDS_TURN); /* earlier requests of the client are not sent yet */

@@ -104,7 +104,7 @@ struct outer_counts statistics_outer(const struct session *session)
     const struct store *store = sessions->settings.store;
     const struct store_figures *figures = store != NULL ? store_figures(store) : &NONE;
     const struct connection_totals *counted = sessions->connection.load(session->connection).totals;
-    const struct connection_totals totals = counted != NULL ? *counted : (struct connection_totals){0, 0, 0};
+    const struct connection_totals totals = counted != NULL ? *counted : (struct connection_totals){.refused = 0};
     const struct outer_counts *base = &sessions->statistics->at_reset;
     return (struct outer_counts){.hits = figures->hits - base->hits,
                                  .misses = figures->misses - base->misses,
@@ -113,6 +113,32 @@ struct outer_counts statistics_outer(const struct session *session)
                                  .refused = totals.refused - base->refused,
                                  .reads = totals.reads - base->reads,
                                  .writes = totals.writes - base->writes};
+}
+
+static size_t larger(size_t one, size_t other)
+{
+    return one > other ? one : other;
+}
+
+struct largest_buffers statistics_largest_buffers(const struct session *session)
+{
+    const struct sessions *sessions = session->sessions;
+    const struct connection_totals *totals = sessions->connection.load(session->connection).totals;
+    int64_t oldest = clock_now_us() / 1000000 - PEAK_SECONDS + 1;
+    struct largest_buffers largest = {0, 0};
+    for (int i = 0; totals != NULL && i < PEAK_SECONDS; i++) {
+        if (totals->inputs[i].second >= oldest)
+            largest.input_bytes = larger(largest.input_bytes, totals->inputs[i].bytes);
+        if (totals->outputs[i].second >= oldest)
+            largest.output_bytes = larger(largest.output_bytes, totals->outputs[i].bytes);
+    }
+    const struct session *each;
+    TAILQ_FOREACH (each, &sessions->all, in_all) {
+        struct connection_load load = sessions->connection.load(each->connection);
+        largest.input_bytes = larger(largest.input_bytes, load.input_bytes);
+        largest.output_bytes = larger(largest.output_bytes, load.output_bytes);
+    }
+    return largest;
 }
 
 void statistics_reset(const struct session *session)

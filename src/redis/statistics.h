@@ -49,8 +49,13 @@ void statistics_count_answer(struct sessions *sessions, const struct mailraft_bu
 
 uint64_t statistics_rate(const struct sessions *sessions); /* the requests of the last whole second */
 
-/* The next two take any session, because they need a connection to ask. */
+struct largest_buffers {
+    size_t input_bytes, output_bytes; /* of any one client, now or in the last PEAK_SECONDS */
+};
+
+/* The next three take any session, because they need a connection to ask. */
 struct outer_counts statistics_outer(const struct session *session); /* since the last reset */
+struct largest_buffers statistics_largest_buffers(const struct session *session);
 void statistics_reset(const struct session *session);
 
 #endif

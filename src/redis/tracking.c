@@ -23,6 +23,7 @@ struct tracking {
     struct tree prefixes; /* of the trackers with is_broadcast */
     struct tree numbers;  /* order: the number of a tracker; value: its address */
     struct forest forest;
+    size_t name_count; /* of the different names in `keys` */
     LIST_HEAD(, tracker) all, due;
     uint64_t last_number, random;
     struct mailraft_buffer pair, message;
@@ -64,6 +65,25 @@ static bool has_name(const struct tree *table, size_t rank, struct text name)
     return rank < table->tally.count && text_equals(name_of(tree_at(table, rank)), name);
 }
 
+/* Returns whether another tracker has the same key as the pair at this rank. */
+static bool is_shared(const struct tree *keys, size_t rank)
+{
+    struct text name = name_of(tree_at(keys, rank));
+    return (rank > 0 && has_name(keys, rank - 1, name)) || has_name(keys, rank + 1, name);
+}
+
+static void remove_pair(struct tracking *tracking, size_t rank)
+{
+    tracking->name_count -= !is_shared(&tracking->keys, rank);
+    tree_splice(&tracking->forest, &tracking->keys, rank, 1, NULL);
+}
+
+static void drop_pairs(struct tracking *tracking)
+{
+    tree_drop(&tracking->forest, &tracking->keys);
+    tracking->name_count = 0;
+}
+
 static void take_new_number(struct tracking *tracking, struct tracker *tracker)
 {
     tree_remove(&tracking->forest, &tracking->numbers, tracker->number, text_from(""));
@@ -75,7 +95,7 @@ struct tracking_counts tracking_count(const struct sessions *sessions)
 {
     const struct tracking *tracking = sessions->tracking;
     return (struct tracking_counts){tracking->numbers.tally.count, tracking->keys.tally.count,
-                                    tracking->prefixes.tally.count};
+                                    tracking->prefixes.tally.count, tracking->name_count};
 }
 
 int64_t tracking_redirect_of(const struct session *session)
@@ -151,7 +171,7 @@ static void invalidate_caches(struct sessions *sessions)
 {
     struct tracking *tracking = sessions->tracking;
     struct tracker *tracker;
-    tree_drop(&tracking->forest, &tracking->keys);
+    drop_pairs(tracking);
     LIST_FOREACH (tracker, &tracking->all, in_all)
         invalidate_cache(tracker);
 }
@@ -165,7 +185,7 @@ static bool invalidate_pair(struct tracking *tracking, size_t rank, raft_index i
     if (tracker != NULL)
         invalidate_key(tracker, name_of(pair), index);
     if (!stays)
-        tree_splice(&tracking->forest, &tracking->keys, rank, 1, NULL);
+        remove_pair(tracking, rank);
     return stays;
 }
 
@@ -229,6 +249,9 @@ static void note_read(void *context, struct text name, unsigned flags)
     struct tracking *tracking = session->sessions->tracking;
     if ((flags & KEY_NOT_KEY) != 0)
         return;
+    size_t rank;
+    tree_seek(&tracking->keys, name.size, name, &rank);
+    tracking->name_count += !has_name(&tracking->keys, rank, name);
     tree_put(&tracking->forest, &tracking->keys,
              (struct item){name.size, pair_of(tracking, name, session->tracker->number),
                            text_from_u64s(&(uint64_t){session->last_number}, 1)});
@@ -295,7 +318,7 @@ static bool settle_change(struct tracker *tracker, struct invalidation head, str
     if (!tree_seek(&tracking->keys, name.size, pair_of(tracking, name, tracker->number), &rank))
         return true;
     if (text_u64(tree_at(&tracking->keys, rank).value, 0) <= head.behind)
-        tree_splice(&tracking->forest, &tracking->keys, rank, 1, NULL);
+        remove_pair(tracking, rank);
     return true;
 }
 
@@ -466,7 +489,7 @@ void tracking_end(struct session *session)
     session->tracker = NULL;
     if (!LIST_EMPTY(&tracking->all))
         return;
-    tree_drop(&tracking->forest, &tracking->keys);
+    drop_pairs(tracking);
     want_changes(session->sessions, false);
 }
 

@@ -53,6 +53,7 @@ struct tracker {
 
 struct tracking_counts {
     size_t clients, keys, prefixes; /* a key or a prefix counts once for each client */
+    size_t names;                   /* a key counts once */
 };
 
 void tracking_init(struct sessions *sessions);

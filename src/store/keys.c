@@ -411,4 +411,6 @@ void store_state(struct store_call *call)
                           *evaluated = databases_at(call->databases, KEYSPACE_EVALUATED);
     put_u64(call, keyspace_count(loaded) + keyspace_count(evaluated));
     put_u64(call, keyspace_bytes(loaded) + keyspace_bytes(evaluated));
+    for (size_t i = 0; call->count > 1 && i < DATABASE_COUNT; i++)
+        put_u64(call, keyspace_mean_ttl_ms(databases_at(call->databases, i), call->time_us / 1000));
 }

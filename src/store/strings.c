@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/board.h"
 #include "resp/number.h"
 #include "store/expiry.h"
 #include "store/feature.h"
@@ -152,6 +153,14 @@ void store_get(struct store_call *call)
         store_put_value(call, key);
 }
 
+/* Works like find_string(), for a write that returns the value. As in Redis, this counts as a hit or a miss. */
+static bool read_string(struct store_call *call, struct key **key)
+{
+    if (call->figures != NULL)
+        figure_add(find(call) != NULL ? &call->figures->hits : &call->figures->misses, 1);
+    return find_string(call, key);
+}
+
 /* Checks that the answer has room for the value of a key that the operation changes. key: may be NULL. */
 static bool may_take(struct store_call *call, const struct key *key)
 {
@@ -167,7 +176,8 @@ void store_set(struct store_call *call)
         return;
     struct text name = call->arguments[0], value = call->arguments[1];
     struct key *present = (options.set & (NX | XX)) != 0 ? find(call) : NULL;
-    if ((options.set & (COMPARISONS | GET)) != 0 && !find_string(call, &present))
+    if ((options.set & (COMPARISONS | GET)) != 0 &&
+        !((options.set & GET) != 0 ? read_string(call, &present) : find_string(call, &present)))
         return;
     bool wanted = meets_condition(present, &options);
     bool keeps_expiry = (options.set & KEEPTTL) != 0;
@@ -223,7 +233,7 @@ void store_psetex(struct store_call *call)
 void store_getset(struct store_call *call)
 {
     struct key *key;
-    if (!find_string(call, &key) || !store_may_hold(call, call->arguments[0], call->arguments[1].size, false) ||
+    if (!read_string(call, &key) || !store_may_hold(call, call->arguments[0], call->arguments[1].size, false) ||
         !may_take(call, key))
         return;
     store_put_value(call, key);
@@ -233,7 +243,7 @@ void store_getset(struct store_call *call)
 void store_getdel(struct store_call *call)
 {
     struct key *key;
-    if (!find_string(call, &key) || !may_take(call, key))
+    if (!read_string(call, &key) || !may_take(call, key))
         return;
     store_put_value(call, key);
     store_remove(call, call->arguments[0]);
@@ -279,7 +289,7 @@ void store_getex(struct store_call *call)
     if (!read_options(call, 1, GETEX_OPTIONS, &options))
         return;
     struct key *key;
-    if (!find_string(call, &key))
+    if (!read_string(call, &key))
         return;
     int64_t expiry_ms;
     bool timed = key != NULL && (options.set & TIMES) != 0; /* for an absent key, Redis does not check the time */

@@ -32,6 +32,38 @@ Test(inspection, a_monitor_that_does_not_read_is_closed_and_holds_up_nobody)
     cluster_free(cluster);
 }
 
+static long field_of(redisContext *client, const char *name)
+{
+    const char *found = strstr(serving_ask(client, "INFO"), name);
+    cr_assert_not_null(found, "%s", name);
+    return strtol(found + strlen(name), NULL, 10);
+}
+
+Test(inspection, info_reports_the_largest_buffers_and_the_mean_time_to_live)
+{
+    static char value[300000];
+    memset(value, 1, sizeof value - 1);
+    struct cluster *cluster = start(1, STEADY);
+    redisContext *client = serving_connect(cluster, 1), *slow = serving_connect(cluster, 1);
+    cr_assert_lt(field_of(client, "client_recent_max_input_buffer:"), 1000);
+    cr_assert_lt(field_of(client, "client_recent_max_output_buffer:"), 100000);
+    assert_answer(client, "OK", "SET big %s EX 100000", value);
+    long input = field_of(client, "client_recent_max_input_buffer:"), ttl_ms = field_of(client, "avg_ttl=");
+    cr_assert(input >= 200000 && input < 700000, "%ld", input);
+    cr_assert(ttl_ms > 99000000 && ttl_ms <= 100000000, "%ld", ttl_ms);
+    for (int i = 0; i < 100; i++)
+        redisAppendCommand(slow, "GET big");
+    serving_flush(slow);
+    for (int i = 0; field_of(client, "client_recent_max_output_buffer:") < 1000000; i++)
+        cr_assert_lt(i, 100000);
+    redisFree(slow);
+    for (int i = 0; field_of(client, "connected_clients:") > 1; i++)
+        cr_assert_lt(i, 100000);
+    cr_assert_geq(field_of(client, "client_recent_max_output_buffer:"), 1000000);
+    redisFree(client);
+    cluster_free(cluster);
+}
+
 /* Tests with further programs run once, without a sanitizer. */
 #if !defined CHECK_PLAIN_RUNNER && !defined CHECK_LEAKS
 

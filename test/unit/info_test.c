@@ -99,6 +99,11 @@ Test(info, info_asks_the_leader_for_the_number_of_keys)
     check_fact(answer, "connected_clients:1");
     check_fact(answer, "used_memory:1572864");
     check_fact(answer, "used_memory_human:1.50M");
+    check_fact(answer, "mem_not_counted_for_evict:0");
+    struct databases *empty = databases_new();
+    const char *startup = strstr(answer, "used_memory_startup:");
+    cr_assert(startup != NULL && strtoull(strchr(startup, ':') + 1, NULL, 10) == databases_bytes(empty));
+    databases_free(empty);
     check_fact(answer, "loading:0");
     check_fact(answer, "role:master");
     check_fact(answer, "connected_slaves:0");
@@ -113,9 +118,22 @@ Test(info, info_reports_all_databases_whichever_is_selected)
     desk_tells(&LED);
     client_says(client, "SELECT 2\r\nINFO keyspace\r\n");
     desk_tells(&LED);
-    cr_assert_str_eq(desk_asked(), "STATUS; ? scripts");
+    cr_assert_str_eq(desk_asked(), "STATUS; ? scripts ttls");
     answer_keys(0, 15, 12, 3);
     cr_assert_str_eq(client_hears(client), "+OK\r\n$46\r\n# Keyspace\r\ndb15:keys=12,expires=3,avg_ttl=0\r\n\r\n");
+}
+
+Test(info, the_mean_time_to_live_is_the_leaders)
+{
+    uint8_t bytes[8 + 16 * DATABASE_COUNT + 16 + 8 * DATABASE_COUNT] = {0};
+    bytes_put_u64(bytes + 8 + 16 * 15, 2);
+    bytes_put_u64(bytes + 16 + 16 * 15, 1);
+    bytes_put_u64(bytes + sizeof bytes - 8, 4711);
+    desk_tells(&LED);
+    client_says(client, "INFO keyspace\r\n");
+    desk_tells(&LED);
+    desk_reply_bytes(0, OUTCOME_READ, 0, bytes, sizeof bytes);
+    check_fact(client_hears(client), "db15:keys=2,expires=1,avg_ttl=4711");
 }
 
 Test(info, an_error_instead_of_the_numbers_of_keys_is_ignored)

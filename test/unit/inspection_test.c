@@ -58,3 +58,35 @@ Test(inspection, each_key_of_a_read_is_one_hit_or_miss_and_expired_keys_count_ev
     twins_pass_time(10000);
     cr_assert(figures->expired == 1 && store_figures(twins.follower.context)->expired == 1);
 }
+
+static uint64_t mean_ttl_ms(void)
+{
+    return strtoull(strstr(twins_ask("eval_ro|return redis.call('info', 'keyspace')|0"), "avg_ttl=") + 8, NULL, 10);
+}
+
+Test(inspection, avg_ttl_is_the_mean_of_the_keys_that_expire)
+{
+    twins_ask("set|a|1|px|10000\tset|b|1|px|30000\tset|c|1");
+    cr_assert_eq(mean_ttl_ms(), 20000);
+    twins_pass_time(4000000);
+    cr_assert_eq(mean_ttl_ms(), 16000);
+    twins_ask("eval|redis.call('pexpire', 'c', 5) redis.call('flushdb') error('undone')|0");
+    cr_assert_eq(mean_ttl_ms(), 16000);
+    twins_ask("persist|a\trename|b|d");
+    cr_assert_eq(mean_ttl_ms(), 26000);
+    twins_pass_time(26000000);
+    cr_assert_eq(mean_ttl_ms(), 0);
+    twins_ask("set|a|1|px|9000000000000000000\tset|b|1|px|9000000000000000001\tset|c|1|px|9000000000000000005");
+    cr_assert_eq(mean_ttl_ms(), 9000000000000000002u);
+}
+
+Test(inspection, a_write_that_returns_a_string_is_a_hit_or_miss)
+{
+    const struct store_figures *figures = store_figures(twins.leader.context);
+    store_count_logged_reads(twins.leader.context, true);
+    twins_ask("getex|a\tset|a|1|get\tset|a|2|ifeq|1\tgetex|a|ex|9\tgetset|a|3\tgetdel|a\tgetex|a|nonsense");
+    cr_assert(figures->hits == 3 && figures->misses == 2);
+    twins_ask("eval|return redis.call('getset', 'a', 1)|0");
+    cr_assert(figures->hits == 3 && figures->misses == 3);
+    cr_assert_eq(store_figures(twins.follower.context)->misses, 0);
+}

@@ -71,6 +71,22 @@ Test(tracking, a_key_is_invalidated_once_for_each_client_that_has_read_it)
     cr_assert_eq(tracking_count(desk_sessions()).keys, 1);
 }
 
+Test(tracking, info_counts_a_key_once_and_an_item_for_each_of_its_readers)
+{
+    struct client *one = tracker(""), *other = tracker(""), *asker = client_open();
+    read_value(one, "MGET a ab a b\r\n");
+    read_value(other, "MGET a b\r\n");
+    client_says(asker, "INFO stats\r\n");
+    desk_status(1, true);
+    cr_assert_not_null(strstr(client_hears(asker), "\ntracking_total_keys:3\r\ntracking_total_items:5\r"));
+    change("a");
+    cr_assert_eq(tracking_count(desk_sessions()).names, 2);
+    client_says(one, "DEL b\r\n");
+    cr_assert(tracking_count(desk_sessions()).names == 2 && tracking_count(desk_sessions()).keys == 2);
+    report(REPORT_FLUSHED, "", SOME_ENTRY);
+    cr_assert_eq(tracking_count(desk_sessions()).names, 0);
+}
+
 Test(tracking, an_invalidation_waits_for_the_answer_to_the_read)
 {
     struct client *client = tracker("");
