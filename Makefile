@@ -93,7 +93,7 @@ TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools pyt
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-dev openssl
 DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
 LINT_PACKAGES := clang-format clang-tidy cppcheck shellcheck pyflakes3 eslint
-BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2-client openssl
+BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2-client openssl python3-redis nodejs npm
 
 # make sim SEEDS=n FIRST_SEED=m runs the seeds m to m+n-1. make sim SEED=s runs one seed and prints its trace. WITHOUT
 # leaves out the faults that it lists (test/sim/plan.h). UNTIL ends all faults at that simulated microsecond.
@@ -300,7 +300,8 @@ $(B)/wrong/strings.o: src/store/strings.c $(B)/flags
 # sanitizer, because the program may already have one.
 $(B)/preload.so: test/cluster/preload.c $(B)/flags
 $(B)/resolver.so: test/cluster/clients/resolver.c $(B)/flags
-$(B)/preload.so $(B)/resolver.so:
+$(B)/slow_disk.so: test/bench/peers/slow_disk.c $(B)/flags
+$(B)/preload.so $(B)/resolver.so $(B)/slow_disk.so:
 	$(CC) -std=c11 -D_GNU_SOURCE $(WARNINGS) -O2 -g -shared -fPIC -o $@ $(filter %.c,$^)
 
 $(B)/bench: $(call objects,$(filter-out test/bench/proposerd.c,$(wildcard test/bench/*.c))) $(LIBRARY)
@@ -369,13 +370,23 @@ $(F)/%.o: %.c $(F)/flags | $(F)/generated/raft_message.pb-c.c
 lint: $(B)/generated/raft_message.pb-c.c
 	@CPPFLAGS='$(subst ',,$(CPPFLAGS))' test/lint $(FILES)
 
+# The parts of the program bench that were asked for. A quick run of PEERS leaves the committed page alone.
+BENCH_PARTS = $(LOG)$(SERVICE)$(SCRIPTS)$(SNAPSHOTS)$(MEMBERS)$(TLS)$(TYPES)$(COSTS)$(MOVES)$(RELEASED)
+
 bench:
 	@bin/install-packages $(BENCH_PACKAGES)
+ifneq ($(or $(PEERS),$(if $(BENCH_PARTS),,all)),)
+	@$(MAKE_ALL) $(JOBS) programs $(B)/slow_disk.so
+	@test/cluster/clients/install .build/clients
+	/usr/bin/python3 -B test/bench/peers/main.py $(if $(QUICK),--quick) $(B) .build/clients $(if $(QUICK),$(B),test/bench)
+endif
+ifneq ($(or $(BENCH_PARTS),$(if $(PEERS),,all)),)
 	@$(MAKE_ALL) $(JOBS) programs $(B)/bench $(B)/proposerd $(if $(RELEASED),release-program)
 	$(B)/bench $(if $(QUICK),--quick) $(if $(LOG),--log) $(if $(SERVICE),--service) $(if $(SCRIPTS),--scripts) \
 	    $(if $(SNAPSHOTS),--snapshots) $(if $(MEMBERS),--members) $(if $(TLS),--tls) $(if $(TYPES),--types) \
 	    $(if $(COSTS),--costs) $(if $(MOVES),--moves) $(if $(RELEASED),--released=$(RELEASE_FOLDER)/mailraftd) \
-	    $(B)/mailraftd $(B)/proposerd $(B)
+	    $(if $(NO_LOADS),--no-loads) $(B)/mailraftd $(B)/proposerd $(B)
+endif
 
 $(B)/generated/raft_message.pb-c.c: src/mail/raft_message.proto
 	@mkdir -p $(@D)
@@ -491,6 +502,7 @@ help:
 	@echo '                          SNAPSHOTS=1: only snapshots. MEMBERS=1: only changes of the leader and the members.'
 	@echo '                          SCRIPTS=1: only scripts. TLS=1: only what TLS costs. TYPES=1: only collections.'
 	@echo '                          COSTS=1: only large jobs. RELEASED=1: only a comparison with the last release.'
-	@echo '                          MOVES=1: only mailraft-move.'
+	@echo '                          NO_LOADS=1 with RELEASED=1: only failover and memory.'
+	@echo '                          MOVES=1: only mailraft-move. PEERS=1: only test/bench/peers.md, which it writes.'
 	@echo
 	@echo 'Every target accepts CC=clang, SANITIZE=thread or SANITIZE=address,undefined, and WERROR=1.'

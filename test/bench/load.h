@@ -1,6 +1,5 @@
-/* load.h - programs that load a server with many requests. Redis and our nodes get them from redis-benchmark, and etcd
- * from h2load, as gRPC over HTTP/2 without encryption. Keys have 16 bytes, and values 256. redis-benchmark uses
- * LOAD_KEYS random keys, and h2load only one. */
+/* load.h - loads a server with many requests, most of them from redis-benchmark. Keys have 16 bytes, and values 256.
+ * redis-benchmark uses LOAD_KEYS random keys. */
 #ifndef BENCH_LOAD_H
 #define BENCH_LOAD_H
 
@@ -26,7 +25,6 @@ struct loaded {
 
 /* Returns false and prints a line on stderr if an answer was wrong. */
 bool load_redis(struct loaded *loaded, const struct load *load, int port, const struct workplace *workplace);
-bool load_etcd(struct loaded *loaded, const struct load *load, int port, const struct workplace *workplace);
 
 /* Lets one client send 16 requests at once, again and again, and returns the requests per second. mixed: every other
  * one is a GET; otherwise all are SETs. */

@@ -24,7 +24,7 @@
 static const char USAGE[] = "usage: bench [--quick] [--log] [--service] [--snapshots] [--members] [--scripts] [--tls] "
                             "[--types] [--costs]\n"
                             "             [--moves] MAILRAFTD PROPOSERD FOLDER\n"
-                            "       bench [--quick] --released=PROGRAM MAILRAFTD PROPOSERD FOLDER\n"
+                            "       bench [--quick] [--no-loads] --released=PROGRAM MAILRAFTD PROPOSERD FOLDER\n"
                             "\n"
                             "Measures mailraftd and prints Markdown tables. MAILRAFTD and PROPOSERD are the paths of "
                             "the programs. FOLDER gets\n"
@@ -43,7 +43,8 @@ static const char USAGE[] = "usage: bench [--quick] [--log] [--service] [--snaps
                             "  --costs      measure only the processor time of large jobs, compared with redis-server\n"
                             "  --moves      measure only the mailraft-move beside MAILRAFTD, compared with redis-cli\n"
                             "  --released=PROGRAM\n"
-                            "               only compare MAILRAFTD with PROGRAM, the mailraftd of a release\n";
+                            "               only compare MAILRAFTD with PROGRAM, the mailraftd of a release\n"
+                            "  --no-loads   with --released: compare only the failover and the memory\n";
 
 #define RELEASED_OPTION "--released="
 
@@ -68,7 +69,7 @@ static const struct row ROWS[] = {
 
 struct bench {
     bool quick, log_only, service_only, snapshots_only, members_only, scripts_only, tls_only, types_only, costs_only;
-    bool moves_only;
+    bool moves_only, no_loads;
     const char *released; /* the path of a release's mailraftd; NULL: none */
     struct workplace workplace;
     struct figures sync_ms, start_ms;
@@ -244,6 +245,8 @@ static bool read_option(struct bench *bench, const char *argument)
         return bench->costs_only = true;
     if (strcmp(argument, "--moves") == 0)
         return bench->moves_only = true;
+    if (strcmp(argument, "--no-loads") == 0)
+        return bench->no_loads = true;
     if (strncmp(argument, RELEASED_OPTION, strlen(RELEASED_OPTION)) != 0)
         return false;
     bench->released = argument + strlen(RELEASED_OPTION);
@@ -297,7 +300,7 @@ int main(int count, char **arguments)
                !bench.scripts_only && !bench.tls_only && !bench.types_only && !bench.costs_only && !bench.moves_only &&
                bench.released == NULL;
     if (bench.released != NULL)
-        released_report(bench.released, bench.quick, &bench.workplace);
+        released_report(bench.released, bench.quick, !bench.no_loads, &bench.workplace);
     if (all)
         elections(&bench);
     if (all || bench.service_only)

@@ -2,13 +2,16 @@
 
 #include <stdio.h>
 
+#include "base/clock.h"
 #include "load.h"
 #include "nodes.h"
+#include "process.h"
 #include "service_failover.h"
 
 #define NODES        3
-#define TURN_MS      300 /* roughly */
-#define TRIAL_ROUNDS 200 /* requests of each client in the turn that finds out how many fit into TURN_MS */
+#define TURN_MS      300     /* roughly */
+#define REST_US      1000000 /* by then, all entries are applied everywhere */
+#define TRIAL_ROUNDS 200     /* requests of each client in the turn that finds out how many fit into TURN_MS */
 
 enum side { RELEASE, PRESENT, SIDE_COUNT };
 
@@ -37,15 +40,20 @@ struct contest {
     struct nodes clusters[SIDE_COUNT];
     struct load load; /* of the present row, like the next one */
     bool at_leader;
+    long keys; /* for the row of the memory */
 };
+
+static void start_cluster(struct contest *contest, enum side side, const struct settings settings[SIDE_COUNT])
+{
+    nodes_open(&contest->clusters[side], contest->workplace, &settings[side], NODES);
+    contest->clusters[side].program = contest->programs[side];
+    nodes_start_all(&contest->clusters[side]);
+}
 
 static void start_clusters(struct contest *contest, const struct settings settings[SIDE_COUNT])
 {
-    for (int side = 0; side < SIDE_COUNT; side++) {
-        nodes_open(&contest->clusters[side], contest->workplace, &settings[side], NODES);
-        contest->clusters[side].program = contest->programs[side];
-        nodes_start_all(&contest->clusters[side]);
-    }
+    start_cluster(contest, RELEASE, settings);
+    start_cluster(contest, PRESENT, settings);
 }
 
 static void close_clusters(struct contest *contest)
@@ -71,6 +79,22 @@ static double load_turn(struct contest *contest, enum side side)
 static double failover_turn(struct contest *contest, enum side side)
 {
     return service_failover_once_ms(&contest->clusters[side]);
+}
+
+/* Fills a new cluster, and returns the VmRSS of its largest node in MiB. */
+static double memory_turn(struct contest *contest, enum side side)
+{
+    struct nodes *nodes = &contest->clusters[side];
+    long largest_kib = 0;
+    start_cluster(contest, side, LOADED);
+    load_fill(contest->keys, nodes->list[nodes_settle(nodes) - 1].client_port.number);
+    nodes_watch(nodes, clock_now_us() + REST_US);
+    for (int i = 0; i < NODES; i++) {
+        long kib = process_status(nodes->list[i].pid, "VmRSS:");
+        largest_kib = kib > largest_kib ? kib : largest_kib;
+    }
+    nodes_close(nodes);
+    return (double)largest_kib / 1024;
 }
 
 /* Takes pairs of turns, and prints the rest of a row. The sides alternate in going first, because a turn may leave
@@ -133,16 +157,22 @@ static void compare_failovers(struct contest *contest, int pairs)
     close_clusters(contest);
 }
 
-void released_report(const char *program, bool quick, const struct workplace *workplace)
+void released_report(const char *program, bool quick, bool with_loads, const struct workplace *workplace)
 {
     int load_pairs = quick ? 3 : 59, failover_pairs = quick ? 5 : 201; /* odd, so that one is in the middle */
-    struct contest contest = {.workplace = workplace, .programs = {program, workplace->program}};
+    int memory_pairs = quick ? 1 : 3;
+    struct contest contest = {
+        .workplace = workplace, .keys = quick ? 100000 : 1000000, .programs = {program, workplace->program}};
     bench_say("## Compared with the last release\n\n"
               "Three nodes of the release and three of the present program take turns. Each load has %d pairs of turns "
-              "of about %d ms, and the failover has %d pairs. The figures are medians. The ratio is the median of the "
+              "of about %d ms, the failover has %d pairs, and the memory %d. The figures are medians. "
+              "The ratio is the median of the "
               "pairs' ratios, and half of those lie in the range beside it.\n",
-              load_pairs, TURN_MS, failover_pairs);
+              load_pairs, TURN_MS, failover_pairs, memory_pairs);
     printf("| | release | present | present / release | middle half |\n|---|---|---|---|---|\n");
-    compare_loads(&contest, load_pairs);
+    if (with_loads)
+        compare_loads(&contest, load_pairs);
     compare_failovers(&contest, failover_pairs);
+    printf("| memory of the largest node with %ld keys: MiB (VmRSS) |", contest.keys);
+    compare(&contest, memory_turn, memory_pairs, 1);
 }

@@ -5,7 +5,8 @@
 
 #include "bench.h"
 
-/* Measures, and prints the results. program: the path of the release's mailraftd. */
-void released_report(const char *program, bool quick, const struct workplace *workplace);
+/* Measures, and prints the results. program: the path of the release's mailraftd. with_loads: false leaves only the
+ * failover and the memory. */
+void released_report(const char *program, bool quick, bool with_loads, const struct workplace *workplace);
 
 #endif

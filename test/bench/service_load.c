@@ -5,7 +5,6 @@
 
 #include "base/clock.h"
 #include "base/entry.h"
-#include "etcd.h"
 #include "floor_file.h"
 #include "floor_trio.h"
 #include "nodes.h"
@@ -22,16 +21,11 @@
 #define PIPELINED_COUNT 16000
 
 static const struct service_row ROWS[SERVICE_ROWS] = {
-    {.name = "SET", .load = {true, 1, 1, 2500, NULL, 0}, .etcd_requests = 750, .with_floor = true},
+    {.name = "SET", .load = {true, 1, 1, 2500, NULL, 0}, .with_floor = true},
     {.name = "SET", .load = {true, 8, 1, 7500, NULL, 0}},
-    {.name = "SET", .load = {true, 50, 1, 25000, NULL, 0}, .etcd_requests = 2500},
-    {.name = "SET", .load = {true, 256, 1, 37500, NULL, 0}, .etcd_requests = 3750},
-    {.name = "SET, pipelined", .load = {true, 50, 16, 100000, NULL, 0}, .etcd_requests = 5000},
     {.name = "SET, through a follower", .load = {true, 50, 1, 20000, NULL, 0}, .through_follower = true},
-    {.name = "GET", .load = {false, 1, 1, 3750, NULL, 0}, .etcd_requests = 750},
-    {.name = "GET", .load = {false, 50, 1, 37500, NULL, 0}, .etcd_requests = 3750},
-    {.name = "GET", .load = {false, 256, 1, 37500, NULL, 0}, .etcd_requests = 3750},
-    {.name = "GET, pipelined", .load = {false, 50, 16, 200000, NULL, 0}, .etcd_requests = 7500},
+    {.name = "GET", .load = {false, 1, 1, 3750, NULL, 0}},
+    {.name = "GET", .load = {false, 256, 1, 37500, NULL, 0}},
     {.name = "GET, through a follower", .load = {false, 50, 1, 20000, NULL, 0}, .through_follower = true},
     {.name = "GET, by lease", .load = {false, 1, 1, 3750, NULL, 0}, .by_lease = true},
     {.name = "GET, by lease", .load = {false, 50, 1, 37500, NULL, 0}, .by_lease = true},
@@ -49,8 +43,6 @@ struct field {
     struct nodes clusters[2], *nodes; /* without leases and with them; the one whose turn it is */
     int leader;
     struct redis redis;
-    struct etcd etcd;
-    int etcd_leader;
     int repeated; /* loads that failed */
     struct floor_trio floor;
 };
@@ -60,14 +52,7 @@ struct field {
 static int port_of(const struct field *field, enum side side, bool through_follower)
 {
     int id = through_follower ? field->leader % NODES + 1 : field->leader;
-    switch (side) {
-    case OURS:
-        return field->nodes->list[id - 1].client_port.number;
-    case REDIS:
-        return field->redis.port.number;
-    default:
-        return field->etcd.nodes[field->etcd_leader - 1].client.number;
-    }
+    return side == OURS ? field->nodes->list[id - 1].client_port.number : field->redis.port.number;
 }
 
 static double cpu_seconds_of(const struct field *field, enum side side)
@@ -76,7 +61,7 @@ static double cpu_seconds_of(const struct field *field, enum side side)
     if (side == REDIS)
         return process_cpu_seconds(field->redis.pid);
     for (int i = 0; i < NODES; i++)
-        seconds += process_cpu_seconds(side == OURS ? field->nodes->list[i].pid : field->etcd.nodes[i].pid);
+        seconds += process_cpu_seconds(field->nodes->list[i].pid);
     return seconds;
 }
 
@@ -88,29 +73,15 @@ __attribute__((noreturn)) static void die_of_load(struct field *field)
     bench_die("A request failed under load; the nodes' state logs: %s", field->nodes->stuck_path);
 }
 
-static bool put_under_load(struct loaded *loaded, const struct load *load, enum side side, bool through_follower,
-                           const struct field *field)
-{
-    int port = port_of(field, side, through_follower);
-    return side == ETCD ? load_etcd(loaded, load, port, field->workplace)
-                        : load_redis(loaded, load, port, field->workplace);
-}
-
-static void find_leaders(struct field *field)
-{
-    field->leader = nodes_settle(field->nodes);
-    field->etcd_leader = etcd_settle(&field->etcd);
-}
-
 /* Repeats a load if the leader changed meanwhile, because the clients count that as an error. */
 static struct loaded load_until_good(const struct load *load, enum side side, bool through_follower,
                                      double *cpu_seconds, struct field *field)
 {
     struct loaded loaded;
     for (int tries = 0; tries < TRIES_MAX; tries++) {
-        find_leaders(field);
+        field->leader = nodes_settle(field->nodes);
         double before = cpu_seconds_of(field, side);
-        bool good = put_under_load(&loaded, load, side, through_follower, field);
+        bool good = load_redis(&loaded, load, port_of(field, side, through_follower), field->workplace);
         *cpu_seconds = cpu_seconds_of(field, side) - before;
         if (good)
             return loaded;
@@ -161,7 +132,7 @@ static void choose_nodes(struct field *field, bool by_lease, bool pinned)
 {
     int last_core = (int)sysconf(_SC_NPROCESSORS_ONLN) - 1;
     field->nodes = &field->clusters[by_lease];
-    find_leaders(field);
+    field->leader = nodes_settle(field->nodes);
     for (int i = 0; i < NODES; i++)
         process_pin(field->nodes->list[(field->leader - 1 + i) % NODES].pid, pinned, i < last_core ? i : last_core);
 }
@@ -169,39 +140,29 @@ static void choose_nodes(struct field *field, bool by_lease, bool pinned)
 static void run_row(struct service_row *row, struct field *field)
 {
     choose_nodes(field, row->by_lease, row->pinned);
-    for (enum side side = OURS; side < SIDE_COUNT; side++) {
-        struct load load = row->load;
-        if (side == ETCD)
-            load.requests = row->etcd_requests;
-        if (load.requests == 0)
-            continue;
-        if (side == OURS && row->with_floor)
-            run_beside_floor(row, &load, field);
-        else
-            load_side(row, &load, side, field);
-        figures_add(&row->ratio[side], last(&row->per_second[OURS]) / last(&row->per_second[side]));
-    }
+    if (row->with_floor)
+        run_beside_floor(row, &row->load, field);
+    else
+        load_side(row, &row->load, OURS, field);
+    load_side(row, &row->load, REDIS, field);
+    figures_add(&row->ratio, last(&row->per_second[OURS]) / last(&row->per_second[REDIS]));
 }
 
 static void warm_up(struct field *field)
 {
-    const struct load writes = {true, 50, WARM_UP_AT_ONCE, WARM_UP_COUNT, NULL, 0},
-                      etcd_writes = {true, 50, 1, 500, NULL, 0};
+    const struct load writes = {true, 50, WARM_UP_AT_ONCE, WARM_UP_COUNT, NULL, 0};
     double cpu_seconds;
     for (int i = 0; i < 2; i++) {
         field->nodes = &field->clusters[i];
         load_until_good(&writes, OURS, false, &cpu_seconds, field);
     }
     load_until_good(&writes, REDIS, false, &cpu_seconds, field);
-    load_until_good(&etcd_writes, ETCD, false, &cpu_seconds, field);
 }
 
 static void open_field(struct field *field, const struct workplace *workplace)
 {
     field->workplace = workplace;
     redis_start(&field->redis, workplace);
-    etcd_open(&field->etcd, workplace, &ETCD_DEFAULTS);
-    etcd_start_all(&field->etcd);
     for (int i = 0; i < 2; i++) {
         nodes_open(&field->clusters[i], workplace, i == 0 ? &SETTINGS : &LEASE_SETTINGS, NODES);
         nodes_start_all(&field->clusters[i]);
@@ -214,7 +175,6 @@ static void close_field(struct field *field)
     floor_trio_stop(&field->floor);
     nodes_close(&field->clusters[1]);
     nodes_close(&field->clusters[0]);
-    etcd_close(&field->etcd);
     redis_stop(&field->redis);
 }
 
@@ -232,7 +192,7 @@ void service_load_measure(struct service_load *service, const struct workplace *
             struct service_row *row = &service->rows[i];
             run_row(row, &field);
             fprintf(stderr, "bench:   %s, %d clients: %.0f a second, %.2f of redis-server's\n", row->name,
-                    row->load.clients, last(&row->per_second[OURS]), last(&row->ratio[REDIS]));
+                    row->load.clients, last(&row->per_second[OURS]), last(&row->ratio));
         }
         choose_nodes(&field, false, false);
         double mixed = load_pipeline(true, PIPELINED_COUNT, port_of(&field, OURS, false));
@@ -249,37 +209,28 @@ static double median(struct figures *figures)
     return figures_rank(figures, 500);
 }
 
-/* Prints one figure for each side, and an empty cell for a side that was not measured. The caller ends the row. */
+/* Prints one figure for each side. The caller ends the row. */
 static void print_sides(struct service_row *row, struct figures sides[SIDE_COUNT], int digits)
 {
     printf("| %s | %d |", row->name, row->load.clients);
     for (enum side side = OURS; side < SIDE_COUNT; side++)
-        if (sides[side].count > 0)
-            printf(" %.*f |", digits, median(&sides[side]));
-        else
-            printf(" |");
+        printf(" %.*f |", digits, median(&sides[side]));
 }
 
 static void print_speeds(struct service_load *service)
 {
-    printf("| requests per second | clients | mailraft | redis-server | etcd | mailraft / redis-server | "
-           "mailraft / etcd |\n"
-           "|---|---|---|---|---|---|---|\n");
+    printf("| requests per second | clients | mailraft | redis-server | mailraft / redis-server |\n"
+           "|---|---|---|---|---|\n");
     for (int i = 0; i < SERVICE_ROWS; i++) {
         struct service_row *row = &service->rows[i];
         print_sides(row, row->per_second, 0);
-        for (enum side side = REDIS; side < SIDE_COUNT; side++)
-            if (row->ratio[side].count > 0)
-                printf(" %.2f |", median(&row->ratio[side]));
-            else
-                printf(" |");
-        printf("\n");
+        printf(" %.2f |\n", median(&row->ratio));
     }
 }
 
 static void print_latencies(struct service_load *service)
 {
-    printf("\n| time until the reply, ms | clients | mailraft | redis-server | etcd |\n|---|---|---|---|---|\n");
+    printf("\n| time until the reply, ms | clients | mailraft | redis-server |\n|---|---|---|---|\n");
     for (int i = 0; i < SERVICE_ROWS; i++) {
         print_sides(&service->rows[i], service->rows[i].median_ms, 3);
         printf("\n");
@@ -288,8 +239,8 @@ static void print_latencies(struct service_load *service)
 
 static void print_cpu(struct service_load *service)
 {
-    printf("\n| CPU seconds for 100,000 requests, all nodes | clients | mailraft | redis-server | etcd |\n"
-           "|---|---|---|---|---|\n");
+    printf("\n| CPU seconds for 100,000 requests, all nodes | clients | mailraft | redis-server |\n"
+           "|---|---|---|---|\n");
     for (int i = 0; i < SERVICE_ROWS; i++) {
         print_sides(&service->rows[i], service->rows[i].cpu_seconds, 2);
         printf("\n");
@@ -308,19 +259,10 @@ static void print_floor(struct service_row *row)
 void service_load_print(struct service_load *service)
 {
     bench_say("\n## The key-value service\n\n"
-              "Three nodes of mailraft, three nodes of etcd and one redis-server run on this machine, together with "
-              "their clients. They get the load by turns, so that other programs on the machine affect all of "
-              "them.\n\n"
-              "- **mailraft** answers a write when it is on disk on a majority of the nodes. A read sees every write "
-              "that was acknowledged before it began.\n"
-              "- **etcd** promises the same. It is Debian's package, with its default settings.\n"
-              "- **redis-server** is alone, and asks no other node. It answers a write when it is on its own disk "
-              "(`appendfsync always`), and a read from its memory.\n\n"
-              "Keys have 16 bytes, and values %d. Clients are connected to the leader, unless the row says otherwise. "
-              "They wait for each reply before they send the next request. Only pipelined clients have 16 requests on "
-              "their way. `redis-benchmark` plays the clients of mailraft and redis-server, with %d keys. `h2load` "
-              "plays those of etcd. It sends what a gRPC client would send, but uses only one key. A *pinned* "
-              "node runs on one core. The followers share one if the machine has only two.\n\n"
+              "Three nodes of mailraft and one redis-server with `appendfsync always` get the load by turns. "
+              "`redis-benchmark` plays the clients, with values of %d bytes and %d keys. Clients are connected to the "
+              "leader, unless the row says otherwise. They wait for each reply before they send the next request. A "
+              "*pinned* node runs on one core. The followers share one if the machine has only two.\n\n"
               "Each row was measured %d times. The tables show the medians, also of the ratios. If a ratio is above "
               "1, mailraft is faster.\n",
               LOAD_VALUE_BYTES, LOAD_KEYS, service->runs);

@@ -1,27 +1,26 @@
-/* service_load.h - measures writes and linearizable reads per second of our three nodes, of a single redis-server that
- * syncs, and of three nodes of etcd. All servers run all the time, and get their load by turns, so that other load on
- * the machine affects all. */
+/* service_load.h - measures writes and linearizable reads per second of our three nodes and of a single redis-server
+ * that syncs, for the loads that peers/ leaves out. All servers run all the time, and get their load by turns, so that
+ * other load on the machine affects all. */
 #ifndef BENCH_SERVICE_LOAD_H
 #define BENCH_SERVICE_LOAD_H
 
 #include "figures.h"
 #include "load.h"
 
-#define SERVICE_ROWS 16
+#define SERVICE_ROWS 11
 
-enum side { OURS, REDIS, ETCD, SIDE_COUNT };
+enum side { OURS, REDIS, SIDE_COUNT };
 
 struct service_row {
     const char *name;
     struct load load;      /* for our nodes and for redis-server */
-    long etcd_requests;    /* fewer, because etcd is slower; 0: do not measure etcd */
     bool through_follower; /* our clients are connected to a follower */
     bool by_lease;         /* our nodes have "reads": "lease" */
     bool pinned;           /* each of our nodes runs on one core, and the leader has its own */
     bool with_floor;       /* also compare with the floor (floor_trio.h) */
     struct figures per_second[SIDE_COUNT], median_ms[SIDE_COUNT]; /* one sample for each run */
     struct figures cpu_seconds[SIDE_COUNT];                       /* of all nodes, for 100,000 requests */
-    struct figures ratio[SIDE_COUNT];     /* our requests per second divided by theirs, for each run */
+    struct figures ratio;                 /* our requests per second divided by redis-server's, for each run */
     struct figures floor_ms, floor_ratio; /* its median; our median divided by it */
 };
 

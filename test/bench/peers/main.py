@@ -1,0 +1,163 @@
+"""Measures mailraft beside Redis, Valkey and etcd, and writes peers.md and peers.svg. The page describes the method."""
+import argparse
+import contextlib
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections import namedtuple
+
+import loads
+import page
+from page import ETCD, OURS, REDIS, REDIS_ALONE, SIDE_EVERY, VALKEY, VALKEY_ALONE
+from servers import Etcd, Mailraft, Redis, wait_for
+
+TRIES = 3
+QUICK_DIVISOR = 10  # of all numbers of keys and requests
+WARM_UP_JOBS = 1000  # for each server
+LEASE = 'mailraft with leases'
+
+# The three numbers are the requests of one turn: usually, if each request waits 1 ms longer, and for etcd.
+Row = namedtuple('Row', 'name test clients at_once requests slow_requests etcd_requests by_lease', defaults=(0, False))
+SET_1 = Row('`SET`, 1 client', 'set', 1, 1, 1200, 350, 400)
+SET_50 = Row('`SET`, 50 clients', 'set', 50, 1, 20000, 10000, 2500)
+SET_PIPELINED = Row('`SET`, 50 clients, 16 at once', 'set', 50, 16, 256000, 256000, 8000)
+GET_PIPELINED = Row('`GET`, 50 clients, 16 at once', 'get', 50, 16, 160000, 120000, 8000)
+WRITES = (SET_1, SET_50, Row('`SET`, 256 clients', 'set', 256, 1, 25600, 25600, 3840), SET_PIPELINED,
+          Row('`ZADD`, 50 clients', 'zadd', 50, 1, 20000, 10000),
+          Row('BullMQ jobs', 'jobs', 0, 0, 1500, 1000))
+READS = (Row('`GET` by lease, 50 clients, 16 at once', 'get', 50, 16, 200000, 200000, by_lease=True),
+         Row('`GET`, 50 clients', 'get', 50, 1, 25000, 15000, 4000), GET_PIPELINED)
+
+Turn = namedtuple('Turn', 'per_second p99_ms cpu_seconds')  # the processor time is for 100,000 requests
+
+
+def version_of(program):
+    return re.search(r'\d+\.\d+\.\d+', loads.output_of(program, '--version'))[0]
+
+
+def newest(*programs):
+    return max(filter(None, map(shutil.which, programs)), default=None,
+               key=lambda program: [int(part) for part in version_of(program).split('.')])
+
+
+class Bench:
+    def __init__(self, build, clients, quick):
+        self.build, self.quick, self.divisor = build, quick, QUICK_DIVISOR if quick else 1
+        self.programs = {'Redis': newest(f'{clients}/redis/bin/redis-server', 'redis-server'),
+                         'Valkey': newest(f'{clients}/valkey/bin/valkey-server', 'valkey-server'),
+                         'etcd': newest('etcd')}
+        if not self.programs['Redis']:
+            sys.exit('bench: missing redis-server')
+        self.tools = os.path.dirname(self.programs['Redis'])
+        self.jobs = loads.Jobs(f'{clients}/node_modules') if os.path.isdir(f'{clients}/node_modules/bullmq') else None
+        self.repeated = 0
+
+    def pair(self, **conditions):
+        return {OURS: Mailraft(self.build, **conditions),
+                REDIS: Redis(self.build, self.programs['Redis'], 2, **conditions)}
+
+    def lease(self, **conditions):
+        return {LEASE: Mailraft(self.build, {'reads': 'lease'}, **conditions)}
+
+    def sides(self, slow):
+        sides = {name: Redis(self.build, self.programs[kind], replicas, slow=slow) for name, kind, replicas in
+                 ((REDIS_ALONE, 'Redis', 0), (VALKEY, 'Valkey', 2), (VALKEY_ALONE, 'Valkey', 0)) if self.programs[kind]}
+        return sides | ({ETCD: Etcd(self.build)} if self.programs['etcd'] and not slow else {})
+
+    def turn(self, server, row, keys):
+        """Repeats a load that failed, because the clients count a change of the leader as an error."""
+        requests = (row.etcd_requests if isinstance(server, Etcd) else row.requests) // self.divisor
+        for tries_left in reversed(range(TRIES)):
+            port, before = wait_for(server.leader_port), server.cpu_seconds()
+            try:
+                if isinstance(server, Etcd):
+                    figures = loads.load_etcd(server.folder, port, row, requests)
+                elif row.test == 'jobs':
+                    figures = self.jobs.load(port, requests)
+                else:
+                    figures = loads.load_redis(self.tools, port, row, requests, keys)
+            except subprocess.SubprocessError:
+                if not tries_left:
+                    raise
+                self.repeated += 1
+                continue
+            wait_for(server.is_quiet)
+            return Turn(*figures, (server.cpu_seconds() - before) * 1e5 / requests)
+
+    def measure_row(self, servers, row, rounds, keys):
+        """Returns the turns by server and round."""
+        chosen = {name: servers[LEASE] if name == OURS and row.by_lease else server for name, server in servers.items()
+                  if name != LEASE and (name != ETCD or row.etcd_requests)}
+        if row.test == 'jobs':
+            for server in chosen.values():
+                self.jobs.load(wait_for(server.leader_port), WARM_UP_JOBS // self.divisor)
+        turns = {name: {} for name in chosen}
+        for number in range(rounds):
+            names = [name for name in chosen if name not in page.SIDES or number % SIDE_EVERY == 0]
+            first = number % len(names)
+            for name in names[first:] + names[:first]:
+                turns[name][number] = self.turn(chosen[name], row, keys)
+        if row.test == 'jobs':
+            self.jobs.ask('close')
+        return turns
+
+    def measure(self, title, servers, rows, rounds, keys=100000):
+        rounds, keys, table = 1 if self.quick else rounds, keys // self.divisor, {}
+        with contextlib.ExitStack() as stack:
+            for name, server in servers.items():
+                stack.enter_context(server)
+                if name != ETCD:
+                    loads.fill(self.tools, wait_for(server.leader_port), keys)
+                    wait_for(server.is_quiet)
+            for row in rows:
+                if row.test == 'jobs' and not self.jobs:
+                    continue
+                began = time.monotonic()
+                table[row.name] = turns = self.measure_row(servers, row, rounds, keys)
+                print(f'bench: {title}: {row.name}: {time.monotonic() - began:.0f} s;',
+                      ', '.join(f'{name} {page.rate(turns, name)}' for name in turns), file=sys.stderr)
+        return page.Part(table, rounds, keys)
+
+    def measure_all(self):
+        def shortened(rows):
+            return [row._replace(requests=row.slow_requests) for row in rows]
+
+        polling = {page.polling_name(us): Mailraft(self.build, {'busy_poll_us': us}) for us in page.POLLS_US}
+        polling[REDIS] = self.pair()[REDIS]
+        return {
+            'polling': self.measure('polling', polling, (SET_1, SET_50), 5),
+            'fast': self.measure('fast disk', self.pair() | self.lease() | self.sides(False), WRITES + READS, 9),
+            'slow': self.measure('slow disk', self.pair(slow=True) | self.sides(True), shortened(WRITES), 9),
+            'far': self.measure('delay', self.pair(delayed=True) | self.lease(delayed=True),
+                                shortened(WRITES + READS), 3),
+            # A larger store writes its snapshots less often, so the turn is longer.
+            'large': self.measure('more data', self.pair(), (SET_PIPELINED._replace(requests=1000000), GET_PIPELINED),
+                                  3, keys=1000000)}
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument('--quick', action='store_true', help='take fewer samples; the results are not exact')
+    parser.add_argument('build', help='the folder with mailraftd, mailraft-relay and slow_disk.so; it gets the data')
+    parser.add_argument('clients', help='the folder with Redis, Valkey and BullMQ')
+    parser.add_argument('output', help='the folder that gets the page and the plot')
+    options = parser.parse_args()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the servers are stopped
+    bench = Bench(os.path.abspath(options.build), os.path.abspath(options.clients), options.quick)
+    versions = {name: program and version_of(program) for name, program in bench.programs.items()}
+    machine = page.describe_machine(bench.build)
+    parts = bench.measure_all()
+    missing = [name for name, found in (versions | {'BullMQ': bench.jobs}).items() if not found]
+    for name, text in (('peers.md', page.markdown(parts, machine, versions, missing, bench.repeated, options.quick)),
+                       ('peers.svg', page.plot(parts, versions['Redis'], options.quick))):
+        with open(f'{options.output}/{name}', 'w') as file:
+            file.write(text)
+        print(f'bench: wrote {options.output}/{name}', file=sys.stderr)
+
+
+if __name__ == '__main__':
+    main()

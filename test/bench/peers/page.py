@@ -1,0 +1,186 @@
+"""Turns the benchmark's measurements into a page of Markdown and a plot."""
+import math
+import os
+import re
+import tempfile
+import textwrap
+import time
+from collections import namedtuple
+from statistics import median, quantiles
+
+from loads import VALUE_BYTES
+from servers import DELAY_MS
+
+OURS, REDIS = 'mailraft', 'Redis + 2 replicas'
+SIDES = REDIS_ALONE, VALKEY, VALKEY_ALONE, ETCD = 'Redis alone', 'Valkey + 2 replicas', 'Valkey alone', 'etcd'
+SIDE_EVERY = 4  # the SIDES take part in only one of this many rounds
+POLLS_US = (0, 50, 150)
+
+Part = namedtuple('Part', 'table rounds keys')  # table[row][server][round] is a turn
+
+
+def polling_name(us):
+    return f'`busy_poll_us` {us}'
+
+
+def describe_machine(folder):
+    with open('/proc/cpuinfo') as file:
+        model = re.search(r'model name\s*: (.*)', file.read())
+    times = []
+    os.sync()  # otherwise the files of the build are still on their way to the disk
+    with tempfile.TemporaryFile(dir=folder) as file:
+        for _ in range(200):
+            began = time.perf_counter()
+            os.pwrite(file.fileno(), os.urandom(512), 0)
+            os.fdatasync(file.fileno())
+            times.append(time.perf_counter() - began)
+    return (f'{os.cpu_count()} cores ({model[1] if model else "unknown processor"}) under Linux '
+            f'{re.match(r"[0-9]+[.][0-9]+", os.uname().release)[0]}. The disk writes and syncs a sector in a median of '
+            f'{median(times) * 1000:.2f} ms')
+
+
+# ---- Cells. Each is empty if the server was not measured. ----
+
+def cell(field, form):
+    return lambda turns, name: format(median(getattr(turn, field) for turn in turns[name].values()), form) \
+        if name in turns else ''
+
+
+rate, p99, cpu = cell('per_second', ',.0f'), cell('p99_ms', '.1f'), cell('cpu_seconds', '.1f')
+
+
+def quartiles(turns, name):
+    ratios = [turns[OURS][number].per_second / turn.per_second for number, turn in turns[name].items()]
+    return quantiles(ratios, method='inclusive') if len(ratios) > 1 else ratios * 3
+
+
+def ratio(turns, name):
+    return f'{quartiles(turns, name)[1]:.2f}' if name in turns else ''
+
+
+def ratio_and_range(turns):
+    return '**{1:.2f}** ({0:.2f} to {2:.2f})'.format(*quartiles(turns, REDIS)) if turns else ''
+
+
+# ---- The page ----
+
+def table(head, rows):
+    lines = ['| ' + ' | '.join(cells) + ' |' for cells in (head, *rows)]
+    return '\n'.join([lines[0], '|---' * len(head) + '|', *lines[1:]])
+
+
+def by_server(part, corner, names, figure):
+    return table([corner, *names], ([row, *(figure(turns, name) for name in names)]
+                                    for row, turns in part.table.items()))
+
+
+def disk_tables(part):
+    return [by_server(part, 'requests per second', (OURS, REDIS, *SIDES), rate),
+            by_server(part, 'mailraft / the other', SIDES, ratio),
+            by_server(part, '99 % of the replies within, ms', (OURS, REDIS, *SIDES), p99)]
+
+
+def pair_table(part):
+    return table(['', 'per second: mailraft', REDIS, 'ratio', '99 % within, ms: mailraft', REDIS],
+                 ([row, rate(turns, OURS), rate(turns, REDIS), ratio(turns, REDIS), p99(turns, OURS), p99(turns, REDIS)]
+                  for row, turns in part.table.items()))
+
+
+def wrap(block):
+    if block.startswith(('|', '!')):
+        return block
+    return '\n'.join(textwrap.fill(line, 120, subsequent_indent='  ' if line.startswith('- ') else '',
+                                   break_on_hyphens=False, break_long_words=False) for line in block.split('\n'))
+
+
+def markdown(parts, machine, versions, missing, repeated, quick):
+    fast, slow, far, large, polling = (parts[name] for name in ('fast', 'slow', 'far', 'large', 'polling'))
+    pollers = (*map(polling_name, POLLS_US), REDIS)
+    blocks = [
+        '# Beside Redis, Valkey and etcd',
+        '`make bench PEERS=1` writes this page and its plot. Do not edit them. [The first page](README.md) leads to '
+        'the other figures.',
+        quick and '**This was a quick run, with short turns and few keys. Its figures are not exact.**',
+        'A Redis that must keep its data runs as a master with two replicas, and all three sync each write. So that is '
+        'the peer to compare with. A lone Redis does a third of the work, and shows the limit. If a ratio is above 1, '
+        'mailraft is faster. Half of the rounds had a ratio within the range beside it.',
+        '![The ratios of the next table](peers.svg)',
+        table([f'requests per second: mailraft / {REDIS}', 'fast disk', 'slow disk'],
+              ([row, ratio_and_range(turns), ratio_and_range(slow.table.get(row))]
+               for row, turns in fast.table.items())),
+        '## Method',
+        f'All servers and their clients share {machine}. The others are '
+        + ', '.join(f'{name} {version}' for name, version in versions.items() if version) + '.'
+        + (f' Not installed, and so not measured: {", ".join(missing)}.' if missing else ''),
+        '- **mailraft** has three nodes with the default settings. It answers a write when a majority has it on disk. '
+        'A read sees every write that was acknowledged before it began. For the row "by lease", the nodes have '
+        '`"reads": "lease"`.\n'
+        '- **Redis** and **Valkey** have `appendfsync always`, and rewrite their append-only file as by default. They '
+        'save no other snapshots. The master does not wait for its replicas, so a failover can lose writes.\n'
+        '- **etcd** has three nodes with the default settings, and promises the same as mailraft.',
+        f'There are {fast.keys:,} keys of 16 bytes, and values have {VALUE_BYTES}. Clients are connected to the leader '
+        'or master. They wait for each reply, unless they send 16 requests at once. `redis-benchmark` plays them. For '
+        'etcd, `h2load` sends what a gRPC client would send, but uses only one key. BullMQ has 20 clients that add '
+        'jobs, and 2 workers that each run 20 at once. A job counts from when it is added until it is completed.',
+        'The servers take short turns in rotating order. A turn begins when the replicas, snapshots and rewrites of '
+        'the one before have come to rest. In a full run, a turn of `SET` with 16 at once is long enough to include '
+        'snapshots and rewrites. Each figure is a median, and each ratio is the median of the ratios within a round. '
+        f'So a ratio may differ from the quotient of two rates. Rounds for each disk: {fast.rounds}. Valkey, etcd and '
+        f'the lone Redis take part in {math.ceil(fast.rounds / SIDE_EVERY)}. An empty field was not measured.'
+        + (f' Turns that were repeated because a request had failed: {repeated}.' if repeated else ''),
+        '## Fast disk',
+        *disk_tables(fast),
+        '## Slow disk',
+        'A preloaded library adds 1 ms to each `fsync` and `fdatasync` of every server. etcd is missing, because a Go '
+        'program does not call the C library. Reads are missing, because they do not wait for the disk.',
+        *disk_tables(slow),
+        '## A network between the nodes',
+        f'`mailraft-relay` delays all traffic between the nodes by {DELAY_MS} ms in each direction, also that between '
+        'Redis and its replicas. The relay shares the same cores. Clients are not delayed, and the disk is fast. '
+        'mailraft waits for a round trip in each write, and in each read without a lease. Redis never waits for one. '
+        f'Rounds: {far.rounds}.',
+        pair_table(far),
+        '## Ten times the data',
+        f'The servers have {large.keys:,} keys, and the disk is fast. Rounds: {large.rounds}.',
+        pair_table(large),
+        '## Polling',
+        'The setting `busy_poll_us` says how long a thread of mailraft stays awake while it waits. Polling costs '
+        f'processor time, and saves the time to wake the thread. The disk is fast. Rounds: {polling.rounds}.',
+        by_server(polling, 'requests per second', pollers, rate),
+        by_server(polling, 'processor seconds for 100,000 requests, all nodes', pollers, cpu)]
+    return '\n\n'.join(wrap(block) for block in blocks if block) + '\n'
+
+
+# ---- The plot ----
+
+def plot(parts, version, quick):
+    """Returns SVG. It has its own background, so that it can be read on light and dark pages."""
+    left, width, top, row_height = 270, 400, 56, 32
+    rows = list(parts['fast'].table)
+    bars = [(rows.index(row), disk, quartiles(turns, REDIS)[1])
+            for disk, part in enumerate(('fast', 'slow')) for row, turns in parts[part].table.items()]
+    halves = max(3, math.ceil(2 * max(value for _, _, value in bars)))
+    unit, bottom = 2 * width / halves, top + row_height * len(rows)
+    title = f'Requests per second: mailraft / Redis {version} with two replicas' + (' (quick run)' if quick else '')
+
+    def text(x, y, words, more=''):
+        return f'<text x="{x:.0f}" y="{y}"{more}>{words}</text>'
+
+    def bar(x, y, length, disk):
+        return f'<rect x="{x}" y="{y}" width="{length:.0f}" height="11" fill="{("#444", "#ddd")[disk]}" stroke="#444"/>'
+
+    shapes = ['<rect width="100%" height="100%" rx="6" fill="#fff"/>', text(12, 22, title, ' font-weight="bold"')]
+    for disk, name in enumerate(('fast disk', 'slow disk: 1 ms more for each sync')):
+        shapes += [bar(left + 100 * disk, 33, 18, disk), text(left + 100 * disk + 24, 43, name)]
+    for number, row in enumerate(rows):
+        y = top + row_height * number + (19 if row in parts['slow'].table else 13)
+        shapes.append(text(left - 8, y, row.replace('`', ''), ' text-anchor="end"'))
+    for number, disk, value in bars:
+        y = top + row_height * number + 3 + 13 * disk
+        shapes += [bar(left, y, unit * value, disk), text(left + width + 10, y + 10, f'{value:.2f}')]
+    shapes.append(f'<path d="M{left + unit:.0f} {top - 4}V{bottom}" stroke="#000" stroke-dasharray="4 3"/>')
+    shapes += [text(left + unit * half / 2, bottom + 14, f'{half / 2:.1f}', ' text-anchor="middle"')
+               for half in range(halves + 1)]
+    return '\n'.join([f'<svg xmlns="http://www.w3.org/2000/svg" width="{left + width + 50}" height="{bottom + 24}" '
+                      'font-family="sans-serif" font-size="12" role="img">', f'<title>{title}</title>', *shapes,
+                      '</svg>\n'])
