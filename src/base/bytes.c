@@ -3,6 +3,11 @@
 #include <string.h>
 #include <xxhash.h>
 
+/* This header makes XXH3_64bits() use the widest vectors that the processor has. The result is the same. */
+#if defined(__x86_64__) && __has_include(<xxh_x86dispatch.h>)
+#include <xxh_x86dispatch.h>
+#endif
+
 uint64_t bytes_checksum(const void *bytes, size_t size)
 {
     return XXH3_64bits(bytes, size);

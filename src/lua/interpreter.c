@@ -9,6 +9,7 @@
 #include "base/memory.h"
 #include "lua/conversion.h"
 #include "lua/sandbox.h"
+#include "resp/number.h"
 #include "resp/reply.h"
 
 #define KEPT_BYTES_MAX  (64 * 1024) /* a larger scratch buffer is freed after the script */
@@ -55,8 +56,8 @@ static const char *collect_words(lua_State *lua, struct mailraft_buffer *words)
     buffer_clear(words);
     for (int i = 1; i <= lua_gettop(lua); i++) {
         if (lua_type(lua, i) == LUA_TNUMBER) { /* Lua itself would keep only 14 digits */
-            char digits[32];
-            snprintf(digits, sizeof digits, "%.17g", lua_tonumber(lua, i));
+            char digits[NUMBER_DOUBLE_MAX];
+            number_write_double(digits, lua_tonumber(lua, i));
             lua_pushstring(lua, digits);
             lua_replace(lua, i);
         }

@@ -3,6 +3,8 @@
 #include <assert.h>
 #include <ctype.h>
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -98,4 +100,13 @@ size_t number_write_float(char text[NUMBER_FLOAT_MAX], number_float number)
         size = 1;
     }
     return size;
+}
+
+/* Most scores and most numbers of scripts are whole, and printf(3) writes integers several times as fast. */
+struct text number_write_double(char text[NUMBER_DOUBLE_MAX], double number)
+{
+    bool is_whole = number != 0 && number > -1e17 && number < 1e17 && (double)(int64_t)number == number;
+    int size = is_whole ? snprintf(text, NUMBER_DOUBLE_MAX, "%" PRId64, (int64_t)number)
+                        : snprintf(text, NUMBER_DOUBLE_MAX, "%.17g", number);
+    return (struct text){(const uint8_t *)text, (size_t)size};
 }

@@ -12,7 +12,8 @@
 
 #include "resp/text.h"
 
-#define NUMBER_FLOAT_MAX (5 * 1024) /* characters of a float, as in Redis. The longest number_float fits */
+#define NUMBER_FLOAT_MAX  (5 * 1024) /* characters of a float, as in Redis. The longest number_float fits */
+#define NUMBER_DOUBLE_MAX 32         /* characters of a double, with a final zero */
 
 /* A float in the format binary128 of IEEE 754. */
 #ifdef __x86_64__
@@ -36,5 +37,8 @@ bool number_add_floats(number_float a, number_float b, number_float *sum);
 /* Writes a finite number without an exponent, with at most 17 decimals and no trailing zeros. Returns how many
  * characters it wrote; no zero byte follows them. */
 size_t number_write_float(char text[NUMBER_FLOAT_MAX], number_float number);
+
+/* Writes a double as the format %.17g does, which keeps all its bits. A zero byte follows the text. */
+struct text number_write_double(char text[NUMBER_DOUBLE_MAX], double number);
 
 #endif

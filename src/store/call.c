@@ -428,18 +428,12 @@ void store_put_names(struct store_call *call, const struct collection *collectio
             return;
 }
 
-struct text store_write_score(char text[STORE_SCORE_MAX], double score)
-{
-    snprintf(text, STORE_SCORE_MAX, "%.17g", score);
-    return text_from(text);
-}
-
 void store_put_double(struct store_call *call, double number)
 {
-    char text[STORE_SCORE_MAX];
+    char text[NUMBER_DOUBLE_MAX];
     if (!store_may_put(call, 0))
         return;
-    store_write_score(text, number);
+    number_write_double(text, number);
     if (call->resp3)
         buffer_print(call->out, ",%s\r\n", text);
     else

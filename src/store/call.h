@@ -225,8 +225,6 @@ bool store_may_put(struct store_call *call, size_t size);
 bool store_put_bulk(struct store_call *call, struct text text);
 void store_put_names(struct store_call *call, const struct collection *collection); /* without an array's head */
 
-#define STORE_SCORE_MAX 32 /* characters, the final zero included */
-struct text store_write_score(char text[STORE_SCORE_MAX], double score);
 void store_put_double(struct store_call *call, double number); /* as Redis writes a score */
 
 void store_put_value(struct store_call *call, const struct key *key); /* NULL: the key is absent, which is a null */

@@ -8,6 +8,7 @@
 
 #include "base/buffer.h"
 #include "resp/glob.h"
+#include "resp/number.h"
 #include "store/hashes.h"
 
 #define SCAN_COUNT_DEFAULT 10 /* keys that SCAN visits if the client does not say how many */
@@ -167,8 +168,8 @@ static void visit_member(struct search *search, const struct collection *members
     if (type == TYPE_HASH && !search->omits_values)
         collect(search, member.value);
     if (type == TYPE_ZSET) {
-        char score[STORE_SCORE_MAX];
-        collect(search, store_write_score(score, score_of_order(member.order)));
+        char score[NUMBER_DOUBLE_MAX];
+        collect(search, number_write_double(score, score_of_order(member.order)));
     }
 }
 

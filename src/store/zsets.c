@@ -420,9 +420,9 @@ static void prepare_undo(struct store_call *call, struct text name, const struct
 {
     for (size_t i = 0; i < range.count; i++) {
         struct item member = tree_at(&zset->items, range.rank + i);
-        char score[STORE_SCORE_MAX];
+        char score[NUMBER_DOUBLE_MAX];
         store_undo_with(call, STORE_ZADD, member.name);
-        store_undo_with(call, STORE_ZADD, store_write_score(score, score_of_order(member.order)));
+        store_undo_with(call, STORE_ZADD, number_write_double(score, score_of_order(member.order)));
     }
     store_undo_with(call, STORE_ZADD, text_from("NX"));
     store_undo_with(call, STORE_ZADD, name);

@@ -1,5 +1,7 @@
 #include "resp/number.h"
 
+#include <math.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "check.h"
@@ -178,4 +180,16 @@ Test(number, the_largest_float_fits)
     size_t size = number_write_float(written, -__LDBL_MAX__);
     cr_assert_gt(size, (size_t)4000);
     cr_assert_lt(size, sizeof written);
+}
+
+Test(number, a_double_is_written_as_printf_writes_17_digits)
+{
+    static const double NUMBERS[] = {0, 1, 0.5, 1e15 + 0.5, 9007199254740993.0, 1e17 - 16, 1e17, 1e19, 1e300, INFINITY};
+    char text[NUMBER_DOUBLE_MAX], expected[NUMBER_DOUBLE_MAX];
+    for (size_t i = 0; i < 2 * sizeof NUMBERS / sizeof *NUMBERS; i++) {
+        double number = i % 2 == 0 ? NUMBERS[i / 2] : -NUMBERS[i / 2];
+        snprintf(expected, sizeof expected, "%.17g", number);
+        cr_assert_eq(number_write_double(text, number).size, strlen(expected));
+        cr_assert_str_eq(text, expected);
+    }
 }
