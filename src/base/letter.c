@@ -193,3 +193,39 @@ void letter_free(struct letter *letter)
     free_contents(letter);
     memory_free(letter);
 }
+
+/* ---- Pools ---- */
+
+#define POOL_LETTERS_MAX 1024
+#define POOL_BYTES_MAX   512 /* of the buffer in each */
+
+struct letter *letter_pool_take(struct letter_pool *pool, enum letter_kind kind)
+{
+    struct letter *letter = pool->newest;
+    if (letter == NULL)
+        return letter_new(kind);
+    struct mailraft_buffer bytes = letter->reply.bytes;
+    pool->newest = letter->next;
+    pool->count--;
+    buffer_clear(&bytes);
+    *letter = (struct letter){.kind = kind, .request = bytes};
+    return letter;
+}
+
+void letter_pool_put(struct letter_pool *pool, struct letter *letter)
+{
+    if (letter->kind != LETTER_REPLY || letter->reply.bytes.room > POOL_BYTES_MAX || pool->count == POOL_LETTERS_MAX) {
+        letter_free(letter);
+        return;
+    }
+    letter_give_credit(letter);
+    letter->next = pool->newest;
+    pool->newest = letter;
+    pool->count++;
+}
+
+void letter_pool_fini(struct letter_pool *pool)
+{
+    while (pool->count > 0)
+        letter_free(letter_pool_take(pool, LETTER_READ));
+}

@@ -464,4 +464,15 @@ void letter_free(struct letter *letter);          /* also frees what the letter 
 /* Gives the letter's credit back before the letter is freed, because its sender must not wait for that. */
 void letter_give_credit(struct letter *letter);
 
+/* Replies that a proposer has read, and whose memory it uses for its next requests. A small request comes back as its
+ * own reply, so a busy proposer allocates nothing. All zeros: an empty pool. For one thread. */
+struct letter_pool {
+    struct letter *newest;
+    size_t count;
+};
+
+struct letter *letter_pool_take(struct letter_pool *pool, enum letter_kind kind); /* a kind that has a request */
+void letter_pool_put(struct letter_pool *pool, struct letter *letter);            /* frees all but small replies */
+void letter_pool_fini(struct letter_pool *pool);
+
 #endif

@@ -1,4 +1,3 @@
-#include "redis/acl_log.h"
 #include "redis/queue.h"
 
 #include <assert.h>
@@ -8,6 +7,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/acl_log.h"
 #include "redis/convoy.h"
 #include "redis/errand.h"
 #include "redis/latency.h"
@@ -324,7 +324,7 @@ static struct letter *new_request(const struct exchange *exchange)
         return letter;
     }
     bool is_query = !travels_as_command(exchange);
-    struct letter *letter = letter_new(is_query ? LETTER_READ : LETTER_PROPOSE);
+    struct letter *letter = letter_pool_take(&session->sessions->letter_pool, is_query ? LETTER_READ : LETTER_PROPOSE);
     mailraft_buffer_put(&letter->request, exchange->bytes.bytes, exchange->bytes.size);
     letter->behind = is_query && is_behind(session);
     session->is_query_behind = letter->behind;

@@ -337,6 +337,7 @@ struct sessions {
 
     struct exchange_queue free_exchanges; /* kept to be used again */
     size_t free_count;
+    struct letter_pool letter_pool;
     struct mailraft_buffer spare; /* empty; its memory is lent to the reply of the session that acts */
     struct mailraft_buffer query; /* for session_read_now() */
 };

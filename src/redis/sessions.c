@@ -105,6 +105,7 @@ void sessions_free(struct sessions *sessions)
     acl_fini(sessions);
     precedence_fini(sessions);
     queue_fini(sessions);
+    letter_pool_fini(&sessions->letter_pool);
     latency_free(sessions->latency);
     memory_free(sessions->statistics);
     buffer_fini(&sessions->monitor_lines);
@@ -355,7 +356,7 @@ static void take_letter(void *context, struct letter *letter)
         saving_take_part(sessions, letter);
     else if (letter->kind == LETTER_FLOWING)
         sessions->flowing_us = clock_now_us();
-    letter_free(letter);
+    letter_pool_put(&sessions->letter_pool, letter);
     if (awaited_users && !sessions->awaits_users)
         send_held(sessions);
     let_go_on(sessions);

@@ -196,3 +196,23 @@ Test(letter, empty_storage_can_be_freed)
     letter->opened = memory_new(sizeof *letter->opened);
     letter_free(letter);
 }
+
+Test(letter, a_pool_turns_a_small_reply_into_a_new_request_and_frees_all_else)
+{
+    static const uint8_t large[2000];
+    struct letter_pool pool = {.count = 0};
+    struct letter *reply = letter_new(LETTER_REPLY), *other = letter_new(LETTER_REPLY);
+    reply->number = 7;
+    mailraft_buffer_put(&reply->reply.bytes, "+OK", 3);
+    mailraft_buffer_put(&other->reply.bytes, large, sizeof large);
+    const uint8_t *bytes = reply->reply.bytes.bytes;
+    letter_pool_put(&pool, reply);
+    letter_pool_put(&pool, other);
+    letter_pool_put(&pool, letter_new(LETTER_FLOWING));
+    cr_assert_eq(pool.count, 1);
+    struct letter *request = letter_pool_take(&pool, LETTER_READ);
+    cr_assert(request == reply && request->request.bytes == bytes);
+    cr_assert(request->kind == LETTER_READ && request->number == 0 && request->request.size == 0);
+    letter_free(request);
+    letter_pool_fini(&pool);
+}
