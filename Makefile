@@ -26,6 +26,9 @@ override CFLAGS += -std=c11 -D_GNU_SOURCE -fno-omit-frame-pointer -pthread $(WAR
             $(if $(SANITIZE),-fsanitize=$(SANITIZE) -fno-sanitize-recover=all)
 CPPFLAGS += -Isrc -Iinclude -I$(B)/generated -DMAILRAFT_VERSION='"$(VERSION)"'
 LDFLAGS  += -pthread $(if $(SANITIZE),-fsanitize=$(SANITIZE))
+# gcc optimises mailraftd as a whole when it links it. The objects also hold plain code, so that tests link quickly.
+LTO      ?= $(if $(SANITIZE),,$(filter gcc,$(COMPILER)))
+LDFLAGS  += -fno-lto
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
 # These two need Lua, which is only in the programs that run scripts.
@@ -239,8 +242,9 @@ $(B)/raft-alone: $(B)/libmailraft.a
 	echo 'int main(void) { return 0; }' | \
 	    $(CC) $(LDFLAGS) -o $@ -x c - -x none -Wl,--whole-archive $< -Wl,--no-whole-archive $(RAFT_LIBS)
 
+$(B)/src/%.o: private override CFLAGS += $(if $(LTO),-flto -ffat-lto-objects)
 $(B)/mailraftd: $(B)/src/mailraftd/main.o $(LIBRARY)
-	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+	$(CC) $(LDFLAGS) $(if $(LTO),-flto=auto) -o $@ $^ $(LIBS)
 
 $(B)/mailraft-move: $(B)/src/move/main.o $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
@@ -407,8 +411,8 @@ $(call objects,$(wildcard src/mail/*.c test/unit/*_test.c)): | $(B)/generated/ra
 
 # This file changes when the compiler or its flags change. Then everything is built again.
 $(B)/flags: FORCE
-	@mkdir -p $(@D); echo '$(CC) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS)' | cmp -s - $@ || \
-	    echo '$(CC) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS)' > $@
+	@mkdir -p $(@D); echo '$(CC) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS) $(LTO)' | cmp -s - $@ || \
+	    echo '$(CC) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS) $(LTO)' > $@
 FORCE:
 
 # With a sanitizer, a higher level would cost the tests' own code more time in the compiler than it saves.
