@@ -96,7 +96,7 @@ static const struct bad_config {
     {WITH(",'colour':'red'"),
      "colour: 'red' is not known; the keys here are id, data_dir, cluster, listen, election_timeout_ms, heartbeat_ms, "
      "fast_failover, reads, lease_ms, segment_bytes, log_cache_bytes, max_entry_bytes, snapshot_log_bytes, "
-     "log_keep_bytes, history_ms, history_bytes, scrub_interval_ms, disk_stall_ms, machine_stall_ms, "
+     "log_keep_bytes, history_ms, history_bytes, scrub_interval_ms, disk_stall_ms, machine_stall_ms, busy_poll_us, "
      "script_timeout_ms, feature_level_max, "
      "client_timeout_ms, client_stall_ms, client_output_bytes, tracking_bytes, max_request_bytes, max_clients, "
      "max_memory_bytes, "

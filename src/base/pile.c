@@ -11,13 +11,12 @@
  *
  * If letters have usually come soon, the owner stays awake for twice the usual time instead. The writer of the letter
  * may have to be woken on another core first, which takes about 30 us. If the owner expects a letter (pile_expect), it
- * stays awake for EXPECTED_US. */
+ * stays awake for all of busy_poll_us. No owner stays awake for longer than that. */
 #define PASSES_MAX      15
 #define PASSES_US_MAX   50
 #define SOON_US         50  /* letters come soon if they usually take less than this */
 #define SOON_EXTRA_US   10  /* added to twice the usual time */
 #define SOON_PASSES_MAX 300 /* ends the loop in the simulator, where no time passes meanwhile */
-#define EXPECTED_US     150
 #define USUAL_US_MAX    100 /* a longer wait counts as one of this length */
 #define USUAL_SHARE     4   /* each wait moves the usual time by a quarter of the difference */
 
@@ -43,6 +42,8 @@ struct pile {
     int64_t stalled_deadline_us;              /* the last deadline that was moved after a stall ... */
     int64_t moved_deadline_us;                /* ... and where it was moved to */
 };
+
+static int64_t busy_poll_us = PILE_BUSY_POLL_US;
 
 /* ---- Lists ---- */
 
@@ -143,7 +144,7 @@ static bool wait_awake(struct pile *pile, enum lane upto, int64_t deadline_us, i
     bool soon = pile->usual_us < SOON_US;
     int passes_max = soon || pile->expects ? SOON_PASSES_MAX : PASSES_MAX;
     int64_t awake_us = soon ? 2 * pile->usual_us + SOON_EXTRA_US : PASSES_US_MAX;
-    int64_t until_us = now_us + (pile->expects ? EXPECTED_US : awake_us);
+    int64_t until_us = now_us + (pile->expects || awake_us > busy_poll_us ? busy_poll_us : awake_us);
     for (int passes = 0; passes < passes_max && now_us < until_us && now_us < deadline_us; passes++) {
         if (has_news(pile, upto))
             return true;
@@ -183,6 +184,16 @@ static void wait_for_news(struct pile *pile, enum lane upto, int64_t deadline_us
     }
     learn_from_wait(pile, upto, now_us);
     mutex_unlock(&pile->mutex);
+}
+
+void pile_set_busy_poll(int64_t us)
+{
+    busy_poll_us = us;
+}
+
+int64_t pile_busy_poll_us(void)
+{
+    return busy_poll_us;
 }
 
 void pile_expect(struct pile *pile, bool expects)

@@ -23,7 +23,8 @@
 
 #include "base/letter.h"
 
-#define PILE_STALL_US 10000
+#define PILE_STALL_US     10000
+#define PILE_BUSY_POLL_US 150 /* covers a sync of a fast disk */
 
 enum lane {
     LANE_CONTROL, /* letters that must not wait behind others */
@@ -48,6 +49,11 @@ void pile_put_all(struct pile *pile, enum lane lane, struct letter_list *letters
 
 /* Wakes the owner. It still gets the letters that are on the pile, and then NULL. Closing twice is harmless. */
 void pile_close(struct pile *pile);
+
+/* Sets for how long any owner in this process may look for letters before it sleeps: PILE_BUSY_POLL_US at first. Call
+ * it before other threads run. */
+void pile_set_busy_poll(int64_t us);
+int64_t pile_busy_poll_us(void);
 
 /* ---- For the owner ---- */
 

@@ -166,6 +166,7 @@ static const struct config_key TOP[] = {
     {"scrub_interval_ms", MILLISECONDS, TO(node.scrub_interval_us), 0, SCRUB_INTERVAL_MS_MAX, 600000},
     {"disk_stall_ms", MILLISECONDS, TO(node.disk_stall_us), 10, CONFIG_TIMEOUT_MS_MAX, 1000},
     {"machine_stall_ms", MILLISECONDS, TO(node.machine_stall_us), 10, CONFIG_TIMEOUT_MS_MAX, 10000},
+    {"busy_poll_us", WHOLE, TO(busy_poll_us), 0, 1000, PILE_BUSY_POLL_US},
     {"script_timeout_ms", MILLISECONDS, TO(service.sessions.script_timeout_us), 1, CONFIG_TIMEOUT_MS_MAX / 2},
     {"feature_level_max", WHOLE, TO(node.feature_allowed), FEATURE_BASIS, FEATURE_HIGHEST},
     {"client_timeout_ms", MILLISECONDS, TO(service.sessions.client_timeout_us), 1, CONFIG_CLIENT_MS_MAX, 5000},

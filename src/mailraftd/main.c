@@ -167,6 +167,7 @@ static bool run_service(struct config *config, struct log *log, bool *stuck, str
 
 static bool run(struct config *config, struct mailraft_error *err)
 {
+    pile_set_busy_poll(config->busy_poll_us);
     struct log *log = log_open(STDOUT_FILENO, config->node.id, config->log_level, err);
     if (log == NULL)
         return false;

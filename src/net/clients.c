@@ -306,7 +306,7 @@ static int await_events(struct clients *clients, int64_t deadline_us)
 /* Looks for events and letters a few times (PASSES_MAX). Returns whether some came. */
 static bool linger(struct clients *clients, int64_t now_us)
 {
-    int64_t until_us = now_us + PASSES_US_MAX;
+    int64_t until_us = now_us + clock_earlier(PASSES_US_MAX, pile_busy_poll_us());
     for (int passes = 0; passes < PASSES_MAX && now_us < until_us; passes++) {
         clients->ready = poll_events(clients, 0);
         clients->early_letter = pile_try(clients->pile, LANE_CLIENTS, &now_us);

@@ -86,6 +86,7 @@ Test(config, a_config_with_only_the_required_settings_gets_the_defaults)
     cr_assert(config->node.fast_failover);
     cr_assert_eq(config->node.segment_bytes, 67108864);
     cr_assert_eq(config->node.log_cache_bytes, 8388608);
+    cr_assert_eq(config->busy_poll_us, 150);
     cr_assert_eq(config->node.entry_bytes_max, 16777216);
     cr_assert_eq(config->node.disk_stall_us, 1000000);
     cr_assert_eq(config->service.sessions.client_timeout_us, 5000000);
@@ -144,8 +145,9 @@ Test(config, every_setting_is_taken)
         ":32768,'disk_stall_ms':60000,'scrub_interval_ms':604800000,"
         "'client_timeout_ms':1,'client_stall_ms':2,'client_output_bytes':104857600,'max_request_bytes':31744,"
         "'max_clients':3,'max_memory_bytes':1048577,'debug_commands':true,"
-        "'trusted_network':true,'log':{'level':'trace'}}",
+        "'trusted_network':true,'busy_poll_us':0,'log':{'level':'trace'}}",
         0);
+    cr_assert_eq(config->busy_poll_us, 0);
     cr_assert_eq(config->node.id, 7);
     cr_assert_str_eq(config->node.cluster_name, "a-cluster!");
     cr_assert_str_eq(config->node.members.list[0].peer.host, "2001:db8::1");
