@@ -6,6 +6,7 @@
 #include "raft/membership.h"
 #include "raft/quorum.h"
 #include "raft/reads.h"
+#include "raft/replication.h"
 
 /* The leader waits this long before it announces a commit, because new entries may carry the commit index anyway. After
  * a large commit it waits longer, because many clients need more time to read their answers and to ask again. */
@@ -117,16 +118,47 @@ static void send_heartbeat(struct server *server, int position)
 static void send_round(struct server *server)
 {
     server->heartbeat_due_us = server->now_us + server->settings.heartbeat_us;
+    server->thrifty_due_us = CLOCK_NEVER;
     for (int i = 0; i < server->peer_count; i++)
         if (server_has_follower(server, i))
             send_heartbeat(server, i);
     membership_tell_others(server);
 }
 
+static bool rests(const struct server *server, int position)
+{
+    return server->peers[position].late_rounds >= REPLICATION_LATE_ANSWERS;
+}
+
+static bool any_rests(const struct server *server)
+{
+    for (int i = 0; i < server->peer_count; i++)
+        if (rests(server, i))
+            return true;
+    return false;
+}
+
+/* Sends a round for queries to the followers that do not rest. It takes the place of no regular heartbeat. */
+static void send_thrifty_round(struct server *server)
+{
+    server->thrifty_due_us = server->now_us + REPLICATION_REST_US;
+    for (int i = 0; i < server->peer_count; i++)
+        if (server_has_follower(server, i) && !rests(server, i))
+            send_heartbeat(server, i);
+}
+
+/* Returns when resting followers must be asked, too. A round that is wanted begins before the server waits again. */
+static int64_t rest_ends_us(const struct server *server)
+{
+    if (server->reads_confirming.first != NULL)
+        return server->thrifty_due_us;
+    return reads_want_round(server) && any_rests(server) ? server->now_us + REPLICATION_REST_US : CLOCK_NEVER;
+}
+
 /* The first commit of a term is announced at once, because the followers' clients wait for it (tags.h). */
 int64_t heartbeat_next_us(const struct server *server)
 {
-    int64_t due_us = server->heartbeat_due_us;
+    int64_t due_us = clock_earlier(server->heartbeat_due_us, rest_ends_us(server));
     int64_t wait_us = server->committed_count < (ANNOUNCE_US_MAX - ANNOUNCE_US) / ANNOUNCE_ENTRY_US
                           ? ANNOUNCE_US + ANNOUNCE_ENTRY_US * (int64_t)server->committed_count
                           : ANNOUNCE_US_MAX;
@@ -143,6 +175,8 @@ int64_t heartbeat_next_us(const struct server *server)
 
 void heartbeat_send(struct server *server)
 {
+    for (int i = 0; i < server->peer_count; i++)
+        server->peers[i].late_rounds = 0;
     number_round(server);
     send_round(server);
 }
@@ -156,7 +190,10 @@ void heartbeat_confirm_reads(struct server *server)
         return;
     }
     begin_round(server);
-    send_round(server);
+    if (any_rests(server))
+        send_thrifty_round(server);
+    else
+        send_round(server);
     reads_begin_round(server);
 }
 
@@ -175,6 +212,7 @@ void heartbeat_answered(struct server *server)
     peer->round_trip_us = server->now_us - sent_us;
     if (server->settings.board != NULL)
         histogram_add(&server->settings.board->round_trips, peer->round_trip_us);
+    peer->late_rounds = reads_await_round(server, answer->round) ? 0 : peer->late_rounds + 1;
     reads_count(server);
     log_debug(server->log, "Round trip peer=%d round=%" PRIu64 " round_trip_us=%" PRId64, peer->id, answer->round,
               peer->round_trip_us);

@@ -3,7 +3,11 @@
  *
  * Heartbeats leave in numbered rounds, and each answer echoes its round. An answer proves that its sender still
  * followed us when that round left us, not when we read the answer. So a leader that was paused does not take old
- * answers for new ones. */
+ * answers for new ones.
+ *
+ * Thrift:    a round for queries needs only a majority, like a commit (replication.h). A follower whose answers keep
+ *            coming too late *rests* until the next regular heartbeat. That heartbeat is due early if the others have not
+ *            confirmed a round within REPLICATION_REST_US. */
 #ifndef RAFT_HEARTBEAT_H
 #define RAFT_HEARTBEAT_H
 

@@ -57,6 +57,11 @@ bool reads_want_round(const struct server *server)
     return server->reads_gathered.first != NULL && server->reads_confirming.first == NULL;
 }
 
+bool reads_await_round(const struct server *server, uint64_t round)
+{
+    return server->reads_confirming.first != NULL && server->reads_confirming.first->number <= round;
+}
+
 void reads_begin_round(struct server *server)
 {
     struct letter *query;

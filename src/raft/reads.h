@@ -33,6 +33,9 @@ void reads_take_forwarded(struct server *server, const void *query, size_t size,
 /* Returns whether queries have gathered, and no round for queries is on its way. */
 bool reads_want_round(const struct server *server);
 
+/* Returns whether an answer to this round helps to confirm queries. */
+bool reads_await_round(const struct server *server, uint64_t round);
+
 /* Lets the gathered queries wait for the round of heartbeats that has just begun. */
 void reads_begin_round(struct server *server);
 

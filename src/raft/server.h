@@ -132,6 +132,7 @@ struct peer {
 
     /* Only for a leader. */
     bool has_answered;        /* its present process has answered us in this term (joining.h, "Return") */
+    unsigned late_rounds;     /* its latest answers that came too late to confirm queries, since the last heartbeat */
     uint64_t answered_round;  /* newest round of heartbeats that it answered; earlier_rounds: none in this term */
     int64_t answered_sent_us; /* when that round left us; none answered: when we began to lead */
     int64_t round_trip_us;    /* how long that answer took; 0: none yet */
@@ -479,6 +480,7 @@ struct server {
 
     /* Leader: heartbeats (heartbeat.h). */
     int64_t heartbeat_due_us;
+    int64_t thrifty_due_us;   /* when resting followers get the round that queries wait for; CLOCK_NEVER: none rests */
     int64_t committed_us;     /* when this node, as the leader, last raised commit_index ... */
     uint64_t committed_count; /* ... and by how many entries */
     uint64_t heartbeat_round; /* numbers the rounds. It goes on over all terms that we lead: a member that reads an old

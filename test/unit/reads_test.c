@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "raft/replication.h"
 #include "stage.h"
 
 static struct sim *open_leader(void)
@@ -148,6 +149,44 @@ Test(reads, are_confirmed_by_a_later_round_if_the_first_was_lost)
     sim_run_us(sim, 60 * US);
     answer_round(sim, 3);
     cr_assert_str_eq(stage_reply(sim), "1 READ 0 0");
+    stage_close(sim);
+}
+
+/* Member 3 has answered several rounds too late, and query 9 waits for a new one. */
+static struct sim *open_with_resting_follower(void)
+{
+    struct sim *sim = open_leader();
+    for (uint64_t number = 1; number <= REPLICATION_LATE_ANSWERS; number++) {
+        stage_ask_query(sim, number, "get", false);
+        answer_round(sim, 2);
+        answer_round(sim, 3);
+        cr_assert_str_neq(stage_reply(sim), "");
+    }
+    stage_ask_query(sim, 9, "get", false);
+    return sim;
+}
+
+Test(reads, spare_a_follower_whose_answers_keep_coming_too_late)
+{
+    struct sim *sim = open_with_resting_follower();
+    struct message heartbeat;
+    answer_round(sim, 2);
+    cr_assert_str_eq(stage_reply(sim), "9 READ 0 0");
+    cr_assert_not(sim_sent(sim, 1, 3, &heartbeat));
+    sim_run_us(sim, stage_server(sim)->settings.heartbeat_us);
+    cr_assert(sim_sent(sim, 1, 3, &heartbeat), "it still gets the regular heartbeats");
+    stage_close(sim);
+}
+
+Test(reads, soon_ask_a_resting_follower_if_the_others_are_silent)
+{
+    struct sim *sim = open_with_resting_follower();
+    sim_run_us(sim, REPLICATION_REST_US);
+    answer_round(sim, 3);
+    cr_assert_str_eq(stage_reply(sim), "9 READ 0 0");
+    stage_ask_query(sim, 10, "get", false);
+    answer_round(sim, 3);
+    cr_assert_str_eq(stage_reply(sim), "10 READ 0 0");
     stage_close(sim);
 }
 
