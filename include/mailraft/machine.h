@@ -245,6 +245,9 @@ struct mailraft_machine {
     /* Returns how much memory the state takes, as standing->memory_bytes would. Called after a snapshot was restored.
      * May be NULL: then the size of the snapshot counts until the next entry is applied. */
     size_t (*memory_bytes)(void *context);
+
+    /* Announces the next queries for read, as prefetch does for entries. May be NULL. */
+    void (*prefetch_queries)(void *context, const struct mailraft_buffer *const *queries, size_t count);
 };
 
 #endif

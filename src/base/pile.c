@@ -282,13 +282,13 @@ struct letter *pile_try(struct pile *pile, enum lane upto, int64_t *now_us)
     return take_collected(pile, upto, CLOCK_NEVER, *now_us);
 }
 
-struct letter *pile_take_another(struct pile *pile, enum letter_kind kind)
+struct letter *pile_take_another(struct pile *pile, enum lane lane, enum letter_kind kind)
 {
-    const struct letter *next = pile->collected[LANE_CLIENTS].first;
-    if (next == NULL || next->kind != kind || pile->clients_in_a_row == CLIENTS_PORTION)
+    const struct letter *next = pile->collected[lane].first;
+    if (next == NULL || next->kind != kind || (lane == LANE_CLIENTS && pile->clients_in_a_row == CLIENTS_PORTION))
         return NULL;
-    pile->clients_in_a_row++;
-    return letter_list_take(&pile->collected[LANE_CLIENTS]);
+    pile->clients_in_a_row += lane == LANE_CLIENTS;
+    return letter_list_take(&pile->collected[lane]);
 }
 
 void pile_put_back(struct pile *pile, enum lane lane, struct letter *letter)

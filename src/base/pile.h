@@ -74,9 +74,9 @@ void pile_expect(struct pile *pile, bool expects);
 /* Takes a letter without waiting: returns NULL if there is no letter. */
 struct letter *pile_try(struct pile *pile, enum lane upto, int64_t *now_us);
 
-/* Takes the next letter from the clients' lane if it is of this kind. Returns NULL otherwise, or if it is time to look
- * for new letters. Call it only right after taking a client's letter. */
-struct letter *pile_take_another(struct pile *pile, enum letter_kind kind);
+/* Takes the next letter of a lane if it is of this kind. Returns NULL otherwise, or if it is time to look for new
+ * letters. Call it only right after taking a letter from that lane. */
+struct letter *pile_take_another(struct pile *pile, enum lane lane, enum letter_kind kind);
 
 /* Puts a letter back that was just taken. It is the next one of its lane, and counts as put when it was put first. */
 void pile_put_back(struct pile *pile, enum lane lane, struct letter *letter);

@@ -10,7 +10,6 @@
 #include "data/fields.h"
 #include "data/fingerprint.h"
 #include "data/table.h"
-#include "mailraft/machine.h"
 
 #define PLACE_SHIFT (64 - KEYSPACE_PLACE_BITS)
 #define US_PER_MS   1000
@@ -19,7 +18,8 @@
  * pile up among the kept ones. */
 #define WALK_BYTES_AHEAD (1024 * 1024)
 
-#define KEY_PREFETCH_BYTES 384 /* a guess, because the size is in the key itself */
+#define KEY_PREFETCH_BYTES  384 /* a guess, because the size is in the key itself */
+#define PREFETCH_NAME_BYTES 256 /* hashing a longer name once more would cost more than prefetching saves */
 
 #define WALK_STEPS_MAX 4096 /* keys that a walk looks at in one go, even if all of them are too new for it */
 
@@ -575,18 +575,23 @@ struct lookups databases_lookups(const struct databases *databases)
     return databases->lookups;
 }
 
-uint64_t keyspace_prefetch_slot(const struct keyspace *keyspace, struct text name)
+void prefetch_add(struct prefetch *keys, const struct keyspace *keyspace, struct text name)
 {
-    uint64_t hash = hash_of(keyspace, name);
-    table_prefetch(&keyspace->keys, hash);
-    return hash;
+    if (name.size > PREFETCH_NAME_BYTES)
+        return;
+    assert(keys->count < MAILRAFT_PREFETCH_MAX);
+    keys->keyspaces[keys->count] = keyspace;
+    keys->hashes[keys->count] = hash_of(keyspace, name);
+    table_prefetch(&keyspace->keys, keys->hashes[keys->count++]);
 }
 
-void keyspace_prefetch_key(const struct keyspace *keyspace, uint64_t hash)
+void prefetch_finish(const struct prefetch *keys)
 {
-    void **link = table_find(&keyspace->keys, hash);
-    if (link != NULL)
-        memory_prefetch(*link, KEY_PREFETCH_BYTES);
+    for (size_t i = 0; i < keys->count; i++) {
+        void **link = table_find(&keys->keyspaces[i]->keys, keys->hashes[i]);
+        if (link != NULL)
+            memory_prefetch(*link, KEY_PREFETCH_BYTES);
+    }
 }
 
 static bool has_gone_fields(const struct keyspace *keyspace, const struct key *key)

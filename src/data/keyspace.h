@@ -32,6 +32,7 @@
 
 #include "data/key.h"
 #include "mailraft/buffer.h"
+#include "mailraft/machine.h"
 
 #define DATABASE_COUNT        16
 #define KEYSPACE_COUNT        (DATABASE_COUNT + 5)
@@ -169,10 +170,16 @@ struct key *keyspace_peek(const struct keyspace *keyspace, struct text name); /*
 /* Returns whether a snapshot or a trial may need a key as it is now. */
 bool keyspace_may_keep(const struct keyspace *keyspace, const struct key *key);
 
-/* These two prepare a look-up, in this order. Each begins to load memory into the processor's cache, and returns
- * without waiting for it. The first one returns the hash for the second. */
-uint64_t keyspace_prefetch_slot(const struct keyspace *keyspace, struct text name);
-void keyspace_prefetch_key(const struct keyspace *keyspace, uint64_t hash);
+/* Loads up to MAILRAFT_PREFETCH_MAX keys into the processor's cache, ahead of their look-ups. The processor loads them
+ * in parallel, so many cache misses take little longer than one. Begin with a count of 0. */
+struct prefetch {
+    size_t count;
+    const struct keyspace *keyspaces[MAILRAFT_PREFETCH_MAX];
+    uint64_t hashes[MAILRAFT_PREFETCH_MAX];
+};
+
+void prefetch_add(struct prefetch *keys, const struct keyspace *keyspace, struct text name);
+void prefetch_finish(const struct prefetch *keys);
 
 size_t key_memory_bytes(const struct key *key); /* its share of keyspace_bytes(); 0 for NULL */
 

@@ -29,6 +29,10 @@
 #define OWED_BYTES_MAX      (16 * 1024 * 1024) /* entries wait if they are this far ahead of that pace */
 #define MACHINE_BYTES_MAX   4095               /* of struct mailraft_machine; no object has so low an address */
 
+/* A state machine that was built with an earlier machine.h ends before the later functions. */
+#define MACHINE_HAS(machine, function)                                                                                 \
+    ((machine)->size > offsetof(struct mailraft_machine, function) && (machine)->function != NULL)
+
 struct applier {
     const struct mailraft_machine *machine; /* NULL: none */
     const char *data_dir;
@@ -305,7 +309,7 @@ static bool run(struct applier *applier, size_t from, size_t to)
 static void prefetch(const struct applier *applier, size_t from, size_t left)
 {
     const struct mailraft_machine *machine = applier->machine;
-    if (machine != NULL && machine->size > offsetof(struct mailraft_machine, prefetch) && machine->prefetch != NULL)
+    if (machine != NULL && MACHINE_HAS(machine, prefetch))
         machine->prefetch(machine->context, applier->entry_list + from,
                           left < MAILRAFT_PREFETCH_MAX ? left : MAILRAFT_PREFETCH_MAX);
 }
@@ -371,15 +375,35 @@ static void apply(struct applier *applier, struct letter *letter)
 
 /* ---- Queries ---- */
 
-/* Takes the letter. */
+/* Takes over the letter, and uses it for the reply if it can. */
 static void answer(struct applier *applier, struct letter *query)
 {
     const struct mailraft_machine *machine = applier->machine;
+    struct wait wait = {.proposer = query->proposer, .request = query};
     applier->calls++;
     machine->read(machine->context, query->request.bytes, query->request.size, query->time_us, &applier->answer);
     applier->calls++;
-    send_reply(applier, &(struct wait){.proposer = query->proposer}, OUTCOME_READ);
-    letter_free(query);
+    letter_give_credit(query);
+    send_reply(applier, &wait, OUTCOME_READ);
+    letter_free(wait.request);
+}
+
+/* Answers a query, and a few that follow it on the pile. The state machine hears of them all first. */
+static void answer_some(struct applier *applier, struct letter *query)
+{
+    const struct mailraft_machine *machine = applier->machine;
+    const struct mailraft_buffer *requests[MAILRAFT_PREFETCH_MAX];
+    struct letter_list queries = {0};
+    size_t count = 0;
+    do {
+        letter_list_add(&queries, query);
+        requests[count++] = &query->request;
+    } while (count < MAILRAFT_PREFETCH_MAX &&
+             (query = pile_take_another(applier->pile, LANE_INNER, LETTER_QUERY)) != NULL);
+    if (count > 1 && MACHINE_HAS(machine, prefetch_queries))
+        machine->prefetch_queries(machine->context, requests, count);
+    while (queries.first != NULL)
+        answer(applier, letter_list_take(&queries));
 }
 
 /* ---- Trials ---- */
@@ -649,7 +673,7 @@ static bool load_file(struct applier *applier, struct snapshot *wanted, struct m
 
 static size_t memory_after_load(const struct mailraft_machine *machine, const struct snapshot *snapshot)
 {
-    if (machine->size > offsetof(struct mailraft_machine, memory_bytes) && machine->memory_bytes != NULL)
+    if (MACHINE_HAS(machine, memory_bytes))
         return machine->memory_bytes(machine->context);
     return snapshot->file_bytes; /* an estimate, until the next entry is applied */
 }
@@ -745,7 +769,7 @@ static size_t handle(struct applier *applier, struct letter *letter)
     size_t entry_bytes = 0;
     switch (letter->kind) {
     case LETTER_QUERY:
-        answer(applier, letter);
+        answer_some(applier, letter);
         return 0;
     case LETTER_TRY:
         run_trial(applier, letter);

@@ -309,7 +309,6 @@ static enum mail open_letter(struct server *server)
     case LETTER_PART_SAVED:
         install_saved_part(server);
         break;
-    case LETTER_READ:
     case LETTER_REPLICAS:
     case LETTER_ADMIN:
         take_request(server);
@@ -490,13 +489,15 @@ void inbox_drop(struct server *server)
     server->message = NULL;
 }
 
-/* Takes the present command, and a few that follow it. They share one pass through the checks of inbox_take(). */
-static enum mail take_commands(struct server *server)
+/* Takes the present command or query, and a few more of its kind. They share one pass through the checks of
+ * inbox_take(). */
+static enum mail take_requests(struct server *server)
 {
+    enum letter_kind kind = server->letter->kind;
     do {
         take_request(server);
         inbox_drop(server);
-    } while (!is_full(server) && (server->letter = pile_take_another(server->pile, LETTER_PROPOSE)) != NULL);
+    } while (!is_full(server) && (server->letter = pile_take_another(server->pile, LANE_CLIENTS, kind)) != NULL);
     return MAIL_CHANGED;
 }
 
@@ -527,5 +528,6 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
     if (server->letter == NULL)
         return wake_us <= server->now_us && server->now_us < until_us ? MAIL_CHANGED : meet_deadline(server);
     publish_letter(server);
-    return server->letter->kind == LETTER_PROPOSE ? take_commands(server) : open_letter(server);
+    bool is_request = server->letter->kind == LETTER_PROPOSE || server->letter->kind == LETTER_READ;
+    return is_request ? take_requests(server) : open_letter(server);
 }

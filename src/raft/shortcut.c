@@ -68,3 +68,19 @@ bool shortcut_read(struct shortcut *shortcut, const struct mailraft_buffer *quer
     mutex_unlock(&shortcut->machine_mutex);
     return is_lent;
 }
+
+bool shortcut_borrow(struct shortcut *shortcut)
+{
+    if (shortcut == NULL)
+        return false;
+    mutex_lock(&shortcut->machine_mutex);
+    if (shortcut->applied_index > 0)
+        return true;
+    mutex_unlock(&shortcut->machine_mutex);
+    return false;
+}
+
+void shortcut_give_back(struct shortcut *shortcut)
+{
+    mutex_unlock(&shortcut->machine_mutex);
+}

@@ -32,4 +32,9 @@ void shortcut_lend(struct shortcut *shortcut, raft_index applied_index);
 /* Appends the answer to a query to `reply`, which is empty. Returns false if the query must take the usual path. */
 bool shortcut_read(struct shortcut *shortcut, const struct mailraft_buffer *query, struct mailraft_buffer *reply);
 
+/* Borrows the state machine for a look that needs no lease. Returns false if the applier has not lent it. Otherwise the
+ * applier waits until shortcut_give_back(). */
+bool shortcut_borrow(struct shortcut *shortcut);
+void shortcut_give_back(struct shortcut *shortcut);
+
 #endif

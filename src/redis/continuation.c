@@ -65,6 +65,18 @@ bool session_read_now(struct session *session, const struct command *command, co
     return false;
 }
 
+size_t session_prefetch(struct session *session, const uint8_t *bytes, size_t size)
+{
+    const struct sessions_settings *settings = &session->sessions->settings;
+    struct text keys[MAILRAFT_PREFETCH_MAX];
+    size_t count = MAILRAFT_PREFETCH_MAX, used = resp_peek(bytes, size, keys, &count);
+    if (count > 1 && settings->store != NULL && shortcut_borrow(settings->shortcut)) {
+        store_prefetch(settings->store, session->database, keys, count);
+        shortcut_give_back(settings->shortcut);
+    }
+    return used;
+}
+
 void session_ask_store(struct session *session, enum store_op op, const struct text *arguments, size_t count,
                        finish_function *finish, void (*drop)(void *context), void *context)
 {

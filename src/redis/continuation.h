@@ -33,6 +33,10 @@ void session_ask_store(struct session *session, enum store_op op, const struct t
 bool session_read_now(struct session *session, const struct command *command, const struct text *arguments,
                       size_t count);
 
+/* Loads the keys of the next requests into the processor's cache, so that session_read_now() is faster for a pipeline.
+ * bytes: they begin with a request. Returns how many of them need no further call. */
+size_t session_prefetch(struct session *session, const uint8_t *bytes, size_t size);
+
 /* Asks the store only once, because the command can do without the answer. `finish` gets NULL if there is none. The
  * caller must have checked queue_may_ask(). */
 void session_try_store(struct session *session, enum store_op op, const struct text *arguments, size_t count,

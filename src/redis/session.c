@@ -137,7 +137,8 @@ static void begin(struct session *session, const struct command *command, const 
     if (blocked_takes(command->op, arguments + 1, count - 1)) {
         blocked_begin(session, command->op, arguments + 1, count - 1);
     } else if (command->op != 0) {
-        if (!session_read_now(session, command, arguments + 1, count - 1))
+        session->took_shortcut = session_read_now(session, command, arguments + 1, count - 1);
+        if (!session->took_shortcut)
             session_ask_store(session, command->op, arguments + 1, count - 1, NULL, NULL, NULL);
         if (session->tracker != NULL)
             tracking_note_keys(session, command, arguments, count);
@@ -292,10 +293,12 @@ size_t session_bytes(void *context, const uint8_t *bytes, size_t size, size_t *w
 {
     struct session *session = context;
     enum resp_state state = RESP_WHOLE;
-    size_t done = 0, used;
+    size_t done = 0, prefetched = 0, used;
     *wanted = 0;
     session->active_us = clock_now_us();
     while (state != RESP_MORE && done < size && may_read(session)) {
+        if (session->took_shortcut && done >= prefetched)
+            prefetched = done + session_prefetch(session, bytes + done, size - done);
         resp_restrict(session->reader, session->must_log_in);
         state = resp_read(session->reader, bytes + done, size - done, &used);
         if (state == RESP_MORE) {

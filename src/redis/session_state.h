@@ -154,6 +154,7 @@ struct session {
     bool is_script_alone;   /* it may leave no entry, so nothing is sent behind it (queue.h) */
     uint64_t flight_view;   /* over which these were sent; see queue.h */
     uint64_t sent_number;   /* number of the exchange that was sent last */
+    bool took_shortcut;     /* session_read_now() has answered the last command for the store */
     bool is_query_behind;   /* the last query in flight was sent with letter->behind, so it sees all earlier commands */
     raft_index last_index;  /* log index of the last command that was answered; 0: none */
     bool choked;            /* the client does not read its answers, so the leader is asked for nothing until it does */

@@ -401,3 +401,20 @@ size_t resp_wanted(const struct resp_reader *reader)
         return reader->seen + 1;
     return needed < max ? needed : max;
 }
+
+size_t resp_peek(const uint8_t *bytes, size_t size, struct text *words, size_t *count)
+{
+    union argument arguments[RESTRICTED_COUNT];
+    struct resp_reader reader = {
+        .request_bytes_max = SIZE_MAX, .restricted = true, .room = RESTRICTED_COUNT, .arguments = arguments};
+    size_t found = 0, used = 0;
+    while (found < *count && used < size && bytes[used] == '*' && read_array(&reader, bytes, size) == RESP_WHOLE &&
+           reader.count > 1) {
+        words[found++] = arguments[1].text;
+        used = reader.at;
+        reader.has_count = false;
+        reader.count = 0;
+    }
+    *count = found;
+    return used;
+}

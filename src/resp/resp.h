@@ -50,4 +50,8 @@ const char *resp_error(const struct resp_reader *reader);
  * can make its buffer that large. */
 size_t resp_wanted(const struct resp_reader *reader);
 
+/* Finds the second words of the next requests, which are mostly keys. Ends before a request that is incomplete, large,
+ * inline or a single word. *count: the room in `words`, and then how many there are. Returns the requests' size. */
+size_t resp_peek(const uint8_t *bytes, size_t size, struct text *words, size_t *count);
+
 #endif

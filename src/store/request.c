@@ -255,11 +255,13 @@ bool store_request_peek(const void *bytes, size_t size, size_t *database, struct
 {
     struct cursor cursor = {bytes, size, false};
     const uint8_t *flags = take(&cursor, 1);
-    take(&cursor, STORE_SETTLED_BYTES + 2 * sizeof(uint32_t)); /* with the counts of watches and operations */
+    if (flags != NULL && (*flags & STORE_SETTLED) != 0)
+        take(&cursor, STORE_SETTLED_BYTES);
+    take(&cursor, 2 * sizeof(uint32_t)); /* the counts of watches and operations */
     const uint8_t *head = take(&cursor, OP_HEAD_BYTES);
     argument->size = take_u32(&cursor);
     argument->bytes = take(&cursor, argument->size);
-    if (cursor.invalid || (*flags & STORE_TRANSACTION) != 0)
+    if (flags == NULL || cursor.invalid || (*flags & STORE_TRANSACTION) != 0)
         return false;
     *database = head[2];
     return *database < DATABASE_COUNT;

@@ -21,8 +21,6 @@
 #include "store/stored_users.h"
 #include "store/waiters.h"
 
-#define SHORT_NAME_BYTES 256 /* hashing a longer name once more would cost more than prefetching saves */
-
 /* While there are leases, even an idle leader logs an entry each second. So a longer time between two entries is a
  * *pause*: the leader was busy, or there was none. A pause still counts a little against leases, because otherwise a
  * series of them would keep the leases of a dead node for ever. */
@@ -518,26 +516,38 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
     return true;
 }
 
-/* Loads the keys that some entries will probably look up. The processor loads them in parallel, so many cache misses
- * take little longer than one. */
-static void prefetch(void *context, const struct mailraft_entry *const *entries, size_t count)
+/* ---- Prefetching ---- */
+
+static void prefetch_request(const struct store *store, struct prefetch *keys, const void *request, size_t size)
 {
-    const struct store *store = context;
-    const struct keyspace *keyspaces[MAILRAFT_PREFETCH_MAX];
-    uint64_t hashes[MAILRAFT_PREFETCH_MAX];
-    size_t found = 0;
-    for (size_t i = 0; i < count; i++) {
-        size_t database;
-        struct text name;
-        if (!store_request_peek(entries[i]->command, entries[i]->size, &database, &name) ||
-            name.size > SHORT_NAME_BYTES)
-            continue;
-        keyspaces[found] = databases_at(store->databases, database);
-        hashes[found] = keyspace_prefetch_slot(keyspaces[found], name);
-        found++;
-    }
-    for (size_t i = 0; i < found; i++)
-        keyspace_prefetch_key(keyspaces[i], hashes[i]);
+    size_t database;
+    struct text name;
+    if (store_request_peek(request, size, &database, &name))
+        prefetch_add(keys, databases_at(store->databases, database), name);
+}
+
+static void prefetch_entries(void *context, const struct mailraft_entry *const *entries, size_t count)
+{
+    struct prefetch keys = {.count = 0};
+    for (size_t i = 0; i < count; i++)
+        prefetch_request(context, &keys, entries[i]->command, entries[i]->size);
+    prefetch_finish(&keys);
+}
+
+static void prefetch_queries(void *context, const struct mailraft_buffer *const *queries, size_t count)
+{
+    struct prefetch keys = {.count = 0};
+    for (size_t i = 0; i < count; i++)
+        prefetch_request(context, &keys, queries[i]->bytes, queries[i]->size);
+    prefetch_finish(&keys);
+}
+
+void store_prefetch(const struct store *store, unsigned database, const struct text *names, size_t count)
+{
+    struct prefetch keys = {.count = 0};
+    for (size_t i = 0; i < count; i++)
+        prefetch_add(&keys, databases_at(store->databases, database), names[i]);
+    prefetch_finish(&keys);
 }
 
 /* ---- Reading ---- */
@@ -704,6 +714,7 @@ struct mailraft_machine store_machine(struct store *store)
                                      .trial_begin = begin_trial,
                                      .trial_run = try_command,
                                      .trial_end = end_trial,
-                                     .prefetch = prefetch,
+                                     .prefetch = prefetch_entries,
+                                     .prefetch_queries = prefetch_queries,
                                      .memory_bytes = measure_memory};
 }

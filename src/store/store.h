@@ -95,6 +95,9 @@ struct mailraft_machine store_machine(struct store *store);
  * all nodes need the same one from their first entry on, and users cannot set it. */
 void store_limit_work(struct store *store, uint64_t items);
 
+/* Loads keys into the processor's cache, at most MAILRAFT_PREFETCH_MAX. The caller must be allowed to call `read`. */
+void store_prefetch(const struct store *store, unsigned database, const struct text *names, size_t count);
+
 /* Lets the news report every change of a key (news.h), from the next entry on. Any thread may call this. */
 void store_report_changes(struct store *store, bool wanted);
 

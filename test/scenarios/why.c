@@ -208,7 +208,7 @@ static const char *ask(struct sim *sim, raft_id id, const char *command)
 Test(why, heartbeats_that_waited_for_a_new_process_do_not_blame_the_network)
 {
     int replaced = 0;
-    for (int seed = 1; seed <= 8; seed++) {
+    for (int seed = 1; seed <= 8 || (replaced == 0 && seed <= 64); seed++) {
         struct sim *sim = served_cluster((uint64_t)seed, 3);
         sim_run_us(sim, SECOND);
         raft_id leader = sim_leader(sim);

@@ -534,3 +534,23 @@ Test(resp_read, inline_commands_are_split_as_redis_splits_them)
     }
     real_redis_stop(&redis);
 }
+
+Test(resp_peek, finds_the_second_words_of_whole_small_requests)
+{
+#define TWO "*2\r\n$3\r\nGET\r\n$1\r\na\r\n*3\r\n$4\r\nHGET\r\n$2\r\nbb\r\n$1\r\nf\r\n"
+    static const char *const STREAMS[] = {TWO,
+                                          TWO "*2\r\n$3\r\nGET\r\n$1\r\nc",
+                                          TWO "GET c\r\n",
+                                          TWO "*1\r\n$4\r\nPING\r\n" TWO,
+                                          TWO "*11\r\n" TWO,
+                                          TWO "*2\r\n$x\r\n"};
+    struct text words[4];
+    for (size_t i = 0; i < sizeof STREAMS / sizeof *STREAMS; i++) {
+        size_t count = 4;
+        cr_assert_eq(resp_peek((const uint8_t *)STREAMS[i], strlen(STREAMS[i]), words, &count), strlen(TWO));
+        cr_assert_eq(count, 2);
+        cr_assert(text_equals(words[0], text_from("a")) && text_equals(words[1], text_from("bb")));
+    }
+    size_t count = 2;
+    cr_assert_eq(resp_peek((const uint8_t *)TWO TWO, 2 * strlen(TWO), words, &count), strlen(TWO));
+}
