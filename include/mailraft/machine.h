@@ -248,6 +248,12 @@ struct mailraft_machine {
 
     /* Announces the next queries for read, as prefetch does for entries. May be NULL. */
     void (*prefetch_queries)(void *context, const struct mailraft_buffer *const *queries, size_t count);
+
+    /* Lets a trial run while the effects of the one before are still on their way to the disks. Called right after
+     * trial_begin, with the entry that holds these effects. That entry is the next one for apply, and its trial holds.
+     * Changes the state exactly as apply will, but so that trial_end undoes it, and returns true. The new trial then
+     * counts as begun after that entry. Returns false if that is not possible; trial_end is called next. May be NULL. */
+    bool (*trial_assume)(void *context, const struct mailraft_entry *entry);
 };
 
 #endif

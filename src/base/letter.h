@@ -91,7 +91,7 @@ enum letter_kind {
     LETTER_FETCH,         /* a client wants a part of the snapshot's file. The keeper gets this, too [number, fetch] */
 
     /* Among the requests that wait in the server. */
-    LETTER_CONFIRM, /* does this node still lead? [proposer] */
+    LETTER_CONFIRM, /* does this node still lead, and is this entry committed? [index, proposer] */
     LETTER_FENCE,   /* a REQUEST_FENCE (requests.h) that waits for trials [number, proposer] */
 
     /* To the scribe, in the inner lane. */
@@ -123,7 +123,7 @@ enum letter_kind {
     /* To the applier, in the inner lane. */
     LETTER_APPLY,         /* apply entries, and answer the proposers that wait for them [entries, waits, wait_count] */
     LETTER_QUERY,         /* answer a query [number, request, proposer, time_us] */
-    LETTER_TRY,           /* run commands in a trial (raft/trials.h) [trial: given, untried] */
+    LETTER_TRY,           /* run commands in a trial (raft/trials.h) [trial: given, untried; entries] */
     LETTER_SAVE_SNAPSHOT, /* begin a snapshot of the state after the entries before this letter [saved] */
     LETTER_LOAD_SNAPSHOT, /* replace the state by a snapshot [saved] */
 

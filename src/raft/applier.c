@@ -408,6 +408,11 @@ static void answer_some(struct applier *applier, struct letter *query)
 
 /* ---- Trials ---- */
 
+bool applier_can_assume(const struct mailraft_machine *machine)
+{
+    return MACHINE_HAS(machine, trial_assume);
+}
+
 /* Gives up the commands that have waited too long (trials.h). An impatient proposer, or a member that sends no
  * tags, may not know OUTCOME_DROPPED. With OUTCOME_NOT_EXECUTED it would send the command again. */
 static void drop_backlog(struct letter_list *commands, int64_t time_us)
@@ -442,6 +447,21 @@ static size_t try_command(struct applier *applier, struct letter *letter)
     return 0;
 }
 
+/* Lets the trial begin behind the letter's entry, if there is one. Returns false if the state machine cannot do so. */
+static bool assume_entry(const struct applier *applier, const struct letter *letter)
+{
+    if (letter->entries == NULL)
+        return true;
+    const struct entry *entry = letter->entries->list[0];
+    assert(entry->index == applier->applied_index + 1);
+    struct mailraft_entry shown = {.index = entry->index,
+                                   .time_us = entry->time_us,
+                                   .wall_offset_us = applier->wall_offset_us,
+                                   .feature_level = applier->feature_level};
+    shown.command = entry_command(entry, &shown.size);
+    return applier->machine->trial_assume(applier->machine->context, &shown);
+}
+
 /* Runs the trial of a LETTER_TRY, and takes over the letter. */
 static void run_trial(struct applier *applier, struct letter *letter)
 {
@@ -452,9 +472,10 @@ static void run_trial(struct applier *applier, struct letter *letter)
     applier->trial_began_us = began_us;
     applier->calls++;
     machine->trial_begin(machine->context, &letter->trial.given);
-    do
+    for (bool goes_on = assume_entry(applier, letter); goes_on;) {
         bytes += try_command(applier, letter);
-    while (letter->trial.untried.first != NULL && bytes < TRIAL_BYTES && clock_now_us() < until_us);
+        goes_on = letter->trial.untried.first != NULL && bytes < TRIAL_BYTES && clock_now_us() < until_us;
+    }
     machine->trial_end(machine->context, &letter->trial.effects);
     applier->calls++;
     letter->trial.took_us = clock_now_us() - began_us;

@@ -40,10 +40,11 @@ void applier_query(struct applier *applier, struct letter_list *queries);
 
 /* Takes over a LETTER_TRY. The applier applies all earlier entries, tries as many commands as fit into one trial, and
  * sends the letter back as a LETTER_TRIED. The applier answers only the commands that are refused or given up. There is
- * one trial at a time. */
+ * one trial at a time. If the letter has an entry, the trial assumes it (mailraft/machine.h). */
 void applier_try(struct applier *applier, struct letter *trial);
 void applier_cancel_trial(struct applier *applier);            /* asks the state machine to end it early */
 int64_t applier_trial_began_us(const struct applier *applier); /* CLOCK_NEVER: earlier letters still come first */
+bool applier_can_assume(const struct mailraft_machine *machine);
 
 /* Raises CONFIG_ERROR if the state machine was written for the machine.h that had no `size`. machine: may be NULL. */
 bool applier_check_machine(const struct mailraft_machine *machine, struct mailraft_error *err);

@@ -40,7 +40,7 @@ static void await_outcome(struct server *server, raft_index index, size_t size, 
     if (server->pending_count == server->pending_room)
         grow(server);
     struct pending *pending = pending_at(server, server->pending_count++);
-    *pending = (struct pending){index, server->current_term, bytes, *proposer, NULL};
+    *pending = (struct pending){.index = index, .term = server->current_term, .bytes = bytes, .proposer = *proposer};
     pending->proposer.stopwatch.since_us = server->now_us;
     server->pending_bytes += bytes;
 }
@@ -96,6 +96,13 @@ void proposals_log(struct server *server, enum entry_kind kind, const struct mai
 {
     raft_index index = entries_append(server, kind, payload->bytes, payload->size);
     await_outcome(server, index, payload->size, proposer);
+}
+
+void proposals_answer_at_commit(struct server *server, struct letter_list *tried)
+{
+    struct pending *pending = pending_at(server, server->pending_count - 1);
+    pending->proposer.pile = NULL;
+    letter_list_join(&pending->tried, tried);
 }
 
 /* Returns a letter with room for a small answer, which the applier can use for a reply. */
@@ -182,10 +189,24 @@ void proposals_count(struct server *server, raft_index index, const struct propo
 
 /* ---- Outcomes ---- */
 
-static void tell_never_executed(const struct server *server, const struct pending *pending)
+/* Ends the wait for an entry without an answer. */
+static void give_up(struct pending *pending, enum outcome outcome, raft_id leader_id)
 {
-    applier_reply(&pending->proposer, OUTCOME_NOT_EXECUTED, pending->index, server->leader_id, NULL);
+    applier_reply(&pending->proposer, outcome, pending->index, leader_id, NULL);
     letter_free(pending->request);
+    for (struct letter *command; (command = letter_list_take(&pending->tried)) != NULL; letter_free(command))
+        applier_reply(&command->proposer, outcome, outcome == OUTCOME_UNCERTAIN ? pending->index : 0, leader_id, NULL);
+}
+
+/* Sends the answers of a trial whose effects are committed, unless they may come from wrong data. */
+static void answer_tried(const struct server *server, struct pending *pending)
+{
+    for (struct letter *command = pending->tried.first; command != NULL; command = command->next)
+        laps_add(&command->proposer.stopwatch.laps, &pending->proposer.stopwatch.laps);
+    if (server->parted)
+        give_up(pending, OUTCOME_UNCERTAIN, NO_ONE);
+    else
+        applier_reply_tried(&pending->tried, pending->index);
 }
 
 /* Terms never fall along a log. So behind a committed entry, no entry of a lower term can ever be committed. */
@@ -199,11 +220,15 @@ bool proposals_settle(struct server *server, const struct entry *entry, struct w
 {
     while (server->pending_count > 0 && is_cut_off(pending_at(server, 0), entry)) {
         struct pending pending = pending_take(server);
-        tell_never_executed(server, &pending);
+        give_up(&pending, OUTCOME_NOT_EXECUTED, server->leader_id);
     }
     if (server->pending_count == 0 || pending_at(server, 0)->index != entry->index)
         return false;
     struct pending pending = pending_take(server);
+    if (pending.tried.first != NULL) {
+        answer_tried(server, &pending);
+        return false;
+    }
     *wait = (struct wait){.index = pending.index, .proposer = pending.proposer, .request = pending.request};
     return true;
 }
@@ -216,19 +241,25 @@ static void release_if_impatient(struct proposer *proposer, raft_index index)
     proposer->pile = NULL;
 }
 
+static void release_all_impatient(const struct letter_list *commands)
+{
+    for (struct letter *command = commands->first; command != NULL; command = command->next)
+        release_if_impatient(&command->proposer, 0);
+}
+
 void proposals_release_impatient(struct server *server)
 {
-    for (size_t i = 0; i < server->pending_count; i++)
+    for (size_t i = 0; i < server->pending_count; i++) {
         release_if_impatient(&pending_at(server, i)->proposer, pending_at(server, i)->index);
-    for (struct letter *command = server->trials.tried.first; command != NULL; command = command->next)
-        release_if_impatient(&command->proposer, 0);
+        release_all_impatient(&pending_at(server, i)->tried);
+    }
+    release_all_impatient(&server->trials.tried);
 }
 
 void proposals_abandon(struct server *server)
 {
     while (server->pending_count > 0) {
         struct pending pending = pending_take(server);
-        applier_reply(&pending.proposer, OUTCOME_UNCERTAIN, pending.index, NO_ONE, NULL);
-        letter_free(pending.request);
+        give_up(&pending, OUTCOME_UNCERTAIN, NO_ONE);
     }
 }

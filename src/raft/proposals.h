@@ -20,6 +20,10 @@ void proposals_take_forwarded(struct server *server, const void *request, size_t
 void proposals_log(struct server *server, enum entry_kind kind, const struct mailraft_buffer *payload,
                    const struct proposer *proposer);
 
+/* Lets tried commands take the place of the proposer of the entry that was logged last. They get their answers as soon
+ * as it is committed. Empties the list. */
+void proposals_answer_at_commit(struct server *server, struct letter_list *tried);
+
 /* Adds the time until now to LAP_DISK of each proposal that is not durable. Call it before durable_index grows. */
 void proposals_time_disk(struct server *server);
 

@@ -42,9 +42,10 @@ void reads_take_forwarded(struct server *server, const void *query, size_t size,
     gather(server, letter, behind);
 }
 
-void reads_confirm(struct server *server, const struct proposer *proposer)
+void reads_confirm(struct server *server, raft_index index, const struct proposer *proposer)
 {
     struct letter *letter = letter_new(LETTER_CONFIRM);
+    letter->index = index;
     letter->proposer = *proposer;
     letter->proposer.stopwatch.since_us = server->now_us;
     letter_list_add(&server->reads_gathered, letter);
@@ -75,12 +76,7 @@ void reads_begin_round(struct server *server)
 static void take_confirmed(struct server *server, struct letter *query)
 {
     stopwatch_lap(&query->proposer.stopwatch, LAP_MAJORITY, server->now_us);
-    if (query->kind == LETTER_READ) {
-        letter_list_add(&server->reads_confirmed, query);
-        return;
-    }
-    applier_reply(&query->proposer, OUTCOME_READ, 0, NO_ONE, NULL);
-    letter_free(query);
+    letter_list_add(&server->reads_confirmed, query);
 }
 
 void reads_skip_round(struct server *server)
@@ -106,12 +102,23 @@ void reads_count(struct server *server)
 
 /* ---- Handing over ---- */
 
+static void answer_confirmation(struct letter *confirmation)
+{
+    applier_reply(&confirmation->proposer, OUTCOME_READ, 0, NO_ONE, NULL);
+    letter_free(confirmation);
+}
+
 void reads_hand_over(struct server *server)
 {
     struct letter_list ready = {0}, waiting = {0};
     struct letter *query;
     while ((query = letter_list_take(&server->reads_confirmed)) != NULL)
-        letter_list_add(query->index <= server->handed_index ? &ready : &waiting, query);
+        if (query->index > server->handed_index)
+            letter_list_add(&waiting, query);
+        else if (query->kind == LETTER_CONFIRM)
+            answer_confirmation(query);
+        else
+            letter_list_add(&ready, query);
     server->reads_confirmed = waiting;
     for (query = ready.first; query != NULL; query = query->next) {
         query->kind = LETTER_QUERY;

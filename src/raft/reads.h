@@ -20,8 +20,9 @@ raft_index reads_index(const struct server *server);
 /* Returns the permit with which another thread may answer queries while the server waits (shortcut.h). */
 struct read_permit reads_permit(const struct server *server);
 
-/* Answers the proposer with OUTCOME_READ as soon as a majority has confirmed that we still lead. */
-void reads_confirm(struct server *server, const struct proposer *proposer);
+/* Answers the proposer with OUTCOME_READ as soon as a majority has confirmed that we still lead, and the entry at this
+ * index is committed. */
+void reads_confirm(struct server *server, raft_index index, const struct proposer *proposer);
 
 /* Takes a LETTER_READ. Keeps the letter. */
 void reads_take(struct server *server);

@@ -161,7 +161,8 @@ struct pending {
     raft_term term; /* of the entry; if another term's entry is committed there, this one was never executed */
     size_t bytes;   /* what it takes of memory and log */
     struct proposer proposer;
-    struct letter *request; /* as in struct wait */
+    struct letter *request;   /* as in struct wait */
+    struct letter_list tried; /* the commands of a trial that is certain to hold, with their answers (trials.h) */
 };
 
 /* The route from this node's clients to the leader (route.h). */
@@ -286,6 +287,7 @@ struct trials {
     raft_term term;             /* in which the present trial began; 0: there is none */
     int conflicts;              /* how many trials in a row did not hold */
     raft_index seen_index;      /* the present trial runs on the state after this entry */
+    struct entry_id certain;    /* the effects of the newest trial that was certain to hold when it was logged */
     int64_t look_us;            /* when to look whether it is slow; 0: there is no need */
     bool was_slow;              /* the last trial was, and no other has begun since */
     bool exclusive;             /* no other command is logged until the running trial, or else the next, has run */

@@ -16,10 +16,26 @@ static bool is_next_ready(const struct server *server)
     return next != NULL && next->index <= server->handed_index;
 }
 
+/* Returns whether the applier has yet to get the effects of a trial that has ended. */
+static bool is_ahead_of_applier(const struct server *server)
+{
+    return server->trials.certain.term == server->current_term && server->trials.certain.index > server->handed_index;
+}
+
+/* The next trial can assume one entry. If other entries follow that one, the trial waits, because it would miss them. */
+static bool may_overlap(const struct server *server)
+{
+    raft_index index = server->trials.certain.index;
+    return index == server->handed_index + 1 && index == raft_log_last_index(&server->raft_log) &&
+           raft_log_has(&server->raft_log, index) && !server->trials.was_slow &&
+           applier_can_assume(server->settings.machine);
+}
+
 bool trials_are_due(const struct server *server)
 {
     const struct trials *trials = &server->trials;
     return trials->term == 0 && is_next_ready(server) && route_may_lead_others(server) &&
+           (!is_ahead_of_applier(server) || may_overlap(server)) &&
            (!trials->exclusive || server->handed_index == raft_log_last_index(&server->raft_log));
 }
 
@@ -39,6 +55,10 @@ void trials_begin(struct server *server)
     }
     server->trials.term = server->current_term;
     server->trials.seen_index = server->handed_index;
+    if (is_ahead_of_applier(server)) {
+        raft_index assumed = ++server->trials.seen_index;
+        letter->entries = raft_log_slice(&server->raft_log, assumed, assumed, SIZE_MAX);
+    }
     server->trials.look_us = server->trials.exclusive ? 0 : server->now_us + SLOW_US;
     server->trials.was_slow = false;
     applier_try(server->applier, letter);
@@ -157,16 +177,33 @@ static void give_up_trial(struct server *server)
     end_trial(server);
 }
 
+/* Ends a trial that was just logged, if no entry has come between the state that it saw and its effects. It is then
+ * certain to hold, so its commands wait only for the commit. A slow trial is still settled, which leaves a gap for other
+ * writes. */
+static void end_if_certain(struct server *server)
+{
+    struct trials *trials = &server->trials;
+    raft_index index = raft_log_last_index(&server->raft_log);
+    if (index != trials->seen_index + 1 || trials->was_slow)
+        return;
+    trials->certain = (struct entry_id){index, server->current_term};
+    trials->conflicts = 0;
+    proposals_answer_at_commit(server, &trials->tried);
+    end_trial(server);
+}
+
 /* Logs the trial, or its next part. Other commands are held back until its last entry. */
 static void log_trial(struct server *server)
 {
     enum trial_logging logging = trial_log_go_on(server);
-    if (logging == TRIAL_UNFINISHED)
+    if (logging == TRIAL_UNFINISHED) {
         server->trials.exclusive = true;
-    else if (logging == TRIAL_GIVEN_UP)
+    } else if (logging == TRIAL_GIVEN_UP) {
         give_up_trial(server);
-    else
+    } else {
+        end_if_certain(server);
         release_held(server);
+    }
 }
 
 /* Refuses the tried commands whose answers cannot be logged. Returns whether there were any. */
@@ -213,7 +250,7 @@ void trials_tried(struct server *server)
     } else if (trial_log_begin(server, &letter->trial.effects)) {
         log_trial(server);
     } else {
-        reads_confirm(server, &self);
+        reads_confirm(server, server->trials.seen_index, &self);
         release_held(server);
     }
 }

@@ -193,7 +193,7 @@ static void report_change(const struct store *store, enum key_event event, size_
 static void notify_expired(struct store *store, size_t database, const struct key *key)
 {
     if (key_expiry_ms(key) <= databases_now_ms(store->databases)) {
-        figure_add(&store->figures.expired, 1);
+        figure_add(&store->figures.expired, store->trial.databases == NULL); /* a trial is undone */
         news_put_event(&store->news, EVENT_EXPIRED, "expired", database, key_name(key));
         return;
     }
@@ -465,11 +465,8 @@ static void serve_waiters(struct store *store, const struct mailraft_entry *entr
 
 /* Moves the time on, frees a portion of what is gone, and runs the entry's request. The effects of a trial run first.
  * Otherwise a slow script would never succeed with keys that expire soon. */
-static bool apply_one(struct store *store, const struct mailraft_entry *entry, struct mailraft_error *err)
+static bool change_data(struct store *store, const struct mailraft_entry *entry, struct mailraft_error *err)
 {
-    if (!check_level(store, entry->index, entry->feature_level, err))
-        return false;
-    store->last = (struct snapshot_codec_head){entry->wall_offset_us, entry->feature_level};
     int64_t passed_us = entry->time_us - databases_moment(store->databases).time_us;
     excuse_pause(store, entry, passed_us);
     bool is_tried = entry->size > 0 && (*(const uint8_t *)entry->command & STORE_TRIED) != 0;
@@ -481,10 +478,33 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
     if (!collection_is_empty(&store->ready))
         serve_waiters(store, entry);
     databases_tidy_fields(store->databases, passed_us);
+    return is_known;
+}
+
+static bool apply_one(struct store *store, const struct mailraft_entry *entry, struct mailraft_error *err)
+{
+    if (!check_level(store, entry->index, entry->feature_level, err))
+        return false;
+    store->last = (struct snapshot_codec_head){entry->wall_offset_us, entry->feature_level};
+    bool is_known = change_data(store, entry, err);
     if (store->has_new_settings)
         users_copy_update(&store->users, store->databases);
     store->has_new_settings = false;
     return is_known;
+}
+
+/* Applies an entry within a trial, by the same code as for good. A secret could not be undone. */
+static bool assume_entry(void *context, const struct mailraft_entry *entry)
+{
+    struct store *store = context;
+    struct mailraft_error err;
+    if (databases_secret(store->databases) == NULL)
+        return false;
+    trial_begin_entry(&store->trial, entry->index, (struct observer){see_key, store});
+    bool is_known = change_data(store, entry, &err);
+    assert(is_known); /* this program has made the entry */
+    trial_end_entry(&store->trial);
+    return true;
 }
 
 static void note_memory(struct store *store, size_t bytes)
@@ -714,6 +734,7 @@ struct mailraft_machine store_machine(struct store *store)
                                      .trial_begin = begin_trial,
                                      .trial_run = try_command,
                                      .trial_end = end_trial,
+                                     .trial_assume = assume_entry,
                                      .prefetch = prefetch_entries,
                                      .prefetch_queries = prefetch_queries,
                                      .memory_bytes = measure_memory};

@@ -61,6 +61,26 @@ void trial_begin(struct trial *trial, struct databases *databases, const struct 
     databases_open_journal(databases, &trial->journal, given->time_us);
 }
 
+void trial_begin_entry(struct trial *trial, uint64_t index, struct observer observer)
+{
+    trial->journal.looked_up = NULL;
+    trial->journal.observer = observer;
+    trial->journal.version = index;
+    databases_set_moment(trial->databases, trial->journal.moment);
+}
+
+void trial_end_entry(struct trial *trial)
+{
+    trial->tried.moment.index = trial->journal.version++;
+    trial->journal.looked_up = watch;
+    trial->journal.observer = (struct observer){see_key, trial};
+    trial->journal.met_expired = false;
+    trial->bytes_before = databases_bytes(trial->databases);
+    trial->tree_bytes_before = databases_tree_bytes(trial->databases);
+    trial->journal_bytes_before = trial->journal.bytes;
+    databases_set_moment(trial->databases, trial->tried.moment);
+}
+
 /* A command with WATCH joins only while the data are unchanged, because a trial does not remember the keys that it
  * removes. None joins after much work, because every node repeats all effects as one entry. */
 bool trial_join(struct trial *trial, const struct store_contents *command)
@@ -88,7 +108,8 @@ static bool check_room(struct trial *trial, const struct store_operation *operat
         size += sizeof(uint32_t) + call->arguments[i].size;
     size_t kept_max = JOURNAL_BYTES + trial->bytes_before + trial->limit / 4;
     size_t trees_max = trial->tree_bytes_before + databases_bytes(trial->databases) + kept_max;
-    if (size + HEADS_BYTES + most / WATCHES_SHARE <= most && trial->journal.bytes <= kept_max &&
+    if (size + HEADS_BYTES + most / WATCHES_SHARE <= most &&
+        trial->journal.bytes <= trial->journal_bytes_before + kept_max &&
         databases_tree_bytes(trial->databases) <= trees_max)
         return operation->read || store_check_disks(trial->given.room, operation->grows, size, call->out);
     trial->is_full = true;
@@ -201,6 +222,7 @@ static void put_from(struct mailraft_buffer *effects, const struct mailraft_buff
 
 void trial_end(struct trial *trial, struct mailraft_buffer *effects)
 {
+    trial->journal.looked_up = NULL; /* the keys of an assumed entry need no watch */
     databases_close_journal(trial->databases);
     collection_clear(&trial->ready);
     if (trial->op_count > 0 || trial->journal.met_expired) {

@@ -32,7 +32,7 @@ struct trial {
     uint8_t secret[KEYSPACE_SECRET_BYTES]; /* as settled for the first one, if the databases have none */
     uint64_t command_version; /* the present command has changed the keys of this version, and of later ones */
     uint64_t worked;          /* by the writes of all commands */
-    size_t tree_bytes_before;
+    size_t tree_bytes_before, journal_bytes_before;
     size_t bytes_before, bytes_peak;              /* of the data */
     void *watched;                                /* Judy1 array: the ids of the watched keys */
     struct collection ready;                      /* what the present command means for waiters (waiters.h) */
@@ -47,6 +47,11 @@ struct trial_mark {
 };
 
 void trial_begin(struct trial *trial, struct databases *databases, const struct mailraft_trial *given);
+
+/* The caller may apply the next entry between these two calls, before any command joins. The trial then begins with the
+ * state after that entry, and its end undoes the entry, too. observer: sees the entry's changes. */
+void trial_begin_entry(struct trial *trial, uint64_t index, struct observer observer);
+void trial_end_entry(struct trial *trial);
 
 /* Lets a settled command join the trial. Returns false if it must be the first one of another trial. */
 bool trial_join(struct trial *trial, const struct store_contents *command);

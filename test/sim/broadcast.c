@@ -438,6 +438,8 @@ void broadcast_check_calm(struct broadcast *broadcast, int64_t within_us)
         call_calmly(broadcast, SUBSCRIBERS, CLIENTS, within_us);
     }
     broadcast->is_calm = false;
+    sim_run_us(sim, within_us / 20);
+    messages_check_published(broadcast->messages);
 }
 
 /* ---- All clients ---- */

@@ -13,7 +13,8 @@ static const unsigned CHANNELS_OF[MESSAGES_TOPICS] = {1, 2, 4, 7, 3}; /* one bit
 struct sent {
     int channel;
     int place; /* 0: it is not in the order */
-    bool is_refused;
+    bool is_refused, is_answered;
+    int earlier; /* if it is answered: the message that its publisher was answered before; 0: none */
 };
 
 struct messages {
@@ -40,6 +41,16 @@ static void check_refusal(const struct messages *messages, int number)
         sim_fail("message %d is refused, but published", number);
 }
 
+/* A script's message may be answered before any node has applied its entry. */
+static void check_order(const struct messages *messages, int number)
+{
+    const struct sent *sent = &messages->sent[number];
+    int earlier_place = messages->sent[sent->earlier].place;
+
+    if (sent->place != 0 && sent->earlier != 0 && (earlier_place == 0 || earlier_place > sent->place))
+        sim_fail("message %d has overtaken message %d of the same publisher", number, sent->earlier);
+}
+
 static void follow_message(struct messages *messages, struct text body)
 {
     char digits[8];
@@ -55,6 +66,7 @@ static void follow_message(struct messages *messages, struct text body)
     messages->order[messages->count] = number;
     sim_trace(messages->sim, "message %d has place %d in the order", number, messages->count);
     check_refusal(messages, number);
+    check_order(messages, number);
 }
 
 void messages_follow(struct messages *messages, struct text news)
@@ -83,12 +95,18 @@ int messages_begin(struct messages *messages, int channel)
     return messages->sent_count;
 }
 
-void messages_answered(const struct messages *messages, int number, int earlier)
+void messages_answered(struct messages *messages, int number, int earlier)
 {
-    if (messages->sent[number].place == 0)
-        sim_fail("message %d is answered, but not published", number);
-    if (messages->sent[number].place < messages->sent[earlier].place)
-        sim_fail("message %d has overtaken message %d of the same publisher", number, earlier);
+    messages->sent[number].is_answered = true;
+    messages->sent[number].earlier = earlier;
+    check_order(messages, number);
+}
+
+void messages_check_published(const struct messages *messages)
+{
+    for (int number = 1; number <= messages->sent_count; number++)
+        if (messages->sent[number].is_answered && messages->sent[number].place == 0)
+            sim_fail("message %d is answered, but not published", number);
 }
 
 void messages_refused(struct messages *messages, int number)

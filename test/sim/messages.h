@@ -45,7 +45,8 @@ bool messages_have_room(const struct messages *messages, int count);
 /* Notes a new message, and returns its number, from 1. The number is also the text of the message. */
 int messages_begin(struct messages *messages, int channel);
 /* Judges an answered PUBLISH. earlier: the previous answered message of the same connection; 0: none. */
-void messages_answered(const struct messages *messages, int number, int earlier);
+void messages_answered(struct messages *messages, int number, int earlier);
+void messages_check_published(const struct messages *messages); /* all answered ones; call it when all is applied */
 void messages_refused(struct messages *messages, int number);
 
 /* ---- Subscribers ---- */

@@ -35,6 +35,10 @@ struct call {
     uint64_t life;
     int pops_before; /* LPOPs in the log when the call began */
 
+    /* A script is answered at the commit, so its answer may come before the model has followed that entry. */
+    char given_answer[ANSWER_MAX];
+    raft_index answered_index; /* the last committed entry at that time, until the model explains the answer; or 0 */
+
     /* The log decides the fields below. */
     enum stage stage;
     char answer[ANSWER_MAX];
@@ -69,7 +73,7 @@ struct queues {
     struct call calls[CALLS_MAX];
     struct pop pops[CALLS_MAX];
     struct waiter_id given_up[CALLS_MAX]; /* a receipt may overtake its call */
-    int call_count, pop_count, given_up_count, fillings, served_filling;
+    int call_count, pop_count, given_up_count, unexplained_count, fillings, served_filling;
     bool is_pushed[CALLS_MAX * QUEUES_PUSH_MAX], is_delivered[CALLS_MAX * QUEUES_PUSH_MAX];
     void (*follow)(void *context, struct text news); /* NULL: no other checker follows the log */
     void *follow_context;
@@ -400,6 +404,38 @@ static void compare_list(struct list *list, const struct mailraft_machine *store
     buffer_fini(&answer);
 }
 
+/* Finds the earliest LPOP in the log that explains an answer. Returns false if there is none. */
+static bool claim_pop(struct queues *queues, const struct call *call, int element)
+{
+    for (struct pop *pop = queues->pops + call->pops_before; pop < queues->pops + queues->pop_count; pop++)
+        if (!pop->is_answered && pop->list == call->given.list && pop->element == element) {
+            pop->is_answered = true;
+            return true;
+        }
+    return false;
+}
+
+static int element_in(const char *answer)
+{
+    const char *bulk = strstr(answer, "$40\r\n");
+
+    return bulk != NULL ? atoi(strchr(bulk, '\n')) : 0;
+}
+
+/* Checks a call's answer. It fails only when the model has followed all entries that were committed before it. */
+static void explain_answer(struct queues *queues, struct call *call)
+{
+    const char *answer = call->given_answer;
+
+    if (call->given.verb == QUEUE_POP ? claim_pop(queues, call, element_in(answer))
+                                      : call->stage >= FETCHED && strcmp(answer, call->answer) == 0) {
+        call->answered_index = 0;
+        queues->unexplained_count--;
+    } else if (queues->index >= call->answered_index) {
+        sim_fail("call %d gets an answer that is not due to it", (int)(call - queues->calls));
+    }
+}
+
 /* The effects of a trial have a reply only if a conflict has kept them from being applied. */
 bool queues_apply(struct queues *queues, const struct mailraft_machine *store, const struct mailraft_entry *entry,
                   struct mailraft_standing *standing, struct mailraft_error *err)
@@ -427,6 +463,9 @@ bool queues_apply(struct queues *queues, const struct mailraft_machine *store, c
     for (int i = 0; i < QUEUES_LISTS; i++)
         if (queues->lists[i].is_changed)
             compare_list(&queues->lists[i], store, entry);
+    for (int i = queues->call_count; i > 0 && queues->unexplained_count > 0; i--)
+        if (queues->calls[i].answered_index != 0)
+            explain_answer(queues, &queues->calls[i]);
     return true;
 }
 
@@ -440,17 +479,6 @@ int queues_begin(struct queues *queues, struct queue_call call)
     return queues->call_count;
 }
 
-/* Finds the earliest LPOP in the log that explains an answer. Returns false if there is none. */
-static bool claim_pop(struct queues *queues, const struct call *call, int element)
-{
-    for (struct pop *pop = queues->pops + call->pops_before; pop < queues->pops + queues->pop_count; pop++)
-        if (!pop->is_answered && pop->list == call->given.list && pop->element == element) {
-            pop->is_answered = true;
-            return true;
-        }
-    return false;
-}
-
 void queues_end(struct queues *queues, int number, enum queue_result result, uint64_t life, const char *answer)
 {
     struct call *call = &queues->calls[number];
@@ -460,15 +488,15 @@ void queues_end(struct queues *queues, int number, enum queue_result result, uin
     check_refusal(queues, call);
     if (result != QUEUE_ANSWERED)
         return;
-    const char *bulk = strstr(answer, "$40\r\n");
-    int element = bulk != NULL ? atoi(strchr(bulk, '\n')) : 0;
+    int element = element_in(answer);
 
     if (element != 0 && queues->is_delivered[element] && call->given.verb != QUEUE_BLMOVE)
         sim_fail("element %d is delivered twice", element);
     queues->is_delivered[element] |= call->given.verb != QUEUE_BLMOVE;
-    if (call->given.verb == QUEUE_POP ? !claim_pop(queues, call, element)
-                                      : call->stage < FETCHED || strcmp(answer, call->answer) != 0)
-        sim_fail("call %d gets an answer that is not due to it", number);
+    snprintf(call->given_answer, sizeof call->given_answer, "%s", answer);
+    call->answered_index = queues->sim->chosen_count;
+    queues->unexplained_count++;
+    explain_answer(queues, call);
 }
 
 int queues_find_missing(const struct queues *queues, const bool *left_out)

@@ -1,6 +1,7 @@
 /* serving.c - the key-value service of each life, made like in mailraftd (mailraftd/service.h). The checker looks at
  * the entries that its state machine gets, at its answers, and at its state. Only one thread at a time may use that
  * state. Clients connect by cables instead of sockets. */
+#include <inttypes.h>
 #include <string.h>
 
 #include "base/buffer.h"
@@ -43,6 +44,14 @@ static void leave(struct life *life)
 static struct moment seen_by(const struct life *life, int64_t time_us)
 {
     return (struct moment){life->machine->ghost.applied_index, time_us};
+}
+
+static struct moment seen_by_trial(const struct life *life)
+{
+    struct moment seen = seen_by(life, life->trial.time_us);
+
+    seen.index += life->assumed_us != 0;
+    return seen;
 }
 
 static bool machine_prepare(void *context, const struct mailraft_proposal *proposal, struct mailraft_buffer *command)
@@ -221,9 +230,20 @@ static void machine_trial_begin(void *context, const struct mailraft_trial *tria
     const struct mailraft_machine *store = enter(life);
 
     life->trial = *trial;
+    life->assumed_us = 0;
     if (trial->room != MAILRAFT_ROOM_ENOUGH)
         the_sim->refused_us = the_sim->now_us;
     store->trial_begin(store->context, trial);
+}
+
+static bool machine_trial_assume(void *context, const struct mailraft_entry *entry)
+{
+    struct life *life = context;
+    const struct mailraft_machine *store = enter(life);
+
+    life->assumed_us = entry->time_us;
+    sim_trace(the_sim, "a trial assumes entry %" PRIu64, entry->index);
+    return store->trial_assume(store->context, entry);
 }
 
 /* The clock stands still in a script. So time passes before it, to let entries and elections come during a trial. */
@@ -245,8 +265,8 @@ static enum mailraft_verdict machine_trial_run(void *context, const void *comman
     if (the_sim->twin != NULL && may_be_unloggable)
         twin_note_unloggable(the_sim->twin, (struct text){command, size});
     if (the_sim->twin != NULL && (verdict == MAILRAFT_TRIED || verdict == MAILRAFT_ONLY_READ))
-        twin_note_tried(the_sim->twin, seen_by(life, life->trial.time_us), life->trial.wall_offset_us,
-                        (struct text){command, size}, answer);
+        twin_note_tried(the_sim->twin, seen_by_trial(life), life->trial.wall_offset_us, (struct text){command, size},
+                        answer);
     if (the_sim->twin != NULL && verdict == MAILRAFT_REFUSED)
         twin_note_refused(the_sim->twin, (struct text){command, size}, answer);
     return verdict;
@@ -259,7 +279,7 @@ static void machine_trial_end(void *context, struct mailraft_buffer *effects)
 
     store->trial_end(store->context, effects);
     if (the_sim->twin != NULL && effects->size == 0)
-        twin_note_no_effects(the_sim->twin, seen_by(life, life->trial.time_us));
+        twin_note_no_effects(the_sim->twin, seen_by_trial(life), life->assumed_us);
     leave(life);
 }
 
@@ -332,7 +352,8 @@ void serving_begin(struct life *life)
                                               .needs_trial = machine_needs_trial,
                                               .trial_begin = machine_trial_begin,
                                               .trial_run = machine_trial_run,
-                                              .trial_end = machine_trial_end};
+                                              .trial_end = machine_trial_end,
+                                              .trial_assume = machine_trial_assume};
     node->machine = &life->serving;
     node->watcher = service_pile(life->service);
 }

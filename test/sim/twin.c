@@ -26,6 +26,7 @@ struct act {
     size_t number;
     raft_index noted_index; /* twin_index() when it was noted */
     struct moment seen;     /* for an entry, its own index and time */
+    int64_t assumed_us;     /* its trial had no effects, and assumed an entry of this time; otherwise 0 */
     int64_t wall_offset_us;
     uint32_t feature_level; /* only for an entry */
     uint64_t limit;         /* for the memory */
@@ -36,7 +37,17 @@ struct act {
     size_t request_size;
 };
 
+/* An answer that a client has got from a trial whose entry no node had applied yet. */
+struct claim {
+    struct claim *earlier;
+    uint64_t hash;
+    raft_index since;
+    size_t count; /* of the acts at that time */
+    char *answer; /* belongs to an act */
+};
+
 struct twin {
+    struct claim *claims;
     struct act *acts; /* in the order in which they were noted, until the replay */
     size_t count, room;
     raft_index index;
@@ -116,17 +127,19 @@ static void add_act(struct twin *twin, struct act act, struct text request, cons
 }
 
 /* Gives the commands of a trial their place. Returns the highest memory limit among them. */
-static uint64_t place_trial(struct twin *twin, struct moment seen, raft_index index, enum stage stage)
+static uint64_t place_trial(struct twin *twin, struct moment seen, raft_index index, enum stage stage,
+                            int64_t assumed_us)
 {
     uint64_t limit = 0;
 
-    for (size_t i = twin->count; i > 0 && twin->acts[i - 1].noted_index >= seen.index; i--) {
+    for (size_t i = twin->count; i > 0 && twin->acts[i - 1].noted_index + 1 >= seen.index; i--) {
         struct act *act = &twin->acts[i - 1];
 
         if (act->index != 0 || act->is_refused || act->seen.index != seen.index || act->seen.time_us != seen.time_us)
             continue;
         act->index = index;
         act->stage = stage;
+        act->assumed_us = assumed_us;
         limit = act->limit > limit ? act->limit : limit;
     }
     return limit;
@@ -158,7 +171,8 @@ void twin_note_entry(struct twin *twin, const struct mailraft_entry *entry, size
         uint64_t limit = contents.settled.limit;
 
         if (is_tried)
-            limit = entry->reply->size == 0 ? place_trial(twin, contents.tried.moment, entry->index, BEFORE_ENTRY) : 0;
+            limit =
+                entry->reply->size == 0 ? place_trial(twin, contents.tried.moment, entry->index, BEFORE_ENTRY, 0) : 0;
         check_growth(twin, memory_bytes, has_reserve ? store_with_reserve(limit) : limit);
     }
     twin->memory_bytes = memory_bytes;
@@ -193,9 +207,9 @@ void twin_note_unloggable(struct twin *twin, struct text command)
     buffer_fini(&error);
 }
 
-void twin_note_no_effects(struct twin *twin, struct moment seen)
+void twin_note_no_effects(struct twin *twin, struct moment seen, int64_t assumed_us)
 {
-    place_trial(twin, seen, seen.index, BEHIND_ENTRY);
+    place_trial(twin, seen, seen.index, BEHIND_ENTRY, assumed_us);
 }
 
 raft_index twin_index(const struct twin *twin)
@@ -203,16 +217,41 @@ raft_index twin_index(const struct twin *twin)
     return twin->index;
 }
 
-bool twin_has_answer(const struct twin *twin, uint64_t hash, raft_index since, struct text answer)
+/* Finds a request with this answer among the first `count` acts. is_placed: whether it must have a place by now. */
+static const struct act *find_answer(const struct twin *twin, size_t count, uint64_t hash, raft_index since,
+                                     struct text answer, bool is_placed)
 {
-    for (size_t i = twin->count; i > 0 && twin->acts[i - 1].noted_index >= since; i--) {
+    for (size_t i = count; i > 0 && twin->acts[i - 1].noted_index >= since; i--) {
         const struct act *act = &twin->acts[i - 1];
-        bool is_in_time = act->is_refused || (act->index != 0 && act->index >= since);
+        bool is_in_time = act->is_refused || (act->index != 0 ? act->index >= since : !is_placed);
 
         if (act->hash == hash && is_in_time && text_equals(text_from(act->answer), answer))
-            return true;
+            return act;
     }
-    return false;
+    return NULL;
+}
+
+bool twin_has_answer(struct twin *twin, uint64_t hash, raft_index since, struct text answer)
+{
+    if (find_answer(twin, twin->count, hash, since, answer, true) != NULL)
+        return true;
+    const struct act *tried = find_answer(twin, twin->count, hash, since, answer, false);
+    if (tried == NULL)
+        return false;
+    struct claim *claim = malloc(sizeof *claim);
+
+    assert(claim != NULL);
+    *claim = (struct claim){twin->claims, hash, since, twin->count, tried->answer};
+    twin->claims = claim;
+    return true;
+}
+
+static void check_claims(const struct twin *twin)
+{
+    for (const struct claim *claim = twin->claims; claim != NULL; claim = claim->earlier)
+        if (find_answer(twin, claim->count, claim->hash, claim->since, text_from(claim->answer), true) == NULL)
+            sim_fail("a node gives an answer that its request had at no place from entry %" PRIu64 " on: %.*s",
+                     claim->since, (int)strcspn(claim->answer, "\r"), claim->answer);
 }
 
 /* ---- Replaying ---- */
@@ -367,15 +406,23 @@ static int compare_places(const void *left, const void *right)
     return a->stage != b->stage ? (int)a->stage - (int)b->stage : (a->number > b->number) - (a->number < b->number);
 }
 
+/* Returns whether an act rests on an assumed entry that was never committed. entry: the last one before the act. */
+static bool is_unfounded(const struct act *act, const struct act *entry)
+{
+    return act->assumed_us != 0 &&
+           (entry == NULL || entry->index != act->index || entry->seen.time_us != act->assumed_us);
+}
+
 void twin_replay(struct twin *twin)
 {
     struct replay replay = {.databases = databases_new()};
     size_t replayed = 0;
 
+    check_claims(twin);
     databases_set_secret(replay.databases, twin->secret);
     qsort(twin->acts, twin->count, sizeof *twin->acts, compare_places);
     for (const struct act *act = twin->acts; act < twin->acts + twin->count; act++) {
-        if (act->index == 0)
+        if (act->index == 0 || is_unfounded(act, replay.entry))
             continue;
         if (act->stage != BEHIND_ENTRY)
             databases_set_moment(replay.databases, (struct moment){act->index, act->seen.time_us});
@@ -411,6 +458,8 @@ void twin_free(struct twin *twin)
         free(twin->acts[i].request);
         free(twin->acts[i].answer);
     }
+    for (struct claim *claim; (claim = twin->claims) != NULL; free(claim))
+        twin->claims = claim->earlier;
     free(twin->acts);
     free(twin);
 }

@@ -42,7 +42,7 @@ raft_index twin_index(const struct twin *twin); /* the last entry that any node 
 
 /* Notes an entry that no node has applied before. The entry must have a reply. */
 void twin_note_entry(struct twin *twin, const struct mailraft_entry *entry, size_t memory_bytes);
-/* seen: the last entry that the node has applied, and the time of the query or trial. */
+/* seen: the last entry that the node has applied or assumed, and the time of the query or trial. */
 void twin_note_query(struct twin *twin, struct moment seen, struct text query, const struct mailraft_buffer *answer);
 void twin_note_tried(struct twin *twin, struct moment seen, int64_t wall_offset_us, struct text command,
                      const struct mailraft_buffer *answer);
@@ -50,15 +50,17 @@ void twin_note_tried(struct twin *twin, struct moment seen, int64_t wall_offset_
 void twin_note_unloggable(struct twin *twin, struct text command);
 /* Notes a command that a trial has refused. Its answer is valid without a place, if it says "too much work". */
 void twin_note_refused(struct twin *twin, struct text command, const struct mailraft_buffer *answer);
-void twin_note_no_effects(struct twin *twin, struct moment seen); /* the trial has ended without any */
+/* Notes that a trial has ended without effects. assumed_us: the time of the entry that it has assumed; 0: none. */
+void twin_note_no_effects(struct twin *twin, struct moment seen, int64_t assumed_us);
 
 /* ---- What clients get ---- */
 
 /* Adds an operation to the hash that stands for a request. The hash of no operations is 0. */
 uint64_t twin_hash(uint64_t hash, enum store_op op, const struct text *arguments, size_t count);
 
-/* Returns whether a request had this answer at a place that is not before an entry. */
-bool twin_has_answer(const struct twin *twin, uint64_t hash, raft_index since, struct text answer);
+/* Returns whether a request had this answer at a place that is not before an entry. A script may be answered
+ * before any node has applied its entry. Then twin_replay() checks that it has got such a place. */
+bool twin_has_answer(struct twin *twin, uint64_t hash, raft_index since, struct text answer);
 
 /* Executes all requests, and compares their answers. Call it once, outside of all lives. */
 void twin_replay(struct twin *twin);

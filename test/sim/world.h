@@ -106,6 +106,7 @@ struct life {
     struct mailraft_machine serving;
     const struct sim_thread *in_machine; /* the thread that uses the state; NULL: none */
     struct mailraft_trial trial;         /* the last one */
+    int64_t assumed_us;                  /* the time of the entry that it has assumed; 0: none */
     struct clients *clients;             /* accepts cables; NULL: the service is not running */
 };
 

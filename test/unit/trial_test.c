@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "check.h"
 #include "store/feature.h"
+#include "store/waiters.h"
 #include "unit/twin_stores.h"
 
 #define TRY(...)    twins_try((const char *const[]){__VA_ARGS__, NULL})
@@ -265,4 +266,70 @@ Test(trial, drawn_changes_are_undone_and_do_not_disturb_a_snapshot)
         cr_assert(twins.effects.size == 0 || twins_apply_effects());
     }
     cr_assert_str_neq(twins_ask("dbsize"), ":0");
+}
+
+/* Lets a client wait in BLMOVE from one list to another. */
+static void await_move(uint64_t sequence, const char *from, const char *to)
+{
+    uint64_t head[AWAIT_FIELD_COUNT] = {1, 1, sequence, STORE_BRPOPLPUSH, 600000};
+    struct text arguments[] = {text_from_u64s(head, AWAIT_FIELD_COUNT), text_from(from), text_from(to), text_from("0")};
+    struct mailraft_buffer bytes = {.bytes = NULL};
+    struct store_request request;
+    store_request_begin(&request, &bytes, 0);
+    store_request_ops(&request);
+    store_request_op(&request, STORE_AWAIT, arguments, 4);
+    twins_run(&bytes);
+    buffer_fini(&bytes);
+}
+
+static struct mailraft_buffer take_effects(void)
+{
+    struct mailraft_buffer effects = twins.effects;
+    twins.effects = (struct mailraft_buffer){.bytes = NULL};
+    return effects;
+}
+
+/* Besides its operations, an entry serves waiters, and removes keys and fields that have expired. */
+Test(trial, that_assumes_an_entry_comes_out_as_if_that_entry_had_been_applied)
+{
+    static const char DRAWN[] =
+        "eval|math.randomseed(ARGV[1]) local function k(p) return p..math.random(4) end local out={} for i=1,12 do "
+        "local all={{'set',k's',i,'px',3},{'incr',k's'},{'del',k's',k'l'},{'rpush',k'l',i},{'lpop',k'l'},{'llen',k'l'},"
+        "{'hset',k'h',k'f',i},{'hpexpire',k'h',2,'fields',1,k'f'},{'hgetall',k'h'},{'sadd','set',k'm'},{'spop','set'},"
+        "{'xadd','x','maxlen',9,'*','f',i},{'rename',k's',k's'},{math.random(40)==1 and 'flushdb' or 'dbsize'}} "
+        "out[i]=redis.pcall(unpack(all[math.random(#all)])) end redis.call('incr','n') return out|0|%d";
+    char first[800], second[800], ahead[4096];
+    ask("del|n", ":0");
+    for (int seed = 0; seed < 600; seed++) {
+        snprintf(first, sizeof first, DRAWN, 2 * seed);
+        snprintf(second, sizeof second, DRAWN, 2 * seed + 1);
+        await_move((uint64_t)seed + 1, seed % 2 == 0 ? "l1" : "l2", "l3");
+        TRY(first);
+        struct mailraft_buffer entry = take_effects();
+        twins.proposal.time_us += seed % 50 == 0 ? 1500000 : seed % 5 * 1000;
+        twins.assumed = &entry;
+        snprintf(ahead, sizeof ahead, "%s", TRY(second));
+        twins.assumed = NULL;
+        struct mailraft_buffer effects = take_effects();
+        twins.effects = entry;
+        cr_assert(twins_apply_effects());
+        cr_assert_str_eq(TRY(second), ahead, "seed %d", seed);
+        cr_assert(text_equals((struct text){effects.bytes, effects.size},
+                              (struct text){twins.effects.bytes, twins.effects.size}),
+                  "seed %d", seed);
+        cr_assert(twins_apply_effects());
+        buffer_fini(&effects);
+    }
+}
+
+Test(trial, counts_no_expired_key_for_an_entry_that_it_only_assumes)
+{
+    ask("set|a|1|px|1", "+OK");
+    TRY(CALL("incr|n"));
+    struct mailraft_buffer entry = take_effects();
+    twins.proposal.time_us += 5000;
+    twins.assumed = &entry;
+    cr_assert_str_eq(TRY(CALL("dbsize")), ":1");
+    cr_assert_eq(store_figures(twins.leader.context)->expired, 0);
+    buffer_fini(&entry);
 }

@@ -10,7 +10,7 @@
 
 #define STALL_US 10000
 
-static uint8_t value = 1, before_trial;
+static uint8_t value = 1, before_trial, applied_value;
 
 static void put_value(struct mailraft_buffer *out)
 {
@@ -48,8 +48,17 @@ static bool needs_trial(void *context, const void *command, size_t size)
 static void begin(void *context, const struct mailraft_trial *trial)
 {
     (void)context, (void)trial;
-    before_trial = value;
+    before_trial = applied_value = value;
 }
+
+static bool assume(void *context, const struct mailraft_entry *entry)
+{
+    (void)context;
+    before_trial = value = ((const uint8_t *)entry->command)[1];
+    return true;
+}
+
+static bool (*trial_assume)(void *context, const struct mailraft_entry *entry); /* for open_leader() */
 
 static enum mailraft_verdict run(void *context, const void *command, size_t size, struct mailraft_buffer *answer)
 {
@@ -69,7 +78,7 @@ static void end(void *context, struct mailraft_buffer *effects)
     (void)context;
     if (value != before_trial)
         mailraft_buffer_put(effects, (uint8_t[]){before_trial, value}, 2);
-    value = before_trial;
+    value = applied_value;
 }
 
 static struct sim *open_leader(void)
@@ -82,6 +91,7 @@ static struct sim *open_leader(void)
                                               .trial_begin = begin,
                                               .trial_run = run,
                                               .trial_end = end};
+    machine.trial_assume = trial_assume;
     machine.prepare = stage_plain_machine.prepare;
     sim_configure(&settings, 1, 3);
     settings.machine = &machine;
@@ -151,6 +161,91 @@ Test(trials, give_up_old_commands_only_behind_a_refused_one)
     cr_assert_str_eq(stage_reply(sim), "4 DROPPED 0");
     cr_assert_str_eq(stage_reply(sim), "2 APPLIED 3 4");
     cr_assert_str_eq(stage_reply(sim), "5 APPLIED 3 8");
+    stage_close(sim);
+}
+
+/* ---- Overlap ---- */
+
+/* The effects of request 1 are entry 2, which is not committed. */
+static struct sim *open_overlapping(void)
+{
+    trial_assume = assume;
+    struct sim *sim = open_leader();
+    stage_ask_command(sim, 1, "*");
+    return sim;
+}
+
+Test(trials, overlap_with_the_commit_of_one_earlier_trial)
+{
+    struct sim *sim = open_overlapping();
+    stage_ask_command(sim, 2, "*");
+    stage_ask_command(sim, 3, "*");
+    cr_assert_str_eq(stage_log(sim), "111");
+    cr_assert_str_eq(stage_reply(sim), "");
+    stage_acknowledge(sim, 2, 1, 2);
+    cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 2");
+    cr_assert_str_eq(stage_reply(sim), "");
+    cr_assert_str_eq(stage_log(sim), "1111");
+    stage_acknowledge(sim, 2, 1, 4);
+    cr_assert_str_eq(stage_reply(sim), "2 APPLIED 3 4");
+    cr_assert_str_eq(stage_reply(sim), "3 APPLIED 4 8");
+    cr_assert_eq(value, 8);
+    stage_close(sim);
+}
+
+Test(trials, do_not_overlap_behind_another_entry)
+{
+    struct sim *sim = open_overlapping();
+    stage_ask_command(sim, 2, "+");
+    stage_ask_command(sim, 3, "*");
+    cr_assert_str_eq(stage_log(sim), "111");
+    stage_acknowledge(sim, 2, 1, 3);
+    stage_acknowledge(sim, 2, 1, 4);
+    cr_assert_eq(value, 6);
+    stage_close(sim);
+}
+
+Test(trials, that_overlap_and_only_read_wait_for_the_commit_of_what_they_have_seen)
+{
+    struct sim *sim = open_overlapping();
+    stage_ask_command(sim, 2, "?");
+    answer_round(sim);
+    cr_assert_str_eq(stage_reply(sim), "");
+    stage_acknowledge(sim, 2, 1, 2);
+    cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 2");
+    cr_assert_str_eq(stage_reply(sim), "2 APPLIED 0 2");
+    stage_close(sim);
+}
+
+Test(trials, that_overlap_are_refused_with_the_entry_that_they_have_assumed)
+{
+    struct sim *sim = open_overlapping();
+    stage_ask_command(sim, 2, "*");
+    depose(sim, 1);
+    cr_assert_str_eq(stage_reply(sim), "1 NOT_EXECUTED 0 leader=2");
+    cr_assert_str_eq(stage_reply(sim), "2 NOT_EXECUTED 0 leader=2");
+    cr_assert_eq(value, 1);
+    stage_close(sim);
+}
+
+static bool refuse_to_assume(void *context, const struct mailraft_entry *entry)
+{
+    (void)context, (void)entry;
+    return false;
+}
+
+Test(trials, wait_for_the_commit_if_the_machine_cannot_assume_the_entry)
+{
+    trial_assume = refuse_to_assume;
+    struct sim *sim = open_leader();
+    stage_ask_command(sim, 1, "*");
+    stage_ask_command(sim, 2, "*");
+    answer_round(sim);
+    cr_assert_str_eq(stage_log(sim), "11");
+    stage_acknowledge(sim, 2, 1, 2);
+    stage_acknowledge(sim, 2, 1, 3);
+    cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 2");
+    cr_assert_str_eq(stage_reply(sim), "2 APPLIED 3 4");
     stage_close(sim);
 }
 
@@ -286,10 +381,11 @@ Test(trials, delay_a_fence_until_earlier_commands_cannot_be_logged_again)
     stage_ask_command(sim, 1, "+");
     forward(sim, 3, 1, REQUEST_TAGGED, 7, "*");
     forward(sim, 3, 1, REQUEST_FENCE, 8, "");
+    cr_assert_str_eq(answered_to(sim, 3), "", "entry 3 may have a conflict");
     stage_acknowledge(sim, 2, 1, 3);
-    cr_assert_str_eq(answered_to(sim, 3), "", "the trial has had a conflict");
+    cr_assert_str_eq(answered_to(sim, 3), "T1 8 COUNTED 4 ", "it had one, but entry 4 is certain to hold");
     stage_acknowledge(sim, 2, 1, 4);
-    cr_assert_str_eq(answered_to(sim, 3), "T1 7 APPLIED 4 4 8 COUNTED 4 ");
+    cr_assert_str_eq(answered_to(sim, 3), "T1 7 APPLIED 4 4");
     stage_close(sim);
 }
 

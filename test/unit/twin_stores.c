@@ -13,15 +13,21 @@
 struct twins twins;
 static struct mailraft_buffer request, command;
 
-static void apply(const struct mailraft_buffer *bytes)
+static struct mailraft_entry next_entry(const struct mailraft_buffer *bytes)
 {
-    struct mailraft_error err;
-    struct mailraft_standing standing;
-    struct mailraft_entry entry = {.index = ++twins.index,
+    return (struct mailraft_entry){.index = twins.index + 1,
                                    .time_us = twins.proposal.time_us,
                                    .feature_level = twins.proposal.feature_level,
                                    .command = bytes->bytes,
                                    .size = bytes->size};
+}
+
+static void apply(const struct mailraft_buffer *bytes)
+{
+    struct mailraft_error err;
+    struct mailraft_standing standing;
+    struct mailraft_entry entry = next_entry(bytes);
+    twins.index++;
     const struct mailraft_entry *entries[] = {&entry};
     cr_assert(twins.follower.apply(twins.follower.context, entries, 1, &standing, &err));
     entry.reply = &twins.answer;
@@ -162,6 +168,10 @@ const char *twins_ask(const char *line)
 const char *twins_try(const char *const *commands)
 {
     begin_trial();
+    if (twins.assumed != NULL) {
+        struct mailraft_entry entry = next_entry(twins.assumed);
+        cr_assert(twins.leader.trial_assume(twins.leader.context, &entry));
+    }
     for (; *commands != NULL; commands++) {
         cr_assert(prepare(request_of(*commands)));
         try_command();

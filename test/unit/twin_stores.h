@@ -15,6 +15,7 @@ struct twins {
     struct mailraft_buffer effects;    /* of the last trial */
     struct mailraft_buffer answer;     /* the last one, in RESP */
     struct mailraft_buffer *news;      /* tests may set it to get the leader's news */
+    struct mailraft_buffer *assumed;   /* tests may set it to effects that twins_try() assumes as the next entry */
 };
 extern struct twins twins;
 
