@@ -105,7 +105,7 @@ static void mind_slow_trials(struct server *server)
 /* ---- Fences ---- */
 
 /* Returns the number of the oldest command that may still be logged; UINT64_MAX: there is none. A held command is never
- * the oldest, because it is logged before the trial that holds it back is settled. */
+ * the oldest, because it is logged before the trial that holds it back ends. */
 static uint64_t oldest_number(const struct trials *trials)
 {
     if (trials->term != 0)
@@ -177,18 +177,21 @@ static void give_up_trial(struct server *server)
     end_trial(server);
 }
 
-/* Ends a trial that was just logged, if no entry has come between the state that it saw and its effects. It is then
- * certain to hold, so its commands wait only for the commit. A slow trial is still settled, which leaves a gap for other
- * writes. */
-static void end_if_certain(struct server *server)
+/* A trial that was just logged is certain to hold if no entry has come between the state that it saw and its effects. A
+ * slow trial is settled all the same, which leaves a gap for other writes. */
+static bool is_certain(const struct server *server)
+{
+    return raft_log_last_index(&server->raft_log) == server->trials.seen_index + 1 && !server->trials.was_slow;
+}
+
+/* Ends such a trial. Its commands wait only for the commit. */
+static void end_certain_trial(struct server *server)
 {
     struct trials *trials = &server->trials;
-    raft_index index = raft_log_last_index(&server->raft_log);
-    if (index != trials->seen_index + 1 || trials->was_slow)
-        return;
-    trials->certain = (struct entry_id){index, server->current_term};
+    trials->certain = (struct entry_id){raft_log_last_index(&server->raft_log), server->current_term};
     trials->conflicts = 0;
     proposals_answer_at_commit(server, &trials->tried);
+    release_held(server); /* before the fences are named, because they must lie behind these commands */
     end_trial(server);
 }
 
@@ -196,14 +199,14 @@ static void end_if_certain(struct server *server)
 static void log_trial(struct server *server)
 {
     enum trial_logging logging = trial_log_go_on(server);
-    if (logging == TRIAL_UNFINISHED) {
+    if (logging == TRIAL_UNFINISHED)
         server->trials.exclusive = true;
-    } else if (logging == TRIAL_GIVEN_UP) {
+    else if (logging == TRIAL_GIVEN_UP)
         give_up_trial(server);
-    } else {
-        end_if_certain(server);
+    else if (is_certain(server))
+        end_certain_trial(server);
+    else
         release_held(server);
-    }
 }
 
 /* Refuses the tried commands whose answers cannot be logged. Returns whether there were any. */

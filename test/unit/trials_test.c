@@ -389,6 +389,18 @@ Test(trials, delay_a_fence_until_earlier_commands_cannot_be_logged_again)
     stage_close(sim);
 }
 
+Test(trials, name_a_fence_behind_the_commands_that_were_held)
+{
+    struct sim *sim = open_exclusive();
+    forward(sim, 3, 1, REQUEST_TAGGED, 7, "+");
+    forward(sim, 3, 1, REQUEST_FENCE, 8, "");
+    cr_assert_str_eq(answered_to(sim, 3), "");
+    stage_acknowledge(sim, 2, 1, 6);
+    cr_assert_str_eq(stage_log(sim), "111111111");
+    cr_assert_str_eq(answered_to(sim, 3), "T1 8 COUNTED 9 ");
+    stage_close(sim);
+}
+
 /* ---- The end of leadership ---- */
 
 Test(trials, refuse_waiting_and_held_requests_when_the_leader_steps_down)
