@@ -918,6 +918,7 @@ static void put_back(const struct former *former)
     if (former->key == NULL) {
         assert(keyspace->count == 0);
         *keyspace = former->cleared;
+        keyspace->databases->soonest_ms = keyspace->databases->soonest_field_ms = 0; /* tidying may have raised them */
         return;
     }
     void **link = find_link(keyspace, former->hash, key_name(former->key));

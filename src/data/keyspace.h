@@ -239,7 +239,7 @@ size_t databases_walk_bytes(const struct databases *databases); /* memory of the
 
 /* ---- Changes that can be undone, for a trial (trial.h) or a transaction ----
  *
- * While the journal is open, it keeps every key that is about to change. The caller must neither walk on nor tidy. */
+ * While the journal is open, it keeps every key that is about to change. The caller must not walk on. */
 
 struct journal {
     /* Called whenever a name is looked up, and so before its key changes. id: the same for the same name and

@@ -333,3 +333,20 @@ Test(trial, counts_no_expired_key_for_an_entry_that_it_only_assumes)
     cr_assert_eq(store_figures(twins.leader.context)->expired, 0);
     buffer_fini(&entry);
 }
+
+/* The assumed entry is never applied, as if its leader had been deposed. The twins compare their digests. */
+Test(trial, that_assumes_a_flush_lets_keys_and_fields_expire_afterwards)
+{
+    ask("set|key|1|px|1", "+OK");
+    ask("hset|hash|early|1|late|2", ":2");
+    ask("hpexpire|hash|1|fields|1|early", "*1 :1");
+    TRY(CALL("flushdb"));
+    struct mailraft_buffer entry = take_effects();
+    twins.proposal.time_us += 5000;
+    twins.assumed = &entry;
+    cr_assert_str_eq(TRY(CALL("dbsize")), ":0");
+    twins.assumed = NULL;
+    twins_pass_time(1000);
+    ask("dbsize", ":1");
+    buffer_fini(&entry);
+}
