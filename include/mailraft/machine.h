@@ -226,7 +226,8 @@ struct mailraft_machine {
     /* Returns whether a prepared command needs a trial. */
     bool (*needs_trial)(void *context, const void *command, size_t size);
 
-    /* Begins a trial. Only trial_run is called until trial_end. *trial->cancelled may be read until then. */
+    /* Begins a trial. Only trial_assume and trial_run are called until trial_end. *trial->cancelled may be read until
+     * then. */
     void (*trial_begin)(void *context, const struct mailraft_trial *trial);
 
     /* Runs a command on the state that the trial's earlier commands have left, and appends its answer to `answer`,
@@ -252,7 +253,8 @@ struct mailraft_machine {
     /* Lets a trial run while the effects of the one before are still on their way to the disks. Called right after
      * trial_begin, with the entry that holds these effects. That entry is the next one for apply, and its trial holds.
      * Changes the state exactly as apply will, but so that trial_end undoes it, and returns true. The new trial then
-     * counts as begun after that entry. Returns false if that is not possible; trial_end is called next. May be NULL. */
+     * counts as begun after that entry. Returns false if that is not possible; trial_end is called next. The entry
+     * has no command if its trial has only read. May be NULL. */
     bool (*trial_assume)(void *context, const struct mailraft_entry *entry);
 };
 

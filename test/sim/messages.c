@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "sim/queues.h"
 #include "store/news.h"
 
 #define MESSAGES_MAX 8192
@@ -13,8 +14,9 @@ static const unsigned CHANNELS_OF[MESSAGES_TOPICS] = {1, 2, 4, 7, 3}; /* one bit
 struct sent {
     int channel;
     int place; /* 0: it is not in the order */
-    bool is_refused, is_answered;
-    int earlier; /* if it is answered: the message that its publisher was answered before; 0: none */
+    bool is_refused;
+    raft_index answered_index; /* the last committed entry when it was answered; 0: it was not */
+    int earlier;               /* if it is answered: the message that its publisher was answered before; 0: none */
 };
 
 struct messages {
@@ -62,6 +64,9 @@ static void follow_message(struct messages *messages, struct text body)
         sim_fail("a message is published that no client has sent");
     if (messages->sent[number].place != 0)
         sim_fail("message %d is published twice", number);
+    if (messages->sent[number].answered_index != 0 &&
+        messages->sent[number].answered_index < queues_index(messages->sim->queues))
+        sim_fail("message %d is answered before it is committed", number);
     messages->sent[number].place = ++messages->count;
     messages->order[messages->count] = number;
     sim_trace(messages->sim, "message %d has place %d in the order", number, messages->count);
@@ -97,7 +102,7 @@ int messages_begin(struct messages *messages, int channel)
 
 void messages_answered(struct messages *messages, int number, int earlier)
 {
-    messages->sent[number].is_answered = true;
+    messages->sent[number].answered_index = messages->sim->chosen_count;
     messages->sent[number].earlier = earlier;
     check_order(messages, number);
 }
@@ -105,7 +110,7 @@ void messages_answered(struct messages *messages, int number, int earlier)
 void messages_check_published(const struct messages *messages)
 {
     for (int number = 1; number <= messages->sent_count; number++)
-        if (messages->sent[number].is_answered && messages->sent[number].place == 0)
+        if (messages->sent[number].answered_index != 0 && messages->sent[number].place == 0)
             sim_fail("message %d is answered, but not published", number);
 }
 

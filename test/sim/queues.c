@@ -118,6 +118,11 @@ static int take(struct list *list) /* returns 0 if the list is empty */
     return element;
 }
 
+raft_index queues_index(const struct queues *queues)
+{
+    return queues->index;
+}
+
 int queues_length(const struct queues *queues, int list)
 {
     return queues->lists[list].length;

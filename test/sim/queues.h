@@ -47,6 +47,7 @@ bool queues_apply(struct queues *queues, const struct mailraft_machine *store, c
 /* Lets another checker follow the log: it is called once with the news of each entry. */
 void queues_share_news(struct queues *queues, void (*follow)(void *context, struct text news), void *context);
 
+raft_index queues_index(const struct queues *queues); /* of the last entry that the model has begun to follow */
 int queues_length(const struct queues *queues, int list);
 bool queues_is_waiting(const struct queues *queues, int number); /* the call is in line, so its lists are empty */
 /* Returns the entry that should wake a blocked call. Returns 0 if there is none, or its node has asked again since. */

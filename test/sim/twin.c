@@ -42,8 +42,9 @@ struct claim {
     struct claim *earlier;
     uint64_t hash;
     raft_index since;
-    size_t count; /* of the acts at that time */
-    char *answer; /* belongs to an act */
+    raft_index until; /* the last committed entry at that time */
+    size_t count;     /* of the acts at that time */
+    char *answer;     /* belongs to an act */
 };
 
 struct twin {
@@ -217,15 +218,15 @@ raft_index twin_index(const struct twin *twin)
     return twin->index;
 }
 
-/* Finds a request with this answer among the first `count` acts. is_placed: whether it must have a place by now. */
-static const struct act *find_answer(const struct twin *twin, size_t count, uint64_t hash, raft_index since,
-                                     struct text answer, bool is_placed)
+/* Finds a request with a claim's answer, at a place within its bounds. may_lack_place: or without a place so far. */
+static const struct act *find_answer(const struct twin *twin, const struct claim *claim, struct text answer,
+                                     bool may_lack_place)
 {
-    for (size_t i = count; i > 0 && twin->acts[i - 1].noted_index >= since; i--) {
+    for (size_t i = claim->count; i > 0 && twin->acts[i - 1].noted_index >= claim->since; i--) {
         const struct act *act = &twin->acts[i - 1];
-        bool is_in_time = act->is_refused || (act->index != 0 ? act->index >= since : !is_placed);
+        bool is_in_time = act->index != 0 ? act->index >= claim->since && act->index <= claim->until : may_lack_place;
 
-        if (act->hash == hash && is_in_time && text_equals(text_from(act->answer), answer))
+        if (act->hash == claim->hash && (act->is_refused || is_in_time) && text_equals(text_from(act->answer), answer))
             return act;
     }
     return NULL;
@@ -233,15 +234,19 @@ static const struct act *find_answer(const struct twin *twin, size_t count, uint
 
 bool twin_has_answer(struct twin *twin, uint64_t hash, raft_index since, struct text answer)
 {
-    if (find_answer(twin, twin->count, hash, since, answer, true) != NULL)
+    struct claim now = {twin->claims, hash, since, the_sim->chosen_count, twin->count, NULL};
+
+    if (find_answer(twin, &now, answer, false) != NULL)
         return true;
-    const struct act *tried = find_answer(twin, twin->count, hash, since, answer, false);
+    const struct act *tried = find_answer(twin, &now, answer, true);
+
     if (tried == NULL)
         return false;
     struct claim *claim = malloc(sizeof *claim);
 
     assert(claim != NULL);
-    *claim = (struct claim){twin->claims, hash, since, twin->count, tried->answer};
+    *claim = now;
+    claim->answer = tried->answer;
     twin->claims = claim;
     return true;
 }
@@ -249,7 +254,7 @@ bool twin_has_answer(struct twin *twin, uint64_t hash, raft_index since, struct 
 static void check_claims(const struct twin *twin)
 {
     for (const struct claim *claim = twin->claims; claim != NULL; claim = claim->earlier)
-        if (find_answer(twin, claim->count, claim->hash, claim->since, text_from(claim->answer), true) == NULL)
+        if (find_answer(twin, claim, text_from(claim->answer), false) == NULL)
             sim_fail("a node gives an answer that its request had at no place from entry %" PRIu64 " on: %.*s",
                      claim->since, (int)strcspn(claim->answer, "\r"), claim->answer);
 }

@@ -59,7 +59,7 @@ void twin_note_no_effects(struct twin *twin, struct moment seen, int64_t assumed
 uint64_t twin_hash(uint64_t hash, enum store_op op, const struct text *arguments, size_t count);
 
 /* Returns whether a request had this answer at a place that is not before an entry. A script may be answered
- * before any node has applied its entry. Then twin_replay() checks that it has got such a place. */
+ * before any node has applied its entry. Then twin_replay() checks that this entry was committed by now. */
 bool twin_has_answer(struct twin *twin, uint64_t hash, raft_index since, struct text answer);
 
 /* Executes all requests, and compares their answers. Call it once, outside of all lives. */
