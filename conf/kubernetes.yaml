@@ -1,4 +1,5 @@
-# Three nodes for Kubernetes 1.31 or newer. Set `image` to your build of the Dockerfile, and then:
+# Three nodes for Kubernetes 1.31 or newer. `make kubernetes-yaml` renders this file from chart/, with its defaults.
+# manual/kubernetes.md explains both. In your copy, set `image` to your build of the Dockerfile, and then:
 #
 #   kubectl create secret generic mailraft \
 #       --from-literal=password=$(openssl rand -hex 32) --from-literal=secret=$(openssl rand -hex 32)
@@ -10,60 +11,95 @@
 # Begin a rolling update only while all pods are ready: Kubernetes stops the last pod first, whatever the others do.
 #
 # A pod that has lost its volume stays unready. To take it back, set "option" to --rejoin-empty, apply this file, and
-# delete that pod. When it is ready, set "option" back. Unlike a change of `args`, this restarts no other pod.
+# delete that pod. When it is ready, set "option" back.
+---
+# Source: mailraft/templates/nodes.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: mailraft, labels: {app: mailraft}}
+spec:
+  maxUnavailable: 1
+  selector: {matchLabels: {app: mailraft}}
+---
+# Source: mailraft/templates/config.yaml
 apiVersion: v1
 kind: ConfigMap
-metadata: {name: mailraft}
+metadata: {name: mailraft, labels: {app: mailraft}}
 data:
-  option: "--" # one more argument for pods that start; "--" is none
+  # One more argument for pods that start; "--" is none. Unlike a change of `args`, a change here restarts no pod.
+  option: "--"
   mailraft.json: |
     {
-        "data_dir": "/var/lib/mailraft",
-        "history_ms": 86400000,
-        "refuse_without_leader": true,
-        "requirepass": {"file": "password"},
-        "cluster": {
-            "name": "mailraft",
-            "secret": {"file": "secret"},
-            "members": [
-                {"id": 1, "peer": "mailraft-1.mailraft-nodes:7101", "client": "mailraft-1.mailraft-nodes:6379",
-                 "admin": "mailraft-1.mailraft-nodes:8101"},
-                {"id": 2, "peer": "mailraft-2.mailraft-nodes:7101", "client": "mailraft-2.mailraft-nodes:6379",
-                 "admin": "mailraft-2.mailraft-nodes:8101"},
-                {"id": 3, "peer": "mailraft-3.mailraft-nodes:7101", "client": "mailraft-3.mailraft-nodes:6379",
-                 "admin": "mailraft-3.mailraft-nodes:8101"}
-            ]
-        },
-        "listen": {"peer": "0.0.0.0:7101", "client": "0.0.0.0:6379", "operator": "0.0.0.0:6380",
-                   "admin": "0.0.0.0:8101"}
+      "cluster": {
+        "members": [
+          {
+            "admin": "mailraft-1.mailraft-nodes:8101",
+            "client": "mailraft-1.mailraft-nodes:6379",
+            "id": 1,
+            "peer": "mailraft-1.mailraft-nodes:7101"
+          },
+          {
+            "admin": "mailraft-2.mailraft-nodes:8101",
+            "client": "mailraft-2.mailraft-nodes:6379",
+            "id": 2,
+            "peer": "mailraft-2.mailraft-nodes:7101"
+          },
+          {
+            "admin": "mailraft-3.mailraft-nodes:8101",
+            "client": "mailraft-3.mailraft-nodes:6379",
+            "id": 3,
+            "peer": "mailraft-3.mailraft-nodes:7101"
+          }
+        ],
+        "name": "mailraft",
+        "secret": {
+          "file": "secret"
+        }
+      },
+      "data_dir": "/var/lib/mailraft",
+      "history_ms": 86400000,
+      "listen": {
+        "admin": "0.0.0.0:8101",
+        "client": "0.0.0.0:6379",
+        "operator": "0.0.0.0:6380",
+        "peer": "0.0.0.0:7101"
+      },
+      "refuse_without_leader": true,
+      "requirepass": {
+        "file": "password"
+      }
     }
+
 ---
+# Source: mailraft/templates/services.yaml
 apiVersion: v1
 kind: Service
-metadata: {name: mailraft}
+metadata:
+  name: mailraft
+  labels: {app: mailraft}
 spec:
+  type: ClusterIP
   selector: {app: mailraft}
   ports: [{name: client, port: 6379}]
 ---
+# Source: mailraft/templates/services.yaml
 apiVersion: v1
 kind: Service
-metadata: {name: mailraft-nodes}
+metadata: {name: mailraft-nodes, labels: {app: mailraft}}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true # the nodes must find each other before any of them is ready
   selector: {app: mailraft}
   ports: [{name: peer, port: 7101}, {name: admin, port: 8101}]
+
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: mailraft}
-spec:
-  maxUnavailable: 1
-  selector: {matchLabels: {app: mailraft}}
----
+# Source: mailraft/templates/nodes.yaml
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: mailraft}
+metadata:
+  name: mailraft
+  labels: {app: mailraft}
+  annotations: {checksum/pod: "61c4752a741ea8c9"}
 spec:
   replicas: 3 # another number also needs another config, and RAFT ADD or RAFT REMOVE
   ordinals: {start: 1}
@@ -71,10 +107,18 @@ spec:
   serviceName: mailraft-nodes
   selector: {matchLabels: {app: mailraft}}
   template:
-    metadata: {labels: {app: mailraft}}
+    metadata:
+      labels: {app: mailraft}
+      annotations: {checksum/settings: "fbba84122a1d7f43"}
     spec:
       automountServiceAccountToken: false
       securityContext: {runAsNonRoot: true, fsGroup: 999, seccompProfile: {type: RuntimeDefault}}
+      volumes:
+        - name: config
+          projected:
+            sources:
+              - configMap: {name: mailraft}
+              - secret: {name: "mailraft"}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -82,7 +126,6 @@ spec:
           labelSelector: {matchLabels: {app: mailraft}}
       containers:
         - name: mailraft
-          image: mailraft
           args: [--id, $(ID), $(OPTION)]
           env:
             - name: ID
@@ -90,15 +133,16 @@ spec:
             - name: OPTION
               valueFrom: {configMapKeyRef: {name: mailraft, key: option}}
           livenessProbe: {httpGet: {path: /livez, port: 8101}, timeoutSeconds: 5}
+          # A rolling update goes on when this pod's vote counts, and it has caught up.
           readinessProbe: {httpGet: {path: /healthz, port: 8101}, periodSeconds: 2}
-          resources: {requests: {cpu: 500m}, limits: {memory: 1Gi}} # max_memory_bytes follows this limit
+          image: "mailraft"
+          resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"500m"}}
           securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: config, mountPath: /etc/mailraft}
             - {name: data, mountPath: /var/lib/mailraft}
-      volumes:
-        - name: config
-          projected: {sources: [{configMap: {name: mailraft}}, {secret: {name: mailraft}}]}
   volumeClaimTemplates:
     - metadata: {name: data}
-      spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 2Gi}}}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: 2Gi}}

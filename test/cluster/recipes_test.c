@@ -69,11 +69,6 @@ Test(recipes, containers_run_and_restore_a_backup)
     follow("containers_run_and_restore_a_backup");
 }
 
-Test(recipes, pods_start_and_take_back_one_that_lost_its_volume)
-{
-    follow("pods_start_and_take_back_one_that_lost_its_volume");
-}
-
 Test(recipes, a_flush_is_undone_under_load)
 {
     follow("a_flush_is_undone_under_load");

@@ -1,0 +1,127 @@
+# Alert rules for Prometheus. conf/manual/monitoring.md explains them. The label "job" tells clusters apart.
+groups:
+  - name: mailraft
+    rules:
+      - alert: MailraftUnreachable
+        expr: up{job=~"mailraft.*"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer Prometheus."
+
+      - alert: MailraftNoLeader
+        expr: mailraft_has_leader == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no leader, and serves no clients."
+
+      # Nodes report another cluster only if they reach it. The uuids show one in any case.
+      - alert: MailraftTwoClusters
+        expr: >
+          max by (job) (mailraft_other_cluster_serves) == 1
+          or count by (job) (
+            count by (job, uuid) (mailraft_cluster_info and on (job, instance) mailraft_has_leader == 1)) > 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Two clusters have the name of {{ $labels.job }}. Keep one of them."
+
+      # Each node counts the changes that it sees, so the counts of the nodes must not be added.
+      - alert: MailraftLeaderChangesOften
+        expr: >
+          max by (job) (sum by (job, instance) (increase(mailraft_leader_changes_total{cause!="handover"}[15m]))) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "The leader of {{ $labels.job }} changes often. Ask RAFT WHY."
+
+      # This rule and the next one drop the instance, so that they outlast a change of the leader.
+      - alert: MailraftMemberDown
+        expr: max by (job, member) (mailraft_member_up) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Member {{ $labels.member }} of {{ $labels.job }} does not answer the leader."
+
+      - alert: MailraftMemberBehind
+        expr: max by (job, member) (mailraft_member_state{state!~"ok|down"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Member {{ $labels.member }} of {{ $labels.job }} does not keep up. Ask RAFT MEMBERS."
+
+      # A sync that never ends is in no bucket.
+      - alert: MailraftDiskSlow
+        expr: >
+          histogram_quantile(0.99, rate(mailraft_sync_duration_seconds_bucket[5m])) > 0.13
+          or mailraft_disk_wait_seconds > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is slow."
+
+      # The log grows and shrinks between snapshots, so the trend needs hours.
+      - alert: MailraftDiskFills
+        expr: >
+          mailraft_disk_available_bytes < 2 * mailraft_snapshot_size_bytes + 400e6
+          or predict_linear(mailraft_disk_available_bytes[6h], 24 * 3600) < 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will soon be full."
+
+      - alert: MailraftDiskFull
+        expr: mailraft_disk_full == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The log of {{ $labels.instance }} has no room to grow."
+
+      # mailraftd --backup writes this metric for the node exporter.
+      - alert: MailraftBackupOld
+        expr: time() - mailraft_backup_timestamp_seconds > 26 * 3600 or absent(mailraft_backup_timestamp_seconds)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "No backup was reported in the last 26 hours."
+
+      - alert: MailraftWrongData
+        expr: increase(mailraft_digest_mismatches_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has found wrong data. Read its log."
+
+      # Damage that is found at a start shows no increase, because the counter begins with it.
+      - alert: MailraftDamageFound
+        expr: >
+          increase(mailraft_damage_found_total[1h]) > 0
+          or (mailraft_damage_found_total > 0 and time() - process_start_time_seconds < 3600)
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found damage on its disk. Read its log, and check the disk."
+
+      - alert: MailraftDamageNotHealed
+        expr: mailraft_damaged == 1
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has not healed the damage on its disk. Read its log."
+
+      - alert: MailraftScrubOverdue
+        expr: time() - mailraft_scrub_timestamp_seconds > 24 * 3600 and time() - process_start_time_seconds > 24 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has completed no scrub in the last 24 hours."
+
+      - alert: MailraftReloadFailed
+        expr: mailraft_credentials_reload_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not load its changed credentials. Read its log."
+
+      - alert: MailraftCertificateExpires
+        expr: mailraft_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires within 14 days."

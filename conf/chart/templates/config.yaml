@@ -1,0 +1,19 @@
+{{- $name := .Release.Name }}
+{{- $domain := "" }}
+{{- with .Values.clusterDomain }}{{ $domain = printf ".%s.svc.%s" $.Release.Namespace . }}{{ end }}
+{{- $members := list }}
+{{- range $id := untilStep 1 (int (add1 .Values.replicas)) 1 }}
+{{- $host := printf "%s-%d.%s-nodes" $name $id $name }}
+{{- $members = append $members (dict "id" $id "peer" (print $host ":7101") "client" (print $host $domain ":6379")
+                                     "admin" (print $host ":8101")) }}
+{{- end }}
+{{- $config := include "mailraft.settings" . | fromJson }}
+{{- $_ := set $config.cluster "members" $members -}}
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: {{ $name }}, labels: {app: {{ $name }}}}
+data:
+  # One more argument for pods that start; "--" is none. Unlike a change of `args`, a change here restarts no pod.
+  option: {{ ternary "--rejoin-empty" "--" (eq .Values.rejoinEmpty true) | quote }}
+  mailraft.json: |
+    {{- toPrettyJson $config | nindent 4 }}

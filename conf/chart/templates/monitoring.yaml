@@ -1,0 +1,38 @@
+{{- if .Values.monitoring.enabled }}
+{{- $name := .Release.Name }}
+{{- $job := printf "mailraft/%s/%s" .Release.Namespace $name }}
+{{- $labels := merge (dict "app" $name) .Values.monitoring.labels }}
+
+{{- /* Each rule is limited to this release. No node exporter sees the backups, so kube-state-metrics reports them. */}}
+{{- $backups := printf "kube_cronjob_status_last_successful_time{namespace=%q,cronjob=\"%s-backup\"}"
+    .Release.Namespace $name }}
+{{- $rules := list }}
+{{- range (first (.Files.Get "alerts.yml" | fromYaml).groups).rules }}
+{{- if ne .alert "MailraftBackupOld" }}
+{{- $rules = append $rules (set . "expr" (printf "(%s) and on (job) up{job=%q}" (trim .expr) $job)) }}
+{{- else if $.Values.backup.claimName }}
+{{- $rules = append $rules (set . "expr" (replace "mailraft_backup_timestamp_seconds" $backups .expr)) }}
+{{- end }}
+{{- end -}}
+
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata: {name: {{ $name }}, labels: {{ toJson $labels }}}
+spec:
+  selector: {matchLabels: {app: {{ $name }}}}
+  endpoints:
+    - port: admin # of the headless Service, which also lists unready pods. It takes plain HTTP even with TLS.
+      path: /metrics
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: {{ $job }}}
+        - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata: {name: {{ $name }}, labels: {{ toJson $labels }}}
+spec:
+  groups:
+    - name: mailraft
+      rules:
+        {{- toYaml $rules | nindent 8 }}
+{{- end }}

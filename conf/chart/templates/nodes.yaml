@@ -1,0 +1,28 @@
+{{- $name := .Release.Name }}
+{{- if not .Values.backup.restore -}}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: {{ $name }}, labels: {app: {{ $name }}}}
+spec:
+  maxUnavailable: 1
+  selector: {matchLabels: {app: {{ $name }}}}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {app: {{ $name }}}
+  annotations: {checksum/pod: {{ include "mailraft.node" . | sha256sum | trunc 16 | quote }}}
+spec:
+  replicas: {{ .Values.replicas }} # another number also needs another config, and RAFT ADD or RAFT REMOVE
+  ordinals: {start: 1}
+  podManagementPolicy: Parallel # the first pod cannot become ready alone
+  serviceName: {{ $name }}-nodes
+  selector: {matchLabels: {app: {{ $name }}}}
+  template:
+    {{- include "mailraft.node" . | nindent 4 }}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        {{- include "mailraft.claim" . | nindent 8 }}
+{{- end }}

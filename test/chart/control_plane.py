@@ -1,0 +1,105 @@
+"""A real control plane of Kubernetes: etcd, the API server, the controllers and the scheduler.
+
+The caller must have namespaces of its own for the network, mounts and processes. So the ports can be fixed, nothing can
+reach another machine, and all programs and the files in TOP end with the caller.
+"""
+import http.client
+import json
+import secrets
+import ssl
+import subprocess
+import threading
+import time
+from pathlib import Path
+
+TOP = Path('/run')
+WAIT_S = 150
+TOKEN = secrets.token_hex(16)
+AUTHORITY = TOP / 'certificates/apiserver.crt'
+CONTROLLERS = 'statefulset,job,cronjob,disruption,endpointslice,pvc-protection,garbagecollector,serviceaccount'
+
+connections = threading.local()
+failures = []  # exceptions of other threads, which end the present wait
+
+
+class Refused(Exception):
+    """The API server has answered with an error. The arguments are its status and its message."""
+
+
+def api(method, path, body=None):
+    if not hasattr(connections, 'own'):
+        connections.own = http.client.HTTPSConnection('127.0.0.1', 6443, timeout=WAIT_S,
+                                                      context=ssl.create_default_context(cafile=AUTHORITY))
+    kind = 'application/merge-patch+json' if method == 'PATCH' else 'application/json'
+    try:
+        connections.own.request(method, path, body and json.dumps(body),
+                                {'Authorization': f'Bearer {TOKEN}', 'Content-Type': kind})
+        answer = connections.own.getresponse()
+        text = answer.read()
+    except OSError:
+        del connections.own
+        raise
+    if answer.status >= 300:
+        raise Refused(answer.status, text.decode())
+    return json.loads(text) if text.startswith(b'{') else text
+
+
+def wait_for(what, condition):
+    """Returns the condition's first true value."""
+    deadline = time.monotonic() + WAIT_S
+    while not (value := condition()):
+        assert not failures, failures
+        assert time.monotonic() < deadline, f'waited in vain for {what}'
+        time.sleep(0.2)
+    return value
+
+
+def in_background(function, *arguments):
+    def run():
+        try:
+            function(*arguments)
+        except Exception as error:
+            failures.append(error)
+            raise
+
+    thread = threading.Thread(target=run, daemon=True)
+    thread.start()
+    return thread
+
+
+def answers(path):
+    try:
+        return api('GET', path)
+    except (OSError, Refused):
+        return None
+
+
+def spawn(line):
+    with open(TOP / f'{line.split()[0]}.log', 'w') as log:
+        subprocess.Popen(line.split(), stdout=log, stderr=log, cwd=TOP)
+
+
+def start():
+    """Starts all four, and writes TOP/kubeconfig."""
+    (TOP / 'tokens').write_text(f'{TOKEN},admin,admin,system:masters\n')
+    (TOP / 'kubeconfig').touch(0o600)
+    (TOP / 'kubeconfig').write_text(json.dumps({
+        'apiVersion': 'v1', 'kind': 'Config', 'current-context': 'test',
+        'clusters': [{'name': 'test',
+                      'cluster': {'server': 'https://127.0.0.1:6443', 'certificate-authority': str(AUTHORITY)}}],
+        'users': [{'name': 'test', 'user': {'token': TOKEN}}],
+        'contexts': [{'name': 'test', 'context': {'cluster': 'test', 'user': 'test'}}]}))
+    subprocess.run('openssl ecparam -name prime256v1 -genkey -noout -out accounts.key'.split(), cwd=TOP, check=True)
+    spawn('etcd --data-dir etcd')
+    spawn('''kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --advertise-address 10.1.0.1
+             --endpoint-reconciler-type none --cert-dir certificates --token-auth-file tokens
+             --service-cluster-ip-range 10.2.0.0/24 --service-account-issuer test
+             --service-account-key-file accounts.key --service-account-signing-key-file accounts.key
+             --enable-priority-and-fairness=false --disable-admission-plugins TaintNodesByCondition''')
+    wait_for('the API server', lambda: answers('/readyz') and answers('/api/v1/namespaces/default'))
+    options = '--kubeconfig kubeconfig --leader-elect=false --secure-port 0'
+    spawn(f'kube-controller-manager {options} --controllers {CONTROLLERS}')
+    spawn(f'kube-scheduler {options}')
+    api('PATCH', '/api/v1/namespaces/default',
+        {'metadata': {'labels': {'pod-security.kubernetes.io/enforce': 'restricted'}}})
+    wait_for('the controllers', lambda: answers('/api/v1/namespaces/default/serviceaccounts/default'))
