@@ -92,7 +92,8 @@ RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev lib
                  lua-bitop-dev libssl-dev libhttp-parser-dev libsystemd-dev liblzf-dev util-linux
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm \
                   python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl \
-                  ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-nrk-predis
+                  ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-nrk-predis \
+                  python3-yaml
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-dev openssl
 DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
 LINT_PACKAGES := clang-format clang-tidy cppcheck shellcheck pyflakes3 eslint
@@ -123,7 +124,7 @@ JOBS      = $(if $(findstring -j,$(MAKEFLAGS)),,-j$(shell nproc))
 .DELETE_ON_ERROR:
 .PHONY: all programs tests run check test test-unit test-sim test-cluster test-chaos sim sim-mutants chaos fuzz \
         fuzz-programs fuzz-corpus fuzz-seeds release-program lint packages bench clean install deb test-package \
-        test-failovers test-clients test-threads tests-with-threads help
+        test-failovers test-clients test-chart kubernetes-yaml test-threads tests-with-threads help
 
 all: programs
 
@@ -155,8 +156,9 @@ test:
 	@$(MAKE_ALL) test-sim
 	@$(MAKE_ALL) test-cluster
 	@$(MAKE_ALL) test-chaos
-	@$(if $(SANITIZE),echo 'Not built with sanitizers: the tests with the last release and with most libraries')
-	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim scenarios sim cluster chaos)
+	@$(if $(SANITIZE),,$(MAKE_ALL) test-chart QUICK=1)
+	@$(if $(SANITIZE),echo 'Not built with sanitizers: the tests with the last release, the chart and most libraries')
+	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim scenarios sim cluster chaos $(if $(SANITIZE),,chart))
 
 # Without a git history, the linters get all files. The unit tests wait a lot, so two run per core.
 check:
@@ -202,6 +204,21 @@ test-clients:
 	@test/cluster/clients/install .build/clients
 	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay RESOLVER=$(B)/resolver.so CLIENTS=.build/clients \
 	    test/run "client libraries" $(B)/clients.log test/cluster/clients/matrix $(if $(FILTER),'$(FILTER)')
+
+test-chart:
+	@bin/install-packages $(TEST_PACKAGES)
+	@$(MAKE_ALL) $(JOBS) $(B)/mailraftd
+	@test/cluster/clients/install .build/clients
+	@test/cluster/unpack-tools .build/tools
+	@test/run "the Helm chart" $(B)/chart.log test/chart/run $(B)/mailraftd .build/clients/kubernetes/bin .build/tools \
+	    $(if $(QUICK),--quick) $(if $(FILTER),--only '$(FILTER)')
+
+# The comment at the top of the file stays.
+kubernetes-yaml:
+	@test/cluster/clients/install .build/clients
+	{ sed '/^---/,$$d' conf/kubernetes.yaml && .build/clients/kubernetes/bin/helm template mailraft conf/chart; } \
+	    >.build/kubernetes.yaml
+	mv .build/kubernetes.yaml conf/
 
 release-program:
 	@test/cluster/releases/build $(RELEASE) $(RELEASE_FOLDER)
@@ -445,7 +462,7 @@ install: programs
 	install -D -m 644 -t "$(TO)/share/man/man5" $(B)/mailraft.json.5
 	@rm $(B)/mailraft-move.1 $(B)/mailraftd.8 $(B)/mailraft.json.5
 	for file in README.md LICENSE \
-	    $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|cfg\|ya?ml\)' -print); do \
+	    $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|cfg\|ya?ml\|tpl\|txt\)' -print); do \
 	    install -D -m 644 $$file "$(TO)/share/doc/mailraft/$$file" || exit; done
 
 # The package is built in a copy of the tree, because Debian's tools need debian/ in the top folder.
@@ -478,7 +495,7 @@ help:
 	@echo 'make clean                remove everything that was built'
 	@echo
 	@echo 'make check                lint what has changed, run the quick unit tests and $(CHECK_SEEDS) seeds'
-	@echo 'make test                 install missing packages, build, and run these four:'
+	@echo 'make test                 install missing packages, build, and run these four, and test-chart QUICK=1:'
 	@echo 'make test-unit            run the unit tests'
 	@echo 'make test-sim             run the scenarios and simulate TEST_SEEDS=n clusters (default: $(TEST_SEEDS))'
 	@echo 'make test-cluster         run the tests with real processes. FILTER="elections/*" selects some.'
@@ -495,6 +512,9 @@ help:
 	@echo '                          in between. The clients of a living node must get every answer.'
 	@echo 'make test-clients         run each client library of the manual while its node is killed, silent or cut off.'
 	@echo '                          FILTER="ioredis/Sentinel/*" selects some.'
+	@echo 'make test-chart           test the Helm chart against a real control plane. Needs root. QUICK=1: a part.'
+	@echo '                          FILTER=word selects the tests with this word in their names.'
+	@echo 'make kubernetes-yaml      render conf/kubernetes.yaml from the chart'
 	@echo 'make fuzz SECONDS=n       fuzz each target for n seconds (default: $(FUZZ_SECONDS)). TARGET=x selects one of:'
 	@echo '                          $(FUZZ_TARGETS)'
 	@echo 'make fuzz-corpus          fuzz each target for 3 seconds'
