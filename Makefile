@@ -96,7 +96,7 @@ TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools pyt
                   python3-yaml
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-dev openssl
 DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
-LINT_PACKAGES := clang-format clang-tidy cppcheck shellcheck pyflakes3 eslint
+LINT_PACKAGES := clang-format clang-tidy cppcheck shellcheck pyflakes3 eslint node-typescript
 BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2-client openssl python3-redis nodejs npm
 
 # make sim SEEDS=n FIRST_SEED=m runs the seeds m to m+n-1. make sim SEED=s runs one seed and prints its trace. WITHOUT
@@ -124,7 +124,7 @@ JOBS      = $(if $(findstring -j,$(MAKEFLAGS)),,-j$(shell nproc))
 .DELETE_ON_ERROR:
 .PHONY: all programs tests run check test test-unit test-sim test-cluster test-chaos sim sim-mutants chaos fuzz \
         fuzz-programs fuzz-corpus fuzz-seeds release-program lint packages bench clean install deb test-package \
-        test-failovers test-clients test-chart kubernetes-yaml test-threads tests-with-threads help
+        test-failovers test-clients test-chart kubernetes-yaml test-threads tests-with-threads screenshot help
 
 all: programs
 
@@ -139,9 +139,9 @@ tests-with-threads: programs $(addprefix $(B)/,unit cluster counterd old/mailraf
 
 tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim raft-alone $(if $(SANITIZE),,bench proposerd))
 
-# Installs all packages that .ci/run needs.
+# Installs all packages that .ci/run needs. make test leaves Chromium out, because Ubuntu has no such package.
 packages:
-	@bin/install-packages $(sort $(TEST_PACKAGES) $(FUZZ_PACKAGES) $(DEB_PACKAGES) $(LINT_PACKAGES) patch)
+	@bin/install-packages $(sort $(TEST_PACKAGES) $(FUZZ_PACKAGES) $(DEB_PACKAGES) $(LINT_PACKAGES) patch chromium)
 	@test/cluster/unpack-tools .build/tools
 
 run:
@@ -219,6 +219,12 @@ kubernetes-yaml:
 	{ sed '/^---/,$$d' conf/kubernetes.yaml && .build/clients/kubernetes/bin/helm template mailraft conf/chart; } \
 	    >.build/kubernetes.yaml
 	mv .build/kubernetes.yaml conf/
+
+screenshot:
+	@bin/install-packages $(RUN_PACKAGES) chromium fonts-inter python3-redis python3-pil
+	@$(MAKE_ALL) $(JOBS) programs
+	MAILRAFTD=$(B)/mailraftd /usr/bin/python3 -B test/cluster/status_page.py $(B)/screenshots
+	cp $(B)/screenshots/small.png conf/manual/status-page.png
 
 release-program:
 	@test/cluster/releases/build $(RELEASE) $(RELEASE_FOLDER)
@@ -424,6 +430,10 @@ $(LUA_O): $(LUA_A)
 	$(LD) -r -o $@ $(addprefix -u luaopen_,base string table math) --wrap=luaS_newlstr --wrap=luaS_resize $<
 	objcopy --rename-section .text=lua_code $@
 
+# The assembler embeds the files of the status page. Link-time optimisation would lose its labels.
+$(B)/src/admin/status_page.o $(F)/src/admin/status_page.o: $(addprefix src/admin/status_page.,html css js)
+$(B)/src/admin/status_page.o: private override CFLAGS += -fno-lto
+
 $(call objects,$(wildcard src/mail/*.c test/unit/*_test.c)): | $(B)/generated/raft_message.pb-c.c
 
 # This file changes when the compiler or its flags change. Then everything is built again.
@@ -462,7 +472,7 @@ install: programs
 	install -D -m 644 -t "$(TO)/share/man/man5" $(B)/mailraft.json.5
 	@rm $(B)/mailraft-move.1 $(B)/mailraftd.8 $(B)/mailraft.json.5
 	for file in README.md LICENSE \
-	    $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|cfg\|ya?ml\|tpl\|txt\)' -print); do \
+	    $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|png\|cfg\|ya?ml\|tpl\|txt\)' -print); do \
 	    install -D -m 644 $$file "$(TO)/share/doc/mailraft/$$file" || exit; done
 
 # The package is built in a copy of the tree, because Debian's tools need debian/ in the top folder.
@@ -520,6 +530,7 @@ help:
 	@echo 'make fuzz-corpus          fuzz each target for 3 seconds'
 	@echo 'make fuzz-seeds           write the initial inputs of all fuzz targets again'
 	@echo 'make test-package         install, upgrade and purge the Debian package in a fresh system. Needs root.'
+	@echo 'make screenshot           take the picture of the status page again, and others in $(B)/screenshots'
 	@echo 'make lint                 check the format, and run the linters of C and of scripts. FILES="a b" selects some.'
 	@echo 'make bench                run the benchmark. QUICK=1: fewer samples. LOG=1: only the replicated log.'
 	@echo '                          SERVICE=1: only the key-value service, compared with redis-server and etcd.'

@@ -1,7 +1,7 @@
 /* health.c - the pages for load balancers and probes, and the status as JSON. */
-#include <json-c/json.h>
 #include <string.h>
 
+#include "admin/json_fields.h"
 #include "admin/pages.h"
 #include "base/clock.h"
 
@@ -120,26 +120,14 @@ int page_healthz(const struct facts *facts, struct mailraft_buffer *body)
 
 /* ---- JSON ---- */
 
-static void add_number(struct json_object *object, const char *key, uint64_t number)
+struct json_object *health_failures(const struct facts *facts)
 {
-    json_object_object_add(object, key, json_object_new_uint64(number));
-}
-
-static void add_flag(struct json_object *object, const char *key, bool flag)
-{
-    json_object_object_add(object, key, json_object_new_boolean(flag));
-}
-
-static void add_text(struct json_object *object, const char *key, const char *text)
-{
-    json_object_object_add(object, key, json_object_new_string(text));
-}
-
-static void add_address(struct json_object *object, const char *key, const struct address *address)
-{
-    char text[ADDRESS_TEXT_MAX];
-    if (address->port != 0)
-        add_text(object, key, address_format(address, text, sizeof text));
+    const struct checks checks = check(facts);
+    struct json_object *failures = json_object_new_object();
+    for (const struct check *each = checks.list; each < checks.list + CHECK_COUNT; each++)
+        if ((each->probes & HEALTHY) != 0 && !each->passes)
+            add_text(failures, each->name, each->failure);
+    return failures;
 }
 
 static void add_health(struct json_object *object, const struct facts *facts)

@@ -2,9 +2,11 @@
 
 #include <http_parser.h>
 #include <stdatomic.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "admin/space.h"
+#include "admin/survey.h"
 #include "base/clock.h"
 #include "base/memory.h"
 
@@ -18,6 +20,8 @@ static const struct page {
     const char *path, *type;
     page_function *put;
 } PAGES[] = {
+    {"/", "text/html; charset=utf-8", page_home},
+    {"/cluster", "application/json", page_cluster},
     {"/leader", TEXT, page_leader},
     {"/primary", TEXT, page_leader},
     {"/replica", TEXT, page_replica},
@@ -31,6 +35,7 @@ static const struct page {
 
 struct http {
     struct facts facts;
+    struct facts offered;  /* a copy that never changes, for the server's thread */
     struct status *status; /* the newest that was taken from the board */
     struct pile *pile;     /* stays empty */
     struct space *space;
@@ -56,7 +61,7 @@ static void send_answer(struct visit *visit, int code, const char *type, struct 
         buffer_clear(body);
     buffer_print(&head,
                  "HTTP/1.1 %d %s\r\nContent-Type: %s\r\nContent-Length: %zu\r\nAllow: GET, HEAD, OPTIONS\r\n"
-                 "Cache-Control: no-store\r\nConnection: close\r\n\r\n",
+                 "X-Content-Type-Options: nosniff\r\nCache-Control: no-store\r\nConnection: close\r\n\r\n",
                  code, http_status_str((enum http_status)code), type, body->size);
     visit->is_answered = true;
     connection_send(visit->connection, &head);
@@ -88,6 +93,8 @@ static void serve(struct visit *visit, const struct page *page)
     http->facts.status = http->status;
     http->facts.free_bytes = space_bytes(http->space);
     http->facts.verbose = strstr(visit->url, "?verbose") != NULL || strstr(visit->url, "&verbose") != NULL;
+    const char *term = strstr(visit->url, "?term=");
+    http->facts.term = term != NULL ? strtoull(term + strlen("?term="), NULL, 10) : 0;
     send_answer(visit, page->put(&http->facts, &body), page->type, &body);
 }
 
@@ -184,6 +191,7 @@ struct http *http_start(struct clients_settings settings, const struct facts *fa
     struct http *http = memory_new(sizeof *http);
     *http = (struct http){.facts = *facts, .status = memory_new(sizeof *http->status), .pile = pile_new()};
     http->facts.started_us = clock_wall_us();
+    http->facts.survey = survey_new();
     http->status->role = "STARTING";
     settings.connections_max = HTTP_CONNECTIONS_MAX;
     settings.output_bytes_max = OUTPUT_BYTES;
@@ -202,8 +210,12 @@ struct http *http_start(struct clients_settings settings, const struct facts *fa
     http->clients = clients_open(&settings, &calls, http->pile, log, err);
     if (http->clients != NULL)
         http->space = space_start(facts->data_dir, err);
-    if (http->space != NULL && clients_start(http->clients, err))
+    http->facts.space = http->space;
+    http->offered = http->facts;
+    if (http->space != NULL && clients_start(http->clients, err)) {
+        survey_offer(&http->offered);
         return http;
+    }
     http_stop(http);
     return NULL;
 }
@@ -216,6 +228,7 @@ void http_stop(struct http *http)
         clients_stop(http->clients, 0);
     clients_free(http->clients);
     space_stop(http->space);
+    survey_free(http->facts.survey);
     pile_free(http->pile);
     memory_free(http->status);
     memory_free(http);

@@ -16,7 +16,8 @@
 struct http;
 
 /* Binds, and starts the thread. Returns NULL with the errors of clients_open(). settings: only `listen`, `port` and
- * `interrupted` count. The facts are copied. Their pointers and the log are borrowed until http_stop(). */
+ * `interrupted` count. The facts are copied. Their pointers and the log are borrowed until http_stop().
+ * The node must run only between these two calls, because it reads the copy (survey_offer). */
 struct http *http_start(struct clients_settings settings, const struct facts *facts, struct log *log,
                         struct mailraft_error *err);
 void http_stop(struct http *http); /* also frees it; NULL is fine */

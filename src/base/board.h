@@ -7,7 +7,9 @@
 
 #include <stdatomic.h>
 
+#include "base/message.h"
 #include "base/status.h"
+#include "mailraft/buffer.h"
 
 /* Bucket i counts durations of up to 2^i microseconds that no earlier bucket counts. The last one has no limit. */
 #define HISTOGRAM_BUCKETS 26
@@ -20,10 +22,29 @@ struct histogram {
 /* How a node has seen the leader change. */
 enum change_cause { CHANGE_HANDOVER, CHANGE_CLOSED, CHANGE_SILENCE, CHANGE_STEPPED_DOWN, CHANGE_CAUSE_COUNT };
 
+/* A member's answer to a REQUEST_DIARY, for the status page. It is one block of memory. */
+struct member_report {
+    struct message response;
+    int64_t arrived_us;
+    size_t size;
+    uint8_t bytes[]; /* those that followed the response */
+};
+
+#define REPORT_PERIOD_US 500000            /* while reports are wanted, the server asks for them this often */
+#define REPORT_SLOTS     (MEMBERS_MAX + 1) /* one for each place in the list of members; this node has the last */
+
 struct board {         /* all zeros at first */
     int64_t period_us; /* the server publishes its status this often; 0: never. Set before the node runs */
 
+    /* Appends this node's figures as text. The server's thread calls it, so it must not wait. NULL: there are none.
+     * Both are set before the node runs. */
+    void (*put_figures)(const void *context, const struct status *status, struct mailraft_buffer *text);
+    const void *figures_context;
+
+    _Atomic int64_t reports_wanted_until_us; /* the admin's thread writes this */
+
     /* The server's thread writes these. */
+    struct member_report *_Atomic reports[REPORT_SLOTS]; /* the newest; taken over like the status */
     struct status *_Atomic status; /* the newest; NULL: the one reader has taken it over with an exchange */
     _Atomic int64_t published_us;  /* when that was published; 0: the node is still starting */
     struct histogram syncs, round_trips;

@@ -15,10 +15,11 @@
 #include "base/buffer.h"
 #include "base/message.h"
 
-#define NOTE_TEXT_MAX   124 /* with the final zero */
-#define NOTE_BYTES      (36 + NOTE_TEXT_MAX)
-#define DIARY_NOTES_MAX 256
-#define DIARY_BYTES_MAX (DIARY_NOTES_MAX * NOTE_BYTES)
+#define NOTE_TEXT_MAX     124 /* with the final zero */
+#define NOTE_BYTES        (36 + NOTE_TEXT_MAX)
+#define DIARY_NOTES_MAX   256
+#define DIARY_BYTES_MAX   (DIARY_NOTES_MAX * NOTE_BYTES)
+#define FIGURES_BYTES_MAX 16384 /* of the figures that may travel with a diary, with their final zero */
 
 enum note_kind {
     NOTE_STEP,       /* only its text matters */

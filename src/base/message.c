@@ -164,6 +164,8 @@ const char *message_describe(const struct message *message, char *text, size_t s
     }
     if (message->about_clients)
         add(&description, " about_clients=1");
+    if (message->with_figures)
+        add(&description, " with_figures=1");
     if (message->resignation != RESIGNATION_NONE)
         add(&description, " resignation=%d", message->resignation);
     if (type >= REQUEST_PRE_VOTE && type <= RESPONSE_APPEND_ENTRIES) /* these types use it */

@@ -122,6 +122,9 @@ struct message {
     /* REQUEST_DIARY, RESPONSE_DIARY: a list of the member's clients takes the place of the diary (redis/roll_call.h).
      * An older member ignores this, and answers with its diary. */
     bool about_clients;
+    /* REQUEST_DIARY, RESPONSE_DIARY: the member's figures for the status page and a zero byte come before the diary
+     * (struct member_report, board.h). An older member ignores this, too. */
+    bool with_figures;
 
     /* RESPONSE_APPEND_ENTRIES. A RESPONSE_PRE_VOTE has room, is_damaged and wants_snapshot, too (raft/fitness.h). */
     bool entries_appended;     /* the sender has the entry before the new ones, which prev_index and prev_term named */

@@ -123,6 +123,7 @@ static struct frame *write_packet(const struct message *message, size_t body_siz
     packet.has_all = message->has_all;
     packet.has_whole_term = message->has_whole_term;
     packet.about_clients = message->about_clients;
+    packet.with_figures = message->with_figures;
     packet.resignation = message->resignation;
     return frame_pack(&packet, body_size, entries, droppable);
 }
@@ -287,6 +288,8 @@ static uint64_t large_bytes_max(const Mailraft__RaftMessage *packet, const struc
         return UINT64_MAX;
     if (type == FORWARD)
         return rules->entry_bytes_max;
+    if (type == RESPONSE_DIARY && packet->with_figures)
+        return FIGURES_BYTES_MAX + DIARY_BYTES_MAX;
     if (type == RESPONSE_DIARY)
         return packet->about_clients ? CLIENT_LIST_BYTES_MAX : DIARY_BYTES_MAX;
     return type == REQUEST_INSTALL_SNAPSHOT ? SNAPSHOT_PART_BYTES : 0;
@@ -348,6 +351,7 @@ static void copy_message(struct message *message, const Mailraft__RaftMessage *p
         .has_all = packet->has_all,
         .has_whole_term = packet->has_whole_term,
         .about_clients = packet->about_clients,
+        .with_figures = packet->with_figures,
         .loading = packet->loading,
     };
     if (packet->data_id.len == DATA_ID_SIZE)

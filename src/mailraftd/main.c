@@ -16,6 +16,7 @@
 
 #include "admin/http.h"
 #include "admin/pages.h"
+#include "admin/survey.h"
 #include "mailraftd/credentials.h"
 #include "mailraftd/memory_limit.h"
 #include "mailraftd/new_cluster.h"
@@ -124,7 +125,7 @@ static void set_board(struct config *config)
     credentials_publish(config);
 }
 
-/* Starts to serve HTTP, if the config has an address for it. */
+/* Starts to serve HTTP, if the config has an address for it. The pages of other members show this node in any case. */
 static bool start_admin(const struct config *config, struct log *log, struct http **http, struct mailraft_error *err)
 {
     const struct clients_settings *clients = &config->service.clients;
@@ -132,13 +133,15 @@ static bool start_admin(const struct config *config, struct log *log, struct htt
                                               .port = {.tls = clients->port.tls},
                                               .too_many = clients->too_many,
                                               .interrupted = signals_told_to_stop};
-    const struct facts facts = {.id = config->node.id,
-                                .cluster_name = config->node.cluster_name,
-                                .data_dir = config->node.data_dir,
-                                .clients_max = clients->listen.port != 0 ? clients->connections_max : 0,
-                                .certificate_expiry_s = config->service.sessions.certificate_expiry_s,
-                                .board = config->node.board,
-                                .stats = config->service.sessions.stats};
+    static struct facts facts; /* the node reads them while it runs */
+    facts = (struct facts){.id = config->node.id,
+                           .cluster_name = config->node.cluster_name,
+                           .data_dir = config->node.data_dir,
+                           .clients_max = clients->listen.port != 0 ? clients->connections_max : 0,
+                           .certificate_expiry_s = config->service.sessions.certificate_expiry_s,
+                           .board = config->node.board,
+                           .stats = config->service.sessions.stats};
+    survey_offer(&facts);
     return settings.listen.port == 0 || (*http = http_start(settings, &facts, log, err)) != NULL;
 }
 

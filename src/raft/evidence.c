@@ -2,6 +2,7 @@
 
 #include "raft/fitness.h"
 #include "raft/heartbeat.h"
+#include "raft/publish.h"
 #include "raft/quorum.h"
 
 /* Returns the shortest pause between heartbeats that counts as unusual. */
@@ -326,9 +327,11 @@ void evidence_tell(const struct server *server, struct message *message)
 
 /* ---- Gathering ---- */
 
-static struct letter *write_diary(const struct server *server, uint64_t round)
+static struct letter *write_diary(const struct server *server, const struct message *request)
 {
     struct letter *letter = letter_new(LETTER_MESSAGE);
+    if (request->with_figures)
+        publish_figures(server, &letter->large);
     int64_t wall_us = clock_wall_us();
     struct diary diary = {.count = 0};
     diary_copy(&diary, &server->diary);
@@ -339,7 +342,8 @@ static struct letter *write_diary(const struct server *server, uint64_t round)
                                        .curr_term = server->current_term,
                                        .server_id = server->settings.id,
                                        .time_us = wall_us > 0 ? wall_us : 0,
-                                       .round = round};
+                                       .with_figures = request->with_figures,
+                                       .round = request->round};
     return letter;
 }
 
@@ -350,14 +354,31 @@ static bool can_answer(const struct peer *peer)
            peer->hello.version_highest >= VERSION_DIARIES;
 }
 
+static void ask_members(struct server *server, struct message *request)
+{
+    for (int i = 0; i < server->peer_count && !server->waiting; i++)
+        if (i != server->self && can_answer(&server->peers[i]))
+            server_send(server, server->peers[i].id, request);
+}
+
 void evidence_gather(struct server *server)
 {
     struct message request = {
         .type_of_message = REQUEST_DIARY, .curr_term = server->current_term, .round = server->letter->number};
-    pile_put(server->settings.watcher, LANE_INNER, write_diary(server, request.round));
-    for (int i = 0; i < server->peer_count && !server->waiting; i++)
-        if (i != server->self && can_answer(&server->peers[i]))
-            server_send(server, server->peers[i].id, &request);
+    pile_put(server->settings.watcher, LANE_INNER, write_diary(server, &request));
+    ask_members(server, &request);
+}
+
+void evidence_gather_reports(struct server *server)
+{
+    struct message request = {.type_of_message = REQUEST_DIARY,
+                              .curr_term = server->current_term,
+                              .with_figures = true,
+                              .round = (uint64_t)server->now_us};
+    struct letter *own = write_diary(server, &request);
+    publish_report(server, own);
+    letter_free(own);
+    ask_members(server, &request);
 }
 
 static struct message clients_response(const struct server *server, raft_id id, uint64_t round)
@@ -404,10 +425,14 @@ void evidence_pass_on(struct server *server)
 {
     raft_id id = server->message->server_id;
     bool is_request = server->message->type_of_message == REQUEST_DIARY;
+    if (!is_request && !server->message->about_clients)
+        publish_report(server, server->letter);
+    if (!is_request && server->message->with_figures)
+        return;
     if (is_request && !server->message->about_clients) {
         if (!has_room_for(server, id, 2 * SNAPSHOT_PART_BYTES))
             return;
-        struct letter *answer = write_diary(server, server->message->round);
+        struct letter *answer = write_diary(server, server->message);
         server_forward(server, id, &answer->message, &answer->body, &answer->large);
         letter_free(answer);
     } else if (server->settings.watcher != NULL) {

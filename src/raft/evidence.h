@@ -25,6 +25,9 @@ void evidence_tell(const struct server *server, struct message *message);
 /* Gives our diary to the watcher, and asks the other members for theirs. The letter is a LETTER_DIARIES_WANTED. */
 void evidence_gather(struct server *server);
 
+/* Puts our diary and figures on the board, and asks the other members for theirs. */
+void evidence_gather_reports(struct server *server);
+
 /* Asks the other members for the lists of their clients. The watcher gets an empty list at once for each member that
  * cannot be asked. The letter is a LETTER_CLIENTS_WANTED. */
 void evidence_gather_clients(struct server *server);
@@ -32,7 +35,8 @@ void evidence_gather_clients(struct server *server);
 /* Answers a member that has asked for the list of our clients. Moves the bytes out of `list`. */
 void evidence_send_clients(struct server *server, raft_id id, uint64_t round, struct mailraft_buffer *list);
 
-/* Answers a REQUEST_DIARY. Gives one about clients to the watcher, like any RESPONSE_DIARY. */
+/* Answers a REQUEST_DIARY. Gives one about clients to the watcher. A RESPONSE_DIARY goes to the board if it is a
+ * report, and to the watcher unless it has figures. */
 void evidence_pass_on(struct server *server);
 
 #endif

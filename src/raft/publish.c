@@ -1,10 +1,12 @@
 #include "raft/publish.h"
 
 #include <stdatomic.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
 #include "raft/compaction.h"
+#include "raft/evidence.h"
 #include "raft/healing.h"
 #include "raft/heartbeat.h"
 #include "raft/namesakes.h"
@@ -49,6 +51,45 @@ static struct vitals vitals_of(const struct server *server)
                            .yields_to_namesake = namesakes_forbid_readiness(server)};
 }
 
+static struct status *status_with_vitals(const struct server *server)
+{
+    struct status *status = route_status(server);
+    status->vitals = vitals_of(server);
+    return status;
+}
+
+void publish_figures(const struct server *server, struct mailraft_buffer *text)
+{
+    const struct board *board = server->settings.board;
+    if (board != NULL && board->put_figures != NULL) {
+        struct status *status = status_with_vitals(server);
+        board->put_figures(board->figures_context, status, text);
+        memory_free(status);
+    }
+    if (text->size >= FIGURES_BYTES_MAX)
+        buffer_clear(text);
+    mailraft_buffer_put(text, "", 1);
+}
+
+void publish_report(const struct server *server, const struct letter *response)
+{
+    struct board *board = server->settings.board;
+    raft_id id = response->message.server_id;
+    int slot = id == server->settings.id ? MEMBERS_MAX : members_find(&server->configuration.members, id);
+    /* An older member sends no figures, so only the round tells its report from an answer to RAFT WHY. */
+    bool is_report =
+        response->message.with_figures || response->message.round == (uint64_t)(server->reports_us - REPORT_PERIOD_US);
+    if (board == NULL || server->now_us >= board->reports_wanted_until_us || slot < 0 || !is_report)
+        return;
+    struct member_report *report = memory_new(sizeof *report + response->large.size);
+    report->response = response->message;
+    report->arrived_us = clock_now_us();
+    report->size = response->large.size;
+    if (report->size > 0)
+        memcpy(report->bytes, response->large.bytes, report->size);
+    memory_free(atomic_exchange(&board->reports[slot], report));
+}
+
 int64_t publish_status(struct server *server)
 {
     struct board *board = server->settings.board;
@@ -57,9 +98,11 @@ int64_t publish_status(struct server *server)
     if (server->now_us < server->publish_us)
         return server->publish_us;
     forget_old_waits(server);
-    struct status *status = route_status(server);
-    status->vitals = vitals_of(server);
-    memory_free(atomic_exchange(&board->status, status));
+    memory_free(atomic_exchange(&board->status, status_with_vitals(server)));
+    if (server->now_us < board->reports_wanted_until_us && server->now_us >= server->reports_us) {
+        server->reports_us = server->now_us + REPORT_PERIOD_US;
+        evidence_gather_reports(server);
+    }
     board->published_us = server->now_us;
     server->publish_us = server->now_us + board->period_us;
     return server->publish_us;

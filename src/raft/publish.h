@@ -10,4 +10,10 @@ int64_t publish_status(struct server *server);
 /* Notes how long the present letter has waited, and how long its sync took. */
 void publish_letter(struct server *server);
 
+/* Fills an empty buffer with this node's figures for the status page, and a zero byte. */
+void publish_figures(const struct server *server, struct mailraft_buffer *text);
+
+/* Copies a RESPONSE_DIARY to the board, if it is a report that is wanted there. */
+void publish_report(const struct server *server, const struct letter *response);
+
 #endif

@@ -528,6 +528,7 @@ struct server {
     struct letter_list tried_replies; /* from the ENTRY_ANSWERS that were handed to the applier last */
 
     /* For the board (publish.h). */
+    int64_t reports_us;         /* when the members may next be asked for their reports */
     int64_t publish_us;         /* when the next status is due */
     uint64_t digest_mismatches; /* how often our data was wrong, or no majority agreed */
     int64_t letter_minute;      /* the present minute by our clock ... */

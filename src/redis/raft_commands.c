@@ -192,21 +192,15 @@ static struct testimony *place_of(struct sessions *sessions, raft_id id)
     return place >= 0 ? &sessions->testimonies[place] : NULL;
 }
 
-/* Keeps a diary, and converts its times to our clock. It was written between our question and its arrival. We trust the
- * sender's wall clock only if it names a time in that span. */
 void raft_take_diary(struct sessions *sessions, const struct letter *letter)
 {
     const struct message *message = &letter->message;
     struct testimony *testimony = place_of(sessions, message->server_id);
-    int64_t wall_us = clock_wall_us(), now_us = clock_now_us(), asked_us = (int64_t)message->round;
+    int64_t asked_us = (int64_t)message->round;
     if (message->about_clients || testimony == NULL || asked_us > sessions->diaries_asked_us ||
         asked_us < testimony->asked_us)
         return;
-    testimony->asked_us = asked_us;
-    testimony->blur_us = now_us - asked_us;
-    bool agrees = message->time_us <= wall_us && message->time_us >= wall_us - testimony->blur_us;
-    int64_t age_us = agrees ? wall_us - message->time_us : testimony->blur_us / 2;
-    testimony->id = diary_read(&testimony->diary, now_us - age_us, &letter->large) ? message->server_id : 0;
+    testimony_take(testimony, message, &letter->large, clock_now_us());
 }
 
 /* Asks the server for all diaries. The letter is sent alone, so that it can overtake the requests of clients. The

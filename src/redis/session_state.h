@@ -7,13 +7,13 @@
 
 #include <sys/queue.h>
 
+#include "admin/verdict.h"
 #include "base/admin.h"
 #include "base/letter.h"
 #include "base/log.h"
 #include "base/slots.h"
 #include "net/complaints.h"
 #include "redis/settings.h"
-#include "redis/verdict.h"
 #include "store/store.h"
 
 #define SESSION_ADDRESS_MAX 80 /* bytes of an address as text, the final zero included */

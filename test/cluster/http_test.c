@@ -100,6 +100,32 @@ __attribute__((format(printf, 2, 3))) static void shell(const struct cluster *cl
 
 /* ---- Pages ---- */
 
+static void await_cluster(struct cluster *cluster, int id, const char *query, const char *text)
+{
+    struct probe probe = {.id = id, .code = 200, .text = text};
+    snprintf(probe.request, sizeof probe.request, "GET /cluster%s HTTP/1.1\r\n\r\n", query);
+    cluster_wait(cluster, text, is_answered, &probe);
+}
+
+Test(http, a_follower_gathers_the_figures_and_the_elections_of_all_members)
+{
+    struct cluster *cluster = new_nodes(3, STEADY);
+    int leader = start_nodes(cluster), home = leader % 3 + 1;
+    char text[64];
+    await_page(cluster, home, "/", 200, "default-src 'none'");
+    await_cluster(cluster, home, "", "\"failures\":{},\"role\":\"LEADER\",\"leads\":true");
+    snprintf(text, sizeof text, "{\"id\":%d,\"state\":\"ok\",\"lag\":0,\"round_trip_us\":", home);
+    await_cluster(cluster, home, "", text);
+    await_cluster(cluster, home, "?term=99999999999999999999", "No leader of that term is on record");
+    cluster_kill(cluster, leader);
+    snprintf(text, sizeof text, "{\"id\":%d,\"answers\":false", leader);
+    await_cluster(cluster, home, "", text);
+    snprintf(text, sizeof text, "\"why\":\"Node %d was replaced", leader);
+    await_cluster(cluster, home, "?term=x", text);
+    cluster_stop(cluster, home);
+    cluster_free(cluster);
+}
+
 Test(http, the_memory_is_exact_before_any_entry_follows_a_snapshot)
 {
     struct cluster *cluster = new_nodes(3, STEADY);

@@ -3,8 +3,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/memory.h"
 #include "check.h"
 #include "raft/fitness.h"
+#include "raft/publish.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 
@@ -414,5 +416,72 @@ Test(why, each_node_counts_the_changes_that_it_sees)
             cr_assert(boards[id].leader_changes[cause] == (id != leader || cause == CHANGE_HANDOVER));
         cr_assert(boards[leader].leader_changes[CHANGE_STEPPED_DOWN] == (cause == CHANGE_SILENCE));
     }
+    sim_free(sim);
+}
+
+/* ---- Reports for the status page ---- */
+
+static int figures_written;
+
+static void put_role(const void *context, const struct status *status, struct mailraft_buffer *text)
+{
+    (void)context;
+    figures_written++;
+    buffer_print(text, "%s", status->role);
+}
+
+/* Takes a report from the board. Returns its figures, or "no report". */
+static const char *take_figures(struct board *board, int slot)
+{
+    static char figures[16];
+    struct member_report *report = atomic_exchange(&board->reports[slot], NULL);
+    if (report == NULL)
+        return "no report";
+    snprintf(figures, sizeof figures, "%s", report->response.with_figures ? (char *)report->bytes : "only a diary");
+    size_t skipped = report->response.with_figures ? strlen(figures) + 1 : 0;
+    struct diary diary = {.count = 0};
+    cr_assert(diary_read(&diary, 0,
+                         &(struct mailraft_buffer){.bytes = report->bytes + skipped, .size = report->size - skipped}));
+    cr_assert_gt(diary.count, 0);
+    diary_fini(&diary);
+    memory_free(report);
+    return figures;
+}
+
+Test(why, a_node_gathers_reports_only_while_they_are_wanted)
+{
+    static struct board board = {.period_us = 25 * MS, .put_figures = put_role}, others = {.put_figures = put_role};
+    struct sim *sim = served_cluster(1, 3);
+    raft_id leader = sim_leader(sim), home = leader % 3 + 1, third = home % 3 + 1;
+    sim_server(sim, home)->settings.board = &board;
+    sim_server(sim, leader)->settings.board = &others; /* the third node has no board */
+    sim_run_us(sim, 2 * SECOND);
+    cr_assert_eq(figures_written, 0);
+
+    board.reports_wanted_until_us = sim_server(sim, home)->now_us + 2 * SECOND;
+    sim_run_us(sim, 3 * SECOND);
+    cr_assert_eq(figures_written, 2 * 4, "two nodes, twice a second, for two seconds: %d", figures_written);
+    cr_assert_str_eq(take_figures(&board, MEMBERS_MAX), "FOLLOWER");
+    cr_assert_str_eq(take_figures(&board, leader - 1), "LEADER");
+    cr_assert_str_eq(take_figures(&board, third - 1), "");
+
+    /* The answers to RAFT WHY are no reports. */
+    struct caller *caller = caller_open(sim, home);
+    board.period_us = 0;
+    board.reports_wanted_until_us = INT64_MAX;
+    cr_assert(says(caller_ask(caller, "RAFT WHY"), "was elected"));
+    cr_assert_str_eq(take_figures(&board, leader - 1), "no report");
+
+    /* An older member ignores the wish for figures, and repeats the round. */
+    struct server *server = sim_server(sim, home);
+    struct letter older = {.message = {.type_of_message = RESPONSE_DIARY,
+                                       .server_id = third,
+                                       .round = (uint64_t)(server->reports_us - REPORT_PERIOD_US)}};
+    diary_write(&sim_server(sim, third)->diary, sim_server(sim, third)->now_us, &older.large);
+    publish_report(server, &older);
+    buffer_fini(&older.large);
+    cr_assert_str_eq(take_figures(&board, third - 1), "only a diary");
+    caller_close(caller);
+    memory_free(board.status);
     sim_free(sim);
 }

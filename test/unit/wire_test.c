@@ -62,6 +62,7 @@ static struct message full_message(enum message_type type)
         .file_bytes = 1ull << 49,
         .wants_snapshot = true,
         .about_clients = true,
+        .with_figures = true,
     };
 }
 
@@ -184,6 +185,7 @@ static void assert_same(const struct message *left, const struct message *right)
     cr_assert_eq(left->file_bytes, right->file_bytes);
     cr_assert_eq(left->wants_snapshot, right->wants_snapshot);
     cr_assert_eq(left->about_clients, right->about_clients);
+    cr_assert_eq(left->with_figures, right->with_figures);
 }
 
 Test(wire, every_field_of_every_type_comes_back_as_it_was_written)

@@ -1,9 +1,9 @@
 /* verdict.h - explains a change of leader from the diaries of several nodes (base/diary.h).
  *
  * A cause is named only if notes show it. A missing note proves nothing, because a node may have forgotten it.
- * Threads:   the function works on the caller's data only. */
-#ifndef REDIS_VERDICT_H
-#define REDIS_VERDICT_H
+ * Threads:   the functions work on the caller's data only. */
+#ifndef ADMIN_VERDICT_H
+#define ADMIN_VERDICT_H
 
 #include "base/diary.h"
 
@@ -21,6 +21,10 @@ struct inquiry {
     size_t count;
     const struct testimony *testimonies[MEMBERS_MAX + 1];
 };
+
+/* Keeps the diary of a RESPONSE_DIARY that arrived at arrived_us. The id becomes 0 if the diary is not valid. */
+void testimony_take(struct testimony *testimony, const struct message *response, const struct mailraft_buffer *diary,
+                    int64_t arrived_us);
 
 /* Appends a sentence with the cause, and then the steps. Without a leader, sentences follow about the members that
  * cannot help to elect one. Each line ends with a line feed. */

@@ -1,4 +1,4 @@
-#include "redis/verdict.h"
+#include "admin/verdict.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -29,6 +29,20 @@ static const char *const REASONS[RESIGNATION_LAST + 1] = {
     [RESIGNATION_STARVED] = "its processor was overloaded: it was ready to send heartbeats, but had to wait",
     [RESIGNATION_STALLED] = "it stood still and sent no heartbeats, for an unknown reason",
 };
+
+/* The diary was written between our question and its arrival. We trust the sender's wall clock only if it names a time
+ * in that span. */
+void testimony_take(struct testimony *testimony, const struct message *response, const struct mailraft_buffer *diary,
+                    int64_t arrived_us)
+{
+    int64_t wall_us = clock_wall_us();
+    wall_us -= clock_now_us() - arrived_us;
+    testimony->asked_us = (int64_t)response->round;
+    testimony->blur_us = arrived_us - testimony->asked_us;
+    bool agrees = response->time_us <= wall_us && response->time_us >= wall_us - testimony->blur_us;
+    int64_t age_us = agrees ? wall_us - response->time_us : testimony->blur_us / 2;
+    testimony->id = diary_read(&testimony->diary, arrived_us - age_us, diary) ? response->server_id : 0;
+}
 
 /* ---- Looking things up ---- */
 

@@ -1,0 +1,456 @@
+/* status_page.js - shows the answers of /cluster (survey.c), and remembers what restarted nodes have forgotten.
+ * Texts enter the page only as text nodes. Times are milliseconds by the wall clock of the page's node. */
+/* eslint-env browser */
+'use strict';
+
+/**
+ * @typedef {{id: number, state: string, lag?: number, round_trip_us?: number}} View
+ * @typedef {{role: string, leads: boolean, leader_id?: number, commit_index: number, memory_bytes: number,
+ *     memory_bytes_max?: number, disk_bytes: number, free_bytes?: number, snapshot_failed: boolean,
+ *     reload_failed: boolean, failures: Record<string, string>, command_times: number[], views: View[]}} Figures
+ * @typedef {{at: number, role: string}} Change
+ * @typedef {{id: number, answers: boolean, voter?: boolean, peer?: string, admin?: string, heard?: number,
+ *     term?: number, figures?: Figures, roles?: Change[]}} Member
+ * @typedef {{term: number, leader: number, at: number}} Election
+ * @typedef {{cluster: string, id: number, now: number, gathering: boolean, failures: Record<string, string>,
+ *     members: Member[], elections: Election[], why: string}} Cluster
+ * @typedef {{from: number, to: number, role: string}} Stretch
+ * @typedef {{changes: Change[], gaps: Stretch[], heard: number, isSilent: boolean,
+ *     samples: {at: number, figures: Figures}[]}} Past
+ * @typedef {Node | string} Child
+ */
+
+const POLL_MS = 500, TIMEOUT_MS = 4000, CHART_POINTS = 120, KEPT_MAX = 500;
+const SAMPLES_MAX = 11; // five seconds of reports
+
+/** @type {Record<string, string>} */
+const TROUBLES = {
+    'down': 'does not answer the leader',
+    'behind': 'is catching up, or its disk is slow',
+    'snapshot': 'is fetching a snapshot',
+    'damaged': 'has damage in its log or snapshot',
+    'disk-full': 'has a full disk',
+    'lost-folder': 'has lost its data folder, so its vote does not count',
+    'wrong-data': 'has wrong data',
+    'other-cluster': 'belongs to another cluster of the same name',
+};
+
+/** @type {Map<number, Past>} */
+const pasts = new Map();
+/** @type {Map<number, Election>} */
+const elections = new Map();
+/** @type {{writes: number[], latency: number[]}} */
+const charts = {writes: [], latency: []};
+/** @type {Cluster | undefined} */
+let newest;
+let chosenTerm = 0; // 0: the last change of leader
+let shownWhy = '';
+
+// ---- Elements and words ----
+
+/** @type {(id: string) => HTMLElement} */
+const byId = id => /** @type {HTMLElement} */ (document.getElementById(id));
+
+/** @type {(tag: string, classes: string, ...children: Child[]) => HTMLElement} */
+function make(tag, classes, ...children) {
+    const element = document.createElement(tag);
+    element.className = classes;
+    element.append(...children);
+    return element;
+}
+
+/** Replaces only the children that differ, so that selections and the focus survive.
+ * @type {(id: string, children: Node[]) => void} */
+function fill(id, children) {
+    const parent = byId(id), old = Array.from(parent.childNodes);
+    children.forEach((child, i) => {
+        if (i >= old.length)
+            parent.append(child);
+        else if (!child.isEqualNode(old[i]))
+            old[i].replaceWith(child);
+    });
+    old.slice(children.length).forEach(child => child.remove());
+}
+
+/** @type {(value: number) => string} */
+const rounded = value => value.toLocaleString('en', {maximumFractionDigits: value < 1 ? 2 : value < 100 ? 1 : 0});
+
+/** @type {(us: number | undefined) => string} */
+const duration = us => us === undefined ? '–' : us < 1e6 ? `${rounded(us / 1e3)} ms` : `${rounded(us / 1e6)} s`;
+
+/** @type {(bytes: number | undefined) => string} */
+function size(bytes) {
+    if (bytes === undefined)
+        return '–';
+    const power = Math.min(4, Math.floor(Math.log2(Math.max(bytes, 1)) / 10));
+    return `${rounded(bytes / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
+}
+
+/** @type {(at: number, withDate?: boolean) => string} */
+const clock = (at, withDate) =>
+    new Date(at).toLocaleString('en-GB', withDate ? {dateStyle: 'medium', timeStyle: 'short'} : {timeStyle: 'medium'});
+
+/** @type {<T>(list: T[], item: T, max: number) => void} */
+function keep(list, item, max) {
+    list.push(item);
+    list.splice(0, list.length - max);
+}
+
+// ---- What is known ----
+
+/** @type {(member: Member) => Figures | undefined} */
+const figuresOf = member => member.answers ? member.figures : undefined;
+
+/** @type {(cluster: Cluster) => number} */
+const termOf = cluster => Math.max(0, ...cluster.members.map(member => member.answers && member.term || 0));
+
+/** A member of version 0.1 sends no figures, so its role comes from its diary.
+ * @type {(member: Member) => string} */
+const roleOf = member =>
+    !member.answers ? 'silent' : member.figures?.role.toLowerCase() ?? member.roles?.slice(-1)[0]?.role ?? 'follower';
+
+/** @type {(cluster: Cluster) => Member | undefined} */
+const leaderOf = cluster => cluster.members.find(
+    member => roleOf(member) === 'leader' && member.term === termOf(cluster) && member.figures?.leads !== false);
+
+/** Returns how the leader sees a member. Without a leader, the view is that of the page's node.
+ * @type {(cluster: Cluster, member: Member) => View | undefined} */
+function viewOf(cluster, member) {
+    const viewer = leaderOf(cluster)?.figures ?? cluster.members.find(each => each.id === cluster.id)?.figures;
+    return viewer?.views.find(view => view.id === member.id);
+}
+
+/** @type {(member: Member) => void} */
+function remember(member) {
+    const past = pasts.get(member.id) ?? {changes: [], gaps: [], heard: 0, isSilent: false, samples: []};
+    const {heard, roles, figures} = member;
+    pasts.set(member.id, past);
+    if (heard !== undefined && heard > past.heard + POLL_MS / 5 && roles !== undefined && roles.length > 0) {
+        const isRestarted = roles[0].at > past.heard;
+        if (past.heard > 0 && (isRestarted || past.isSilent))
+            keep(past.gaps, {from: past.heard, to: isRestarted ? roles[0].at : heard, role: 'silent'}, KEPT_MAX);
+        const before = past.changes.filter(change => change.at < roles[0].at - POLL_MS);
+        past.changes = before.concat(roles).slice(-KEPT_MAX);
+        if (isRestarted || past.isSilent || heard - past.heard > TIMEOUT_MS)
+            past.samples = [];
+        if (figures !== undefined)
+            keep(past.samples, {at: heard, figures}, SAMPLES_MAX);
+        past.heard = heard;
+    }
+    past.isSilent = !member.answers;
+}
+
+/** Returns the writes a second, and the histogram of the commands of the last seconds on all members.
+ * @type {(cluster: Cluster) => {writes: number | undefined, times: number[]}} */
+function measure(cluster) {
+    /** @type {number[]} */
+    const times = [];
+    let writes;
+    for (const member of cluster.members) {
+        const samples = pasts.get(member.id)?.samples ?? [];
+        if (!member.answers || samples.length < 2)
+            continue;
+        const last = samples[samples.length - 1], earlier = samples[Math.max(0, samples.length - 3)];
+        last.figures.command_times.forEach((count, i) => {
+            times[i] = (times[i] ?? 0) + Math.max(0, count - samples[0].figures.command_times[i]);
+        });
+        const entries = last.figures.commit_index - earlier.figures.commit_index;
+        if (member === leaderOf(cluster) || (writes === undefined && member.id === cluster.id))
+            writes = Math.max(0, entries) * 1e3 / (last.at - earlier.at);
+    }
+    return {writes, times};
+}
+
+/** Estimates a quantile in microseconds. Bucket i ends at 2^i.
+ * @type {(times: number[], share: number) => number | undefined} */
+function quantile(times, share) {
+    let rank = share * times.reduce((sum, count) => sum + count, 0);
+    for (let i = 0; i < times.length; rank -= times[i++])
+        if (times[i] > 0 && rank <= times[i])
+            return 2 ** (i - 1) * (1 + rank / times[i]);
+    return undefined;
+}
+
+// ---- The summary ----
+
+/** @type {(cluster: Cluster, member: Member) => string[]} */
+function troublesOf(cluster, member) {
+    const state = viewOf(cluster, member)?.state ?? '', figures = figuresOf(member), name = `Node ${member.id}`;
+    const failures = member.id === cluster.id ? cluster.failures : figures?.failures ?? {};
+    const troubles = Object.values(failures).map(failure => `${name}: ${failure}.`);
+    if (!member.answers && state === 'ok')
+        troubles.push(`${name} does not answer node ${cluster.id}, but the leader still reaches it.`);
+    else if (!member.answers && state !== 'other-cluster')
+        troubles.push(`${name} does not answer.`);
+    else if (state in TROUBLES && (state !== 'down' || leaderOf(cluster)?.figures))
+        troubles.push(`${name} ${TROUBLES[state]}.`);
+    if (figures?.snapshot_failed)
+        troubles.push(`${name} could not write its last snapshot.`);
+    if (figures?.reload_failed)
+        troubles.push(`${name} could not load its changed config, certificates or passwords.`);
+    if (figures?.free_bytes !== undefined && figures.free_bytes < 2 * figures.memory_bytes + 400e6)
+        troubles.push(`${name} has only ${size(figures.free_bytes)} free on its disk.`);
+    if (member === leaderOf(cluster) && figures && figures.memory_bytes > 0.9 * (figures.memory_bytes_max ?? Infinity))
+        troubles.push('The data takes more than 90% of the memory that it may use. At the limit, writes are refused.');
+    return troubles;
+}
+
+/** @type {(tone: string, headline: string, lines: Child[][]) => void} */
+function showSummary(tone, headline, lines) {
+    byId('summary').className = `card summary ${tone}`;
+    fill('summary', [make('strong', '', headline), ...lines.map(line => make('p', '', ...line))]);
+    document.title = `${headline} · ${newest?.cluster ?? 'mailraft'}`;
+}
+
+/** @type {(cluster: Cluster) => void} */
+function showHealth(cluster) {
+    const leader = leaderOf(cluster), voters = cluster.members.filter(member => member.voter);
+    const isUp = (/** @type {Member} */ member) => leader?.figures ?
+        !['down', 'lost-folder', 'other-cluster'].includes(viewOf(cluster, member)?.state ?? 'down') : member.answers;
+    const up = voters.filter(isUp).length, majority = Math.floor(voters.length / 2) + 1;
+    const troubles = cluster.members.flatMap(member => troublesOf(cluster, member));
+    const count = `${up} of ${voters.length} voters ${up === 1 ? 'answers' : 'answer'}`;
+    const leads = `Node ${leader?.id} leads term ${leader?.term}`;
+    const served = cluster.members.find(member => member.id !== cluster.id && figuresOf(member)?.leader_id);
+    const outlook = served ? `Node ${served.id} still hears node ${served.figures?.leader_id} as its leader. ` :
+        voters.length > 0 ? `${count}, and an election needs ${majority}. ` : '';
+    if (leader === undefined)
+        showSummary('bad', `Node ${cluster.id} reaches no leader`, [[outlook, troubles.join(' ')]]);
+    else if (troubles.length === 0)
+        showSummary('good', 'All is well', [[`${leads}, and every member answers.`]]);
+    else
+        showSummary('warn', troubles.length === 1 ? troubles[0].slice(0, -1) : 'Several things need attention', [
+            ...troubles.length > 1 ? troubles.map(trouble => [trouble]) : [],
+            [`${leads}. ${count}${up === majority ? ', so one more failure would stop the cluster' : ''}.`],
+        ]);
+}
+
+function showLost() {
+    const others = (newest?.members ?? []).filter(member => member.admin && member.id !== newest?.id).map(member => {
+        const link = make('a', '', `node ${member.id}`);
+        link.setAttribute('href', `${location.protocol}//${member.admin}/`);
+        return link;
+    });
+    document.body.classList.add('lost');
+    byId('link').textContent = 'Not connected';
+    showSummary('bad', `This page has lost ${newest ? `node ${newest.id}` : 'its node'}`, [[
+        newest ? `It shows the cluster as of ${clock(newest.now)}, and keeps trying.` : 'It keeps trying.',
+        ...others.length > 0 ? [' Or watch from', ...others] : [],
+    ]]);
+}
+
+// ---- Figures and members ----
+
+/** @type {(values: number[]) => Element} */
+function chart(values) {
+    const shape = (/** @type {string} */ tag) => document.createElementNS('http://www.w3.org/2000/svg', tag);
+    const svg = shape('svg'), area = shape('polygon'), line = shape('polyline'), top = Math.max(1, ...values);
+    const points = values.map((value, i) => `${100 * i / Math.max(1, values.length - 1)},${20 - 20 * value / top}`);
+    svg.setAttribute('viewBox', '0 0 100 20');
+    svg.setAttribute('preserveAspectRatio', 'none');
+    svg.setAttribute('aria-hidden', 'true');
+    area.setAttribute('points', ['0,20', ...points, '100,20'].join(' '));
+    line.setAttribute('points', points.join(' '));
+    svg.append(area, line);
+    return svg;
+}
+
+/** @type {(used: number | undefined, all: number | undefined) => Child} */
+function gauge(used, all) {
+    if (used === undefined || !all)
+        return '';
+    const level = make('i', '');
+    level.style.width = `${100 * used / all}%`;
+    return make('div', 'gauge', level);
+}
+
+/** @type {(name: string, value: string, remark: string, picture: Child) => HTMLElement} */
+const tile = (name, value, remark, picture) =>
+    make('div', 'card', make('small', '', name), make('b', '', value), make('small', '', remark), picture);
+
+/** @type {(cluster: Cluster) => void} */
+function showTiles(cluster) {
+    const {writes, times} = measure(cluster), median = quantile(times, 0.5);
+    const all = cluster.members.flatMap(member => figuresOf(member) ?? []);
+    const data = leaderOf(cluster)?.figures ?? all[0], limit = data?.memory_bytes_max;
+    const disk = all.sort((one, other) => (one.free_bytes ?? 2 ** 63) - (other.free_bytes ?? 2 ** 63))[0];
+    const free = disk?.free_bytes;
+    if (writes !== undefined) {
+        keep(charts.writes, writes, CHART_POINTS);
+        keep(charts.latency, median ?? 0, CHART_POINTS);
+    }
+    fill('tiles', [
+        tile('Writes a second', writes === undefined ? '–' : rounded(Math.round(writes)), 'committed log entries',
+             chart(charts.writes)),
+        tile('Median latency', duration(median),
+             median === undefined ? 'no commands lately' : `99% within ${duration(quantile(times, 0.99))}`,
+             chart(charts.latency)),
+        tile('Memory', size(data?.memory_bytes), limit ? `of ${size(limit)}` : 'of the data',
+             gauge(data?.memory_bytes, limit)),
+        tile('Disk', size(disk?.disk_bytes), free === undefined ? 'log and snapshot' : `at least ${size(free)} free`,
+             gauge(disk?.disk_bytes, free === undefined ? undefined : disk.disk_bytes + free)),
+    ]);
+}
+
+/** @type {(cluster: Cluster, member: Member) => HTMLElement} */
+function memberRow(cluster, member) {
+    const view = viewOf(cluster, member), figures = figuresOf(member), isLeader = member === leaderOf(cluster);
+    const role = roleOf(member) === 'follower' && member.voter === false ? 'learner' : roleOf(member);
+    const state = view === undefined || (view.state === 'connected' && !member.answers) ? 'unknown' : view.state;
+    const tone = state === 'ok' ? 'good' : state === 'down' ? 'bad' : state in TROUBLES ? 'warn' : '';
+    const cells = {
+        'Node': make('span', '', make('b', '', `Node ${member.id}`), make('small', '', member.peer ?? '')),
+        'Role': make('span', `role ${role}`, role === 'silent' ? 'no answer' : role),
+        'State': make('span', `state ${tone}`, state),
+        'Term': member.answers ? `${member.term ?? '–'}` : '–',
+        'Lag': view?.lag === undefined ? '–' : rounded(view.lag),
+        'Round trip': duration(isLeader ? undefined : view?.round_trip_us),
+        'Memory': size(figures?.memory_bytes),
+        'Disk free': size(figures?.free_bytes),
+    };
+    return make('tr', '', ...Object.entries(cells).map(([label, content]) => {
+        const cell = make('td', '', content);
+        cell.dataset.label = label;
+        return cell;
+    }));
+}
+
+// ---- The timeline ----
+
+/** Returns the stretches of a member's lane. Later ones cover earlier ones.
+ * @type {(cluster: Cluster, member: Member, sorted: Election[]) => Stretch[]} */
+function stretchesOf(cluster, member, sorted) {
+    const {changes, gaps, heard} = /** @type {Past} */ (pasts.get(member.id));
+    const end = member.answers && heard >= (sorted[0]?.at ?? 0) ? cluster.now : heard;
+    const known = changes[0]?.at ?? Infinity; // before that, only the other members remember its terms as leader
+    const terms = sorted.flatMap(({leader, at}, i) => leader === member.id && at < known ?
+        {from: at, to: Math.min(sorted[i - 1]?.at ?? at, known), role: 'leader'} : []);
+    return [...terms, ...changes.map(({at, role}, i) => ({from: at, to: changes[i + 1]?.at ?? end, role})), ...gaps];
+}
+
+/** Makes the children of an element one button for each term. Buttons stay, so that they keep the focus.
+ * @type {(id: string, terms: number[], dress: (button: HTMLElement, term: number) => void) => void} */
+function showButtons(id, terms, dress) {
+    const parent = byId(id), old = /** @type {HTMLElement[]} */ (Array.from(parent.children));
+    old.filter(button => !terms.includes(Number(button.dataset.term))).forEach(button => button.remove());
+    terms.forEach((term, i) => {
+        const button = old.find(each => Number(each.dataset.term) === term) ?? make('button', '');
+        button.dataset.term = `${term}`;
+        button.onclick = () => choose(term);
+        button.setAttribute('aria-pressed', `${term === chosenTerm}`);
+        dress(button, term);
+        if (parent.children[i] !== button)
+            parent.insertBefore(button, parent.children[i] ?? null);
+    });
+}
+
+/** @type {(cluster: Cluster) => void} */
+function showTimeline(cluster) {
+    const sorted = Array.from(elections.values()).sort((one, other) => other.term - one.term).slice(0, KEPT_MAX);
+    const lanes = cluster.members.map(member => stretchesOf(cluster, member, sorted));
+    const first = lanes.flat().reduce((at, stretch) => Math.min(at, stretch.from), cluster.now - 10000);
+    const span = Math.min(cluster.now - first, Number(/** @type {HTMLSelectElement} */ (byId('span')).value));
+    const start = cluster.now - span, percent = (/** @type {number} */ at) => 100 * Math.max(0, at - start) / span;
+    const width = byId('lanes').clientWidth;
+    fill('lanes', lanes.map((stretches, i) => make('div', 'lane', make('b', '', `Node ${cluster.members[i].id}`),
+        make('div', 'track', ...stretches.filter(stretch => stretch.to >= start).map(({from, to, role}) => {
+            const share = percent(to) - percent(from), pixels = share * width / 100;
+            const label = role === 'silent' || pixels < 22 ? '' : pixels < 76 ? role[0].toUpperCase() : role;
+            const bar = make('i', role, label);
+            bar.style.left = `${percent(from)}%`;
+            bar.style.width = `${share}%`;
+            return bar;
+        })))));
+    fill('axis', [0, 1, 2, 3, 4].map(i => make('span', '', i < 4 ? clock(start + span * i / 4, span > 864e5) : 'now')));
+    showButtons('flags', sorted.filter(({at}) => at >= start).map(({term}) => term).reverse(), (button, term) => {
+        button.textContent = `${term}`;
+        button.setAttribute('aria-label', `The election of term ${term}`);
+        button.style.left = `${percent(elections.get(term)?.at ?? 0)}%`;
+    });
+    showButtons('elections', [0, ...sorted.map(({term}) => term)], (button, term) => {
+        button.textContent = term === 0 ? 'Latest' : `Term ${term}`;
+    });
+}
+
+// ---- An election ----
+
+/** Shows the lines of RAFT WHY. Their times waver from answer to answer, so only other words renew them.
+ * @type {(cluster: Cluster) => void} */
+function showWhy(cluster) {
+    const STEP = /^(\S+Z) +([-+][\d.]+) ms {2}node (\d+) (.*)$/;
+    const [cause, ...lines] = cluster.why.trim().split('\n'), ids = cluster.members.map(member => member.id);
+    const missing = cluster.members.filter(member => !member.answers).map(({id}) => `No answer from node ${id}.`);
+    const words = [chosenTerm, cause, ids, missing, lines.map(line => line.replace(STEP, '$3 $4'))].join();
+    if (words === shownWhy)
+        return;
+    shownWhy = words;
+    const steps = lines.map(line => STEP.exec(line)).flatMap(step => step ? [step] : []);
+    /** @type {Record<string, string>} */
+    const roles = {};
+    let ms = 0;
+    const items = steps.map(([, , pause, id, text]) => {
+        roles[id] = /^(wins|leads)/.test(text) ? 'leader' : /^(stands|asks) for/.test(text) ? 'candidate' :
+            /^(follows|becomes a follower|has started)/.test(text) ? 'follower' :
+            roles[id] ?? (cause.startsWith(`Node ${id}`) && !/on record/.test(cause) ? 'leader' : 'follower');
+        ms += Number(pause);
+        const rails = ids.slice(0, 7).map(each => make('i', '', `${each}` === id ? make('b', roles[id], id) : ''));
+        const dots = make('span', 'rails', ...rails);
+        dots.setAttribute('aria-hidden', 'true');
+        const time = make('time', '', ms < 100 ? `${ms.toFixed(1)} ms` : duration(ms * 1000));
+        const isVote = /^(asks for votes|wins|(grants|refuses) node \d+ its vote)/.test(text);
+        return make('li', isVote ? 'vote' : '', time, dots, make('span', '', `Node ${id} ${text}`));
+    });
+    const began = steps.length > 0 ? [`The first step was at ${clock(Date.parse(steps[0][1]))}.`] : [];
+    const remarks = [...began, ...lines.filter(line => !STEP.test(line)), ...missing];
+    fill('why', [make('p', 'cause', cause), make('ol', 'steps', ...items), make('p', 'soft', remarks.join(' '))]);
+}
+
+// ---- Asking ----
+
+/** @type {(cluster: Cluster) => void} */
+function show(cluster) {
+    document.body.classList.remove('lost');
+    byId('cluster').textContent = cluster.cluster;
+    byId('link').textContent = `Live, from node ${cluster.id}`;
+    if (cluster.gathering && !cluster.members.every(member => member.answers))
+        return showSummary('', 'Asking the members', [['This takes two seconds if one of them does not answer.']]);
+    newest = cluster;
+    byId('main').hidden = false;
+    cluster.members.forEach(remember);
+    cluster.elections.forEach(election => elections.has(election.term) || elections.set(election.term, election));
+    showHealth(cluster);
+    showTiles(cluster);
+    fill('members', cluster.members.map(member => memberRow(cluster, member)));
+    showTimeline(cluster);
+}
+
+/** @type {(term: number) => void} */
+function choose(term) {
+    chosenTerm = term;
+    if (newest !== undefined)
+        showTimeline(newest);
+}
+
+/** A hidden tab asks nothing, so that it costs the cluster nothing. */
+async function poll() {
+    const term = chosenTerm, timeout = new AbortController();
+    const timer = setTimeout(() => timeout.abort(), TIMEOUT_MS);
+    try {
+        if (document.hidden)
+            return;
+        /** @type {Cluster | undefined} */
+        const cluster = await fetch(`cluster?term=${term}`, {signal: timeout.signal})
+            .then(response => response.ok ? response.json() : undefined).catch(() => undefined);
+        if (cluster === undefined)
+            return showLost();
+        show(cluster);
+        if (cluster === newest && term === chosenTerm)
+            showWhy(cluster);
+    } finally {
+        clearTimeout(timer);
+        setTimeout(poll, term === chosenTerm ? POLL_MS : 0);
+    }
+}
+
+byId('span').onchange = () => choose(chosenTerm);
+poll();
