@@ -1,6 +1,6 @@
 # mailraft - a Raft server in C.
 #
-#   make            builds bin/mailraftd, bin/mailraft-move and bin/mailraft-relay
+#   make            builds bin/mailraftd, bin/mailraft-move, bin/mailraft-relay and the library
 #   make run        installs missing packages, builds, and starts three nodes on this machine
 #   make test       installs missing packages, builds, and runs the usual tests (see test/README.md)
 #   make help       lists all other targets
@@ -10,6 +10,7 @@
 
 VERSION := 0.2.0
 PREFIX  ?= /usr/local
+LIBDIR  ?= $(PREFIX)/lib
 CC      := $(if $(filter default,$(origin CC)),gcc,$(CC))
 
 comma    := ,
@@ -29,6 +30,7 @@ LDFLAGS  += -pthread $(if $(SANITIZE),-fsanitize=$(SANITIZE))
 # gcc optimises mailraftd as a whole when it links it. The objects also hold plain code, so that tests link quickly.
 LTO      ?= $(if $(SANITIZE),,$(filter gcc,$(COMPILER)))
 LDFLAGS  += -fno-lto
+PIC      := -fPIC -fno-semantic-interposition
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
 # These two need Lua, which is only in the programs that run scripts.
@@ -77,6 +79,8 @@ FIRST_FOLDER   := .build/releases/cadd401
 CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/release_test.c),$(CLUSTER_TESTS))
 # client_table_test.c tests a text and other people's programs, which one run does well enough.
 CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/client_table_test.c),$(CLUSTER_TESTS))
+# installed_test.c builds programs as a user does, without a sanitizer.
+CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/installed_test.c),$(CLUSTER_TESTS))
 # The recipes and the real clients test texts and other people's programs. They add no race to those of the other tests.
 CLUSTER_TESTS  := $(filter-out $(if $(findstring thread,$(SANITIZE)),%/recipes_test.c %/real_clients_test.c),\
                     $(CLUSTER_TESTS))
@@ -90,7 +94,7 @@ PROGRAMS := $(B)/mailraftd $(B)/mailraft-move $(B)/mailraft-relay
 RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev libjson-c-dev libprotobuf-c-dev \
                  protobuf-c-compiler libxxhash-dev libsodium-dev libjudy-dev liblua5.1-0-dev lua-cjson-dev libmd-dev \
                  lua-bitop-dev libssl-dev libhttp-parser-dev libsystemd-dev liblzf-dev util-linux
-TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm \
+TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm g++ pkgconf \
                   python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl \
                   ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-nrk-predis \
                   python3-yaml
@@ -124,9 +128,10 @@ JOBS      = $(if $(findstring -j,$(MAKEFLAGS)),,-j$(shell nproc))
 .DELETE_ON_ERROR:
 .PHONY: all programs tests run check test test-unit test-sim test-cluster test-chaos sim sim-mutants chaos fuzz \
         fuzz-programs fuzz-corpus fuzz-seeds release-program lint packages bench clean install deb test-package \
-        test-failovers test-clients test-chart kubernetes-yaml test-threads tests-with-threads screenshot help
+        test-failovers test-clients test-chart kubernetes-yaml test-threads tests-with-threads screenshot library \
+        install-library help
 
-all: programs
+all: programs library
 
 programs: $(PROGRAMS)
 ifeq ($(VARIANT),plain)
@@ -137,7 +142,8 @@ endif
 # The thread sanitizer can find races only in these programs, because the simulator has a single thread.
 tests-with-threads: programs $(addprefix $(B)/,unit cluster counterd old/mailraftd wrong/mailraftd chaos preload.so)
 
-tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim raft-alone $(if $(SANITIZE),,bench proposerd))
+tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim raft-alone $(if $(SANITIZE),,bench proposerd)) \
+       $(if $(SANITIZE),,library)
 
 # Installs all packages that .ci/run needs. make test leaves Chromium out, because Ubuntu has no such package.
 packages:
@@ -185,10 +191,12 @@ test-cluster: programs $(B)/cluster $(B)/counterd $(B)/old/mailraftd $(B)/wrong/
 	@test/cluster/clients/install .build/clients
 	@test/cluster/unpack-tools .build/tools
 	@$(if $(SANITIZE)$(filter-out release/% moving/%,$(FILTER)),,$(MAKE_ALL) release-program)
+	@$(if $(SANITIZE),,rm -rf $(B)/prefix && $(MAKE_ALL) -s install-library DESTDIR= PREFIX="$(CURDIR)/$(B)/prefix" \
+	    LIBDIR="$(CURDIR)/$(B)/prefix/lib")
 	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay COUNTERD=$(B)/counterd \
 	    MAILRAFTD_OLD=$(B)/old/mailraftd MAILRAFTD_WRONG=$(B)/wrong/mailraftd PRELOAD=$(B)/preload.so \
 	    MAILRAFTD_RELEASE=$(RELEASE_FOLDER)/mailraftd MAILRAFTD_FIRST=$(FIRST_FOLDER)/mailraftd \
-	    MAILRAFT_MOVE=$(B)/mailraft-move \
+	    MAILRAFT_MOVE=$(B)/mailraft-move MAILRAFT_PREFIX=$(B)/prefix \
 	    CLIENTS=.build/clients test/run "tests with processes" $(B)/cluster.log $(B)/cluster -j$(CLUSTER_JOBS) \
 	    $(if $(FILTER),--filter '$(FILTER)')
 
@@ -264,6 +272,30 @@ $(LIBRARY):
 $(B)/raft-alone: $(B)/libmailraft.a
 	echo 'int main(void) { return 0; }' | \
 	    $(CC) $(LDFLAGS) -o $@ -x c - -x none -Wl,--whole-archive $< -Wl,--no-whole-archive $(RAFT_LIBS)
+
+# The library for users' programs is one object, in which only the public names are global. The static and the shared
+# library are both made from it. Its parts are the same objects as mailraftd's, so they are position-independent. The
+# names that begin with mailraft__ are those of protobuf-c.
+SONAME      := libmailraft.so.0
+PUBLIC_O    := $(call objects,$(wildcard src/library/*.c src/config/*.c))
+PUBLIC_LIBS := -ljson-c $(RAFT_LIBS)
+$(PUBLIC_O) $(call objects,$(RAFT_C)) $(PROTO_O): private override CFLAGS += $(PIC)
+
+library: $(B)/lib/libmailraft.a $(B)/lib/$(SONAME)
+
+$(B)/lib/mailraft.o: $(PUBLIC_O) $(B)/libmailraft.a
+	@mkdir -p $(@D)
+	$(LD) -r -o $@ $^
+	objcopy -R '.gnu.lto_*' -R '.gnu.debuglto_*' --wildcard -G 'mailraft_[a-z]*' -G 'MAILRAFT_*' $@
+
+$(B)/lib/libmailraft.a: $(B)/lib/mailraft.o
+	@rm -f $@
+	ar qcs $@ $^
+
+# The library stays loaded after dlclose(), because a thread that waits for a name server may outlive its node.
+$(B)/lib/$(SONAME): $(B)/lib/mailraft.o src/library/exports.map
+	$(CC) $(LDFLAGS) -shared -Wl,-soname,$(SONAME),--version-script,src/library/exports.map,-z,nodelete \
+	    $(if $(SANITIZE),,-Wl$(comma)--no-undefined) -o $@ $< $(PUBLIC_LIBS)
 
 $(B)/src/%.o: private override CFLAGS += $(if $(LTO),-flto -ffat-lto-objects)
 $(B)/mailraftd: $(B)/src/mailraftd/main.o $(LIBRARY)
@@ -420,7 +452,7 @@ $(B)/generated/raft_message.pb-c.c: src/mail/raft_message.proto
 	protoc-c --c_out=$(@D) --proto_path=src/mail $<
 
 # Generated code is compiled without warnings.
-$(PROTO_O): $(B)/generated/raft_message.pb-c.c
+$(PROTO_O): $(B)/generated/raft_message.pb-c.c $(B)/flags
 	$(CC) $(CPPFLAGS) $(CFLAGS) -w -MMD -MP -c -o $@ $<
 
 # Debian's Lua, as one object with the libraries that scripts get. Its calls of two functions lead to
@@ -438,8 +470,8 @@ $(call objects,$(wildcard src/mail/*.c test/unit/*_test.c)): | $(B)/generated/ra
 
 # This file changes when the compiler or its flags change. Then everything is built again.
 $(B)/flags: FORCE
-	@mkdir -p $(@D); echo '$(CC) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS) $(LTO)' | cmp -s - $@ || \
-	    echo '$(CC) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS) $(LTO)' > $@
+	@mkdir -p $(@D); echo '$(CC) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS) $(LTO) $(PIC)' | cmp -s - $@ || \
+	    echo '$(CC) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS) $(LTO) $(PIC)' > $@
 FORCE:
 
 # With a sanitizer, a higher level would cost the tests' own code more time in the compiler than it saves.
@@ -459,7 +491,16 @@ MAN5_SECTIONS = Settings|Passwords|Certificates|Renewing them
 manual = awk -f bin/manual.awk -v page=$(1) -v summary='$(2)' -v sections='$(4)' -v version=$(VERSION) \
              -v guide='$(PREFIX)/share/doc/mailraft/conf/manual' $(3:%=conf/manual/%.md) >$(B)/$(1)
 
-install: programs
+install-library: library
+	install -D -m 644 -t "$(TO)/include/mailraft" include/mailraft/*.h
+	install -D -m 644 -t "$(DESTDIR)$(LIBDIR)" $(B)/lib/libmailraft.a $(B)/lib/$(SONAME)
+	ln -sf $(SONAME) "$(DESTDIR)$(LIBDIR)/libmailraft.so"
+	sed 's|@PREFIX@|$(PREFIX)|; s|@LIBDIR@|$(LIBDIR)|; s|@VERSION@|$(VERSION)|; s|@LIBS@|$(PUBLIC_LIBS)|' \
+	    src/library/mailraft.pc.in | install -D -m 644 /dev/stdin "$(DESTDIR)$(LIBDIR)/pkgconfig/mailraft.pc"
+	install -D -m 644 -t "$(TO)/share/doc/mailraft/src" src/embedding.md
+	install -D -m 644 -t "$(TO)/share/doc/mailraft/src/library/examples" src/library/examples/*
+
+install: programs install-library
 	install -D -m 755 -t "$(TO)/bin" $(PROGRAMS)
 	install -m 755 bin/cluster "$(TO)/bin/mailraft-cluster"
 	install -D -m 644 conf/completion.bash "$(TO)/share/bash-completion/completions/mailraftd"
@@ -498,10 +539,11 @@ clean:
 	rm -rf .build bin/mailraftd bin/mailraft-move bin/mailraft-relay
 
 help:
-	@echo 'make                      build bin/mailraftd, bin/mailraft-move and bin/mailraft-relay'
+	@echo 'make                      build bin/mailraftd, bin/mailraft-move, bin/mailraft-relay and the library'
 	@echo 'make run                  install missing packages, build, and start three nodes on this machine'
-	@echo 'make install PREFIX=dir   install programs and manuals (default: $(PREFIX)). DESTDIR=dir works, too.'
-	@echo 'make deb                  install missing packages, and build a Debian package in .build/deb'
+	@echo 'make install PREFIX=dir   install programs, library and manuals (default: $(PREFIX)). DESTDIR=dir works, too.'
+	@echo 'make install-library      install only the library and its headers. LIBDIR=dir says where the library goes.'
+	@echo 'make deb                  install missing packages, and build the Debian packages in .build/deb'
 	@echo 'make clean                remove everything that was built'
 	@echo
 	@echo 'make check                lint what has changed, run the quick unit tests and $(CHECK_SEEDS) seeds'

@@ -10,6 +10,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 struct mailraft_buffer { /* all zeros: an empty buffer */
     uint8_t *bytes;      /* NULL if there was never anything in it */
     size_t size;         /* how many bytes it holds */
@@ -18,5 +22,12 @@ struct mailraft_buffer { /* all zeros: an empty buffer */
 
 /* Appends a copy of `size` bytes, which must not lie in the buffer itself. bytes may be NULL if size is 0. */
 void mailraft_buffer_put(struct mailraft_buffer *buffer, const void *bytes, size_t size);
+
+/* Frees the bytes. The buffer is empty afterwards, and may be used again. */
+void mailraft_buffer_free(struct mailraft_buffer *buffer);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -26,6 +26,10 @@
 
 #include <stdbool.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 #define MAILRAFT_ERROR_MESSAGE_MAX 1000 /* bytes, without the final zero; a longer message is cut */
 
 /* A class is a constant, and is identified by its address. */
@@ -48,14 +52,22 @@ extern const struct mailraft_error_class MAILRAFT_CONFIG_ERROR;
 extern const struct mailraft_error_class MAILRAFT_SERVER_ERROR;
 
 struct mailraft_error {
+#ifdef __cplusplus
+    const struct mailraft_error_class *class_; /* the same field, because its name in C is a keyword here */
+#else
     const struct mailraft_error_class *class; /* NULL: there is no error */
-    int os_errno;                             /* errno of the system call that failed; 0: none did */
-    const char *file;                         /* the source file and line that raised the error */
+#endif
+    int os_errno;     /* errno of the system call that failed; 0: none did */
+    const char *file; /* the source file and line that raised the error */
     int line;
     char message[MAILRAFT_ERROR_MESSAGE_MAX + 1]; /* one line without a newline, such as "Couldn't open /x/ballot" */
 };
 
 /* Returns whether the error belongs to the class or to a class below it. False if there is no error. */
-bool mailraft_error_is(const struct mailraft_error *err, const struct mailraft_error_class *class);
+bool mailraft_error_is(const struct mailraft_error *err, const struct mailraft_error_class *error_class);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -69,8 +69,7 @@
  *     const struct mailraft_machine machine = {
  *         .size = sizeof machine, .context = &sum, .prepare = prepare, .apply = apply, .read = answer};
  *
- * A node gets its machine from struct node_settings (src/raft/settings.h). test/cluster/counterd.c is a whole program
- * with a machine of its own. */
+ * mailraft_node_open() (node.h) runs a node with such a machine. */
 #ifndef MAILRAFT_MACHINE_H
 #define MAILRAFT_MACHINE_H
 
@@ -84,10 +83,19 @@
 /* A function of the wrong type is an error in every file that includes this header. Older compilers only warn, so a
  * machine that was written for an earlier form of struct mailraft_machine would be called with the wrong arguments.
  * src/embedding.md says how to upgrade such a machine. */
-#if defined(__clang__)
+#if defined(__cplusplus)
+/* C++ refuses such a function anyway. */
+#elif defined(__clang__)
 #pragma clang diagnostic error "-Wincompatible-function-pointer-types"
 #elif defined(__GNUC__)
 #pragma GCC diagnostic error "-Wincompatible-pointer-types"
+#endif
+
+#ifdef __cplusplus
+extern "C++" {
+#include <atomic>
+}
+extern "C" {
 #endif
 
 #define MAILRAFT_RANDOM_BYTES 32
@@ -161,7 +169,11 @@ struct mailraft_trial {
 
     /* Becomes true if this node stops leading, or if the trial is slow and other entries have overtaken it. The running
      * command should then be postponed. */
+#ifdef __cplusplus
+    const std::atomic<bool> *cancelled;
+#else
     const _Atomic bool *cancelled;
+#endif
 };
 
 enum mailraft_verdict {
@@ -257,5 +269,9 @@ struct mailraft_machine {
      * has no command if its trial has only read. May be NULL. */
     bool (*trial_assume)(void *context, const struct mailraft_entry *entry);
 };
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

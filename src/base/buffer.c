@@ -49,3 +49,8 @@ void buffer_vprint(struct mailraft_buffer *buffer, const char *format, va_list v
     vsnprintf(text, sizeof text, format, values);
     mailraft_buffer_put(buffer, text, strlen(text));
 }
+
+void mailraft_buffer_free(struct mailraft_buffer *buffer)
+{
+    buffer_fini(buffer);
+}

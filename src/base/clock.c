@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <signal.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <sys/resource.h>
 #include <time.h>
@@ -56,6 +57,13 @@ static int64_t waited_us(void)
     return waited_ns / 1000;
 }
 
+static _Thread_local bool leaves_signals;
+
+void clock_leave_signals(void)
+{
+    leaves_signals = true;
+}
+
 /* A blocked SIGCONT still continues the process, and then stays pending until it is taken here. */
 struct holdups clock_holdups(void)
 {
@@ -63,6 +71,6 @@ struct holdups clock_holdups(void)
     sigset_t signals;
     sigemptyset(&signals);
     sigaddset(&signals, SIGCONT);
-    pauses += sigtimedwait(&signals, NULL, &(struct timespec){0}) == SIGCONT;
+    pauses += !leaves_signals && sigtimedwait(&signals, NULL, &(struct timespec){0}) == SIGCONT;
     return (struct holdups){waited_us(), pauses};
 }

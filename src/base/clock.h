@@ -27,6 +27,9 @@ struct holdups {
 
 struct holdups clock_holdups(void);
 
+/* Keeps clock_holdups() from taking SIGCONT on the calling thread, because the signals belong to a user's program. */
+void clock_leave_signals(void);
+
 /* Returns the earlier of two times, or the shorter of two spans. */
 static inline int64_t clock_earlier(int64_t one_us, int64_t other_us)
 {

@@ -17,10 +17,10 @@ const struct mailraft_error_class MAILRAFT_FULL_ERROR = {"FULL_ERROR", &MAILRAFT
 const struct mailraft_error_class MAILRAFT_CONFIG_ERROR = {"CONFIG_ERROR", &MAILRAFT_ERROR};
 const struct mailraft_error_class MAILRAFT_SERVER_ERROR = {"SERVER_ERROR", &MAILRAFT_ERROR};
 
-bool mailraft_error_is(const struct mailraft_error *err, const struct mailraft_error_class *class)
+bool mailraft_error_is(const struct mailraft_error *err, const struct mailraft_error_class *error_class)
 {
     for (const struct mailraft_error_class *at = err->class; at != NULL; at = at->parent)
-        if (at == class)
+        if (at == error_class)
             return true;
     return false;
 }

@@ -13,7 +13,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "mailraftd/draft.h"
-#include "mailraftd/secret_file.h"
+#include "config/secret_file.h"
 #include "storage/snapshot.h"
 
 #define TIMEOUT_S     600

@@ -1,33 +1,16 @@
 /* config.h - reads the JSON file that a node is started with.
  *
- * Settings:  the tables in config.c define them, and the manual explains them. Any other key is refused, and so is
- *            anything that is not plain JSON (json_strict.h), apart from a byte order mark.
+ * Settings:  the tables in config.c and config/node_keys.def define them, and the manual explains them.
  * Errors:    CONFIG_ERROR. Its message is one line: the file, the path of the key ("cluster.members[1].peer"), the
  *            value, and what would be right. */
 #ifndef MAILRAFTD_CONFIG_H
 #define MAILRAFTD_CONFIG_H
 
-#include "base/line.h"
-#include "mailraftd/config_path.h"
+#include "config/node_config.h"
 #include "mailraftd/service.h"
-
-#define CONFIG_BYTES_MAX (1024 * 1024) /* of the file */
-
-#define CONFIG_TIMEOUT_MS_MIN 5
-#define CONFIG_TIMEOUT_MS_MAX 60000
-
-#define CONFIG_CACHE_BYTES_MAX ((int64_t)1 << 40) /* more than any machine has */
 
 #define CONFIG_CLIENT_MS_MAX 3600000
 #define CONFIG_CLIENTS_MAX   1000000
-
-#define CONFIG_SECRET_MAX         512 /* bytes of a password or secret */
-#define CONFIG_CLUSTER_SECRET_MIN 16  /* because an eavesdropper can try guesses at leisure */
-
-struct config_secret { /* both empty: there is none */
-    char text[CONFIG_SECRET_MAX + 1];
-    char file[DISK_PATH_MAX];
-};
 
 struct config {
     const char *path;          /* of its file; borrowed */

@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "mailraftd/secret_file.h"
+#include "config/secret_file.h"
 
 #define DAY_S (24 * 60 * 60)
 

@@ -8,7 +8,7 @@
 
 #include "base/bytes.h"
 #include "mailraftd/config.h"
-#include "mailraftd/config_path.h"
+#include "config/config_path.h"
 #include "mailraftd/draft.h"
 #include "raft/rebuild.h"
 #include "resp/number.h"

@@ -3,7 +3,8 @@
 #define MOVE_PLAN_H
 
 #include "mailraftd/client.h"
-#include "mailraftd/secret_file.h"
+#include "config/node_config.h"
+#include "config/secret_file.h"
 #include "rdb/rdb_writer.h"
 
 enum task { TASK_COPY, TASK_COMPARE, TASK_FOLLOW, TASK_SWITCH, TASK_HELP, TASK_VERSION };

@@ -322,7 +322,7 @@ static void stop_threads(struct node *node)
         keeper_close(node->keeper);
     if (node->applier != NULL)
         applier_close(node->applier);
-    await_last_words(node, clock_now_us() + NODE_LAST_WORDS_US);
+    await_last_words(node, node->settings.awaits_threads ? CLOCK_NEVER : clock_now_us() + NODE_LAST_WORDS_US);
     leave_threads(node);
     pile_close(node->pile);
 }

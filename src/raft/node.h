@@ -6,7 +6,8 @@
  * Start:     the scribe opens the data folder, the mailbox binds its address, the other threads start, and then
  *            server_run() runs. So a node says nothing to others before it knows what it has promised.
  * End:       every pile is closed, every thread joined, every pile freed. A thread that is stuck in the disk or in the
- *            state machine is left behind after NODE_LAST_WORDS_US, because it may never return. */
+ *            state machine is left behind after NODE_LAST_WORDS_US, because it may never return. The settings
+ *            can forbid that. */
 #ifndef RAFT_NODE_H
 #define RAFT_NODE_H
 

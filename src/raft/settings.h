@@ -48,8 +48,9 @@ struct node_settings {
     size_t memory_bytes_max;  /* of the state machine's state; the smallest of all members counts; 0: no limit */
     int64_t machine_stall_us; /* a leader whose state machine takes this long for one call steps down */
 
-    bool birth_all;    /* the first leader needs every member's vote, not only a majority */
-    bool rejoin_empty; /* the cluster may take this node back although its data folder is new */
+    bool birth_all;      /* the first leader needs every member's vote, not only a majority */
+    bool rejoin_empty;   /* the cluster may take this node back although its data folder is new */
+    bool awaits_threads; /* node_run() leaves no thread behind, however long the disk or the machine hangs */
 
     const struct mailraft_machine *machine; /* borrowed; NULL: none, and proposals are refused */
     struct pile *watcher; /* gets a LETTER_STATUS whenever the route to the leader changes; outlives the node; NULL:

@@ -11,9 +11,9 @@
 
 #include "base/memory.h"
 #include "memory_disk.h"
-#include "mailraftd/address.h"
+#include "config/address.h"
 #include "mailraftd/config.h"
-#include "mailraftd/json_strict.h"
+#include "config/json_strict.h"
 #include "storage/segment.h"
 
 #define PATH "fuzz.json"

@@ -1,7 +1,7 @@
 /* address.h - compares addresses, and tells local ones from others, by their text alone. Names are not looked up,
  * because the answer may change, and may differ from machine to machine. */
-#ifndef MAILRAFTD_ADDRESS_H
-#define MAILRAFTD_ADDRESS_H
+#ifndef CONFIG_ADDRESS_H
+#define CONFIG_ADDRESS_H
 
 #include <stdbool.h>
 

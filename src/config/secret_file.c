@@ -1,4 +1,4 @@
-#include "mailraftd/secret_file.h"
+#include "config/secret_file.h"
 
 #include <string.h>
 

@@ -1,4 +1,4 @@
-#include "mailraftd/config_path.h"
+#include "config/config_path.h"
 
 #include <dirent.h>
 #include <errno.h>

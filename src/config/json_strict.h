@@ -4,8 +4,8 @@
  * single quotes, NaN and Infinity, "1.", numbers that do not fit in 64 bits (it cuts them), control characters in
  * strings, halves of surrogate pairs, and \u0000. The author of such a file meant something else than json-c would
  * read, so the file is refused. */
-#ifndef MAILRAFTD_JSON_STRICT_H
-#define MAILRAFTD_JSON_STRICT_H
+#ifndef CONFIG_JSON_STRICT_H
+#define CONFIG_JSON_STRICT_H
 
 #include <stddef.h>
 

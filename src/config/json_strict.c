@@ -1,4 +1,4 @@
-#include "mailraftd/json_strict.h"
+#include "config/json_strict.h"
 
 #include <stdint.h>
 #include <stdio.h>

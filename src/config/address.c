@@ -1,4 +1,4 @@
-#include "mailraftd/address.h"
+#include "config/address.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

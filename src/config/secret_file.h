@@ -4,10 +4,11 @@
  * mark, or spaces and tabs at the end of a line, are probably an accident, but clients may rely on them. So such a line
  * yields two values: one with these bytes, and one without.
  * Errors:    CONFIG_ERROR. No message shows a value. */
-#ifndef MAILRAFTD_SECRET_FILE_H
-#define MAILRAFTD_SECRET_FILE_H
+#ifndef CONFIG_SECRET_FILE_H
+#define CONFIG_SECRET_FILE_H
 
-#include "mailraftd/config.h"
+#include "base/secret.h"
+#include "config/config_keys.h"
 
 #define SECRET_FILE_LINES_MAX 2
 

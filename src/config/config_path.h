@@ -5,8 +5,8 @@
  *           for names. So if that file exists, or that folder is not empty, it is used instead, with a warning.
  *         - Any other path that does not begin with / starts from the config's folder.
  * Errors: CONFIG_ERROR. */
-#ifndef MAILRAFTD_CONFIG_PATH_H
-#define MAILRAFTD_CONFIG_PATH_H
+#ifndef CONFIG_CONFIG_PATH_H
+#define CONFIG_CONFIG_PATH_H
 
 #include "base/disk.h"
 #include "base/member.h"

@@ -1,0 +1,171 @@
+/* node.h - runs a member of a Raft cluster inside your program, with a state machine of yours (machine.h) or without.
+ *
+ * Build:     cc program.c $(pkg-config --cflags --libs mailraft). The headers are C11 and C++11.
+ * Threads:   any thread may call any function, also at the same time as others. The exceptions are named at
+ *            mailraft_node_close() and on_change. The functions of the machine must call none of this header.
+ *            A node has threads of its own, with stacks of 256 KiB, which call the machine and on_change. No C++
+ *            exception may leave these calls. A process may have several nodes. A child of fork() must use none of
+ *            its parent's.
+ * Ownership: a function borrows its arguments until it returns. Only the options' machine, log_fd and context are kept.
+ * Order:     proposals and reads are linearizable: each one that is DONE has taken effect at one moment during its
+ *            call, at whichever node it was made. So those of one thread take effect in order. An UNCERTAIN proposal
+ *            may take effect after its call has returned, and after later ones.
+ * Errors:    a function that fails fills in *err (error.h), which must not be NULL.
+ * Process:   the library installs no signal handler, takes no signal and raises no SIGPIPE. It writes only to its data
+ *            folder, its peers and log_fd, and ends the process in two cases. If memory runs out, it writes
+ *            "mailraft: out of memory" to standard error and calls _exit(1). If one of its assertions fails, it aborts.
+ *            To the cluster, both are a crash, which loses nothing that was DONE. */
+#ifndef MAILRAFT_NODE_H
+#define MAILRAFT_NODE_H
+
+#include "mailraft/machine.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+struct mailraft_node;
+
+/* More classes of errors, directly below MAILRAFT_ERROR. */
+extern const struct mailraft_error_class MAILRAFT_TIMEOUT_ERROR; /* no answer came in time */
+extern const struct mailraft_error_class MAILRAFT_STOPPED_ERROR; /* the node was stopped, or has failed */
+extern const struct mailraft_error_class MAILRAFT_REQUEST_ERROR; /* the request was refused, or is too large */
+
+/* ---- Who leads ---- */
+
+enum mailraft_role {
+    MAILRAFT_ROLE_FOLLOWER, /* a voter that does not lead. This includes one that stands for election */
+    MAILRAFT_ROLE_LEADER,
+    MAILRAFT_ROLE_LEARNER,  /* a member without a vote */
+    MAILRAFT_ROLE_OUTSIDER, /* not added yet, or removed */
+    MAILRAFT_ROLE_STOPPED   /* for good. mailraft_node_close() says whether the node has failed */
+};
+
+/* A node's own view of the cluster.
+ *
+ * MAILRAFT_ROLE_LEADER guarantees that a majority has elected this node for `term`. No other node ever leads in that
+ * term, and every later leader has a higher one. The role ends at the latest when no majority has answered for
+ * election_timeout_ms.max. It may return in the same term, if the node was only slow.
+ *
+ * The role does NOT guarantee that no later leader exists. One may be elected before this node finds out, and your
+ * thread may be paused between its check and its deed. So use the term as a fencing token: send it with everything that
+ * you do as the leader, and let the receiver refuse a term below the highest that it has seen. */
+struct mailraft_state {
+    enum mailraft_role role;
+    int32_t id;        /* of this node */
+    int32_t leader_id; /* 0: this node can reach no leader */
+    uint64_t term;     /* never falls */
+};
+
+/* Returns the present state. Never waits for the cluster. */
+struct mailraft_state mailraft_node_state(struct mailraft_node *node);
+
+/* ---- Opening and closing ---- */
+
+struct mailraft_options { /* set all to zero first */
+    size_t size;          /* sizeof(struct mailraft_options); fields that are added later count as zero */
+
+    /* The JSON config: exactly one of these. Relative paths in it start from the file's folder, or for a text from the
+     * working directory. */
+    const char *config_path;
+    const char *config_text;
+    int32_t id; /* which member this node is; 0: as the config says */
+
+    /* The state machine, borrowed until mailraft_node_close() returns. It needs prepare, apply and read. NULL: the
+     * cluster only elects leaders. Either all members have a machine or none has. */
+    const struct mailraft_machine *machine;
+    uint32_t feature_level; /* the highest that the machine knows (machine.h); 0 means 1 */
+
+    bool rejoin_empty; /* the cluster may take this member back, although its data folder was lost. For one start */
+    int log_fd;        /* where the state log goes, such as STDERR_FILENO; stays yours. 0: nowhere */
+
+    /* Is told the first state and every change, one call at a time, on a thread that does nothing else. The first call
+     * may come before mailraft_node_open() returns. States that come and go during a call are left out, so compare the
+     * term as well as the role. The last call has MAILRAFT_ROLE_STOPPED. The function may wait, and may call everything
+     * here but mailraft_node_close(). May be NULL. */
+    void (*on_change)(void *context, struct mailraft_node *node, const struct mailraft_state *state);
+    void *context;
+};
+
+/* Opens or makes the data folder, binds the address for peers, and starts the node. Does not wait for other members,
+ * nor until the machine has caught up. Returns NULL after CONFIG_ERROR, BIND_ERROR, STORAGE_ERROR or SERVER_ERROR. Then
+ * on_change was never called. */
+struct mailraft_node *mailraft_node_open(const struct mailraft_options *options, struct mailraft_error *err);
+
+/* Tells the node to stop, and returns at once. A leader hands over first. Calls that wait return by the time the node
+ * has stopped, and later ones fail with STOPPED_ERROR. Stopping twice is harmless. */
+void mailraft_node_stop(struct mailraft_node *node);
+
+/* Stops the node, waits for its threads and for calls that wait, and frees it. This takes as long as the disk, the
+ * machine or on_change hangs. No other thread may begin a call from now on: if one might, stop the node and join that
+ * thread first. Returns false if the node had failed, for example with STORAGE_ERROR. NULL is fine. */
+bool mailraft_node_close(struct mailraft_node *node, struct mailraft_error *err);
+
+/* ---- Requests ---- */
+
+/* The functions below work at any member, and wait for the outcome. They send a request again as long as it certainly
+ * had no effect, for example after its leader has died. timeout_ms limits the whole call; negative: no limit. With any
+ * outcome but DONE, *err says why. */
+enum mailraft_outcome {
+    MAILRAFT_OUTCOME_DONE,         /* executed exactly once */
+    MAILRAFT_OUTCOME_REFUSED,      /* not executed, and the same request would probably be refused again */
+    MAILRAFT_OUTCOME_NOT_EXECUTED, /* not executed, now or later. It is safe to try again */
+    MAILRAFT_OUTCOME_UNCERTAIN     /* executed once or not at all, and this node cannot tell which */
+};
+
+/* Lets the leader prepare and log a request. DONE: the command is on the disks of a majority, and *answer holds what
+ * apply has answered. This node's own machine may not have applied it yet. REFUSED: *answer holds what prepare has
+ * answered. It is empty if the request is too large for max_entry_bytes, or if there is no machine.
+ *
+ * The death of the leader alone makes no proposal UNCERTAIN, because this node finds the outcome in its own log. A
+ * proposal on its way becomes UNCERTAIN if the time is over, or if this node stops, is removed, finds its state wrong,
+ * or must load a snapshot to catch up.
+ *
+ * answer: all zeros, or a buffer from an earlier call, whose bytes are replaced. Free it with mailraft_buffer_free().
+ * NULL: the answer is dropped. */
+enum mailraft_outcome mailraft_node_propose(struct mailraft_node *node, const void *request, size_t size,
+                                            int timeout_ms, struct mailraft_buffer *answer, struct mailraft_error *err);
+
+/* Lets the leader's machine answer a query, which is not logged. Never UNCERTAIN. Without a machine, the answer is
+ * empty, and only shows that the cluster has a leader. */
+enum mailraft_outcome mailraft_node_read(struct mailraft_node *node, const void *query, size_t size, int timeout_ms,
+                                         struct mailraft_buffer *answer, struct mailraft_error *err);
+
+/* ---- Members ---- */
+
+#define MAILRAFT_MEMBERS_MAX 31
+
+struct mailraft_member {
+    int32_t id;
+    bool is_voter;
+};
+
+/* Writes the members by this node's own log, sorted by id, and returns how many there are. */
+size_t mailraft_node_members(struct mailraft_node *node, struct mailraft_member members[MAILRAFT_MEMBERS_MAX]);
+
+/* The cluster makes one change at a time. An UNCERTAIN one may still be under way, or be complete. */
+
+/* Adds a member. The new node must be running, with a config that lists itself and the members. A voter gets its vote
+ * when it has caught up. Adding a learner as a voter promotes it. */
+enum mailraft_outcome mailraft_node_add_voter(struct mailraft_node *node, int32_t id, int timeout_ms,
+                                              struct mailraft_error *err);
+enum mailraft_outcome mailraft_node_add_learner(struct mailraft_node *node, int32_t id, int timeout_ms,
+                                                struct mailraft_error *err);
+
+/* Removes a member, which may be the leader or this node. */
+enum mailraft_outcome mailraft_node_remove(struct mailraft_node *node, int32_t id, int timeout_ms,
+                                           struct mailraft_error *err);
+
+/* Takes back the change that is under way, for example because the new node has died before it caught up. */
+enum mailraft_outcome mailraft_node_cancel_change(struct mailraft_node *node, int timeout_ms,
+                                                  struct mailraft_error *err);
+
+/* Makes a voter the leader. id 0: the leader chooses another one. */
+enum mailraft_outcome mailraft_node_transfer(struct mailraft_node *node, int32_t id, int timeout_ms,
+                                             struct mailraft_error *err);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

@@ -1,0 +1,335 @@
+/* calls.c - the requests of a user's threads: proposals, queries and changes of the members.
+ *
+ * Each thread sends its own request, and waits for the reply. The request names the view that it was sent in, so the
+ * server forwards it, and finds its outcome in the log if the leader's answer is lost (raft/tags.h). A request is sent
+ * again only after a reply has said that it was not executed, or if repeating it is harmless. */
+#include <limits.h>
+
+#include "base/admin.h"
+#include "base/clock.h"
+#include "library/embedded.h"
+#include "raft/node.h"
+
+#define AGAIN_US         5000 /* the pause before a request is sent again in the same view */
+#define PATIENCE_MIN_US  5000000
+#define FLIGHT_BYTES_MAX ((size_t)64 * 1024 * 1024) /* above this, calls wait before they send */
+
+const struct mailraft_error_class MAILRAFT_TIMEOUT_ERROR = {"TIMEOUT_ERROR", &MAILRAFT_ERROR};
+const struct mailraft_error_class MAILRAFT_STOPPED_ERROR = {"STOPPED_ERROR", &MAILRAFT_ERROR};
+const struct mailraft_error_class MAILRAFT_REQUEST_ERROR = {"REQUEST_ERROR", &MAILRAFT_ERROR};
+
+/* A call of the user, on the stack of its thread. The thread holds the node's mutex from call_begin() to call_end(),
+ * except while it waits or sends. */
+struct call {
+    struct mailraft_node *node;
+    int64_t deadline_us;
+    uint64_t view; /* in which the request was last sent */
+    struct wake replied;
+    bool has_reply; /* the next two are valid */
+    enum outcome outcome;
+    struct mailraft_buffer bytes;
+};
+
+struct flight {
+    struct call *call; /* NULL: it has given up */
+    size_t bytes;
+};
+
+/* ---- For the watcher ---- */
+
+void calls_init(struct mailraft_node *node)
+{
+    slots_init(&node->flights, sizeof(struct flight));
+    node->patience_us = PATIENCE_MIN_US;
+}
+
+void calls_take_reply(struct mailraft_node *node, struct letter *reply)
+{
+    const struct flight *flight = slots_find(&node->flights, reply->number);
+    if (flight == NULL)
+        return; /* the server only wants its bytes freed (server_discard) */
+    struct call *call = flight->call;
+    node->flight_bytes -= flight->bytes;
+    slots_remove(&node->flights, reply->number);
+    if (call == NULL)
+        return;
+    call->has_reply = true;
+    call->outcome = reply->reply.outcome;
+    call->bytes = reply->reply.bytes;
+    reply->reply.bytes = (struct mailraft_buffer){0};
+    wake_one(&call->replied);
+}
+
+void calls_end(struct mailraft_node *node)
+{
+    const struct flight *flight;
+    for (uint64_t number = 0; (flight = slots_next(&node->flights, &number)) != NULL;)
+        if (flight->call != NULL)
+            wake_one(&flight->call->replied);
+}
+
+/* ---- One call ---- */
+
+static void call_begin(struct call *call, struct mailraft_node *node, int timeout_ms)
+{
+    int64_t timeout_us = (int64_t)(timeout_ms < 0 ? INT_MAX : timeout_ms) * 1000;
+    *call = (struct call){.node = node, .deadline_us = timeout_ms < 0 ? CLOCK_NEVER : clock_now_us() + timeout_us};
+    wake_init(&call->replied);
+    mutex_lock(&node->mutex);
+    node->call_count++;
+    if (timeout_us > node->patience_us) /* the server has one patience for all, so none may shorten another's */
+        node->patience_us = timeout_us;
+}
+
+/* Ends a call. The node may be freed at once. */
+static void call_end(struct call *call)
+{
+    struct mailraft_node *node = call->node;
+    if (--node->call_count == 0 && node->has_ended)
+        wake_all(&node->changed);
+    mutex_unlock(&node->mutex);
+    wake_fini(&call->replied);
+}
+
+static bool is_over(const struct call *call)
+{
+    return call->node->is_stopping || call->node->has_ended || clock_now_us() >= call->deadline_us;
+}
+
+/* Raises the reason why a call is over, and returns the outcome. */
+static enum mailraft_outcome give_up(const struct call *call, bool is_uncertain, struct mailraft_error *err)
+{
+    const struct mailraft_node *node = call->node;
+    const char *effect = is_uncertain ? "the request may or may not be executed" : "not executed";
+    if (node->has_ended && node->failure.class != NULL)
+        error_raise(err, &MAILRAFT_STOPPED_ERROR, "This node has failed (%s); %s", node->failure.message, effect);
+    else if (node->has_ended || node->is_stopping)
+        error_raise(err, &MAILRAFT_STOPPED_ERROR, "This node was stopped; %s", effect);
+    else if (node->status.excluded)
+        error_raise(err, &MAILRAFT_TIMEOUT_ERROR, "This node is not a member; %s", effect);
+    else if (!node->status.open)
+        error_raise(err, &MAILRAFT_TIMEOUT_ERROR, "No leader answers this node; %s", effect);
+    else
+        error_raise(err, &MAILRAFT_TIMEOUT_ERROR, "No answer came in time; %s", effect);
+    return is_uncertain ? MAILRAFT_OUTCOME_UNCERTAIN : MAILRAFT_OUTCOME_NOT_EXECUTED;
+}
+
+static enum mailraft_outcome refuse(const char *reason, struct mailraft_error *err)
+{
+    error_raise(err, &MAILRAFT_REQUEST_ERROR, "%s; not executed", reason);
+    return MAILRAFT_OUTCOME_REFUSED;
+}
+
+/* Waits for a change of the node, but at most AGAIN_US. */
+static void pause_call(struct call *call)
+{
+    wake_wait_until(&call->node->changed, &call->node->mutex,
+                    clock_earlier(call->deadline_us, clock_now_us() + AGAIN_US));
+}
+
+static bool may_send(const struct mailraft_node *node)
+{
+    return node->status.open && node->flight_bytes < FLIGHT_BYTES_MAX;
+}
+
+/* Sends a request once, and waits for its reply. The outcome is OUTCOME_UNCERTAIN if none comes in time. */
+static void exchange(struct call *call, enum letter_kind kind, const void *request, size_t size)
+{
+    struct mailraft_node *node = call->node;
+    const struct flight flight = {call, sizeof(struct letter) + size};
+    uint64_t number = slots_add(&node->flights, &flight);
+    int64_t patience_us = node->patience_us;
+    node->flight_bytes += flight.bytes;
+    call->view = node->status.view;
+    call->has_reply = false;
+    call->outcome = OUTCOME_UNCERTAIN;
+    buffer_fini(&call->bytes);
+    mutex_unlock(&node->mutex);
+
+    struct letter_list letters = {NULL, NULL};
+    struct letter *letter = letter_new(kind);
+    mailraft_buffer_put(&letter->request, request, size);
+    letter->proposer = (struct proposer){.pile = node->pile, .number = number};
+    letter->view = call->view;
+    letter->patience_us = patience_us;
+    letter_list_add(&letters, letter);
+    node_ask(node->node, &letters);
+
+    mutex_lock(&node->mutex);
+    while (!call->has_reply && !node->has_ended && wake_wait_until(&call->replied, &node->mutex, call->deadline_us))
+        continue;
+    if (!call->has_reply)
+        ((struct flight *)slots_find(&node->flights, number))->call = NULL;
+}
+
+/* ---- Proposals and queries ---- */
+
+/* Returns whether a request that was just sent certainly had no effect, and may succeed if it is sent again. */
+static bool may_repeat(const struct call *call, enum letter_kind kind)
+{
+    if (kind == LETTER_READ)
+        return call->outcome != OUTCOME_READ && call->outcome != OUTCOME_TOO_LARGE;
+    return call->outcome == OUTCOME_NOT_EXECUTED;
+}
+
+static enum mailraft_outcome conclude(const struct call *call, struct mailraft_error *err)
+{
+    switch (call->outcome) {
+    case OUTCOME_APPLIED:
+    case OUTCOME_READ:
+        return MAILRAFT_OUTCOME_DONE;
+    case OUTCOME_REFUSED:
+        return refuse("The state machine has refused the request", err);
+    case OUTCOME_TOO_LARGE:
+        return refuse("The request is too large for max_entry_bytes", err);
+    case OUTCOME_UNLOGGABLE:
+        return refuse("The answer is too large for the log", err);
+    case OUTCOME_DROPPED:
+        error_raise(err, &MAILRAFT_TIMEOUT_ERROR, "The request has waited too long for a trial; not executed");
+        return MAILRAFT_OUTCOME_NOT_EXECUTED;
+    default:
+        return give_up(call, true, err);
+    }
+}
+
+static enum mailraft_outcome persist(struct call *call, enum letter_kind kind, const void *request, size_t size,
+                                     struct mailraft_error *err)
+{
+    const struct mailraft_node *node = call->node;
+    if (kind == LETTER_PROPOSE && node->options.machine == NULL)
+        return refuse("This node has no state machine", err);
+    if (size > node->setup->node.entry_bytes_max - ENTRY_HEAD_BYTES)
+        return refuse("The request is too large for max_entry_bytes", err);
+    while (!is_over(call)) {
+        if (may_send(node)) {
+            exchange(call, kind, request, size);
+            if (!may_repeat(call, kind))
+                return conclude(call, err);
+        }
+        if (!may_send(node) || call->view == node->status.view)
+            pause_call(call);
+    }
+    return give_up(call, false, err);
+}
+
+static enum mailraft_outcome ask(struct mailraft_node *node, enum letter_kind kind, const void *request, size_t size,
+                                 int timeout_ms, struct mailraft_buffer *answer, struct mailraft_error *err)
+{
+    struct call call;
+    call_begin(&call, node, timeout_ms);
+    enum mailraft_outcome outcome = persist(&call, kind, request, size, err);
+    call_end(&call);
+    if (answer != NULL) {
+        buffer_fini(answer);
+        *answer = call.bytes;
+    } else {
+        buffer_fini(&call.bytes);
+    }
+    return outcome;
+}
+
+enum mailraft_outcome mailraft_node_propose(struct mailraft_node *node, const void *request, size_t size,
+                                            int timeout_ms, struct mailraft_buffer *answer, struct mailraft_error *err)
+{
+    return ask(node, LETTER_PROPOSE, request, size, timeout_ms, answer, err);
+}
+
+enum mailraft_outcome mailraft_node_read(struct mailraft_node *node, const void *query, size_t size, int timeout_ms,
+                                         struct mailraft_buffer *answer, struct mailraft_error *err)
+{
+    return ask(node, LETTER_READ, query, size, timeout_ms, answer, err);
+}
+
+/* ---- Changes of the members ---- */
+
+/* Asks the leader once. Returns whether it has answered. Then *admin has the stage that the request has reached. */
+static bool inquire(struct call *call, struct admin *admin)
+{
+    struct mailraft_buffer request = {0};
+    admin_put(&request, admin);
+    exchange(call, LETTER_ADMIN, request.bytes, request.size);
+    buffer_fini(&request);
+    return call->outcome == OUTCOME_ADMIN && admin_read(call->bytes.bytes, call->bytes.size, admin);
+}
+
+/* Returns the outcome of a change at a node that is not a member, and so can ask no leader. */
+static enum mailraft_outcome conclude_outside(const struct call *call, const struct admin *admin,
+                                              struct mailraft_error *err)
+{
+    if (admin->stage == ADMIN_NEW)
+        return refuse("This node is not a member", err);
+    if (admin->verb == ADMIN_CHANGE && admin->leaving_id == call->node->setup->node.id)
+        return MAILRAFT_OUTCOME_DONE;
+    return give_up(call, true, err);
+}
+
+/* Asks the leader again and again, until the change is complete or refused (base/admin.h). An obstacle may last for two
+ * election timeouts, as with mailraftd's commands. */
+static enum mailraft_outcome pursue(struct call *call, struct admin admin, struct mailraft_error *err)
+{
+    const struct mailraft_node *node = call->node;
+    int64_t obstacle_until_us = CLOCK_NEVER;
+    while (!is_over(call)) {
+        enum admin_stage before = admin.stage;
+        if (node->status.excluded)
+            return conclude_outside(call, &admin, err);
+        if (may_send(node) && inquire(call, &admin)) {
+            int text_size = (int)(call->bytes.size - ADMIN_BYTES);
+            int64_t until_us = clock_now_us() + 2 * node->setup->node.election_timeout_max_us;
+            obstacle_until_us = text_size == 0 ? CLOCK_NEVER : clock_earlier(obstacle_until_us, until_us);
+            if (admin.stage == ADMIN_DONE)
+                return MAILRAFT_OUTCOME_DONE;
+            if (admin.stage == ADMIN_REFUSED || clock_now_us() >= obstacle_until_us) {
+                error_raise(err, &MAILRAFT_REQUEST_ERROR, "%.*s", text_size, call->bytes.bytes + ADMIN_BYTES);
+                return MAILRAFT_OUTCOME_REFUSED;
+            }
+        }
+        if (admin.stage <= before)
+            pause_call(call);
+    }
+    return give_up(call, admin.stage != ADMIN_NEW, err);
+}
+
+static enum mailraft_outcome change(struct mailraft_node *node, struct admin admin, int timeout_ms,
+                                    struct mailraft_error *err)
+{
+    bool needs_id = admin.verb == ADMIN_CHANGE || admin.verb == ADMIN_ADD_LEARNER;
+    if (admin.id < 0 || admin.leaving_id < 0 || (needs_id && admin.id == 0 && admin.leaving_id == 0))
+        return refuse("A node's id is a number from 1 to 2147483647", err);
+    struct call call;
+    call_begin(&call, node, timeout_ms);
+    enum mailraft_outcome outcome = pursue(&call, admin, err);
+    call_end(&call);
+    buffer_fini(&call.bytes);
+    return outcome;
+}
+
+enum mailraft_outcome mailraft_node_add_voter(struct mailraft_node *node, int32_t id, int timeout_ms,
+                                              struct mailraft_error *err)
+{
+    return change(node, (struct admin){.verb = ADMIN_CHANGE, .id = id}, timeout_ms, err);
+}
+
+enum mailraft_outcome mailraft_node_add_learner(struct mailraft_node *node, int32_t id, int timeout_ms,
+                                                struct mailraft_error *err)
+{
+    return change(node, (struct admin){.verb = ADMIN_ADD_LEARNER, .id = id}, timeout_ms, err);
+}
+
+enum mailraft_outcome mailraft_node_remove(struct mailraft_node *node, int32_t id, int timeout_ms,
+                                           struct mailraft_error *err)
+{
+    return change(node, (struct admin){.verb = ADMIN_CHANGE, .leaving_id = id}, timeout_ms, err);
+}
+
+enum mailraft_outcome mailraft_node_cancel_change(struct mailraft_node *node, int timeout_ms,
+                                                  struct mailraft_error *err)
+{
+    return change(node, (struct admin){.verb = ADMIN_CANCEL}, timeout_ms, err);
+}
+
+enum mailraft_outcome mailraft_node_transfer(struct mailraft_node *node, int32_t id, int timeout_ms,
+                                             struct mailraft_error *err)
+{
+    return change(node, (struct admin){.verb = ADMIN_TRANSFER, .id = id}, timeout_ms, err);
+}

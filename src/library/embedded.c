@@ -1,0 +1,272 @@
+#include "library/embedded.h"
+
+#include <fcntl.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/memory.h"
+#include "raft/node.h"
+
+#define OPTIONS_BYTES_MAX 4096 /* a larger size was never set */
+
+_Static_assert(MAILRAFT_MEMBERS_MAX == MEMBERS_MAX, "the public limit is the real one");
+
+/* ---- The state. The caller of a static function holds the mutex ---- */
+
+static bool claims_to_lead(const struct status *status)
+{
+    return status->open && status->leader_id != NO_ONE && strcmp(status->role, "LEADER") == 0;
+}
+
+/* Returns whether a majority has answered this leader lately. The server steps down by itself if none has. But it
+ * cannot say so while it hangs in the machine's prepare, or waits for its disk to save a later term. */
+static bool is_trusted(struct mailraft_node *node)
+{
+    struct status *newest = atomic_exchange(&node->board.status, NULL);
+    if (newest != NULL && newest->term == node->status.term && claims_to_lead(newest))
+        node->trusted_until_us = newest->vitals.trusted_until_us;
+    memory_free(newest);
+    return clock_now_us() < node->trusted_until_us;
+}
+
+static bool is_learner(const struct status *status, raft_id id)
+{
+    int position = members_find(&status->configured, id);
+    return position >= 0 && status->members[position].learner;
+}
+
+static struct mailraft_state state_of(struct mailraft_node *node)
+{
+    const struct status *status = &node->status;
+    struct mailraft_state state = {.role = MAILRAFT_ROLE_FOLLOWER, .id = node->setup->node.id, .term = status->term};
+    if (node->has_ended)
+        state.role = MAILRAFT_ROLE_STOPPED;
+    else if (status->excluded)
+        state.role = MAILRAFT_ROLE_OUTSIDER;
+    else if (claims_to_lead(status) && !node->is_stopping && is_trusted(node))
+        state.role = MAILRAFT_ROLE_LEADER;
+    else if (is_learner(status, state.id))
+        state.role = MAILRAFT_ROLE_LEARNER;
+    if (state.role == MAILRAFT_ROLE_LEADER || (status->open && !node->has_ended && status->leader_id != state.id))
+        state.leader_id = status->leader_id;
+    return state;
+}
+
+struct mailraft_state mailraft_node_state(struct mailraft_node *node)
+{
+    mutex_lock(&node->mutex);
+    struct mailraft_state state = state_of(node);
+    mutex_unlock(&node->mutex);
+    return state;
+}
+
+size_t mailraft_node_members(struct mailraft_node *node, struct mailraft_member members[MAILRAFT_MEMBERS_MAX])
+{
+    mutex_lock(&node->mutex);
+    size_t count = (size_t)node->status.configured.count;
+    for (size_t i = 0; i < count; i++)
+        members[i] = (struct mailraft_member){node->status.members[i].id, !node->status.members[i].learner};
+    mutex_unlock(&node->mutex);
+    return count;
+}
+
+/* ---- The threads ---- */
+
+static void serve(void *context)
+{
+    struct mailraft_node *node = context;
+    clock_leave_signals();
+    if (node_run(node->node, &node->failure))
+        node->failure.class = NULL;
+    pile_close(node->pile);
+}
+
+static void take_status(struct mailraft_node *node, const struct letter *letter)
+{
+    if (letter->status->term != node->status.term || !claims_to_lead(&node->status)) /* it may just have been elected */
+        node->trusted_until_us = letter->put_us + node->setup->node.election_timeout_max_us;
+    node->status = *letter->status;
+    wake_all(&node->changed);
+}
+
+static void watch(void *context)
+{
+    struct mailraft_node *node = context;
+    int64_t now_us;
+    struct letter *letter;
+    while ((letter = pile_take(node->pile, LANE_CLIENTS, CLOCK_NEVER, &now_us)) != NULL) {
+        mutex_lock(&node->mutex);
+        if (letter->kind == LETTER_STATUS)
+            take_status(node, letter);
+        else if (letter->kind == LETTER_REPLY)
+            calls_take_reply(node, letter);
+        mutex_unlock(&node->mutex);
+        letter_free(letter);
+    }
+    mutex_lock(&node->mutex);
+    node->has_ended = true;
+    calls_end(node);
+    wake_all(&node->changed);
+    mutex_unlock(&node->mutex);
+}
+
+/* Waits until the state differs from one that was told. */
+static struct mailraft_state await_change(struct mailraft_node *node, const struct mailraft_state *told)
+{
+    mutex_lock(&node->mutex);
+    struct mailraft_state state = state_of(node);
+    while (state.role == told->role && state.term == told->term && state.leader_id == told->leader_id) {
+        int64_t until_us = CLOCK_NEVER;
+        if (state.role == MAILRAFT_ROLE_LEADER)
+            until_us = node->trusted_until_us;
+        else if (claims_to_lead(&node->status)) /* the trust may return without a letter */
+            until_us = clock_now_us() + node->board.period_us;
+        wake_wait_until(&node->changed, &node->mutex, until_us);
+        state = state_of(node);
+    }
+    mutex_unlock(&node->mutex);
+    return state;
+}
+
+static void announce(void *context)
+{
+    struct mailraft_node *node = context;
+    struct mailraft_state state = {.leader_id = -1}; /* unlike every true state */
+    while (state.role != MAILRAFT_ROLE_STOPPED) {
+        state = await_change(node, &state);
+        node->options.on_change(node->options.context, node, &state);
+    }
+}
+
+/* ---- Opening and closing ---- */
+
+/* Copies the options of a program that may be newer than this library. */
+static bool copy_options(const struct mailraft_options *given, struct mailraft_options *options,
+                         struct mailraft_error *err)
+{
+    size_t first_size = offsetof(struct mailraft_options, context) + sizeof given->context;
+    if (given->size < first_size || given->size > OPTIONS_BYTES_MAX)
+        return error_raise(err, &CONFIG_ERROR, "options.size: set it to sizeof(struct mailraft_options)");
+    for (size_t i = sizeof *options; i < given->size; i++)
+        if (((const uint8_t *)given)[i] != 0)
+            return error_raise(err, &CONFIG_ERROR, "options: one is set that version " MAILRAFT_VERSION " lacks");
+    memcpy(options, given, given->size < sizeof *options ? given->size : sizeof *options);
+    return options->log_fd == 0 || fcntl(options->log_fd, F_GETFD) >= 0 ||
+           error_raise(err, &CONFIG_ERROR, "options.log_fd: %d is not open", options->log_fd);
+}
+
+static struct mailraft_node *embedded_new(const struct mailraft_options *options, struct mailraft_error *err)
+{
+    struct setup *setup = setup_new(options, err);
+    if (setup == NULL)
+        return NULL;
+    /* A log falls silent when it finds that its descriptor is not open. */
+    struct log *log = log_open(options->log_fd != 0 ? options->log_fd : -1, setup->node.id, setup->log_level, err);
+    if (log == NULL) {
+        setup_free(setup);
+        return NULL;
+    }
+    struct mailraft_node *node = memory_new(sizeof *node);
+    node->options = *options;
+    node->setup = setup;
+    node->log = log;
+    node->pile = setup->node.watcher = pile_new();
+    node->board.period_us = setup->node.heartbeat_us / 2;
+    setup->node.board = &node->board;
+    node->node = node_new(&setup->node, log);
+    mutex_init(&node->mutex);
+    wake_init(&node->changed);
+    calls_init(node);
+    return node;
+}
+
+static void embedded_free(struct mailraft_node *node)
+{
+    slots_fini(&node->flights);
+    wake_fini(&node->changed);
+    mutex_fini(&node->mutex);
+    node_free(node->node);
+    memory_free(node->board.status);
+    pile_free(node->pile);
+    log_close(node->log);
+    setup_free(node->setup);
+    memory_free(node);
+}
+
+static bool start_threads(struct mailraft_node *node, struct mailraft_error *err)
+{
+    if (!thread_start(&node->watcher, "watcher", watch, node, err))
+        return false;
+    if (thread_start(&node->server, "server", serve, node, err))
+        return true;
+    pile_close(node->pile);
+    thread_join(&node->watcher);
+    return false;
+}
+
+/* Returns false if the node has failed before its first status. */
+static bool await_start(struct mailraft_node *node)
+{
+    mutex_lock(&node->mutex);
+    while (node->status.view == 0 && !node->has_ended)
+        wake_wait_until(&node->changed, &node->mutex, CLOCK_NEVER);
+    bool has_started = !node->has_ended;
+    mutex_unlock(&node->mutex);
+    return has_started;
+}
+
+struct mailraft_node *mailraft_node_open(const struct mailraft_options *options, struct mailraft_error *err)
+{
+    struct mailraft_options copy = {0};
+    struct mailraft_node *node = copy_options(options, &copy, err) ? embedded_new(&copy, err) : NULL;
+    if (node == NULL)
+        return NULL;
+    if (!start_threads(node, err)) {
+        embedded_free(node);
+        return NULL;
+    }
+    if (await_start(node)) {
+        node->has_herald = copy.on_change != NULL && thread_start(&node->herald, "herald", announce, node, err);
+        if (node->has_herald || copy.on_change == NULL)
+            return node;
+    }
+    mailraft_node_close(node, err);
+    return NULL;
+}
+
+void mailraft_node_stop(struct mailraft_node *node)
+{
+    mutex_lock(&node->mutex);
+    bool is_first = !node->is_stopping; /* a second node_stop() would cut the hand-over short */
+    node->is_stopping = true;
+    node->call_count += is_first; /* another thread may close the node as soon as it sees it stop */
+    mutex_unlock(&node->mutex);
+    if (!is_first)
+        return;
+    node_stop(node->node);
+    mutex_lock(&node->mutex);
+    node->call_count--;
+    wake_all(&node->changed);
+    mutex_unlock(&node->mutex);
+}
+
+bool mailraft_node_close(struct mailraft_node *node, struct mailraft_error *err)
+{
+    if (node == NULL)
+        return true;
+    mailraft_node_stop(node);
+    thread_join(&node->server);
+    thread_join(&node->watcher);
+    if (node->has_herald)
+        thread_join(&node->herald);
+    mutex_lock(&node->mutex);
+    while (node->call_count > 0)
+        wake_wait_until(&node->changed, &node->mutex, CLOCK_NEVER);
+    mutex_unlock(&node->mutex);
+    bool good = node->failure.class == NULL;
+    if (!good)
+        *err = node->failure;
+    embedded_free(node);
+    return good;
+}

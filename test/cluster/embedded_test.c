@@ -1,0 +1,396 @@
+/* Tests include/mailraft/node.h, with all nodes of a cluster in the test's own process. */
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/thread.h"
+#include "cluster/cluster.h"
+#include "mailraft/node.h"
+
+#define WAIT_MS PROCESS_WAIT_MS
+#define NODES   4
+#define ADDS    50 /* by each thread */
+
+#define AWAIT(Condition)                                                                                               \
+    for (int64_t until_ms = process_now_ms() + WAIT_MS; !(Condition); usleep(1000))                                    \
+    cr_assert_lt(process_now_ms(), until_ms, "waited in vain for %s", #Condition)
+
+static struct host {
+    struct mailraft_node *node;
+    struct mailraft_machine machine;
+    uint64_t sum;
+    atomic_int role; /* as on_change was told */
+} hosts[NODES + 1];  /* by id */
+
+static struct cluster *cluster;
+static struct mailraft_error err;
+static atomic_bool holds_prepare, holds_apply, is_held;
+static atomic_int answered;
+
+/* ---- A counter. Any request but "no" adds 1 ---- */
+
+static void wait_while(const atomic_bool *holds)
+{
+    while (*holds) {
+        is_held = true;
+        usleep(1000);
+    }
+}
+
+static bool prepare(void *context, const struct mailraft_proposal *proposal, struct mailraft_buffer *command)
+{
+    (void)context;
+    wait_while(&holds_prepare);
+    mailraft_buffer_put(command, proposal->request, proposal->size);
+    return proposal->size != 2;
+}
+
+static bool apply(void *context, const struct mailraft_entry *const *entries, size_t count,
+                  struct mailraft_standing *standing, struct mailraft_error *failure)
+{
+    struct host *host = context;
+    for (size_t i = 0; i < count; i++) {
+        if (entries[i]->command == NULL)
+            continue;
+        if (entries[i]->size == strlen("unknown")) {
+            strcpy(failure->message, "no such command");
+            return false;
+        }
+        wait_while(&holds_apply);
+        host->sum++;
+        if (entries[i]->reply != NULL)
+            mailraft_buffer_put(entries[i]->reply, &host->sum, sizeof host->sum);
+    }
+    *standing = (struct mailraft_standing){.deadline_us = MAILRAFT_NO_DEADLINE, .digest = host->sum};
+    return true;
+}
+
+static void read_sum(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)
+{
+    (void)query, (void)size, (void)time_us;
+    mailraft_buffer_put(reply, &((struct host *)context)->sum, sizeof(uint64_t));
+}
+
+/* ---- Nodes ---- */
+
+static void on_change(void *context, struct mailraft_node *node, const struct mailraft_state *state)
+{
+    mailraft_node_state(node); /* would never return if the library held its lock */
+    ((struct host *)context)->role = (int)state->role;
+}
+
+static struct mailraft_node *try_open(int id, bool has_machine)
+{
+    char name[32], path[CLUSTER_PATH_MAX];
+    snprintf(name, sizeof name, "node%d.json", id);
+    cluster_path(cluster, name, path);
+    struct host *host = &hosts[id];
+    host->sum = 0;
+    host->machine = (struct mailraft_machine){
+        .size = sizeof host->machine, .context = host, .prepare = prepare, .apply = apply, .read = read_sum};
+    const struct mailraft_options options = {.size = sizeof options,
+                                             .config_path = path,
+                                             .machine = has_machine ? &host->machine : NULL,
+                                             .on_change = on_change,
+                                             .context = host};
+    return host->node = mailraft_node_open(&options, &err);
+}
+
+static void open_node(int id)
+{
+    cr_assert_not_null(try_open(id, true), "%s", err.message);
+}
+
+static void close_node(int id)
+{
+    cr_assert(mailraft_node_close(hosts[id].node, &err), "%s", err.message);
+    cr_assert(hosts[id].node == NULL || hosts[id].role == MAILRAFT_ROLE_STOPPED);
+    hosts[id].node = NULL;
+}
+
+static void finish(void)
+{
+    for (int id = 1; id <= NODES; id++)
+        close_node(id);
+    cluster_free(cluster);
+}
+
+static uint64_t sum_at(int id)
+{
+    struct mailraft_buffer answer = {0};
+    uint64_t sum = 0;
+    cr_assert_eq(mailraft_node_read(hosts[id].node, NULL, 0, WAIT_MS, &answer, &err), MAILRAFT_OUTCOME_DONE, "%s",
+                 err.message);
+    cr_assert_eq(answer.size, sizeof sum);
+    memcpy(&sum, answer.bytes, sizeof sum);
+    mailraft_buffer_free(&answer);
+    return sum;
+}
+
+static int find_leader(void)
+{
+    for (int id = 1; id <= NODES; id++)
+        if (hosts[id].role == MAILRAFT_ROLE_LEADER)
+            return id;
+    return 0;
+}
+
+static int await_leader(void)
+{
+    int id;
+    AWAIT((id = find_leader()) != 0);
+    return id;
+}
+
+/* Opens the nodes 1 to `count`, and returns the leader. */
+static int open_all(int count)
+{
+    for (int id = 1; id <= count; id++)
+        open_node(id);
+    for (int id = 1; id <= count; id++)
+        cr_assert_eq(sum_at(id), 0);
+    return await_leader();
+}
+
+static void assert_done(enum mailraft_outcome outcome)
+{
+    cr_assert_eq(outcome, MAILRAFT_OUTCOME_DONE, "%s", err.message);
+}
+
+static void assert_error(const struct mailraft_error_class *class, const char *text)
+{
+    cr_assert(mailraft_error_is(&err, class) && strstr(err.message, text) != NULL, "%s: %s", err.class->name,
+              err.message);
+}
+
+/* ---- Threads that propose ---- */
+
+struct caller {
+    struct thread thread;
+    struct mailraft_node *node;
+    int times;
+    enum mailraft_outcome outcome; /* the first that is not DONE */
+    struct mailraft_error err;
+};
+
+static void call(void *context)
+{
+    struct caller *caller = context;
+    for (int i = 0; i < caller->times && caller->outcome == MAILRAFT_OUTCOME_DONE; i++, answered++)
+        caller->outcome = mailraft_node_propose(caller->node, "add", 3, -1, NULL, &caller->err);
+}
+
+static void start_caller(struct caller *caller, int id, int times)
+{
+    *caller = (struct caller){.node = hosts[id].node, .times = times};
+    cr_assert(thread_start(&caller->thread, "caller", call, caller, &err));
+}
+
+/* ---- Tests ---- */
+
+Test(embedded, threads_at_all_nodes_get_exactly_once_answers_while_the_leader_changes)
+{
+    cluster = cluster_new(3, NULL);
+    cluster->secret = "a secret of sixteen bytes";
+    cluster_write_configs(cluster, STEADY "," WITH_TLS(""));
+    cluster_make_certificates(cluster, NULL);
+    int leader = open_all(3);
+    uint64_t term = mailraft_node_state(hosts[leader].node).term;
+    struct caller callers[6];
+    for (int i = 0; i < 6; i++)
+        start_caller(&callers[i], (leader + i % 2) % 3 + 1, ADDS);
+    AWAIT(answered >= 10);
+    close_node(leader);
+    for (int i = 0; i < 6; i++) {
+        thread_join(&callers[i].thread);
+        cr_assert_eq(callers[i].outcome, MAILRAFT_OUTCOME_DONE, "%s", callers[i].err.message);
+    }
+    cr_assert_gt(mailraft_node_state(hosts[await_leader()].node).term, term);
+    open_node(leader);
+    cr_assert_eq(sum_at(leader), 6 * ADDS);
+    finish();
+}
+
+Test(embedded, members_are_added_promoted_made_leader_and_removed)
+{
+    cluster = cluster_new(3, NULL);
+    cluster->listed = 2;
+    cluster_write_configs(cluster, STEADY);
+    cluster->listed = 3;
+    cluster_write_config_of(cluster, 3, STEADY);
+    int leader = open_all(2), follower = 3 - leader;
+    struct mailraft_node *node = hosts[follower].node;
+    struct mailraft_member members[MAILRAFT_MEMBERS_MAX];
+    open_node(3);
+    AWAIT(hosts[3].role == MAILRAFT_ROLE_OUTSIDER);
+    assert_done(mailraft_node_add_learner(node, 3, WAIT_MS, &err));
+    AWAIT(hosts[3].role == MAILRAFT_ROLE_LEARNER);
+    cr_assert_eq(mailraft_node_members(hosts[3].node, members), 3);
+    cr_assert(members[0].is_voter && members[2].id == 3 && !members[2].is_voter);
+    assert_done(mailraft_node_propose(hosts[3].node, "add", 3, WAIT_MS, NULL, &err));
+
+    cr_assert_eq(mailraft_node_transfer(node, 3, WAIT_MS, &err), MAILRAFT_OUTCOME_REFUSED);
+    assert_error(&MAILRAFT_REQUEST_ERROR, "node 3 is not a voter");
+    cr_assert_eq(mailraft_node_cancel_change(node, WAIT_MS, &err), MAILRAFT_OUTCOME_REFUSED);
+    assert_error(&MAILRAFT_REQUEST_ERROR, "no change is under way");
+    cr_assert_eq(mailraft_node_remove(node, 0, WAIT_MS, &err), MAILRAFT_OUTCOME_REFUSED);
+    assert_error(&MAILRAFT_REQUEST_ERROR, "a number from 1");
+
+    assert_done(mailraft_node_add_voter(node, 3, WAIT_MS, &err));
+    assert_done(mailraft_node_transfer(node, 3, WAIT_MS, &err));
+    AWAIT(hosts[3].role == MAILRAFT_ROLE_LEADER && mailraft_node_state(node).leader_id == 3);
+    assert_done(mailraft_node_remove(node, follower, WAIT_MS, &err));
+    AWAIT(hosts[follower].role == MAILRAFT_ROLE_OUTSIDER);
+    cr_assert_eq(mailraft_node_propose(node, "add", 3, 10, NULL, &err), MAILRAFT_OUTCOME_NOT_EXECUTED);
+    assert_error(&MAILRAFT_TIMEOUT_ERROR, "not a member");
+    cr_assert_eq(sum_at(3), 1);
+    finish();
+}
+
+Test(embedded, a_leader_without_a_majority_is_told_and_its_proposals_are_not_executed)
+{
+    cluster = cluster_new(2, STEADY);
+    int leader = open_all(2);
+    close_node(3 - leader);
+    AWAIT(hosts[leader].role == MAILRAFT_ROLE_FOLLOWER);
+    cr_assert_eq(mailraft_node_state(hosts[leader].node).leader_id, 0);
+    AWAIT(mailraft_node_read(hosts[leader].node, NULL, 0, 10, NULL, &err) == MAILRAFT_OUTCOME_NOT_EXECUTED &&
+          strstr(err.message, "No leader answers") != NULL);
+    cr_assert_eq(mailraft_node_propose(hosts[leader].node, "add", 3, 10, NULL, &err), MAILRAFT_OUTCOME_NOT_EXECUTED);
+    open_node(3 - leader);
+    cr_assert_eq(sum_at(leader), 0);
+    finish();
+}
+
+Test(embedded, a_leader_that_hangs_in_prepare_is_told_and_a_late_proposal_is_uncertain)
+{
+    cluster = cluster_new(1, "\"disk_stall_ms\":60000");
+    open_all(1);
+    holds_prepare = true;
+    AWAIT(mailraft_node_propose(hosts[1].node, "add", 3, 10, NULL, &err) == MAILRAFT_OUTCOME_UNCERTAIN);
+    assert_error(&MAILRAFT_TIMEOUT_ERROR, "may or may not be executed");
+    AWAIT(hosts[1].role == MAILRAFT_ROLE_FOLLOWER && is_held);
+    holds_prepare = false;
+    AWAIT(hosts[1].role == MAILRAFT_ROLE_LEADER && sum_at(1) == 1);
+    finish();
+}
+
+static void release_apply(void *context)
+{
+    (void)context;
+    usleep(500000); /* longer than mailraftd would wait for its machine */
+    holds_apply = false;
+}
+
+Test(embedded, closing_waits_for_the_machine_and_for_a_call)
+{
+    cluster = cluster_new(1, NULL);
+    open_all(1);
+    struct caller caller;
+    struct thread releaser;
+    holds_apply = true;
+    start_caller(&caller, 1, 1);
+    AWAIT(is_held);
+    cr_assert(thread_start(&releaser, "releaser", release_apply, NULL, &err));
+    close_node(1);
+    cr_assert_eq(hosts[1].sum, 1);
+    thread_join(&caller.thread);
+    thread_join(&releaser);
+    cr_assert(caller.outcome == MAILRAFT_OUTCOME_DONE || caller.outcome == MAILRAFT_OUTCOME_UNCERTAIN);
+    finish();
+}
+
+Test(embedded, stopping_ends_calls_that_wait_for_a_leader)
+{
+    cluster = cluster_new(2, NULL);
+    open_node(1);
+    struct caller caller;
+    start_caller(&caller, 1, 1);
+    cr_assert_eq(mailraft_node_transfer(hosts[1].node, 0, 50, &err), MAILRAFT_OUTCOME_NOT_EXECUTED);
+    mailraft_node_stop(hosts[1].node);
+    thread_join(&caller.thread);
+    cr_assert_eq(caller.outcome, MAILRAFT_OUTCOME_NOT_EXECUTED);
+    cr_assert(mailraft_error_is(&caller.err, &MAILRAFT_STOPPED_ERROR));
+    finish();
+}
+
+Test(embedded, refusals_and_the_failure_of_a_node_are_returned)
+{
+    static char large[40000];
+    cluster = cluster_new(1, "\"max_entry_bytes\":32768");
+    open_all(1);
+    struct mailraft_node *node = hosts[1].node;
+    struct mailraft_buffer answer = {0};
+    cr_assert_eq(mailraft_node_propose(node, "no", 2, WAIT_MS, &answer, &err), MAILRAFT_OUTCOME_REFUSED);
+    cr_assert(answer.size == 2 && memcmp(answer.bytes, "no", 2) == 0);
+    cr_assert_eq(mailraft_node_propose(node, large, sizeof large, WAIT_MS, &answer, &err), MAILRAFT_OUTCOME_REFUSED);
+    assert_error(&MAILRAFT_REQUEST_ERROR, "too large");
+    cr_assert_eq(answer.size, 0);
+    cr_assert_eq(mailraft_node_propose(node, "unknown", 7, WAIT_MS, NULL, &err), MAILRAFT_OUTCOME_UNCERTAIN);
+    AWAIT(hosts[1].role == MAILRAFT_ROLE_STOPPED);
+    cr_assert_eq(mailraft_node_read(node, NULL, 0, WAIT_MS, NULL, &err), MAILRAFT_OUTCOME_NOT_EXECUTED);
+    assert_error(&MAILRAFT_STOPPED_ERROR, "no such command");
+    cr_assert(!mailraft_node_close(node, &err));
+    assert_error(&MAILRAFT_ERROR, "no such command");
+    cluster_free(cluster);
+}
+
+Test(embedded, a_node_without_a_machine_leads_and_leaves_signals_alone)
+{
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGCONT);
+    pthread_sigmask(SIG_BLOCK, &signals, NULL);
+    kill(getpid(), SIGCONT);
+    sigpending(&signals);
+    int was_pending = sigismember(&signals, SIGCONT); /* not if a thread of the test's runner has taken it */
+    cluster = cluster_new(1, NULL);
+    cr_assert_not_null(try_open(1, false), "%s", err.message);
+    await_leader();
+    assert_done(mailraft_node_read(hosts[1].node, NULL, 0, WAIT_MS, NULL, &err));
+    cr_assert_eq(mailraft_node_propose(hosts[1].node, "add", 3, WAIT_MS, NULL, &err), MAILRAFT_OUTCOME_REFUSED);
+    assert_error(&MAILRAFT_REQUEST_ERROR, "no state machine");
+    sigpending(&signals);
+    cr_assert_eq(sigismember(&signals, SIGCONT), was_pending);
+    finish();
+}
+
+static void assert_refused(struct mailraft_options options, const char *text)
+{
+    cr_assert_null(mailraft_node_open(&options, &err));
+    assert_error(&MAILRAFT_CONFIG_ERROR, text);
+}
+
+#define OPTIONS(...) ((struct mailraft_options){.size = sizeof(struct mailraft_options), __VA_ARGS__})
+/* The folder cannot be made, so not even a config that is wrongly accepted gets as far as a socket. */
+#define TEXT(Host, More)                                                                                               \
+    "{\"data_dir\":\"/dev/null/data\",\"cluster\":{\"name\":\"c\",\"members\":[{\"id\":1,\"peer\":\"" Host             \
+    ":1\"}]}" More "}"
+
+Test(embedded, opening_returns_what_is_wrong)
+{
+    const char *good = TEXT("127.0.0.1", "");
+    const struct mailraft_machine empty = {.size = sizeof empty};
+    assert_refused((struct mailraft_options){.config_text = good}, "options.size");
+    assert_refused(OPTIONS(.id = 1), "exactly one of");
+    assert_refused(OPTIONS(.config_text = good, .machine = &empty), "needs prepare");
+    assert_refused(OPTIONS(.config_text = good, .log_fd = -1), "log_fd");
+    assert_refused(OPTIONS(.config_text = "[]"), "config_text: the file must be one object");
+    assert_refused(OPTIONS(.config_text = good, .id = 2), "id: 2 (from options.id) is no member");
+    assert_refused(OPTIONS(.config_text = TEXT("127.0.0.1", ",\"max_clients\":1")), "max_clients: 1 is not known");
+    assert_refused(OPTIONS(.config_text = TEXT("node.invalid", ""), .id = 1), "cluster.secret: is missing");
+    assert_refused(OPTIONS(.config_text = TEXT("127.0.0.1", ",\"feature_level_max\":2"), .id = 1), "level 1");
+    cr_assert_null(mailraft_node_open(&OPTIONS(.config_text = good, .id = 1), &err));
+    assert_error(&MAILRAFT_ERROR, "/dev/null");
+
+    cluster = cluster_new(1, NULL);
+    open_node(1);
+    assert_refused(OPTIONS(.config_text = TEXT("127.0.0.1", ",\"busy_poll_us\":0"), .id = 1), "all need the same");
+    char path[CLUSTER_PATH_MAX];
+    cluster_path(cluster, "node1.json", path);
+    cr_assert_null(mailraft_node_open(&OPTIONS(.config_path = path), &err));
+    assert_error(&MAILRAFT_LOCKED_ERROR, "data1");
+    finish();
+}
