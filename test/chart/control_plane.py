@@ -97,9 +97,16 @@ def start():
              --service-account-key-file accounts.key --service-account-signing-key-file accounts.key
              --enable-priority-and-fairness=false --disable-admission-plugins TaintNodesByCondition''')
     wait_for('the API server', lambda: answers('/readyz') and answers('/api/v1/namespaces/default'))
-    options = '--kubeconfig kubeconfig --leader-elect=false --secure-port 0'
-    spawn(f'kube-controller-manager {options} --controllers {CONTROLLERS}')
-    spawn(f'kube-scheduler {options}')
+    spawn(f'''kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0
+              --controllers {CONTROLLERS}''')
+    # This scheduler prefers the fullest machine, so only the chart can spread the pods.
+    (TOP / 'scheduler').write_text(json.dumps({
+        'apiVersion': 'kubescheduler.config.k8s.io/v1', 'kind': 'KubeSchedulerConfiguration',
+        'clientConnection': {'kubeconfig': 'kubeconfig'}, 'leaderElection': {'leaderElect': False},
+        'profiles': [{
+            'plugins': {'score': {'disabled': [{'name': '*'}], 'enabled': [{'name': 'NodeResourcesFit'}]}},
+            'pluginConfig': [{'name': 'NodeResourcesFit', 'args': {'scoringStrategy': {'type': 'MostAllocated'}}}]}]}))
+    spawn('kube-scheduler --config scheduler --secure-port 0')
     api('PATCH', '/api/v1/namespaces/default',
         {'metadata': {'labels': {'pod-security.kubernetes.io/enforce': 'restricted'}}})
     wait_for('the controllers', lambda: answers('/api/v1/namespaces/default/serviceaccounts/default'))

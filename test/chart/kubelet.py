@@ -231,9 +231,8 @@ def start(program):
               cp /etc/ld.so.cache etc
               echo 'hosts: files' >etc/nsswitch.conf''')
     shutil.copy(program, IMAGE / 'opt/mailraftd')
-    # The first machine is so large that the scheduler would put all pods there, if nothing spread them.
-    for name, cores in ('large', 1000), ('second', 2), ('third', 2):
-        room = {'cpu': str(cores), 'memory': f'{2 * cores}Gi', 'pods': '100'}
+    room = {'cpu': '8', 'memory': '16Gi', 'pods': '100'}
+    for name in 'first', 'second', 'third':
         api('POST', '/api/v1/nodes', {'metadata': {'name': name, 'labels': {'kubernetes.io/hostname': name}},
                                       'status': {'capacity': room, 'allocatable': room}})
     in_background(serve)
