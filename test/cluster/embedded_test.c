@@ -280,7 +280,7 @@ Test(embedded, a_leader_that_hangs_in_prepare_is_told_and_a_late_proposal_is_unc
 static void release_apply(void *context)
 {
     (void)context;
-    usleep(500000); /* longer than mailraftd would wait for its machine */
+    usleep(1200000); /* mailraftd would leave its machine behind after 650 ms */
     holds_apply = false;
 }
 
