@@ -214,8 +214,15 @@ function showHealth(cluster) {
     const served = cluster.members.find(member => member.id !== cluster.id && figuresOf(member)?.leader_id);
     const outlook = served ? `Node ${served.id} still hears node ${served.figures?.leader_id} as its leader. ` :
         voters.length > 0 ? `${count}, and an election needs ${majority}. ` : '';
-    if (leader === undefined)
+    const heard = cluster.members.find(member => member.id === cluster.id && member.answers)?.figures?.leader_id;
+    if (leader === undefined && heard !== undefined && heard !== cluster.id)
+        showSummary('warn', `Node ${cluster.id} follows node ${heard}, but has no report from it`,
+                    [[troubles.join(' ')]]);
+    else if (leader === undefined)
         showSummary('bad', `Node ${cluster.id} reaches no leader`, [[outlook, troubles.join(' ')]]);
+    else if (up < majority)
+        showSummary('bad', `Node ${leader.id} has lost its majority`,
+                    [[`${count}, and a write needs ${majority}. `, troubles.join(' ')]]);
     else if (troubles.length === 0)
         showSummary('good', 'All is well', [[`${leads}, and every member answers.`]]);
     else
@@ -409,11 +416,11 @@ function showWhy(cluster) {
 
 /** @type {(cluster: Cluster) => void} */
 function show(cluster) {
-    document.body.classList.remove('lost');
     byId('cluster').textContent = cluster.cluster;
-    byId('link').textContent = `Live, from node ${cluster.id}`;
     if (cluster.gathering && !cluster.members.every(member => member.answers))
         return showSummary('', 'Asking the members', [['This takes two seconds if one of them does not answer.']]);
+    document.body.classList.remove('lost');
+    byId('link').textContent = `Live, from node ${cluster.id}`;
     newest = cluster;
     byId('main').hidden = false;
     cluster.members.forEach(remember);
@@ -446,6 +453,11 @@ async function poll() {
         show(cluster);
         if (cluster === newest && term === chosenTerm)
             showWhy(cluster);
+    } catch (error) {
+        document.body.classList.add('lost');
+        byId('link').textContent = 'Not live';
+        showSummary('bad', 'This page cannot read the answers of its node', [['After an upgrade, load it again.']]);
+        throw error;
     } finally {
         clearTimeout(timer);
         setTimeout(poll, term === chosenTerm ? POLL_MS : 0);

@@ -185,9 +185,11 @@ def watch_a_failover(browser, cluster, home, old):
     trouble = rf"Node {old} does not answerNode ([^{old}]) leads term (\d+)\. 2 of 3"
     new, term = browser.expect("#summary", trouble).groups()
     browser.expect(f"#members tr:nth-child({old}) td", r"\|no answer\|down\|")
-    cause = cluster.client(home).execute_command("RAFT", "WHY")[0]
-    assert cause.startswith(f"Node {old} was replaced by node {new} in term {term} because"), cause
-    browser.expect(".cause", f"^{re.escape(cause)}$")
+
+    def causes():
+        shown = browser.expect(".cause", f"^Node {old} was replaced by node {new} in term {term} because.*")[0]
+        return {shown, cluster.client(home).execute_command("RAFT", "WHY")[0]}
+    wait_for(lambda: len(causes()) == 1, lambda: f"one cause, not {causes()}")  # a late diary may change either
     browser.expect(".steps .vote", f"Node {new} asks for votes for term {term}")
     browser.expect(".steps .vote", f"grants node {new} its vote for term {term}")
     for id, role in (old, "leader"), (new, "follower"), (new, "candidate"), (new, "leader"):
@@ -236,7 +238,7 @@ def lose_the_node(browser, cluster, home):
 
 
 def show_markup_as_text(browser):
-    """The config refuses such names, so the test puts them into the node's answers."""
+    """Few of these texts can come from a config, so the test puts the markup into the node's answers."""
     browser.value("""(markup => {
         const hostile = {...newest, cluster: markup, failures: {a: markup},
                          why: `${markup}\\n2026-01-01T00:00:00.000Z +0.0 ms  node 1 ${markup}\\n${markup}`,
@@ -246,6 +248,20 @@ def show_markup_as_text(browser):
     for selector in "h1", "#summary", "#members", ".cause", ".steps", "#why .soft":
         browser.expect(selector, re.escape(MARKUP))
     assert browser.value("document.querySelectorAll('img, #injected').length") == 0
+
+
+def admit_trouble(browser, cluster, home):
+    """Changes the answers again, because these states are short or rare in a real cluster."""
+    views = [{"id": id, "state": "ok" if id == home else "down"} for id in cluster.members]
+    leading = json.dumps({"role": "LEADER", "leads": True, "views": views})
+    for figures, tone, summary in [
+            ("{...member.figures, leader_id: 9}", "warn", f"^Node {home} follows node 9, but has no report"),
+            (f"{{...member.figures, ...{leading}}}", "bad", f"^Node {home} has lost its majority1 of 3"),
+            ("{}", "bad", "^This page cannot read")]:
+        browser.value(f"""(members => window.fetch = async () => new Response(JSON.stringify({{...newest, members}})))(
+            newest.members.map(member => member.id === {home} ? {{...member, figures: {figures}}} : member))""")
+        browser.expect(f"#summary.{tone}", summary)
+    browser.expect(".lost #link", "Not live")
 
 
 def check_conduct(browser, address):
@@ -270,6 +286,7 @@ def main():
         lose_the_node(browser, cluster, home)
         show_markup_as_text(browser)
         check_conduct(browser, cluster.members[home]["admin"])
+        admit_trouble(browser, cluster, home)
     if PICTURES:
         from PIL import Image
         whole = Image.open(f"{PICTURES}/light.png").convert("RGB")
