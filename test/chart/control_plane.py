@@ -27,18 +27,16 @@ class Refused(Exception):
 
 
 def api(method, path, body=None):
-    if not hasattr(connections, 'own'):
+    if time.monotonic() > getattr(connections, 'good_until', 0):
         connections.own = http.client.HTTPSConnection('127.0.0.1', 6443, timeout=WAIT_S,
                                                       context=ssl.create_default_context(cafile=AUTHORITY))
     kind = 'application/merge-patch+json' if method == 'PATCH' else 'application/json'
-    try:
-        connections.own.request(method, path, body and json.dumps(body),
-                                {'Authorization': f'Bearer {TOKEN}', 'Content-Type': kind})
-        answer = connections.own.getresponse()
-        text = answer.read()
-    except OSError:
-        del connections.own
-        raise
+    connections.good_until = 0  # if the request fails
+    connections.own.request(method, path, body and json.dumps(body),
+                            {'Authorization': f'Bearer {TOKEN}', 'Content-Type': kind})
+    answer = connections.own.getresponse()
+    text = answer.read()
+    connections.good_until = time.monotonic() + 30  # the API server closes a connection that is idle for 90 seconds
     if answer.status >= 300:
         raise Refused(answer.status, text.decode())
     return json.loads(text) if text.startswith(b'{') else text
