@@ -6,7 +6,7 @@
  *            A node has threads of its own, with stacks of 256 KiB, which call the machine and on_change. No C++
  *            exception may leave these calls. A process may have several nodes. A child of fork() must use none of
  *            its parent's.
- * Ownership: a function borrows its arguments until it returns. Only the options' machine, log_fd and context are kept.
+ * Ownership: a function borrows its arguments until it returns. Only the options' machine and context are kept.
  * Order:     proposals and reads are linearizable: each one that is DONE has taken effect at one moment during its
  *            call, at whichever node it was made. So those of one thread take effect in order. An UNCERTAIN proposal
  *            may take effect after its call has returned, and after later ones.
@@ -77,7 +77,7 @@ struct mailraft_options { /* set all to zero first */
     uint32_t feature_level; /* the highest that the machine knows (machine.h); 0 means 1 */
 
     bool rejoin_empty; /* the cluster may take this member back, although its data folder was lost. For one start */
-    int log_fd;        /* where the state log goes, such as STDERR_FILENO; stays yours. 0: nowhere */
+    int log_fd;        /* where the state log goes, such as STDERR_FILENO; is duplicated. 0: nowhere */
 
     /* Is told the first state and every change, one call at a time, on a thread that does nothing else. The first call
      * may come before mailraft_node_open() returns. States that come and go during a call are left out, so compare the

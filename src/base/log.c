@@ -18,6 +18,7 @@
 
 struct log {
     int fd;
+    bool owns_fd;
     int32_t node_id;
     struct thread writer; /* writes the ring to fd */
 
@@ -173,6 +174,8 @@ static void write_some(struct log *log)
 
 static void free_log(struct log *log)
 {
+    if (log->owns_fd)
+        close(log->fd);
     wake_fini(&log->wake);
     mutex_fini(&log->mutex);
     memory_free(log->ring);
@@ -215,6 +218,11 @@ struct log *log_open(int fd, int32_t node_id, enum log_level level, struct mailr
         return log;
     free_log(log);
     return NULL;
+}
+
+void log_adopt_fd(struct log *log)
+{
+    log->owns_fd = true;
 }
 
 void log_close(struct log *log)

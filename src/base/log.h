@@ -25,6 +25,9 @@ struct log;
  * thread cannot be started. */
 struct log *log_open(int fd, int32_t node_id, enum log_level level, struct mailraft_error *err);
 
+/* Makes the descriptor the log's own. It is closed after the last write, which may be later than log_close(). */
+void log_adopt_fd(struct log *log);
+
 /* Writes what is left in the ring and frees the log. Gives up after 200 ms if nobody reads the lines, or if they cannot
  * be written. */
 void log_close(struct log *log);

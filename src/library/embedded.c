@@ -1,7 +1,9 @@
 #include "library/embedded.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -156,13 +158,31 @@ static bool copy_options(const struct mailraft_options *given, struct mailraft_o
            error_raise(err, &CONFIG_ERROR, "options.log_fd: %d is not open", options->log_fd);
 }
 
+/* The log gets a copy of the user's descriptor. A writer that hangs outlives the node, and by then the user's number
+ * may belong to another file. */
+static struct log *open_log(int given_fd, const struct setup *setup, struct mailraft_error *err)
+{
+    if (given_fd == 0) /* a log falls silent when it finds that its descriptor is not open */
+        return log_open(-1, setup->node.id, setup->log_level, err);
+    int fd = fcntl(given_fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+    if (fd < 0) {
+        error_raise_os(err, &SERVER_ERROR, "Couldn't copy options.log_fd");
+        return NULL;
+    }
+    struct log *log = log_open(fd, setup->node.id, setup->log_level, err);
+    if (log != NULL)
+        log_adopt_fd(log);
+    else
+        close(fd);
+    return log;
+}
+
 static struct mailraft_node *embedded_new(const struct mailraft_options *options, struct mailraft_error *err)
 {
     struct setup *setup = setup_new(options, err);
     if (setup == NULL)
         return NULL;
-    /* A log falls silent when it finds that its descriptor is not open. */
-    struct log *log = log_open(options->log_fd != 0 ? options->log_fd : -1, setup->node.id, setup->log_level, err);
+    struct log *log = open_log(options->log_fd, setup, err);
     if (log == NULL) {
         setup_free(setup);
         return NULL;

@@ -1,4 +1,5 @@
 /* Tests include/mailraft/node.h, with all nodes of a cluster in the test's own process. */
+#include <fcntl.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -355,6 +356,28 @@ Test(embedded, a_node_without_a_machine_leads_and_leaves_signals_alone)
     sigpending(&signals);
     cr_assert_eq(sigismember(&signals, SIGCONT), was_pending);
     finish();
+}
+
+Test(embedded, a_log_that_hangs_never_writes_to_the_next_file_with_its_number, .timeout = 120)
+{
+    char path[CLUSTER_PATH_MAX], bytes[4096] = "";
+    int lines[2], other[2];
+    cr_assert(pipe2(lines, O_NONBLOCK) == 0 && pipe2(other, O_NONBLOCK) == 0);
+    ssize_t unread = 0, size;
+    while ((size = write(lines[1], bytes, sizeof bytes)) > 0)
+        unread += size;
+    cluster = cluster_new(1, NULL);
+    cluster_path(cluster, "node1.json", path);
+    const struct mailraft_options options = {.size = sizeof options, .config_path = path, .log_fd = lines[1]};
+    struct mailraft_node *node = mailraft_node_open(&options, &err);
+    cr_assert(node != NULL && mailraft_node_close(node, &err), "%s", err.message);
+    cr_assert_eq(dup2(other[1], lines[1]), lines[1]);
+    fcntl(lines[0], F_SETFL, 0);
+    while ((size = read(lines[0], bytes, sizeof bytes)) > 0) /* until the log has closed its copy */
+        unread -= size;
+    cr_assert_lt(unread, 0, "the lines have not reached their pipe");
+    cr_assert_eq(read(other[0], bytes, sizeof bytes), -1);
+    cluster_free(cluster);
 }
 
 static void assert_refused(struct mailraft_options options, const char *text)
