@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <link.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
@@ -48,13 +49,31 @@ static void signals_to_block(sigset_t *set)
         sigdelset(set, CRASHES[i]);
 }
 
+/* Adds the size of a loaded object's thread-local variables to a sum. */
+static int add_thread_locals(struct dl_phdr_info *object, size_t size, void *sum)
+{
+    (void)size;
+    for (int i = 0; i < object->dlpi_phnum; i++)
+        if (object->dlpi_phdr[i].p_type == PT_TLS)
+            *(size_t *)sum += object->dlpi_phdr[i].p_memsz + object->dlpi_phdr[i].p_align;
+    return 0;
+}
+
+/* glibc takes the room for thread-local variables out of the stack, and a user's program may have large ones. */
+static size_t stack_bytes(void)
+{
+    size_t bytes = (size_t)STACK_BYTES;
+    dl_iterate_phdr(add_thread_locals, &bytes);
+    return bytes;
+}
+
 /* Returns 0, or the errno of what failed. */
 static int create_thread(struct thread *thread, struct thread_call *call)
 {
     pthread_attr_t attributes;
     pthread_attr_init(&attributes);
     if (STACK_BYTES > 0)
-        pthread_attr_setstacksize(&attributes, STACK_BYTES);
+        pthread_attr_setstacksize(&attributes, stack_bytes());
     /* A new thread inherits the blocked signals. So they are blocked here, and not by the new thread, which could get a
      * signal before. */
     sigset_t blocked, before;

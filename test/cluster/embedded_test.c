@@ -380,6 +380,17 @@ Test(embedded, a_log_that_hangs_never_writes_to_the_next_file_with_its_number, .
     cluster_free(cluster);
 }
 
+Test(embedded, thread_local_variables_of_the_program_take_nothing_from_the_stacks)
+{
+    static _Thread_local volatile uint8_t large[300 * 1024];
+    large[sizeof large - 1] = 1;
+    cluster = cluster_new(1, NULL);
+    open_all(1);
+    assert_done(mailraft_node_propose(hosts[1].node, "add", 3, WAIT_MS, NULL, &err));
+    cr_assert_eq(sum_at(1), (uint64_t)large[sizeof large - 1]);
+    finish();
+}
+
 static void assert_refused(struct mailraft_options options, const char *text)
 {
     cr_assert_null(mailraft_node_open(&options, &err));
