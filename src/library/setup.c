@@ -132,8 +132,17 @@ static bool check_machine(const struct mailraft_machine *machine, struct mailraf
         return false;
     if (machine->size < offsetof(struct mailraft_machine, prefetch))
         return error_raise(err, &CONFIG_ERROR, "options.machine: set its size to sizeof(struct mailraft_machine)");
-    return (machine->prepare != NULL && machine->apply != NULL && machine->read != NULL) ||
-           error_raise(err, &CONFIG_ERROR, "options.machine: needs prepare, apply and read");
+    if (machine->prepare == NULL || machine->apply == NULL || machine->read == NULL)
+        return error_raise(err, &CONFIG_ERROR, "options.machine: needs prepare, apply and read");
+    if (machine->snapshot_begin != NULL &&
+        (machine->snapshot_write == NULL || machine->snapshot_end == NULL || machine->restore == NULL))
+        return error_raise(err, &CONFIG_ERROR,
+                           "options.machine: snapshot_begin needs snapshot_write, snapshot_end and restore");
+    if (machine->needs_trial != NULL &&
+        (machine->trial_begin == NULL || machine->trial_run == NULL || machine->trial_end == NULL))
+        return error_raise(err, &CONFIG_ERROR,
+                           "options.machine: needs_trial needs trial_begin, trial_run and trial_end");
+    return true;
 }
 
 /* ---- The process ---- */

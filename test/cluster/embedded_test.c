@@ -403,6 +403,27 @@ static void assert_refused(struct mailraft_options options, const char *text)
     "{\"data_dir\":\"/dev/null/data\",\"cluster\":{\"name\":\"c\",\"members\":[{\"id\":1,\"peer\":\"" Host             \
     ":1\"}]}" More "}"
 
+static void *begin_nothing(void *context)
+{
+    return context;
+}
+
+static bool needs_no_trial(void *context, const void *command, size_t size)
+{
+    (void)context, (void)command, (void)size;
+    return false;
+}
+
+Test(embedded, a_machine_with_half_of_the_functions_for_snapshots_or_trials_is_refused)
+{
+    struct mailraft_machine machine = {.size = sizeof machine, .prepare = prepare, .apply = apply, .read = read_sum};
+    const struct mailraft_options options = OPTIONS(.config_text = TEXT("127.0.0.1", ""), .id = 1, .machine = &machine);
+    machine.needs_trial = needs_no_trial;
+    assert_refused(options, "needs_trial needs trial_begin");
+    machine.snapshot_begin = begin_nothing;
+    assert_refused(options, "snapshot_begin needs snapshot_write");
+}
+
 Test(embedded, opening_returns_what_is_wrong)
 {
     const char *good = TEXT("127.0.0.1", "");
