@@ -43,6 +43,12 @@ void calls_init(struct mailraft_node *node)
     node->patience_us = PATIENCE_MIN_US;
 }
 
+/* Returns whether an answer may come from a state that this node has found to be wrong (raft/digest.h). */
+static bool may_be_wrong(const struct mailraft_node *node, enum outcome outcome)
+{
+    return node->status.parted && (outcome == OUTCOME_APPLIED || outcome == OUTCOME_READ);
+}
+
 void calls_take_reply(struct mailraft_node *node, struct letter *reply)
 {
     const struct flight *flight = slots_find(&node->flights, reply->number);
@@ -54,9 +60,11 @@ void calls_take_reply(struct mailraft_node *node, struct letter *reply)
     if (call == NULL)
         return;
     call->has_reply = true;
-    call->outcome = reply->reply.outcome;
-    call->bytes = reply->reply.bytes;
-    reply->reply.bytes = (struct mailraft_buffer){0};
+    if (!may_be_wrong(node, reply->reply.outcome)) { /* otherwise the outcome stays OUTCOME_UNCERTAIN */
+        call->outcome = reply->reply.outcome;
+        call->bytes = reply->reply.bytes;
+        reply->reply.bytes = (struct mailraft_buffer){0};
+    }
     wake_one(&call->replied);
 }
 
@@ -107,6 +115,8 @@ static enum mailraft_outcome give_up(const struct call *call, bool is_uncertain,
         error_raise(err, &MAILRAFT_STOPPED_ERROR, "This node was stopped; %s", effect);
     else if (node->status.excluded)
         error_raise(err, &MAILRAFT_TIMEOUT_ERROR, "This node is not a member; %s", effect);
+    else if (node->status.parted)
+        error_raise(err, &MAILRAFT_TIMEOUT_ERROR, "This node's state differs from the others'; %s", effect);
     else if (!node->status.open)
         error_raise(err, &MAILRAFT_TIMEOUT_ERROR, "No leader answers this node; %s", effect);
     else

@@ -22,12 +22,15 @@ static struct host {
     struct mailraft_node *node;
     struct mailraft_machine machine;
     uint64_t sum;
-    atomic_int role; /* as on_change was told */
-} hosts[NODES + 1];  /* by id */
+    atomic_int role;        /* as on_change was told */
+    atomic_bool lags;       /* apply waits */
+    atomic_bool is_wrong;   /* apply adds 2 */
+    _Atomic int64_t second; /* of the last command */
+} hosts[NODES + 1];         /* by id */
 
 static struct cluster *cluster;
 static struct mailraft_error err;
-static atomic_bool holds_prepare, holds_apply, is_held;
+static atomic_bool holds_prepare, holds_apply, holds_read, is_held, is_reading;
 static atomic_int answered;
 
 /* ---- A counter. Any request but "no" adds 1 ---- */
@@ -60,7 +63,9 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
             return false;
         }
         wait_while(&holds_apply);
-        host->sum++;
+        wait_while(&host->lags);
+        host->sum += host->is_wrong ? 2 : 1;
+        host->second = entries[i]->time_us / 1000000;
         if (entries[i]->reply != NULL)
             mailraft_buffer_put(entries[i]->reply, &host->sum, sizeof host->sum);
     }
@@ -71,6 +76,8 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
 static void read_sum(void *context, const void *query, size_t size, int64_t time_us, struct mailraft_buffer *reply)
 {
     (void)query, (void)size, (void)time_us;
+    is_reading = holds_read;
+    wait_while(&holds_read);
     mailraft_buffer_put(reply, &((struct host *)context)->sum, sizeof(uint64_t));
 }
 
@@ -275,6 +282,40 @@ Test(embedded, a_leader_that_hangs_in_prepare_is_told_and_a_late_proposal_is_unc
     AWAIT(hosts[1].role == MAILRAFT_ROLE_FOLLOWER && is_held);
     holds_prepare = false;
     AWAIT(hosts[1].role == MAILRAFT_ROLE_LEADER && sum_at(1) == 1);
+    finish();
+}
+
+static void read_once(void *context)
+{
+    struct caller *caller = context;
+    caller->outcome = mailraft_node_read(caller->node, NULL, 0, -1, NULL, &caller->err);
+}
+
+/* The nodes compare their digests after the first entry of each second. The followers lag until the query has begun. */
+Test(embedded, a_leader_that_finds_its_state_wrong_gives_no_answer_from_it)
+{
+    cluster = cluster_new(3, STEADY ",\"machine_stall_ms\":60000");
+    int leader = open_all(3);
+    struct caller caller = {.node = hosts[leader].node};
+    for (int id = 1; id <= 3; id++) {
+        hosts[id].is_wrong = id == leader;
+        hosts[id].lags = id != leader;
+    }
+    assert_done(mailraft_node_propose(caller.node, "add", 3, WAIT_MS, NULL, &err));
+    for (int64_t first = hosts[leader].second; hosts[leader].second == first; usleep(20000))
+        assert_done(mailraft_node_propose(caller.node, "add", 3, WAIT_MS, NULL, &err));
+    cr_assert_gt(sum_at(leader), 0);
+    holds_read = true;
+    cr_assert(thread_start(&caller.thread, "caller", read_once, &caller, &err));
+    AWAIT(is_reading);
+    for (int id = 1; id <= 3; id++)
+        hosts[id].lags = false;
+    AWAIT(mailraft_node_read(caller.node, NULL, 0, 0, NULL, &err) == MAILRAFT_OUTCOME_NOT_EXECUTED &&
+          strstr(err.message, "state differs") != NULL);
+    holds_read = false;
+    mailraft_node_stop(caller.node);
+    thread_join(&caller.thread);
+    cr_assert_eq(caller.outcome, MAILRAFT_OUTCOME_NOT_EXECUTED);
     finish();
 }
 
