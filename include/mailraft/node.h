@@ -5,7 +5,7 @@
  *            mailraft_node_close() and on_change. The functions of the machine must call none of this header.
  *            A node has threads of its own, with stacks of 256 KiB, which call the machine and on_change. No C++
  *            exception may leave these calls. A process may have several nodes. A child of fork() must use none of
- *            its parent's.
+ *            its parent's. Cancel no thread during a call. Close all nodes before the process calls exit().
  * Ownership: a function borrows its arguments until it returns. Only the options' machine and context are kept.
  * Order:     proposals and reads are linearizable: each one that is DONE has taken effect at one moment during its
  *            call, at whichever node it was made. So those of one thread take effect in order. An UNCERTAIN proposal
@@ -52,9 +52,10 @@ enum mailraft_role {
  * you do as the leader, and let the receiver refuse a term below the highest that it has seen. */
 struct mailraft_state {
     enum mailraft_role role;
-    int32_t id;        /* of this node */
-    int32_t leader_id; /* 0: this node can reach no leader */
-    uint64_t term;     /* never falls */
+    int32_t id;           /* of this node */
+    int32_t leader_id;    /* 0: this node can reach no leader */
+    uint64_t term;        /* never falls */
+    uint64_t reserved[5]; /* zeros; room for later fields */
 };
 
 /* Returns the present state. Never waits for the cluster. */
@@ -138,6 +139,7 @@ enum mailraft_outcome mailraft_node_read(struct mailraft_node *node, const void 
 struct mailraft_member {
     int32_t id;
     bool is_voter;
+    uint64_t reserved[3]; /* zeros; room for later fields */
 };
 
 /* Writes the members by this node's own log, sorted by id, and returns how many there are. */

@@ -68,7 +68,8 @@ size_t mailraft_node_members(struct mailraft_node *node, struct mailraft_member 
     mutex_lock(&node->mutex);
     size_t count = (size_t)node->status.configured.count;
     for (size_t i = 0; i < count; i++)
-        members[i] = (struct mailraft_member){node->status.members[i].id, !node->status.members[i].learner};
+        members[i] =
+            (struct mailraft_member){.id = node->status.members[i].id, .is_voter = !node->status.members[i].learner};
     mutex_unlock(&node->mutex);
     return count;
 }
