@@ -701,7 +701,7 @@ static size_t memory_after_load(const struct mailraft_machine *machine, const st
 
 static void load(struct applier *applier, struct snapshot *snapshot)
 {
-    struct mailraft_error err;
+    struct mailraft_error err = {.class = &DAMAGED_ERROR}; /* a machine fills in only some of its fields */
     abandon_saving(applier);
     end_scrubbing(applier);
     if (!applier_has_snapshots(applier->machine)) {
