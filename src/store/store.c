@@ -119,12 +119,13 @@ static bool prepare(void *context, const struct mailraft_proposal *proposal, str
 
 /* ---- Running operations ---- */
 
+/* The array exists even if it is empty, because operations compute its end. */
 static void reserve_arguments(struct store *store, size_t count)
 {
-    if (count <= store->arguments_room)
+    if (count < store->arguments_room)
         return;
-    store->arguments = memory_resize(store->arguments, count * sizeof *store->arguments);
-    store->arguments_room = count;
+    store->arguments_room = count + 1;
+    store->arguments = memory_resize(store->arguments, store->arguments_room * sizeof *store->arguments);
 }
 
 /* Runs the request's next operation. If nobody on this node waits for the answer, a read has nothing to do. call:

@@ -840,6 +840,19 @@ static void make_types(void)
                            "pubsub|numsub numsub c;get-events;set a 1 px 5");
 }
 
+/* Calls each operation with as few arguments as it takes. A short run of the fuzzer would reach a new operation only
+ * by chance. Those without arguments come first, while the store has never had any. */
+static void make_every_operation(void)
+{
+    for (int count = 0; count <= 8; count++)
+        for (enum store_op op = 1; op <= STORE_OP_LAST; op++) {
+            if (abs(STORE_OPERATIONS[op].arity) - 1 != count)
+                continue;
+            put_ask(store_op_is_read(op), op, WORDS("1", "1", "1", "1", "1", "1", "1", "1") + 8 - count);
+        }
+    save("store", "every_operation");
+}
+
 static void make_stores(void)
 {
     put_ask(0, STORE_SET, WORDS("a", "1", "PX", "1000"));
@@ -1084,6 +1097,7 @@ int main(int argc, char **argv)
     make_snapshots();
     make_stores();
     make_types();
+    make_every_operation();
     make_waiters();
     make_sessions();
     make_logins();

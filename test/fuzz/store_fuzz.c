@@ -115,7 +115,8 @@ static void take_snapshot(void)
 /* The answers of the other operations are only for sessions. The first operation decides. */
 static bool is_plain(enum store_op op)
 {
-    return op != STORE_LITERAL && op != STORE_VERSIONS && op != STORE_STATE && op != STORE_AWAIT && op != STORE_PEEK;
+    return op != STORE_LITERAL && op != STORE_VERSIONS && op != STORE_STATE && op != STORE_AWAIT && op != STORE_PEEK &&
+           op != STORE_GET_USERS && op != STORE_SET_USERS;
 }
 
 static bool runs_no_script(enum store_op op)
