@@ -37,6 +37,7 @@ static const char USAGE[] =
     "\n"
     "  wire A B TARGET [LISTEN]        let node A reach node B through the relay. TARGET is B's own address.\n"
     "                                  A must connect to LISTEN, or to the address in the answer\n"
+    "  hold PORT                       keep a free port of 127.0.0.1 for a node, so that no other relay can hold it\n"
     "  cut A B [oneway]                stop all traffic, but keep the connections open\n"
     "  delay A B MS [JITTER] [oneway]  delay traffic by MS milliseconds, plus up to JITTER more. 0: no delay\n"
     "  slow A B BYTES [oneway]         limit each connection to BYTES per second. 0: no limit\n"

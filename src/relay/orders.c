@@ -85,6 +85,15 @@ static bool add_wire(struct relay *relay, const struct order_words *words, struc
            relay_add_wire(relay, from, to, &target, words->count == 4 ? NULL : &listen, at, err);
 }
 
+static bool hold_port(struct relay *relay, const struct order_words *words, struct mailraft_error *err)
+{
+    char *end = NULL;
+    long port = words->count == 2 ? strtol(words->list[1], &end, 10) : 0;
+    if (port < 1 || port > UINT16_MAX || *end != '\0')
+        return error_raise(err, &CONFIG_ERROR, "usage: hold PORT");
+    return relay_hold_port(relay, (uint16_t)port, err);
+}
+
 struct form { /* how an order is written */
     const char *name, *usage;
     enum relay_verb verb;
@@ -156,11 +165,13 @@ static bool obey_words(struct relay *relay, const struct order_words *words, str
         return error_raise(err, &CONFIG_ERROR, "too many words");
     if (strcmp(words->list[0], "wire") == 0)
         return add_wire(relay, words, at, err);
+    if (strcmp(words->list[0], "hold") == 0)
+        return hold_port(relay, words, err);
     const struct form *form = find_form(words->list[0]);
     if (form == NULL)
         return error_raise(
             err, &CONFIG_ERROR,
-            "unknown order \"%.40s\": expected wire, cut, delay, slow, stall, unstall, break, vanish or heal",
+            "unknown order \"%.40s\": expected wire, hold, cut, delay, slow, stall, unstall, break, vanish or heal",
             words->list[0]);
     return obey(relay, form, *words, err);
 }

@@ -3,6 +3,7 @@
  *
  *     wire A B TARGET [LISTEN]        let node A reach node B through the relay. TARGET is B's own address. A must
  *                                     connect to LISTEN, or to the address in the answer
+ *     hold PORT                       keep a free port of 127.0.0.1 for a node, so that no other relay can hold it
  *     cut A B [oneway]                stop all traffic, but keep the connections open
  *     delay A B MS [JITTER] [oneway]  delay traffic by MS milliseconds, plus up to JITTER more. 0: no delay
  *     slow A B BYTES [oneway]         limit each connection to BYTES per second. 0: no limit

@@ -25,6 +25,8 @@ struct wire {
 
 struct relay {
     int epoll;
+    int *holders; /* a socket for each port that is held */
+    size_t holder_count;
     struct wire *wires;
     struct relay_connection *connections;
     int64_t accept_again_us; /* no connection is accepted before; CLOCK_NEVER: all are accepted */
@@ -98,6 +100,28 @@ bool relay_add_wire(struct relay *relay, raft_id from, raft_id to, const struct 
     relay_watch_init(&wire->watch, relay->epoll, door.fd, wire_accept, wire);
     relay->wires = wire;
     relay_watch_set(&wire->watch, EPOLLIN);
+    return true;
+}
+
+/* ---- Ports ---- */
+
+/* The socket allows sharing only after it is bound. So the bind fails if any other socket has the port, but a node can
+ * bind it later. */
+bool relay_hold_port(struct relay *relay, uint16_t port, struct mailraft_error *err)
+{
+    const struct sockaddr_in address = {
+        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    int holder = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (holder < 0)
+        return error_raise_os(err, &SERVER_ERROR, "Couldn't make a socket");
+    if (bind(holder, (const struct sockaddr *)&address, sizeof address) != 0 ||
+        setsockopt(holder, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) != 0) {
+        error_raise_os(err, &BIND_ERROR, "Couldn't bind to 127.0.0.1:%d", port);
+        close(holder);
+        return false;
+    }
+    relay->holders = memory_resize(relay->holders, (relay->holder_count + 1) * sizeof *relay->holders);
+    relay->holders[relay->holder_count++] = holder;
     return true;
 }
 
@@ -242,6 +266,9 @@ void relay_free(struct relay *relay)
         door_close(&wire->door);
         memory_free(wire);
     }
+    for (size_t i = 0; i < relay->holder_count; i++)
+        close(relay->holders[i]);
+    memory_free(relay->holders);
     close(relay->epoll);
     memory_free(relay);
 }

@@ -44,6 +44,10 @@ void relay_free(struct relay *relay);                /* closes all connections; 
 bool relay_add_wire(struct relay *relay, raft_id from, raft_id to, const struct address *target,
                     const struct address *listen, struct endpoint *at, struct mailraft_error *err);
 
+/* Keeps a port of 127.0.0.1 for a node until the relay ends. No other relay can then hold it, even while that node is
+ * down. Raises BIND_ERROR if the port is in use or held, and SERVER_ERROR if no descriptor is left. */
+bool relay_hold_port(struct relay *relay, uint16_t port, struct mailraft_error *err);
+
 /* Carries out an order at once. Returns how many wires it concerned. */
 int relay_obey(struct relay *relay, const struct relay_order *order);
 

@@ -646,6 +646,24 @@ Test(programs, cluster_cuts_links_with_any_config_and_refuses_to_with_direct)
     cluster_free(cluster);
 }
 
+Test(programs, cluster_keeps_the_ports_of_a_dead_node_from_other_clusters)
+{
+    struct process script = {0}, relay = {0};
+    char order[40];
+    START_SCRIPT(&script, "1", "--direct", "--json");
+    const char *peer = strstr(process_expect(&script, "{\"leader\":"), "127.0.0.1:");
+    snprintf(order, sizeof order, "hold %ld\n", strtol(peer + strlen("127.0.0.1:"), NULL, 10));
+    process_write(&script, "kill 1\n");
+    process_expect(&script, "{\"command\":\"kill 1\",\"ok\":true}");
+    process_start(&relay, "mailraft-relay", (const char *[]){getenv("MAILRAFT_RELAY"), NULL}, NULL);
+    process_write(&relay, order);
+    cr_assert_not_null(strstr(process_expect(&relay, ""), "Address already in use"));
+    cr_assert_eq(process_await_end(&relay), 0);
+    cr_assert_eq(process_await_end(&script), 0, "%s", printed(&script, 1));
+    process_fini(&relay);
+    process_fini(&script);
+}
+
 /* Makes a script that writes down its process id and becomes the relay. */
 static void wrap_relay(const struct cluster *cluster, char path[CLUSTER_PATH_MAX], char pid_path[CLUSTER_PATH_MAX])
 {

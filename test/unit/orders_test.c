@@ -64,12 +64,11 @@ Test(orders, a_line_without_words_is_not_answered)
 Test(orders, invalid_orders_are_answered_with_the_reason_and_change_nothing)
 {
     add_wires();
-    assert_answer(
-        "frobnicate",
-        "error unknown order \"frobnicate\": expected wire, cut, delay, slow, stall, unstall, break, vanish or heal");
+    assert_answer("frobnicate", "error unknown order \"frobnicate\": expected wire, hold, cut, delay, slow, stall, "
+                                "unstall, break, vanish or heal");
     assert_answer(
         "oneway",
-        "error unknown order \"oneway\": expected wire, cut, delay, slow, stall, unstall, break, vanish or heal");
+        "error unknown order \"oneway\": expected wire, hold, cut, delay, slow, stall, unstall, break, vanish or heal");
     assert_answer("cut", "error usage: cut A B [oneway]");
     assert_answer("cut 1", "error usage: cut A B [oneway]");
     assert_answer("cut oneway", "error usage: cut A B [oneway]");
@@ -148,4 +147,21 @@ Test(orders, a_wire_listens_at_the_address_in_its_answer)
     close(far);
     close(listener);
     close(holder);
+}
+
+Test(orders, a_port_is_held_once_and_a_node_can_still_listen_there)
+{
+    uint16_t port;
+    int holder = hold_port(&port);
+    char line[20], refusal[80];
+    snprintf(line, sizeof line, "hold %u", (unsigned)port);
+    snprintf(refusal, sizeof refusal, "error Couldn't bind to 127.0.0.1:%u: Address already in use", (unsigned)port);
+    assert_answer(line, refusal);
+    close(holder);
+    assert_answer(line, "ok");
+    assert_answer(line, refusal);
+    close(plain_listen(port, 1));
+    assert_answer("hold", "error usage: hold PORT");
+    assert_answer("hold 65536", "error usage: hold PORT");
+    assert_answer("hold 80x", "error usage: hold PORT");
 }
