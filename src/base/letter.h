@@ -421,6 +421,7 @@ struct letter {
             bool overtakes;      /* is small and rare, comes alone, and does not wait behind the requests of clients */
             bool is_once;        /* `prepare` acts on this request, so the log cannot show that nothing has happened */
             bool has_only_read;  /* LETTER_PROPOSE: in its last trial */
+            bool is_refused;     /* LETTER_PROPOSE: by a trial. Its answer is sent, and only remains to be logged */
             raft_index index;    /* LETTER_REPLICAS: the entry. LETTER_READ: the server notes here which entry must be
                                * applied before the query */
             int64_t time_us;     /* the cluster's time for which the query is answered. LETTER_PROPOSE: after this

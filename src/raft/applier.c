@@ -12,14 +12,13 @@
 #include "base/tag.h"
 #include "base/thread.h"
 #include "raft/configuration.h"
+#include "raft/trial_commands.h"
 #include "storage/snapshot.h"
 
 #define GATHER_BYTES        (64 * 1024)        /* answers that leave together; a larger one leaves at once */
 #define GATHER_US           1000               /* answers leave after this time, if more work is left */
 #define UNHANDLED_BYTES_MAX (16 * 1024 * 1024) /* large answers that have left, and that nobody has handled yet */
 #define LARGE_BYTES         1024               /* smaller answers are not counted: the questions are bounded */
-#define TRIAL_US            5000               /* a trial takes no more commands after this time ... */
-#define TRIAL_BYTES         (1024 * 1024)      /* ... or after this many bytes of answers */
 #define PORTION_BYTES       (64 * 1024)        /* of a snapshot */
 #define PORTIONS_AHEAD      64                 /* at most this many portions wait for the keeper: some 4 MiB */
 #define PAUSE_FACTOR        30                 /* a pause lasts this many times as long as the portion before it took */
@@ -413,40 +412,6 @@ bool applier_can_assume(const struct mailraft_machine *machine)
     return MACHINE_HAS(machine, trial_assume);
 }
 
-/* Gives up the commands that have waited too long (trials.h). An impatient proposer, or a member that sends no
- * tags, may not know OUTCOME_DROPPED. With OUTCOME_NOT_EXECUTED it would send the command again. */
-static void drop_backlog(struct letter_list *commands, int64_t time_us)
-{
-    while (commands->first != NULL && commands->first->time_us < time_us) {
-        const struct proposer *proposer = &commands->first->proposer;
-        bool may_be_old = proposer->is_impatient || (proposer->link.peer != 0 && !proposer->is_tagged);
-        applier_reply(proposer, may_be_old ? OUTCOME_UNCERTAIN : OUTCOME_DROPPED, 0, NO_ONE, NULL);
-        letter_free(letter_list_take(commands));
-    }
-}
-
-/* Tries the next command. Returns the size of its answer, or TRIAL_BYTES if the trial must end. */
-static size_t try_command(struct applier *applier, struct letter *letter)
-{
-    const struct mailraft_machine *machine = applier->machine;
-    struct letter *command = letter->trial.untried.first;
-    enum mailraft_verdict verdict =
-        machine->trial_run(machine->context, command->request.bytes, command->request.size, &command->answer);
-    if (verdict == MAILRAFT_POSTPONED)
-        return TRIAL_BYTES;
-    letter_list_take(&letter->trial.untried);
-    if (verdict == MAILRAFT_TRIED || verdict == MAILRAFT_ONLY_READ) {
-        command->has_only_read = verdict == MAILRAFT_ONLY_READ;
-        letter_list_add(&letter->trial.tried, command);
-        return command->answer.size;
-    }
-    stopwatch_lap(&command->proposer.stopwatch, LAP_APPLY, clock_now_us());
-    applier_reply(&command->proposer, OUTCOME_REFUSED, 0, NO_ONE, &command->answer);
-    letter_free(command);
-    drop_backlog(&letter->trial.untried, letter->trial.given.time_us);
-    return 0;
-}
-
 /* Lets the trial begin behind the letter's entry, if there is one. Returns false if the state machine cannot do so. */
 static bool assume_entry(const struct applier *applier, const struct letter *letter)
 {
@@ -466,16 +431,13 @@ static bool assume_entry(const struct applier *applier, const struct letter *let
 static void run_trial(struct applier *applier, struct letter *letter)
 {
     const struct mailraft_machine *machine = applier->machine;
-    int64_t began_us = clock_now_us(), until_us = began_us + TRIAL_US;
-    size_t bytes = 0;
+    int64_t began_us = clock_now_us();
     send_off(applier);
     applier->trial_began_us = began_us;
     applier->calls++;
     machine->trial_begin(machine->context, &letter->trial.given);
-    for (bool goes_on = assume_entry(applier, letter); goes_on;) {
-        bytes += try_command(applier, letter);
-        goes_on = letter->trial.untried.first != NULL && bytes < TRIAL_BYTES && clock_now_us() < until_us;
-    }
+    if (assume_entry(applier, letter))
+        trial_commands_run(machine, letter, began_us);
     machine->trial_end(machine->context, &letter->trial.effects);
     applier->calls++;
     letter->trial.took_us = clock_now_us() - began_us;

@@ -158,7 +158,8 @@ static void release_held(struct server *server)
 static void try_again(struct trials *trials)
 {
     for (struct letter *command = trials->tried.first; command != NULL; command = command->next)
-        buffer_fini(&command->answer);
+        if (!command->is_refused)
+            buffer_fini(&command->answer);
     put_back(trials, &trials->tried);
     trials->exclusive |= trials->conflicts >= CONFLICTS_MAX && trials->waiting.first != NULL;
 }

@@ -358,6 +358,38 @@ Test(trials, log_a_command_that_has_only_read_if_it_demands_that_and_its_answer_
     stage_close(sim);
 }
 
+Test(trials, send_a_refusal_at_once_and_also_log_it_if_its_command_demands_an_entry)
+{
+    struct sim *sim = open_leader();
+    stage_ask_command(sim, 1, "*");
+    forward(sim, 3, 1, REQUEST_TAGGED, 6, "!");
+    forward(sim, 3, 1, REQUEST_TAGGED_LOGGED, 7, "!b");
+    forward(sim, 3, 1, REQUEST_TAGGED, 8, "*");
+    stage_acknowledge(sim, 2, 1, 2);
+    cr_assert_str_eq(answered_to(sim, 3), "T1 6 REFUSED 0 2 7 REFUSED 0 2..");
+    cr_assert_str_eq(logged_answers(sim), "7:3 8:1");
+    stage_acknowledge(sim, 2, 1, 3);
+    cr_assert_str_eq(answered_to(sim, 3), "T1 8 APPLIED 3 4");
+    stage_close(sim);
+}
+
+Test(trials, do_not_run_a_refused_command_again_after_a_conflict)
+{
+    struct sim *sim = open_leader();
+    stage_ask_command(sim, 1, "*");
+    forward(sim, 3, 1, REQUEST_TAGGED_LOGGED, 7, "!b");
+    forward(sim, 3, 1, REQUEST_TAGGED, 8, "*");
+    stage_ask_command(sim, 2, "+"); /* entry 3, with which the trial of 7 and 8 conflicts */
+    for (raft_index index = 2; index <= 4; index++)
+        stage_acknowledge(sim, 2, 1, index);
+    cr_assert_str_eq(stage_log(sim), "11111");
+    cr_assert_str_eq(logged_answers(sim), "7:3 8:1");
+    cr_assert_str_eq(answered_to(sim, 3), "T1 7 REFUSED 0 2..");
+    stage_acknowledge(sim, 2, 1, 5);
+    cr_assert_str_eq(answered_to(sim, 3), "T1 8 APPLIED 5 6");
+    stage_close(sim);
+}
+
 Test(trials, an_answer_that_is_not_in_the_log_is_sent_although_too_much_waits_for_its_member)
 {
     struct sim *sim = open_leader();
