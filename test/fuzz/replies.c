@@ -118,3 +118,21 @@ long replies_count(const uint8_t *bytes, size_t size)
     }
     return count;
 }
+
+/* No other simple string begins with a digit. */
+size_t replies_drop_monitored(uint8_t *bytes, size_t size)
+{
+    struct reply_reader scan = {bytes, size};
+    size_t kept = 0;
+
+    while (scan.left > 0) {
+        const uint8_t *reply = scan.at;
+        if (!take_reply(&scan, 0))
+            scan = (struct reply_reader){bytes + size, 0}; /* what is no reply stays, for replies_count() to find */
+        else if (reply[0] == '+' && reply[1] >= '0' && reply[1] <= '9')
+            continue;
+        memmove(bytes + kept, reply, (size_t)(scan.at - reply));
+        kept += (size_t)(scan.at - reply);
+    }
+    return kept;
+}

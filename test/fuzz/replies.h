@@ -10,4 +10,7 @@
 /* Returns the number of complete replies. -1: the bytes are no replies, or the last one is not complete. */
 long replies_count(const uint8_t *bytes, size_t size);
 
+/* Removes the lines of MONITOR, which answer no request, from the replies. Returns the new size. */
+size_t replies_drop_monitored(uint8_t *bytes, size_t size);
+
 #endif

@@ -957,6 +957,7 @@ static void make_sessions(void)
          "HELLO 3\r\nCLIENT TRACKING ON OPTIN NOLOOP\r\nCLIENT CACHING YES\r\nMGET a b\r\nSET a 1\r\nFLUSHALL\r\n"},
         {"prefixes",
          "HELLO 3\r\nCLIENT TRACKING ON REDIRECT 1 BCAST PREFIX a\r\nMSET a 1 ab 2\r\nCLIENT TRACKINGINFO\r\n"},
+        {"monitoring", "MONITOR\r\nSET a 1\r\nMULTI\r\nGET a\r\nEXEC\r\nRESET\r\nPING\r\n"},
         {"wrong", "SET a\r\n*1\r\n$-1\r\n"},
         {"keys",
          "SET k 5 EX 100\r\nTTL k\r\nSCAN 0 MATCH k* COUNT 10\r\nKEYS *\r\nRANDOMKEY\r\nOBJECT FREQ k\r\nTYPE k\r\n"},

@@ -94,7 +94,7 @@ static bool on_send(struct connection *connection, struct mailraft_buffer *bytes
 
     assert(client->open);
     if (!client->closing)
-        mailraft_buffer_put(&client->out, bytes->bytes, bytes->size);
+        mailraft_buffer_put(&client->out, bytes->bytes, replies_drop_monitored(bytes->bytes, bytes->size));
     return !client->full;
 }
 
@@ -416,14 +416,15 @@ static void open_client(struct client *client)
         desk.calls.opened(desk.calls.context, (struct connection *)client, "127.0.0.1:50322", "127.0.0.1:6401");
 }
 
-/* A request that waits for the node's users is not taken yet. Its wait is an exchange without a command or a reply. */
+/* A request that waits for the node's users is not taken yet. Its wait is an exchange without a command or a reply.
+ * A message answers no request. */
 static long count_owed(const struct session *session)
 {
     const struct exchange *exchange;
     long count = 0;
 
     STAILQ_FOREACH (exchange, &session->queue, in_queue)
-        count += exchange->command != NULL || exchange->needs != NEEDS_TIME;
+        count += !exchange->is_message && (exchange->command != NULL || exchange->needs != NEEDS_TIME);
     return count;
 }
 
