@@ -336,9 +336,9 @@ $(B)/chaos_parts/%.o: %.c $(B)/flags
 	@mkdir -p $(@D)
 	$(CC) $(CPPFLAGS) -DCHECK_PLAIN_RUNNER=1 $(CFLAGS) -Itest -MMD -MP -c -o $@ $<
 
-# mailraftd with a counter instead of the key-value store, for tests.
-$(B)/counterd: $(call objects,src/mailraftd/main.c test/cluster/counterd.c test/counter.c) $(LIBRARY)
-	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+# A counter that uses the public library, for tests.
+$(B)/counterd: $(call objects,test/cluster/counterd.c test/counter.c) $(LIBRARY)
+	$(CC) $(LDFLAGS) -o $@ $^ $(PUBLIC_LIBS)
 
 # mailraftd as a version that knows only feature level 1, and one that applies a certain write wrongly.
 $(B)/old/mailraftd: $(B)/src/mailraftd/main.o $(B)/old/config.o $(LIBRARY)

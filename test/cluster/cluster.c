@@ -271,6 +271,7 @@ void cluster_wait(struct cluster *cluster, const char *what, bool (*holds)(struc
 
 struct expected {
     int id;
+    bool is_error; /* the line comes on standard error */
     const char *text, *line;
 };
 
@@ -278,11 +279,11 @@ static bool line_has_come(struct cluster *cluster, void *context)
 {
     struct expected *expected = context;
     struct process *process = &cluster_node(cluster, expected->id)->process;
-    struct printed *printed = &process->printed[0];
+    struct printed *printed = &process->printed[expected->is_error];
     if (printed->text == NULL || strstr(printed->text + printed->seen, expected->text) == NULL ||
         strchr(strstr(printed->text + printed->seen, expected->text), '\n') == NULL)
         return false;
-    expected->line = process_expect(process, expected->text);
+    expected->line = (expected->is_error ? process_expect_error : process_expect)(process, expected->text);
     return true;
 }
 
@@ -296,6 +297,13 @@ const char *cluster_expect(struct cluster *cluster, int id, const char *format, 
     vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
     struct expected expected = {.id = id, .text = text};
+    cluster_wait(cluster, text, line_has_come, &expected);
+    return expected.line;
+}
+
+const char *cluster_expect_error(struct cluster *cluster, int id, const char *text)
+{
+    struct expected expected = {.id = id, .is_error = true, .text = text};
     cluster_wait(cluster, text, line_has_come, &expected);
     return expected.line;
 }

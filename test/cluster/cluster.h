@@ -105,6 +105,7 @@ int cluster_later_leader(struct cluster *cluster, uint64_t term);
 /* Waits for a line that contains this text, after the last line that was found this way, and returns it. */
 __attribute__((format(printf, 3, 4))) const char *cluster_expect(struct cluster *cluster, int id, const char *format,
                                                                  ...);
+const char *cluster_expect_error(struct cluster *cluster, int id, const char *text); /* the same for standard error */
 /* Fails if a node has ever printed this text. */
 __attribute__((format(printf, 3, 4))) void cluster_assert_never(struct cluster *cluster, int id, const char *format,
                                                                 ...);

@@ -1,14 +1,17 @@
 /* Tests of damaged logs and snapshots with real processes (raft/healing.h). Clients append numbered pieces to one text,
  * so its length shows whether a write is lost, and each piece can be found in the files. */
+#include <fcntl.h>
 #include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/disk.h"
 #include "cluster/bad_machine.h"
 #include "cluster/damage.h"
 #include "cluster/serving.h"
+#include "storage/segment.h"
 
 /* The tests do not depend on who leads, so elections may be quick. With a sanitizer, only some blocks are tried. */
 #if defined(CHECK_PLAIN_RUNNER) || defined(CHECK_LEAKS)
@@ -578,5 +581,90 @@ Test(healing, a_restore_leaves_a_damaged_folder_alone_and_refuses_a_damaged_back
     run(cluster, "node1.json --restore old/snapshot/*.snap", 3, "the checksum does not match");
     found(cluster, "node1.json --restore backup");
     assert_has(cluster, 1, 3);
+    cluster_free(cluster);
+}
+
+/* ---- Logs of the old format, which are refused instead of healed ---- */
+
+#define OLD_FORMAT SMALL_FILES ",\"feature_level_max\":4"
+
+/* Starts a node that must refuse its data folder, with one line that contains the path and this text. */
+static void assert_refuses(struct cluster *cluster, int id, const char *path, const char *text)
+{
+    const struct printed *errors = &cluster_node(cluster, id)->process.printed[1];
+    size_t before = errors->size;
+    const char *line = damage_assert_refused(cluster, id, path);
+    cr_assert(strstr(line, text) != NULL, "no \"%s\" in: %s", text, line);
+    cr_assert_eq(strchr(errors->text + before, '\n'), errors->text + errors->size - 1, "%s", errors->text);
+}
+
+/* Returns the offset of a frame with entries in the middle of the file. */
+static long middle_frame(const char *path)
+{
+    static long offsets[SEGMENT_FIRST_BYTES / FRAME_BORDER];
+    uint8_t bytes[ALIGNED_HEAD_BYTES];
+    struct frame_head head;
+    size_t count = 0;
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    for (off_t at = SEGMENT_DATA_OFFSET; pread(fd, bytes, sizeof(bytes), at) == (ssize_t)sizeof(bytes);
+         at += FRAME_BORDER)
+        if (frame_head_decode(bytes, &head) && head.length > 0)
+            offsets[count++] = at;
+    close(fd);
+    cr_assert_gt(count, 2);
+    return offsets[count / 2];
+}
+
+/* Returns a cluster with this many pieces. *stopped: a follower that has them all, and is stopped. */
+static struct cluster *start_in_old_format(int pieces, int *stopped)
+{
+    struct cluster *cluster = serving_start(3, STEADY OLD_FORMAT);
+    int leader = cluster_settle(cluster);
+    *stopped = leader % 3 + 1;
+    cluster_stop(cluster, *stopped % 3 + 1); /* so that no write succeeds without *stopped */
+    append(cluster, leader, 1, pieces, 1);
+    cluster_start_node(cluster, *stopped % 3 + 1, NULL);
+    cluster_settle(cluster);
+    cluster_stop(cluster, *stopped);
+    return cluster;
+}
+
+/* Starts a node whose folder is repaired. The next write can succeed only if that node takes part. */
+static void assert_returns(struct cluster *cluster, int id, int piece)
+{
+    int leader = cluster->leader;
+    cluster_start_node(cluster, id, NULL);
+    cr_assert_eq(cluster_settle(cluster), leader);
+    cluster_stop(cluster, id % 3 + 1);
+    append(cluster, id, piece, piece, 1);
+}
+
+Test(healing, a_flipped_bit_in_a_log_of_the_old_format_is_refused_with_file_and_offset)
+{
+    int damaged;
+    char path[CLUSTER_PATH_MAX], offset[60];
+    struct cluster *cluster = start_in_old_format(10, &damaged);
+    long frame = middle_frame(damage_log_path(cluster, damaged, 1, path));
+    damage_flip_bit(path, frame + FRAME_HEAD_BYTES + 30);
+    snprintf(offset, sizeof(offset), "offset %ld", frame);
+    assert_refuses(cluster, damaged, path, offset);
+    append(cluster, cluster->leader, 11, 11, 1); /* the other nodes continue */
+    damage_flip_bit(path, frame + FRAME_HEAD_BYTES + 30);
+    assert_returns(cluster, damaged, 12);
+    cluster_free(cluster);
+}
+
+Test(healing, a_log_of_the_old_format_that_lacks_a_file_is_refused_with_its_name)
+{
+    int damaged;
+    struct cluster *cluster = start_in_old_format(120, &damaged);
+    for (int number = 1; number <= 3; number++) {
+        char path[CLUSTER_PATH_MAX], away[CLUSTER_PATH_MAX];
+        cluster_path(cluster, "away", away);
+        cr_assert_eq(rename(damage_log_path(cluster, damaged, number, path), away), 0);
+        assert_refuses(cluster, damaged, path, "missing");
+        cr_assert_eq(rename(away, path), 0);
+    }
+    assert_returns(cluster, damaged, 121);
     cluster_free(cluster);
 }

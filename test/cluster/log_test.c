@@ -1,6 +1,5 @@
 /* Tests of the replicated log with real processes. They run counterd (counterd.c), whose counter shows which entries
  * were applied in which order. With much data, deadlines are longer. With a sanitizer, there is less data. */
-#include <fcntl.h>
 #include <ftw.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -13,7 +12,6 @@
 #include "check.h"
 #include "cluster/cluster.h"
 #include "cluster/damage.h"
-#include "storage/segment.h"
 
 #define LONG_WAIT_MS 180000
 
@@ -70,7 +68,9 @@ static uint64_t ask(struct cluster *cluster, int id, const char *line)
 /* Waits for the answer to a line, such as "Reply line=7 ". */
 static const char *await_answer(struct cluster *cluster, int id, const char *event, uint64_t number)
 {
-    return cluster_expect(cluster, id, " %s line=%" PRIu64 " ", event, number);
+    char text[60];
+    snprintf(text, sizeof(text), "%s line=%" PRIu64 " ", event, number);
+    return cluster_expect_error(cluster, id, text);
 }
 
 static const char *ask_and_await(struct cluster *cluster, int id, const char *line)
@@ -78,28 +78,9 @@ static const char *ask_and_await(struct cluster *cluster, int id, const char *li
     return await_answer(cluster, id, "Reply", ask(cluster, id, line));
 }
 
-struct question {
-    const char *line;
-    const char *reply;
-};
-
-static bool leader_takes(struct cluster *cluster, void *context)
-{
-    struct question *question = context;
-    if (cluster_node(cluster, cluster->leader)->process.pid == 0)
-        return false;
-    question->reply = ask_and_await(cluster, cluster->leader, question->line);
-    return strstr(question->reply, " outcome=NOT_EXECUTED ") == NULL;
-}
-
-/* Sends a line to the leader until it is accepted. A new leader accepts nothing before it has committed an entry of its
- * own. */
 static const char *ask_leader(struct cluster *cluster, const char *line)
 {
-    struct question question = {.line = line};
-    cluster_settle(cluster);
-    cluster_wait(cluster, "a leader that takes proposals", leader_takes, &question);
-    return question.reply;
+    return ask_and_await(cluster, cluster_settle(cluster), line);
 }
 
 static void assert_says(const char *line, const char *text)
@@ -107,16 +88,18 @@ static void assert_says(const char *line, const char *text)
     cr_assert(strstr(line, text) != NULL, "no \"%s\" in: %s", text, line);
 }
 
-/* Adds a number to the counter, which must then have this value. Returns the entry's index. */
-static uint64_t add(struct cluster *cluster, int number, int value)
+static long long value_in(const char *reply)
 {
-    char line[40], bytes[40];
+    assert_says(reply, " done=1 ");
+    return atoll(strstr(reply, " bytes=\"") + strlen(" bytes=\""));
+}
+
+/* Adds a number to the counter, which must then have this value. */
+static void add(struct cluster *cluster, int number, int value)
+{
+    char line[40];
     snprintf(line, sizeof(line), "add %d", number);
-    snprintf(bytes, sizeof(bytes), " bytes=\"%d\"", value);
-    const char *reply = ask_leader(cluster, line);
-    assert_says(reply, " outcome=APPLIED ");
-    assert_says(reply, bytes);
-    return line_number(reply, "index");
+    cr_assert_eq(value_in(ask_leader(cluster, line)), value);
 }
 
 /* Proposes a line many times, and waits until all proposals are applied. */
@@ -124,12 +107,12 @@ static void add_many(struct cluster *cluster, int id, int times, const char *lin
 {
     char text[200], applied[40];
     snprintf(text, sizeof(text), "times %d %s", times, line);
-    snprintf(applied, sizeof(applied), " applied=%d ", times);
-    assert_says(await_answer(cluster, id, "Replies", ask(cluster, id, text)), applied);
+    snprintf(applied, sizeof(applied), " done=%d ", times);
+    assert_says(ask_and_await(cluster, id, text), applied);
 }
 
 struct standing {
-    uint64_t index;
+    uint64_t index, commands;
     long long value;
     char hash[17];
 };
@@ -139,6 +122,7 @@ static struct standing show(struct cluster *cluster, int id)
     struct standing standing;
     const char *line = await_answer(cluster, id, "Counter", ask(cluster, id, "show"));
     standing.index = line_number(line, "index");
+    standing.commands = line_number(line, "commands");
     cr_assert_eq(sscanf(strstr(line, " value="), " value=%lld hash=%16s", &standing.value, standing.hash), 2);
     return standing;
 }
@@ -179,7 +163,8 @@ Test(log, lines_proposed_at_the_leader_are_applied_on_all_nodes_in_the_same_orde
     uint64_t before = 0;
     int value = 0;
     for (int i = 1; i <= 50; i++) {
-        uint64_t index = add(cluster, i, value += i);
+        add(cluster, i, value += i);
+        uint64_t index = show(cluster, cluster->leader).index;
         cr_assert_gt(index, before);
         before = index;
     }
@@ -187,16 +172,19 @@ Test(log, lines_proposed_at_the_leader_are_applied_on_all_nodes_in_the_same_orde
     cluster_free(cluster);
 }
 
-Test(log, many_lines_at_once_are_answered_in_order_each_once)
+Test(log, many_lines_at_once_each_get_their_own_answer)
 {
     struct cluster *cluster = start(STEADY);
     int leader = cluster_settle(cluster);
     for (int i = 1; i <= 1000; i++)
         ask(cluster, leader, "add 1");
+    bool has_value[1001] = {false}, has_line[1001] = {false};
     for (int i = 1; i <= 1000; i++) {
-        char bytes[40];
-        snprintf(bytes, sizeof(bytes), " bytes=\"%d\"", i);
-        assert_says(await_answer(cluster, leader, "Reply", (uint64_t)i), bytes);
+        const char *reply = cluster_expect_error(cluster, leader, "Reply ");
+        long long line = (long long)line_number(reply, "line"), value = value_in(reply);
+        cr_assert(line >= 1 && line <= 1000 && !has_line[line], "%s", reply);
+        cr_assert(value >= 1 && value <= 1000 && !has_value[value], "%s", reply);
+        has_line[line] = has_value[value] = true;
     }
     await_agreement(cluster, 1000);
     cluster_free(cluster);
@@ -207,23 +195,22 @@ Test(log, a_request_that_the_machine_refuses_is_not_logged)
     struct cluster *cluster = start(STEADY);
     add(cluster, 5, 5);
     const char *reply = ask_leader(cluster, "multiply 7");
-    assert_says(reply, " outcome=REFUSED index=0 ");
+    assert_says(reply, " done=0 refused=1 ");
     assert_says(reply, " bytes=\"ERR ");
     add(cluster, 5, 10);
     await_agreement(cluster, 10);
+    cr_assert_eq(show(cluster, cluster->leader).commands, 2);
     cluster_free(cluster);
 }
 
-Test(log, a_follower_executes_nothing_and_says_who_leads)
+Test(log, a_follower_lets_the_leader_execute_a_proposal_once)
 {
     struct cluster *cluster = start(STEADY);
     int leader = cluster_settle(cluster);
-    char expected[80];
     add(cluster, 5, 5);
-    snprintf(expected, sizeof(expected), " outcome=NOT_EXECUTED index=0 leader=%d bytes=\"\"", leader);
-    assert_says(ask_and_await(cluster, leader % 3 + 1, "add 1"), expected);
-    add(cluster, 5, 10);
-    await_agreement(cluster, 10);
+    cr_assert_eq(value_in(ask_and_await(cluster, leader % 3 + 1, "add 1")), 6);
+    add(cluster, 5, 11);
+    await_agreement(cluster, 11);
     cluster_free(cluster);
 }
 
@@ -256,23 +243,22 @@ Test(log, what_was_answered_survives_the_death_of_all_nodes_at_once)
     int asked = 0;
     long long value = 0;
     for (int round = 1; round <= 3; round++) {
-        uint64_t answered = ask(cluster, leader, "add 1") + 299;
-        for (int i = 1; i < 2000; i++)
+        for (int i = 0; i < 2000; i++)
             ask(cluster, leader, "add 1");
         asked += 2000;
-        await_answer(cluster, leader, "Reply", answered);
+        for (int i = 0; i < 300; i++) {
+            long long answered = value_in(cluster_expect_error(cluster, leader, "Reply "));
+            value = answered > value ? answered : value;
+        }
         for (int id = 1; id <= 3; id++)
             process_signal(&cluster_node(cluster, id)->process, SIGKILL);
         for (int id = 1; id <= 3; id++)
             cr_assert_eq(cluster_await_end(cluster, id), 128 + SIGKILL);
         uint64_t term = cluster->leader_term;
-        value += 300;
         for (int id = 1; id <= 3; id++)
             cluster_start_node(cluster, id, NULL);
         cluster_later_leader(cluster, term);
-        const char *reply = ask_leader(cluster, "get");
-        assert_says(reply, " outcome=APPLIED ");
-        long long found = atoll(strstr(reply, " bytes=\"") + strlen(" bytes=\""));
+        long long found = value_in(ask_leader(cluster, "get"));
         cr_assert(found >= value && found <= asked, "%lld of %d were added, and at least %lld answered", found, asked,
                   value);
         value = found;
@@ -334,11 +320,12 @@ Test(log, a_follower_that_missed_many_entries_catches_up_with_little_memory_and_
     cluster_free(cluster);
 }
 
-#define MANY (SANITIZED ? 50000 : 1000000)
+#define NO_SNAPSHOT ",\"snapshot_log_bytes\":1073741824"
+#define MANY        (SANITIZED ? 50000 : 1000000)
 
 Test(log, a_million_entries_are_there_after_a_restart_of_all)
 {
-    struct cluster *cluster = start(STEADY);
+    struct cluster *cluster = start(STEADY NO_SNAPSHOT);
     cluster->wait_ms = LONG_WAIT_MS;
     int leader = cluster_settle(cluster);
     uint64_t term = cluster->leader_term;
@@ -359,93 +346,20 @@ Test(log, a_million_entries_are_there_after_a_restart_of_all)
 /* ---- Damaged logs ---- */
 
 #define SMALL_FILES ",\"segment_bytes\":65536,\"max_entry_bytes\":32768"
-#define OLD_FORMAT  ",\"feature_level_max\":4"
 
 static int other_node(const struct cluster *cluster)
 {
     return cluster->leader % 3 + 1;
 }
 
-/* Starts a node that must refuse its data folder, with one line that contains the path and this text. */
-static void assert_refuses(struct cluster *cluster, int id, const char *path, const char *text)
-{
-    const struct printed *errors = &cluster_node(cluster, id)->process.printed[1];
-    size_t before = errors->size;
-    assert_says(damage_assert_refused(cluster, id, path), text);
-    cr_assert_eq(strchr(errors->text + before, '\n'), errors->text + errors->size - 1, "%s", errors->text);
-}
-
-/* Returns the offset of a frame with entries in the middle of the file. */
-static long middle_frame(const char *path)
-{
-    static long offsets[SEGMENT_FIRST_BYTES / FRAME_BORDER];
-    uint8_t bytes[ALIGNED_HEAD_BYTES];
-    struct frame_head head;
-    size_t count = 0;
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    for (off_t at = SEGMENT_DATA_OFFSET; pread(fd, bytes, sizeof(bytes), at) == (ssize_t)sizeof(bytes);
-         at += FRAME_BORDER)
-        if (frame_head_decode(bytes, &head) && head.length > 0)
-            offsets[count++] = at;
-    close(fd);
-    cr_assert_gt(count, 2);
-    return offsets[count / 2];
-}
-
-Test(log, a_node_with_a_flipped_bit_in_a_log_of_the_old_format_is_refused_with_file_and_offset)
-{
-    struct cluster *cluster = start(STEADY OLD_FORMAT);
-    int leader = cluster_settle(cluster);
-    for (int value = 1; value <= 20; value++)
-        add(cluster, 1, value);
-    await_agreement(cluster, 20);
-    int damaged = other_node(cluster);
-    char path[CLUSTER_PATH_MAX], offset[60];
-    cluster_stop(cluster, damaged);
-    long frame = middle_frame(damage_log_path(cluster, damaged, 1, path));
-    damage_flip_bit(path, frame + FRAME_HEAD_BYTES + 30);
-    snprintf(offset, sizeof(offset), "offset %ld", frame);
-    assert_refuses(cluster, damaged, path, offset);
-    add(cluster, 1, 21); /* the other nodes continue */
-    damage_flip_bit(path, frame + FRAME_HEAD_BYTES + 30);
-    cluster_start_node(cluster, damaged, NULL);
-    cr_assert_eq(cluster_settle(cluster), leader);
-    await_agreement(cluster, 21);
-    cluster_free(cluster);
-}
-
-/* Returns a cluster whose logs have several files. other_node() is stopped. */
-static struct cluster *start_with_several_files(const char *settings)
-{
-    struct cluster *cluster = start(settings);
-    add_many(cluster, cluster_settle(cluster), 5000, LONG_ADD);
-    await_agreement(cluster, 5000);
-    cluster_stop(cluster, other_node(cluster));
-    return cluster;
-}
-
-Test(log, a_node_that_lacks_a_file_of_a_log_of_the_old_format_is_refused_with_its_name)
-{
-    struct cluster *cluster = start_with_several_files(STEADY SMALL_FILES OLD_FORMAT);
-    int leader = cluster->leader, damaged = other_node(cluster);
-    for (int number = 1; number <= 3; number++) {
-        char path[CLUSTER_PATH_MAX], away[CLUSTER_PATH_MAX];
-        cluster_path(cluster, "away", away);
-        cr_assert_eq(rename(damage_log_path(cluster, damaged, number, path), away), 0);
-        assert_refuses(cluster, damaged, path, "missing");
-        cr_assert_eq(rename(away, path), 0);
-    }
-    cluster_start_node(cluster, damaged, NULL);
-    cr_assert_eq(cluster_settle(cluster), leader);
-    await_agreement(cluster, 5000);
-    cluster_free(cluster);
-}
-
 Test(log, a_node_that_lacks_a_file_of_its_log_names_it_and_heals)
 {
     char path[CLUSTER_PATH_MAX];
-    struct cluster *cluster = start_with_several_files(STEADY SMALL_FILES);
-    int leader = cluster->leader, damaged = other_node(cluster);
+    struct cluster *cluster = start(STEADY SMALL_FILES);
+    int leader = cluster_settle(cluster), damaged = other_node(cluster);
+    add_many(cluster, leader, 5000, LONG_ADD);
+    await_agreement(cluster, 5000);
+    cluster_stop(cluster, damaged);
     cr_assert_eq(unlink(damage_log_path(cluster, damaged, 3, path)), 0);
     cluster_start_node(cluster, damaged, NULL);
     assert_says(cluster_expect(cluster, damaged, EVENT_FOUND_DAMAGE), path);
