@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "mailraft/node.h"
 #include "mailraftd/words.h"
 #include "raft/invariants.h"
 #include "sim/cable.h"
@@ -201,6 +202,10 @@ static void node_main(void *context)
     struct life *life = context;
     struct machine *machine = life->machine;
 
+    if (the_sim->embedding) {
+        embedder_run(life);
+        return;
+    }
     if (the_sim->counting)
         counting_begin(life);
     if (the_sim->counting || the_sim->operators != NULL)
@@ -350,7 +355,10 @@ void sim_stop(struct sim *sim, raft_id id)
     sim_trace(sim, "stop node %d", id);
     machine->ghost.stop_asked = true;
     life_enter(sim, machine->life);
-    node_stop(machine->life->node);
+    if (sim->embedding)
+        mailraft_node_stop(machine->life->embedded);
+    else
+        node_stop(machine->life->node);
     life_leave(sim);
 }
 

@@ -72,6 +72,9 @@ int sim_not_answered(const struct sim *sim, raft_id id); /* proposals without an
 uint64_t sim_outcomes(const struct sim *sim, enum outcome outcome);   /* answers with this outcome, over all nodes */
 const struct counter *sim_counter(const struct sim *sim, raft_id id); /* of the present life; NULL: none */
 
+/* From now on, nodes run through the public library, in programs that call it by themselves (embedder.c). */
+void sim_embed(struct sim *sim);
+
 /* Gives the key-value service to all nodes that are started from now on. Clients connect to it by cables (cable.h). The
  * checker compares SIM_KEYS_MAX keys between the nodes. */
 #define SIM_KEYS_MAX     96

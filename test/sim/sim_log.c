@@ -26,12 +26,16 @@ struct log *log_of_machine(struct machine *machine)
     return log;
 }
 
-/* The simulator gives each node the log of its machine, so this function is never used. */
+/* Each machine has one log. */
 struct log *log_open(int fd, int32_t node_id, enum log_level level, struct mailraft_error *err)
 {
-    (void)fd, (void)node_id, (void)level;
-    error_raise(err, &SERVER_ERROR, "a simulated machine has one log, its own");
-    return NULL;
+    (void)fd, (void)level, (void)err;
+    return sim_machine(the_sim, node_id)->log;
+}
+
+void log_adopt_fd(struct log *log)
+{
+    (void)log;
 }
 
 void log_close(struct log *log)

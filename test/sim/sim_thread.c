@@ -78,6 +78,10 @@ struct holdups clock_holdups(void)
     return (struct holdups){0, lives ? the_sim->life->continued : 0}; /* like a kernel that counts no waits */
 }
 
+void clock_leave_signals(void)
+{
+}
+
 void clock_cpu_us(int64_t *user_us, int64_t *system_us)
 {
     *user_us = *system_us = 0; /* computing takes no simulated time */

@@ -98,6 +98,10 @@ struct life {
     struct thread client;
     int not_answered; /* proposals without an answer */
 
+    /* Only with the public library (embedder.c). */
+    struct mailraft_node *embedded;
+    raft_term told_term; /* in the last call of on_change */
+
     raft_index restored_index; /* of the snapshot that the state machine loads, like the next one */
     int64_t restored_time_us;
 
@@ -379,6 +383,9 @@ struct sim {
     size_t proposal_count, proposal_room;
     uint64_t outcomes[OUTCOME_TOO_LARGE + 1];
     uint64_t commands;         /* how many are committed */
+    raft_index embedded_index; /* the newest entry that a call of the library has seen */
+    uint64_t embedded_reads;   /* how many of its reads were answered */
+    bool embedding;            /* new lives run their node through the library */
     bool counting;             /* new lives have a counter machine and a client */
     bool serving;              /* new lives have the key-value service */
     int64_t client_timeout_us; /* for that service */
@@ -521,6 +528,7 @@ void serving_stop(struct life *life);  /* ... after it has run, ... */
 void serving_end(struct life *life);   /* ... and after it is freed. */
 
 void counting_begin(struct life *life); /* makes the counter machine */
+void embedder_run(struct life *life);   /* the main thread of a life with the library (embedder.c) */
 void client_start(struct life *life);   /* in the main thread, before the node runs */
 void client_stop(struct life *life);    /* in the main thread, after the node is freed */
 

@@ -1,0 +1,161 @@
+/* embedder.c - runs a node through the public library (mailraft/node.h), as a user's program does. The program's
+ * threads propose, read, move the lead, and watch the role. It replaces library/setup.c, which reads a config.
+ *
+ * - A proposal is checked like any other (check_machine.c). So it is UNCERTAIN only if its time is over, or for the
+ *   reasons in check_answers.c.
+ * - A read returns a value that the counter had during the call.
+ * - on_change reports a leader only in a term for which that node was elected, and no term falls. */
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "base/memory.h"
+#include "library/embedded.h"
+#include "sim/world.h"
+
+#define CALLERS      3
+#define PAUSE_US_MAX 20000
+#define SHORT_MS_MAX 400
+#define LONG_MS      20000
+
+/* ---- The seam ---- */
+
+struct setup *setup_new(const struct mailraft_options *options, struct mailraft_error *err)
+{
+    struct setup *setup = memory_new(sizeof *setup);
+
+    (void)options, (void)err;
+    setup->node = the_sim->life->machine->settings;
+    setup->node.awaits_threads = true;
+    return setup;
+}
+
+void setup_free(struct setup *setup)
+{
+    memory_free(setup);
+}
+
+/* ---- The calls ---- */
+
+static void propose(struct life *life, int timeout_ms, struct mailraft_buffer *answer)
+{
+    static const enum outcome OUTCOMES[] = {[MAILRAFT_OUTCOME_DONE] = OUTCOME_APPLIED,
+                                            [MAILRAFT_OUTCOME_REFUSED] = OUTCOME_REFUSED,
+                                            [MAILRAFT_OUTCOME_NOT_EXECUTED] = OUTCOME_NOT_EXECUTED,
+                                            [MAILRAFT_OUTCOME_UNCERTAIN] = OUTCOME_UNCERTAIN};
+    struct mailraft_error err;
+    char request[30];
+    uint64_t number = check_proposed(the_sim);
+    int64_t deadline_us = clock_now_us() + 1000 * (int64_t)timeout_ms;
+
+    snprintf(request, sizeof request, "add %" PRIu64, number);
+    enum mailraft_outcome outcome =
+        mailraft_node_propose(life->embedded, request, strlen(request), timeout_ms, answer, &err);
+    struct proposal *proposal = &the_sim->proposals[number - 1];
+    bool has_given_up = clock_now_us() >= deadline_us || life->machine->ghost.stop_asked;
+
+    sim_trace(the_sim, "\"%s\" at %d has outcome %d", request, life->machine->id, outcome);
+    if (outcome == MAILRAFT_OUTCOME_NOT_EXECUTED && !has_given_up)
+        sim_fail("node %d does not send \"%s\" again: %s", life->machine->id, request, err.message);
+    proposal->names_route = !has_given_up;
+    check_answer(life->machine,
+                 &(struct letter){.number = number,
+                                  .reply = {.outcome = OUTCOMES[outcome], .index = proposal->index, .bytes = *answer}});
+    if (outcome == MAILRAFT_OUTCOME_DONE && proposal->index > the_sim->embedded_index)
+        the_sim->embedded_index = proposal->index;
+}
+
+static void read_counter(struct life *life, int timeout_ms, struct mailraft_buffer *answer)
+{
+    struct mailraft_error err;
+    raft_index least = the_sim->embedded_index;
+
+    if (mailraft_node_read(life->embedded, "get", 3, timeout_ms, answer, &err) != MAILRAFT_OUTCOME_DONE)
+        return;
+    mailraft_buffer_put(answer, "", 1);
+    int64_t value = strtoll((const char *)answer->bytes, NULL, 10);
+    for (raft_index index = least > 0 ? least : 1; index <= the_sim->chosen_count; index++)
+        if (check_chosen(the_sim, index)->count.value == value) {
+            the_sim->embedded_index = index > the_sim->embedded_index ? index : the_sim->embedded_index;
+            the_sim->embedded_reads++;
+            return;
+        }
+    sim_fail("node %d reads %" PRId64 ", which the counter has not had since entry %" PRIu64, life->machine->id, value,
+             least);
+}
+
+static void call_again_and_again(void *context)
+{
+    struct life *life = context;
+    struct mailraft_buffer answer = {.bytes = NULL};
+    struct mailraft_error err;
+
+    while (!life->machine->ghost.stop_asked) {
+        int timeout_ms = sim_chance(the_sim, 0.2) ? (int)sim_draw(the_sim, 0, SHORT_MS_MAX) : LONG_MS;
+
+        if (sim_chance(the_sim, 0.003))
+            mailraft_node_transfer(life->embedded, 0, SHORT_MS_MAX, &err);
+        else if (sim_chance(the_sim, 0.3))
+            read_counter(life, timeout_ms, &answer);
+        else
+            propose(life, timeout_ms, &answer);
+        thread_work(sim_draw(the_sim, 1, PAUSE_US_MAX));
+    }
+    buffer_fini(&answer);
+}
+
+static void on_change(void *context, struct mailraft_node *node, const struct mailraft_state *state)
+{
+    struct life *life = context;
+
+    (void)node;
+    if (state->term < life->told_term)
+        sim_fail("on_change of node %d gets term %" PRIu64 " after %" PRIu64, state->id, state->term, life->told_term);
+    life->told_term = state->term;
+    if (state->role == MAILRAFT_ROLE_LEADER &&
+        (state->term >= the_sim->leaders_room || the_sim->leaders[state->term] != state->id))
+        sim_fail("on_change says that node %d leads term %" PRIu64 ", but it was not elected", state->id, state->term);
+}
+
+/* ---- The program ---- */
+
+/* Shows the node to the checkers, which need it before mailraft_node_open() returns. This thread runs as soon as that
+ * function waits, and before the node's own threads. The newest of those has the node as its context. */
+static void find_node(void *context)
+{
+    struct life *life = context;
+
+    assert(strcmp(life->threads->name, "server") == 0);
+    life->embedded = life->threads->context;
+    life->node = life->embedded->node;
+}
+
+void embedder_run(struct life *life)
+{
+    struct machine *machine = life->machine;
+    const struct mailraft_options options = {
+        .size = sizeof options, .machine = &life->counting, .on_change = on_change, .context = life};
+    struct thread finder, callers[CALLERS];
+
+    counting_begin(life);
+    thread_start(&finder, "finder", find_node, life, &machine->ended_err);
+    if (mailraft_node_open(&options, &machine->ended_err) == NULL)
+        sim_fail("node %d does not open: %s", machine->id, machine->ended_err.message);
+    thread_join(&finder);
+    for (int i = 0; i < CALLERS; i++)
+        thread_start(&callers[i], "caller", call_again_and_again, life, &machine->ended_err);
+    for (int i = 0; i < CALLERS; i++)
+        thread_join(&callers[i]);
+    while (mailraft_node_state(life->embedded).role != MAILRAFT_ROLE_STOPPED)
+        thread_work(PAUSE_US_MAX);
+    life->node = NULL;
+    machine->ended_well = mailraft_node_close(life->embedded, &machine->ended_err);
+}
+
+void sim_embed(struct sim *sim)
+{
+    sim->embedding = sim->counting = sim->telling = true;
+}
