@@ -6,6 +6,9 @@
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" $name) }}
 {{- fail "The release's name must begin with a letter, and have at most 40 letters, digits and dashes." }}
 {{- end }}
+{{- if has $name (list "y" "n" "yes" "no" "on" "off" "true" "false" "null") }}
+{{- fail (printf "The release cannot be named %q, because YAML does not read that as a text." $name) }}
+{{- end }}
 {{- if and .Values.settings.tls (not .Values.tls.secretName) }}
 {{- fail "settings.tls needs tls.secretName." }}
 {{- end }}
