@@ -588,11 +588,12 @@ static struct mailraft_buffer hear(const uint8_t *bytes, size_t size, size_t pie
     return heard;
 }
 
-/* Returns whether the answers depend on how many requests were unfinished, and so on the pieces. CLIENT LIST and INFO
- * count them. INFO also leaves out the numbers of keys if it cannot ask for them at once. */
+/* Returns whether the answers depend on how many requests were unfinished, and so on the pieces. CLIENT LIST, INFO
+ * and MEMORY STATS count them. INFO also leaves out the numbers of keys if it cannot ask for them at once. */
 static bool tells_of_present(const struct mailraft_buffer *heard)
 {
-    static const char *const MARKS[] = {"tot-mem=", "total_commands_processed:", "# Keyspace", "mem_clients_normal:"};
+    static const char *const MARKS[] = {"tot-mem=", "total_commands_processed:", "# Keyspace",
+                                        "mem_clients_normal:", "clients.normal"};
 
     for (size_t i = 0; i < sizeof MARKS / sizeof *MARKS; i++)
         if (contains(heard, MARKS[i]))
