@@ -73,7 +73,8 @@ struct mailraft_options { /* set all to zero first */
     int32_t id; /* which member this node is; 0: as the config says */
 
     /* The state machine, borrowed until mailraft_node_close() returns. It needs prepare, apply and read. NULL: the
-     * cluster only elects leaders. Either all members have a machine or none has. */
+     * cluster only elects leaders. Either all members have a machine or none has. The library has no clients, so it
+     * drops the `news` of entries. */
     const struct mailraft_machine *machine;
     uint32_t feature_level; /* the highest that the machine knows (machine.h); 0 means 1 */
 
