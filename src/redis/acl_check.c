@@ -179,35 +179,27 @@ void acl_put_error(const struct acl_user *user, struct acl_verdict verdict, cons
 
 /* ---- Scripts ---- */
 
-#define SCRIPT_ERROR "ERR ACL failure in script: "
+/* A note about a denied command is NOTE_MARK, u8 reason, u8 size, and the beginning of the object. No reply begins with
+ * the mark. */
+#define NOTE_MARK       '!'
+#define NOTE_HEAD_BYTES 3
 
-/* The error has Redis's words. A key or a channel follows them, because the client's node needs it for ACL LOG. */
-static void put_script_error(const struct acl_user *user, struct acl_verdict verdict, struct mailraft_buffer *out)
+static void put_note(struct acl_verdict verdict, struct mailraft_buffer *notes)
 {
-    struct mailraft_buffer why = {.bytes = NULL};
-    int shown = (int)(verdict.object.size < OBJECT_BYTES_SHOWN ? verdict.object.size : OBJECT_BYTES_SHOWN);
-    acl_explain(user, verdict, false, &why);
-    if (verdict.reason != ACL_DENIED_COMMAND)
-        buffer_print(&why, " '%.*s'", shown, shown > 0 ? (const char *)verdict.object.bytes : "");
-    reply_put_error(out, SCRIPT_ERROR "%.*s", (int)why.size, (const char *)why.bytes);
-    buffer_fini(&why);
+    uint8_t size = verdict.object.size < UINT8_MAX ? (uint8_t)verdict.object.size : UINT8_MAX;
+    mailraft_buffer_put(notes, (uint8_t[]){NOTE_MARK, (uint8_t)verdict.reason, size}, NOTE_HEAD_BYTES);
+    mailraft_buffer_put(notes, verdict.object.bytes, size);
 }
 
-struct acl_verdict acl_read_script_error(struct text line)
+bool acl_take_note(struct text *answer, struct acl_verdict *verdict)
 {
-    static const char *const BEFORE_OBJECT[] = {[ACL_DENIED_COMMAND] = " has no permissions to run the '",
-                                                [ACL_DENIED_KEY] = ": No permissions to access a key '",
-                                                [ACL_DENIED_CHANNEL] = ": No permissions to access a channel '"};
-    if (!text_begins(line, "-" SCRIPT_ERROR))
-        return (struct acl_verdict){.reason = ACL_ALLOWED};
-    const uint8_t *end = memrchr(line.bytes, '\'', line.size);
-    for (enum acl_reason reason = ACL_DENIED_COMMAND; end != NULL && reason <= ACL_DENIED_CHANNEL; reason++) {
-        size_t size = strlen(BEFORE_OBJECT[reason]);
-        const uint8_t *found = memmem(line.bytes, (size_t)(end - line.bytes), BEFORE_OBJECT[reason], size);
-        if (found != NULL)
-            return (struct acl_verdict){reason, {found + size, (size_t)(end - found) - size}};
-    }
-    return (struct acl_verdict){.reason = ACL_ALLOWED};
+    const uint8_t *head = answer->bytes;
+    if (answer->size <= NOTE_HEAD_BYTES || head[0] != NOTE_MARK || head[1] < ACL_DENIED_COMMAND ||
+        head[1] > ACL_DENIED_CHANNEL || head[2] >= answer->size - NOTE_HEAD_BYTES)
+        return false;
+    *verdict = (struct acl_verdict){head[1], {head + NOTE_HEAD_BYTES, head[2]}};
+    *answer = (struct text){head + NOTE_HEAD_BYTES + head[2], answer->size - NOTE_HEAD_BYTES - head[2]};
+    return true;
 }
 
 /* A user whose rules this version cannot read may do nothing. */
@@ -219,7 +211,7 @@ static void *open_user(struct text description)
 
 /* A command that does not exist gets no error here, because the caller has a better one. */
 static enum script_right check_for_script(const void *user, const struct text *words, size_t count,
-                                          struct mailraft_buffer *out)
+                                          struct mailraft_buffer *error, struct mailraft_buffer *notes)
 {
     struct mailraft_buffer ignored = {.bytes = NULL};
     const struct command *command = command_of(words, count, &ignored);
@@ -229,7 +221,9 @@ static enum script_right check_for_script(const void *user, const struct text *w
     struct acl_verdict verdict = acl_check(user, command, words, count);
     if (verdict.reason == ACL_ALLOWED)
         return SCRIPT_PERMITTED;
-    put_script_error(user, verdict, out);
+    acl_put_error(user, verdict, "ERR ACL failure in script: ", error);
+    if (notes != NULL)
+        put_note(verdict, notes);
     return SCRIPT_DENIED;
 }
 

@@ -35,9 +35,9 @@ void acl_explain(const struct acl_user *user, struct acl_verdict verdict, bool n
 void acl_put_error(const struct acl_user *user, struct acl_verdict verdict, const char *beginning,
                    struct mailraft_buffer *reply);
 
-/* Reads the verdict from an error that a script got for a command. line: of an answer, from its '-' on. Returns
- * ACL_ALLOWED for any other line. */
-struct acl_verdict acl_read_script_error(struct text line);
+/* Takes the note about a command that was denied to a script from the beginning of an answer (struct script_rights).
+ * Returns false if there is none. */
+bool acl_take_note(struct text *answer, struct acl_verdict *verdict);
 
 extern const struct script_rights ACL_SCRIPT_RIGHTS;
 

@@ -110,19 +110,15 @@ void acl_log_add(const struct session *session, struct acl_verdict verdict, stru
     add(session, verdict, user, session->transaction != NULL ? "multi" : "toplevel");
 }
 
-/* Strings are skipped, because they may hold anything. */
-void acl_log_add_scripts(const struct session *session, struct text answer)
+void acl_log_take_notes(const struct session *session, struct mailraft_buffer *answer)
 {
-    while (answer.size > 0 && !acl_user_may_do_all(session->user)) {
-        struct text line = text_take_until(&answer, '\n');
-        int64_t size;
-        if (line.size > 2 && (line.bytes[0] == '$' || line.bytes[0] == '=') &&
-            number_read((struct text){line.bytes + 1, line.size - 2}, &size) && (uint64_t)size < answer.size)
-            answer = (struct text){answer.bytes + size + 1, answer.size - (size_t)size - 1};
-        struct acl_verdict verdict = acl_read_script_error(line);
-        if (verdict.reason != ACL_ALLOWED)
-            add(session, verdict, text_from(session->user->name), "lua");
-    }
+    struct text rest = {answer->bytes, answer->size};
+    for (struct acl_verdict verdict; acl_take_note(&rest, &verdict);)
+        add(session, verdict, text_from(session->user->name), "lua");
+    if (rest.size == answer->size)
+        return;
+    memmove(answer->bytes, rest.bytes, rest.size);
+    answer->size = rest.size;
 }
 
 /* ---- ACL LOG ---- */

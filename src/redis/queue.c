@@ -592,8 +592,6 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
     struct session *session = exchange->session;
     if (exchange->unblocker_id != 0)
         end_unblocked(exchange, answer);
-    if (exchange->has_script)
-        acl_log_add_scripts(session, (struct text){answer->bytes, answer->size});
     latency_end(exchange, answer);
     statistics_count_answer(session->sessions, answer);
     settle(exchange);
@@ -792,6 +790,8 @@ static bool is_too_early(const struct exchange *exchange, size_t answer_bytes)
 /* Hands the leader's answer to the command, or to the client if the command does not want it. */
 static void take_answer(struct exchange *exchange, struct mailraft_buffer *answer)
 {
+    if (exchange->has_script)
+        acl_log_take_notes(exchange->session, answer);
     if (exchange->then.finish != NULL)
         queue_finish(exchange, answer->bytes, answer->size);
     else

@@ -28,6 +28,8 @@
 #define LINES_PER_SECOND 100 /* of redis.log(); more could push the node's own lines out of the log */
 #define LINE_BYTES_SHOWN 500
 
+#define DENIALS_NOTED 128 /* for one request; as many as ACL LOG keeps */
+
 #define NOT_BUSY "NOTBUSY No scripts in execution right now."
 
 enum script_state { IDLE, RUNS, KILLED, TIMED_OUT, CANCELLED };
@@ -40,6 +42,8 @@ struct scripts {
     struct script_host host;
     _Atomic enum script_state state; /* of the request; scripts_kill() changes it from RUNS to KILLED */
     void *user;                      /* whose rights limit the request; NULL: it has no limits */
+    struct mailraft_buffer denials;  /* the notes about the first commands that were denied to that user */
+    size_t denial_count;
     int64_t trial_began_us, deadline_us;
     int64_t line_second; /* in which redis.log() has written ... */
     int line_count;      /* ... this many lines */
@@ -118,10 +122,19 @@ static void run_command(struct scripts *scripts, enum store_op op, struct store_
         stop(scripts, CANCELLED);
 }
 
+static bool is_denied(struct scripts *scripts, const struct text *words, size_t count, struct mailraft_buffer *out)
+{
+    struct mailraft_buffer *notes = scripts->denial_count < DENIALS_NOTED ? &scripts->denials : NULL;
+    if (scripts->settings.rights->check(scripts->user, words, count, out, notes) != SCRIPT_DENIED)
+        return false;
+    scripts->denial_count++;
+    return true;
+}
+
 static void call_command(void *context, const struct text *words, size_t count, bool resp3, struct mailraft_buffer *out)
 {
     struct scripts *scripts = context;
-    if (scripts->user != NULL && scripts->settings.rights->check(scripts->user, words, count, out) == SCRIPT_DENIED)
+    if (scripts->user != NULL && is_denied(scripts, words, count, out))
         return;
     enum store_op op = scripts->settings.resolve(words, count, &scripts->database, out);
     if (op == 0 || !may_call(scripts, &STORE_OPERATIONS[op], out))
@@ -147,7 +160,8 @@ static enum script_right check_command(void *context, const struct text *words, 
     const struct scripts *scripts = context;
     const struct script_rights *rights = scripts->settings.rights;
     struct mailraft_buffer ignored = {.bytes = NULL};
-    enum script_right right = rights != NULL ? rights->check(scripts->user, words, count, &ignored) : SCRIPT_PERMITTED;
+    enum script_right right =
+        rights != NULL ? rights->check(scripts->user, words, count, &ignored, NULL) : SCRIPT_PERMITTED;
     buffer_fini(&ignored);
     return right;
 }
@@ -411,6 +425,8 @@ void scripts_begin(struct scripts *scripts, bool has_script, struct text rights)
         scripts->was_postponed = false;
     }
     scripts->deadline_us = now_us + scripts->settings.timeout_us;
+    buffer_clear(&scripts->denials);
+    scripts->denial_count = 0;
     scripts->script = (struct script){.sha = "none"};
     scripts->state = has_script ? RUNS : IDLE;
 }
@@ -475,6 +491,16 @@ enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffe
     return MAILRAFT_REFUSED;
 }
 
+void scripts_put_denials(struct scripts *scripts, struct mailraft_buffer *answer)
+{
+    if (scripts->denials.size == 0)
+        return;
+    mailraft_buffer_put(&scripts->denials, answer->bytes, answer->size);
+    buffer_fini(answer);
+    *answer = scripts->denials;
+    scripts->denials = (struct mailraft_buffer){.bytes = NULL};
+}
+
 struct scripts *scripts_new(const struct script_settings *settings, struct trial *trial, size_t memory_bytes_max)
 {
     struct scripts *scripts = memory_new(sizeof *scripts);
@@ -496,5 +522,6 @@ void scripts_free(struct scripts *scripts)
     if (scripts == NULL)
         return;
     interpreter_free(scripts->interpreter);
+    buffer_fini(&scripts->denials);
     memory_free(scripts);
 }

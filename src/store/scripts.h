@@ -32,6 +32,9 @@ void scripts_run(struct scripts *scripts, enum store_op op, unsigned database, s
 /* Ends the request. If it is refused, replaces its answer by an error. */
 enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffer *answer);
 
+/* Puts the notes about the commands that were denied to the last request before its answer (struct script_rights). */
+void scripts_put_denials(struct scripts *scripts, struct mailraft_buffer *answer);
+
 /* Stops the request that runs, and puts the reply to SCRIPT KILL. Any thread may call this. */
 void scripts_kill(struct scripts *scripts, struct mailraft_buffer *out);
 

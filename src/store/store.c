@@ -326,6 +326,8 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
     }
     if (verdict != MAILRAFT_TRIED)
         trial_undo(&store->trial, mark);
+    if (verdict != MAILRAFT_POSTPONED)
+        scripts_put_denials(store->scripts, answer);
     bool may_run_again = store->trial.op_count == mark.op_count + store->trial.cache_op_count;
     return verdict == MAILRAFT_TRIED && may_run_again ? MAILRAFT_ONLY_READ : verdict;
 }

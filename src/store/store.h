@@ -123,8 +123,10 @@ struct users_copy *store_users(struct store *store); /* stored_users.h */
 /* Checks the commands of a script for a user. The store does not read the rights itself. */
 struct script_rights {
     void *(*open)(struct text rights);
-    /* Puts an error if the command is denied. user: NULL: one who may do everything. */
-    enum script_right (*check)(const void *user, const struct text *words, size_t count, struct mailraft_buffer *error);
+    /* Puts an error if the command is denied, and a note unless `notes` is NULL. The store puts the notes before the
+     * request's answer, because the script may catch the error. user: NULL: one who may do everything. */
+    enum script_right (*check)(const void *user, const struct text *words, size_t count, struct mailraft_buffer *error,
+                               struct mailraft_buffer *notes);
     void (*close)(void *user);
 };
 

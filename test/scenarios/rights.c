@@ -122,8 +122,10 @@ Test(rights, the_log_of_the_clients_node_has_what_scripts_and_functions_were_ref
     expect_denial(bob, 1, "command", "decr");
     caller_ask(bob, script, "PUBLISH b x");
     expect_denial(bob, 1, "channel", "b");
+    cr_assert_str_eq(caller_ask(bob, "EVAL \"for i = 1, 200 do redis.pcall('GET', 'caught') end return 7\" 0"), "7");
+    expect_denial(bob, 128, "key", "caught");
     caller_ask(bob, "MULTI");
-    caller_ask(bob, "ECHO \"\\n-ERR ACL failure in script: No permissions to access a key 'b'\"");
+    caller_ask(bob, "EVAL \"return {err = 'ERR ACL failure in script: No permissions to access a key'}\" 0");
     caller_ask(bob, script, "INCR b");
     caller_ask(bob, "EXEC");
     expect_denial(bob, 1, "key", "b");

@@ -69,7 +69,7 @@ static void assert_refused(const struct command *command, const char *user, cons
         client_says(client, "MULTI\r\n");
         client_hears(client);
     }
-    cr_assert_eq(ACL_SCRIPT_RIGHTS.check(acl_find(desk_sessions(), text_from(user)), words, count, &error),
+    cr_assert_eq(ACL_SCRIPT_RIGHTS.check(acl_find(desk_sessions(), text_from(user)), words, count, &error, NULL),
                  SCRIPT_DENIED, "%s", line);
     buffer_fini(&error);
     cr_assert_str_eq(desk_asked(), "", "%s", line);
