@@ -289,12 +289,18 @@ bool acl_permits(struct session *session, const struct command *command, const s
     return false;
 }
 
+void acl_put_rights(const struct session *session, struct mailraft_buffer *rights)
+{
+    if (!acl_user_may_do_all(session->user))
+        acl_user_describe(session->user, false, rights);
+}
+
 void acl_sign(const struct session *session, struct mailraft_buffer *request)
 {
-    if (acl_user_may_do_all(session->user))
-        return;
-    store_request_sign(request);
-    acl_user_describe(session->user, false, request);
+    size_t size = request->size;
+    acl_put_rights(session, request);
+    if (request->size > size)
+        store_request_sign(request);
 }
 
 /* ---- The start ---- */

@@ -63,7 +63,10 @@ bool acl_delays(struct session *session, const struct text *words, size_t count)
 /* Returns whether the session's user may give a command. Otherwise puts an error, and notes it for ACL LOG. */
 bool acl_permits(struct session *session, const struct command *command, const struct text *words, size_t count);
 
-/* Adds the rights of the session's user to a complete request with a script, unless the user may do everything. */
+/* Appends the rights of the session's user, as a signed request has them. They are empty if the user may do everything. */
+void acl_put_rights(const struct session *session, struct mailraft_buffer *rights);
+
+/* Adds those rights to a complete request with a script. */
 void acl_sign(const struct session *session, struct mailraft_buffer *request);
 
 #endif

@@ -13,7 +13,7 @@ void acl_log_free(struct acl_log *log);
 void acl_log_add(const struct session *session, struct acl_verdict verdict, struct text user);
 
 /* Adds what the leader has denied to the scripts of a request, and removes those notes from its answer. */
-void acl_log_take_notes(const struct session *session, struct mailraft_buffer *answer);
+void acl_log_take_notes(const struct exchange *exchange, struct mailraft_buffer *answer);
 
 uint64_t acl_log_count(const struct acl_log *log, enum acl_reason reason); /* since the start, or the next call: */
 void acl_log_reset_counts(struct acl_log *log);

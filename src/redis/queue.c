@@ -791,7 +791,7 @@ static bool is_too_early(const struct exchange *exchange, size_t answer_bytes)
 static void take_answer(struct exchange *exchange, struct mailraft_buffer *answer)
 {
     if (exchange->has_script)
-        acl_log_take_notes(exchange->session, answer);
+        acl_log_take_notes(exchange, answer);
     if (exchange->then.finish != NULL)
         queue_finish(exchange, answer->bytes, answer->size);
     else

@@ -32,9 +32,10 @@ struct transaction {
     unsigned database;            /* the session returns to it when this struct is freed */
 
     /* Since EXEC: */
-    struct watches *watches;   /* a reference; NULL: none */
-    size_t done;               /* this many commands of the list are literals, or for the store */
-    struct continuation inner; /* of the command list[done], if it waits for something; otherwise zeros */
+    struct watches *watches;       /* a reference; NULL: none */
+    size_t done;                   /* this many commands of the list are literals, or for the store */
+    struct mailraft_buffer rights; /* for its scripts: those of the user who gave EXEC, whatever a queued AUTH does */
+    struct continuation inner;     /* of the command list[done], if it waits for something; otherwise zeros */
 };
 
 struct watched_key {
@@ -271,6 +272,7 @@ static void free_transaction(void *context)
     transaction->session->database = transaction->database;
     forget_commands(transaction);
     drop_watches(transaction->watches);
+    buffer_fini(&transaction->rights);
     memory_free(transaction);
 }
 
@@ -471,6 +473,14 @@ static void take_result(struct session *session, void *context, const uint8_t *b
     mailraft_buffer_put(session_reply(session), bytes, size);
 }
 
+static bool has_script(const struct transaction *transaction)
+{
+    for (size_t i = 0; i < transaction->count; i++)
+        if (store_op_is_script(transaction->list[i].command->op))
+            return true;
+    return false;
+}
+
 /* Makes one request of the transaction, to be sent to the leader. */
 static void propose(struct transaction *transaction)
 {
@@ -481,12 +491,13 @@ static void propose(struct transaction *transaction)
     store_request_begin(&request, &exchange->bytes, STORE_TRANSACTION | (session_is_resp3(session) ? STORE_RESP3 : 0u));
     put_watches(&request, transaction->watches);
     store_request_ops(&request);
-    for (size_t i = 0; i < transaction->count; i++) {
+    for (size_t i = 0; i < transaction->count; i++)
         put_command(&request, transaction, &transaction->list[i]);
-        exchange->has_script |= store_op_is_script(transaction->list[i].command->op);
+    exchange->has_script = has_script(transaction);
+    if (transaction->rights.size > 0) {
+        store_request_sign(&exchange->bytes);
+        mailraft_buffer_put(&exchange->bytes, transaction->rights.bytes, transaction->rights.size);
     }
-    if (exchange->has_script)
-        acl_sign(session, &exchange->bytes);
     queue_await(exchange, NEEDS_COMMAND);
     if (session->database == transaction->database)
         return;
@@ -617,6 +628,8 @@ void run_exec(struct session *session, const struct text *arguments, size_t coun
         transaction_forget(session);
         reply_put_array(session_reply(session), 0);
     } else {
+        if (has_script(transaction))
+            acl_put_rights(session, &transaction->rights);
         transaction->watches = session->watches;
         session->transaction = NULL;
         session->watches = NULL;

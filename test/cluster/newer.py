@@ -245,12 +245,11 @@ def draw_rule(trio, may_nest=True):
 
 
 def refusal(reply):
-    """Returns the text of an error about rights, or None for every other reply. In a script, mailraft adds the key or the
-    channel for its ACL LOG, and that name is taken out."""
+    """Returns the text of an error about rights, or None for every other reply."""
     kind, text = reply
     if kind != "-" or not (text.startswith(b"NOPERM") or b"ACL" in text):
         return None
-    return re.sub(rb"^(ERR ACL failure in script: No permissions to access a \w+) '.*'$", rb"\1", text)
+    return text
 
 
 def tried(names):

@@ -138,6 +138,25 @@ Test(rights, the_log_of_the_clients_node_has_what_scripts_and_functions_were_ref
     sim_free(sim);
 }
 
+Test(rights, a_script_keeps_its_user_when_the_client_changes_it)
+{
+    struct sim *sim = open_with_bob(1);
+    struct caller *bob = log_in(sim, sim_leader(sim) % 3 + 1);
+    caller_ask(bob, "MULTI");
+    caller_ask(bob, "EVAL \"return redis.call('SET', 'b', 1)\" 0");
+    caller_ask(bob, "AUTH default any");
+    cr_assert_not_null(strstr(caller_ask(bob, "EXEC"), "ACL failure in script"));
+    expect_denial(bob, 1, "key", "b");
+    cr_assert_str_eq(caller_ask(bob, "AUTH bob secret"), "OK");
+    caller_say(bob, "EVAL \"redis.pcall('GET', 'c') return 7\" 0");
+    caller_say(bob, "RESET");
+    cr_assert_str_eq(caller_wait(bob), "7");
+    cr_assert_str_eq(caller_wait(bob), "RESET");
+    expect_denial(bob, 1, "key", "c");
+    caller_close(bob);
+    sim_free(sim);
+}
+
 Test(rights, a_script_can_ask_for_its_rights)
 {
     struct sim *sim = open_with_bob(1);
