@@ -229,14 +229,22 @@ static bool refuse_unloggable(struct server *server)
     return has_refused;
 }
 
+/* Returns whether the state machine has postponed the first command that it was given. */
+static bool is_postponed(const struct letter *letter)
+{
+    const struct letter *tried = letter->trial.tried.first;
+    while (tried != NULL && tried->is_refused)
+        tried = tried->next;
+    return tried == NULL && letter->trial.untried.first != NULL;
+}
+
 void trials_tried(struct server *server)
 {
     struct letter *letter = server->letter;
     const struct proposer self = {.pile = server->pile};
     server->trials.ended++;
     server->trials.look_us = 0;
-    bool is_postponed = letter->trial.tried.first == NULL && letter->trial.untried.first != NULL;
-    server->trials.was_slow = letter->trial.took_us >= SLOW_US || is_postponed;
+    server->trials.was_slow = letter->trial.took_us >= SLOW_US || is_postponed(letter);
     if (!still_leads(server)) {
         route_refuse_all(server, &letter->trial.tried);
         route_refuse_all(server, &letter->trial.untried);
