@@ -235,6 +235,13 @@ Test(log, what_was_answered_survives_the_death_of_each_node)
     cluster_free(cluster);
 }
 
+/* Waits for a node's next reply. Returns its value, or `highest` if that is higher. */
+static long long take_reply(struct cluster *cluster, int id, long long highest)
+{
+    long long value = value_in(cluster_expect_error(cluster, id, "Reply "));
+    return value > highest ? value : highest;
+}
+
 /* Kills all nodes while proposals are on their way. */
 Test(log, what_was_answered_survives_the_death_of_all_nodes_at_once)
 {
@@ -246,14 +253,15 @@ Test(log, what_was_answered_survives_the_death_of_all_nodes_at_once)
         for (int i = 0; i < 2000; i++)
             ask(cluster, leader, "add 1");
         asked += 2000;
-        for (int i = 0; i < 300; i++) {
-            long long answered = value_in(cluster_expect_error(cluster, leader, "Reply "));
-            value = answered > value ? answered : value;
-        }
+        for (int i = 0; i < 300; i++)
+            value = take_reply(cluster, leader, value);
         for (int id = 1; id <= 3; id++)
             process_signal(&cluster_node(cluster, id)->process, SIGKILL);
         for (int id = 1; id <= 3; id++)
             cr_assert_eq(cluster_await_end(cluster, id), 128 + SIGKILL);
+        const struct printed *replies = &cluster_node(cluster, leader)->process.printed[1];
+        while (strstr(replies->text + replies->seen, "Reply ") != NULL)
+            value = take_reply(cluster, leader, value);
         uint64_t term = cluster->leader_term;
         for (int id = 1; id <= 3; id++)
             cluster_start_node(cluster, id, NULL);

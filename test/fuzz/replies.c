@@ -119,7 +119,7 @@ long replies_count(const uint8_t *bytes, size_t size)
     return count;
 }
 
-/* No other simple string begins with a digit. */
+/* No other simple string begins with a digit, as long as no script runs. */
 size_t replies_drop_monitored(uint8_t *bytes, size_t size)
 {
     struct reply_reader scan = {bytes, size};
