@@ -38,8 +38,8 @@ static bool all_have_said(struct cluster *cluster, void *context)
 /* Waits until the cluster is born, because nodes take no proposals before. Returns the leader. */
 static int await_birth(struct cluster *cluster)
 {
-    char born[] = EVENT_BORN;
-    cluster_wait(cluster, "birth", all_have_said, born);
+    for (int id = 1; id <= cluster->count; id++)
+        cluster_expect(cluster, id, EVENT_BORN); /* so later expectations cannot match a line of the first start */
     return cluster_settle(cluster);
 }
 
