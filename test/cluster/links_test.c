@@ -176,8 +176,14 @@ static bool has_answer(const redisContext *context)
     return poll(&answer, 1, 0) > 0;
 }
 
-#define LARGE_BYTES 20000000
-#define SLOW_BYTES  4000000 /* in a second */
+/* With the thread sanitizer, a busy machine needs a second just to copy 6 MB, and gives no sign of life meanwhile. So
+ * the values are smaller there, and the link is slower by as much. */
+#ifdef CHECK_PLAIN_RUNNER
+#define SLOW_BYTES 500000 /* in a second */
+#else
+#define SLOW_BYTES 4000000
+#endif
+#define LARGE_BYTES (5 * SLOW_BYTES)
 
 /* A value needs five seconds, over a link that also carries entries. Without a sign of life, clients wait for one. */
 Test(links, a_large_value_on_a_slow_link_arrives_and_delays_no_entry)
@@ -188,7 +194,9 @@ Test(links, a_large_value_on_a_slow_link_arrives_and_delays_no_entry)
     int leader = cluster->leader, follower = other(cluster, leader, 1);
     uint64_t term = cluster->leader_term;
     redisContext *reader = serving_connect(cluster, follower), *writer = serving_connect(cluster, leader);
-    assert_answer(writer, "20000000", "SETRANGE large %d x", LARGE_BYTES - 1);
+    char size[20];
+    snprintf(size, sizeof size, "%d", LARGE_BYTES);
+    assert_answer(writer, size, "SETRANGE large %d x", LARGE_BYTES - 1);
     assert_answer(writer, "2", "WAIT 2 0");
     proxy_order(proxy, "slow %d %d %d", leader, follower, SLOW_BYTES);
     redisAppendCommand(reader, "GET large");
