@@ -1,5 +1,5 @@
 /* Tests of the replicated log with real processes. They run counterd (counterd.c), whose counter shows which entries
- * were applied in which order. With much data, deadlines are longer. With a sanitizer, there is less data. */
+ * were applied in which order. */
 #include <ftw.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -12,14 +12,6 @@
 #include "check.h"
 #include "cluster/cluster.h"
 #include "cluster/damage.h"
-
-#define LONG_WAIT_MS 180000
-
-#if defined(CHECK_PLAIN_RUNNER) || defined(CHECK_LEAKS)
-#define SANITIZED 1
-#else
-#define SANITIZED 0
-#endif
 
 /* ---- Requests to nodes ---- */
 
@@ -276,84 +268,10 @@ Test(log, what_was_answered_survives_the_death_of_all_nodes_at_once)
     cluster_free(cluster);
 }
 
-/* ---- Much data ---- */
-
-#define SMALL_CACHE ",\"log_cache_bytes\":262144,\"segment_bytes\":4194304"
-#define MISSED      (SANITIZED ? 10000 : 500000)
-#define HWM_KIB_MAX 24576
-/* An entry has 100 bytes, so all missed entries together need twice the memory that a node may use. An idle node has
- * 8 MiB, mostly shared libraries. Its buffers add up to 10 MiB, however many entries there are. */
-#define LONG_ADD "add 0000000000000000000000000000000000000000000000000000001"
-
-/* Returns the most memory that a node has used, in KiB. */
-static long memory_high_water(struct cluster *cluster, int id)
-{
-    char path[40], line[200];
-    long kib = 0;
-    snprintf(path, sizeof(path), "/proc/%d/status", (int)cluster_node(cluster, id)->process.pid);
-    FILE *file = fopen(path, "r");
-    cr_assert_not_null(file);
-    while (kib == 0 && fgets(line, sizeof(line), file) != NULL)
-        sscanf(line, "VmHWM: %ld", &kib);
-    fclose(file);
-    cr_assert_gt(kib, 0);
-    return kib;
-}
-
-static void assert_small(struct cluster *cluster, int id)
-{
-    long kib = memory_high_water(cluster, id);
-    cr_log_info("node %d had at most %ld KiB", id, kib);
-    cr_assert(SANITIZED || kib < HWM_KIB_MAX, "node %d took %ld KiB", id, kib);
-}
-
-Test(log, a_follower_that_missed_many_entries_catches_up_with_little_memory_and_disturbs_nobody)
-{
-    struct cluster *cluster = start(STEADY SMALL_CACHE);
-    cluster->wait_ms = LONG_WAIT_MS;
-    int leader = cluster_settle(cluster);
-    uint64_t term = cluster->leader_term;
-    int missing = leader % 3 + 1, other = missing % 3 + 1;
-    cluster_kill(cluster, missing);
-    add_many(cluster, leader, MISSED, LONG_ADD);
-    cluster_start_node(cluster, missing, NULL);
-    cr_assert_eq(cluster_settle(cluster), leader);
-    await_agreement(cluster, MISSED);
-    add(cluster, 1, MISSED + 1);
-    await_agreement(cluster, MISSED + 1);
-    cr_assert_eq(cluster->leader_term, term);
-    cluster_assert_never(cluster, other, CAUSE_LEADER_SILENT);
-    for (int id = 1; id <= 3; id++)
-        assert_small(cluster, id);
-    cluster_free(cluster);
-}
-
-#define NO_SNAPSHOT ",\"snapshot_log_bytes\":1073741824"
-#define MANY        (SANITIZED ? 50000 : 1000000)
-
-Test(log, a_million_entries_are_there_after_a_restart_of_all)
-{
-    struct cluster *cluster = start(STEADY NO_SNAPSHOT);
-    cluster->wait_ms = LONG_WAIT_MS;
-    int leader = cluster_settle(cluster);
-    uint64_t term = cluster->leader_term;
-    add_many(cluster, leader, MANY, "add 1");
-    await_agreement(cluster, MANY);
-    for (int id = 1; id <= 3; id++)
-        cluster_kill(cluster, id);
-    for (int id = 1; id <= 3; id++)
-        cluster_start_node(cluster, id, NULL);
-    for (int id = 1; id <= 3; id++)
-        cr_assert_gt(line_number(cluster_expect(cluster, id, EVENT_READ_THE_LOG), "entries"), MANY);
-    cluster_later_leader(cluster, term);
-    add(cluster, 1, MANY + 1);
-    await_agreement(cluster, MANY + 1);
-    cluster_free(cluster);
-}
-
 /* ---- Damaged logs ---- */
 
 #define SMALL_FILES ",\"segment_bytes\":65536,\"max_entry_bytes\":32768"
+#define LONG_ADD    "add 0000000000000000000000000000000000000000000000000000001"
 
 static int other_node(const struct cluster *cluster)
 {

@@ -180,6 +180,34 @@ void serving_await_feature_level(struct cluster *cluster, int level)
     cluster_wait(cluster, "a feature level at all nodes", all_have_level, &level);
 }
 
+uint64_t serving_index(struct cluster *cluster, int id, const char *name)
+{
+    const char *field = strstr(serving_ask_node(cluster, id, "INFO raft"), name);
+    cr_assert_not_null(field);
+    return strtoull(field + strlen(name), NULL, 10);
+}
+
+struct applying {
+    int id;
+    uint64_t index; /* the applied index that the node last reported */
+};
+
+static bool has_applied_more(struct cluster *cluster, void *context)
+{
+    struct applying *node = context;
+    uint64_t before = node->index;
+    node->index = serving_index(cluster, node->id, "raft_applied_index:");
+    return node->index > before;
+}
+
+void serving_await_applied(struct cluster *cluster)
+{
+    uint64_t last_index = serving_index(cluster, cluster_settle(cluster), "raft_last_index:");
+    for (int id = 1; id <= cluster->count; id++)
+        for (struct applying node = {id, 0}; node.index < last_index;)
+            cluster_wait(cluster, "a node to catch up", has_applied_more, &node);
+}
+
 bool is_clusterdown(const char *answer)
 {
     return strncmp(answer, "-CLUSTERDOWN ", 13) == 0;

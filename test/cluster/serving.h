@@ -48,6 +48,11 @@ long serving_number(struct cluster *cluster, int id, const char *key);
 int serving_feature_level(struct cluster *cluster, int id);           /* the level that this node reports */
 void serving_await_feature_level(struct cluster *cluster, int level); /* waits until all running nodes report it */
 
+/* Returns an index from a node's INFO raft, such as "raft_last_index:". */
+uint64_t serving_index(struct cluster *cluster, int id, const char *name);
+/* Waits until all nodes have applied the leader's present log. The deadline counts from a node's last progress. */
+void serving_await_applied(struct cluster *cluster);
+
 /* Returns whether an error says that the command was not executed, or that nobody knows. */
 bool is_clusterdown(const char *answer);
 bool is_uncertain(const char *answer);

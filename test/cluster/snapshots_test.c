@@ -91,31 +91,10 @@ static void assert_filled(struct cluster *cluster, int id, int count, int round)
     redisFree(context);
 }
 
-static uint64_t index_of(struct cluster *cluster, int id, const char *name)
-{
-    const char *field = strstr(serving_ask_node(cluster, id, "INFO raft"), name);
-    cr_assert_not_null(field);
-    return strtoull(field + strlen(name), NULL, 10);
-}
-
-static bool all_have_applied(struct cluster *cluster, void *index)
-{
-    for (int id = 1; id <= cluster->count; id++)
-        if (index_of(cluster, id, "raft_applied_index:") < *(const uint64_t *)index)
-            return false;
-    return true;
-}
-
-/* Waits until all nodes have applied the leader's present log. With SMALL_LOG, a follower that lags only a little needs
- * the leader's snapshot, and refuses SAVE while it loads it. */
-static void await_followers(struct cluster *cluster)
-{
-    uint64_t index = index_of(cluster, cluster_settle(cluster), "raft_last_index:");
-    cluster_wait(cluster, "all nodes to catch up", all_have_applied, &index);
-}
-
 /* ---- SAVE ---- */
 
+/* With SMALL_LOG, call serving_await_applied() first. A follower that lags only a little needs the leader's snapshot,
+ * and refuses SAVE while it loads it. */
 static void await_save(struct cluster *cluster, int id, const char *expected)
 {
     const char *answer = serving_ask_node(cluster, id, "SAVE");
@@ -140,7 +119,7 @@ Test(snapshots, keep_the_folder_small_and_nodes_start_from_them)
     struct cluster *cluster = serving_start(3, STEADY SMALL_LOG);
     for (int round = 1; round <= 20; round++)
         fill(cluster, round % 3 + 1, 50, round);
-    await_followers(cluster);
+    serving_await_applied(cluster);
     for (int id = 1; id <= 3; id++) {
         await_save(cluster, id, "OK");
         cluster_wait(cluster, "a small folder", is_folder_small, &id);
@@ -222,7 +201,7 @@ Test(snapshots, shrink_when_data_is_deleted_though_nothing_else_is_written)
 {
     struct cluster *cluster = serving_start(3, STEADY SMALL_LOG);
     fill(cluster, 1, 50, 1);
-    await_followers(cluster);
+    serving_await_applied(cluster);
     for (int id = 1; id <= 3; id++)
         await_save(cluster, id, "OK");
     assert_answer_of(cluster, 1, "OK", "FLUSHALL");
@@ -250,7 +229,7 @@ Test(snapshots, reach_a_follower_that_is_paused_and_killed_while_clients_write)
     load_await(load, 50);
     cluster_start_node(cluster, follower, NULL);
     /* Only a snapshot lets the follower catch up. Its log may not say so, because the kill can swallow that line. */
-    await_followers(cluster);
+    serving_await_applied(cluster);
     load_await(load, 50);
     cr_assert_eq(cluster_settle(cluster), leader, "the leader was not disturbed");
     assert_filled(cluster, follower, 1000, 7);
@@ -307,7 +286,7 @@ Test(snapshots, are_given_up_when_the_disk_is_full_and_the_service_goes_on)
     cluster_settle(cluster);
     fill(cluster, 2, 200, 1);
     cluster_await_birth(cluster);
-    await_followers(cluster);
+    serving_await_applied(cluster);
     await_save(cluster, 1, "OK");
     cluster_wait(cluster, "node 1 to remove its old files", has_no_old_files, NULL);
     struct statvfs disk;
@@ -323,7 +302,7 @@ Test(snapshots, are_given_up_when_the_disk_is_full_and_the_service_goes_on)
     cluster_wait(cluster, "node 1 to leave the space to the snapshot", leaves_space, NULL);
     cluster_wait(cluster, "only the last good snapshot to be left", has_one_snapshot, NULL);
     cr_assert_eq(unlink(ballast), 0);
-    await_followers(cluster);
+    serving_await_applied(cluster);
     await_save(cluster, 1, "OK");
     assert_filled(cluster, 1, 200, 1);
     cluster_free(cluster);
