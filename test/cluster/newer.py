@@ -4,7 +4,7 @@ import itertools
 import re
 import socket
 
-from moving import NODE, draw, main, start_server, wait_for
+from moving import NODE, draw, main, start_server, step, wait_for
 
 
 class Raw:
@@ -96,6 +96,7 @@ def functions_are_the_same():
                     server(*words.split())
             for i in range(400):
                 if i % 20 == 0:
+                    step("compare")
                     payloads.append(draw.choice([ours, theirs])("FUNCTION", "DUMP")[1])
                 words = draw_command(payloads)
                 found, expected = (unify(words, each(*words), kind == "valkey9") for each in (ours, theirs))
@@ -186,6 +187,7 @@ class Trio:
     def __init__(self):
         self.ports = [NODE, start_server("redis8").port, start_server("valkey9").port]
         self.compared, self.differences = collections.Counter(), []
+        self.turns = itertools.count()
         valkey = Raw(self.ports[2], 3)
         docs = plain(valkey("COMMAND", "DOCS"))
         docs |= {name: each for top in docs.values() for name, each in top.get("subcommands", {}).items()}
@@ -209,6 +211,8 @@ class Trio:
         """Only a result counts on which both newer servers agree."""
         ours, of_redis, of_valkey = results
         self.compared[topic] += of_redis == of_valkey
+        if next(self.turns) % 100 == 0:
+            step("compare")  # the test's deadline counts from the last step
         if of_redis == of_valkey != ours:
             self.differences.append(f"{topic}: {about}: {ours} instead of {of_redis}")
 
