@@ -190,17 +190,18 @@ tests:
             exp_annotations: {summary: "Two clusters have the name of apart. Keep one of them."}
       - {alertname: MailraftTwoClusters, eval_time: 5m, exp_alerts: []}
 
-  - interval: 1h
+  # The series begin a day after the events, because promtool evaluates every minute up to eval_time.
+  - interval: 1m
     input_series:
-      - {series: 'mailraft_scrub_timestamp_seconds{job="mailraft",instance="a"}', values: 60x25}
-      - {series: 'process_start_time_seconds{job="mailraft",instance="a"}', values: 0x25}
-      - {series: 'mailraft_scrub_timestamp_seconds{job="mailraft",instance="good"}', values: 7200x25}
-      - {series: 'process_start_time_seconds{job="mailraft",instance="good"}', values: 0x25}
-      - {series: 'mailraft_scrub_timestamp_seconds{job="mailraft",instance="started"}', values: 0x25}
-      - {series: 'process_start_time_seconds{job="mailraft",instance="started"}', values: 7200x25}
+      - {series: 'mailraft_scrub_timestamp_seconds{job="mailraft",instance="a"}', values: -86340x60}
+      - {series: 'process_start_time_seconds{job="mailraft",instance="a"}', values: -86400x60}
+      - {series: 'mailraft_scrub_timestamp_seconds{job="mailraft",instance="good"}', values: -79200x60}
+      - {series: 'process_start_time_seconds{job="mailraft",instance="good"}', values: -86400x60}
+      - {series: 'mailraft_scrub_timestamp_seconds{job="mailraft",instance="started"}', values: -86400x60}
+      - {series: 'process_start_time_seconds{job="mailraft",instance="started"}', values: -79200x60}
     alert_rule_test:
       - alertname: MailraftScrubOverdue
-        eval_time: 25h
+        eval_time: 1h
         exp_alerts:
           - exp_labels: {job: mailraft, instance: a, severity: warning}
             exp_annotations: {summary: "a has completed no scrub in the last 24 hours."}
