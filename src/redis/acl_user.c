@@ -112,6 +112,60 @@ static const char *add_keys(struct acl_selector *selector, struct text rule)
     return NULL;
 }
 
+/* The commands of Redis and Valkey that mailraft leaves out (conf/manual/commands.md). A rule may name them, so that a
+ * line such as "+@all -shutdown" can be taken over. Any other unknown name is refused, because it may be a typo. */
+static const char *const LEFT_OUT[] = {
+    "acl|load",
+    "bgrewriteaof",
+    "client|pause",
+    "client|unpause",
+    "cluster|addslots",
+    "cluster|addslotsrange",
+    "cluster|bumpepoch",
+    "cluster|count-failure-reports",
+    "cluster|countkeysinslot",
+    "cluster|delslots",
+    "cluster|delslotsrange",
+    "cluster|failover",
+    "cluster|flushslots",
+    "cluster|forget",
+    "cluster|getkeysinslot",
+    "cluster|links",
+    "cluster|meet",
+    "cluster|replicate",
+    "cluster|reset",
+    "cluster|saveconfig",
+    "cluster|set-config-epoch",
+    "cluster|setslot",
+    "cluster|slot-stats",
+    "cluster|syncslots",
+    "failover",
+    "memory|doctor",
+    "memory|malloc-stats",
+    "memory|purge",
+    "migrate",
+    "module|load",
+    "module|loadex",
+    "module|unload",
+    "pfdebug",
+    "pfselftest",
+    "psync",
+    "replicaof",
+    "restore-asking",
+    "script|debug",
+    "shutdown",
+    "slaveof",
+    "swapdb",
+};
+
+static bool is_left_out(const char *name)
+{
+    for (size_t i = 0; i < sizeof LEFT_OUT / sizeof *LEFT_OUT; i++)
+        if (strcmp(name, LEFT_OUT[i]) == 0)
+            return true;
+    return false;
+}
+
 /* Finds what a rule such as "+config|get" names. A command without subcommands may have its first argument named. */
 static const char *look_up(struct acl_rule *rule)
 {
@@ -120,6 +174,8 @@ static const char *look_up(struct acl_rule *rule)
         rule->bits = command_category_find(text_from(name + 1));
         return rule->bits != 0 ? NULL : UNKNOWN;
     }
+    if (is_left_out(name))
+        return NULL;
     const struct command *command = command_find((struct text){(const uint8_t *)name, strcspn(name, "|")});
     if (command == NULL)
         return UNKNOWN;

@@ -20,7 +20,7 @@ enum acl_access { ACL_MAY_READ = 1, ACL_MAY_WRITE = 2, ACL_MAY_BOTH = 3 };
 struct acl_rule {
     char *text;                    /* "+get", "-@admin", a pattern, or a hash in hex */
     unsigned bits;                 /* its categories, or its enum acl_access */
-    const struct command *command; /* NULL: it names a category, or a command that only a newer version knows */
+    const struct command *command; /* NULL: it names a category, or a command that this version lacks */
     const char *first_argument;    /* within `text`; NULL: any */
 };
 

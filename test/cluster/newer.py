@@ -402,6 +402,14 @@ def commands_are_known_or_listed():
     assert len(both) > 350, len(both)
     assert not missing - listed, f"neither known nor in the manual: {sorted(missing - listed)}"
     assert not listed - missing, f"in the manual, but known here or not in both servers: {sorted(listed - missing)}"
+    ours = Raw(NODE, 3)
+    for name in sorted(missing):  # rules that were written for the newer servers may name them
+        for rules, is_allowed in ((["+@all", "-" + name], True), (["+" + name], False)):
+            assert ours("ACL", "SETUSER", "bob", "reset", *rules) == ("+", b"OK"), name
+            assert plain(ours("ACL", "GETUSER", "bob"))["commands"].endswith(" " + rules[-1]), name
+            for other in ("ACL WHOAMI", "CLIENT ID", "CLUSTER INFO", "MEMORY STATS", "SCRIPT KILL", "TIME"):
+                assert (ours("ACL", "DRYRUN", "bob", *other.split()) == ("+", b"OK")) == is_allowed, (rules, other)
+        assert ours("ACL", "SETUSER", "bob", f"-{name}x")[0] == "-", name
 
 
 main(globals())
