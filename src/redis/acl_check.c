@@ -129,6 +129,15 @@ static struct acl_verdict check_selector(const struct acl_selector *selector, co
 
 /* ---- A user ---- */
 
+/* Returns which word of the request a verdict names, or 0 if it names none. */
+static size_t position_of(struct acl_verdict verdict, const struct text *words, size_t count)
+{
+    while (count > 1 && words[count - 1].bytes != verdict.object.bytes)
+        count--;
+    return count - 1;
+}
+
+/* If all selectors refuse, the verdict is that of the one which got furthest, as in Redis. */
 struct acl_verdict acl_check(const struct acl_user *user, const struct command *command, const struct text *words,
                              size_t count)
 {
@@ -137,7 +146,9 @@ struct acl_verdict acl_check(const struct acl_user *user, const struct command *
         struct acl_verdict verdict = check_selector(&user->selectors[i], command, words, count);
         if (verdict.reason == ACL_ALLOWED)
             return verdict;
-        if (verdict.reason > reported.reason)
+        if (verdict.reason > reported.reason ||
+            (verdict.reason == reported.reason &&
+             position_of(verdict, words, count) > position_of(reported, words, count)))
             reported = verdict;
     }
     return reported;

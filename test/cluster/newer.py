@@ -261,11 +261,7 @@ def tried(names):
 
 
 def compare_dry_run(trio, admins, words, rules):
-    """With several selectors, each may refuse another key, and the answer may name any of them."""
-    replies = [admin("ACL", "DRYRUN", "bob", *words) for admin in admins]
-    if any(rule.startswith("(") for rule in rules):
-        replies = [(kind, re.sub(rb"'.*' (key|channel)$", rb"\1", text)) for kind, text in replies]
-    trio.compare("dryrun", (words, rules), replies)
+    trio.compare("dryrun", (words, rules), [admin("ACL", "DRYRUN", "bob", *words) for admin in admins])
 
 
 def use_rights(trio, protocol, rules):

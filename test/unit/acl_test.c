@@ -223,6 +223,15 @@ Test(acl, a_stranger_cannot_change_a_node_that_loads_its_users)
 
 /* ---- The log ---- */
 
+Test(acl, the_log_names_the_key_that_stopped_the_selector_which_got_furthest)
+{
+    set_users("bob on nopass ~a +mget (~a ~b +mget) (~c +mget)\n");
+    struct client *client = log_in("bob"), *admin = client_open();
+    client_says(client, "MGET a b c\r\n");
+    client_says(admin, "ACL LOG\r\n");
+    cr_assert_not_null(strstr(client_hears(admin), "$6\r\nobject\r\n$1\r\nc\r\n"));
+}
+
 Test(acl, the_log_counts_repeated_refusals_once)
 {
     set_users("bob on nopass ~a +get\n");
