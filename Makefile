@@ -297,7 +297,9 @@ $(B)/lib/$(SONAME): $(B)/lib/mailraft.o src/library/exports.map
 	$(CC) $(LDFLAGS) -shared -Wl,-soname,$(SONAME),--version-script,src/library/exports.map,-z,nodelete \
 	    $(if $(SANITIZE),,-Wl$(comma)--no-undefined) -o $@ $< $(PUBLIC_LIBS)
 
-$(B)/src/%.o: private override CFLAGS += $(if $(LTO),-flto -ffat-lto-objects)
+# A node's threads have stacks of 256 KiB (base/thread.c). The mover runs on its main thread.
+$(B)/src/%.o: private override CFLAGS += $(if $(findstring /move/,$@),,-Wframe-larger-than=131072) \
+                                         $(if $(LTO),-flto -ffat-lto-objects)
 $(B)/mailraftd: $(B)/src/mailraftd/main.o $(LIBRARY)
 	$(CC) $(LDFLAGS) $(if $(LTO),-flto=auto) -o $@ $^ $(LIBS)
 

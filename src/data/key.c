@@ -6,6 +6,7 @@
 #include "base/memory.h"
 #include "data/fingerprint.h"
 
+#define SIZE_MASK         ((1U << KEY_SIZE_BITS) - 1)
 #define MALLOC_HEAD_BYTES 8
 #define MALLOC_STEP_BYTES 16
 #define LEAF_USED_BYTES   384 /* counted as the average size of a leaf */
@@ -98,11 +99,10 @@ static void copy_bytes(uint8_t *to, const uint8_t *from, size_t size)
 /* Returns a key with this name and expiry, and with room for a value of this size. */
 static struct key *make(struct text name, size_t value_size, int64_t expiry_ms)
 {
-    const uint32_t size_max = (1U << KEY_SIZE_BITS) - 1;
     bool expires = expiry_ms != KEY_STAYS;
-    assert(name.size <= size_max && value_size <= size_max);
+    assert(name.size <= SIZE_MASK && value_size <= SIZE_MASK);
     struct key *key = memory_resize(NULL, size_of(name.size, value_size, expires));
-    *key = (struct key){.name_size = name.size & size_max, .value_size = value_size & size_max, .expires = expires};
+    *key = (struct key){.name_size = name.size & SIZE_MASK, .value_size = value_size & SIZE_MASK, .expires = expires};
     copy_bytes(name_of(key), name.bytes, name.size);
     if (expires)
         *expiry_of(key) = expiry_ms;
@@ -219,7 +219,7 @@ static struct key *write(struct key *key, size_t offset, struct text part)
     }
     if (is_large(size)) {
         *pieces_of(key) = pieces_write(*pieces_of(key), offset, part);
-        key->value_size = size & ((1U << KEY_SIZE_BITS) - 1);
+        key->value_size = size & SIZE_MASK;
     } else {
         copy_bytes(key->bytes + offset, part.bytes, part.size);
     }

@@ -1,5 +1,7 @@
 #include "raft/run.h"
 
+#include <string.h>
+
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
@@ -74,26 +76,27 @@ static void begin_with_snapshot(struct server *server, struct snapshot *snapshot
 bool server_init(struct server *server, const struct node_settings *settings, const struct server_tools *tools,
                  struct storage_opened *opened, struct mailraft_error *err)
 {
-    *server = (struct server){.settings = *settings,
-                              .pile = tools->pile,
-                              .log = tools->log,
-                              .scribe = tools->scribe,
-                              .log_reader = tools->log_reader,
-                              .keeper = tools->keeper,
-                              .applier = tools->applier,
-                              .mailbox = tools->mailbox,
-                              .data_id = opened->data_id,
-                              .current_term = opened->ballot.term,
-                              .voted_for = opened->ballot.voted_for,
-                              .cluster_uuid = opened->cluster_uuid,
-                              .ballot_sync_us = opened->sync_us,
-                              .role = FOLLOWER,
-                              .leader_id = NO_ONE,
-                              .machine_deadline_us = MAILRAFT_NO_DEADLINE,
-                              .unsaved_since_us = CLOCK_NEVER,
-                              .forwarded_due_us = CLOCK_NEVER,
-                              .campaign_round = (uint64_t)random_between(1, INT64_MAX / 2),
-                              .now_us = clock_now_us()};
+    memset(server, 0, sizeof *server); /* without optimisation, a compound literal would fill the thread's stack */
+    server->settings = *settings;
+    server->pile = tools->pile;
+    server->log = tools->log;
+    server->scribe = tools->scribe;
+    server->log_reader = tools->log_reader;
+    server->keeper = tools->keeper;
+    server->applier = tools->applier;
+    server->mailbox = tools->mailbox;
+    server->data_id = opened->data_id;
+    server->current_term = opened->ballot.term;
+    server->voted_for = opened->ballot.voted_for;
+    server->cluster_uuid = opened->cluster_uuid;
+    server->ballot_sync_us = opened->sync_us;
+    server->role = FOLLOWER;
+    server->leader_id = NO_ONE;
+    server->machine_deadline_us = MAILRAFT_NO_DEADLINE;
+    server->unsaved_since_us = CLOCK_NEVER;
+    server->forwarded_due_us = CLOCK_NEVER;
+    server->campaign_round = (uint64_t)random_between(1, INT64_MAX / 2);
+    server->now_us = clock_now_us();
     roster_begin(server);
     slots_init(&server->forwarded, sizeof(struct forwarded));
     raft_log_init(&server->raft_log, opened, settings->log_cache_bytes);
