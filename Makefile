@@ -493,14 +493,17 @@ MAN5_SECTIONS = Settings|Passwords|Certificates|Renewing them
 manual = awk -f bin/manual.awk -v page=$(1) -v summary='$(2)' -v sections='$(4)' -v version=$(VERSION) \
              -v guide='$(PREFIX)/share/doc/mailraft/conf/manual' $(3:%=conf/manual/%.md) >$(B)/$(1)
 
+# The documents keep their folders, because they link to each other.
+DOCUMENTS = README.md LICENSE src/embedding.md src/library/examples/* include/mailraft/*.h test/counter.c \
+            $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|png\|cfg\|ya?ml\|tpl\|txt\)' -print)
+
 install-library: library
 	install -D -m 644 -t "$(TO)/include/mailraft" include/mailraft/*.h
 	install -D -m 644 -t "$(DESTDIR)$(LIBDIR)" $(B)/lib/libmailraft.a $(B)/lib/$(SONAME)
 	ln -sf $(SONAME) "$(DESTDIR)$(LIBDIR)/libmailraft.so"
 	sed 's|@PREFIX@|$(PREFIX)|; s|@LIBDIR@|$(LIBDIR)|; s|@VERSION@|$(VERSION)|; s|@LIBS@|$(PUBLIC_LIBS)|' \
 	    src/library/mailraft.pc.in | install -D -m 644 /dev/stdin "$(DESTDIR)$(LIBDIR)/pkgconfig/mailraft.pc"
-	install -D -m 644 -t "$(TO)/share/doc/mailraft/src" src/embedding.md
-	install -D -m 644 -t "$(TO)/share/doc/mailraft/src/library/examples" src/library/examples/*
+	for file in $(DOCUMENTS); do install -D -m 644 $$file "$(TO)/share/doc/mailraft/$$file" || exit; done
 
 install: programs install-library
 	install -D -m 755 -t "$(TO)/bin" $(PROGRAMS)
@@ -514,9 +517,6 @@ install: programs install-library
 	install -D -m 644 -t "$(TO)/share/man/man8" $(B)/mailraftd.8
 	install -D -m 644 -t "$(TO)/share/man/man5" $(B)/mailraft.json.5
 	@rm $(B)/mailraft-move.1 $(B)/mailraftd.8 $(B)/mailraft.json.5
-	for file in README.md LICENSE \
-	    $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|png\|cfg\|ya?ml\|tpl\|txt\)' -print); do \
-	    install -D -m 644 $$file "$(TO)/share/doc/mailraft/$$file" || exit; done
 
 # The package is built in a copy of the tree, because Debian's tools need debian/ in the top folder.
 DEB_TREE := .build/deb/mailraft
@@ -526,6 +526,7 @@ deb:
 	rm -rf .build/deb
 	mkdir -p $(DEB_TREE)
 	cp -r Makefile README.md LICENSE bin conf conf/debian include src $(DEB_TREE)
+	cp --parents test/counter.c $(DEB_TREE)
 	cat LICENSE $(wildcard $(patsubst %,/usr/share/doc/%/copyright,liblua5.1-0-dev libjudy-dev)) \
 	    >$(DEB_TREE)/debian/copyright
 	sed -i 's/@PACKAGES@/$(addsuffix $(comma),$(RUN_PACKAGES))/' $(DEB_TREE)/debian/control
@@ -544,7 +545,7 @@ help:
 	@echo 'make                      build bin/mailraftd, bin/mailraft-move, bin/mailraft-relay and the library'
 	@echo 'make run                  install missing packages, build, and start three nodes on this machine'
 	@echo 'make install PREFIX=dir   install programs, library and manuals (default: $(PREFIX)). DESTDIR=dir works, too.'
-	@echo 'make install-library      install only the library and its headers. LIBDIR=dir says where the library goes.'
+	@echo 'make install-library      install only the library, its headers and the manual. LIBDIR=dir: its folder.'
 	@echo 'make deb                  install missing packages, and build the Debian packages in .build/deb'
 	@echo 'make clean                remove everything that was built'
 	@echo
