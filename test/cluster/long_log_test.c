@@ -13,9 +13,10 @@
 #define SANITIZED 0
 #endif
 
-#define NO_SNAPSHOT ",\"snapshot_log_bytes\":1073741824"
-#define PIPELINED   1000
-#define KEY         "the-name-of-this-key-is-so-long-that-an-entry-has-100-bytes"
+/* No snapshot shortens the log, and a request outlasts a disk that stalls on a busy machine. */
+#define SETTINGS  STEADY ",\"snapshot_log_bytes\":1073741824,\"client_timeout_ms\":25000"
+#define PIPELINED 1000
+#define KEY       "the-name-of-this-key-is-so-long-that-an-entry-has-100-bytes"
 
 /* ---- The string ---- */
 
@@ -34,8 +35,7 @@ static void append_letters(struct cluster *cluster, int id, int from, int to)
                          REDIS_OK);
         for (; answered < sent; answered++) {
             const char *answer = serving_take(client);
-            if (strtol(answer, NULL, 10) != answered + 1) /* an assertion that passes costs the runner a message */
-                cr_assert_fail("letter %d got the answer %s", answered + 1, answer);
+            cr_assert_eq(strtol(answer, NULL, 10), answered + 1, "letter %d got the answer %s", answered + 1, answer);
         }
     }
     redisFree(client);
@@ -99,7 +99,7 @@ static void assert_small(struct cluster *cluster, int id)
 
 Test(long_log, a_follower_that_missed_many_entries_catches_up_with_little_memory_and_disturbs_nobody)
 {
-    struct cluster *cluster = serving_start(3, STEADY SMALL_CACHE NO_SNAPSHOT);
+    struct cluster *cluster = serving_start(3, SETTINGS SMALL_CACHE);
     int leader = cluster_settle(cluster);
     uint64_t term = cluster->leader_term;
     int missing = leader % 3 + 1, other = missing % 3 + 1;
@@ -125,7 +125,8 @@ Test(long_log, a_follower_that_missed_many_entries_catches_up_with_little_memory
 
 Test(long_log, a_million_entries_are_there_after_a_restart_of_all)
 {
-    struct cluster *cluster = serving_start(3, STEADY NO_SNAPSHOT);
+    struct cluster *cluster = serving_start(3, SETTINGS);
+    cluster->wait_ms = 180000; /* a node reports no progress while it reads its log */
     int leader = cluster_settle(cluster);
     uint64_t term = cluster->leader_term;
     append_letters(cluster, leader, 0, MANY);
