@@ -158,10 +158,17 @@ static const char *const LEFT_OUT[] = {
     "swapdb",
 };
 
+/* Returns whether a rule's name is that of a command, or goes on with a subcommand or an argument of it. */
+static bool falls_under(const char *name, const char *command)
+{
+    size_t size = strlen(command);
+    return strncmp(name, command, size) == 0 && (name[size] == '\0' || name[size] == '|');
+}
+
 static bool is_left_out(const char *name)
 {
     for (size_t i = 0; i < sizeof LEFT_OUT / sizeof *LEFT_OUT; i++)
-        if (strcmp(name, LEFT_OUT[i]) == 0)
+        if (falls_under(name, LEFT_OUT[i]))
             return true;
     return false;
 }
@@ -200,11 +207,9 @@ static const char *add_commands(struct acl_rules *rules, struct text text, bool 
     for (char *at = rule->text; *at != '\0'; at++)
         *at = (char)tolower((unsigned char)*at);
     const char *name = rule->text + 1, *reason = look_up(rule);
-    for (size_t i = rules->count - 1, size = strlen(name); i > 0; i--) {
-        const char *earlier = rules->list[i - 1].text + 1;
-        if (strncmp(earlier, name, size) == 0 && (earlier[size] == '\0' || earlier[size] == '|'))
+    for (size_t i = rules->count - 1; i > 0; i--)
+        if (falls_under(rules->list[i - 1].text + 1, name))
             remove_rule(rules, &rules->list[i - 1]);
-    }
     return is_stored ? NULL : reason;
 }
 
