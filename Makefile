@@ -545,7 +545,7 @@ help:
 	@echo 'make                      build bin/mailraftd, bin/mailraft-move, bin/mailraft-relay and the library'
 	@echo 'make run                  install missing packages, build, and start three nodes on this machine'
 	@echo 'make install PREFIX=dir   install programs, library and manuals (default: $(PREFIX)). DESTDIR=dir works, too.'
-	@echo 'make install-library      install only the library, its headers and the manual. LIBDIR=dir: its folder.'
+	@echo 'make install-library      install the library, headers and manual. LIBDIR=dir says where the library goes.'
 	@echo 'make deb                  install missing packages, and build the Debian packages in .build/deb'
 	@echo 'make clean                remove everything that was built'
 	@echo
