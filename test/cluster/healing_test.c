@@ -73,49 +73,21 @@ static bool has_said(struct cluster *cluster, int id, const char *text)
     return printed->text != NULL && strstr(printed->text, text) != NULL;
 }
 
-static bool takes_the_lead(struct cluster *cluster, void *context)
-{
-    int id = *(int *)context;
-    return strcmp(serving_ask_node(cluster, id, "RAFT TRANSFER %d", id), "OK") == 0;
-}
-
 /* Checks that a node's own data has this many pieces, by letting it lead. Appends one more. */
 static void assert_has(struct cluster *cluster, int id, int pieces)
 {
     cluster_settle(cluster);
     if (has_said(cluster, id, EVENT_FOUND_DAMAGE))
         cluster_expect(cluster, id, EVENT_HEALED);
-    cluster_wait(cluster, "the healed node to lead", takes_the_lead, &id);
+    serving_make_leader(cluster, id);
     append(cluster, id, pieces + 1, pieces + 1, 1);
-}
-
-static uint64_t applied_index(struct cluster *cluster, int id)
-{
-    const char *info = serving_ask_node(cluster, id, "INFO raft"), *at = strstr(info, "raft_applied_index:");
-    cr_assert_not_null(at, "%s", info);
-    return strtoull(strchr(at, ':') + 1, NULL, 10);
-}
-
-static bool all_have_applied(struct cluster *cluster, void *context)
-{
-    for (int id = 1; id <= cluster->count; id++)
-        if (cluster_node(cluster, id)->process.pid != 0 && applied_index(cluster, id) < *(uint64_t *)context)
-            return false;
-    return true;
-}
-
-/* Waits until all running nodes have what the leader has. */
-static void await_followers(struct cluster *cluster)
-{
-    uint64_t index = applied_index(cluster, cluster_settle(cluster));
-    cluster_wait(cluster, "the followers to catch up", all_have_applied, &index);
 }
 
 /* ---- Nodes and their files ---- */
 
 static void stop_all(struct cluster *cluster)
 {
-    await_followers(cluster);
+    serving_await_applied(cluster);
     for (int id = 1; id <= cluster->count; id++)
         if (cluster_node(cluster, id)->process.pid != 0)
             cluster_stop(cluster, id);
@@ -197,7 +169,7 @@ static struct cluster *prepare(const char *settings)
 {
     struct cluster *cluster = start(3, settings);
     append(cluster, DAMAGED, 1, 4, 2);
-    await_followers(cluster);
+    serving_await_applied(cluster);
     assert_answer_of(cluster, DAMAGED, "OK", "SAVE");
     cluster_stop(cluster, BEHIND);
     append(cluster, DAMAGED, 5, PREPARED_PIECES, 2);
@@ -370,7 +342,7 @@ Test(healing, a_flipped_bit_in_each_log_costs_nothing_if_the_snapshots_hold_thos
 {
     struct cluster *cluster = start(3, QUICK PATIENT ONE_FILE);
     append(cluster, 1, 1, 12, 1);
-    await_followers(cluster);
+    serving_await_applied(cluster);
     for (int id = 1; id <= 3; id++)
         assert_answer_of(cluster, id, "OK", "SAVE");
     append(cluster, 1, 13, 13, 1);
@@ -425,8 +397,8 @@ Test(healing, nodes_that_are_damaged_in_different_blocks_of_the_same_frame_heal_
     int leader = cluster_settle(cluster);
     assert_answer_of(cluster, leader, "OK", "SET began 1");
     damage_await_aligned(cluster);
-    await_followers(cluster);
-    uint64_t before = applied_index(cluster, leader);
+    serving_await_applied(cluster);
+    uint64_t before = serving_index(cluster, leader, "raft_applied_index:");
 
     redisContext *first = serving_connect(cluster, leader), *client = serving_connect(cluster, leader);
     for (int i = 0; i < 3; i++)

@@ -41,18 +41,11 @@ static void append_letters(struct cluster *cluster, int id, int from, int to)
     redisFree(client);
 }
 
-static bool takes_the_lead(struct cluster *cluster, void *context)
-{
-    int id = *(const int *)context;
-    serving_ask_node(cluster, id, "RAFT TRANSFER %d", id);
-    return cluster_settle(cluster) == id;
-}
-
 /* Checks the string of every node. Each one has to lead for that, because the leader answers all reads. */
 static void assert_letters(struct cluster *cluster, int count)
 {
     for (int id = 1; id <= cluster->count; id++) {
-        cluster_wait(cluster, "a node to take the lead", takes_the_lead, &id);
+        serving_make_leader(cluster, id);
         redisContext *client = serving_connect(cluster, id);
         redisReply *string = redisCommand(client, "GET " KEY);
         cr_assert(string != NULL && string->type == REDIS_REPLY_STRING);

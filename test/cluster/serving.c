@@ -204,8 +204,19 @@ void serving_await_applied(struct cluster *cluster)
 {
     uint64_t last_index = serving_index(cluster, cluster_settle(cluster), "raft_last_index:");
     for (int id = 1; id <= cluster->count; id++)
-        for (struct applying node = {id, 0}; node.index < last_index;)
+        for (struct applying node = {id, 0}; cluster_node(cluster, id)->process.pid != 0 && node.index < last_index;)
             cluster_wait(cluster, "a node to catch up", has_applied_more, &node);
+}
+
+static bool takes_the_lead(struct cluster *cluster, void *context)
+{
+    int id = *(const int *)context;
+    return strcmp(serving_ask_node(cluster, id, "RAFT TRANSFER %d", id), "OK") == 0 && cluster_settle(cluster) == id;
+}
+
+void serving_make_leader(struct cluster *cluster, int id)
+{
+    cluster_wait(cluster, "a node to take the lead", takes_the_lead, &id);
 }
 
 bool is_clusterdown(const char *answer)

@@ -50,8 +50,9 @@ void serving_await_feature_level(struct cluster *cluster, int level); /* waits u
 
 /* Returns an index from a node's INFO raft, such as "raft_last_index:". */
 uint64_t serving_index(struct cluster *cluster, int id, const char *name);
-/* Waits until all nodes have applied the leader's present log. The deadline counts from a node's last progress. */
+/* Waits until all running nodes have applied the leader's present log. The deadline counts from the last progress. */
 void serving_await_applied(struct cluster *cluster);
+void serving_make_leader(struct cluster *cluster, int id); /* repeats RAFT TRANSFER until this node leads */
 
 /* Returns whether an error says that the command was not executed, or that nobody knows. */
 bool is_clusterdown(const char *answer);
