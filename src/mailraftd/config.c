@@ -148,6 +148,15 @@ static size_t at_least(size_t min, size_t number)
     return number < min ? min : number;
 }
 
+/* Returns the highest format that the release with this feature level knows. An operator who names an older level keeps
+ * the way back to that release. level: 0 if none is named. */
+static uint32_t format_of_level(uint32_t level)
+{
+    if (level == 0 || level >= FEATURE_QUIET)
+        return FORMAT_HIGHEST;
+    return level == FEATURE_ANSWERS ? FORMAT_HEALING : 0;
+}
+
 /* Fills in what follows from other settings. */
 static void complete(struct config *config)
 {
@@ -157,8 +166,7 @@ static void complete(struct config *config)
     const struct member *self = &node->members.list[members_find(&node->members, node->id)];
     node->feature_highest = FEATURE_HIGHEST;
     node->lease_level = FEATURE_TYPES;
-    /* An operator who names an older level keeps the way back to a program that knows no tags. */
-    node->format_allowed = node->feature_allowed == 0 || node->feature_allowed >= FEATURE_ANSWERS ? FORMAT_HIGHEST : 0;
+    node->format_allowed = format_of_level(node->feature_allowed);
     node_config_complete(node, config->reads_by_lease);
     if (clients->listen.port == 0)
         clients->listen = self->client;

@@ -11,10 +11,11 @@
 #define FEATURE_SCRIPTS   3 /* scripts, and commands that compare a value before they change it */
 #define FEATURE_TYPES     4 /* collections, bits, HyperLogLog, blocking commands, messages, and leases */
 #define FEATURE_ANSWERS   5 /* a failover or a busy leader costs no answer; a blocked XREAD misses no entry */
+#define FEATURE_QUIET     6 /* staying blocked or subscribed causes no entries */
 
 /* The highest level that this program understands. Tests build older programs with -DFEATURE_HIGHEST=1. */
 #ifndef FEATURE_HIGHEST
-#define FEATURE_HIGHEST FEATURE_ANSWERS
+#define FEATURE_HIGHEST FEATURE_QUIET
 #endif
 
 #endif
