@@ -399,6 +399,38 @@ Test(embedded, a_node_without_a_machine_leads_and_leaves_signals_alone)
     finish();
 }
 
+static bool has_text(const char *path, const char *text)
+{
+    char content[16384] = "";
+    FILE *file = fopen(path, "re");
+    cr_assert_not_null(file);
+    bool found = fread(content, 1, sizeof content - 1, file) > 0 && strstr(content, text) != NULL;
+    fclose(file);
+    return found;
+}
+
+Test(embedded, format_max_holds_the_format_of_an_older_library_until_it_is_removed)
+{
+    char config[CLUSTER_PATH_MAX], log[CLUSTER_PATH_MAX];
+    cluster = cluster_new(1, "\"format_max\":2");
+    open_all(1);
+    assert_done(mailraft_node_propose(hosts[1].node, "add", 3, WAIT_MS, NULL, &err));
+    close_node(1);
+
+    cluster_write_configs(cluster, NULL);
+    cluster_path(cluster, "node1.json", config);
+    cluster_path(cluster, "state.log", log);
+    int log_fd = open(log, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    const struct mailraft_options options = {
+        .size = sizeof options, .config_path = config, .machine = &hosts[1].machine, .log_fd = log_fd};
+    struct mailraft_node *node = mailraft_node_open(&options, &err);
+    cr_assert_not_null(node, "%s", err.message);
+    AWAIT(has_text(log, "Raising the format of the log format=3 from=2"));
+    cr_assert(mailraft_node_close(node, &err), "%s", err.message);
+    close(log_fd);
+    finish();
+}
+
 Test(embedded, a_log_that_hangs_never_writes_to_the_next_file_with_its_number, .timeout = 120)
 {
     char path[CLUSTER_PATH_MAX], bytes[4096] = "";
