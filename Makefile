@@ -71,11 +71,10 @@ SCENARIOS      := $(wildcard test/scenarios/*.c)
 CHAOS_O  := $(patsubst %.c,$(B)/chaos_parts/%.o,$(wildcard test/chaos/*.c) \
               $(addprefix test/,cluster/cluster.c cluster/process.c sim/history.c sim/store_model.c sim/linearizable.c))
 CLUSTER_TESTS  := $(filter-out $(addprefix test/cluster/,preload.c counterd.c wrong_set.c),$(wildcard test/cluster/*.c))
-# release_test.c runs the real program of this commit, the last one with feature level 4. Those tests are left out with
-# sanitizers, because that program has none.
-RELEASE        := 3e199b5
-RELEASE_FOLDER := .build/releases/$(RELEASE)
-FIRST_FOLDER   := .build/releases/cadd401
+# The commits that were released, oldest first. Tests run their real programs. release_test.c is left out with
+# sanitizers, because those programs have none.
+RELEASES       := cadd401 3e199b5 c5c7137e
+release_program = .build/releases/$(1)/mailraftd
 CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/release_test.c),$(CLUSTER_TESTS))
 # client_table_test.c tests a text and other people's programs, which one run does well enough.
 CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/client_table_test.c),$(CLUSTER_TESTS))
@@ -195,7 +194,7 @@ test-cluster: programs $(B)/cluster $(B)/counterd $(B)/old/mailraftd $(B)/wrong/
 	    LIBDIR="$(CURDIR)/$(B)/prefix/lib")
 	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay COUNTERD=$(B)/counterd \
 	    MAILRAFTD_OLD=$(B)/old/mailraftd MAILRAFTD_WRONG=$(B)/wrong/mailraftd PRELOAD=$(B)/preload.so \
-	    MAILRAFTD_RELEASE=$(RELEASE_FOLDER)/mailraftd MAILRAFTD_FIRST=$(FIRST_FOLDER)/mailraftd \
+	    $(foreach commit,$(RELEASES),MAILRAFTD_$(commit)=$(call release_program,$(commit))) \
 	    MAILRAFT_MOVE=$(B)/mailraft-move MAILRAFT_PREFIX=$(B)/prefix \
 	    CLIENTS=.build/clients test/run "tests with processes" $(B)/cluster.log $(B)/cluster -j$(CLUSTER_JOBS) \
 	    $(if $(FILTER),--filter '$(FILTER)')
@@ -235,8 +234,7 @@ screenshot:
 	cp $(B)/screenshots/small.png conf/manual/status-page.png
 
 release-program:
-	@test/cluster/releases/build $(RELEASE) $(RELEASE_FOLDER)
-	@test/cluster/releases/build $(notdir $(FIRST_FOLDER)) $(FIRST_FOLDER)
+	@for commit in $(RELEASES); do test/cluster/releases/build $$commit .build/releases/$$commit || exit; done
 
 # TEST_CHAOS_SECONDS limits the time with faults. Start and final checks take some more seconds.
 # TEST_CHAOS_TLS=1 draws only seeds with TLS, and 0 only those without.
@@ -445,7 +443,8 @@ ifneq ($(or $(BENCH_PARTS),$(if $(PEERS),,all)),)
 	@$(MAKE_ALL) $(JOBS) programs $(B)/bench $(B)/proposerd $(if $(RELEASED),release-program)
 	$(B)/bench $(if $(QUICK),--quick) $(if $(LOG),--log) $(if $(SERVICE),--service) $(if $(SCRIPTS),--scripts) \
 	    $(if $(SNAPSHOTS),--snapshots) $(if $(MEMBERS),--members) $(if $(TLS),--tls) $(if $(TYPES),--types) \
-	    $(if $(COSTS),--costs) $(if $(MOVES),--moves) $(if $(RELEASED),--released=$(RELEASE_FOLDER)/mailraftd) \
+	    $(if $(COSTS),--costs) $(if $(MOVES),--moves) \
+	    $(if $(RELEASED),--released=$(call release_program,$(lastword $(RELEASES)))) \
 	    $(if $(NO_LOADS),--no-loads) $(B)/mailraftd $(B)/proposerd $(B)
 endif
 

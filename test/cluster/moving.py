@@ -761,7 +761,7 @@ def the_data_of_cadd401_moves_out_of_its_program():
     refusal = subprocess.run([os.environ["MAILRAFTD"], old + "/node1.json"], text=True, capture_output=True).stderr
     assert "mailraft-move" in refusal and "moving-data.md" in refusal, refusal
     for i in (1, 2, 3):
-        start(os.environ["MAILRAFTD_FIRST"], f"{old}/node{i}.json", stdout=subprocess.DEVNULL)
+        start(os.environ["MAILRAFTD_cadd401"], f"{old}/node{i}.json", stdout=subprocess.DEVNULL)
     origin = Server(members[0]["client"].split(":")[1])
     wait_for("cadd401", lambda: origin("DBSIZE"))
     move(origin.url, node.url)

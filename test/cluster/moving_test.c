@@ -92,7 +92,7 @@ static void need_bullmq(void)
 
 static void need_first_release(void)
 {
-    need("MAILRAFTD_FIRST", "", "the earlier release is not built (make release-program needs the git history)");
+    need("MAILRAFTD_cadd401", "", "the earlier release is not built (make release-program needs the git history)");
 }
 
 SCRIPTED(data_of_redis_8_goes_there_and_back, 1, need_servers())

@@ -1,5 +1,5 @@
-/* Clusters that change between today's program and the real program of an earlier release, while clients write. The
- * Makefile builds that program from the git history. */
+/* Clusters that change between today's program and the real program of an earlier release, while clients write and
+ * wait. The Makefile builds those programs from the git history. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,28 +10,125 @@
 #include "cluster/serving.h"
 #include "store/feature.h"
 
-#define OLD       "MAILRAFTD_RELEASE"
-#define NEW       "MAILRAFTD"
-#define OLD_LEVEL 4
-#define NODES     3
+#define NEW   "MAILRAFTD"
+#define NODES 3
 
-/* The log is short, so that a node that was away needs a snapshot. */
+/* The log is short, so that a node that was away needs a snapshot. No client is sent away during an election. */
 #define SEGMENT_BYTES 65536
-#define SETTINGS      STEADY ",\"segment_bytes\":65536,\"snapshot_log_bytes\":1000000000,\"log_keep_bytes\":0"
+#define SETTINGS                                                                                                       \
+    STEADY ",\"segment_bytes\":65536,\"snapshot_log_bytes\":1000000000,\"log_keep_bytes\":0,\"client_timeout_ms\":"    \
+           "60000"
 
-static struct cluster *start_old_cluster(void)
+struct release {
+    const char *program; /* the environment variable with its path */
+    int level;
+    bool is_aligned; /* it writes aligned frames */
+};
+
+static const struct release V0_1 = {"MAILRAFTD_3e199b5", FEATURE_TYPES, false};
+static const struct release V0_2 = {"MAILRAFTD_c5c7137e", FEATURE_ANSWERS, true};
+
+static const struct release *old; /* the one that this test has started */
+
+/* ---- Clients that wait ---- */
+
+/* Each node has a subscriber and a blocked client, which stay until that node is replaced. So they outlast changes of
+ * the leader, of its program, and of the level. */
+static struct waiting {
+    redisContext *subscriber, *worker; /* NULL: the node has none */
+} waiting[NODES + 1];
+
+/* Does nothing for a release in which a failover may cost a blocked client its answer. */
+static void begin_waiting(struct cluster *cluster, int id)
 {
-    const char *program = getenv(OLD);
+    if (old->level < FEATURE_ANSWERS)
+        return;
+    waiting[id] = (struct waiting){serving_connect(cluster, id), serving_connect(cluster, id)};
+    redisAppendCommand(waiting[id].worker, "BLPOP jobs%d 0", id);
+    serving_flush(waiting[id].worker);
+    assert_answer(waiting[id].subscriber, "[\"subscribe\", \"news\", 1]", "SUBSCRIBE news");
+}
+
+/* Publishes a message at a node. It must be the next one that each subscriber hears. */
+static void publish(struct cluster *cluster, int at)
+{
+    static int number;
+    char expected[64];
+    snprintf(expected, sizeof expected, "[\"message\", \"news\", \"%d\"]", ++number);
+    cr_assert_neq(serving_ask_node(cluster, at, "PUBLISH news %d", number)[0], '-');
+    for (int id = 1; id <= NODES; id++)
+        if (waiting[id].subscriber != NULL)
+            cr_assert_str_eq(serving_take(waiting[id].subscriber), expected, "at node %d", id);
+}
+
+/* Gives a job to the node's blocked client, which must get it exactly once. */
+static void end_waiting(struct cluster *cluster, int id)
+{
+    char expected[64];
+    if (waiting[id].worker == NULL)
+        return;
+    snprintf(expected, sizeof expected, "[\"jobs%d\", \"job\"]", id);
+    assert_answer_of(cluster, id == 1 ? 2 : 1, "1", "RPUSH jobs%d job", id);
+    cr_assert_str_eq(serving_take(waiting[id].worker), expected, "at node %d", id);
+    assert_answer(waiting[id].worker, "0", "LLEN jobs%d", id);
+    redisFree(waiting[id].worker);
+    redisFree(waiting[id].subscriber);
+    waiting[id] = (struct waiting){NULL, NULL};
+}
+
+static bool counts_living_subscribers(struct cluster *cluster, void *context)
+{
+    (void)context;
+    return strcmp(serving_ask_node(cluster, 1, "PUBSUB NUMSUB news"), "[\"news\", 2]") == 0;
+}
+
+/* Kills the last node, and waits until its lease has ended. The leases of the others must go on. */
+static void outlast_a_lease(struct cluster *cluster)
+{
+    if (waiting[NODES].subscriber == NULL)
+        return;
+    cluster_kill(cluster, NODES);
+    redisFree(waiting[NODES].worker);
+    redisFree(waiting[NODES].subscriber);
+    waiting[NODES] = (struct waiting){NULL, NULL};
+    cluster_settle(cluster);
+    cluster_wait(cluster, "the end of a dead node's lease", counts_living_subscribers, NULL);
+    publish(cluster, 1);
+}
+
+/* ---- Node by node ---- */
+
+static struct cluster *start_old_cluster(const struct release *release)
+{
+    const char *program = getenv(release->program);
     if (program == NULL || access(program, X_OK) != 0)
         cr_skip_test("skipped: the earlier release is not built (make release-program needs the git history)");
+    old = release;
     struct cluster *cluster = serving_new(NODES, SETTINGS);
-    cluster->program = OLD;
+    cluster->program = old->program;
     for (int id = 1; id <= NODES; id++)
         cluster_start_node(cluster, id, NULL);
     assert_answer_of(cluster, cluster_settle(cluster), "OK", "SET began 1");
     cluster_await_birth(cluster);
-    serving_await_feature_level(cluster, OLD_LEVEL);
+    serving_await_feature_level(cluster, old->level);
+    if (old->is_aligned)
+        damage_await_aligned(cluster);
     return cluster;
+}
+
+/* From its next start on, node 2 keeps the cluster at the old level. */
+static void hold_level(struct cluster *cluster)
+{
+    char settings[sizeof SETTINGS + 32];
+    snprintf(settings, sizeof settings, SETTINGS ",\"feature_level_max\":%d", old->level);
+    cluster_write_config_of(cluster, 2, settings);
+}
+
+static struct load *start_clients(struct cluster *cluster)
+{
+    for (int id = 1; id <= NODES; id++)
+        begin_waiting(cluster, id);
+    return load_start_with_scripts(cluster, NODES);
 }
 
 /* Makes the leader drop the entries that a stopped node would need next. */
@@ -52,6 +149,7 @@ static void let_each_lead(struct cluster *cluster)
     for (int id = 1; id <= NODES; id++) {
         assert_answer_of(cluster, id, "OK", "RAFT TRANSFER %d", id);
         load_await(load, 10);
+        publish(cluster, id % NODES + 1);
     }
     load_end(load, 1);
 }
@@ -60,8 +158,11 @@ static void let_each_lead(struct cluster *cluster)
  * Then it gets a snapshot from the leader, and at last it must recover from a crash. */
 static void replace(struct cluster *cluster, struct load *load, int id, const char *program)
 {
+    serving_make_leader(cluster, id % NODES + 1); /* a leader would drop entries that a subscriber's node still needs */
     assert_answer_of(cluster, id, "OK", "SAVE");
+    serving_await_applied(cluster);
     let_each_lead(cluster);
+    end_waiting(cluster, id);
     cluster_stop(cluster, id);
     shorten_log(cluster);
     cluster->program = program;
@@ -77,23 +178,27 @@ static void replace(struct cluster *cluster, struct load *load, int id, const ch
     cluster_start_node(cluster, id, NULL);
     cluster_settle(cluster);
     serving_number(cluster, id, "began"); /* returns when the node has caught up */
+    begin_waiting(cluster, id);
 }
 
 /* Ends the test. No node may have found that its data differs from the leader's. */
 static void finish(struct cluster *cluster, struct load *load, int id)
 {
+    outlast_a_lease(cluster);
+    for (int other = 1; other <= NODES; other++)
+        end_waiting(cluster, other);
     load_end(load, id);
     for (int other = 1; other <= NODES; other++)
         cluster_assert_never(cluster, other, "Our data is wrong");
     cluster_free(cluster);
 }
 
-Test(release, is_upgraded_node_by_node_and_keeps_every_acknowledged_write)
+static void upgrade(const struct release *release)
 {
-    struct cluster *cluster = start_old_cluster();
-    struct load *load = load_start_with_scripts(cluster, NODES);
+    struct cluster *cluster = start_old_cluster(release);
+    struct load *load = start_clients(cluster);
     for (int id = 1; id <= NODES; id++) {
-        cr_assert_eq(serving_feature_level(cluster, id), OLD_LEVEL);
+        cr_assert_eq(serving_feature_level(cluster, id), old->level);
         replace(cluster, load, id, NEW);
     }
     serving_await_feature_level(cluster, FEATURE_HIGHEST);
@@ -101,20 +206,42 @@ Test(release, is_upgraded_node_by_node_and_keeps_every_acknowledged_write)
     finish(cluster, load, 1);
 }
 
-Test(release, comes_back_node_by_node_while_one_node_holds_its_level)
+Test(release, v0_1_is_upgraded_node_by_node_and_keeps_every_acknowledged_write)
 {
-    struct cluster *cluster = start_old_cluster();
-    struct load *load = load_start_with_scripts(cluster, NODES);
-    cluster_write_config_of(cluster, 2, SETTINGS ",\"feature_level_max\":4");
+    upgrade(&V0_1);
+}
+
+Test(release, v0_2_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
+{
+    upgrade(&V0_2);
+}
+
+static void upgrade_and_go_back(const struct release *release)
+{
+    struct cluster *cluster = start_old_cluster(release);
+    struct load *load = start_clients(cluster);
+    hold_level(cluster);
     for (int id = 1; id <= NODES; id++)
         replace(cluster, load, id, NEW);
     for (int id = 1; id <= NODES; id++) {
-        cr_assert_eq(serving_feature_level(cluster, id), OLD_LEVEL);
-        cr_assert(!damage_is_aligned(cluster, id));
-        replace(cluster, load, id, OLD);
+        cr_assert_eq(serving_feature_level(cluster, id), old->level);
+        cr_assert_eq(damage_is_aligned(cluster, id), old->is_aligned);
+        replace(cluster, load, id, old->program);
     }
     finish(cluster, load, 1);
 }
+
+Test(release, v0_1_comes_back_node_by_node_while_one_node_holds_its_level)
+{
+    upgrade_and_go_back(&V0_1);
+}
+
+Test(release, v0_2_comes_back_node_by_node_while_one_node_holds_its_level)
+{
+    upgrade_and_go_back(&V0_2);
+}
+
+/* ---- Formats ---- */
 
 /* Restarts all nodes with another program, one after the other. */
 static void restart_all(struct cluster *cluster, const char *program)
@@ -136,11 +263,11 @@ static long stop_and_damage(struct cluster *cluster, int id, char path[CLUSTER_P
     return offset;
 }
 
-Test(release, keeps_its_format_and_its_refusal_of_damage_while_one_node_holds_its_level)
+Test(release, v0_1_keeps_its_format_and_its_refusal_of_damage_while_one_node_holds_its_level)
 {
     char path[CLUSTER_PATH_MAX];
-    struct cluster *cluster = start_old_cluster();
-    cluster_write_config_of(cluster, 2, SETTINGS ",\"feature_level_max\":4");
+    struct cluster *cluster = start_old_cluster(&V0_1);
+    hold_level(cluster);
     restart_all(cluster, NEW);
     for (int id = 1; id <= NODES; id++) {
         assert_answer_of(cluster, id, "OK", "RAFT TRANSFER %d", id);
@@ -151,7 +278,7 @@ Test(release, keeps_its_format_and_its_refusal_of_damage_while_one_node_holds_it
         cr_assert(!damage_is_aligned(cluster, id));
         damage_assert_refused(cluster, id, " is damaged at offset ");
         damage_flip_bit(path, offset);
-        cluster->program = OLD;
+        cluster->program = old->program;
         cluster_start_node(cluster, id, NULL);
         cluster_settle(cluster);
         assert_answer_of(cluster, id, "\"3\"", "GET leader");
@@ -160,10 +287,10 @@ Test(release, keeps_its_format_and_its_refusal_of_damage_while_one_node_holds_it
     cluster_free(cluster);
 }
 
-Test(release, has_written_frames_that_are_healed_after_the_upgrade)
+Test(release, v0_1_has_written_frames_that_are_healed_after_the_upgrade)
 {
     char path[CLUSTER_PATH_MAX];
-    struct cluster *cluster = start_old_cluster();
+    struct cluster *cluster = start_old_cluster(&V0_1);
     restart_all(cluster, NEW);
     damage_await_aligned(cluster);
     stop_and_damage(cluster, 1, path);
@@ -178,16 +305,16 @@ Test(release, has_written_frames_that_are_healed_after_the_upgrade)
 static void assert_old_program_refuses(struct cluster *cluster, int id)
 {
     cluster_stop(cluster, id);
-    cluster->program = OLD;
+    cluster->program = old->program;
     damage_assert_refused(cluster, id, "written by a newer mailraft");
     cluster->program = NEW;
     cluster_start_node(cluster, id, NULL);
     cluster_settle(cluster);
 }
 
-Test(release, refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
+static void refuse_a_higher_level(const struct release *release)
 {
-    struct cluster *cluster = start_old_cluster();
+    struct cluster *cluster = start_old_cluster(release);
     restart_all(cluster, NEW);
     damage_await_aligned(cluster);
     serving_await_feature_level(cluster, FEATURE_HIGHEST);
@@ -198,4 +325,9 @@ Test(release, refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
     assert_answer_of(cluster, 2, "OK", "SAVE");
     assert_old_program_refuses(cluster, 2);
     finish(cluster, load, 2);
+}
+
+Test(release, v0_1_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
+{
+    refuse_a_higher_level(&V0_1);
 }

@@ -111,7 +111,7 @@ Test(scripts, functions_survive_a_restart_of_all_and_can_be_killed)
                           "redis.register_function('endless', function() " ENDLESS " end)";
     struct cluster *cluster = serving_start(3, STEADY);
     cluster_settle(cluster);
-    serving_await_feature_level(cluster, FEATURE_ANSWERS);
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
     assert_answer_of(cluster, 1, "\"l\"", "FUNCTION LOAD %s", library);
     assert_answer_of(cluster, 2, "1", "FCALL count 0");
     for (int id = 1; id <= 3; id++)
