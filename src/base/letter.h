@@ -227,6 +227,7 @@ struct log_standing {
     raft_index commit_index; /* the entries up to here are committed; a later one may be, too */
     struct entry_id debt;    /* the last entry before the log was damaged (raft/healing.h); zeros: none */
     bool has_others;         /* the cluster has other members; the ballot's file holds this instead of the frames */
+    bool has_end_mark;       /* all members know storage/end_mark.h; stays true; that file's presence holds this */
 };
 
 /* The contents of the data folder, as the scribe has found them. */
