@@ -188,6 +188,7 @@ struct fetch {
     uint64_t offset;    /* in the file; 0: the transfer begins, with the newest snapshot */
     struct pile *asker; /* where the answer goes; must not be freed before the node */
     const struct snapshot_converter *converter; /* NULL: none. With one, any offset but 0 means the next part */
+    uint64_t client;                            /* the id of the session that asks; never 0 */
 
     /* The answer. */
     bool is_last;                   /* with a converter, only this ends the transfer */
@@ -398,7 +399,10 @@ struct letter {
             struct pile *applier;           /* where the answer goes */
             struct mailraft_error *failure; /* the snapshot is given up, and this is the reason; NULL: it is not */
         } portion;
-        struct part part;
+        struct {
+            struct part part;
+            int follower; /* in a LETTER_READ_PART: its position among the server's peers */
+        };
         struct fetch fetch;
         struct scrub_step scrub;
         struct storage_opened *opened;

@@ -190,6 +190,7 @@ struct session {
     raft_index save_index;                                  /* the snapshot should hold this entry */
     uint64_t saves_before;                                  /* how many snapshots had ended when it began */
     unsigned save_looks; /* how often it has looked whether the snapshot is written */
+    bool has_fetched;    /* it has asked the keeper for a part of a file */
 
     uint64_t waiter_number; /* by which the store knows its blocking commands (blocked.h); 0: none yet */
 
