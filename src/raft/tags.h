@@ -11,8 +11,10 @@
  *            a fence. If a connection breaks within a term, we ask the leader to name one (REQUEST_FENCE). Being
  *            committed is not enough for a fence, because only the applier finds out whether a trial holds.
  * Order:     the committed entries of a term have no gaps. So if a command was not executed, no later one of the same
- *            route was, unless the earlier one has left no entry: `prepare` has refused it, or it had no effects
- *            in its trial, or was refused there. A proposer that sends more behind a trial therefore sets must_log.
+ *            route was, unless the earlier one has left no entry. It leaves none if `prepare` refuses it or it is too
+ *            large, and if its trial drops it, refuses it, or finds no effects. With must_log, a trial logs the answer
+ *            of such a command, as far as there is room (trial_log.h). A fence does not tell these cases from a command
+ *            that never arrived. So a proposer must not send a command again if it has used the answer to a later one.
  * Limits:    the log tells nothing if this node skips entries by loading a snapshot, has wrong data, or was removed.
  *            Then only the leader's answer counts. Commands have no tags until FORMAT_TAGS is committed. */
 #ifndef RAFT_TAGS_H

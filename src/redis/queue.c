@@ -16,7 +16,6 @@
 #include "redis/statistics.h"
 #include "redis/tracking.h"
 #include "resp/reply.h"
-#include "store/feature.h"
 
 /* A session is not read from while it has more exchanges, or more bytes in them, than the first limit of each pair. It
  * is read from again when both are below the second. */
@@ -29,11 +28,6 @@
 
 /* session->unproven_bytes falls to this size, which lets a session with enough room send all its requests. */
 #define UNPROVEN_LEAST (ANSWERS_MAX / EXCHANGES_MAX)
-
-#define LOGGED_REACH 16 /* a query is logged if a command follows within this many requests ... */
-#define LOGGED_MAX   64 /* ... and fewer than this many are in flight, because all their answers may be large */
-
-#define JOIN_REACH 32 /* a request joins a trial if a script is at most this many requests before or behind it */
 
 #define FREE_EXCHANGES_MAX 4096 /* how many are kept to be used again */
 #define FREE_BYTES_MAX     2048 /* a larger buffer is not kept with them */
@@ -213,104 +207,12 @@ void queue_wake_at(struct exchange *exchange, int64_t wake_us)
 
 /* ---- Sending ---- */
 
-/* Returns whether there is room for the answer to one more request. Once a command is executed, its answer must be kept
- * whatever its size, so this is the only place to hold answers back. */
-static bool has_room(const struct session *session, size_t in_flight)
-{
-    size_t expected = session->answer_bytes > session->unproven_bytes ? session->answer_bytes : session->unproven_bytes;
-    size_t needed = in_flight * expected + session->kept_bytes;
-    return needed < ANSWERS_MAX && needed < session->sessions->connection.load(session->connection).room;
-}
-
-/* Returns whether a request may be sent now. is_tried: it runs in a trial. number: that of its exchange. */
-static bool may_send(const struct session *session, enum exchange_needs needs, bool is_tried, uint64_t number)
-{
-    const struct sessions *sessions = session->sessions;
-    size_t in_flight = session->commands_in_flight + session->queries_in_flight;
-    if (!sessions->status.open || sessions->ended || sessions->resume_us != 0 || session->choked ||
-        sessions->awaits_users || session->is_shut_out)
-        return false;
-    if (in_flight == 0) /* the first in the queue needs no room, because all kept answers wait for it */
-        return session->kept_bytes == 0 || STAILQ_FIRST(&session->queue)->number == number || has_room(session, 0);
-    if (!has_room(session, in_flight) || is_tried != session->has_sent_script)
-        return false;
-    if (session->is_script_alone)
-        return false;
-    if (session->flight_view != sessions->status.view || number < session->sent_number)
-        return false;                                                 /* the two rules for the order in queue.h */
-    return needs != NEEDS_COMMAND || session->queries_in_flight == 0; /* a command must not overtake a query */
-}
-
 bool queue_may_ask(const struct session *session)
 {
-    return session->unsent == NULL && may_send(session, NEEDS_QUERY, false, UINT64_MAX);
+    return session->unsent == NULL && pipeline_may_send(session, NEEDS_QUERY, false, UINT64_MAX);
 }
 
-/* Returns whether the next query has to wait for the commands in flight. It also has to if an earlier query does.
- * Otherwise it could be answered first, from an older state. */
-static bool is_behind(const struct session *session)
-{
-    return session->commands_in_flight > 0 || (session->queries_in_flight > 0 && session->is_query_behind);
-}
-
-static bool travels_as_command(const struct exchange *exchange)
-{
-    return exchange->needs == NEEDS_COMMAND || exchange->is_logged;
-}
-
-static bool command_follows(const struct exchange *exchange)
-{
-    for (int i = 0; i < LOGGED_REACH && exchange != NULL; i++, exchange = STAILQ_NEXT(exchange, in_queue))
-        if (exchange->needs == NEEDS_COMMAND)
-            return !exchange->has_script;
-    return false;
-}
-
-/* Returns whether a query may be logged. It is logged only when it is first sent, because a full disk refuses it. The
- * latest answers must have been small, because the answer to a logged query must be kept until the client reads it. */
-static bool may_log(const struct exchange *exchange)
-{
-    const struct session *session = exchange->session;
-    return exchange->needs == NEEDS_QUERY && exchange->flight == 0 && exchange->then.finish == NULL &&
-           session->queries_in_flight == 0 && session->commands_in_flight < LOGGED_MAX && session->answer_bytes > 0 &&
-           session->answer_bytes <= ANSWER_SMALL;
-}
-
-static bool script_follows(const struct exchange *exchange)
-{
-    for (int i = 0; i <= JOIN_REACH && exchange != NULL; i++, exchange = STAILQ_NEXT(exchange, in_queue))
-        if (exchange->has_script)
-            return true;
-    return false;
-}
-
-/* Returns whether a request without a script joins a trial. A trial logs its answer, so the request and the
- * latest answers must be small. */
-static bool joins_trial(const struct exchange *exchange)
-{
-    const struct session *session = exchange->session;
-    bool is_behind_trial = session->commands_in_flight > 0 && session->has_sent_script;
-    if (!exchange->may_join || exchange->was_dropped ||
-        (!is_behind_trial && session->commands_in_flight + session->queries_in_flight > 0))
-        return false;
-    if (session->sessions->status.feature_level < FEATURE_ANSWERS || exchange->bytes.size > ANSWER_SMALL ||
-        session->answer_bytes > ANSWER_SMALL || (exchange->needs != NEEDS_COMMAND && !may_log(exchange)))
-        return false;
-    return (is_behind_trial && exchange->number <= session->script_number + JOIN_REACH) || script_follows(exchange);
-}
-
-/* Decides whether a query is logged. */
-static void choose_path(struct exchange *exchange, bool is_tried)
-{
-    struct session *session = exchange->session;
-    bool ends_mixture = session->commands_in_flight > 0 && session->logged_number > 0 &&
-                        exchange->number < session->logged_number + LOGGED_REACH;
-    if (may_log(exchange) && command_follows(exchange))
-        session->logged_number = exchange->number;
-    exchange->is_logged = may_log(exchange) && (is_tried || ends_mixture || session->logged_number == exchange->number);
-}
-
-static struct letter *new_request(const struct exchange *exchange)
+static struct letter *new_request(const struct exchange *exchange, struct departure departure)
 {
     struct session *session = exchange->session;
     if (exchange->needs == NEEDS_REPLICAS) {
@@ -323,47 +225,30 @@ static struct letter *new_request(const struct exchange *exchange)
         admin_put(&letter->request, &session->admin);
         return letter;
     }
-    bool is_query = !travels_as_command(exchange);
-    struct letter *letter = letter_pool_take(&session->sessions->letter_pool, is_query ? LETTER_READ : LETTER_PROPOSE);
+    struct letter *letter =
+        letter_pool_take(&session->sessions->letter_pool, departure.is_command ? LETTER_PROPOSE : LETTER_READ);
     mailraft_buffer_put(&letter->request, exchange->bytes.bytes, exchange->bytes.size);
-    letter->behind = is_query && is_behind(session);
-    session->is_query_behind = letter->behind;
+    letter->behind = departure.is_behind;
     return letter;
-}
-
-/* Returns whether the trial's request that is sent next belongs to a pipeline of such requests. */
-static bool is_pipelined(const struct session *session)
-{
-    const struct exchange *next = session->unsent;
-    return session->commands_in_flight > 0 || (next != NULL && (next->has_script || next->may_join));
 }
 
 static void send_request(struct exchange *exchange, bool is_tried)
 {
     struct session *session = exchange->session;
     struct sessions *sessions = session->sessions;
-    struct letter *letter = new_request(exchange);
-    bool needs_order = is_tried && sessions->status.has_tags;
-    bool must_log = needs_order && is_pipelined(session);
-    session->is_script_alone = needs_order && !must_log;
+    release(exchange);
     convoy_join(session, exchange->needs == NEEDS_COMMAND);
+    struct departure departure = pipeline_depart(exchange, is_tried);
+    struct letter *letter = new_request(exchange, departure);
     exchange->state = EXCHANGE_IN_FLIGHT;
     exchange->flight = slots_add(&sessions->flights, &(struct flight){.exchange = exchange});
-    session->flight_view = sessions->status.view;
-    session->sent_number = exchange->number;
-    session->has_sent_script = is_tried;
-    if (exchange->has_script) {
-        session->script_number = exchange->number;
+    if (exchange->has_script)
         session->script_due_us = clock_now_us() + sessions->settings.script_timeout_us;
-    } else if (is_tried) {
+    else if (is_tried)
         store_request_join(&letter->request);
-    }
-    if (travels_as_command(exchange))
-        session->commands_in_flight++;
-    else
-        session->queries_in_flight++;
     letter->view = sessions->status.view;
-    letter->proposer = (struct proposer){.pile = sessions->pile, .number = exchange->flight, .must_log = must_log};
+    letter->proposer =
+        (struct proposer){.pile = sessions->pile, .number = exchange->flight, .must_log = departure.must_log};
     letter->is_once = exchange->is_once;
     letter->patience_us = sessions->settings.client_timeout_us;
     letter_list_add(&sessions->letters, letter);
@@ -371,33 +256,28 @@ static void send_request(struct exchange *exchange, bool is_tried)
 
 static void give_up(struct exchange *exchange, bool is_uncertain, const char *reason);
 
-/* Returns whether a command has come back unexecuted although a later one may have had an effect. */
-static bool is_overtaken(const struct exchange *exchange)
+static const char *why_overtaken(const struct exchange *exchange)
 {
-    return exchange->needs == NEEDS_COMMAND && exchange->flight != 0 &&
-           exchange->number < exchange->session->effect_number;
+    if (exchange->was_dropped)
+        return "it could not run among the scripts of its pipeline, and a later command may have been executed";
+    if (exchange->needs == NEEDS_COMMAND)
+        return "the leader's refusal was lost, and a later command may have been executed";
+    return "the answer was lost, and a later command may have been executed";
 }
 
 void queue_send(struct session *session)
 {
     struct exchange *exchange;
     while ((exchange = session->unsent) != NULL) {
-        bool is_tried = exchange->has_script || joins_trial(exchange);
-        if (!may_send(session, exchange->needs, is_tried, exchange->number) || !precedence_allows(exchange))
+        bool is_tried = pipeline_is_tried(exchange);
+        if (!pipeline_may_send(session, exchange->needs, is_tried, exchange->number) || !precedence_allows(exchange))
             return;
-        if (is_overtaken(exchange) && session->is_acting)
+        if (!pipeline_is_overtaken(exchange))
+            send_request(exchange, is_tried);
+        else if (!session->is_acting)
+            give_up(exchange, false, why_overtaken(exchange));
+        else
             return; /* no answer may leave during a step; the session sends again after it */
-        if (is_overtaken(exchange)) {
-            const char *reason = "the leader's refusal was lost, and a later command may have been executed";
-            if (exchange->was_dropped)
-                reason =
-                    "it could not run among the scripts of its pipeline, and a later command may have been executed";
-            give_up(exchange, false, reason);
-            continue;
-        }
-        release(exchange);
-        choose_path(exchange, is_tried);
-        send_request(exchange, is_tried);
     }
 }
 
@@ -406,21 +286,17 @@ void queue_send(struct session *session)
 /* Takes an exchange out of the state IN_FLIGHT. The caller then answers or holds it. */
 static void land(struct exchange *exchange)
 {
-    struct session *session = exchange->session;
     assert(exchange->state == EXCHANGE_IN_FLIGHT);
     exchange->state = EXCHANGE_WAITING;
-    if (travels_as_command(exchange))
-        session->commands_in_flight--;
-    else
-        session->queries_in_flight--;
+    pipeline_land(exchange);
 }
 
 /* Notes that the leader may have carried out a request. */
 static void note_effect(struct exchange *exchange)
 {
     exchange->is_begun = exchange->is_repeatable;
-    if (exchange->needs == NEEDS_COMMAND && exchange->number > exchange->session->effect_number)
-        exchange->session->effect_number = exchange->number;
+    if (exchange->needs == NEEDS_COMMAND)
+        pipeline_place(exchange);
 }
 
 /* Lets an exchange in flight go on without the reply. Its request still counts, until the reply comes. */
@@ -774,13 +650,6 @@ static void refuse_unloggable(struct exchange *exchange)
     buffer_fini(&error);
 }
 
-/* Returns whether a query was answered without the effect of an earlier command, which came back unexecuted. */
-static bool has_overtaken(const struct exchange *exchange)
-{
-    const struct exchange *unsent = exchange->session->unsent;
-    return unsent != NULL && unsent->number < exchange->number;
-}
-
 /* Returns whether a query's answer is large, and there is no room for it now. Asking again later saves memory. */
 static bool is_too_early(const struct exchange *exchange, size_t answer_bytes)
 {
@@ -798,14 +667,15 @@ static void take_answer(struct exchange *exchange, struct mailraft_buffer *answe
         queue_answer(exchange, answer);
 }
 
-static void take_read(struct exchange *exchange, struct mailraft_buffer *answer)
+static void take_read(struct exchange *exchange, struct letter *letter)
 {
-    if (!exchange->is_logged && exchange->then.finish == NULL && exchange->number < exchange->session->effect_number)
-        give_up(exchange, false, "the answer was lost, and a later command may have changed the data");
-    else if (has_overtaken(exchange) || is_too_early(exchange, answer->size))
+    if (pipeline_has_overtaken(exchange) || is_too_early(exchange, letter->reply.bytes.size)) {
         ask_again(exchange);
-    else
-        take_answer(exchange, answer);
+        return;
+    }
+    if (letter->reply.outcome != OUTCOME_REFUSED)
+        pipeline_place(exchange);
+    take_answer(exchange, &letter->reply.bytes);
 }
 
 /* Returns whether a reply to a logged query is its answer. A refusal is, unless the disks are full. Then the query can
@@ -850,7 +720,7 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
         take_answer(exchange, &letter->reply.bytes);
         break;
     case OUTCOME_READ:
-        take_read(exchange, &letter->reply.bytes);
+        take_read(exchange, letter);
         break;
     case OUTCOME_ADMIN:
         take_answer(exchange, &letter->reply.bytes);

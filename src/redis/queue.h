@@ -18,35 +18,16 @@
  * ANSWERED:  needs nothing. Its bytes are the answer. (While queue_finish() lets a command go on, its exchange is in
  *            this state, too. If the command asks for more, it goes back to HELD or WAITING.)
  *
- * Order:     a view is the number of the present route from this node to the leader. It changes with the leader, the
- *            term and the connection (raft/route.h). Requests that come back unexecuted are sent again in their
- *            original order. Two rules ensure this. While a session has requests in flight, it sends nothing over
- *            another route. And a request that came back is not sent again while a later one is in flight.
- * Mixed:     a command must not overtake a query, so it waits for the query's answer. In a pipeline, that would cost a
- *            commit for each change of kind. So queries between commands are *logged*: they travel like commands. If
- *            the answer to one is lost, and a later command may have had an effect, the query gets -CLUSTERDOWN.
- * Scripts:   keep their order at the leader, but other requests may overtake them (raft/trials.h). So a session never
- *            has scripts and other requests in flight together. To save a commit at each change of kind, small requests
- *            near a script *join* its trial, and then count as scripts here.
+ * Order:     pipeline.h says when a request may be sent, and sent again.
  * Steps:     a command runs in steps: one when it comes, and one each time it has what it asked for. A step writes only
  *            into the reply of its own session, and changes no other session's queue. So the caller of a step may be
  *            walking through a list of exchanges or sessions.
- * Failover:  a command that left no entry in the log comes back unexecuted if its answer was lost (raft/tags.h). A
- *            later command may have been executed all the same, and then the earlier one must not be sent again. So
- *            scripts in a pipeline must leave an entry, even if they only read, and nothing is sent behind any other
- *            script. Only commands that the leader has refused are left. They get -CLUSTERDOWN in place of the refusal.
  * Ownership: exchanges belong to the queue. A pointer is valid until the exchange is answered. */
 #ifndef REDIS_QUEUE_H
 #define REDIS_QUEUE_H
 
+#include "redis/pipeline.h"
 #include "redis/session_state.h"
-
-/* A larger answer to a query is thrown away if there is no room for it, and asked for again later. After such an
- * answer, the next queries are not logged, and take no shortcut. */
-#define ANSWER_SMALL ((size_t)16 * 1024)
-
-/* The answers that a session expects may take this many bytes together, or less if its connection has less room. */
-#define ANSWERS_MAX ((size_t)4 * 1024 * 1024)
 
 /* A new session expects answers of this size, so it has at most 16 requests in flight. */
 #define UNPROVEN_FIRST (ANSWERS_MAX / 16)

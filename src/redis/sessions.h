@@ -4,9 +4,8 @@
  * server's pile, and the reply comes back as a letter.
  *
  * Threads:   the clients' thread, which calls the functions of sessions_calls().
- * Order:     a client's commands are executed and answered in the order in which they came. Two rules ensure this. All
- *            requests in flight for one client take the same route to the leader. And a command waits until the
- *            client's earlier queries are answered or logged (queue.h), so that it cannot overtake them.
+ * Order:     a client's commands are executed and answered in the order in which they came, also if some have to be
+ *            sent again. pipeline.h has the rules that ensure this.
  * Certainty: a request that was certainly not executed is sent again, over the next route to a leader. If it has no
  *            answer after client_timeout_us, the client gets -CLUSTERDOWN. Queries have no effect, so this is true of
  *            every query. If a command may have been executed, the client gets -UNCERTAIN instead. It gets that earlier

@@ -21,6 +21,9 @@ TestSuite(queue, .init = prepare, .fini = desk_close, .timeout = 60);
 #define NO_LEADER    "-CLUSTERDOWN no answer from a leader within 3600000 ms; not executed\r\n"
 #define NO_ANSWER    "-UNCERTAIN no answer from a leader within 3600000 ms: the command may or may not be executed\r\n"
 #define BROKEN       "-UNCERTAIN the leader's answer was lost: the command may or may not be executed\r\n"
+#define OVERTAKEN    " was lost, and a later command may have been executed; not executed\r\n"
+#define ANSWER_LOST  "-CLUSTERDOWN the answer" OVERTAKEN
+#define REFUSAL_LOST "-CLUSTERDOWN the leader's refusal" OVERTAKEN
 #define NOT_EXECUTED OUTCOME_NOT_EXECUTED, 0, ""
 #define UNCERTAIN    OUTCOME_UNCERTAIN, 0, ""
 
@@ -58,11 +61,48 @@ Test(queue, a_logged_query_is_not_repeated_after_a_later_command_that_may_have_r
     for (size_t i = 1; i <= 3; i++)
         desk_reply(i, UNCERTAIN);
     desk_reads(4, "$1\r\n1\r\n");
-    desk_reads(5, "$1\r\n1\r\n");
-    cr_assert_str_eq(
-        client_hears(client),
-        "-CLUSTERDOWN the answer was lost, and a later command may have changed the data; not executed\r\n" BROKEN
-        "$1\r\n1\r\n");
+    cr_assert_str_eq(client_hears(client), ANSWER_LOST BROKEN "$1\r\n1\r\n");
+}
+
+/* Sends requests of which the second is answered. Then the others come back unexecuted. */
+static void answer_second_of_three(const char *requests, enum outcome outcome, const char *answer)
+{
+    client_says(client, "DEL a\r\n");
+    desk_applies(0, ":0\r\n");
+    client_hears(client);
+    client_says(client, requests);
+    desk_reply(2, outcome, 0, answer);
+    desk_status(2, true);
+    desk_asked();
+    desk_reply(1, NOT_EXECUTED);
+    desk_reply(3, NOT_EXECUTED);
+}
+
+Test(queue, a_command_is_not_repeated_after_the_answer_to_a_later_query_was_kept)
+{
+    answer_second_of_three("SET a 1\r\nGET a\r\nSET b 1\r\n", OUTCOME_APPLIED, "$-1\r\n");
+    cr_assert_str_eq(desk_asked(), "set b 1");
+    cr_assert_str_eq(client_hears(client), REFUSAL_LOST "$-1\r\n");
+}
+
+Test(queue, a_query_is_not_repeated_after_the_answer_to_a_later_query_was_kept)
+{
+    answer_second_of_three("GET a\r\nGET a\r\nSET b 1\r\n", OUTCOME_APPLIED, "$-1\r\n");
+    cr_assert_str_eq(desk_asked(), "set b 1");
+    cr_assert_str_eq(client_hears(client), ANSWER_LOST "$-1\r\n");
+}
+
+Test(queue, a_transaction_is_not_repeated_after_a_later_message_was_published)
+{
+    answer_second_of_three("MULTI\r\nSET a 1\r\nEXEC\r\nPUBLISH c m\r\nSET b 1\r\n", OUTCOME_APPLIED, ":0\r\n");
+    cr_assert_str_eq(desk_asked(), "set b 1");
+    cr_assert_str_eq(client_hears(client), "+OK\r\n+QUEUED\r\n" REFUSAL_LOST ":0\r\n");
+}
+
+Test(queue, a_command_is_repeated_after_a_later_query_was_refused)
+{
+    answer_second_of_three("SET a 1\r\nGET a\r\nSET b 1\r\n", OUTCOME_REFUSED, "-ERR too new\r\n");
+    cr_assert_str_eq(desk_asked(), "set a 1; set b 1");
 }
 
 Test(queue, only_few_logged_queries_are_in_flight_because_their_answers_cannot_be_dropped)
@@ -311,8 +351,7 @@ Test(queue, an_overtaken_command_is_not_given_up_during_the_step_of_another)
     mailraft_buffer_put(&letter->reply.bytes, "W\0\0\0\0\0\0\0", 9);
     sessions_calls(desk_sessions()).letter(desk_sessions(), letter);
     client_says(client, "ECHO x\r\n");
-    cr_assert_str_eq(client_hears(client), "-CLUSTERDOWN the leader's refusal was lost, and a later command may have "
-                                           "been executed; not executed\r\n+OK\r\n$1\r\nx\r\n");
+    cr_assert_str_eq(client_hears(client), REFUSAL_LOST "+OK\r\n$1\r\nx\r\n");
 }
 
 Test(queue, nothing_is_sent_for_a_while_after_a_refusal)
