@@ -182,7 +182,7 @@ static void unlink_due(struct keyspace *keyspace, uint64_t hash, const struct ke
 }
 
 /* Returns when the next key expires, or KEY_STAYS. */
-static int64_t first_due_ms(const struct keyspace *keyspace)
+int64_t keyspace_first_expiry_ms(const struct keyspace *keyspace)
 {
     int64_t time_ms;
     uint64_t hash;
@@ -1013,14 +1013,14 @@ static size_t remove_expired(struct databases *databases, size_t most)
     databases->soonest_ms = KEY_STAYS;
     for (size_t i = 0; i < KEYSPACE_COUNT; i++) {
         struct keyspace *keyspace = &databases->keyspaces[i];
-        for (; first_due_ms(keyspace) <= now_ms && removed < most; removed++) {
+        for (; keyspace_first_expiry_ms(keyspace) <= now_ms && removed < most; removed++) {
             int64_t time_ms;
             uint64_t hash;
             dues_first(keyspace->dues, &time_ms, &hash);
             remove_gone(keyspace, hash);
         }
-        if (first_due_ms(keyspace) < databases->soonest_ms)
-            databases->soonest_ms = first_due_ms(keyspace);
+        if (keyspace_first_expiry_ms(keyspace) < databases->soonest_ms)
+            databases->soonest_ms = keyspace_first_expiry_ms(keyspace);
     }
     return removed;
 }
@@ -1146,10 +1146,15 @@ void databases_tidy_fields(struct databases *databases, int64_t passed_us)
 
 int64_t databases_deadline_us(const struct databases *databases)
 {
+    return databases_deadline_without_us(databases, KEYSPACE_COUNT);
+}
+
+int64_t databases_deadline_without_us(const struct databases *databases, size_t number)
+{
     int64_t first_ms = KEY_STAYS;
     for (size_t i = 0; i < KEYSPACE_COUNT; i++)
-        if (first_due_ms(&databases->keyspaces[i]) < first_ms)
-            first_ms = first_due_ms(&databases->keyspaces[i]);
+        if (i != number && keyspace_first_expiry_ms(&databases->keyspaces[i]) < first_ms)
+            first_ms = keyspace_first_expiry_ms(&databases->keyspaces[i]);
     for (size_t i = 0; i < KEYSPACE_COUNT && databases->soonest_field_ms < first_ms; i++) {
         int64_t due_ms = first_field_due_ms(&databases->keyspaces[i], &(uint64_t){0});
         first_ms = due_ms < first_ms ? due_ms : first_ms;

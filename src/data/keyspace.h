@@ -124,6 +124,7 @@ void databases_limit_waste(struct databases *databases, size_t bytes_max);
 /* Returns the cluster's time at which the next key or field expires, or MAILRAFT_NO_DEADLINE. If something is left to
  * tidy, returns the present time. */
 int64_t databases_deadline_us(const struct databases *databases);
+int64_t databases_deadline_without_us(const struct databases *databases, size_t number); /* ignores these keys */
 
 /* The last removals, for a snapshot. */
 size_t databases_removals(const struct databases *databases);
@@ -152,6 +153,8 @@ size_t keyspace_count(const struct keyspace *keyspace);                      /* 
 size_t keyspace_expiring(const struct keyspace *keyspace);                   /* how many of them have an expiry */
 size_t keyspace_bytes(const struct keyspace *keyspace);                      /* memory of its keys */
 size_t keyspace_bytes_of(size_t name_size, size_t value_size, bool expires); /* memory that one more key would take */
+
+int64_t keyspace_first_expiry_ms(const struct keyspace *keyspace); /* KEY_STAYS: no key has one */
 
 /* Returns the mean time that the keys with an expiry have left, or 0. now_ms: the cluster's time. */
 uint64_t keyspace_mean_ttl_ms(const struct keyspace *keyspace, int64_t now_ms);

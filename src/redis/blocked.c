@@ -71,6 +71,7 @@ static void end_attend(struct sessions *sessions, struct text answer)
     }
     if (all->by_number != NULL || all->receipts.size > 0)
         want_attend(sessions, has_sent && all->sent_bytes == RECEIPTS_BYTES_MAX);
+    all->sent_bytes = 0;
 }
 
 void blocked_init(struct sessions *sessions)
@@ -162,8 +163,25 @@ static void ask(struct session *session, void *context, const uint8_t *bytes, si
     send_await(blocked, blocked->exchange->bytes.bytes + blocked->head_at, take_answer);
 }
 
+/* Drops the newest receipt of a waiter, unless it has left. The store has its next command, which says the same. So a
+ * worker that polls needs no entries for receipts. */
+static void drop_receipt(struct blocked_clients *all, uint64_t number)
+{
+    struct mailraft_buffer *receipts = &all->receipts;
+    size_t end = receipts->size;
+    size_t first = end > all->sent_bytes + RECEIPTS_BYTES_MAX ? end - RECEIPTS_BYTES_MAX : all->sent_bytes;
+    while (end > first && bytes_get_u64(receipts->bytes + end - RECEIPT_BYTES) != number)
+        end -= RECEIPT_BYTES;
+    if (end <= first)
+        return;
+    memmove(receipts->bytes + end - RECEIPT_BYTES, receipts->bytes + end, receipts->size - end);
+    receipts->size -= RECEIPT_BYTES;
+}
+
 static void fall_asleep(struct blocked *blocked, uint64_t timeout_ms)
 {
+    const struct session *session = blocked->exchange->session;
+    drop_receipt(session->sessions->blocked, session->waiter_number);
     if (timeout_ms > 0 && timeout_ms < (uint64_t)(CLOCK_NEVER - blocked->began_us) / 1000)
         blocked->until_us = blocked->began_us + (int64_t)timeout_ms * 1000;
     blocked->exchange->has_slept = true;

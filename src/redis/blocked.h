@@ -2,7 +2,8 @@
  *
  * The session sends the command. If the store says that it waits, the session sleeps until the store wakes it or its
  * time is over, and then sends the command again. The session also repeats the command if an answer was lost, so the
- * client notices no change of leader. In the end a *receipt* tells the store whether the client got the answer.
+ * client notices no change of leader. In the end a *receipt* tells the store whether the client got the answer. If
+ * the client blocks again at once, its next command says that instead.
  *
  * Order:     the command begins when all earlier ones of its client are answered, so its answer never has to wait.
  * Disks:     if the leader refuses to repeat a command because the disks are full, the command may have run already.

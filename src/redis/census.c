@@ -8,6 +8,7 @@
 #include "redis/precedence.h"
 #include "redis/queue.h"
 #include "redis/tracking.h"
+#include "store/leases.h"
 
 #define ERRAND_BYTES_MAX (60 * 1024) /* the store takes this much even if the disks are nearly full */
 #define HEADS_BYTES      64          /* of an errand without changes, rounded up */
@@ -72,8 +73,24 @@ static int64_t patience_us(const struct sessions_settings *settings)
     return settings->leader_timeout_us + settings->client_timeout_us + settings->script_timeout_us;
 }
 
+/* Completes the proof that is under way, if this node has applied its entry. */
+static void check_proof(struct sessions *sessions)
+{
+    struct census *census = sessions->census;
+    if (census->proof.index == 0 || store_figures(sessions->settings.store)->applied_index < census->proof.index)
+        return;
+    int64_t overdue_us = census->proof.asked_us + ERRAND_RENEWAL_US + patience_us(&sessions->settings);
+    if (census->overdue_us == CLOCK_NEVER || census->overdue_us < overdue_us)
+        census->overdue_us = overdue_us;
+    census->proof.index = 0;
+    errand_note_applied(&sessions->errands[ERRAND_SUBSCRIPTIONS]);
+}
+
 bool census_gives_up(struct sessions *sessions, int64_t now_us)
 {
+    check_proof(sessions);
+    if (now_us < sessions->census->overdue_us)
+        return false;
     int64_t progress_us = errand_progress_us(sessions, &sessions->errands[ERRAND_SUBSCRIPTIONS]);
     int64_t overdue_us = progress_us + patience_us(&sessions->settings);
     bool gives_up = progress_us == 0 || overdue_us <= now_us;
@@ -188,10 +205,11 @@ static void put_changes(struct sessions *sessions, struct store_request *request
     uint64_t ticket = census->issued - waiting + census->sent;
     census->issued_before = census->issued;
     census->ticket = ticket >= census->whole_at ? ticket : 0;
+    bool awaits_report = census->sent > 0 || census->ticket > census->confirmed;
     uint64_t head[] = {[REGISTER_PROCESS] = sessions->process_id,
                        [REGISTER_SERIAL] = ++census->serial,
                        [REGISTER_ANEW] = !census->has_base,
-                       [REGISTER_TICKET] = census->ticket};
+                       [REGISTER_TICKET] = awaits_report ? census->ticket : 0};
     arguments[0] = text_from_u64s(head, REGISTER_FIELD_COUNT);
     store_request_op(request, STORE_REGISTER, arguments, count);
     memory_free(arguments);
@@ -204,9 +222,26 @@ static void put_probe(struct sessions *sessions, struct store_request *request)
     store_request_op(request, STORE_PUBSUB_NUMPAT, &subcommand, 1);
 }
 
+/* A query that fails is not repeated, because the lease needs its next renewal first. */
+static void put_index_query(struct sessions *sessions, struct store_request *request)
+{
+    uint64_t process = sessions->process_id;
+    sessions->census->asked_us = clock_now_us();
+    sessions->census->next = CENSUS_CHANGES;
+    store_request_op(request, STORE_GET_INDEX, (struct text[]){text_from_u64s(&process, 1)}, 1);
+}
+
 static void put_errand(struct sessions *sessions, struct store_request *request)
 {
-    (sessions->errands[ERRAND_SUBSCRIPTIONS].is_query ? put_probe : put_changes)(sessions, request);
+    struct census *census = sessions->census;
+    census->last = census->next;
+    sessions->errands[ERRAND_SUBSCRIPTIONS].is_query = census->last != CENSUS_CHANGES;
+    if (census->last == CENSUS_CHANGES)
+        put_changes(sessions, request);
+    else if (census->last == CENSUS_PROBE)
+        put_probe(sessions, request);
+    else
+        put_index_query(sessions, request);
 }
 
 static void put_reminder(struct sessions *sessions, struct store_request *request)
@@ -235,6 +270,7 @@ static bool is_level_too_low(struct text answer)
 static bool take_probe(struct sessions *sessions, struct text answer)
 {
     struct census *census = sessions->census;
+    census->next = CENSUS_CHANGES;
     if (!is_level_too_low(answer))
         return true;
     precedence_settle_changes(sessions, census->ticket);
@@ -243,11 +279,34 @@ static bool take_probe(struct sessions *sessions, struct text answer)
     return census->issued > census->ticket;
 }
 
+/* Takes the answer to STORE_GET_INDEX. Returns whether the next errand is urgent. */
+static bool take_index(struct sessions *sessions, struct text answer)
+{
+    struct census *census = sessions->census;
+    if (text_begins(answer, "N") && census->has_base) { /* the lease has ended */
+        start_anew(sessions);
+        forest_sweep(&census->forest, SIZE_MAX);
+    }
+    check_proof(sessions);
+    if (census->proof.index == 0 && answer.size == 1 + sizeof(uint64_t)) {
+        census->proof = (struct proof){text_u64((struct text){answer.bytes + 1, answer.size - 1}, 0), census->asked_us};
+        errand_note_answered(&sessions->errands[ERRAND_SUBSCRIPTIONS]);
+        check_proof(sessions);
+    }
+    return census->changes.tally.count > 0;
+}
+
 /* Takes the answer to changes or a renewal. Returns whether the next errand is urgent. */
 static bool take_changes(struct sessions *sessions, struct text answer)
 {
     struct census *census = sessions->census;
     bool has_later = census->issued > census->issued_before;
+    if (text_equals(answer, text_from(STORE_RENEWED))) {
+        census->next = has_later ? CENSUS_CHANGES : CENSUS_INDEX;
+        return true;
+    }
+    if (is_level_too_low(answer))
+        census->next = CENSUS_PROBE;
     if (text_begins(answer, ":1")) {
         tree_splice(&census->forest, &census->changes, 0, census->sent, NULL);
         census->has_base = census->names > 0 || census->changes.tally.count > 0;
@@ -272,8 +331,9 @@ static void take_answer(struct sessions *sessions, struct text answer)
 {
     struct census *census = sessions->census;
     struct errand *errand = &sessions->errands[ERRAND_SUBSCRIPTIONS];
-    bool is_urgent = errand->is_query ? take_probe(sessions, answer) : take_changes(sessions, answer);
-    errand->is_query = !errand->is_query && is_level_too_low(answer);
+    bool is_urgent = census->last == CENSUS_CHANGES ? take_changes(sessions, answer)
+                     : census->last == CENSUS_PROBE ? take_probe(sessions, answer)
+                                                    : take_index(sessions, answer);
     errand->is_wanted = false;
     if (is_urgent)
         errand_want(errand, 0);

@@ -3,7 +3,10 @@
  * Tickets:   each change of a count gets the next *ticket*. Changes go to the store in this order, many in one errand
  *            (errand.h). A ticket is *confirmed* when this node has applied the entry with its change. All later
  *            messages in this node's news are newer than the change, and every node counts it.
- * Renewals:  a renewal is confirmed like a change. So it proves that messages still reach this node.
+ * Renewals:  subscribers and caches need proof that entries still reach this node. Below FEATURE_QUIET, a renewal is
+ *            an entry, and is confirmed like a change. From then on, the leader answers it with STORE_RENEWED, and the
+ *            next errand is the query STORE_GET_INDEX. Only a leader whom a majority follows can answer that. The proof
+ *            is complete when this node has applied the entry in the answer. It counts from when the query was sent.
  * Order:     requests that could notice a change wait until the store has it (precedence.h).
  * Refusals:  if the leader refuses the errand, the requests that wait for it go on, because full disks must not stop
  *            reads. The next leader, or this one a moment later, may accept their writes. So the commands that made
@@ -36,6 +39,17 @@ struct census {
     uint64_t whole_at;      /* after a recount, the store has all counts from this ticket on */
     bool has_base;          /* the changes build on counts that the store has */
     size_t names;           /* how many have subscribers */
+    enum {
+        CENSUS_CHANGES,
+        CENSUS_PROBE,
+        CENSUS_INDEX
+    } next,
+        last;         /* the kinds of the next errand and the newest one */
+    int64_t asked_us; /* when the newest STORE_GET_INDEX was sent */
+    struct proof {
+        raft_index index; /* the entry to apply; 0: no proof is under way */
+        int64_t asked_us;
+    } proof; /* the oldest one, because a node that lags would never reach the newest */
     void (*recount)(struct sessions *sessions);
     TAILQ_HEAD(, confirmation) awaited; /* by ticket */
 };

@@ -1,6 +1,7 @@
 #include "redis/errand.h"
 
 #include "base/clock.h"
+#include "store/leases.h"
 
 #define RETRY_US 20000 /* the wait before an errand goes over a route again that has failed it */
 
@@ -21,6 +22,12 @@ void errand_note_applied(struct errand *errand)
     errand->answered_us = 0;
 }
 
+void errand_note_answered(struct errand *errand)
+{
+    if (errand->answered_us == 0)
+        errand->answered_us = clock_now_us();
+}
+
 int64_t errand_progress_us(const struct sessions *sessions, const struct errand *errand)
 {
     int64_t progress_us = errand->answered_us != 0 ? errand->answered_us : sessions->flowing_us;
@@ -33,6 +40,8 @@ int64_t errand_progress_us(const struct sessions *sessions, const struct errand 
 static int64_t due_us_of(const struct sessions *sessions, const struct errand *errand)
 {
     if (!sessions->status.open || sessions->ended)
+        return CLOCK_NEVER;
+    if (errand->is_for_leader && sessions->status.leader_id != sessions->settings.id)
         return CLOCK_NEVER;
     if (errand->is_in_flight)
         return errand->put_reminder != NULL ? errand->sent_us + ERRAND_RENEWAL_US : CLOCK_NEVER;
@@ -52,11 +61,13 @@ int64_t errands_due_us(const struct sessions *sessions)
 static struct letter *new_request(struct sessions *sessions, size_t kind, bool is_reminder)
 {
     const struct errand *errand = &sessions->errands[kind];
-    struct letter *letter = letter_new(errand->is_query && !is_reminder ? LETTER_READ : LETTER_PROPOSE);
+    struct letter *letter = letter_new(LETTER_PROPOSE);
     struct store_request request;
     store_request_begin(&request, &letter->request, 0);
     store_request_ops(&request);
     (is_reminder ? errand->put_reminder : errand->put)(sessions, &request);
+    if (errand->is_query && !is_reminder)
+        letter->kind = LETTER_READ;
     uint64_t place = FIRST_PLACE + kind + (is_reminder ? ERRAND_COUNT : 0);
     letter->proposer =
         (struct proposer){.pile = sessions->pile, .number = (uint64_t)errand->applied_count << 32 | place};
@@ -115,13 +126,14 @@ bool errands_take_reply(struct sessions *sessions, const struct letter *letter)
     enum outcome outcome = letter->reply.outcome;
     bool is_answer = outcome == OUTCOME_APPLIED || outcome == OUTCOME_READ || outcome == OUTCOME_REFUSED ||
                      outcome == OUTCOME_TOO_LARGE;
-    if (is_answer && errand->answered_us == 0 && letter->number >> 32 == errand->applied_count)
-        errand->answered_us = clock_now_us();
+    struct text answer = {letter->reply.bytes.bytes, letter->reply.bytes.size};
+    if (is_answer && !text_equals(answer, text_from(STORE_RENEWED)) && letter->number >> 32 == errand->applied_count)
+        errand_note_answered(errand);
     if (place >= ERRAND_COUNT)
         return true;
     errand->is_in_flight = false;
     if (is_answer) {
-        finish(sessions, errand, (struct text){letter->reply.bytes.bytes, letter->reply.bytes.size});
+        finish(sessions, errand, answer);
     } else {
         errand->retry_us = clock_now_us() + RETRY_US;
         errand_want(errand, 0);

@@ -244,7 +244,8 @@ struct errand {
     void (*put_reminder)(struct sessions *sessions, struct store_request *request); /* NULL: it has no lease */
     void (*done)(struct sessions *sessions, struct text answer); /* the answer may be an error, or empty */
     bool is_wanted, is_in_flight;
-    bool is_query;          /* `put` adds a read, which needs no entry */
+    bool is_query;          /* `put` adds a read, which needs no entry; `put` may set this */
+    bool is_for_leader;     /* it is sent only while this node leads */
     int64_t due_us;         /* valid if it is wanted */
     int64_t sent_us;        /* when it was last sent, or a reminder */
     uint64_t view;          /* over which it was last sent */
@@ -253,7 +254,7 @@ struct errand {
     int64_t answered_us;    /* ... and the first answer to a request that was sent after the last one; 0: none yet */
 };
 
-enum { ERRAND_WAITERS, ERRAND_SUBSCRIPTIONS, ERRAND_USERS, ERRAND_COUNT };
+enum { ERRAND_WAITERS, ERRAND_SUBSCRIPTIONS, ERRAND_USERS, ERRAND_LEASES, ERRAND_COUNT };
 
 struct sessions {
     struct sessions_settings settings;
@@ -295,6 +296,7 @@ struct sessions {
     struct audience *audience;       /* subscriptions.c */
     struct tracking *tracking;       /* tracking.c */
     struct census *census;           /* census.h */
+    struct sweeper *sweeper;         /* sweeper.c */
     struct precedence *precedence;   /* precedence.c */
 
     int64_t flowing_us; /* the last sign of progress, from which client_timeout_us counts (sessions.h); 0: none yet */

@@ -21,6 +21,7 @@
 #include "redis/session.h"
 #include "redis/statistics.h"
 #include "redis/subscriptions.h"
+#include "redis/sweeper.h"
 #include "redis/tracking.h"
 #include "redis/transaction.h"
 #include "store/news.h"
@@ -68,6 +69,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     blocked_init(sessions);
     subscriptions_init(sessions);
     tracking_init(sessions);
+    sweeper_init(sessions);
     acl_init(sessions);
     return sessions;
 }
@@ -102,6 +104,7 @@ void sessions_free(struct sessions *sessions)
     blocked_fini(sessions);
     subscriptions_fini(sessions);
     tracking_fini(sessions);
+    sweeper_fini(sessions);
     acl_fini(sessions);
     precedence_fini(sessions);
     queue_fini(sessions);

@@ -89,6 +89,7 @@ struct store_call {
     struct blocking *blocking;    /* NULL: the command must not wait, as in a transaction or a script */
 
     struct store_figures *figures; /* NULL: hits and misses are not counted */
+    struct leases *leases;         /* NULL except in a query */
 };
 
 /* The functions of all operations. */

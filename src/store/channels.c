@@ -5,6 +5,7 @@
 #include "resp/glob.h"
 #include "store/call.h"
 #include "store/feature.h"
+#include "store/leases.h"
 
 #define STEPS_PER_ITEM  16        /* this many steps of glob_match() count as one visited item */
 #define NAMES_STEPS_MAX 200000000 /* for matching the pattern of PUBSUB CHANNELS against all names */
@@ -66,10 +67,18 @@ void store_register(struct store_call *call)
     for (size_t i = 1; i + 1 < call->count; i += 2)
         set_count(counts, text_u64(arguments[i + 1], 0), arguments[i], text_u64(arguments[i + 1], 1));
     set_count(counts, SUBSCRIPTION_KIND_COUNT, text_from(""), only_renews ? newest : serial);
-    struct key *key = keyspace_put_collection(keyspace, name, counts, true, call->index);
-    keyspace_set_expiry(keyspace, key, call->time_us / 1000 + STORE_LEASE_MS, call->index);
+    keyspace_put_collection(keyspace, name, counts, true, call->index);
+    leases_set_expiry(call, KEYSPACE_SUBSCRIPTIONS, name);
     news_put(call->news, (struct report){.kind = REPORT_SUBSCRIBED, .subject = arguments[0]});
     reply_put_integer(call->out, 1);
+}
+
+void store_get_index(struct store_call *call)
+{
+    const struct key *key = keyspace_find(databases_at(call->databases, KEYSPACE_SUBSCRIPTIONS), call->arguments[0]);
+    uint64_t index = databases_moment(call->databases).index;
+    mailraft_buffer_put(call->out, key != NULL ? "R" : "N", 1);
+    mailraft_buffer_put(call->out, text_from_u64s(&index, 1).bytes, sizeof index);
 }
 
 /* ---- The counts of all processes ---- */

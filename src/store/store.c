@@ -15,17 +15,12 @@
 #include "store/channels.h"
 #include "store/feature.h"
 #include "store/functions.h"
+#include "store/leases.h"
 #include "store/operations.h"
 #include "store/request.h"
 #include "store/scripts.h"
 #include "store/stored_users.h"
 #include "store/waiters.h"
-
-/* While there are leases, even an idle leader logs an entry each second. So a longer time between two entries is a
- * *pause*: the leader was busy, or there was none. A pause still counts a little against leases, because otherwise a
- * series of them would keep the leases of a dead node for ever. */
-#define PAUSE_LEAST_US   1250000
-#define PAUSE_COUNTED_US 250000
 
 struct store {
     size_t memory_bytes_max;     /* as given to store_new() */
@@ -39,6 +34,7 @@ struct store {
     struct store_figures figures;
     struct running_function running;
     struct users_copy users;
+    struct leases *leases;
 
     /* Only the machine's thread uses what follows, or a query on another thread while that one waits. */
     struct databases *databases;
@@ -79,7 +75,7 @@ static struct store_settled settle(const struct store *store, const struct mailr
 static bool check_room(const struct mailraft_proposal *proposal, const struct store_contents *contents,
                        struct mailraft_buffer *answer)
 {
-    if (contents->needs_trial && !contents->changes)
+    if ((contents->needs_trial && !contents->changes) || leases_is_end(*contents))
         return true;
     if (!store_check_disks(proposal->room, contents->grows, proposal->size, answer))
         return false;
@@ -110,6 +106,10 @@ static bool prepare(void *context, const struct mailraft_proposal *proposal, str
     if (contents.script == STORE_FUNCTION_STATS && (contents.flags & STORE_TRANSACTION) == 0 &&
         functions_put_running(store->figures.running, (contents.flags & STORE_RESP3) != 0, command))
         return false;
+    if (leases_renew(store->leases, proposal, contents)) {
+        mailraft_buffer_put(command, STORE_RENEWED, strlen(STORE_RENEWED));
+        return false;
+    }
     if (!check_room(proposal, &contents, command))
         return false;
     struct store_settled settled = settle(store, proposal);
@@ -212,6 +212,8 @@ static void see_key(void *context, enum key_event event, size_t database, const 
     if (store->news.has_changes && database < DATABASE_COUNT)
         report_change(store, event, database, key);
     store->has_new_settings |= database == KEYSPACE_SETTINGS;
+    if (database >= DATABASE_COUNT && store->last.feature_level >= FEATURE_QUIET)
+        leases_see(store->leases, store->databases, event, database, key);
     if (event == KEY_CHANGED)
         return;
     waiters_see(store->databases, &store->ready, event, database, key);
@@ -371,37 +373,6 @@ static void repeat_trial(struct store *store, struct store_contents *contents, u
     run(store, contents, &call);
 }
 
-/* ---- Leases ---- */
-
-static bool note_lease(void *context, struct key *key)
-{
-    if (key_name(key).size == sizeof(uint64_t)) /* only the name of a lease is a bare process id */
-        mailraft_buffer_put(context, key_name(key).bytes, sizeof(uint64_t));
-    return true;
-}
-
-static void prolong_leases_in(struct keyspace *keyspace, int64_t by_ms, uint64_t index)
-{
-    struct mailraft_buffer names = {.bytes = NULL};
-    keyspace_walk(keyspace, 0, note_lease, &names);
-    for (size_t at = 0; at < names.size; at += sizeof(uint64_t)) {
-        struct key *key = keyspace_find(keyspace, (struct text){names.bytes + at, sizeof(uint64_t)});
-        if (key != NULL && key_expires(key))
-            keyspace_set_expiry(keyspace, key, key_expiry_ms(key) + by_ms, index);
-    }
-    buffer_fini(&names);
-}
-
-/* Prolongs all leases if a pause lies before an entry. The databases must still have the time of the entry before. */
-static void excuse_pause(struct store *store, const struct mailraft_entry *entry, int64_t passed_us)
-{
-    if (entry->feature_level < FEATURE_ANSWERS || passed_us < PAUSE_LEAST_US)
-        return;
-    int64_t by_ms = (passed_us - PAUSE_COUNTED_US) / 1000;
-    prolong_leases_in(databases_at(store->databases, KEYSPACE_WAITERS), by_ms, entry->index);
-    prolong_leases_in(databases_at(store->databases, KEYSPACE_SUBSCRIPTIONS), by_ms, entry->index);
-}
-
 /* ---- Applying ---- */
 
 /* Gives the databases the request's secret, unless they have one. Several leaders may have suggested a secret; the
@@ -471,7 +442,6 @@ static void serve_waiters(struct store *store, const struct mailraft_entry *entr
 static bool change_data(struct store *store, const struct mailraft_entry *entry, struct mailraft_error *err)
 {
     int64_t passed_us = entry->time_us - databases_moment(store->databases).time_us;
-    excuse_pause(store, entry, passed_us);
     bool is_tried = entry->size > 0 && (*(const uint8_t *)entry->command & STORE_TRIED) != 0;
     if (is_tried && !execute(store, entry, err))
         return false;
@@ -488,6 +458,7 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
 {
     if (!check_level(store, entry->index, entry->feature_level, err))
         return false;
+    leases_meet_entry(store->leases, store->databases, entry, store->last.feature_level);
     store->last = (struct snapshot_codec_head){entry->wall_offset_us, entry->feature_level};
     bool is_known = change_data(store, entry, err);
     if (store->has_new_settings)
@@ -504,17 +475,20 @@ static bool assume_entry(void *context, const struct mailraft_entry *entry)
     if (databases_secret(store->databases) == NULL)
         return false;
     trial_begin_entry(&store->trial, entry->index, (struct observer){see_key, store});
+    leases_meet_entry(store->leases, store->databases, entry, store->last.feature_level);
     bool is_known = change_data(store, entry, &err);
     assert(is_known); /* this program has made the entry */
     trial_end_entry(&store->trial);
     return true;
 }
 
-static void note_memory(struct store *store, size_t bytes)
+static void note_figures(struct store *store, size_t bytes)
 {
     size_t key_bytes = bytes - databases_hidden_bytes(store->databases);
     atomic_store_explicit(&store->figures.bytes, bytes, memory_order_relaxed);
     atomic_store_explicit(&store->figures.key_bytes, key_bytes, memory_order_relaxed);
+    atomic_store_explicit(&store->figures.applied_index, databases_moment(store->databases).index,
+                          memory_order_relaxed);
     if (bytes > store->figures.peak_bytes)
         store->figures.peak_bytes = bytes;
 }
@@ -531,11 +505,12 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
         if (!is_known)
             return false;
     }
-    *standing = (struct mailraft_standing){.deadline_us = databases_deadline_us(store->databases),
-                                           .memory_bytes = databases_bytes(store->databases),
-                                           .snapshot_bytes = databases_walk_bytes(store->databases),
-                                           .digest = databases_digest(store->databases)};
-    note_memory(store, standing->memory_bytes);
+    *standing =
+        (struct mailraft_standing){.deadline_us = leases_deadline_us(store->databases, store->last.feature_level),
+                                   .memory_bytes = databases_bytes(store->databases),
+                                   .snapshot_bytes = databases_walk_bytes(store->databases),
+                                   .digest = databases_digest(store->databases)};
+    note_figures(store, standing->memory_bytes);
     return true;
 }
 
@@ -598,6 +573,7 @@ static void read_one(void *context, const void *query, size_t size, int64_t time
     }
     struct store_call call = call_for(store, &contents, time_us, reply);
     call.figures = &store->figures;
+    call.leases = store->leases;
     call.random = next_random(store);
     run(store, &contents, &call);
 }
@@ -632,7 +608,8 @@ static void replace_databases(struct store *store, struct databases *databases)
     channels_load_events(databases, &store->news);
     users_copy_update(&store->users, databases);
     atomic_store(&store->has_secret, databases_secret(databases) != NULL);
-    note_memory(store, databases_bytes(databases));
+    leases_load(store->leases, databases);
+    note_figures(store, databases_bytes(databases));
 }
 
 static bool restore(void *context, const void *bytes, size_t size, bool first, bool last, struct mailraft_error *err)
@@ -673,6 +650,7 @@ struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest)
     mutex_init(&store->running.mutex);
     store->figures.running = &store->running;
     users_copy_init(&store->users);
+    store->leases = leases_new();
     replace_databases(store, databases_new());
     return store;
 }
@@ -717,6 +695,7 @@ void store_free(struct store *store)
     memory_free(store->arguments);
     buffer_fini(&store->scratch);
     load_abandon(store->load);
+    leases_free(store->leases);
     users_copy_fini(&store->users);
     mutex_fini(&store->running.mutex);
     memory_free(store);

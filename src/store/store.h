@@ -18,11 +18,10 @@
  * Levels:    each operation has a feature level (operations.def), and databases other than 0 need FEATURE_DATABASES.
  *            `prepare` refuses a request that needs a higher level than the one in force. If an entry holds something
  *            that this program does not know, `apply` fails, and the node stops.
- * Leases:    the store knows the waiters and subscribers of a node for STORE_LEASE_MS after its last renewal. From
- *            FEATURE_ANSWERS on, a long pause in the log hardly counts, because no node could renew anything then.
+ * Leases:    the store forgets the waiters and subscribers of a node that is silent for STORE_LEASE_MS (leases.h).
  * Scripts:   a request with a script is not logged. The leader runs it in a trial, and logs what it did (trial.h).
  * Threads:   as machine.h says. `prepare` runs beside the other functions, and shares with them two atomic
- *            variables and the function that runs. */
+ *            variables, the function that runs, and the table of leases. */
 #ifndef STORE_STORE_H
 #define STORE_STORE_H
 
@@ -108,6 +107,7 @@ struct store_figures {
     _Atomic uint64_t bytes;           /* the present memory of all data ... */
     _Atomic uint64_t key_bytes;       /* ... and of the keys of clients */
     _Atomic uint64_t peak_bytes;      /* the most memory that all data have taken */
+    _Atomic uint64_t applied_index;   /* of the last entry that the data hold */
     _Atomic uint64_t lua_bytes;       /* the memory of Lua after the last trial */
     struct running_function *running; /* functions.h */
 };

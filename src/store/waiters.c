@@ -14,6 +14,7 @@
 #include "base/memory.h"
 #include "store/excerpt.h"
 #include "store/feature.h"
+#include "store/leases.h"
 #include "store/lineup.h"
 #include "store/operations.h"
 
@@ -221,7 +222,7 @@ static void set_state(struct waiter *waiter, enum state state)
     if ((old == WAITING || old == SERVED) != is_leased)
         enlist(waiter, lease, is_leased, (struct wish){PARTY_UNKNOWN, 0});
     if (state == WAITING)
-        let_expire(waiter->call, lease, STORE_LEASE_MS);
+        leases_set_expiry(waiter->call, KEYSPACE_WAITERS, lease);
     if (state == SERVED || state == LAPSED)
         news_put(waiter->call->news, (struct report){REPORT_WAKE, .subject = waiter->id});
     if (state == ANSWERED || state == CLOSED)
@@ -448,15 +449,14 @@ void store_attend(struct store_call *call)
     uint64_t process = text_u64(call->arguments[0], 0);
     for (size_t i = call->arguments[1].size / size; i > 0; i--)
         take_receipt(call, process, (struct text){call->arguments[1].bytes + (i - 1) * size, size});
-    let_expire(call, text_from_u64s(&process, 1), STORE_LEASE_MS);
+    leases_set_expiry(call, KEYSPACE_WAITERS, text_from_u64s(&process, 1));
     reply_put_simple(call->out, "OK");
 }
 
 /* ---- Serving ---- */
 
-/* Notes that the waiters of an expired lease must lapse. The latest ticket lapses first, so that elements return in
- * their old order. */
-static void see_lease_end(struct databases *databases, struct collection *ready, const struct key *key)
+/* The latest ticket lapses first, so that elements return in their old order. */
+void waiters_see_lease_end(struct databases *databases, struct collection *ready, const struct key *key)
 {
     struct collection lease = databases_collection(databases, TYPE_LIST, key);
     for (size_t i = 0; i < collection_count(&lease); i++)
@@ -469,7 +469,7 @@ void waiters_see(struct databases *databases, struct collection *ready, enum key
                  const struct key *key)
 {
     if (database == KEYSPACE_WAITERS && event == KEY_EXPIRED && key_name(key).size == PROCESS_BYTES)
-        see_lease_end(databases, ready, key);
+        waiters_see_lease_end(databases, ready, key);
     if (database >= DATABASE_COUNT || !waiters_exist(databases))
         return;
     enum value_type type = key != NULL ? key_type(key) : TYPE_STRING;

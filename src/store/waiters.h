@@ -37,6 +37,7 @@
  *                               if a STORE_PEEK has just been answered with 'W'
  *                its answer     'A' and the command's answer; or 'W' and the timeout in ms; or an error
  *                STORE_ATTEND   the process id; then enum receipt_field, for any number of waiters. Renews the lease
+ *                               (leases.h)
  *                STORE_PEEK     enum await_field. A query, for the time in which the leader refuses STORE_AWAIT
  *                its answer     'A' and the command's answer; 'W' if the command may still run or holds an element; or
  *                               'N' if it has had no effect, and will have none without another STORE_AWAIT
@@ -67,6 +68,9 @@ bool waiters_have_room(const struct store_call *call); /* they have not reached 
 /* Notes in `ready` what an event means for waiters. */
 void waiters_see(struct databases *databases, struct collection *ready, enum key_event event, size_t database,
                  const struct key *key);
+
+/* Notes in `ready` that the waiters of a lease (leases.h) must lapse. */
+void waiters_see_lease_end(struct databases *databases, struct collection *ready, const struct key *key);
 
 /* Handles the events that are noted in call->ready. The store calls this at the end of an entry. */
 void waiters_serve(struct store_call *call);

@@ -116,7 +116,7 @@ static void take_snapshot(void)
 static bool is_plain(enum store_op op)
 {
     return op != STORE_LITERAL && op != STORE_VERSIONS && op != STORE_STATE && op != STORE_AWAIT && op != STORE_PEEK &&
-           op != STORE_GET_USERS && op != STORE_SET_USERS;
+           op != STORE_GET_USERS && op != STORE_SET_USERS && op != STORE_CHECK_LEASES && op != STORE_GET_INDEX;
 }
 
 static bool runs_no_script(enum store_op op)

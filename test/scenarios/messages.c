@@ -249,7 +249,7 @@ Test(messages, no_subscriber_is_left_in_silence)
         else
             sim_disk_hang(sim, node, true);
         for (int i = 0; i < 1000; i++)
-            caller_ask(publisher, "SET a %03000d", i);
+            cr_assert_str_eq(caller_ask(publisher, "SET a %0500d", i), "OK");
         cr_assert_str_eq(caller_listen(subscriber), "lost");
         sim_run_us(sim, 3 * SECOND);
         cr_assert_str_eq(caller_ask(publisher, "PUBLISH c 1"), "0");

@@ -9,6 +9,7 @@
 #include "base/buffer.h"
 #include "sim/twin.h"
 #include "store/feature.h"
+#include "store/leases.h"
 #include "store/request.h"
 #include "store/waiters.h"
 
@@ -19,7 +20,7 @@
 #define BULK          "$40\r\n" QUEUES_ELEMENT "\r\n"
 #define BULK_BYTES    47
 
-/* A pause between two entries is at least this long, and only this much of it counts against leases (store/store.h). */
+/* A pause between two entries is at least this long. Only this much of it counts against leases (store/leases.h). */
 #define PAUSE_LEAST_US   1250000
 #define PAUSE_COUNTED_US 250000
 
@@ -47,6 +48,7 @@ struct call {
     int64_t heard_ms;       /* when its node last renewed the lease */
     raft_index woken_index; /* the entry that has served it in line, or let it lapse; 0: its node has asked since */
     raft_index lined_index; /* the entry at which it has last begun to wait */
+    int64_t lined_ms;       /* the time of that entry */
     bool must_lapse;        /* in the present entry */
     TAILQ_ENTRY(call) in_line;
 };
@@ -68,6 +70,8 @@ struct queues {
     struct sim *sim;
     raft_index index; /* of the model's last entry */
     int64_t time_us;
+    bool is_quiet;   /* leases end only by STORE_END_LEASE ... */
+    bool ends_lease; /* ... and the store has answered the present entry as if one has ended */
     struct list lists[QUEUES_LISTS];
     TAILQ_HEAD(, call) line; /* blocking calls, from their first entry to their receipt */
     struct call calls[CALLS_MAX];
@@ -265,6 +269,20 @@ static bool is_given_up(const struct queues *queues, struct waiter_id id)
     return memmem(queues->given_up, (size_t)queues->given_up_count * sizeof id, &id, sizeof id) != NULL;
 }
 
+/* The next command of a waiter stands for the receipt of the one before. */
+static void close_earlier(struct queues *queues, struct waiter_id id)
+{
+    struct call *call;
+
+    TAILQ_FOREACH (call, &queues->line, in_line)
+        if (call->id.process == id.process && call->id.number == id.number && call->id.sequence < id.sequence)
+            break;
+    if (call == NULL)
+        return;
+    call->stage = CLOSED;
+    TAILQ_REMOVE(&queues->line, call, in_line);
+}
+
 static void follow_await(struct queues *queues, struct text head, struct text timeout)
 {
     struct call *call = &queues->calls[read_digits(timeout.bytes + timeout.size - QUEUES_TAG_WIDTH, QUEUES_TAG_WIDTH)];
@@ -272,6 +290,7 @@ static void follow_await(struct queues *queues, struct text head, struct text ti
 
     call->woken_index = 0;
     if (call->stage == UNLOGGED && !is_given_up(queues, id)) {
+        close_earlier(queues, id);
         call->id = id;
         call->stage = LAPSED;
         TAILQ_INSERT_TAIL(&queues->line, call, in_line);
@@ -279,6 +298,7 @@ static void follow_await(struct queues *queues, struct text head, struct text ti
     if (call->stage == LAPSED && !serve(queues, call, call->given.list) && !serve(queues, call, call->given.other)) {
         call->stage = WAITING;
         call->lined_index = queues->index;
+        call->lined_ms = queues->time_us / 1000;
     }
     if (call->stage == SERVED) {
         call->stage = FETCHED;
@@ -332,6 +352,20 @@ static void follow_serve(struct queues *queues, int list, struct text id, raft_i
     call->woken_index = queues->index;
 }
 
+/* Renewals leave no trace in the log, so the model knows only when the node has last put a call in line. */
+static void follow_lease_end(struct queues *queues, struct text lease)
+{
+    struct call *call;
+
+    if (!queues->ends_lease || text_u64(lease, LEASE_KEYSPACE) != KEYSPACE_WAITERS)
+        return;
+    TAILQ_FOREACH (call, &queues->line, in_line) {
+        call->must_lapse = is_leased(call) && call->id.process == text_u64(lease, LEASE_PROCESS);
+        if (call->must_lapse && call->lined_ms + STORE_LEASE_MS > queues->time_us / 1000)
+            sim_fail("the lease of call %td ends too early", call - queues->calls);
+    }
+}
+
 static void follow_request(struct queues *queues, struct store_contents *request)
 {
     struct text arguments[ARGUMENTS_MAX];
@@ -350,6 +384,8 @@ static void follow_request(struct queues *queues, struct store_contents *request
             follow_await(queues, arguments[0], arguments[count - 1]);
         else if (op == STORE_ATTEND)
             follow_attend(queues, text_u64(arguments[0], 0), arguments[1]);
+        else if (op == STORE_END_LEASE)
+            follow_lease_end(queues, arguments[0]);
         else if (op == STORE_SERVE)
             follow_serve(queues, read_list(arguments[0]), arguments[1], request->tried.moment.index);
     }
@@ -361,6 +397,7 @@ static void follow_time(struct queues *queues, const struct mailraft_entry *entr
     struct call *call;
 
     queues->time_us = entry->time_us;
+    queues->is_quiet = entry->feature_level >= FEATURE_QUIET;
     if (entry->feature_level >= FEATURE_ANSWERS && passed_us >= PAUSE_LEAST_US)
         TAILQ_FOREACH (call, &queues->line, in_line)
             call->heard_ms += (passed_us - PAUSE_COUNTED_US) / 1000;
@@ -372,7 +409,8 @@ static void follow_entry(struct queues *queues, struct store_contents *request, 
     struct call *call;
 
     TAILQ_FOREACH (call, &queues->line, in_line)
-        call->must_lapse = is_leased(call) && call->heard_ms + STORE_LEASE_MS <= queues->time_us / 1000;
+        call->must_lapse =
+            !queues->is_quiet && is_leased(call) && call->heard_ms + STORE_LEASE_MS <= queues->time_us / 1000;
     if (request != NULL)
         follow_request(queues, request);
     lapse(queues, news);
@@ -460,6 +498,7 @@ bool queues_apply(struct queues *queues, const struct mailraft_machine *store, c
     bool has_effect = has_request && ((request.flags & STORE_TRIED) == 0 || copy.reply->size == 0);
     size_t news = entry->news->size - old_news;
 
+    queues->ends_lease = text_equals((struct text){copy.reply->bytes, copy.reply->size}, text_from(":1\r\n"));
     buffer_fini(&reply);
     queues->index = entry->index;
     follow_time(queues, entry);

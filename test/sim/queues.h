@@ -6,7 +6,8 @@
  * - The store's lists are those of the model, and each answer is the model's. So elements leave in order, an element
  *   that is given back comes first, and the call that has waited longest is served first.
  * - A call leaves the line, and gives its element back, exactly when its node has been silent for STORE_LEASE_MS.
- *   From FEATURE_ANSWERS on, only a small part of a pause in the log counts.
+ *   From FEATURE_ANSWERS on, only a small part of a pause in the log counts. From FEATURE_QUIET on, the call leaves at
+ *   the entry that ends the lease. That comes no sooner than STORE_LEASE_MS after the call began to wait.
  * - No element is pushed twice or delivered twice. A refused call has no effect.
  * - An element that was taken is delivered or given back. It counts as delivered when the node has written it to the
  *   connection. There are two excuses: an LPOP with an unknown result, and a blocking call whose own node asked for the

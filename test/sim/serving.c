@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "sim/queues.h"
 #include "sim/twin.h"
+#include "store/leases.h"
 #include "sim/world.h"
 #include "store/feature.h"
 #include "store/store.h"
@@ -60,7 +61,8 @@ static bool machine_prepare(void *context, const struct mailraft_proposal *propo
 
     if (store->prepare(store->context, proposal, command))
         return true;
-    the_sim->refused_us = the_sim->now_us;
+    if (!text_equals((struct text){command->bytes, command->size}, text_from(STORE_RENEWED)))
+        the_sim->refused_us = the_sim->now_us;
     return false;
 }
 

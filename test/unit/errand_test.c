@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "redis/census.h"
+#include "store/leases.h"
 #include "unit/desk.h"
 
 TestSuite(errand, .init = desk_open, .fini = desk_close, .timeout = 60);
@@ -101,6 +102,19 @@ Test(errand, subscribers_are_disconnected_if_answers_come_but_no_entries)
     desk_applies(1, ":1\r\n");
     pass_renewal();
     pass_busily(2 * DESK_OUTAGE_US);
+    cr_assert(client_is_closing(client));
+}
+
+/* A deposed leader would give the same answer. */
+Test(errand, a_renewal_without_an_entry_proves_nothing)
+{
+    struct client *client = renewed_subscriber();
+    int64_t overdue_us = desk_sessions()->census->overdue_us;
+    desk_applies(1, STORE_RENEWED);
+    cr_assert_eq(desk_sessions()->census->overdue_us, overdue_us);
+    pass_busily(2 * DESK_OUTAGE_US);
+    cr_assert_not(client_is_closing(client), "a busy leader may answer the query late");
+    desk_pass(4 * DESK_OUTAGE_US);
     cr_assert(client_is_closing(client));
 }
 

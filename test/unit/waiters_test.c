@@ -9,6 +9,7 @@
 #include "check.h"
 #include "store/channels.h"
 #include "store/feature.h"
+#include "store/leases.h"
 #include "unit/twin_stores.h"
 
 #define SECOND 1000000
@@ -473,6 +474,34 @@ static const char *peek(uint64_t number, uint64_t sequence)
     return twins_answer();
 }
 
+/* Checks the leases after a while. Returns the argument of the STORE_END_LEASE that is due; its bytes are NULL if none
+ * is. It is valid until the next call. */
+static struct text check_after(int64_t us, uint64_t term)
+{
+    static uint8_t lease[LEASE_FIELD_COUNT * sizeof(uint64_t)];
+    const size_t head_bytes = 1 + sizeof(uint64_t);
+    struct mailraft_buffer query = {.bytes = NULL}, answer = {.bytes = NULL};
+    struct store_request request;
+    store_request_begin(&request, &query, 0);
+    store_request_ops(&request);
+    store_request_op(&request, STORE_CHECK_LEASES, (struct text[]){text_from_u64s(&term, 1)}, 1);
+    twins.leader.read(twins.leader.context, query.bytes, query.size, twins.proposal.time_us += us, &answer);
+    struct text due = {answer.bytes[0] == 'E' ? lease : NULL, answer.size - head_bytes};
+    memcpy(lease, answer.bytes + head_bytes, due.size);
+    buffer_fini(&query);
+    buffer_fini(&answer);
+    return due;
+}
+
+/* Returns the number of the first check that finds something due, or 0 if none of a hundred does. */
+static int checks_until_due(int64_t between_us, uint64_t term)
+{
+    for (int i = 1; i <= 100; i++)
+        if (check_after(between_us, term).bytes != NULL)
+            return i;
+    return 0;
+}
+
 Test(waiters, a_peek_shows_the_outcome_once_the_lease_has_ended)
 {
     twins_open(SECOND);
@@ -482,8 +511,8 @@ Test(waiters, a_peek_shows_the_outcome_once_the_lease_has_ended)
     twins_ask("rpush|q|first|second");
     for (uint64_t number = 1; number <= 3; number++)
         cr_assert_str_eq(peek(number, 1), "W");
-    for (int i = 0; i < 3; i++)
-        twins_pass_time(SECOND);
+    checks_until_due(LEASE_CHECK_US, 1);
+    run_op(STORE_END_LEASE, (struct text[]){check_after(0, 1)}, 1);
     cr_assert_str_eq(peek(1, 1), "A$6 second");
     cr_assert_str_eq(peek(1, 2), "N");
     for (uint64_t number = 2; number <= 4; number++)
@@ -543,6 +572,7 @@ Test(waiters, a_pause_in_the_log_hardly_counts_against_leases)
 Test(waiters, a_script_right_behind_a_pause_counts_subscribers)
 {
     twins_open(SECOND);
+    twins.proposal.feature_level = FEATURE_ANSWERS;
     subscribe(1);
     twins.proposal.time_us += 3 * SECOND;
     cr_assert_str_eq(twins_ask("eval|return redis.call('publish', 'c', 'x')|0"), ":1");
@@ -553,6 +583,7 @@ Test(waiters, a_script_right_behind_a_pause_counts_subscribers)
 Test(waiters, a_reminder_renews_subscribers_and_leaves_the_serial_number)
 {
     twins_open(SECOND);
+    twins.proposal.feature_level = FEATURE_ANSWERS;
     cr_assert_str_eq(subscribe(0), ":0");
     subscribe(2);
     for (int i = 0; i < 3; i++) {
@@ -564,5 +595,54 @@ Test(waiters, a_reminder_renews_subscribers_and_leaves_the_serial_number)
     cr_assert_str_eq(subscribe(3), ":1");
     twins.proposal.feature_level = FEATURE_TYPES;
     cr_assert_str_eq(subscribe(0), ":0");
+    twins_close();
+}
+
+Test(waiters, a_renewal_needs_no_entry_and_a_pause_between_checks_hardly_counts)
+{
+    twins_open(SECOND);
+    subscribe(1);
+    check_after(0, 1);
+    uint64_t index = twins.index;
+    for (int i = 0; i < 10; i++) {
+        cr_assert_null(check_after(LEASE_CHECK_US, 1).bytes);
+        cr_assert_str_eq(subscribe(0), "+RENEWED");
+    }
+    cr_assert_eq(twins.index, index);
+    cr_assert_eq(twins.standing.deadline_us, MAILRAFT_NO_DEADLINE);
+    cr_assert_eq(checks_until_due(LEASE_CHECK_US, 1), 4);
+    cr_assert_eq(checks_until_due(LEASE_CHECK_US, 2), 5, "the first check of a term begins a full period");
+    subscribe(0);
+    cr_assert_eq(checks_until_due(60 * SECOND, 2), 8);
+    twins_close();
+}
+
+Test(waiters, a_lease_stays_if_its_node_registers_between_the_check_and_the_end)
+{
+    twins_open(SECOND);
+    subscribe(1);
+    checks_until_due(LEASE_CHECK_US, 1);
+    struct text lease = check_after(0, 1);
+    subscribe(2);
+    cr_assert_str_eq(run_op(STORE_END_LEASE, &lease, 1), ":0");
+    cr_assert_eq(checks_until_due(LEASE_CHECK_US, 1), 4);
+    lease = check_after(0, 1);
+    cr_assert_str_eq(run_op(STORE_END_LEASE, &lease, 1), ":1");
+    cr_assert_str_eq(twins_ask("publish|c|x"), ":0");
+    cr_assert_eq(checks_until_due(LEASE_CHECK_US, 1), 0);
+    twins_close();
+}
+
+Test(waiters, a_waiter_that_has_ended_asks_for_one_entry_when_it_is_due)
+{
+    twins_open(SECOND);
+    ask(1, 1, STORE_BLPOP, "q 0");
+    send_receipt(1);
+    cr_assert_eq(twins.standing.deadline_us, MAILRAFT_NO_DEADLINE);
+    size_t bytes = twins.standing.memory_bytes;
+    cr_assert_eq(checks_until_due(LEASE_CHECK_US, 1), 20);
+    run_op(STORE_END_LEASE, &(struct text){NULL, 0}, 1);
+    cr_assert_lt(twins.standing.memory_bytes, bytes);
+    cr_assert_eq(checks_until_due(LEASE_CHECK_US, 1), 0);
     twins_close();
 }

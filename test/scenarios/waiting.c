@@ -1,0 +1,313 @@
+/* Scenarios about clients that only wait: what they cost, and when the leases of their nodes end (store/leases.h). */
+#include <string.h>
+
+#include "check.h"
+#include "scenarios/caller.h"
+#include "scenarios/served.h"
+#include "sim/world.h"
+#include "store/feature.h"
+#include "store/store.h"
+
+#define LEASE_US (STORE_LEASE_MS * MS)
+#define JOB      "[\"q\", \"job\"]"
+
+static struct sim *sim;
+static struct caller *workers[4], *subscribers[4], *cachers[4]; /* by node; NULL: none */
+
+static void begin(void (*change)(struct node_settings *settings))
+{
+    sim = sim_new(1);
+    sim_serve(sim, 20 * SECOND);
+    for (raft_id id = 1; id <= 3; id++) {
+        struct node_settings settings;
+        sim_configure(&settings, id, 3);
+        if (change != NULL)
+            change(&settings);
+        sim_add_node(sim, &settings);
+    }
+    served_settle(sim);
+}
+
+static void close_clients(raft_id node)
+{
+    caller_close(workers[node]);
+    caller_close(subscribers[node]);
+    caller_close(cachers[node]);
+    workers[node] = subscribers[node] = cachers[node] = NULL;
+}
+
+static void finish(void)
+{
+    for (raft_id id = 1; id <= 3; id++)
+        close_clients(id);
+    sim_free(sim);
+}
+
+/* Lets a worker, a subscriber and a cacher wait at a node. The subscriber also hears the cacher's invalidations. */
+static void wait_at(raft_id node)
+{
+    workers[node] = caller_open(sim, node);
+    subscribers[node] = caller_open(sim, node);
+    cachers[node] = caller_open(sim, node);
+    caller_say(workers[node], "BLPOP q 0");
+    cr_assert_str_eq(
+        caller_ask(cachers[node], "CLIENT TRACKING ON REDIRECT %s", caller_ask(subscribers[node], "CLIENT ID")), "OK");
+    caller_ask(subscribers[node], "SUBSCRIBE c");
+    caller_ask(subscribers[node], "SUBSCRIBE __redis__:invalidate");
+    cr_assert_str_eq(caller_ask(cachers[node], "GET key"), "nil");
+    served_settle(sim);
+}
+
+static void wait_everywhere(void)
+{
+    for (raft_id id = 1; id <= 3; id++)
+        wait_at(id);
+}
+
+static void expect(const char *command, const char *answer)
+{
+    struct caller *caller = caller_open(sim, sim_leader(sim));
+    cr_assert_str_eq(caller_ask(caller, "%s", command), answer, "%s is not answered with %s", command, answer);
+    caller_close(caller);
+}
+
+static raft_id a_follower(void)
+{
+    return sim_leader(sim) % 3 + 1;
+}
+
+static raft_index last_index(raft_id node)
+{
+    return raft_log_last_index(&sim_server(sim, node)->raft_log);
+}
+
+static raft_index entries_within(int64_t us)
+{
+    raft_index before = last_index(sim_leader(sim));
+    sim_run_us(sim, us);
+    return last_index(sim_leader(sim)) - before;
+}
+
+/* Checks that all clients still wait, have heard nothing so far, and are served. */
+static void serve_all(void)
+{
+    for (raft_id id = 1; id <= 3; id++) {
+        if (workers[id] == NULL)
+            continue;
+        expect("RPUSH q job", "1");
+        cr_assert_str_eq(caller_wait(workers[id]), JOB);
+    }
+    expect("SET key new", "OK");
+    for (raft_id id = 1; id <= 3; id++)
+        if (subscribers[id] != NULL)
+            cr_assert_str_eq(caller_listen(subscribers[id]), "[\"message\", \"__redis__:invalidate\", [\"key\"]]");
+}
+
+static void kill_node(raft_id node)
+{
+    sim_kill(sim, node);
+    close_clients(node);
+}
+
+/* ---- No entries ---- */
+
+static void wait_through_a_failover(void (*change)(struct node_settings *settings))
+{
+    begin(change);
+    wait_everywhere();
+    cr_assert_eq(entries_within(120 * SECOND), 0, "waiting causes entries");
+    expect("PUBSUB NUMSUB c", "[\"c\", 3]");
+    kill_node(sim_leader(sim));
+    served_settle(sim);
+    cr_assert_eq(entries_within(LEASE_US + 50 * MS), 2, "the two leases of a dead node do not end");
+    cr_assert_eq(entries_within(120 * SECOND), 0, "waiting causes entries");
+    expect("PUBSUB NUMSUB c", "[\"c\", 2]");
+    serve_all();
+    finish();
+}
+
+Test(waiting, causes_no_entries_before_or_after_a_failover)
+{
+    wait_through_a_failover(NULL);
+}
+
+static void read_by_lease(struct node_settings *settings)
+{
+    settings->lease_us = 100 * MS;
+}
+
+Test(waiting, causes_no_entries_with_reads_by_lease)
+{
+    wait_through_a_failover(read_by_lease);
+}
+
+Test(waiting, a_cacher_alone_causes_no_entry_at_all)
+{
+    begin(NULL);
+    raft_id node = a_follower();
+    raft_index before = last_index(sim_leader(sim));
+    cachers[node] = caller_open(sim, node);
+    cr_assert_str_eq(caller_ask(cachers[node], "CLIENT TRACKING ON"), "OK");
+    sim_run_us(sim, 60 * SECOND);
+    cr_assert_eq(last_index(sim_leader(sim)), before);
+    finish();
+}
+
+Test(waiting, a_poll_takes_two_entries_and_its_end_two_more)
+{
+    begin(NULL);
+    raft_id node = a_follower();
+    raft_index before = last_index(sim_leader(sim));
+    workers[node] = caller_open(sim, node);
+    for (int i = 0; i < 10; i++)
+        cr_assert_str_eq(caller_ask(workers[node], "BZPOPMIN z 5.1"), "nil");
+    cr_assert_eq(last_index(sim_leader(sim)) - before, 20);
+    cr_assert_eq(entries_within(60 * SECOND), 2, "the receipt, and the removal of the waiter");
+    finish();
+}
+
+static void stay_at_level_5(struct node_settings *settings)
+{
+    if (settings->id == 3)
+        settings->feature_allowed = FEATURE_ANSWERS;
+}
+
+Test(waiting, clients_carry_over_when_the_level_rises)
+{
+    begin(stay_at_level_5);
+    wait_at(1);
+    wait_at(2);
+    cr_assert_geq(entries_within(10 * SECOND), 70);
+    sim_kill(sim, 3);
+    sim_machine(sim, 3)->settings.feature_allowed = FEATURE_QUIET;
+    sim_restart(sim, 3);
+    for (int i = 0; i < 100; i++) {
+        served_settle(sim);
+        expect("PUBSUB NUMSUB c", "[\"c\", 2]");
+        sim_run_us(sim, 50 * MS);
+    }
+    cr_assert_eq(entries_within(60 * SECOND), 0);
+    serve_all();
+    finish();
+}
+
+static void fill_disks(bool full)
+{
+    for (raft_id id = 1; id <= 3; id++)
+        sim_disk_fill(sim, id, full);
+}
+
+static void use_larger_files(struct node_settings *settings)
+{
+    settings->segment_bytes = 392 * 1024;
+}
+
+Test(waiting, full_disks_keep_subscribers_and_refuse_blocked_clients)
+{
+    begin(use_larger_files);
+    wait_everywhere();
+    fill_disks(true);
+    struct caller *writer = caller_open(sim, sim_leader(sim));
+    while (strncmp(caller_ask(writer, "DEL none"), "-MISCONF", 8) != 0)
+        sim_run_us(sim, 60 * MS);
+    caller_close(writer);
+    sim_run_us(sim, LEASE_US + SECOND);
+    for (raft_id id = 1; id <= 3; id++)
+        cr_assert(caller_has_answer(workers[id]) && strncmp(caller_wait(workers[id]), "-MISCONF", 8) == 0);
+    cr_assert_eq(entries_within(60 * SECOND), 0);
+    expect("PUBSUB NUMSUB c", "[\"c\", 3]");
+    finish();
+}
+
+/* ---- The end of a lease ---- */
+
+Test(waiting, the_element_of_a_dead_node_returns_within_the_lease)
+{
+    for (int64_t phase_us = 0; phase_us < 500 * MS; phase_us += 120 * MS) {
+        begin(NULL);
+        wait_at(a_follower());
+        sim_run_us(sim, 3 * SECOND + phase_us);
+        kill_node(a_follower());
+        expect("RPUSH q job", "1");
+        sim_run_us(sim, LEASE_US - 510 * MS);
+        expect("LLEN q", "0");
+        sim_run_us(sim, 520 * MS);
+        expect("LLEN q", "1");
+        finish();
+    }
+}
+
+/* The new leader has heard no renewal since these leases began. */
+Test(waiting, a_new_leader_gives_every_lease_a_full_period)
+{
+    begin(NULL);
+    wait_everywhere();
+    sim_run_us(sim, 30 * SECOND);
+    kill_node(sim_leader(sim));
+    served_settle(sim);
+    cr_assert_eq(entries_within(LEASE_US - 100 * MS), 0, "a new leader ends a lease early");
+    finish();
+}
+
+static void be_slow_to_give_up(struct node_settings *settings)
+{
+    settings->election_timeout_min_us = 4 * SECOND;
+    settings->election_timeout_max_us = 5 * SECOND;
+}
+
+Test(waiting, a_leader_without_a_majority_ends_no_lease)
+{
+    begin(be_slow_to_give_up);
+    wait_everywhere();
+    sim_run_us(sim, 3 * SECOND);
+    sim_isolate(sim, sim_leader(sim));
+    raft_id leader = sim_leader(sim);
+    raft_index before = last_index(leader);
+    sim_run_us(sim, 3 * SECOND);
+    sim_heal(sim);
+    sim_run_us(sim, 10 * SECOND);
+    cr_assert_eq(last_index(leader), before, "a time without a majority counts against leases");
+    serve_all();
+    finish();
+}
+
+Test(waiting, a_node_that_was_silent_for_too_long_counts_again)
+{
+    begin(NULL);
+    raft_id node = a_follower();
+    wait_at(node);
+    sim_pause(sim, node);
+    sim_run_us(sim, LEASE_US + 50 * MS);
+    expect("PUBSUB NUMSUB c", "[\"c\", 0]");
+    sim_resume(sim, node);
+    sim_run_us(sim, 2 * SECOND);
+    expect("PUBSUB NUMSUB c", "[\"c\", 1]");
+    cr_assert_eq(entries_within(30 * SECOND), 0);
+    expect("RPUSH q job", "1");
+    cr_assert_str_eq(caller_wait(workers[node]), JOB);
+    finish();
+}
+
+static void save_often(struct node_settings *settings)
+{
+    settings->snapshot_log_bytes = 5000;
+    settings->log_keep_bytes = 0;
+}
+
+Test(waiting, a_lease_that_only_a_snapshot_holds_ends)
+{
+    begin(save_often);
+    wait_at(3);
+    for (int i = 0; i < 300; i++)
+        expect("SET ballast some-bytes-that-push-the-leases-out-of-the-log", "OK");
+    for (raft_id id = 1; id <= 3; id++)
+        kill_node(id);
+    sim_restart(sim, 1);
+    sim_restart(sim, 2);
+    served_settle(sim);
+    cr_assert_gt(raft_log_base_index(&sim_server(sim, sim_leader(sim))->raft_log), 20);
+    expect("PUBSUB NUMSUB c", "[\"c\", 1]");
+    cr_assert_eq(entries_within(LEASE_US + 100 * MS), 2, "the leases of a snapshot never end");
+    expect("PUBSUB NUMSUB c", "[\"c\", 0]");
+    finish();
+}
