@@ -176,6 +176,18 @@ static void put_disk(struct mailraft_buffer *out, const struct facts *facts)
     put(out, "mailraft_snapshot_failed", status->snapshot.failed, "1 if the last snapshot was given up.");
 }
 
+static void put_history(struct mailraft_buffer *out, const struct history_status *history)
+{
+    if (history->wanted_us == 0)
+        return;
+    put_seconds(out, "mailraft_history_seconds", history_reach_us(history, clock_wall_us()),
+                "Age of the oldest moment that this node's history can restore.");
+    put_seconds(out, "mailraft_history_wanted_seconds", history->wanted_us, "The setting history_ms.");
+    put(out, "mailraft_history_cut_short", history->is_cut_short,
+        "1 if the history reaches less far than wanted, because files had to go for lack of space.");
+    put(out, "mailraft_history_size_bytes", history->bytes, "Size of the files in data_dir/history.");
+}
+
 static void put_damage(struct mailraft_buffer *out, const struct vitals *vitals)
 {
     put(out, "mailraft_damage_found_total", vitals->damage_found,
@@ -226,6 +238,7 @@ int page_metrics(const struct facts *facts, struct mailraft_buffer *body)
     else if (!has_leader && strcmp(facts->status->role, "LEADER") != 0)
         put_states(body, facts->status, false);
     put_disk(body, facts);
+    put_history(body, &facts->status->history);
     put_damage(body, &facts->status->vitals);
     put_service(body, facts);
     return 200;

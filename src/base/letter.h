@@ -8,6 +8,7 @@
  *     file maker   helps the scribe: makes the log's next file ahead of need (storage/file_maker.h)
  *     log reader   reads old entries from the log's files (storage/log_reader.h)
  *     keeper       writes snapshots, and reads them for other members (storage/snapshot_keeper.h)
+ *     archivist    keeps the history small, and measures it (storage/archivist.h)
  *     applier      owns the state machine (raft/applier.h)
  *     clients      serves the connections of clients (net/clients.h)
  *     mailbox      several threads that serve the connections to other members (mail/mailbox.h)
@@ -58,6 +59,7 @@ enum letter_kind {
     LETTER_LOG_READER_ENDED, /* the log reader's last letter */
     LETTER_APPLIER_ENDED,    /* the applier's last letter */
     LETTER_KEEPER_ENDED,     /* the keeper's last letter */
+    LETTER_ARCHIVIST_ENDED,  /* the archivist's last letter */
     LETTER_DIARIES_WANTED,   /* the watcher wants the diaries of all members (diary.h) [number: the time] */
 
     /* To the server, in the inner lane. */
@@ -79,6 +81,7 @@ enum letter_kind {
     LETTER_SCRUBBED,       /* the answer to LETTER_SCRUB, in the same letter [scrub] */
     LETTER_CLIENTS_WANTED, /* the watcher wants the lists of the other members' clients [number] */
     LETTER_CLIENTS_LISTED, /* the watcher's answer to another member that wants its list [number, link: peer, large] */
+    LETTER_HISTORY,        /* the archivist has measured the history [history] */
     LETTER_ROOM,           /* the disk has more or less room for the log than before [room, error: why; or NULL] */
 
     /* To the server, in the clients' lane. */
@@ -102,7 +105,7 @@ enum letter_kind {
     LETTER_SPARE,        /* leave this much of the disk to the next snapshot [spare_bytes] */
     LETTER_SAVE_UUID,    /* write the cluster's uuid into the data folder [cluster_uuid] */
     LETTER_BEGIN_ANEW,   /* the next entry follows one that only a snapshot holds [part: index, term] */
-    LETTER_NO_MORE,      /* the last letter: finish your work and end. The applier gets one, too, in the control lane */
+    LETTER_NO_MORE,      /* the last letter: finish your work and end. Other threads get it in the control lane */
 
     /* Between the scribe and the file maker, in the control lane. */
     LETTER_MAKE_FILE,        /* make a file of the log [number: the file's, data_id, entry_bytes, spare_bytes,
@@ -405,6 +408,7 @@ struct letter {
         };
         struct fetch fetch;
         struct scrub_step scrub;
+        struct history_status history;
         struct storage_opened *opened;
         struct {
             struct mailraft_error *error;

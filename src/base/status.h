@@ -19,6 +19,19 @@ struct snapshot_status {
     uint64_t file_bytes; /* its size */
 };
 
+/* How far back a node can go in time (storage/archivist.h). */
+struct history_status {
+    int64_t wanted_us; /* how far it should reach; 0: the node keeps no history, or has not measured it yet */
+    int64_t oldest_us; /* the oldest moment that can be restored, by the wall clock; 0: there is none */
+    uint64_t bytes;    /* of the retired files */
+    bool is_cut_short; /* it reaches less far than wanted, because files had to go for lack of space */
+};
+
+static inline int64_t history_reach_us(const struct history_status *history, int64_t wall_us)
+{
+    return history->oldest_us > 0 && history->oldest_us < wall_us ? wall_us - history->oldest_us : 0;
+}
+
 /* How a member is, as far as this node knows. */
 struct member_status {
     raft_id id;
@@ -72,6 +85,7 @@ struct status {
     bool has_lease;            /* this node leads, and reads without a round trip */
     struct digest digest;      /* this node's newest */
     struct snapshot_status snapshot;
+    struct history_status history;
     struct vitals vitals; /* only in a status on the board (board.h) */
     bool excluded;        /* this node is not a member: it was removed, or has not been added yet */
     bool holds_back;      /* it does not begin to lead, because another cluster has its name (raft/namesakes.h) */

@@ -345,6 +345,9 @@ static enum mail open_letter(struct server *server)
     case LETTER_CLIENTS_LISTED:
         evidence_send_clients(server, letter->link.peer, letter->number, &server->letter->large);
         break;
+    case LETTER_HISTORY:
+        server->history = letter->history;
+        break;
     case LETTER_ROOM:
         room_note(server);
         break;

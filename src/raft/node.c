@@ -9,19 +9,22 @@
 #include "base/credit.h"
 #include "base/memory.h"
 #include "raft/run.h"
+#include "storage/archivist.h"
 
 struct node {
     struct node_settings settings;
     struct log *log;
     struct pile *pile;     /* the server's pile */
-    struct scribe *scribe; /* NULL: not started; the same for the next four */
+    struct scribe *scribe; /* NULL: not started; the same for the next five */
     struct log_reader *log_reader;
     struct snapshot_keeper *keeper;
+    struct archivist *archivist;
     struct applier *applier;
     struct mailbox *mailbox;
     bool scribe_ended;     /* it has sent its last letter, so it can be joined */
     bool log_reader_ended; /* the same, or it was never started */
     bool keeper_ended;
+    bool archivist_ended;
     bool applier_ended;
     bool stuck;   /* a thread was abandoned, and still knows the pile */
     bool serving; /* `server` is in use */
@@ -236,13 +239,21 @@ static void log_start(struct node *node, const struct storage_opened *opened)
     log_opened(node, opened);
 }
 
+static bool start_archivist(struct node *node, struct mailraft_error *err)
+{
+    if (node->settings.history_us == 0)
+        return true;
+    node->archivist = archivist_start(node->settings.data_dir, node->settings.history_us, node->pile, node->log, err);
+    return node->archivist != NULL;
+}
+
 static bool start_threads(struct node *node, struct mailraft_error *err)
 {
     node->log_reader = log_reader_start(node->settings.data_dir, node->pile, err);
     if (node->log_reader == NULL)
         return false;
     node->keeper = keeper_start(node->settings.data_dir, node->pile, err);
-    if (node->keeper == NULL)
+    if (node->keeper == NULL || !start_archivist(node, err))
         return false;
     node->applier = applier_start(&node->settings, node->keeper, node->pile, node->log, err);
     return node->applier != NULL && mailbox_start(node->mailbox, err);
@@ -265,16 +276,22 @@ static bool serve(struct node *node, struct storage_opened *opened, struct mailr
     return err->class == NULL;
 }
 
+static bool have_all_ended(const struct node *node)
+{
+    return node->scribe_ended && node->log_reader_ended && node->keeper_ended && node->archivist_ended &&
+           node->applier_ended;
+}
+
 /* Waits until each thread has sent its last letter, and can be joined. */
 static void await_last_words(struct node *node, int64_t deadline_us)
 {
     int64_t now_us;
     struct letter *letter;
-    while ((!node->scribe_ended || !node->log_reader_ended || !node->keeper_ended || !node->applier_ended) &&
-           (letter = pile_take(node->pile, LANE_CONTROL, deadline_us, &now_us)) != NULL) {
+    while (!have_all_ended(node) && (letter = pile_take(node->pile, LANE_CONTROL, deadline_us, &now_us)) != NULL) {
         node->scribe_ended = node->scribe_ended || letter->kind == LETTER_SCRIBE_ENDED;
         node->log_reader_ended = node->log_reader_ended || letter->kind == LETTER_LOG_READER_ENDED;
         node->keeper_ended = node->keeper_ended || letter->kind == LETTER_KEEPER_ENDED;
+        node->archivist_ended = node->archivist_ended || letter->kind == LETTER_ARCHIVIST_ENDED;
         node->applier_ended = node->applier_ended || letter->kind == LETTER_APPLIER_ENDED;
         letter_free(letter);
     }
@@ -283,7 +300,7 @@ static void await_last_words(struct node *node, int64_t deadline_us)
 /* Joins the threads that have ended, and abandons those that are stuck in the disk or in the state machine. */
 static void leave_threads(struct node *node)
 {
-    node->stuck = !node->scribe_ended || !node->log_reader_ended || !node->keeper_ended || !node->applier_ended;
+    node->stuck = !have_all_ended(node);
     if (node->scribe_ended)
         scribe_join(node->scribe);
     else
@@ -292,6 +309,10 @@ static void leave_threads(struct node *node)
         log_reader_join(node->log_reader);
     else if (node->log_reader != NULL)
         log_reader_abandon(node->log_reader);
+    if (node->archivist != NULL && node->archivist_ended)
+        archivist_join(node->archivist);
+    else if (node->archivist != NULL)
+        archivist_abandon(node->archivist);
     /* These two put letters on each other's piles, so both must have ended before one of the piles is freed. */
     bool both_ended = node->keeper_ended && node->applier_ended;
     if (node->keeper != NULL && both_ended)
@@ -305,6 +326,7 @@ static void leave_threads(struct node *node)
     node->scribe = NULL;
     node->log_reader = NULL;
     node->keeper = NULL;
+    node->archivist = NULL;
     node->applier = NULL;
 }
 
@@ -315,11 +337,14 @@ static void stop_threads(struct node *node)
     scribe_close(node->scribe);
     node->log_reader_ended = node->log_reader == NULL;
     node->keeper_ended = node->keeper == NULL;
+    node->archivist_ended = node->archivist == NULL;
     node->applier_ended = node->applier == NULL;
     if (node->log_reader != NULL)
         log_reader_close(node->log_reader);
     if (node->keeper != NULL)
         keeper_close(node->keeper);
+    if (node->archivist != NULL)
+        archivist_close(node->archivist);
     if (node->applier != NULL)
         applier_close(node->applier);
     await_last_words(node, node->settings.awaits_threads ? CLOCK_NEVER : clock_now_us() + NODE_LAST_WORDS_US);

@@ -129,6 +129,7 @@ struct status *route_status(const struct server *server)
                               .has_lease = lease_holds(server),
                               .digest = digest_newest(server),
                               .snapshot = server->compaction.status,
+                              .history = server->history,
                               .excluded = server->excluded,
                               .holds_back = server->namesakes.holds_back,
                               .joining_id = server->configuration.joining_id,

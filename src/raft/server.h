@@ -416,6 +416,7 @@ struct server {
     size_t machine_bytes;        /* memory of the state machine's state */
 
     struct compaction compaction;
+    struct history_status history; /* as the archivist has reported it last */
     struct healing healing;
     struct scrub scrub;
     struct catchup catchup;

@@ -170,6 +170,16 @@ static enum mailraft_room room_of(const struct status *status, raft_id id)
     return MAILRAFT_ROOM_ENOUGH;
 }
 
+static void put_history(struct info_report *report, const struct history_status *history)
+{
+    if (history->wanted_us == 0)
+        return;
+    put(report, "history_seconds:%" PRId64, history_reach_us(history, clock_wall_us()) / 1000000);
+    put(report, "history_wanted_seconds:%" PRId64, history->wanted_us / 1000000);
+    put(report, "history_cut_short:%d", history->is_cut_short);
+    put(report, "history_size_bytes:%" PRIu64, history->bytes);
+}
+
 static void put_persistence(struct info_report *report)
 {
     const struct status *status = &report->sessions->status;
@@ -189,6 +199,7 @@ static void put_persistence(struct info_report *report)
     put(report, "aof_rewrite_in_progress:0");
     put(report, "aof_last_write_status:%s",
         room_of(status, report->sessions->settings.id) == MAILRAFT_ROOM_ENOUGH ? "ok" : "err");
+    put_history(report, &status->history);
 }
 
 static void put_stats(struct info_report *report)

@@ -5,11 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "storage/snapshot.h"
 
-#define MARGIN_BYTES (1024 * 1024) /* archive_give_way() keeps this much free for the node's small files */
+#define SAMPLES        128 /* about this many blocks of a segment are read to estimate its padding */
+#define DISCOUNTED_MAX 8   /* segments; so the limits still hold roughly if repacking fails */
 
 /* Returns the folder that has log/ and snapshot/ in it. */
 static const char *root_of(const char *data_dir, bool is_retired, char root[DISK_PATH_MAX])
@@ -43,6 +45,15 @@ bool archive_retire(const char *data_dir, const char *path, struct mailraft_erro
     snprintf(retired, sizeof retired, "%s/" ARCHIVE_NAME "%s", data_dir, path + strlen(data_dir));
     bool is_moved = disk_rename(path, retired, err);
     return disk_unlink(path, err) || (is_moved && err->os_errno == ENOENT);
+}
+
+void archive_sync(const char *data_dir)
+{
+    char root[DISK_PATH_MAX], path[DISK_PATH_MAX];
+    struct mailraft_error ignored;
+    disk_sync_folder(root_of(data_dir, true, root), &ignored);
+    disk_sync_folder(segment_folder(root, path), &ignored);
+    disk_sync_folder(snapshot_folder(root, path), &ignored);
 }
 
 /* ---- Finding files ---- */
@@ -130,24 +141,43 @@ bool archive_read_head(const struct archive *archive, struct archive_file file, 
     return good;
 }
 
-bool archive_is_passed(const struct archive *archive, size_t position, raft_index index)
+/* Returns the index of the first entry in the segment at this position, or 0 if it is not known. */
+static raft_index first_index_of(const struct archive *archive, size_t position)
 {
     char path[DISK_PATH_MAX];
     uint8_t bytes[ALIGNED_HEAD_BYTES] = {0};
     struct mailraft_error ignored;
     struct frame_head head;
     size_t got;
-    if (position + 1 >= archive->segments.count)
-        return false;
-    struct disk_file *next = archive_open(archive, archive->segments.list[position + 1], path, &ignored);
-    bool is_read = next != NULL && disk_read(next, SEGMENT_DATA_OFFSET, bytes, sizeof bytes, &got, &ignored);
-    disk_close(next);
-    return is_read && frame_head_decode(bytes, &head) && head.first <= index + 1;
+    if (position >= archive->segments.count)
+        return 0;
+    struct disk_file *file = archive_open(archive, archive->segments.list[position], path, &ignored);
+    bool is_read = file != NULL && disk_read(file, SEGMENT_DATA_OFFSET, bytes, sizeof bytes, &got, &ignored);
+    disk_close(file);
+    return is_read && frame_head_decode(bytes, &head) ? head.first : 0;
 }
 
-/* ---- Trimming ---- */
+bool archive_is_passed(const struct archive *archive, size_t position, raft_index index)
+{
+    raft_index next = first_index_of(archive, position + 1);
+    return next > 0 && next <= index + 1;
+}
 
-static uint64_t size_of(const struct archive *archive, struct archive_file file)
+bool archive_has_first_entry(const struct archive *archive)
+{
+    return first_index_of(archive, 0) == 1;
+}
+
+bool archive_remove(const struct archive *archive, struct archive_file file)
+{
+    char path[DISK_PATH_MAX];
+    struct mailraft_error err;
+    return disk_unlink(path_of(archive->data_dir, file, path), &err) || err.os_errno == ENOENT;
+}
+
+/* ---- Sizes ---- */
+
+uint64_t archive_size_of(const struct archive *archive, struct archive_file file)
 {
     char path[DISK_PATH_MAX];
     struct mailraft_error ignored;
@@ -158,13 +188,91 @@ static uint64_t size_of(const struct archive *archive, struct archive_file file)
     return is_known ? size : 0;
 }
 
-/* Notes the size of each retired file, because another thread may remove it first. Returns the sum. */
-static uint64_t measure_retired(const struct archive *archive, const struct archive_files *files)
+/* Trimming needs the size of each file, because another thread may remove it first. */
+uint64_t archive_retired_bytes(const struct archive *archive, const struct archive_files *files)
 {
     uint64_t bytes = 0;
     for (size_t i = 0; i < files->count; i++) {
-        files->list[i].bytes = files->list[i].is_retired ? size_of(archive, files->list[i]) : 0;
+        files->list[i].bytes = files->list[i].is_retired ? archive_size_of(archive, files->list[i]) : 0;
         bytes += files->list[i].bytes;
+    }
+    return bytes;
+}
+
+/* Each frame begins in exactly one block, and its head tells its padding. Zeros only count at the end of the file,
+ * because values may consist of zeros, too. */
+uint64_t archive_padding(struct disk_file *segment)
+{
+    struct mailraft_error ignored;
+    uint64_t size, padding = 0, unused = 0;
+    if (!disk_size(segment, &size, &ignored))
+        return 0;
+    uint64_t stride = size / DISK_PAGE / SAMPLES | 1; /* in blocks; odd, so that it does not meet only witnesses */
+    for (uint64_t offset = SEGMENT_DATA_OFFSET; offset < size; offset += stride * DISK_PAGE) {
+        uint8_t bytes[ALIGNED_HEAD_BYTES] = {0};
+        struct frame_head head;
+        size_t got;
+        if (!disk_read(segment, offset, bytes, sizeof bytes, &got, &ignored))
+            return 0;
+        if (frame_head_decode(bytes, &head))
+            padding += frame_size(&head) - frame_head_bytes(&head) - head.length;
+        unused = bytes_are_zero(bytes, sizeof bytes) ? unused + DISK_PAGE : 0;
+    }
+    uint64_t estimate = (padding + unused) * stride;
+    return estimate < size / 2 ? 0 : estimate < size ? estimate : size;
+}
+
+/* ---- The note that files went early ---- */
+
+static const char *cut_short_path(const char *data_dir, char path[DISK_PATH_MAX])
+{
+    snprintf(path, DISK_PATH_MAX, "%s/" ARCHIVE_NAME "/cut-short", data_dir);
+    return path;
+}
+
+bool archive_was_cut_short(const char *data_dir)
+{
+    char path[DISK_PATH_MAX];
+    struct mailraft_error ignored;
+    bool exists;
+    return disk_exists(cut_short_path(data_dir, path), &exists, &ignored) && exists;
+}
+
+void archive_note_cut_short(const char *data_dir, bool is_cut_short)
+{
+    char path[DISK_PATH_MAX];
+    struct mailraft_error ignored;
+    if (is_cut_short == archive_was_cut_short(data_dir))
+        return;
+    if (is_cut_short)
+        disk_close(disk_open(cut_short_path(data_dir, path), DISK_CREATE, &ignored));
+    else
+        disk_unlink(cut_short_path(data_dir, path), &ignored);
+    disk_sync_folder(root_of(data_dir, true, path), &ignored);
+}
+
+/* ---- Trimming ---- */
+
+/* Lets the newest retired segments count as if they were repacked already. Otherwise the padding of one could push out
+ * days of older moments. Returns how many bytes that makes. */
+static uint64_t discount_padding(const struct archive *archive)
+{
+    uint64_t bytes = 0;
+    for (size_t i = archive->segments.count, left = DISCOUNTED_MAX; i > 0 && left > 0; i--) {
+        char path[DISK_PATH_MAX];
+        struct mailraft_error ignored;
+        struct archive_file *segment = &archive->segments.list[i - 1];
+        if (!segment->is_retired)
+            continue;
+        struct disk_file *file = archive_open(archive, *segment, path, &ignored);
+        uint64_t size = 0; /* it may have been repacked since it was measured */
+        uint64_t counted = file != NULL && disk_size(file, &size, &ignored) ? size - archive_padding(file) : 0;
+        disk_close(file);
+        if (counted >= segment->bytes)
+            break;
+        bytes += segment->bytes - counted;
+        segment->bytes = counted;
+        left--;
     }
     return bytes;
 }
@@ -189,42 +297,48 @@ static bool is_older(const struct archive *archive, size_t position, int64_t age
     return is_read && head.written_us < clock_wall_us() - age_us;
 }
 
-static bool has_room(const char *data_dir, uint64_t bytes, uint64_t needed_bytes)
+static bool fits(const char *data_dir, uint64_t bytes, struct archive_limits limits, uint64_t needed_bytes)
 {
     uint64_t left = disk_space(data_dir);
-    return left >= needed_bytes && left - needed_bytes >= bytes;
+    return bytes <= limits.bytes && left >= needed_bytes && left - needed_bytes >= bytes;
 }
 
-/* Each file is only needed for the moments before a certain snapshot, its successor. */
-static void remove_oldest(const struct archive *archive, struct archive_limits limits, uint64_t needed_bytes)
+/* Each file is only needed for the moments before a certain snapshot, its successor. Returns whether a file has gone
+ * before its time. */
+static bool remove_oldest(const struct archive *archive, struct archive_limits limits, uint64_t needed_bytes)
 {
     const struct archive_files *snapshots = &archive->snapshots, *segments = &archive->segments;
-    uint64_t bytes = measure_retired(archive, snapshots) + measure_retired(archive, segments);
+    uint64_t bytes = archive_retired_bytes(archive, snapshots) + archive_retired_bytes(archive, segments);
     size_t snapshot = next_retired(snapshots, 0), segment = next_retired(segments, 0);
+    bool is_cut_short = false;
+    if (!fits(archive->data_dir, bytes, limits, needed_bytes))
+        bytes -= discount_padding(archive);
     while (snapshot < snapshots->count || segment < segments->count) {
         bool has_base = snapshot < snapshots->count;
         bool is_segment = segment < segments->count &&
                           (!has_base || archive_is_passed(archive, segment, snapshots->list[snapshot].number));
         size_t successor = !has_base ? snapshots->count - 1 : is_segment ? snapshot : snapshot + 1;
-        if (limits.age_us > 0 && bytes <= limits.bytes && has_room(archive->data_dir, bytes, needed_bytes) &&
-            !is_older(archive, successor, limits.age_us))
-            return;
+        bool is_wanted = limits.age_us > 0 && !is_older(archive, successor, limits.age_us);
+        if (is_wanted && fits(archive->data_dir, bytes, limits, needed_bytes))
+            break;
         struct archive_file file = is_segment ? segments->list[segment++] : snapshots->list[snapshot++];
-        char path[DISK_PATH_MAX];
-        struct mailraft_error err;
-        if (disk_unlink(path_of(archive->data_dir, file, path), &err) || err.os_errno == ENOENT)
+        if (archive_remove(archive, file))
             bytes -= file.bytes;
+        is_cut_short = is_cut_short || is_wanted;
         snapshot = next_retired(snapshots, snapshot);
         segment = next_retired(segments, segment);
     }
+    return is_cut_short;
 }
 
 void archive_trim(const char *data_dir, struct archive_limits limits, uint64_t needed_bytes)
 {
     struct archive archive;
     struct mailraft_error ignored;
-    if (archive_list(&archive, data_dir, &ignored))
-        remove_oldest(&archive, limits, needed_bytes);
+    if (archive_list(&archive, data_dir, &ignored) && remove_oldest(&archive, limits, needed_bytes))
+        archive_note_cut_short(data_dir, true);
+    if (limits.age_us == 0)
+        archive_note_cut_short(data_dir, false);
     archive_fini(&archive);
 }
 
@@ -235,7 +349,7 @@ void archive_clear(const char *data_dir)
 
 void archive_give_way(const char *data_dir, uint64_t write_bytes)
 {
-    uint64_t needed_bytes = write_bytes + MARGIN_BYTES;
+    uint64_t needed_bytes = write_bytes + ARCHIVE_MARGIN_BYTES;
     if (disk_space(data_dir) < needed_bytes)
         archive_trim(data_dir, (struct archive_limits){INT64_MAX, UINT64_MAX}, needed_bytes);
 }

@@ -2,12 +2,15 @@
  *
  *     history/snapshot/    snapshots that a newer one has replaced
  *     history/log/         segments that the log does not need any more
+ *     history/cut-short    an empty file: files have gone before their time, for lack of space
  *
  * Moments:   a snapshot and the log behind it hold every moment since (archive_reader.h). So does the log alone, as
  *            long as it has its first segment. The files in use count as the newest part of the archive.
  * Retiring:  a file is *retired* by a rename, so no byte is copied. It is removed instead if there is no such folder.
- *            Nothing is synced, because the node itself never reads a retired file.
+ *            The archivist syncs the new name soon after, so that no other thread has to wait for that.
+ * Shrinking: the archivist (archivist.h) then takes the padding out of segments, and removes needless snapshots.
  * Trimming:  removes the oldest files. A snapshot goes before the segments behind it, which are useless without it.
+ *            Padding that is about to be taken out does not count against the limits.
  * Room:      the archive takes at most half of the space that the log and the next snapshot leave.
  * Errors:    a file that cannot be removed stays, and is tried again later.
  * Threads:   any thread may retire or trim files. Other processes may read meanwhile. */
@@ -16,7 +19,8 @@
 
 #include "storage/segment.h"
 
-#define ARCHIVE_NAME "history"
+#define ARCHIVE_NAME         "history"
+#define ARCHIVE_MARGIN_BYTES (1024 * 1024) /* of the disk, which the archive leaves to the node's small files */
 
 struct archive_limits {
     int64_t age_us; /* files that only hold older moments are removed; 0: there is no archive */
@@ -29,12 +33,19 @@ bool archive_prepare(const char *data_dir, struct archive_limits limits);
 /* Takes a segment or a snapshot out of use. path: begins with data_dir. */
 bool archive_retire(const char *data_dir, const char *path, struct mailraft_error *err);
 
+/* Makes the names of the retired files durable. */
+void archive_sync(const char *data_dir);
+
 /* needed_bytes: how much free space the log and the next snapshot need. */
 void archive_trim(const char *data_dir, struct archive_limits limits, uint64_t needed_bytes);
-void archive_clear(const char *data_dir); /* removes all retired files */
+void archive_clear(const char *data_dir); /* removes all retired files, because they are not wanted any more */
 
 /* Trims the archive if a write of this size would nearly fill the disk. Otherwise it costs one call of the disk. */
 void archive_give_way(const char *data_dir, uint64_t write_bytes);
+
+/* Trimming makes the file cut-short. The archivist removes it when the archive has its full age again. */
+void archive_note_cut_short(const char *data_dir, bool is_cut_short);
+bool archive_was_cut_short(const char *data_dir);
 
 /* ---- Finding files ---- */
 
@@ -42,7 +53,7 @@ struct archive_file {
     uint64_t number; /* of a segment, or the index of a snapshot */
     raft_term term;  /* of a snapshot; 0: it is a segment */
     bool is_retired; /* when it was listed */
-    uint64_t bytes;  /* only trimming fills this in */
+    uint64_t bytes;  /* only archive_retired_bytes() fills this in */
 };
 
 struct archive_files {
@@ -70,5 +81,22 @@ bool archive_read_head(const struct archive *archive, struct archive_file file, 
 
 /* Returns whether later segments replace all that the segment at this position has behind the entry `index`. */
 bool archive_is_passed(const struct archive *archive, size_t position, raft_index index);
+
+/* Returns whether the oldest segment begins with the very first entry of the log. */
+bool archive_has_first_entry(const struct archive *archive);
+
+/* Removes a retired file. Returns whether it is gone. */
+bool archive_remove(const struct archive *archive, struct archive_file file);
+
+/* ---- Sizes ---- */
+
+uint64_t archive_size_of(const struct archive *archive, struct archive_file file); /* 0: it is gone */
+
+/* Returns the size of the retired ones among these files, and notes it in each. */
+uint64_t archive_retired_bytes(const struct archive *archive, const struct archive_files *files);
+
+/* Estimates from some of its blocks how many bytes of a segment hold neither entries nor heads. Returns 0 if that is
+ * less than half of it, because then repacking is not worth the disk's work. */
+uint64_t archive_padding(struct disk_file *segment);
 
 #endif

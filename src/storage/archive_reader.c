@@ -70,47 +70,70 @@ static void take_frame(struct reading *reading, const struct frame_head *head, c
 
 /* ---- From segments to frames ---- */
 
-static bool read_whole(struct disk_file *file, uint64_t offset, void *bytes, size_t size)
+struct scan {
+    struct disk_file *file;
+    uint64_t salt, size;
+    struct mailraft_error *err;
+    bool has_failed; /* a read has */
+};
+
+static bool read_whole(struct scan *scan, uint64_t offset, void *bytes, size_t size)
 {
-    struct mailraft_error ignored;
     size_t got;
-    return disk_read(file, offset, bytes, size, &got, &ignored) && got == size;
+    bool is_read = disk_read(scan->file, offset, bytes, size, &got, scan->err);
+    scan->has_failed = scan->has_failed || !is_read;
+    return is_read && got == size;
 }
 
 /* Returns the entries of the frame at an offset, or NULL if there is no valid one. */
-static struct batch *read_frame(struct disk_file *file, const struct segment_header *header, uint64_t offset,
-                                struct frame_head *head)
+static struct batch *read_frame(struct scan *scan, uint64_t offset, struct frame_head *head)
 {
     uint8_t bytes[ALIGNED_HEAD_BYTES];
     struct mailraft_error ignored;
-    if (!read_whole(file, offset, bytes, sizeof bytes) || !frame_head_decode(bytes, head) ||
-        head->salt != header->salt || frame_size(head) > header->size - offset)
+    if (!read_whole(scan, offset, bytes, sizeof bytes) || !frame_head_decode(bytes, head) || head->salt != scan->salt ||
+        frame_size(head) > scan->size - offset)
         return NULL;
     uint8_t *body = memory_resize(NULL, (size_t)head->length + 1);
-    bool is_whole = read_whole(file, offset + frame_head_bytes(head), body, head->length) &&
+    bool is_whole = read_whole(scan, offset + frame_head_bytes(head), body, head->length) &&
                     head->body_checksum == bytes_checksum(body, head->length);
     struct batch *entries = is_whole ? frame_decode(head, body, &ignored) : NULL;
     memory_free(body);
     return entries;
 }
 
-static void read_segment(struct reading *reading, struct disk_file *file)
+bool archive_read_frames(struct disk_file *file, const struct segment_header *header,
+                         bool (*each)(void *context, const struct frame_head *head, const struct batch *entries),
+                         void *context, struct mailraft_error *err)
 {
-    struct segment_header header;
-    struct frame_head head;
-    struct mailraft_error ignored;
-    uint64_t size;
-    if (!segment_header_find(file, &header, &ignored) || !disk_size(file, &size, &ignored))
-        return;
-    header.size = size;
-    for (uint64_t offset = SEGMENT_DATA_OFFSET; offset < size && !reading->has_ended;) {
-        struct batch *entries = read_frame(file, &header, offset, &head);
+    struct scan scan = {.file = file, .salt = header->salt, .err = err};
+    bool goes_on = true;
+    if (!disk_size(file, &scan.size, err))
+        return false;
+    for (uint64_t offset = SEGMENT_DATA_OFFSET; offset < scan.size && goes_on;) {
+        struct frame_head head;
+        struct batch *entries = read_frame(&scan, offset, &head);
         offset = entries != NULL ? offset + frame_size(&head) : disk_whole_pages(offset + 1);
-        if (entries != NULL)
-            take_frame(reading, &head, entries);
+        goes_on = entries == NULL || each(context, &head, entries);
         batch_free(entries);
     }
     disk_evict(file, 0, 0); /* the node has better uses for the kernel's cache */
+    return !scan.has_failed;
+}
+
+static bool read_on(void *context, const struct frame_head *head, const struct batch *entries)
+{
+    struct reading *reading = context;
+    take_frame(reading, head, entries);
+    return !reading->has_ended;
+}
+
+/* A part that cannot be read leaves a gap. */
+static void read_segment(struct reading *reading, struct disk_file *file)
+{
+    struct segment_header header;
+    struct mailraft_error ignored;
+    if (segment_header_find(file, &header, &ignored))
+        archive_read_frames(file, &header, read_on, reading, &ignored);
 }
 
 bool archive_read(const struct archive *archive, struct entry_id base, bool (*each)(void *context, struct entry *entry),

@@ -18,4 +18,10 @@
 bool archive_read(const struct archive *archive, struct entry_id base, bool (*each)(void *context, struct entry *entry),
                   void *context, struct mailraft_error *err);
 
+/* Calls `each` for the valid frames of an open segment, in order, until it returns false. Head and entries are borrowed.
+ * Goes on behind a block that cannot be read, and fails at the end. */
+bool archive_read_frames(struct disk_file *file, const struct segment_header *header,
+                         bool (*each)(void *context, const struct frame_head *head, const struct batch *entries),
+                         void *context, struct mailraft_error *err);
+
 #endif

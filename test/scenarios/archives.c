@@ -7,12 +7,15 @@
 #include "scenarios/served.h"
 #include "sim/cable.h"
 #include "sim/check_archive.h"
-#include "storage/archive.h"
+#include "sim/world.h"
+#include "storage/repack.h"
+#include "storage/snapshot.h"
 
-#define HOUR    ((int64_t)3600 * SECOND)
-#define KIB     1024
-#define SEGMENT (64 * KIB)
-#define WRITES  200 /* fill a dozen segments, with a snapshot after every second one */
+#define HOUR     ((int64_t)3600 * SECOND)
+#define KIB      1024
+#define SEGMENT  (64 * KIB)
+#define REPACKED (12 * KIB) /* the size of a segment with a few small entries: two headers and a frame */
+#define WRITES   200        /* fill a dozen segments, with a snapshot after every second one */
 
 TestSuite(archives, .timeout = 120);
 
@@ -61,7 +64,7 @@ Test(archives, every_node_holds_all_moments_a_second_after_the_last_write)
         struct archive_survey survey = check_archive(sim, id);
         cr_assert(survey.spans == 1 && survey.first == 1);
         cr_assert_eq(survey.last, last);
-        cr_assert_gt(survey.retired_bytes, 8 * SEGMENT);
+        cr_assert_gt(survey.retired_bytes, 8 * REPACKED);
     }
     sim_free(sim);
 }
@@ -99,12 +102,12 @@ Test(archives, a_snapshot_from_the_leader_leaves_a_gap)
 
 Test(archives, the_oldest_moments_go_if_the_files_are_too_large)
 {
-    struct sim *sim = open_cluster(1, HOUR, 6 * SEGMENT);
+    struct sim *sim = open_cluster(1, HOUR, 6 * REPACKED);
     raft_index last = write_many(sim, WRITES);
     sim_run_us(sim, 12 * SECOND);
     struct archive_survey survey = kill_and_survey(sim, 1);
     cr_assert(survey.spans == 1 && survey.first > 1 && survey.last == last);
-    cr_assert(survey.retired_bytes > 4 * SEGMENT && survey.retired_bytes <= 6 * SEGMENT);
+    cr_assert(survey.retired_bytes > 4 * REPACKED && survey.retired_bytes <= 6 * REPACKED);
     cr_assert_gt(survey.last - survey.first, 3 * SEGMENT / DISK_PAGE);
     sim_free(sim);
 }
@@ -134,10 +137,11 @@ Test(archives, the_files_take_no_more_than_they_leave_free)
 {
     struct sim *sim = open_cluster(1, HOUR, UINT64_MAX);
     write_many(sim, WRITES);
+    sim_run_us(sim, 2 * SECOND);
     sim_kill(sim, 1);
-    cr_assert(sim_run_on(sim, 1, trim_to_leave_room, &(uint64_t){4 * SEGMENT}));
+    cr_assert(sim_run_on(sim, 1, trim_to_leave_room, &(uint64_t){4 * REPACKED}));
     uint64_t bytes = check_archive(sim, 1).retired_bytes;
-    cr_assert(bytes > 2 * SEGMENT && bytes <= 4 * SEGMENT);
+    cr_assert(bytes > 2 * REPACKED && bytes <= 4 * REPACKED);
     sim_free(sim);
 }
 
@@ -155,6 +159,301 @@ Test(archives, all_files_go_if_the_disk_is_full_or_the_setting_is_removed)
         cr_assert_eq(kill_and_survey(sim, 1).retired_bytes, 0);
         sim_free(sim);
     }
+}
+
+/* ---- Repacking ---- */
+
+#define RETIRED(name) SIM_DATA_DIR "/" ARCHIVE_NAME "/" name
+
+/* Writes large values in one pipeline. */
+static void write_large(struct sim *sim, int count)
+{
+    struct caller *caller = caller_open(sim, sim_leader(sim));
+    for (int i = 0; i < count; i++)
+        caller_say(caller, "SET large %01900d", i);
+    for (int i = 0; i < count; i++)
+        cr_assert_str_eq(caller_wait(caller), "OK");
+    caller_close(caller);
+}
+
+static size_t size_of(struct sim *sim, const char *path)
+{
+    static uint8_t bytes[2 * SEGMENT];
+    return sim_disk_read(sim, 1, path, 0, bytes, sizeof bytes);
+}
+
+static void check_same_moments(struct archive_survey survey, struct archive_survey before)
+{
+    cr_assert_eq(survey.spans, before.spans);
+    cr_assert_eq(survey.first, before.first);
+    cr_assert_eq(survey.last, before.last);
+}
+
+Test(archives, only_segments_with_much_padding_are_repacked)
+{
+    struct sim *sim = open_cluster(1, HOUR, UINT64_MAX);
+    write_many(sim, 40);
+    write_large(sim, 120);
+    raft_index last = write_many(sim, WRITES);
+    sim_run_us(sim, 2 * SECOND);
+    cr_assert_eq(size_of(sim, RETIRED("log/00000002.seg")), REPACKED);
+    cr_assert_eq(size_of(sim, RETIRED("log/00000006.seg")), SEGMENT);
+    check_same_moments(kill_and_survey(sim, 1), (struct archive_survey){.spans = 1, .first = 1, .last = last});
+    sim_free(sim);
+}
+
+Test(archives, repacked_segments_do_not_show_entries_that_were_replaced)
+{
+    struct sim *sim = open_cluster(3, HOUR, UINT64_MAX);
+    raft_id leader = sim_leader(sim);
+    struct caller *caller = caller_open(sim, leader);
+    write_many(sim, 20);
+    sim_isolate(sim, leader);
+    caller_say(caller, "FLUSHALL");
+    sim_run_us(sim, 2 * SECOND);
+    caller_close(caller);
+    sim_heal(sim);
+    served_settle(sim);
+    raft_index last = write_many(sim, WRITES);
+    sim_run_us(sim, 2 * SECOND);
+    check_same_moments(kill_and_survey(sim, leader), (struct archive_survey){.spans = 1, .first = 1, .last = last});
+    sim_free(sim);
+}
+
+static bool is_never_interrupted(void *context)
+{
+    (void)context;
+    return false;
+}
+
+/* Repacks the oldest segments. *context: gets whether that has worked. */
+static void repack_oldest(void *context)
+{
+    struct archive archive;
+    struct mailraft_error err;
+    bool good = archive_list(&archive, SIM_DATA_DIR, &err);
+    for (size_t i = 0; good && i < 3; i++)
+        good = repack_segment(&archive, archive.segments.list[i], is_never_interrupted, NULL, &err);
+    archive_fini(&archive);
+    *(bool *)context = good;
+}
+
+static void sync_retired(void *context)
+{
+    (void)context;
+    archive_sync(SIM_DATA_DIR);
+}
+
+/* Returns a stopped node whose retired segments still have their padding, as an older program leaves them. */
+static struct sim *open_padded_history(void)
+{
+    struct sim *sim = open_cluster(1, HOUR, UINT64_MAX);
+    write_many(sim, WRITES / 2);
+    sim_kill(sim, 1);
+    cr_assert(sim_run_on(sim, 1, sync_retired, NULL));
+    sim_power_cut(sim, 1); /* so that a later one has nothing else to lose */
+    cr_assert_eq(size_of(sim, RETIRED("log/00000003.seg")), SEGMENT);
+    return sim;
+}
+
+Test(archives, a_power_cut_at_any_step_of_repacking_loses_no_moment)
+{
+    bool is_done = false;
+    for (uint64_t nth = 1; !is_done; nth++) {
+        struct sim *sim = open_padded_history();
+        struct archive_survey before = check_archive(sim, 1);
+        bool is_repeated = false;
+        sim_end_at_call(sim, 1, nth, SIM_POWER_CUT);
+        sim_run_on(sim, 1, repack_oldest, &is_done);
+        sim_disk_mend(sim, 1);
+        check_same_moments(check_archive(sim, 1), before);
+        cr_assert(sim_run_on(sim, 1, repack_oldest, &is_repeated) && is_repeated);
+        check_same_moments(check_archive(sim, 1), before);
+        cr_assert_eq(size_of(sim, RETIRED("log/00000003.seg")), REPACKED);
+        cr_assert_not(sim_disk_exists(sim, 1, RETIRED("log/repacking.tmp")));
+        sim_free(sim);
+    }
+}
+
+Test(archives, a_segment_stays_as_it_is_if_it_cannot_be_repacked)
+{
+    struct sim *sim = open_padded_history();
+    struct archive_survey before = check_archive(sim, 1);
+    for (int fault = 0; fault < 3; fault++) {
+        bool is_done = true;
+        if (fault == 0)
+            sim_disk_fill(sim, 1, true);
+        else if (fault == 1)
+            sim_disk_fail_write(sim, 1, false);
+        else
+            sim_disk_fail_sync(sim, 1);
+        cr_assert(sim_run_on(sim, 1, repack_oldest, &is_done) && !is_done);
+        sim_disk_mend(sim, 1);
+        cr_assert_eq(check_archive(sim, 1).retired_bytes, before.retired_bytes);
+        check_same_moments(check_archive(sim, 1), before);
+        cr_assert_not(sim_disk_exists(sim, 1, RETIRED("log/repacking.tmp")));
+    }
+    sim_free(sim);
+}
+
+Test(archives, damage_leaves_a_gap_whether_it_comes_before_or_after_repacking)
+{
+    for (int is_before = 0; is_before <= 1; is_before++) {
+        struct sim *sim = open_padded_history();
+        bool is_done = false;
+        if (is_before)
+            sim_disk_flip(sim, 1, RETIRED("log/00000002.seg"), SEGMENT_DATA_OFFSET + ALIGNED_HEAD_BYTES + 20);
+        cr_assert(sim_run_on(sim, 1, repack_oldest, &is_done) && is_done);
+        if (!is_before)
+            sim_disk_flip(sim, 1, RETIRED("log/00000002.seg"), SEGMENT_DATA_OFFSET + ALIGNED_HEAD_BYTES + 20);
+        cr_assert_eq(check_archive(sim, 1).spans, 2);
+        sim_free(sim);
+    }
+}
+
+static void trim_to_bytes(void *context)
+{
+    archive_trim(SIM_DATA_DIR, (struct archive_limits){HOUR, *(const uint64_t *)context}, 0);
+}
+
+Test(archives, padding_that_is_about_to_go_pushes_out_no_moment)
+{
+    struct sim *sim = open_padded_history();
+    struct archive_survey before = check_archive(sim, 1);
+    cr_assert(sim_run_on(sim, 1, trim_to_bytes, &(uint64_t){before.retired_bytes / 2}));
+    check_same_moments(check_archive(sim, 1), before);
+    sim_free(sim);
+}
+
+/* ---- Thinning out snapshots ---- */
+
+/* Writes a snapshot's worth of padding in each of some seconds. */
+static raft_index write_slowly(struct sim *sim, int seconds)
+{
+    raft_index last = 0;
+    for (int i = 0; i < seconds; i++) {
+        last = write_many(sim, 40);
+        sim_run_us(sim, SECOND);
+    }
+    return last;
+}
+
+static struct sim *open_with_much_data(int count, int64_t history_us)
+{
+    struct sim *sim = open_cluster(count, history_us, UINT64_MAX);
+    struct caller *caller = caller_open(sim, sim_leader(sim));
+    write_many(sim, 40);
+    cr_assert_str_eq(caller_ask(caller, "SETRANGE large 1000000 x"), "1000001");
+    caller_close(caller);
+    return sim;
+}
+
+Test(archives, snapshots_go_that_a_little_log_can_replace)
+{
+    struct sim *sim = open_with_much_data(1, HOUR);
+    raft_index last = write_slowly(sim, 20);
+    struct archive_survey survey = kill_and_survey(sim, 1);
+    check_same_moments(survey, (struct archive_survey){.spans = 1, .first = 1, .last = last});
+    cr_assert_geq(sim_log_count(sim, 1, "Wrote a snapshot"), 12);
+    cr_assert_leq(survey.retired_snapshots, 5);
+    sim_free(sim);
+}
+
+Test(archives, the_snapshot_behind_a_gap_stays)
+{
+    struct sim *sim = open_with_much_data(3, HOUR);
+    raft_id follower = sim_leader(sim) % 3 + 1;
+    write_slowly(sim, 3);
+    sim_kill(sim, follower);
+    raft_index missed = write_slowly(sim, 4);
+    sim_restart(sim, follower);
+    served_settle(sim);
+    raft_index last = write_slowly(sim, 8);
+    struct archive_survey survey = kill_and_survey(sim, follower);
+    check_same_moments(survey, (struct archive_survey){.spans = 2, .first = 1, .last = last});
+    cr_assert_leq(survey.resumed, missed);
+    sim_free(sim);
+}
+
+Test(archives, old_moments_still_go_while_snapshots_are_thinned_out)
+{
+    struct sim *sim = open_with_much_data(1, 600 * SECOND);
+    raft_index old = write_slowly(sim, 1);
+    for (int i = 0; i < 14; i++) {
+        sim_run_us(sim, 99 * SECOND);
+        write_slowly(sim, 1);
+    }
+    cr_assert_gt(kill_and_survey(sim, 1).first, old);
+    sim_free(sim);
+}
+
+/* ---- How far back it reaches ---- */
+
+/* Checks the node's report against the oldest moment that its files hold. Leaves the node running. */
+static void check_reach(struct sim *sim, bool is_cut_short)
+{
+    sim_run_us(sim, 22 * SECOND);
+    for (int life = 0; life < 2; life++) {
+        struct history_status history = sim_server(sim, 1)->history;
+        struct archive_survey survey = kill_and_survey(sim, 1);
+        cr_assert_eq(history.oldest_us, sim->chosen[survey.first - 1].entry->time_us);
+        cr_assert_eq(history.bytes, survey.retired_bytes);
+        cr_assert_eq(history.is_cut_short, is_cut_short);
+        sim_restart(sim, 1);
+        served_settle(sim);
+    }
+}
+
+Test(archives, a_young_history_is_not_cut_short)
+{
+    struct sim *sim = open_cluster(1, HOUR, UINT64_MAX);
+    check_reach(sim, false);
+    write_many(sim, WRITES);
+    check_reach(sim, false);
+    cr_assert_not(sim_log_has(sim, 1, "The history is"));
+    sim_free(sim);
+}
+
+Test(archives, a_history_that_lacks_space_says_so_until_it_is_long_enough)
+{
+    struct sim *sim = open_cluster(1, 60 * SECOND, 6 * REPACKED);
+    write_many(sim, WRITES);
+    check_reach(sim, true);
+    cr_assert(sim_log_has(sim, 1, "The history is shorter than history_ms"));
+    struct caller *caller = caller_open(sim, 1);
+    cr_assert_not_null(strstr(caller_ask(caller, "INFO persistence"), "history_cut_short:1"));
+    caller_close(caller);
+    sim_run_us(sim, 40 * SECOND);
+    check_reach(sim, false);
+    cr_assert_eq(sim_log_count(sim, 1, "The history is as long as history_ms again"), 1);
+    sim_machine(sim, 1)->settings.history_us = HOUR;
+    check_reach(sim, false);
+    sim_free(sim);
+}
+
+static void find_oldest_snapshot(void *context)
+{
+    struct archive archive;
+    struct mailraft_error err;
+    cr_assert(archive_list(&archive, SIM_DATA_DIR, &err));
+    disk_close(archive_open(&archive, archive.snapshots.list[0], context, &err));
+    archive_fini(&archive);
+}
+
+Test(archives, a_damaged_snapshot_does_not_count_as_the_oldest_moment)
+{
+    char path[DISK_PATH_MAX];
+    struct sim *sim = open_cluster(1, HOUR, 8 * REPACKED);
+    write_many(sim, WRITES);
+    sim_run_us(sim, 22 * SECOND);
+    int64_t oldest_us = sim_server(sim, 1)->history.oldest_us;
+    sim_kill(sim, 1);
+    cr_assert(sim_run_on(sim, 1, find_oldest_snapshot, path));
+    sim_disk_flip(sim, 1, path, size_of(sim, path) - 10);
+    sim_restart(sim, 1);
+    served_settle(sim);
+    cr_assert_gt(sim_server(sim, 1)->history.oldest_us, oldest_us);
+    sim_free(sim);
 }
 
 /* ---- RDB ---- */

@@ -4,6 +4,7 @@
 
 #include "sim/world.h"
 #include "storage/archive_reader.h"
+#include "storage/repack.h"
 
 struct surveying {
     raft_id id;
@@ -36,6 +37,8 @@ static void read_from(struct surveying *work, const struct archive *archive, str
     survey->spans += survey->last == 0 || base.index > survey->last;
     if (survey->last == 0)
         survey->first = base.index > 0 ? base.index : 1;
+    else if (base.index > survey->last)
+        survey->resumed = base.index;
     survey->last = work->last;
 }
 
@@ -66,6 +69,8 @@ static void survey(void *context)
         for (size_t i = 0; i < archive.snapshots.count; i++)
             read_from(work, &archive,
                       (struct entry_id){archive.snapshots.list[i].number, archive.snapshots.list[i].term});
+        for (size_t i = 0; i < archive.snapshots.count; i++)
+            work->survey.retired_snapshots += archive.snapshots.list[i].is_retired;
         work->survey.retired_bytes =
             retired_bytes(&archive, &archive.snapshots) + retired_bytes(&archive, &archive.segments);
     }
@@ -79,4 +84,42 @@ struct archive_survey check_archive(struct sim *sim, raft_id id)
     if (!sim_run_on(sim, id, survey, &work))
         sim_fail("the archive of node %d was not read to its end", id);
     return work.survey;
+}
+
+static bool is_never_interrupted(void *context)
+{
+    (void)context;
+    return false;
+}
+
+/* A segment with a block that cannot be read stays as it is. */
+static void repack_all(void *context)
+{
+    char path[DISK_PATH_MAX];
+    struct archive archive;
+    struct mailraft_error ignored;
+
+    (void)context;
+    if (archive_list(&archive, SIM_DATA_DIR, &ignored) && archive.segments.count > 0)
+        archive_prepare(SIM_DATA_DIR, (struct archive_limits){INT64_MAX, UINT64_MAX});
+    for (size_t i = 0; i < archive.segments.count; i++) {
+        struct archive_file segment = archive.segments.list[i];
+
+        if (!segment.is_retired)
+            archive_retire(SIM_DATA_DIR, segment_path(SIM_DATA_DIR, segment.number, path), &ignored);
+        repack_segment(&archive, segment, is_never_interrupted, NULL, &ignored);
+    }
+    archive_fini(&archive);
+}
+
+void check_repacked_archive(struct sim *sim, raft_id id)
+{
+    struct archive_survey before = check_archive(sim, id);
+
+    if (!sim_run_on(sim, id, repack_all, NULL))
+        sim_fail("the log of node %d was not repacked to its end", id);
+    struct archive_survey after = check_archive(sim, id);
+    if (after.spans != before.spans || after.first != before.first || after.resumed != before.resumed ||
+        after.last != before.last)
+        sim_fail("repacking has changed the moments in the archive of node %d", id);
 }

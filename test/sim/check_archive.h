@@ -8,9 +8,15 @@
 struct archive_survey {
     int spans;              /* stretches without a gap */
     raft_index first, last; /* the oldest and the newest entry whose state it holds; zeros: none */
+    raft_index resumed;     /* the first one behind the last gap; 0: there is no gap */
     uint64_t retired_bytes;
+    size_t retired_snapshots;
 };
 
 struct archive_survey check_archive(struct sim *sim, raft_id id);
+
+/* Does the same, then retires and repacks the whole log, and checks that the archive still holds the same moments. The
+ * node cannot start afterwards. */
+void check_repacked_archive(struct sim *sim, raft_id id);
 
 #endif

@@ -65,6 +65,18 @@ Test(pages, metrics_show_damage_and_the_scrub_if_it_is_on)
     check_page(page_metrics, 200, "\nmailraft_damaged 1\n# HELP mailraft_memory_used_bytes");
 }
 
+Test(pages, metrics_show_the_history_if_there_is_one)
+{
+    check_page(page_metrics, 200, "\nmailraft_snapshot_failed 0\n# HELP mailraft_damage_found_total");
+    status.history = (struct history_status){.wanted_us = 60000000, .bytes = 12288, .is_cut_short = true};
+    check_page(page_metrics, 200, "\nmailraft_history_seconds 0.000000\n");
+    check_page(page_metrics, 200, "\nmailraft_history_wanted_seconds 60.000000\n");
+    check_page(page_metrics, 200, "\nmailraft_history_cut_short 1\n");
+    check_page(page_metrics, 200, "\nmailraft_history_size_bytes 12288\n");
+    status.history.oldest_us = clock_wall_us() - INT64_C(77000000000);
+    check_page(page_metrics, 200, "\nmailraft_history_seconds 770");
+}
+
 Test(pages, a_node_without_a_leader_reports_only_the_unfit_members)
 {
     status = (struct status){.view = 1, .role = "CANDIDATE", .member_count = 3};
