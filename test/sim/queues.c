@@ -7,6 +7,8 @@
 #include <sys/queue.h>
 
 #include "base/buffer.h"
+#include "base/bytes.h"
+#include "sim/cable.h"
 #include "sim/twin.h"
 #include "store/feature.h"
 #include "store/leases.h"
@@ -15,10 +17,11 @@
 
 #define CALLS_MAX     4096
 #define LENGTH_MAX    4096
-#define ANSWER_MAX    80
+#define ANSWER_MAX    128
 #define ARGUMENTS_MAX 256 /* a registration of subscriptions has the most */
 #define BULK          "$40\r\n" QUEUES_ELEMENT "\r\n"
 #define BULK_BYTES    47
+#define NO_MEMORY     "-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 
 /* A pause between two entries is at least this long. Only this much of it counts against leases (store/leases.h). */
 #define PAUSE_LEAST_US   1250000
@@ -81,6 +84,12 @@ struct queues {
     bool is_pushed[CALLS_MAX * QUEUES_PUSH_MAX], is_delivered[CALLS_MAX * QUEUES_PUSH_MAX];
     void (*follow)(void *context, struct text news); /* NULL: no other checker follows the log */
     void *follow_context;
+
+    /* What the real store has made of the present entry. */
+    char answers[2 * ANSWER_MAX]; /* their beginning, ... */
+    const char *next_answer;      /* ... and the first line that the model has not looked at */
+    struct text news;
+    bool is_transaction;
 };
 
 struct queues *queues_new(struct sim *sim)
@@ -156,13 +165,43 @@ static bool serve(struct queues *queues, struct call *call, int from)
     return true;
 }
 
+/* Returns whether the store has woken a BLMOVE without moving anything. Only a lack of memory excuses that. A move is
+ * reported as two changes that no command has made, right before the wake-up. */
+static bool is_move_refused(const struct queues *queues, const struct call *call)
+{
+    struct text news = queues->news;
+    int changes = 0;
+
+    if (queues->sim->memory_bytes_max == 0 || call->given.verb != QUEUE_BLMOVE)
+        return false;
+    for (struct report report; news_take(&news, &report);) {
+        if (report.kind == REPORT_WAKE && call->id.process == text_u64(report.subject, AWAIT_PROCESS) &&
+            call->id.number == text_u64(report.subject, AWAIT_NUMBER))
+            return changes < 2;
+        bool is_change = report.kind == REPORT_CHANGED && text_begins(report.subject, "queue:") &&
+                         bytes_get_u64(report.body.bytes + CHANGE_INDEX_AT) == 0;
+
+        changes = is_change ? changes + 1 : 0;
+    }
+    return false;
+}
+
+static bool serve_or_refuse(struct queues *queues, struct call *call, int from)
+{
+    if (from != call->given.list || queues->lists[from].length == 0 || !is_move_refused(queues, call))
+        return serve(queues, call, from);
+    call->stage = FETCHED;
+    strcpy(call->answer, NO_MEMORY);
+    return true;
+}
+
 static void serve_line(struct queues *queues, int filling)
 {
     struct call *call;
 
     for (int i = 0; i < QUEUES_LISTS; i++)
         TAILQ_FOREACH (call, &queues->line, in_line)
-            if (queues->lists[i].filling == filling && call->stage == WAITING && serve(queues, call, i))
+            if (queues->lists[i].filling == filling && call->stage == WAITING && serve_or_refuse(queues, call, i))
                 call->woken_index = queues->index;
 }
 
@@ -240,11 +279,43 @@ static void check_refusal(const struct queues *queues, const struct call *call)
         sim_fail("call %td is refused, but executed", call - queues->calls);
 }
 
+/* Takes the next line of the store's answers. Returns it if it is an error that a small limit excuses, or else NULL. */
+static const char *take_refusal(struct queues *queues)
+{
+    const char *line = queues->next_answer + (queues->next_answer[0] == 'A'); /* as STORE_AWAIT answers */
+    const char *end = strchr(line, '\n');
+
+    if (end == NULL)
+        return NULL;
+    queues->next_answer = end + 1;
+    bool is_excused = (queues->sim->memory_bytes_max != 0 && cable_begins(line, "-OOM ")) ||
+                      (queues->sim->work_max != 0 && cable_begins(line, "-EXECABORT "));
+
+    return is_excused ? line : NULL;
+}
+
+/* Workers must be able to empty a full store. So a BLPOP that finds an element is never refused. */
+static void follow_refusal(struct queues *queues, struct call *call)
+{
+    const char *refusal = take_refusal(queues);
+    int elements = queues_length(queues, call->given.list) + queues_length(queues, call->given.other);
+
+    if (refusal == NULL || (call->given.verb == QUEUE_BLPOP && elements > 0))
+        return;
+    call->stage = FETCHED;
+    snprintf(call->answer, ANSWER_MAX, "%s", refusal);
+}
+
 static void follow_push(struct queues *queues, const struct text *arguments, size_t count)
 {
     struct call *call = &queues->calls[read_digits(arguments[1].bytes, arguments[1].size) / QUEUES_PUSH_MAX];
     size_t size = strlen(call->answer);
 
+    if (take_refusal(queues) != NULL) {
+        snprintf(call->answer + size, ANSWER_MAX - size, NO_MEMORY);
+        call->stage = queues->is_transaction ? CLOSED : UNLOGGED;
+        return;
+    }
     for (size_t i = 1; i < count; i++) {
         int element = read_digits(arguments[i].bytes, arguments[i].size);
 
@@ -295,6 +366,8 @@ static void follow_await(struct queues *queues, struct text head, struct text ti
         call->stage = LAPSED;
         TAILQ_INSERT_TAIL(&queues->line, call, in_line);
     }
+    if (call->stage == LAPSED)
+        follow_refusal(queues, call);
     if (call->stage == LAPSED && !serve(queues, call, call->given.list) && !serve(queues, call, call->given.other)) {
         call->stage = WAITING;
         call->lined_index = queues->index;
@@ -371,6 +444,9 @@ static void follow_request(struct queues *queues, struct store_contents *request
     struct text arguments[ARGUMENTS_MAX];
 
     assert(request->arguments_max <= ARGUMENTS_MAX);
+    queues->is_transaction = (request->flags & STORE_TRANSACTION) != 0;
+    if (queues->is_transaction && take_refusal(queues) != NULL) /* in the place of the array's head */
+        return;
     for (size_t i = 0, count; i < request->ops; i++) {
         enum store_op op = store_contents_take_op(request, arguments, &count);
 
@@ -493,17 +569,22 @@ bool queues_apply(struct queues *queues, const struct mailraft_machine *store, c
 
     if (copy.reply == NULL)
         copy.reply = &reply;
+    if (queues->sim->memory_bytes_max != 0) /* for is_move_refused() */
+        store_report_changes(store->context, true);
     if (!store->apply(store->context, &(const struct mailraft_entry *){&copy}, 1, standing, err))
         sim_fail("%s", err->message);
+    snprintf(queues->answers, sizeof queues->answers, "%.*s", (int)copy.reply->size,
+             copy.reply->size > 0 ? (const char *)copy.reply->bytes : "");
+    queues->next_answer = queues->answers;
     bool has_effect = has_request && ((request.flags & STORE_TRIED) == 0 || copy.reply->size == 0);
     size_t news = entry->news->size - old_news;
 
     queues->ends_lease = text_equals((struct text){copy.reply->bytes, copy.reply->size}, text_from(":1\r\n"));
     buffer_fini(&reply);
     queues->index = entry->index;
+    queues->news = (struct text){news > 0 ? entry->news->bytes + old_news : NULL, news};
     follow_time(queues, entry);
-    follow_entry(queues, has_effect ? &request : NULL,
-                 (struct text){news > 0 ? entry->news->bytes + old_news : NULL, news});
+    follow_entry(queues, has_effect ? &request : NULL, queues->news);
     for (int i = 0; i < QUEUES_LISTS; i++)
         if (queues->lists[i].is_changed)
             compare_list(&queues->lists[i], store, entry);

@@ -9,6 +9,8 @@
  *   From FEATURE_ANSWERS on, only a small part of a pause in the log counts. From FEATURE_QUIET on, the call leaves at
  *   the entry that ends the lease. That comes no sooner than STORE_LEASE_MS after the call began to wait.
  * - No element is pushed twice or delivered twice. A refused call has no effect.
+ * - A small limit may refuse a push, a move, or a place in the line, and the model follows the store in that. It never
+ *   keeps a call from popping an element, nor an element from being given back.
  * - An element that was taken is delivered or given back. It counts as delivered when the node has written it to the
  *   connection. There are two excuses: an LPOP with an unknown result, and a blocking call whose own node asked for the
  *   answer and then ended or was removed. */

@@ -17,6 +17,8 @@
 #define TOO_MUCH      "-ERR the request goes through too many keys or elements"
 #define TOO_MUCH_EXEC "-EXECABORT Transaction discarded because of: too much work"
 
+#define ARGUMENTS_MAX 256 /* of any operation; a registration of subscriptions has the most */
+
 enum stage { BEFORE_ENTRY, AT_ENTRY, BEHIND_ENTRY }; /* the effects of a trial come before their entry's time */
 
 /* An entry, a query, or a command in a trial. */
@@ -153,6 +155,23 @@ static void check_growth(const struct twin *twin, size_t memory_bytes, uint64_t 
                  memory_bytes, limit);
 }
 
+/* Blocked clients and subscribers get room even in a full store, and so does an element that is given back. */
+static bool is_for_waiting_clients(const struct mailraft_entry *entry, struct store_contents contents)
+{
+    struct text news = {entry->news->bytes, entry->news->size}, arguments[ARGUMENTS_MAX];
+    size_t count;
+
+    for (struct report report; news_take(&news, &report);)
+        if (report.kind == REPORT_WAKE)
+            return true;
+    if ((contents.flags & STORE_TRANSACTION) != 0)
+        return false;
+    assert(contents.arguments_max <= ARGUMENTS_MAX);
+    enum store_op op = store_contents_take_op(&contents, arguments, &count);
+
+    return op == STORE_AWAIT || op == STORE_ATTEND || op == STORE_REGISTER;
+}
+
 void twin_note_entry(struct twin *twin, const struct mailraft_entry *entry, size_t memory_bytes)
 {
     struct act act = {.index = entry->index,
@@ -174,7 +193,8 @@ void twin_note_entry(struct twin *twin, const struct mailraft_entry *entry, size
         if (is_tried)
             limit =
                 entry->reply->size == 0 ? place_trial(twin, contents.tried.moment, entry->index, BEFORE_ENTRY, 0) : 0;
-        check_growth(twin, memory_bytes, has_reserve ? store_with_reserve(limit) : limit);
+        if (!is_for_waiting_clients(entry, contents))
+            check_growth(twin, memory_bytes, has_reserve ? store_with_reserve(limit) : limit);
     }
     twin->memory_bytes = memory_bytes;
 }
