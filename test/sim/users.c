@@ -2,14 +2,14 @@
 
 #include <assert.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/buffer.h"
-#include "base/clock.h"
 #include "lua/interpreter.h"
 #include "sim/cable.h"
+#include "sim/shortage.h"
+#include "sim/speech.h"
 
 #define AWAITED_MAX  150 /* replies that one client can wait for, when it reads every key, ... */
 #define AWAITED_BUSY 30  /* ... and when it makes random calls */
@@ -21,7 +21,6 @@
 #define SPAN_US_MAX  300000
 #define UNLOGGABLE   "ERR the script's answer is too large for the log"
 #define LEVEL_ERROR  "ERR this command or database needs feature level "
-#define DATE_US      (USERS_CLOCKS_US / 2) /* how far the dates are away at which keys expire */
 
 /* KEYS are the key of a deed and the other key of its group. ARGV is the deed's command. */
 enum script_kind {
@@ -105,68 +104,6 @@ struct users {
     struct user readers[MEMBERS_MAX];
 };
 
-/* ---- Writing requests ---- */
-
-static void put_words(struct mailraft_buffer *out, int count, ...)
-{
-    va_list words;
-    char head[40];
-
-    mailraft_buffer_put(out, head, (size_t)snprintf(head, sizeof head, "*%d\r\n", count));
-    va_start(words, count);
-    for (int i = 0; i < count; i++) {
-        const char *word = va_arg(words, const char *);
-
-        mailraft_buffer_put(out, head, (size_t)snprintf(head, sizeof head, "$%zu\r\n", strlen(word)));
-        mailraft_buffer_put(out, word, strlen(word));
-        mailraft_buffer_put(out, "\r\n", 2);
-    }
-    va_end(words);
-}
-
-/* Groups of keys take turns with the databases. So the databases have keys with the same names. */
-static void key_name(int group, int key, char name[SIM_KEY_TEXT_MAX])
-{
-    sim_key_name(group / SIM_DATABASES * MODEL_KEYS + key, name);
-}
-
-/* Puts the command of a deed. script: NULL, or the text or SHA-1 of a script that gets the command as arguments. */
-static void put_deed(struct mailraft_buffer *out, const struct model_deed *deed, int group, const char *eval,
-                     const char *script)
-{
-    static const char *const NAMES[MODEL_VERBS] = {"GET",    "STRLEN", "EXISTS", "DEL",  "GETDEL", "PERSIST",  "SET",
-                                                   "GETSET", "SETNX",  "incr",   "DECR", "Append", "PEXPIREAT"};
-    char key[SIM_KEY_TEXT_MAX], other[SIM_KEY_TEXT_MAX], time[24];
-    const char *name = NAMES[deed->verb], *option = deed->dated ? "PXAT" : "PX";
-    const char *word = deed->verb == MODEL_EXPIREAT        ? time
-                       : deed->condition == MODEL_IF_EQUAL ? deed->expected
-                                                           : deed->word;
-    int count = deed->verb == MODEL_SET && (deed->dated || deed->span_us > 0) ? 5 : 3;
-
-    key_name(group, deed->key, key);
-    key_name(group, 1 - deed->key, other);
-    snprintf(time, sizeof time, "%" PRId64, (deed->dated ? clock_wall_us() + DATE_US : deed->span_us) / 1000);
-    count -= word[0] == '\0';
-    if (script == NULL)
-        put_words(out, count, name, key, word, option, time);
-    else
-        put_words(out, 5 + count, eval, script, "2", key, other, name, key, word, option, time);
-}
-
-static void put_watch(struct mailraft_buffer *out, const struct model_call *call, int group)
-{
-    char keys[MODEL_KEYS][SIM_KEY_TEXT_MAX];
-    int count = 0;
-
-    for (int i = 0; i < MODEL_KEYS; i++)
-        if ((call->watched >> i & 1) != 0)
-            key_name(group, i, keys[count++]);
-    if (count == 1)
-        put_words(out, 2, "WATCH", keys[0]);
-    else
-        put_words(out, 3, "WATCH", keys[0], keys[1]);
-}
-
 /* ---- Choosing calls ---- */
 
 /* Makes a word that can be found again even if other words are appended to it. With scripts, no digits are appended
@@ -221,6 +158,16 @@ static struct model_deed draw_deed(struct users *users, int group)
     deed.dated = deed.verb == MODEL_EXPIREAT || (deed.verb == MODEL_SET && deed.span_us == 0 && sim_chance(sim, 0.2));
     if (deed.word[0] != '\0')
         strcpy(users->last_words[group * MODEL_KEYS + deed.key], deed.word);
+    return deed;
+}
+
+/* Chooses a command that writes a word. The group must not be busy. */
+static struct model_deed draw_write(struct users *users, int group)
+{
+    struct model_deed deed = draw_deed(users, group);
+
+    while (deed.word[0] == '\0')
+        deed = draw_deed(users, group);
     return deed;
 }
 
@@ -281,7 +228,7 @@ static void select_for(struct user *user, int group)
         return;
     user->database = group % SIM_DATABASES;
     snprintf(number, sizeof number, "%d", user->database);
-    put_words(&user->output, 2, "SELECT", number);
+    speech_put_words(&user->output, 2, "SELECT", number);
     await(user, AWAITED_BEGUN, NULL, NULL);
 }
 
@@ -304,7 +251,7 @@ static void add_deed(struct user *user, struct history_record *record, struct mo
         record->call.has_script = true;
     }
     record->call.deeds[record->call.deed_count++] = deed;
-    put_deed(&user->output, &deed, record->group, eval, script);
+    speech_put_deed(&user->output, &deed, record->group, eval, script);
 }
 
 static void call_once(struct user *user, int group, struct model_deed deed, bool by_script)
@@ -328,6 +275,20 @@ static void call_randomly(struct user *user, int group)
     call_once(user, group, deed, draw_has_script(user->users));
 }
 
+/* Reads a key between two writes, so that the read is logged (redis/pipeline.h). Its answer shows whether the first
+ * write came before it. Random calls seldom show that, because they seldom use one key twice in a row. These
+ * calls end a pipeline, because a node never repeats the write if a later write has been executed. */
+static void write_and_read_back(struct user *user, int group)
+{
+    struct users *users = user->users;
+    struct model_deed first = draw_write(users, group), second = draw_write(users, group);
+
+    shortage_aim(user->node, first.word);
+    call_once(user, group, first, false);
+    read_key(user, group, first.key, false);
+    call_once(user, group, second, draw_has_script(users));
+}
+
 static void load_script(struct user *user)
 {
     int kind = (int)sim_draw(user->users->sim, 0, SCRIPT_COUNT);
@@ -338,9 +299,9 @@ static void load_script(struct user *user)
     snprintf(code, sizeof code, "#!lua name=%s\nredis.register_function('%s', function(KEYS, ARGV) %s end)",
              known->name, known->name, SCRIPTS[kind]);
     if (user->users->words % 3 == 0)
-        put_words(&user->output, 4, "FUNCTION", "LOAD", "REPLACE", code);
+        speech_put_words(&user->output, 4, "FUNCTION", "LOAD", "REPLACE", code);
     else
-        put_words(&user->output, 3, "SCRIPT", "LOAD", SCRIPTS[kind]);
+        speech_put_words(&user->output, 3, "SCRIPT", "LOAD", SCRIPTS[kind]);
     await(user, AWAITED_LOADED, NULL, NULL);
 }
 
@@ -362,7 +323,7 @@ static struct history_record *watch(struct user *user, int group)
 
     record->call.watched = (unsigned)sim_draw(user->users->sim, 1, 1 << MODEL_KEYS);
     record->call.slot = next_slot(user->users, group);
-    put_watch(&user->output, &record->call, group);
+    speech_put_watch(&user->output, &record->call, group);
     await(user, AWAITED_ANSWER, record, NULL);
     return record;
 }
@@ -385,7 +346,7 @@ static void transact(struct user *user, int group)
         record->call.slot = watched->call.slot;
         record->watch = watched;
     }
-    put_words(&user->output, 1, "MULTI");
+    speech_put_words(&user->output, 1, "MULTI");
     await(user, AWAITED_BEGUN, record, NULL);
     while (count-- > 0) {
         struct model_deed deed = draw_deed(user->users, group);
@@ -396,7 +357,7 @@ static void transact(struct user *user, int group)
         add_deed(user, record, deed, has_script && sim_flip_coin());
         await(user, AWAITED_QUEUED, record, NULL);
     }
-    put_words(&user->output, 1, "EXEC");
+    speech_put_words(&user->output, 1, "EXEC");
     await(user, AWAITED_END, record, watched);
 }
 
@@ -445,7 +406,9 @@ static void call_for_some(struct user *user)
     while (count-- > 0 && user->awaited_count < AWAITED_BUSY) {
         int group = draw_group(user->users);
 
-        if (sim_chance(sim, 0.25))
+        if (count == 0 && sim_chance(sim, 0.1) && !history_is_busy(user->users->history, group))
+            write_and_read_back(user, group);
+        else if (sim_chance(sim, 0.25))
             transact(user, group);
         else if (draw_has_script(user->users) && sim_chance(sim, 0.05))
             load_script(user);
@@ -455,96 +418,7 @@ static void call_for_some(struct user *user)
     send_all(user);
 }
 
-/* ---- Reading replies ---- */
-
-struct heard {
-    char kind; /* first byte; '_' for nil in all forms */
-    int64_t number;
-    struct model_text text;
-};
-
-/* Takes a line without its end. Returns false if it is not complete yet. */
-static bool take_line(const struct mailraft_buffer *input, size_t *at, const char **line, size_t *size)
-{
-    const char *begin = (const char *)input->bytes + *at;
-    const char *end = *at < input->size ? memmem(begin, input->size - *at, "\r\n", 2) : NULL;
-
-    if (end == NULL)
-        return false;
-    *line = begin;
-    *size = (size_t)(end - begin);
-    *at += *size + 2;
-    return true;
-}
-
-static void set_text(struct model_text *text, const char *bytes, size_t size)
-{
-    if (size > MODEL_TEXT_MAX)
-        sim_fail("a client got a reply of %zu bytes, which is too long", size);
-    memcpy(text->bytes, bytes, size);
-    text->size = size;
-}
-
-/* Takes a reply, or the head of an array. Returns false if it is not complete yet. */
-static bool take_reply(const struct mailraft_buffer *input, size_t *at, struct heard *reply)
-{
-    size_t size, from = *at;
-    const char *line;
-
-    if (!take_line(input, &from, &line, &size))
-        return false;
-    if (size == 0 || strchr("+-:$*", line[0]) == NULL)
-        sim_fail("a client got bytes that are no reply: %.*s", (int)size, line);
-    *reply = (struct heard){.kind = line[0], .number = strtoll(line + 1, NULL, 10)};
-    if ((reply->kind == '$' || reply->kind == '*') && reply->number < 0) {
-        reply->kind = '_';
-    } else if (reply->kind == '$') {
-        if (input->size - from < (size_t)reply->number + 2)
-            return false;
-        set_text(&reply->text, (const char *)input->bytes + from, (size_t)reply->number);
-        from += (size_t)reply->number + 2;
-    } else if (reply->kind == '+' || reply->kind == '-') {
-        set_text(&reply->text, line + 1, size - 1);
-    }
-    *at = from;
-    return true;
-}
-
-static bool says(const struct heard *reply, char kind, const char *begin)
-{
-    return reply->kind == kind && reply->text.size >= strlen(begin) &&
-           memcmp(reply->text.bytes, begin, strlen(begin)) == 0;
-}
-
 /* ---- Taking replies ---- */
-
-static struct model_answer answer_of(const struct heard *reply)
-{
-    struct model_answer answer = {.number = 0};
-
-    if (reply->kind == '_') {
-        answer.kind = MODEL_NIL;
-    } else if (says(reply, '+', "OK")) {
-        answer.kind = MODEL_FINE;
-    } else if (reply->kind == ':') {
-        answer.kind = MODEL_NUMBER;
-        answer.number = reply->number;
-    } else if (reply->kind == '$') {
-        answer.kind = MODEL_TEXT;
-        answer.text = reply->text;
-    } else if (says(reply, '-', "ERR value is not an integer")) {
-        answer.kind = MODEL_WRONG;
-    } else if (says(reply, '-', "OOM ")) {
-        answer.kind = MODEL_FULL;
-    } else if (says(reply, '-', "MISCONF ")) {
-        answer.kind = MODEL_NO_DISK;
-    } else if (says(reply, '-', "UNDONE ")) {
-        answer.kind = MODEL_UNDONE;
-    } else {
-        sim_fail("a client got an impossible answer: %c%.*s", reply->kind, (int)reply->text.size, reply->text.bytes);
-    }
-    return answer;
-}
 
 static void note_length(struct users *users, const struct history_record *record, size_t i)
 {
@@ -572,21 +446,21 @@ static bool take_no_answer(const struct user *user, struct history_record *recor
 {
     struct users *users = user->users;
     char error[MODEL_TEXT_MAX + 1];
-    bool served = (users->little_memory && says(reply, '-', "OOM ")) || says(reply, '-', LEVEL_ERROR);
+    bool served = (users->little_memory && speech_says(reply, '-', "OOM ")) || speech_says(reply, '-', LEVEL_ERROR);
     bool is_read = record->call.kind == MODEL_PLAIN && record->call.deeds[0].verb < MODEL_CHANGING;
 
     snprintf(error, sizeof error, "%.*s", (int)reply->text.size, reply->text.bytes);
     if (reply->kind == '-')
         check_no_answer(user->node, record->call.called_us, error);
-    if (served || says(reply, '-', "CLUSTERDOWN ") ||
-        ((says(reply, '-', "MISCONF ") || says(reply, '-', UNLOGGABLE)) && !is_read)) {
+    if (served || speech_says(reply, '-', "CLUSTERDOWN ") ||
+        ((speech_says(reply, '-', "MISCONF ") || speech_says(reply, '-', UNLOGGABLE)) && !is_read)) {
         users->served += served;
         users->unanswered.refused += !served;
         record->refused = true;
         history_end(users->history, record);
         return true;
     }
-    if (!says(reply, '-', "UNCERTAIN "))
+    if (!speech_says(reply, '-', "UNCERTAIN "))
         return false;
     users->unanswered.uncertain++;
     lose_call(users, record);
@@ -608,10 +482,10 @@ static void take_answer(const struct user *user, struct history_record *record, 
 {
     if (take_no_answer(user, record, reply))
         return;
-    if (record->call.kind == MODEL_WATCH && !says(reply, '+', "OK"))
+    if (record->call.kind == MODEL_WATCH && !speech_says(reply, '+', "OK"))
         sim_fail("WATCH is answered with %c%.*s", reply->kind, (int)reply->text.size, reply->text.bytes);
     if (record->call.kind == MODEL_PLAIN)
-        record->call.answers[0] = answer_of(reply);
+        record->call.answers[0] = speech_answer_of(reply);
     return_now(user->users, record);
 }
 
@@ -620,16 +494,16 @@ static void take_loaded(struct users *users, const struct heard *reply)
     static const char *const ERRORS[] = {"CLUSTERDOWN ", "UNCERTAIN ", "MISCONF ", "OOM ", LEVEL_ERROR};
 
     for (int i = 0; i < SCRIPT_COUNT; i++)
-        if (says(reply, '$', users->scripts[i].sha)) {
+        if (speech_says(reply, '$', users->scripts[i].sha)) {
             users->scripts[i].loaded = true;
             return;
         } else if (users->scripts[i].name[0] != '\0' && reply->text.size == 2 &&
-                   says(reply, '$', users->scripts[i].name)) {
+                   speech_says(reply, '$', users->scripts[i].name)) {
             users->scripts[i].is_function = true;
             return;
         }
     for (size_t i = 0; i < sizeof ERRORS / sizeof *ERRORS; i++)
-        if (says(reply, '-', ERRORS[i]))
+        if (speech_says(reply, '-', ERRORS[i]))
             return;
     sim_fail("SCRIPT LOAD or FUNCTION LOAD is answered with %c%.*s", reply->kind, (int)reply->text.size,
              reply->text.bytes);
@@ -650,9 +524,9 @@ static bool take_end(struct user *user, const struct awaited *awaited, size_t *a
     for (size_t i = 0; !call->aborted && i < call->deed_count; i++) {
         struct heard reply;
 
-        if (!take_reply(&user->input, at, &reply))
+        if (!speech_take_reply(&user->input, at, &reply))
             return false;
-        call->answers[i] = answer_of(&reply);
+        call->answers[i] = speech_answer_of(&reply);
     }
     return_now(user->users, awaited->record);
     return true;
@@ -665,7 +539,7 @@ static bool take_next(struct user *user, size_t *at)
     size_t from = *at;
     struct heard reply;
 
-    if (!take_reply(&user->input, &from, &reply))
+    if (!speech_take_reply(&user->input, &from, &reply))
         return false;
     if (user->awaited_count == 0)
         sim_fail("a client got a reply without a request");
@@ -678,7 +552,7 @@ static bool take_next(struct user *user, size_t *at)
         break;
     case AWAITED_BEGUN:
     case AWAITED_QUEUED:
-        if (!says(&reply, '+', awaited->kind == AWAITED_BEGUN ? "OK" : "QUEUED"))
+        if (!speech_says(&reply, '+', awaited->kind == AWAITED_BEGUN ? "OK" : "QUEUED"))
             sim_fail("a command in MULTI is answered with %c%.*s", reply.kind, (int)reply.text.size, reply.text.bytes);
         break;
     case AWAITED_END:
