@@ -1,6 +1,5 @@
 #include "storage/recovery.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,8 +11,7 @@
 #include "storage/archive.h"
 #include "storage/replay.h"
 #include "storage/snapshot.h"
-
-#define WINDOW_BYTES (256 * 1024) /* read at once, unless a frame is larger */
+#include "storage/window.h"
 
 struct segment {
     struct segment_header header;
@@ -21,31 +19,6 @@ struct segment {
     uint64_t size;        /* of the file; less than the header says if it was cut short */
     bool may_lack_frames; /* nothing shows that its last readable frame was its last one */
     uint64_t skipped_end; /* offset behind the last sector that is neither zero nor part of a frame; 0: none */
-};
-
-/* The part of the open segment that is in memory. It moves through the file while the file is read. */
-struct window {
-    struct disk_file *file;        /* NULL: none is open */
-    const struct segment *segment; /* the one that is open */
-    uint64_t end;                  /* offset in the file where reading stops */
-    uint64_t offset;               /* in the file, of the first byte in memory */
-    size_t size;                   /* how many bytes are in memory */
-    size_t room;                   /* how many bytes fit into the allocated memory */
-    uint8_t *bytes;
-    struct bad_blocks bad;
-};
-
-/* A part of a segment. */
-struct extent {
-    uint64_t file;       /* number of the segment */
-    uint64_t begin, end; /* offsets in it; the byte at end does not belong to the extent */
-};
-
-/* A frame that was read, and whose checksums match. */
-struct log_frame {
-    struct frame_head head;
-    const uint8_t *entries; /* head.length bytes; valid until the window moves */
-    struct extent extent;   /* where the frame is */
 };
 
 struct recovery {
@@ -80,6 +53,11 @@ static const char *path_of(struct recovery *recovery, uint64_t file)
 static struct segment *segment_at(const struct recovery *recovery, uint64_t number)
 {
     return &recovery->segments[number - recovery->first_segment];
+}
+
+static bool open_file(struct recovery *recovery, uint64_t number, struct mailraft_error *err)
+{
+    return window_open(&recovery->window, path_of(recovery, number), &segment_at(recovery, number)->header, err);
 }
 
 static raft_index last_index(const struct recovery *recovery)
@@ -142,90 +120,6 @@ static bool list_files(struct recovery *recovery, struct mailraft_error *err)
         return false;
     recovery->segments =
         memory_new((recovery->last_segment - recovery->first_segment + 1) * sizeof *recovery->segments);
-    return true;
-}
-
-/* ---- Reading a segment ---- */
-
-static void close_file(struct recovery *recovery)
-{
-    disk_close(recovery->window.file);
-    recovery->window.file = NULL;
-}
-
-static bool open_file(struct recovery *recovery, uint64_t number, struct mailraft_error *err)
-{
-    struct window *window = &recovery->window;
-    const struct segment *segment = segment_at(recovery, number);
-    if (window->file != NULL && window->segment == segment)
-        return true;
-    close_file(recovery);
-    window->segment = segment;
-    window->offset = 0;
-    window->size = 0;
-    window->bad = (struct bad_blocks){{0}};
-    window->file = disk_open(path_of(recovery, number), DISK_OPEN, err);
-    return window->file != NULL;
-}
-
-/* Moves the window to an offset. Keeps what is already in memory, and reads as much as there is room for, but at least
- * size bytes. */
-static bool move_window(struct recovery *recovery, uint64_t offset, size_t size, struct mailraft_error *err)
-{
-    struct window *window = &recovery->window;
-    uint64_t old_end = window->offset + window->size;
-    size_t kept = offset >= window->offset && offset < old_end ? (size_t)(old_end - offset) : 0;
-    if (size > window->room) {
-        window->room = size > WINDOW_BYTES ? size : WINDOW_BYTES;
-        window->bytes = memory_resize(window->bytes, window->room);
-    }
-    if (kept > 0)
-        memmove(window->bytes, window->bytes + window->size - kept, kept);
-    window->offset = offset;
-    window->size = kept;
-    uint64_t left = window->end - offset;
-    size_t wanted = left < window->room ? (size_t)left : window->room, got;
-    uint8_t *bytes = window->bytes + kept;
-    if (recovery->heals ? !segment_read(window->file, offset + kept, bytes, wanted - kept, &got, &window->bad, err)
-                        : !disk_read(window->file, offset + kept, bytes, wanted - kept, &got, err))
-        return false;
-    window->size += got;
-    recovery->opened->bytes_read += got;
-    return window->size >= size || error_raise(err, &DAMAGED_ERROR, "%s became shorter while it was being read",
-                                               path_of(recovery, window->segment->header.number));
-}
-
-/* Returns size bytes at an offset of the open segment, or NULL after a failure. They are valid until the next call, and
- * lie before the window's end. */
-static const uint8_t *bytes_at(struct recovery *recovery, uint64_t offset, size_t size, struct mailraft_error *err)
-{
-    struct window *window = &recovery->window;
-    assert(offset + size <= window->end);
-    bool in_memory = offset >= window->offset && offset + size <= window->offset + window->size;
-    if (!in_memory && !move_window(recovery, offset, size, err))
-        return NULL;
-    return window->bytes + (offset - window->offset);
-}
-
-/* Sets *found to whether there is a valid frame at an offset of the open segment. If so, fills in *frame. */
-static bool read_frame(struct recovery *recovery, uint64_t offset, struct log_frame *frame, bool *found,
-                       struct mailraft_error *err)
-{
-    const struct segment_header *segment = &recovery->window.segment->header;
-    const uint8_t *bytes = bytes_at(recovery, offset, FRAME_BORDER, err);
-    if (bytes == NULL)
-        return false;
-    *found = frame_head_decode(bytes, &frame->head) && frame->head.salt == segment->salt &&
-             frame_size(&frame->head) <= recovery->window.end - offset;
-    if (!*found)
-        return true;
-    size_t size = (size_t)frame_size(&frame->head);
-    bytes = bytes_at(recovery, offset, size, err);
-    if (bytes == NULL)
-        return false;
-    frame->entries = bytes + frame_head_bytes(&frame->head);
-    frame->extent = (struct extent){.file = segment->number, .begin = offset, .end = offset + size};
-    *found = frame->head.body_checksum == bytes_checksum(frame->entries, frame->head.length);
     return true;
 }
 
@@ -427,10 +321,10 @@ static bool add_frame(struct recovery *recovery, const struct log_frame *frame, 
 /* Skips a sector without a valid frame. Remembers it as unreadable unless it is zero or a seal. */
 static bool skip_sector(struct recovery *recovery, uint64_t offset, struct mailraft_error *err)
 {
-    const uint8_t *bytes = bytes_at(recovery, offset, FRAME_BORDER, err);
+    const uint8_t *bytes = window_bytes_at(&recovery->window, offset, FRAME_BORDER, err);
     if (bytes == NULL || bytes_are_zero(bytes, FRAME_BORDER))
         return bytes != NULL;
-    uint64_t file = recovery->window.segment->header.number;
+    uint64_t file = recovery->window.header->number;
     segment_at(recovery, file)->skipped_end = offset + FRAME_BORDER;
     if (segment_is_seal(bytes))
         return true;
@@ -449,7 +343,7 @@ static bool scan_file(struct recovery *recovery, uint64_t number, struct mailraf
     while (offset < recovery->window.end) {
         struct log_frame frame;
         bool found;
-        if (!read_frame(recovery, offset, &frame, &found, err))
+        if (!window_read_frame(&recovery->window, offset, &frame, &found, err))
             return false;
         if (found ? !add_frame(recovery, &frame, err) : !skip_sector(recovery, offset, err))
             return false;
@@ -473,7 +367,7 @@ static bool check_end(struct recovery *recovery, uint64_t number, struct mailraf
     segment->may_lack_frames = is_short(segment);
     if (!is_short(segment) || end + DISK_PAGE > recovery->window.end)
         return true;
-    const uint8_t *block = bytes_at(recovery, end, DISK_PAGE, err);
+    const uint8_t *block = window_bytes_at(&recovery->window, end, DISK_PAGE, err);
     segment->may_lack_frames = block == NULL || !bytes_are_zero(block, DISK_PAGE);
     return block != NULL;
 }
@@ -490,6 +384,7 @@ static bool check_snapshot(const struct recovery *recovery, struct mailraft_erro
 static bool scan(struct recovery *recovery, struct mailraft_error *err)
 {
     look_for_aligned(recovery);
+    recovery->window.skips_bad_blocks = recovery->heals;
     recovery->replay =
         (struct replay){.opened = recovery->opened, .snapshot = recovery->settings->snapshot, .heals = recovery->heals};
     if (!check_snapshot(recovery, err))
@@ -612,43 +507,6 @@ static bool settle_debt(struct recovery *recovery, struct mailraft_error *err)
 
 /* ---- Loading the newest entries ---- */
 
-static bool refuse_changed(struct recovery *recovery, uint64_t offset, struct mailraft_error *err)
-{
-    return error_raise(err, &DAMAGED_ERROR, "%s has changed at offset %" PRIu64 " while it was being read",
-                       path_of(recovery, recovery->window.segment->header.number), offset);
-}
-
-/* Adds the entries of a frame to a batch, which has the first entries of the run. Leaves out entries after the end of
- * the run, because a later frame has replaced them. */
-static bool load_frame(const struct log_frame *frame, const struct run *run, struct batch *batch,
-                       struct mailraft_error *err)
-{
-    struct batch *entries = frame_decode(&frame->head, frame->entries, err);
-    for (size_t i = 0; entries != NULL && i < entries->count; i++)
-        if (entries->list[i]->index == run->first + batch->count && entries->list[i]->index <= run->last)
-            batch_add(batch, entry_hold(entries->list[i]));
-    batch_free(entries);
-    return entries != NULL;
-}
-
-static bool load_run(struct recovery *recovery, const struct run *run, struct batch *batch, struct mailraft_error *err)
-{
-    if (!open_file(recovery, run->file, err))
-        return false;
-    uint64_t offset = run->offset;
-    recovery->window.end = run->offset + run->bytes;
-    while (offset < recovery->window.end) {
-        struct log_frame frame;
-        bool found;
-        if (!read_frame(recovery, offset, &frame, &found, err))
-            return false;
-        if (found ? !load_frame(&frame, run, batch, err) : offset % DISK_PAGE == 0)
-            return refuse_changed(recovery, offset, err);
-        offset = found ? frame.extent.end : disk_whole_pages(offset); /* the first aligned frame may leave a gap */
-    }
-    return batch->count == run->last - run->first + 1 || refuse_changed(recovery, run->offset, err);
-}
-
 /* Drops the oldest entries until the others have at most bytes_max bytes, but always keeps the newest one. */
 static void trim(struct batch *batch, size_t bytes_max)
 {
@@ -671,7 +529,8 @@ static bool load_newest_runs(struct recovery *recovery, struct batch **batches, 
     *first = catalog->count;
     do {
         struct batch *batch = batches[--*first] = batch_new();
-        if (!load_run(recovery, &catalog->list[*first], batch, err))
+        if (!open_file(recovery, catalog->list[*first].file, err) ||
+            !window_load_run(&recovery->window, &catalog->list[*first], batch, err))
             return false;
         bytes += batch->bytes;
     } while (*first > 0 && bytes < recovery->settings->cache_bytes);
@@ -766,7 +625,7 @@ static bool must_keep_next(struct recovery *recovery)
  * power cut could leave a gap in the numbers, and the next start would refuse the log. */
 static bool remove_later_segments(struct recovery *recovery, struct mailraft_error *err)
 {
-    close_file(recovery); /* it may be one of them */
+    window_close(&recovery->window); /* it may be one of them */
     recovery->keeps_next = must_keep_next(recovery);
     for (uint64_t number = recovery->last_segment; number > recovery->last_kept + recovery->keeps_next; number--)
         if (!disk_unlink(path_of(recovery, number), err) || !sync_folder(recovery, err))
@@ -826,12 +685,12 @@ static bool rewrite_newest_frame(struct recovery *recovery, struct mailraft_erro
     struct log_frame frame;
     bool found;
     recovery->window.end = newest->end;
-    if (!read_frame(recovery, newest->begin, &frame, &found, err))
+    if (!window_read_frame(&recovery->window, newest->begin, &frame, &found, err))
         return false;
     if (!found || frame.head.number != recovery->frame_number)
-        return refuse_changed(recovery, newest->begin, err);
+        return window_refuse_changed(&recovery->window, newest->begin, err);
     size_t size = (size_t)(newest->end - newest->begin);
-    const uint8_t *bytes = bytes_at(recovery, newest->begin, size, err);
+    const uint8_t *bytes = window_bytes_at(&recovery->window, newest->begin, size, err);
     return bytes != NULL && disk_write(recovery->window.file, newest->begin, bytes, size, err);
 }
 
@@ -895,12 +754,12 @@ bool recovery_run(const struct recovery_settings *settings, struct storage_opene
                 (settings->changes_nothing || make_durable(recovery, err));
     if (done && !settings->changes_nothing)
         hand_over(recovery, tail);
+    opened->bytes_read = recovery->window.bytes_read;
     opened->read_us = clock_now_us() - began_us;
-    close_file(recovery);
+    window_fini(&recovery->window);
     disk_names_free(&recovery->names);
     replay_fini(&recovery->replay);
     memory_free(recovery->segments);
-    memory_free(recovery->window.bytes);
     memory_free(recovery);
     return done;
 }
