@@ -178,6 +178,15 @@ static void note_commit(struct server *server)
     save_standing(server);
 }
 
+static void begin_end_mark(struct server *server)
+{
+    struct log_standing *standing = &server->healing.standing;
+    if (standing->has_end_mark || server->format < FORMAT_MARKS)
+        return;
+    standing->has_end_mark = true;
+    save_standing(server);
+}
+
 /* A log with a debt may lack the entries that added the other members, so it never shows that we are alone. */
 static void note_others(struct server *server)
 {
@@ -245,6 +254,7 @@ void healing_go_on(struct server *server)
 {
     struct healing *healing = &server->healing;
     note_commit(server);
+    begin_end_mark(server);
     note_others(server);
     if (healing->since_us == 0)
         return;

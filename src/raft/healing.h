@@ -10,9 +10,10 @@
  * Paid:      the debt ends when the node's durable log is as up to date as the debt, and for no other reason. A leader
  *            brings that about as for any follower that is behind. Without a leader, the members complete one another's
  *            logs (rescue.h). Until then each frame repeats the debt, because new frames hide the damage.
- * Unbounded: a node whose log was cut short may have had any entry up to its term. Its debt gets a bound when a leader
- *            names its own last entry, in a heartbeat that it made for this process of the node. That leader has every
- *            committed entry, and every entry that it has ever sent.
+ * Unbounded: a node that has lost the end of its log may have had any entry up to its term, unless it has stopped
+ *            cleanly (storage/end_mark.h). Its debt gets a bound when a leader names its own last entry, in a heartbeat
+ *            that it made for this process of the node. That leader has every committed entry, and every entry that it
+ *            has ever sent.
  *            For the same reason, a candidate that has led the debt's term in its present process gets the vote.
  * Two:       of two voters, each has every committed entry. So a damaged one votes for the other in spite of its debt,
  *            if the candidate knows that no other set of voters can have committed anything.

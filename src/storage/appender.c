@@ -30,6 +30,7 @@ void appender_set_standing(struct appender *appender, struct log_standing standi
 {
     struct tail *tail = &appender->tail;
     standing.is_aligned = standing.is_aligned || tail->standing.is_aligned;
+    standing.has_end_mark = standing.has_end_mark || tail->standing.has_end_mark;
     tail->standing = standing;
     if (standing.is_aligned)
         tail->offset = disk_whole_pages(tail->offset);
@@ -144,13 +145,19 @@ static void describe_log(const struct tail *tail, struct frame_head *head)
     head->earlier = (struct entry_id){earlier, terms_at(terms, earlier)};
 }
 
+/* Returns the highest number that a frame has had. A lost frame keeps its number, so that the end mark stays true. */
+static uint64_t highest_number(const struct tail *tail)
+{
+    return tail->frame_number > tail->mark.frame ? tail->frame_number : tail->mark.frame;
+}
+
 /* Returns only after the sync. The order matters: the next frame may only be written when this one is durable. */
 static bool write_frame(struct appender *appender, raft_index first, struct entry *const *entries, size_t count,
                         struct mailraft_error *err)
 {
     struct tail *tail = &appender->tail;
     struct frame_head head = {.salt = tail->header.salt,
-                              .number = tail->frame_number + 1,
+                              .number = highest_number(tail) + 1,
                               .builds_on = tail->frame_number,
                               .first = first,
                               .term_before = terms_at(&tail->terms, first - 1),
@@ -197,6 +204,15 @@ bool appender_write(struct appender *appender, struct entry *const *entries, siz
 bool appender_write_witness(struct appender *appender, struct mailraft_error *err)
 {
     return write_frame(appender, appender->tail.terms.last_index + 1, NULL, 0, err);
+}
+
+struct end_mark appender_end_mark(const struct appender *appender, bool is_final)
+{
+    const struct tail *tail = &appender->tail;
+    return (struct end_mark){.frame = highest_number(tail),
+                             .segment = tail->header.number,
+                             .owed = recovery_owed(&tail->terms, &tail->standing),
+                             .is_final = is_final};
 }
 
 static bool read_header(struct disk_file *file, const struct tail *tail, struct segment_header *header,

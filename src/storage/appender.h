@@ -49,6 +49,9 @@ bool appender_check_size(struct appender *appender, struct mailraft_error *err);
 bool appender_is_full(const struct appender *appender);
 bool appender_write_witness(struct appender *appender, struct mailraft_error *err);
 
+/* Returns the mark for the log as it is now. Nothing is written. */
+struct end_mark appender_end_mark(const struct appender *appender, bool is_final);
+
 /* Gives the next segment version 3, unless it has it or cannot be read. It has been made, and is empty. */
 bool appender_promote_next(const struct appender *appender, const char *data_dir, struct mailraft_error *err);
 

@@ -9,6 +9,7 @@
 
 #include "base/random.h"
 #include "storage/archive.h"
+#include "storage/end_mark.h"
 
 #define PATH_MAX_BYTES (DISK_PATH_MAX + 16) /* the path of the folder and a name in it */
 
@@ -30,8 +31,8 @@ static bool has(const struct folder *folder, const char *name, bool *exists, str
 
 static bool is_our_name(const char *name)
 {
-    static const char *const OURS[] = {"identity", "identity.tmp", "ballot",   "ballot.tmp",
-                                       "lock",     "log",          "snapshot", ARCHIVE_NAME};
+    static const char *const OURS[] = {"identity", "identity.tmp", "ballot",     "ballot.tmp", "lock",
+                                       "log",      "snapshot",     ARCHIVE_NAME, END_MARK_NAME};
     for (size_t i = 0; i < sizeof OURS / sizeof *OURS; i++)
         if (strcmp(name, OURS[i]) == 0)
             return true;

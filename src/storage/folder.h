@@ -4,6 +4,7 @@
  *     lock        locked by the process that uses the folder; contains its pid as text, for error messages
  *     ballot      current term and vote (ballot.h)
  *     log/        the replicated log: one or more segments (segment.h)
+ *     end_mark    how far the log reached (end_mark.h); made once all members know it
  *     snapshot/   the newest snapshot (snapshot.h)
  *     history/    older snapshots and segments, if the settings ask for them (archive.h)
  *     founding    marks a folder in which a new cluster is being founded; contains the next identity

@@ -16,7 +16,9 @@
 struct segment {
     struct segment_header header;
     int damaged;          /* the copy of the header that is damaged or older, 0 or 1; -1: none */
-    uint64_t size;        /* of the file; less than the header says if it was cut short */
+    uint64_t size;        /* of the part of the file that is read; less than the header says if it was cut short */
+    bool has_grown;       /* the file is larger than the header says */
+    bool has_header;      /* a copy has a matching checksum, even if its version is unknown */
     bool may_lack_frames; /* nothing shows that its last readable frame was its last one */
     uint64_t skipped_end; /* offset behind the last sector that is neither zero nor part of a frame; 0: none */
 };
@@ -24,12 +26,14 @@ struct segment {
 struct recovery {
     const struct recovery_settings *settings;
     struct storage_opened *opened;
+    struct end_mark mark;
+    bool has_no_files;       /* all are gone, so the one that the mark names counts as cut to nothing */
     struct disk_names names; /* of the files in log/ */
     uint64_t first_segment;  /* the number of the first segment that counts */
     uint64_t last_segment;
     struct segment *segments; /* segment n is at n - first_segment */
     struct window window;
-    bool heals; /* a segment is aligned, so damage is no reason to refuse the log */
+    bool heals; /* a segment is aligned, or there is a mark, so damage is no reason to refuse the log */
     struct replay replay;
 
     uint64_t frame_number; /* of the newest frame read so far; 0: none */
@@ -105,6 +109,9 @@ static bool check_names(struct recovery *recovery, struct mailraft_error *err)
             recovery->first_segment = number;
         recovery->last_segment = number;
     }
+    recovery->has_no_files = recovery->last_segment == 0;
+    if (recovery->has_no_files)
+        recovery->first_segment = recovery->last_segment = recovery->mark.segment;
     if (recovery->last_segment == 0) /* the first one was made together with the folder */
         return error_raise(err, &DAMAGED_ERROR,
                            "%s is missing, and so are all other files of the log; " DATA_DIR_ADVICE,
@@ -115,8 +122,10 @@ static bool check_names(struct recovery *recovery, struct mailraft_error *err)
 static bool list_files(struct recovery *recovery, struct mailraft_error *err)
 {
     char folder[DISK_PATH_MAX];
-    if (!disk_list(segment_folder(recovery->settings->data_dir, folder), &recovery->names, err) ||
-        !check_names(recovery, err))
+    if (!disk_list(segment_folder(recovery->settings->data_dir, folder), &recovery->names, err) &&
+        !(err->os_errno == ENOENT && end_mark_exists(&recovery->mark)))
+        return false;
+    if (!check_names(recovery, err))
         return false;
     recovery->segments =
         memory_new((recovery->last_segment - recovery->first_segment + 1) * sizeof *recovery->segments);
@@ -130,6 +139,7 @@ static void look_for_aligned(struct recovery *recovery)
 {
     struct mailraft_error ignored;
     struct segment_header header;
+    recovery->heals = end_mark_exists(&recovery->mark);
     for (uint64_t number = recovery->last_segment; number >= recovery->first_segment && !recovery->heals; number--)
         recovery->heals = open_file(recovery, number, &ignored) &&
                           segment_header_find(recovery->window.file, &header, &ignored) && header.is_aligned;
@@ -150,6 +160,7 @@ static bool read_header(struct recovery *recovery, uint64_t number, struct mailr
             disk_read(recovery->window.file, (uint64_t)copy * SEGMENT_HEADER_COPY, bytes, sizeof bytes, &got, err);
         if (!is_read && !(recovery->heals && err->os_errno == EIO))
             return false;
+        segment->has_header = segment->has_header || (is_read && segment_header_is_whole(bytes));
         if (!is_read || !segment_header_decode(bytes, &segment->header, err)) {
             segment->damaged = copy;
             continue;
@@ -176,18 +187,37 @@ static bool check_header(struct recovery *recovery, uint64_t number, struct mail
                            "%s is damaged: its header gives a size of %" PRIu64
                            " bytes, which no file of the log can have; " DATA_DIR_ADVICE,
                            path, header->size);
-    uint64_t size = segment_at(recovery, number)->size;
+    struct segment *segment = segment_at(recovery, number);
+    uint64_t size = segment->size;
     if (size == header->size)
         return true;
+    segment->has_grown = size > header->size;
+    if (segment->has_grown)
+        segment->size = header->size;
     error_raise(err, &DAMAGED_ERROR, "%s has %" PRIu64 " bytes instead of %" PRIu64 "; " DATA_DIR_ADVICE, path, size,
                 header->size);
-    return size < header->size && tolerate(recovery, err);
+    return tolerate(recovery, err);
 }
 
-/* Opens a segment, and reads its size and header. One that was cut within its header gets a header without room. */
+/* Lets a segment count as one that was cut to nothing, because of the damage in *err. It gets a header without room. */
+static bool give_up_segment(struct recovery *recovery, uint64_t number, const struct mailraft_error *err)
+{
+    *segment_at(recovery, number) = (struct segment){
+        .header = {
+            .data_id = recovery->settings->data_id, .number = number, .size = SEGMENT_DATA_OFFSET, .is_aligned = true}};
+    return tolerate(recovery, err);
+}
+
+/* Opens a segment, and reads its size and header. A file whose headers are garbled stays, and an older program would
+ * refuse it. So it is only given up if there is a mark. */
 static bool open_segment(struct recovery *recovery, uint64_t number, struct mailraft_error *err)
 {
     struct segment *segment = segment_at(recovery, number);
+    if (recovery->has_no_files) {
+        error_raise(err, &DAMAGED_ERROR, "%s is missing, and so are all other files of the log",
+                    path_of(recovery, number));
+        return give_up_segment(recovery, number, err);
+    }
     if (!open_file(recovery, number, err) || (recovery->heals && !disk_sync(recovery->window.file, err)))
         return false;
     if (recovery->heals)
@@ -196,14 +226,14 @@ static bool open_segment(struct recovery *recovery, uint64_t number, struct mail
         return false;
     if (read_header(recovery, number, err))
         return check_header(recovery, number, err);
-    segment->header = (struct segment_header){
-        .data_id = recovery->settings->data_id, .number = number, .size = SEGMENT_DATA_OFFSET, .is_aligned = true};
-    return segment->size < SEGMENT_HEADER_BYTES && tolerate(recovery, err);
+    bool is_garbled = !segment->has_header && (error_is(err, &DAMAGED_ERROR) || err->os_errno == EIO);
+    return (segment->size < SEGMENT_HEADER_BYTES || (is_garbled && end_mark_exists(&recovery->mark))) &&
+           give_up_segment(recovery, number, err);
 }
 
-static bool is_short(const struct segment *segment)
+static bool has_wrong_size(const struct segment *segment)
 {
-    return segment->size < segment->header.size;
+    return segment->size < segment->header.size || segment->has_grown;
 }
 
 /* ---- Checking a frame, and adding it to the log ---- */
@@ -352,8 +382,9 @@ static bool scan_file(struct recovery *recovery, uint64_t number, struct mailraf
     return true;
 }
 
-/* Notes whether frames may be lost behind the last one of the open segment. They are not if a file that was cut short
- * still has an unused block there. One unreadable block may be a torn frame, but two may be a frame and its witness. */
+/* Notes whether frames may be lost behind the last one of the open segment. They are not if a file of the wrong size
+ * has an unused block there, or is full. One unreadable block may be a torn frame, but two may be a frame and its
+ * witness. */
 static bool check_end(struct recovery *recovery, uint64_t number, struct mailraft_error *err)
 {
     struct segment *segment = segment_at(recovery, number);
@@ -364,8 +395,8 @@ static bool check_end(struct recovery *recovery, uint64_t number, struct mailraf
                     path_of(recovery, number), end);
         return tolerate(recovery, err);
     }
-    segment->may_lack_frames = is_short(segment);
-    if (!is_short(segment) || end + DISK_PAGE > recovery->window.end)
+    segment->may_lack_frames = segment->has_grown ? end < segment->size : has_wrong_size(segment);
+    if (!segment->may_lack_frames || end + DISK_PAGE > recovery->window.end)
         return true;
     const uint8_t *block = window_bytes_at(&recovery->window, end, DISK_PAGE, err);
     segment->may_lack_frames = block == NULL || !bytes_are_zero(block, DISK_PAGE);
@@ -440,7 +471,7 @@ static bool is_unsealed(const struct recovery *recovery)
 {
     const struct segment *segment = segment_at(recovery, recovery->newest.file);
     uint64_t end = disk_whole_pages(recovery->newest.end);
-    return segment->header.is_aligned && !is_short(segment) && end + SEGMENT_SEAL_BYTES <= segment->size &&
+    return segment->header.is_aligned && !has_wrong_size(segment) && end + SEGMENT_SEAL_BYTES <= segment->size &&
            segment->skipped_end <= end;
 }
 
@@ -459,6 +490,47 @@ static bool may_lack_end(struct recovery *recovery)
     return may_lack;
 }
 
+/* Returns whether the log lacks the frame that the mark names, and that frame was more than a witness. */
+static bool falls_short_of_mark(const struct recovery *recovery)
+{
+    const struct storage_opened *opened = recovery->opened;
+    struct entry_id owed = recovery_owed(&opened->terms, &opened->standing), marked = recovery->mark.owed;
+    return recovery->frame_number < recovery->mark.frame && (owed.index != marked.index || owed.term != marked.term);
+}
+
+/* Notes damage at the end of the log. What is unreadable there is no interrupted write then. */
+static void note_bad_end(struct recovery *recovery)
+{
+    struct mailraft_error damage;
+    const struct end_mark *mark = &recovery->mark;
+    error_raise(&damage, &DAMAGED_ERROR,
+                "%s is damaged from offset %" PRIu64 " on, or later files are missing: the log ends with entry %" PRIu64
+                " in frame %" PRIu64 ", and had reached frame %" PRIu64 " in file %" PRIu64 " %s",
+                path_of(recovery, recovery->newest.file), recovery->newest.end, last_index(recovery),
+                recovery->frame_number, mark->frame, mark->segment,
+                mark->is_final ? "when the node stopped" : "while the node ran");
+    tolerate(recovery, &damage);
+    recovery->opened->bytes_cut = 0;
+}
+
+/* Owes what may be lost behind the newest frame. Only a final mark says exactly what that is. If the lost frames have
+ * replaced entries, the log may look more up to date than it was, and only a leader can tell. No entry had a higher term
+ * than the ballot has. */
+static void owe_end(struct recovery *recovery)
+{
+    const struct end_mark *mark = &recovery->mark;
+    const struct storage_opened *opened = recovery->opened;
+    bool may_lack = may_lack_end(recovery), lacks = falls_short_of_mark(recovery);
+    bool is_exact = mark->is_final && recovery->frame_number <= mark->frame &&
+                    (!lacks || entry_id_is_behind(terms_end(&opened->terms), mark->owed));
+    if (lacks || (is_exact && opened->bytes_cut > 0))
+        note_bad_end(recovery);
+    if (lacks && is_exact)
+        replay_owe(&recovery->replay, mark->owed);
+    if ((lacks || may_lack) && !is_exact && opened->ballot.term > 0)
+        replay_owe(&recovery->replay, (struct entry_id){DEBT_UNBOUNDED, opened->ballot.term});
+}
+
 /* Refuses a log with a debt that nobody can pay. */
 static bool check_healers(const struct recovery *recovery, struct mailraft_error *err)
 {
@@ -475,12 +547,13 @@ static bool check_healers(const struct recovery *recovery, struct mailraft_error
     return error_raise(err, &DAMAGED_ERROR, "%.*s; %s", segment_finding_length(damage), damage->message, advice);
 }
 
-/* Completes the debt that the newest frame shows. No entry had a higher term than the ballot has. */
+/* Completes the debt that the newest frame shows. */
 static bool settle_debt(struct recovery *recovery, struct mailraft_error *err)
 {
     struct storage_opened *opened = recovery->opened;
     struct log_standing *standing = &opened->standing;
     standing->is_aligned = recovery->heals;
+    standing->has_end_mark = end_mark_exists(&recovery->mark);
     if (standing->commit_index > last_index(recovery))
         standing->commit_index = last_index(recovery);
     struct entry_id set_aside = {0};
@@ -488,8 +561,7 @@ static bool settle_debt(struct recovery *recovery, struct mailraft_error *err)
         return false;
     replay_owe(&recovery->replay, set_aside);
     replay_owe(&recovery->replay, recovery->settings->damaged_snapshot);
-    if (may_lack_end(recovery) && opened->ballot.term > 0)
-        replay_owe(&recovery->replay, (struct entry_id){DEBT_UNBOUNDED, opened->ballot.term});
+    owe_end(recovery);
     if (!entry_id_is_behind(terms_end(&opened->terms), standing->debt)) {
         standing->debt = (struct entry_id){0};
         remnant_fini(&opened->remnant);
@@ -578,6 +650,21 @@ static bool sync_name_of_snapshot(struct recovery *recovery, struct mailraft_err
            disk_sync_folder(snapshot_folder(settings->data_dir, folder), err);
 }
 
+/* Makes an empty file if all are gone, so that the log goes on as behind one that was cut to nothing. */
+static bool replace_lost_files(struct recovery *recovery, struct mailraft_error *err)
+{
+    const char *data_dir = recovery->settings->data_dir;
+    char folder[DISK_PATH_MAX];
+    if (!recovery->has_no_files)
+        return true;
+    if (!disk_make_folder(segment_folder(data_dir, folder), err) || !disk_sync_folder(data_dir, err))
+        return false;
+    struct disk_file *file = disk_open(path_of(recovery, recovery->last_segment), DISK_CREATE, err);
+    bool is_made = file != NULL;
+    disk_close(file);
+    return is_made;
+}
+
 static bool remove_half_made(struct recovery *recovery, struct mailraft_error *err)
 {
     for (size_t i = 0; i < recovery->names.count; i++) {
@@ -617,7 +704,7 @@ static bool must_keep_next(struct recovery *recovery)
     const struct segment *kept = segment_at(recovery, recovery->last_kept);
     bool is_needed = (recovery->heals && (!kept->header.is_aligned || kept->size < SEGMENT_HEADER_BYTES)) ||
                      disk_space(segment_folder(recovery->settings->data_dir, folder)) < 2 * next->header.size;
-    return is_needed && next->damaged < 0 && !is_short(next) &&
+    return is_needed && next->damaged < 0 && !has_wrong_size(next) &&
            segment_is_unused(path_of(recovery, recovery->last_segment), &is_unused, &ignored) && is_unused;
 }
 
@@ -655,7 +742,7 @@ static bool repair_headers(struct recovery *recovery, struct mailraft_error *err
 static bool leaves_segment(const struct recovery *recovery)
 {
     const struct segment *last = segment_at(recovery, recovery->last_kept);
-    return is_short(last) || last->may_lack_frames;
+    return has_wrong_size(last) || last->may_lack_frames;
 }
 
 /* Overwrites the remains of an interrupted write with zeros, because the next frame goes there, and may be torn as
@@ -699,11 +786,11 @@ static bool rewrite_newest_frame(struct recovery *recovery, struct mailraft_erro
  * on every entry being durable. */
 static bool make_durable(struct recovery *recovery, struct mailraft_error *err)
 {
-    return sync_name_of_snapshot(recovery, err) && remove_half_made(recovery, err) &&
-           remove_earlier_segments(recovery, err) && remove_later_segments(recovery, err) &&
-           repair_headers(recovery, err) && open_file(recovery, recovery->last_kept, err) &&
-           erase_remains(recovery, err) && rewrite_newest_frame(recovery, err) &&
-           disk_sync(recovery->window.file, err) && sync_folder(recovery, err);
+    return sync_name_of_snapshot(recovery, err) && replace_lost_files(recovery, err) &&
+           remove_half_made(recovery, err) && remove_earlier_segments(recovery, err) &&
+           remove_later_segments(recovery, err) && repair_headers(recovery, err) &&
+           open_file(recovery, recovery->last_kept, err) && erase_remains(recovery, err) &&
+           rewrite_newest_frame(recovery, err) && disk_sync(recovery->window.file, err) && sync_folder(recovery, err);
 }
 
 /* ---- All of it ---- */
@@ -715,6 +802,7 @@ static void hand_over(struct recovery *recovery, struct tail *tail)
                           .file = recovery->window.file,
                           .offset = recovery->newest.end,
                           .frame_number = recovery->frame_number,
+                          .mark = recovery->mark,
                           .has_next = recovery->keeps_next,
                           .standing = recovery->opened->standing};
     if (leaves_segment(recovery))
@@ -723,6 +811,11 @@ static void hand_over(struct recovery *recovery, struct tail *tail)
         tail->offset = disk_whole_pages(tail->offset);
     terms_copy(&tail->terms, &recovery->opened->terms);
     recovery->window.file = NULL;
+}
+
+struct entry_id recovery_owed(const struct terms *terms, const struct log_standing *standing)
+{
+    return entry_id_is_behind(terms_end(terms), standing->debt) ? standing->debt : terms_end(terms);
 }
 
 bool recovery_find_snapshot(struct recovery_settings *settings, struct storage_opened *opened,
@@ -749,7 +842,8 @@ bool recovery_run(const struct recovery_settings *settings, struct storage_opene
     int64_t began_us = clock_now_us();
     recovery->settings = settings;
     recovery->opened = opened;
-    bool done = list_files(recovery, err) && scan(recovery, err) && join_snapshot(recovery, err) &&
+    bool done = end_mark_read(settings->data_dir, &settings->data_id, &recovery->mark, err) &&
+                list_files(recovery, err) && scan(recovery, err) && join_snapshot(recovery, err) &&
                 settle_debt(recovery, err) && load_newest(recovery, err) &&
                 (settings->changes_nothing || make_durable(recovery, err));
     if (done && !settings->changes_nothing)

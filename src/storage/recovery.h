@@ -9,8 +9,13 @@
  *            snapshot (segment.h, "Beginning").
  * Remains:   everything unreadable after the newest frame counts as the remains of an interrupted write. Its entries
  *            were never reported as durable, so they are removed.
- * Damage:    if something is unreadable and a later frame builds on it, the log has a *hole*. A segment that is too
- *            short, or a snapshot that is not whole, is damaged, too. A log of packed frames is refused then, with
+ * Mark:      if the end mark (end_mark.h) names a later frame than the newest one, the end of the log is lost. That
+ *            costs nothing if the lost frames were witnesses. Otherwise the node owes what a final mark names, and has
+ *            an unbounded debt with any other mark. A final mark also shows that nothing is lost behind its frame.
+ *            With a mark, a segment whose headers are both garbled counts as cut to nothing. So does a log without
+ *            any file.
+ * Damage:    if something is unreadable and a later frame builds on it, the log has a *hole*. A segment of the
+ *            wrong size, or a snapshot that is not whole, is damaged, too. A log of packed frames is refused then, with
  *            DAMAGED_ERROR, and nothing on the disk is changed. The message names the file, and says what the operator
  *            can do.
  * Healing:   a log with an aligned segment is opened in spite of such damage. If the snapshot holds the entries of a
@@ -18,10 +23,10 @@
  *            frames behind it are the remnant (base/remnant.h), and the last entry that the node had is its debt
  *            (raft/healing.h). The debt is unbounded if the end of the log may be missing. Segments behind one that
  *            lacks its seal never had a frame, so damage to them costs nothing. A node that has a debt but no other
- *            member is refused. Damage is never overwritten, so the next start finds the same debt.
- * Refused:   every log is refused if both copies of a header are garbled, or if a segment is from another data folder
- *            or a newer version. So it is if there are other files in the folder, and if frame numbers, indexes or
- *            terms are out of order.
+ *            member is refused. Only damage that the mark shows is overwritten, so the next start finds the same debt.
+ * Refused:   a log without a mark is refused if both copies of a header are garbled, or if it has no file. Every log is
+ *            refused if a segment is from another data folder or a newer version. So it is if there are other files in
+ *            the folder, and if frame numbers, indexes or terms are out of order.
  * Changes:   nothing is changed before all segments have been read and accepted. Segments after that of the newest
  *            frame are removed, and so are files that were still being made, and old ones before a gap. Damaged copies
  *            of headers are written again. In the last segment, everything after the newest frame becomes zero. If the
@@ -37,6 +42,7 @@
 #define STORAGE_RECOVERY_H
 
 #include "base/letter.h"
+#include "storage/end_mark.h"
 #include "storage/segment.h"
 
 /* The end of the log, where the next frame goes. */
@@ -45,6 +51,7 @@ struct tail {
     struct disk_file *file;       /* the last segment, open; the caller closes it */
     uint64_t offset;              /* in it, of the next frame */
     uint64_t frame_number;        /* of the newest frame; 0: none */
+    struct end_mark mark;         /* as the start has found it; new frames get higher numbers than it names */
     bool has_next;      /* the empty segment after it was kept, because the disk is too full to make it again */
     struct terms terms; /* of the entries in the frames; the caller frees them */
     struct log_standing standing;
@@ -67,6 +74,9 @@ struct recovery_settings {
     struct entry_id damaged_snapshot; /* the newest one is left out, and opened->damage says why; zeros: it is not */
     struct healers healers;
 };
+
+/* Returns the last entry that a node may have promised to keep: that of its log, or its debt. */
+struct entry_id recovery_owed(const struct terms *terms, const struct log_standing *standing);
 
 /* Reads and checks the newest snapshot. Sets opened->snapshot, and the two fields of *settings about it. */
 bool recovery_find_snapshot(struct recovery_settings *settings, struct storage_opened *opened,

@@ -48,6 +48,7 @@ struct scribe {
     uint64_t spare_bytes;   /* of the disk, for the next snapshot */
     struct folder folder;
     struct appender appender;
+    struct end_mark_file end_mark;
     enum next_file next_file;
     bool is_next_remade;     /* the next segment was damaged, and has been asked for again */
     bool is_next_aligned;    /* the next segment is known to have version 3 */
@@ -57,6 +58,7 @@ struct scribe {
     struct letter *delayed; /* requests that need room which is not there yet; each names the one before as `next` */
     int64_t retry_due_us;   /* when to try again to get room; CLOCK_NEVER: there is no need */
     int64_t witness_due_us; /* CLOCK_NEVER: the newest frame is a witness */
+    int64_t mark_due_us;    /* when to sync the end mark, or to try again to make it; CLOCK_NEVER: there is no need */
 };
 
 /* ---- Mail ---- */
@@ -209,6 +211,63 @@ static bool begin_next_file(struct scribe *scribe, struct mailraft_error *err)
     return true;
 }
 
+/* ---- The end mark ---- */
+
+/* Gives up a file that could not be opened because the disk is full. The log goes on without it for a while. */
+static bool postpone_mark(struct scribe *scribe, struct mailraft_error *err)
+{
+    scribe->mark_due_us = clock_now_us() + SCRIBE_RETRY_US;
+    return error_is(err, &FULL_ERROR) && end_mark_remove(scribe->settings.data_dir, err);
+}
+
+/* Makes the file once the cluster allows it. */
+static bool make_mark(struct scribe *scribe, struct mailraft_error *err)
+{
+    const struct tail *tail = &scribe->appender.tail;
+    if (!tail->standing.has_end_mark || scribe->end_mark.file != NULL)
+        return true;
+    struct end_mark mark = appender_end_mark(&scribe->appender, false);
+    if (!end_mark_open(&scribe->end_mark, scribe->settings.data_dir, &tail->header.data_id, &mark, err))
+        return postpone_mark(scribe, err);
+    return disk_sync_folder(scribe->settings.data_dir, err);
+}
+
+/* Goes on with the mark that recovery has found. Beside damage, it may be the only record of the debt. So it is not
+ * given up then, and stays final until entries come. */
+static bool open_mark(struct scribe *scribe, const struct storage_opened *opened, struct mailraft_error *err)
+{
+    struct end_mark mark = scribe->appender.tail.mark;
+    bool is_damaged = opened->damage.class != NULL;
+    scribe->mark_due_us = CLOCK_NEVER;
+    if (!end_mark_exists(&mark))
+        return end_mark_remove(scribe->settings.data_dir, err);
+    mark.is_final = mark.is_final && is_damaged;
+    return end_mark_open(&scribe->end_mark, scribe->settings.data_dir, &opened->data_id, &mark, err) ||
+           (!is_damaged && postpone_mark(scribe, err));
+}
+
+static bool save_mark(struct scribe *scribe, bool is_final, struct mailraft_error *err)
+{
+    struct end_mark mark = appender_end_mark(&scribe->appender, is_final);
+    return end_mark_save(&scribe->end_mark, &mark, err);
+}
+
+/* Lets the mark name the frame that has just become durable. */
+static bool advance_mark(struct scribe *scribe, struct mailraft_error *err)
+{
+    if (scribe->end_mark.file == NULL)
+        return true;
+    struct end_mark mark = appender_end_mark(&scribe->appender, false);
+    scribe->mark_due_us = clock_now_us() + SCRIBE_MARK_US;
+    return end_mark_advance(&scribe->end_mark, &mark, err);
+}
+
+static bool sync_mark(struct scribe *scribe, struct mailraft_error *err)
+{
+    scribe->mark_due_us = CLOCK_NEVER;
+    return scribe->end_mark.file != NULL ? end_mark_sync(&scribe->end_mark, err) : make_mark(scribe, err);
+}
+
 /* ---- Opening ---- */
 
 static bool open_folder(struct scribe *scribe, struct storage_opened *opened, struct mailraft_error *err)
@@ -252,7 +311,7 @@ static bool open_log(struct scribe *scribe, struct storage_opened *opened, struc
     if (!recovery_find_snapshot(&settings, opened, err) || !recovery_run(&settings, opened, &tail, err))
         return refuse_log(err);
     appender_open(&scribe->appender, &tail);
-    return true;
+    return open_mark(scribe, opened, err) || refuse_log(err);
 }
 
 static bool open_storage(struct scribe *scribe, struct mailraft_error *err)
@@ -350,6 +409,8 @@ static uint64_t number_of(const struct gathered *gathered, raft_index index)
 static bool write_frame(struct scribe *scribe, struct entry *const *entries, size_t count, struct mailraft_error *err)
 {
     struct run place;
+    if (scribe->end_mark.is_final && !save_mark(scribe, false, err))
+        return false;
     int64_t began_us = clock_now_us();
     scribe->appender.tail.standing.commit_index = scribe->gathered.commit_index;
     if (!appender_write(&scribe->appender, entries, count, &place, err))
@@ -362,7 +423,7 @@ static bool write_frame(struct scribe *scribe, struct entry *const *entries, siz
     answer(scribe, letter);
     tell_room(scribe, NULL);
     scribe->witness_due_us = ended_us + SCRIBE_WITNESS_US;
-    return true;
+    return advance_mark(scribe, err);
 }
 
 /* Writes the gathered entries as one frame, or as several if the current segment has no room for all. If the next
@@ -404,7 +465,7 @@ static bool write_witness(struct scribe *scribe, struct mailraft_error *err)
             return false;
         if (!appender_is_full(&scribe->appender)) {
             scribe->witness_due_us = CLOCK_NEVER;
-            return appender_write_witness(&scribe->appender, err);
+            return appender_write_witness(&scribe->appender, err) && advance_mark(scribe, err);
         }
         if (scribe->next_file != NEXT_FILE_MADE)
             break;
@@ -464,12 +525,12 @@ static bool handle_request(struct scribe *scribe, struct letter *request, struct
     case LETTER_STANDING:
         appender_set_standing(&scribe->appender, request->standing);
         scribe->witness_due_us = clock_earlier(scribe->witness_due_us, clock_now_us() + SCRIBE_WITNESS_US);
-        return ballot_note_others(&scribe->folder.ballot, request->standing.has_others, err);
+        return ballot_note_others(&scribe->folder.ballot, request->standing.has_others, err) && make_mark(scribe, err);
     case LETTER_BEGIN_ANEW:
         appender_begin_anew(&scribe->appender, request->part.index, request->part.term);
         return true;
     default: /* LETTER_NO_MORE */
-        return write_witness(scribe, err);
+        return write_witness(scribe, err) && make_mark(scribe, err) && save_mark(scribe, true, err);
     }
 }
 
@@ -477,7 +538,7 @@ static bool handle_request(struct scribe *scribe, struct letter *request, struct
 static int64_t next_due_us(const struct scribe *scribe)
 {
     int64_t witness_due_us = has_room_for_witness(scribe) ? scribe->witness_due_us : CLOCK_NEVER;
-    return witness_due_us < scribe->retry_due_us ? witness_due_us : scribe->retry_due_us;
+    return clock_earlier(clock_earlier(witness_due_us, scribe->retry_due_us), scribe->mark_due_us);
 }
 
 /* Does what is due without a request. */
@@ -487,7 +548,9 @@ static bool go_on(struct scribe *scribe, int64_t now_us, struct mailraft_error *
         try_again(scribe);
     if (scribe->gathered.entries != NULL && !write_gathered(scribe, err))
         return false;
-    return now_us < scribe->witness_due_us || write_witness(scribe, err);
+    if (now_us >= scribe->witness_due_us && !write_witness(scribe, err))
+        return false;
+    return now_us < scribe->mark_due_us || sync_mark(scribe, err);
 }
 
 /* request: NULL if there is none. */
@@ -541,6 +604,7 @@ static void scribe_main(void *context)
     struct scribe *scribe = context;
     work(scribe);
     end_maker(scribe);
+    end_mark_close(&scribe->end_mark);
     appender_close(&scribe->appender);
     folder_close(&scribe->folder);
     forget_gathered(&scribe->gathered);

@@ -15,6 +15,8 @@
  *            its answer with others, and a large one may get several.
  * Witness:   a frame without entries (segment.h). The scribe writes one if there is no other frame for 20 ms, and at
  *            scribe_close(). It writes two in a row only after scribe_set_standing().
+ * End mark:  follows each frame, after the answer (end_mark.h). It is synced only when no frame has come for 250 ms,
+ *            so that commits need no second sync. scribe_close() makes it final.
  * Room:      the next segment is made ahead of need. If this fails, mostly because the disk is full, the scribe tries
  *            again every second. Until it succeeds, only the rest of the current segment is left. When that is used up,
  *            entries wait, but the scribe still saves ballots, which need no room. A LETTER_ROOM, in the inner lane of
@@ -35,6 +37,7 @@
 #include "storage/recovery.h"
 
 #define SCRIBE_WITNESS_US 20000
+#define SCRIBE_MARK_US    250000
 #define SCRIBE_RETRY_US   1000000 /* pause before the scribe tries again to get room on the disk */
 
 struct scribe;

@@ -124,11 +124,16 @@ void segment_header_encode(uint8_t *bytes, const struct segment_header *header)
     bytes_put_u64(bytes + AT_CHECKSUM, bytes_checksum(bytes, AT_CHECKSUM));
 }
 
+bool segment_header_is_whole(const uint8_t *bytes)
+{
+    return bytes_get_u32(bytes + AT_MAGIC) == HEADER_MAGIC &&
+           bytes_get_u64(bytes + AT_CHECKSUM) == bytes_checksum(bytes, AT_CHECKSUM);
+}
+
 bool segment_header_decode(const uint8_t *bytes, struct segment_header *header, struct mailraft_error *err)
 {
     uint32_t version = bytes_get_u32(bytes + AT_VERSION);
-    if (bytes_get_u32(bytes + AT_MAGIC) != HEADER_MAGIC ||
-        bytes_get_u64(bytes + AT_CHECKSUM) != bytes_checksum(bytes, AT_CHECKSUM))
+    if (!segment_header_is_whole(bytes))
         return error_raise(err, &DAMAGED_ERROR, "its header is damaged; " DATA_DIR_ADVICE);
     if (version != VERSION_PACKED && version != VERSION_ALIGNED)
         return error_raise(err, &DAMAGED_ERROR,

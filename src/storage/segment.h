@@ -13,7 +13,7 @@
  * Seal:      says that the log may go on in the next segment. A segment of version 3 gets it before the next one gets a
  *            frame. It takes the two blocks behind the last frame, or as many as are left, so that one bad block cannot
  *            hide it. Each begins with the bytes "SEAL", and the rest is zero. Later frames may overwrite a seal.
- *            A segment that was cut short gets none, because its size shows that its end is missing.
+ *            A segment that is left because it has the wrong size gets none, because that size shows the damage.
  * Aligned:   a frame that has its blocks of 4096 bytes to itself. So no write touches a block of an earlier frame, and
  *            a bad block never hits both a frame and its witness. A log has *packed* frames until all members know
  *            aligned ones, because that keeps the way back to an older program open. Then the present segment is
@@ -75,7 +75,7 @@
  * Torn:      a power cut during a write leaves each block of the frame old (zeros), new, or garbled. Then the frame has
  *            no head, or a checksum does not match. Only the last frame can be torn, because each write starts after
  *            the previous one is durable. If a later frame builds on an unreadable one, the file is damaged
- *            (recovery.h). */
+ *            (recovery.h). So it is if the end mark names the unreadable frame (end_mark.h). */
 #ifndef STORAGE_SEGMENT_H
 #define STORAGE_SEGMENT_H
 
@@ -145,6 +145,7 @@ uint64_t segment_size(uint64_t number, uint64_t segment_bytes, size_t entry_byte
  * message does not name the file: the caller adds its path. */
 void segment_header_encode(uint8_t *bytes, const struct segment_header *header);
 bool segment_header_decode(const uint8_t *bytes, struct segment_header *header, struct mailraft_error *err);
+bool segment_header_is_whole(const uint8_t *bytes); /* magic and checksum match, whatever the version */
 
 /* Reads the header of an open segment, from the first copy that is valid. Fails like segment_header_decode(). */
 bool segment_header_find(struct disk_file *file, struct segment_header *header, struct mailraft_error *err);

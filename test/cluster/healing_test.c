@@ -326,13 +326,29 @@ Test(healing, a_damaged_node_never_lets_one_lead_that_is_behind_not_even_after_a
     cluster_free(cluster);
 }
 
-Test(healing, a_file_whose_two_headers_are_damaged_is_refused)
+Test(healing, a_file_that_is_all_noise_is_healed_and_without_the_end_mark_refused)
 {
-    char path[CLUSTER_PATH_MAX];
-    struct cluster *cluster = prepare(QUICK PATIENT SMALL_FILES);
-    damage_block(damage_log_path(cluster, DAMAGED, 1, path), 0, DAMAGE_NOISE);
-    damage_block(path, 1, DAMAGE_NOISE);
+    char path[CLUSTER_PATH_MAX], mark[CLUSTER_PATH_MAX], aside[CLUSTER_PATH_MAX];
+    struct cluster *cluster = prepare(QUICK PATIENT ONE_FILE);
+    damage_log_path(cluster, DAMAGED, 1, path);
+    for (long block = damage_used_blocks(path); block >= 0; block--)
+        damage_block(path, block, DAMAGE_NOISE);
+    cluster_path(cluster, "data1/end_mark", mark);
+    cluster_path(cluster, "aside", aside);
+    cr_assert_eq(rename(mark, aside), 0);
     damage_assert_refused(cluster, DAMAGED, path);
+    cr_assert_eq(rename(aside, mark), 0);
+    start_whole_node_last(cluster, NULL);
+    assert_has(cluster, DAMAGED, PREPARED_PIECES);
+    cluster_free(cluster);
+}
+
+Test(healing, a_node_heals_if_its_log_is_deleted)
+{
+    struct cluster *cluster = prepare(QUICK PATIENT SMALL_FILES);
+    process_run((const char *[]){"sh", "-c", "rm -r $0/data1/log", cluster->folder, NULL});
+    run(cluster, "--verify data1", 3, "all other files of the log");
+    assert_heals(cluster, NULL);
     cluster_free(cluster);
 }
 
