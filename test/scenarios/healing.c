@@ -3,6 +3,7 @@
 
 #include "raft/healing.h"
 #include "scenarios/hands.h"
+#include "sim/check_mark.h"
 #include "sim/platter.h"
 #include "sim/rot.h"
 #include "sim/world.h"
@@ -21,6 +22,12 @@ static void with_large_files(struct node_settings *settings)
 {
     settings->segment_bytes = 1024 * 1024;
     settings->log_cache_bytes = 200;
+}
+
+static void without_end_mark(struct node_settings *settings)
+{
+    with_large_files(settings);
+    settings->format_allowed = FORMAT_HEALING;
 }
 
 static void with_small_files(struct node_settings *settings)
@@ -226,7 +233,7 @@ Test(healing, a_leader_alone_does_not_end_a_debt_but_its_entries_do)
 
 Test(healing, a_node_whose_log_was_cut_short_votes_again_when_it_has_all_that_a_leader_had)
 {
-    struct trio trio = trio_open(4, 3, with_large_files);
+    struct trio trio = trio_open(4, 3, without_end_mark);
     sim_kill(trio.sim, trio.third);
     raft_index last = add(&trio, 3);
     kill_all(&trio);
@@ -246,7 +253,7 @@ Test(healing, a_node_whose_log_was_cut_short_votes_again_when_it_has_all_that_a_
 
 Test(healing, a_write_that_fails_does_not_hide_that_its_file_was_cut_short)
 {
-    struct trio trio = trio_open(14, 3, with_large_files);
+    struct trio trio = trio_open(14, 3, without_end_mark);
     sim_kill(trio.sim, trio.third);
     raft_index last = add(&trio, 3);
     sim_run_us(trio.sim, 100 * US);
@@ -378,6 +385,201 @@ Test(healing, a_damaged_node_promises_the_longest_lease_when_it_starts)
     const struct server *server = sim_server(trio.sim, trio.second);
     cr_assert_gt(server->promised_us - server->now_us, 120 * US);
     hands_close(trio.sim);
+}
+
+/* ---- The end of the log ---- */
+
+#define FIRST_FILE SIM_DATA_DIR "/log/00000001.seg"
+#define MARK_FILE  SIM_DATA_DIR "/" END_MARK_NAME
+
+enum loss { TWO_NOISY_BLOCKS, ZEROS_OF_64_KIB, NOISY_FILE, UNREADABLE_FILE, NEWEST_FILE, ALL_FILES, LOSS_COUNT };
+
+static void stop_all(struct trio *trio)
+{
+    for (raft_id id = 1; id <= trio->sim->machine_count; id++)
+        sim_stop(trio->sim, id);
+    sim_run_us(trio->sim, 2 * SECOND);
+}
+
+/* The log must have only one file with frames. */
+static void lose_end(struct trio *trio, raft_id id, enum loss loss)
+{
+    static const enum rot_kind KINDS[] = {ROT_NOISE, ROT_ZEROS, ROT_NOISE, ROT_UNREADABLE, ROT_ZEROS, ROT_ZEROS};
+    struct machine *machine = sim_machine(trio->sim, id);
+    uint64_t end = machine->ghost.log.offset, size = loss == ZEROS_OF_64_KIB ? 64 * 1024 : 2 * DISK_PAGE;
+    if (loss == NOISY_FILE || loss == UNREADABLE_FILE)
+        size = end;
+    for (uint64_t offset = end - size; offset < end; offset += DISK_PAGE)
+        rot_at(machine, FIRST_FILE, offset, KINDS[loss]);
+    if (loss == NEWEST_FILE || loss == ALL_FILES)
+        names_remove(&machine->disk, loss == NEWEST_FILE ? FIRST_FILE : SIM_DATA_DIR "/log");
+    name_lookup(&machine->disk, SIM_DATA_DIR)->is_rotten = true;
+}
+
+/* Starts a node, and returns the index of its debt. Kills it before it has written a frame. */
+static raft_index debt_at_start(struct trio *trio, raft_id id)
+{
+    sim_restart(trio->sim, id);
+    while (sim_server(trio->sim, id) == NULL)
+        sim_step(trio->sim);
+    raft_index index = sim_server(trio->sim, id)->healing.standing.debt.index;
+    sim_kill(trio->sim, id);
+    return index;
+}
+
+Test(healing, a_node_that_has_lost_the_end_of_its_log_elects_no_leader_that_lacks_it)
+{
+    for (int way = 0; way < 2 * LOSS_COUNT; way++) {
+        bool is_clean = way < LOSS_COUNT;
+        struct trio trio = trio_open(20, 3, with_large_files);
+        sim_kill(trio.sim, trio.third);
+        raft_index last = add(&trio, 20);
+        if (is_clean)
+            sim_stop(trio.sim, trio.second);
+        kill_all(&trio);
+        lose_end(&trio, trio.second, (enum loss)(way % LOSS_COUNT));
+        cr_assert_eq(debt_at_start(&trio, trio.second), is_clean ? last : DEBT_UNBOUNDED, "way %d", way);
+        expect_only_the_old_leader_to_help(&trio);
+        cr_assert_not(sim_log_has(trio.sim, trio.second, "in flight"), "way %d", way);
+        kill_all(&trio);
+        expect_whole_start(&trio, trio.second);
+        hands_close(trio.sim);
+    }
+}
+
+Test(healing, two_nodes_that_have_lost_their_ends_after_a_clean_stop_elect_the_third)
+{
+    struct trio trio = trio_open(21, 3, with_large_files);
+    cut_before_entry(&trio, trio.second, add(&trio, 5));
+    stop_all(&trio);
+    lose_end(&trio, trio.leader, ALL_FILES);
+    restart_all(&trio);
+    expect_whole(&trio);
+    hands_close(trio.sim);
+}
+
+Test(healing, a_start_that_loses_power_at_any_call_does_not_forget_where_the_log_ended)
+{
+    for (uint64_t call = 1, calls = 1; call <= calls; call++) {
+        struct trio trio = trio_open(22, 3, with_small_files);
+        raft_index last = add(&trio, 1);
+        stop_all(&trio);
+        struct machine *machine = sim_machine(trio.sim, trio.second);
+        lose_end(&trio, trio.second, call % 2 == 0 ? ALL_FILES : NOISY_FILE);
+        uint64_t before = machine->disk.calls;
+        if (call > 1)
+            sim_end_at_call(trio.sim, trio.second, call, SIM_POWER_CUT);
+        sim_restart(trio.sim, trio.second);
+        sim_run_us(trio.sim, 100 * US);
+        calls = call == 1 ? machine->disk.calls - before : calls;
+        sim_power_cut(trio.sim, trio.second);
+        sim_disk_mend(trio.sim, trio.second);
+        cr_assert_eq(debt_at_start(&trio, trio.second), last, "call %d", (int)call);
+        hands_close(trio.sim);
+    }
+}
+
+Test(healing, a_lone_node_refuses_a_log_that_has_lost_its_end)
+{
+    for (int loss = 0; loss < LOSS_COUNT; loss++) {
+        struct mailraft_error err;
+        struct trio trio = trio_open(23, 1, with_large_files);
+        add(&trio, 20);
+        stop_all(&trio);
+        lose_end(&trio, 1, (enum loss)loss);
+        sim_machine(trio.sim, 1)->disk.damaged = true; /* the checker allows a refusal */
+        for (int life = 0; life < 2; life++) {
+            sim_restart(trio.sim, 1);
+            sim_settle(trio.sim);
+            cr_assert_not(sim_lives(trio.sim, 1) || sim_ended_well(trio.sim, 1, &err));
+            cr_assert(strstr(err.message, FIRST_FILE) && strstr(err.message, "no other member can heal it"), "%s",
+                      err.message);
+        }
+        cr_assert_eq(sim_disk_exists(trio.sim, 1, FIRST_FILE), loss < NEWEST_FILE);
+        hands_close(trio.sim);
+    }
+}
+
+Test(healing, noise_behind_the_entries_of_all_nodes_keeps_no_cluster_from_starting)
+{
+    struct trio trio = trio_open(24, 3, with_large_files);
+    add(&trio, 3);
+    kill_all(&trio);
+    for (raft_id id = 1; id <= 3; id++) {
+        struct machine *machine = sim_machine(trio.sim, id);
+        uint64_t witness = machine->ghost.log.frame_offset;
+        for (uint64_t offset = witness; offset < witness + 64 * 1024; offset += DISK_PAGE)
+            rot_at(machine, FIRST_FILE, offset, ROT_NOISE);
+        cr_assert_eq(debt_at_start(&trio, id), 0);
+    }
+    restart_all(&trio);
+    expect_whole(&trio);
+    hands_close(trio.sim);
+}
+
+Test(healing, the_mark_of_a_node_at_rest_outlasts_a_power_cut_and_is_not_written_again)
+{
+    struct trio trio = trio_open(25, 3, with_large_files);
+    add(&trio, 3);
+    sim_run_us(trio.sim, SCRIBE_MARK_US + 100 * US);
+    uint64_t calls = sim_disk_calls(trio.sim, trio.second);
+    cr_assert(inode_is_synced(name_lookup(&sim_machine(trio.sim, trio.second)->disk, MARK_FILE)));
+    sim_run_us(trio.sim, 5 * SECOND);
+    cr_assert_eq(sim_disk_calls(trio.sim, trio.second), calls);
+    sim_power_cut(trio.sim, trio.second);
+    lose_end(&trio, trio.second, TWO_NOISY_BLOCKS);
+    cr_assert_eq(debt_at_start(&trio, trio.second), DEBT_UNBOUNDED);
+    hands_close(trio.sim);
+}
+
+Test(healing, one_slot_of_the_mark_is_enough_and_a_whole_log_needs_none)
+{
+    struct trio trio = trio_open(26, 3, with_large_files);
+    raft_index last = add(&trio, 3);
+    stop_all(&trio);
+    for (raft_id id = 1; id <= 2; id++) {
+        rot_at(sim_machine(trio.sim, id), MARK_FILE, id == 1 ? 0 : DISK_PAGE, id == 1 ? ROT_UNREADABLE : ROT_NOISE);
+        lose_end(&trio, id, TWO_NOISY_BLOCKS);
+        cr_assert_geq(debt_at_start(&trio, id), last);
+    }
+    rot_at(sim_machine(trio.sim, 3), MARK_FILE, 0, ROT_CUT);
+    restart_all(&trio);
+    expect_whole(&trio);
+    cr_assert_gt(check_mark_frame(sim_machine(trio.sim, 3)), 0);
+    hands_close(trio.sim);
+}
+
+Test(healing, a_mark_that_a_full_disk_has_no_room_for_is_made_later)
+{
+    struct trio trio = trio_open(27, 3, with_large_files);
+    stop_all(&trio);
+    names_remove(&sim_machine(trio.sim, trio.second)->disk, MARK_FILE);
+    sim_disk_fill(trio.sim, trio.second, true);
+    restart_all(&trio);
+    expect_whole(&trio);
+    cr_assert_not(sim_disk_exists(trio.sim, trio.second, MARK_FILE));
+    sim_disk_fill(trio.sim, trio.second, false);
+    sim_run_us(trio.sim, 2 * SCRIBE_RETRY_US);
+    cr_assert_gt(check_mark_frame(sim_machine(trio.sim, trio.second)), 0);
+    hands_close(trio.sim);
+}
+
+Test(healing, a_file_that_has_grown_costs_no_entry)
+{
+    for (int count = 1; count <= 3; count += 2) {
+        struct trio trio = trio_open(28, count, with_large_files);
+        add(&trio, 3);
+        kill_all(&trio);
+        for (raft_id id = 1; id <= count; id++)
+            rot_at(sim_machine(trio.sim, id), FIRST_FILE, 0, ROT_GROWTH);
+        for (int life = 0; life < 2; life++) {
+            restart_all(&trio);
+            expect_whole(&trio);
+            kill_all(&trio);
+        }
+        cr_assert(sim_log_has(trio.sim, 1, "Passed over damage"));
+        hands_close(trio.sim);
+    }
 }
 
 /* ---- A founder whose config lists only itself ---- */

@@ -3,7 +3,8 @@
  *
  * - A node grants a vote or a pre-vote only to a log that is as up to date as the one that its disk had. The exception
  *   is one of two voters that has every committed entry.
- * - A node stands only with such a log. */
+ * - A node stands only with such a log.
+ * - A node has no debt if its disk was never damaged. Otherwise a power cut of all nodes could stop a cluster. */
 #include <inttypes.h>
 
 #include "raft/healing.h"
@@ -60,6 +61,8 @@ void check_debt_step(struct machine *machine, const struct server *server)
 {
     struct ghost *ghost = &machine->ghost;
 
+    if (healing_has_debt(server) && !machine->disk.has_rotted && !machine->disk.damaged && !machine->disk.decayed)
+        sim_fail("node %d has a debt, though its disk was never damaged", machine->id);
     follow_log(machine);
     if (ghost->hurt.degree == HURT_NOT || ghost->log.owed.index > 0 || ghost->log.shows_debt || healing_is_due(server))
         return;

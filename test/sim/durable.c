@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "sim/check_mark.h"
 #include "sim/platter.h"
 
 #define DATA_OFFSET   8192
@@ -510,8 +511,13 @@ static void read_on(struct machine *machine, const char *path)
 /* A decayed disk counts for what it had before, until a server has started with it. */
 void durable_synced(struct machine *machine, const char *path)
 {
-    if (check_judges(machine) && (!machine->disk.decayed || machine->disk.has_rotted || machine->ghost.loaded))
-        read_on(machine, path);
+    const struct durable_log *log = &machine->ghost.log;
+    uint64_t frame = log->frame;
+
+    if (!check_judges(machine) || (machine->disk.decayed && !machine->disk.has_rotted && !machine->ghost.loaded))
+        return;
+    read_on(machine, path);
+    check_mark_synced(machine, path, machine->ghost.loaded && log->frame > frame && !log->frame_is_witness);
 }
 
 /* ---- After the end of a life ---- */
@@ -570,7 +576,9 @@ static void read_rotten(struct machine *machine)
 
     drop_unreadable(machine);
     durable_named(machine);
-    for (uint64_t i = log->file > 0 ? log->file : durable_first_file(machine);
+    uint64_t first = durable_first_file(machine);
+
+    for (uint64_t i = log->file > first ? log->file : first;
          name_lookup_synced(&machine->disk, file_path(machine, i, path)) != NULL; i++)
         read_on(machine, path);
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/memory.h"
 #include "mailraft/node.h"
 #include "mailraftd/words.h"
@@ -227,6 +228,21 @@ static void node_main(void *context)
         serving_end(life);
 }
 
+/* Returns whether the operator keeps the way back to version 0.2 open for the whole run. The seed's hash decides,
+ * because that is the same for all lives, and independent of all else. */
+static bool holds_level(const struct sim *sim)
+{
+    uint8_t seed[8];
+
+    bytes_put_u64(seed, sim->seed);
+    return bytes_checksum(seed, sizeof seed) % 6 == 0;
+}
+
+static uint32_t format_of_level(uint32_t level)
+{
+    return level > FEATURE_ANSWERS ? FORMAT_HIGHEST : level == FEATURE_ANSWERS ? FORMAT_HEALING : 0;
+}
+
 /* Another version of the program may be installed when a node is down. Without the new features, it may be an older one
  * than before. */
 static void install(struct sim *sim, struct node_settings *settings)
@@ -236,8 +252,12 @@ static void install(struct sim *sim, struct node_settings *settings)
     settings->feature_highest = (uint32_t)sim_draw(sim, oldest, FEATURE_HIGHEST + 1);
     settings->feature_allowed =
         settings->feature_highest < sim->feature_level_max ? settings->feature_highest : sim->feature_level_max;
-    /* In most runs, even the oldest program knows tags, like one whose own state machine stays at a low level. */
-    settings->format_allowed = sim->seed % 11 >= 2 || settings->feature_allowed >= FEATURE_ANSWERS ? FORMAT_HIGHEST : 0;
+    uint32_t level_max = holds_level(sim) ? FEATURE_ANSWERS : FEATURE_HIGHEST;
+
+    if (settings->feature_allowed > level_max)
+        settings->feature_allowed = level_max;
+    /* In most runs, even the oldest program knows the formats, like one whose own state machine stays at a low level. */
+    settings->format_allowed = format_of_level(sim->seed % 11 >= 2 ? level_max : settings->feature_allowed);
 }
 
 void sim_restart(struct sim *sim, raft_id id)

@@ -140,14 +140,27 @@ static void drop_written(struct inode *inode)
         memcpy(inode->written, inode->synced, inode->room);
 }
 
+/* Adds up to three blocks of zeros or of another byte. */
+static void grow(struct inode *inode)
+{
+    size_t more = (size_t)sim_draw(the_sim, 1, 3 * DISK_PAGE);
+
+    inode_reserve(inode, inode->synced_size + more);
+    memset(inode->synced + inode->synced_size, sim_flip_coin() ? 0 : 'x', more);
+    inode->synced_size += more;
+}
+
 /* An unreadable block is filled with noise, too, so that the checker cannot read it either. */
 void inode_rot(struct inode *inode, size_t offset, enum rot_kind kind)
 {
     size_t begin = offset / DISK_PAGE * DISK_PAGE;
 
     assert(offset < inode->synced_size);
+    assert(kind <= ROT_GROWTH);
     if (kind == ROT_CUT)
         inode->synced_size = offset;
+    else if (kind == ROT_GROWTH)
+        grow(inode);
     else if (kind == ROT_BIT)
         inode->synced[offset] ^= (uint8_t)(1u << sim_draw(the_sim, 0, 8));
     else if (kind == ROT_ZEROS)

@@ -22,7 +22,7 @@ struct inode { /* a file or a folder */
     bool folder;
     int handles;
     bool locked;
-    bool is_rotten;            /* inode_rot() has hit it */
+    bool is_rotten;            /* inode_rot() has hit it; a folder: its log has lost its end */
     uint8_t *written, *synced; /* each has `room` bytes; zeros follow the contents */
     uint8_t *sectors;          /* enum sector of each sector */
     size_t written_size, synced_size, room;
@@ -43,7 +43,7 @@ void inode_fail_sync(struct inode *inode);
 void inode_evict(struct inode *inode, size_t begin, size_t end); /* data whose sync has failed is gone at once */
 bool inode_is_synced(const struct inode *inode);
 bool inode_can_read(const struct inode *inode, size_t offset, size_t size);
-/* Damages the block with this offset, or cuts the file there. The file must be synced. */
+/* Damages the block with this offset, cuts the file there, or lets it grow. The file must be synced. */
 void inode_rot(struct inode *inode, size_t offset, enum rot_kind kind);
 bool disk_is_rotten(const struct disk *disk); /* one of its files is */
 

@@ -4,18 +4,26 @@
 #include <string.h>
 
 #include "raft/healing.h"
+#include "sim/check_mark.h"
 #include "sim/damage.h"
 #include "sim/platter.h"
 #include "storage/segment.h"
 #include "storage/snapshot.h"
 
-#define ATTEMPTS 8 /* to find a frame that may be hit */
+#define ATTEMPTS         8 /* to find a frame that may be hit */
+#define WIPED_BLOCKS_MAX 16
 
-const char *const ROT_NAMES[ROT_KIND_COUNT] = {[ROT_ZEROS] = "zeros",
-                                               [ROT_NOISE] = "noise",
-                                               [ROT_BIT] = "a flipped bit",
-                                               [ROT_UNREADABLE] = "a read error",
-                                               [ROT_CUT] = "a cut"};
+const char *const ROT_NAMES[ROT_KIND_COUNT] = {
+    [ROT_ZEROS] = "zeros", [ROT_NOISE] = "noise",   [ROT_BIT] = "a flipped bit", [ROT_UNREADABLE] = "a read error",
+    [ROT_CUT] = "a cut",   [ROT_GROWTH] = "growth", [ROT_WIPE] = "a wiped end",  [ROT_LOSS] = "deleted files"};
+
+static void note_hurt(struct machine *machine, enum rot_kind kind)
+{
+    machine->ghost.hurt = (struct hurt){.degree = HURT_BADLY, .life_number = the_sim->lives};
+    machine->disk.has_rotted = true;
+    the_sim->tally.rots[kind]++;
+    the_sim->tally.rots_while_running += machine->life != NULL;
+}
 
 void rot_at(struct machine *machine, const char *path, uint64_t offset, enum rot_kind kind)
 {
@@ -23,10 +31,7 @@ void rot_at(struct machine *machine, const char *path, uint64_t offset, enum rot
     if (machine->life == NULL)
         durable_read_again(machine); /* a power cut may have left one more frame */
     inode_rot(name_lookup_synced(&machine->disk, path), (size_t)offset, kind);
-    machine->ghost.hurt = (struct hurt){.degree = HURT_BADLY, .life_number = the_sim->lives};
-    machine->disk.has_rotted = true;
-    the_sim->tally.rots[kind]++;
-    the_sim->tally.rots_while_running += machine->life != NULL;
+    note_hurt(machine, kind);
 }
 
 /* ---- What may be hit ---- */
@@ -120,9 +125,80 @@ static bool may_hit_log(struct machine *machine, const char *path, uint64_t file
 
     if (inode == NULL || offset >= inode->synced_size)
         return false;
+    if (kind == ROT_GROWTH) /* it would hide a cut */
+        return !inode->is_rotten && !is_in_a_call(machine);
     if (kind == ROT_CUT)
         return may_cut(machine, inode, file, offset);
     return offset < SEGMENT_DATA_OFFSET ? has_both_headers(machine, file) : !looks_torn(machine, file, offset);
+}
+
+/* ---- The end of the log ---- */
+
+bool rot_finds_end_marked(struct machine *machine)
+{
+    char path[MARK_PATH_BYTES];
+    struct inode *inode = name_lookup(&machine->disk, check_mark_path(machine, path));
+
+    if (machine->life != NULL || inode == NULL)
+        return false;
+    inode_sync(inode);
+    return check_mark_frame(machine) >= machine->ghost.log.frame;
+}
+
+static void wipe_end(struct sim *sim, struct machine *machine, const char *path, struct inode *inode)
+{
+    enum rot_kind kind = sim_flip_coin() ? ROT_ZEROS : ROT_NOISE;
+    uint64_t end = machine->ghost.log.offset + (uint64_t)sim_draw(sim, 0, 3) * DISK_PAGE;
+    uint64_t size = sim_chance(sim, 0.1) ? end : (uint64_t)sim_draw(sim, 2, WIPED_BLOCKS_MAX + 1) * DISK_PAGE;
+    uint64_t begin = end > size ? end - size : 0;
+
+    sim_trace(sim, "%s of node %d gets %s from offset %" PRIu64 " to %" PRIu64, path, machine->id, ROT_NAMES[kind],
+              begin, end);
+    for (uint64_t offset = begin; offset < end && offset < inode->synced_size; offset += DISK_PAGE)
+        inode_rot(inode, (size_t)offset, kind);
+    note_hurt(machine, ROT_WIPE);
+}
+
+/* Deletes the newest file with frames, that one and the one made ahead, or the folder with all files. */
+static void delete_end(struct sim *sim, struct machine *machine)
+{
+    const char *data_dir = machine->settings.data_dir;
+    uint64_t file = machine->ghost.log.file;
+    int64_t way = sim_draw(sim, 0, 3);
+    char path[DISK_PATH_MAX];
+
+    for (int64_t i = 0; i <= way; i++) {
+        names_remove(&machine->disk,
+                     i < 2 ? segment_path(data_dir, file + (uint64_t)i, path) : segment_folder(data_dir, path));
+        sim_trace(sim, "%s of node %d is gone", path, machine->id);
+    }
+    note_hurt(machine, ROT_LOSS);
+}
+
+/* The next start may remove the damaged file. So the folder tells the checker that entries may be missing. */
+void rot_end(struct sim *sim, struct machine *machine)
+{
+    char path[DISK_PATH_MAX];
+
+    durable_read_again(machine);
+    if (find_resting(machine, segment_path(machine->settings.data_dir, machine->ghost.log.file, path)) == NULL)
+        return;
+    if (sim_chance(sim, 0.6))
+        wipe_end(sim, machine, path, name_lookup(&machine->disk, path));
+    else
+        delete_end(sim, machine);
+    name_lookup(&machine->disk, machine->settings.data_dir)->is_rotten = true;
+}
+
+static bool rot_mark(struct sim *sim, struct machine *machine, enum rot_kind kind)
+{
+    char path[MARK_PATH_BYTES];
+    const struct inode *inode = find_resting(machine, check_mark_path(machine, path));
+
+    if (inode == NULL || inode->synced_size < 2 * DISK_PAGE || machine->disk.has_rotted || is_in_a_call(machine))
+        return false;
+    rot_at(machine, path, (uint64_t)(sim_draw(sim, 0, 2) * DISK_PAGE + sim_draw(sim, 0, 64)), kind);
+    return true;
 }
 
 /* ---- Damage to a minority ---- */
@@ -188,15 +264,50 @@ static bool rot_snapshot(struct sim *sim, struct machine *machine, enum rot_kind
 
 bool rot_somewhere(struct sim *sim, struct machine *machine)
 {
-    enum rot_kind kind = (enum rot_kind)sim_draw(sim, 0, ROT_KIND_COUNT);
+    enum rot_kind kind = (enum rot_kind)sim_draw(sim, 0, ROT_GROWTH + 1);
 
     if (!is_open_to_rot(machine))
         return false;
     if (!damage_can_be_borne(sim, machine) && !is_one_of_two(sim, machine))
         return rot_one_frame(sim, machine);
-    if (machine->ghost.log.snapshot_index > 0 && sim_chance(sim, 0.3))
+    if (sim_chance(sim, 0.25) && rot_finds_end_marked(machine)) {
+        rot_end(sim, machine);
+        return true;
+    }
+    if (sim_chance(sim, 0.1) && rot_mark(sim, machine, kind))
+        return true;
+    if (machine->ghost.log.snapshot_index > 0 && kind != ROT_GROWTH && sim_chance(sim, 0.3))
         return rot_snapshot(sim, machine, kind);
     return rot_log(sim, machine, kind);
+}
+
+bool rot_may_hit(struct sim *sim, struct machine *machine)
+{
+    return is_open_to_rot(machine) && damage_can_be_borne(sim, machine);
+}
+
+void rot_entries(struct sim *sim, struct machine *machine, raft_index first, raft_index last)
+{
+    const struct durable_log *log = &machine->ghost.log;
+    char path[DISK_PATH_MAX];
+
+    for (int i = 0; i < ATTEMPTS; i++) {
+        enum rot_kind kind = (enum rot_kind)sim_draw(sim, 0, ROT_CUT + 1);
+        raft_index index = (raft_index)sim_draw(sim, (int64_t)first, (int64_t)last + 1);
+        size_t count = log->frame_count;
+
+        while (count > 0 && log->frames[count - 1].first > index)
+            count--;
+        if (count == 0)
+            continue;
+        const struct frame_place *frame = &log->frames[count - 1];
+
+        if (may_hit_log(machine, segment_path(machine->settings.data_dir, frame->file, path), frame->file, frame->begin,
+                        kind)) {
+            rot_at(machine, path, frame->begin, kind);
+            return;
+        }
+    }
 }
 
 /* ---- Different entries on each node ---- */

@@ -4,12 +4,23 @@
 
 #include <stdint.h>
 
-enum rot_kind { ROT_ZEROS, ROT_NOISE, ROT_BIT, ROT_UNREADABLE, ROT_CUT, ROT_KIND_COUNT }; /* see rot.h */
+enum rot_kind { /* see rot.h */
+                ROT_ZEROS,
+                ROT_NOISE,
+                ROT_BIT,
+                ROT_UNREADABLE,
+                ROT_CUT,
+                ROT_GROWTH,
+                ROT_WIPE, /* this and the next need the end mark */
+                ROT_LOSS,
+                ROT_KIND_COUNT
+};
 
 struct disk_tally {
     uint64_t rots[ROT_KIND_COUNT];
     uint64_t rots_while_running, rots_in_snapshots;
     uint64_t rots_beyond_minority; /* they left no sound majority */
+    uint64_t dilemmas;             /* elections that depended on a damaged node (dilemma.h) */
     uint64_t garbled_blocks;       /* by power cuts */
     uint64_t starts;
     uint64_t starts_with_removals; /* they had several files of the log to remove, ... */
@@ -23,6 +34,7 @@ static inline void disk_tally_add(struct disk_tally *sum, const struct disk_tall
     sum->rots_while_running += tally->rots_while_running;
     sum->rots_in_snapshots += tally->rots_in_snapshots;
     sum->rots_beyond_minority += tally->rots_beyond_minority;
+    sum->dilemmas += tally->dilemmas;
     sum->garbled_blocks += tally->garbled_blocks;
     sum->starts += tally->starts;
     sum->starts_with_removals += tally->starts_with_removals;

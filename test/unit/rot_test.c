@@ -30,7 +30,7 @@ static void start_apart(struct sim *sim, const struct machine *machine)
 
 Test(rot, a_node_owes_what_each_kind_of_damage_has_taken_until_it_has_healed)
 {
-    for (int kind = 0; kind < ROT_KIND_COUNT; kind++) {
+    for (int kind = 0; kind <= ROT_CUT; kind++) {
         struct sim *sim = counting_cluster();
         struct machine *machine = hurt_follower(sim, (enum rot_kind)kind);
 
