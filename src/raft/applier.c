@@ -822,6 +822,7 @@ static void applier_free(struct applier *applier)
     memory_free(applier->entry_list);
     memory_free(applier->bundles);
     buffer_fini(&applier->answer);
+    buffer_fini(&applier->news); /* a state machine may have taken its news back */
     credit_abandon(applier->credit);
     memory_free(applier);
 }

@@ -21,6 +21,7 @@ static raft_id follower;
 static struct caller *writer; /* at the leader */
 static struct cable *cacher;  /* at the follower; no caller, because it speaks RESP3 */
 static struct mailraft_buffer heard;
+static uint64_t work_max; /* of the stores; 0: the usual limit */
 
 static void hear(void *client, const uint8_t *bytes, size_t size)
 {
@@ -56,6 +57,7 @@ static void begin(int64_t client_timeout_us, uint32_t feature_level)
     static const struct cable_calls CALLS = {hear, lose};
     sim = sim_new(1);
     sim_serve(sim, client_timeout_us);
+    sim->work_max = work_max;
     for (raft_id id = 1; id <= 3; id++) {
         struct node_settings settings;
         sim_configure(&settings, id, 3);
@@ -156,6 +158,32 @@ Test(caches, a_node_without_a_leader_invalidates_all_keys_although_a_request_wai
     say("GET other\r\n");
     cr_assert(hears(OF_ALL, OUTAGE_US + 10 * MS), "a node without a leader is silent");
     finish();
+}
+
+static bool has_ended(struct sim *unused, void *machine)
+{
+    (void)unused;
+    return ((const struct machine *)machine)->life == NULL;
+}
+
+/* The simulator checks that a node which ends by itself has freed all its memory. */
+Test(caches, a_transaction_that_is_undone_invalidates_nothing_and_leaves_no_news_behind)
+{
+    work_max = 2;
+    begin(SECOND, FEATURE_HIGHEST);
+    cr_assert_str_eq(caller_ask(writer, "RPUSH list a b c d e f"), "6");
+    cr_assert_str_eq(caller_ask(writer, "MULTI"), "OK");
+    cr_assert_str_eq(caller_ask(writer, "SET key new"), "QUEUED");
+    cr_assert_str_eq(caller_ask(writer, "SORT list ALPHA STORE sorted"), "QUEUED");
+    cr_assert_str_eq(caller_ask(writer, "SORT list ALPHA STORE sorted"), "QUEUED");
+    cr_assert_not_null(strstr(caller_ask(writer, "EXEC"), "too much work"));
+    cr_assert_not(hears(PUSH, 100 * MS));
+    cable_close(cacher);
+    sim_stop(sim, follower);
+    cr_assert(sim_run_until(sim, 10 * SECOND, has_ended, sim_machine(sim, follower)));
+    buffer_fini(&heard);
+    caller_close(writer);
+    sim_free(sim);
 }
 
 /* The leader still answers reads, so the cache fills again and again. */
