@@ -23,6 +23,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/pile.h"
 #include "sim/attempt.h"
 #include "sim/rot.h"
 #include "sim/shrink.h"
@@ -490,6 +491,7 @@ int main(int argc, char **argv)
 
     options.jobs = sysconf(_SC_NPROCESSORS_ONLN);
     plan_init(&options.plan);
+    pile_set_busy_poll(0); /* no time passes while a thread polls, so no letter can come */
     while ((option = getopt_long(argc, argv, "", OPTIONS, NULL)) != -1)
         if (!take_option(&options, option))
             return usage();
