@@ -119,9 +119,10 @@ static void check_change(const struct machine *leader, const struct server *serv
         sim_fail("leader %d gives node %d a vote, which has not caught up as a learner", leader->id, voter->id);
 }
 
-/* The log's list of CONFIG entries must fit its terms, and the entries on the disks. */
-static void check_newest(const struct machine *machine, const struct raft_log *log)
+/* The log's list of CONFIG entries must fit its terms, and the entries on the disks. The server must go by the last. */
+static void check_newest(const struct machine *machine, const struct server *server)
 {
+    const struct raft_log *log = &server->raft_log;
     const struct lineup *lineup = &machine->ghost.lineup;
     const struct known *last = known_find(the_sim, raft_log_last_index(log), raft_log_last_term(log));
 
@@ -129,6 +130,10 @@ static void check_newest(const struct machine *machine, const struct raft_log *l
         (last->config->index != lineup->index || last->config->term != lineup->term))
         sim_fail("node %d goes by CONFIG %" PRIu64 ", but the newest one of its log is %" PRIu64, machine->id,
                  lineup->index, last->config->index);
+    if (lineup->index != 0 &&
+        (server->configuration.index != lineup->index || server->configuration.term != lineup->term))
+        sim_fail("node %d still goes by CONFIG %" PRIu64 ", although its log has another one", machine->id,
+                 server->configuration.index);
 }
 
 static void check_excluded(struct machine *machine, const struct server *server)
@@ -154,7 +159,7 @@ void check_members_step(struct machine *machine, const struct server *server)
         if (server->role == LEADER && lineup->term == server->current_term && lineup->index > 1)
             check_change(machine, server);
     }
-    check_newest(machine, &server->raft_log);
+    check_newest(machine, server);
     if (server->excluded)
         check_excluded(machine, server);
 }
