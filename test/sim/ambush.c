@@ -2,9 +2,8 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
-#include "sim/cable.h"
+#include "sim/ballast.h"
 
 #define BREAK_SHARE  0.25 /* of the calls are followed by an attempt to break a clients connection */
 #define BREAK_US_MAX 1500 /* it comes within this time plus that of two messages, so that it also hits trials */
@@ -13,17 +12,15 @@
 #define LAGS_MAX         3   /* in a run, because the ballast slows the simulator down */
 #define LAG_TIMEOUTS_MAX 6
 #define LAG_TICKS        16 /* in a timeout; each may send ballast */
-#define BALLAST_BYTES    1900
-#define BALLAST_COUNT    6 /* requests at once, which leave room for those of other clients */
+#define BALLAST_COUNT    6  /* requests at once, which leave room for those of other clients */
 
 struct lag {
     struct event tick;
     raft_id node;              /* NO_ONE: there is no lag */
     raft_index restored_index; /* of the node's life, when the lag began */
     int64_t end_us;
-    int count;           /* of lags so far */
-    struct cable *cable; /* for the ballast; NULL: none */
-    int awaited;         /* replies over that cable */
+    int count; /* of lags so far */
+    struct ballast ballast;
 };
 
 struct ambush {
@@ -70,36 +67,6 @@ static void strike_fire(struct event *event)
     }
 }
 
-/* ---- Ballast ---- */
-
-static void hear(void *client, const uint8_t *bytes, size_t size)
-{
-    struct lag *lag = client;
-
-    for (size_t i = 0; i < size; i++)
-        lag->awaited -= bytes[i] == '\n';
-}
-
-static void lose(void *client)
-{
-    struct lag *lag = client;
-
-    lag->cable = NULL;
-    lag->awaited = 0;
-}
-
-static void send_ballast(struct lag *lag, raft_id leader)
-{
-    static const struct cable_calls CALLS = {hear, lose};
-    char request[BALLAST_BYTES + 1];
-
-    if (lag->cable == NULL)
-        lag->cable = cable_open(the_sim, leader, &CALLS, lag);
-    snprintf(request, sizeof request, "SET ballast %0*d\r\n", BALLAST_BYTES - (int)strlen("SET ballast \r\n"), 0);
-    for (; lag->awaited < BALLAST_COUNT; lag->awaited++)
-        cable_send(lag->cable, request, BALLAST_BYTES);
-}
-
 /* ---- Lag ---- */
 
 static bool lets_pass(struct sim *sim, const struct machine *from, const struct parcel *parcel)
@@ -116,9 +83,7 @@ static void end_lag(struct lag *lag)
     sim_trace(sim, "entries reach node %d again", lag->node);
     for (int i = 0; i < sim->machine_count; i++)
         sim_break_channel(sim, sim->machines[i]->id, lag->node, CHANNEL_BULK);
-    if (lag->cable != NULL)
-        cable_close(lag->cable);
-    lose(lag);
+    ballast_hang_up(&lag->ballast);
     event_cancel(sim, &lag->tick);
     sim->lets_pass = NULL;
     lag->node = NO_ONE;
@@ -138,7 +103,8 @@ static void tick_fire(struct event *event)
         return;
     }
     if (leader != NO_ONE && raft_log_base_index(&sim_server(sim, leader)->raft_log) <= machine->ghost.log.last_index)
-        send_ballast(lag, leader);
+        while (lag->ballast.awaited < BALLAST_COUNT)
+            ballast_write(&lag->ballast, leader, BALLAST_BYTES_MAX, false);
     event_schedule(sim, event, sim->now_us + ambush->timeout_us / LAG_TICKS);
 }
 

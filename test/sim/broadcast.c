@@ -16,10 +16,12 @@
 #define REQUESTS_MAX 8 /* without a reply, for each client */
 #define BATCH_MAX    3 /* requests that a client sends at once */
 #define CALM_ROUNDS  6
+#define WRITES_MAX   4096 /* of all subscribers */
+#define OWN_KEY      "subscriber:%d"
 
 #define SCRIPT "local function p(i) return redis.call('PUBLISH', ARGV[i], ARGV[i + 1]) end local n = {p(1), p(3)} "
 
-enum verb { SUBSCRIBE, UNSUBSCRIBE, PUBLISH, TRANSACT, EVALUATE, EVALUATE_AND_FAIL };
+enum verb { SUBSCRIBE, UNSUBSCRIBE, SWITCH, PING, RESET, READ, WRITE, PUBLISH, TRANSACT, EVALUATE, EVALUATE_AND_FAIL };
 
 struct asked {
     enum verb verb;
@@ -27,6 +29,8 @@ struct asked {
     int topic, count_before; /* a subscriber's topic, and messages_count() when the request was sent */
     int chaser;              /* a message that follows a SUBSCRIBE at once; 0: none */
     int first, count;        /* the numbers of a publisher's messages */
+    int queued;              /* replies to MULTI and its commands that have come */
+    int value;               /* that WRITE writes; for READ, the newest one at that time */
 };
 
 struct client {
@@ -39,6 +43,12 @@ struct client {
     struct hearer hearer;
     bool has_failed;   /* a subscriber has got an error, so its node must disconnect it */
     int last_answered; /* a publisher's newest message that was answered */
+
+    /* Only for subscribers. */
+    bool is_talkative;
+    bool is_resp3;                   /* by the replies so far */
+    int resets;                      /* without a reply */
+    int own_before[MESSAGES_TOPICS]; /* last_answered when the subscription was confirmed */
 };
 
 struct broadcast {
@@ -47,6 +57,9 @@ struct broadcast {
     struct messages *messages;
     bool is_calm; /* there are no faults, and subscriptions do not change while a PUBLISH is under way */
     struct client list[CLIENTS];
+    int last_value;                  /* each write has the next number as its value */
+    bool is_settled[WRITES_MAX + 1]; /* a write is known to be executed, or to be refused */
+    int written[SUBSCRIBERS];        /* the newest value of each key that is known to be executed; 0: none */
 };
 
 static int number_of(const struct client *client)
@@ -60,6 +73,21 @@ static const char *prefix_of(int topic)
     return topic < MESSAGES_CHANNELS ? "" : "p";
 }
 
+static int count_confirmed(const struct client *client)
+{
+    int count = 0;
+
+    for (int i = 0; i < MESSAGES_TOPICS; i++)
+        count += client->hearer.topics[i].is_confirmed;
+    return count;
+}
+
+/* Returns whether a client may send only PING, RESET and changes of its subscriptions. */
+static bool is_restricted(const struct client *client)
+{
+    return !client->is_resp3 && count_confirmed(client) > 0;
+}
+
 /* ---- Messages and confirmations ---- */
 
 /* Judges a reply if it is a message. Returns false if it is none. */
@@ -68,9 +96,10 @@ static bool take_message(struct client *client, const char *reply)
     char pattern[16];
     int channel, number, topic = MESSAGES_CHANNELS;
 
-    if (sscanf(reply, "*3 $7 message $6 " MESSAGES_CHANNEL " $%*d %d", &channel, &number) == 2)
+    if (sscanf(reply + 1, "3 $7 message $6 " MESSAGES_CHANNEL " $%*d %d", &channel, &number) == 2)
         topic = channel;
-    else if (sscanf(reply, "*4 $8 pmessage $%*d %15s $6 " MESSAGES_CHANNEL " $%*d %d", pattern, &channel, &number) == 3)
+    else if (sscanf(reply + 1, "4 $8 pmessage $%*d %15s $6 " MESSAGES_CHANNEL " $%*d %d", pattern, &channel, &number) ==
+             3)
         while (topic < MESSAGES_TOPICS && strcmp(pattern, MESSAGES_TOPIC_NAMES[topic]) != 0)
             topic++;
     else
@@ -78,6 +107,10 @@ static bool take_message(struct client *client, const char *reply)
     if (topic < 0 || topic >= MESSAGES_TOPICS)
         return false;
     sim_trace(the_sim, "subscriber %d hears message %d by %s", number_of(client), number, MESSAGES_TOPIC_NAMES[topic]);
+    if (reply[0] != (client->is_resp3 ? '>' : '*'))
+        sim_fail("a subscriber hears message %d in a protocol that it does not speak", number);
+    if (number == client->own_before[topic])
+        sim_fail("a subscriber hears message %d, which it has published before it subscribed", number);
     messages_heard(client->broadcast->messages, &client->hearer, topic, channel, number);
     return true;
 }
@@ -88,21 +121,69 @@ static bool take_confirmation(struct client *client, const struct asked *request
     struct hearing *topics = client->hearer.topics;
     const char *name = MESSAGES_TOPIC_NAMES[request->topic];
     char word[16], expected[80];
-    int count = 0;
 
     if (request->verb == SUBSCRIBE) {
+        if (!topics[request->topic].is_confirmed)
+            client->own_before[request->topic] = client->last_answered;
         messages_subscribed(client->broadcast->messages, &client->hearer, request->topic, request->count_before,
                             request->chaser);
     } else {
         topics[request->topic].is_confirmed = false;
         topics[request->topic].leaving--;
     }
-    for (int i = 0; i < MESSAGES_TOPICS; i++)
-        count += topics[i].is_confirmed;
     snprintf(word, sizeof word, "%s%ssubscribe", prefix_of(request->topic), request->verb == SUBSCRIBE ? "" : "un");
-    snprintf(expected, sizeof expected, "*3\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n:%d\r\n", strlen(word), word, strlen(name),
-             name, count);
+    snprintf(expected, sizeof expected, "%c3\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n:%d\r\n", client->is_resp3 ? '>' : '*',
+             strlen(word), word, strlen(name), name, count_confirmed(client));
     return cable_begins(reply, expected);
+}
+
+/* ---- Other answers to subscribers ---- */
+
+static void take_reset(struct client *client)
+{
+    client->is_resp3 = false;
+    client->resets--;
+    for (int i = 0; i < MESSAGES_TOPICS; i++) {
+        client->hearer.topics[i].is_confirmed = false;
+        client->hearer.topics[i].leaving--;
+    }
+}
+
+/* A write with an unknown result may take effect at any time. */
+static bool take_value(const struct client *client, const struct asked *request, const char *reply)
+{
+    const struct broadcast *broadcast = client->broadcast;
+    int value = 0;
+
+    if (strcmp(reply, client->is_resp3 ? "_\r\n" : "$-1\r\n") != 0 && sscanf(reply, "$%*d %d", &value) != 1)
+        return false;
+    if (value != broadcast->written[number_of(client)] &&
+        (value < 1 || value > request->value || broadcast->is_settled[value]))
+        sim_fail("a subscriber reads %d, but has written %d", value, broadcast->written[number_of(client)]);
+    return true;
+}
+
+/* Notes a reply that is no error. Returns false if it is not the one that Redis gives. */
+static bool take_talk(struct client *client, const struct asked *request, const char *reply)
+{
+    if (is_restricted(client) && request->verb != PING && request->verb != RESET)
+        return false;
+    switch (request->verb) {
+    case SWITCH:
+        client->is_resp3 = true;
+        return reply[0] == '%';
+    case PING:
+        return strcmp(reply, is_restricted(client) ? "*2\r\n$4\r\npong\r\n$0\r\n\r\n" : "+PONG\r\n") == 0;
+    case RESET:
+        take_reset(client);
+        return strcmp(reply, "+RESET\r\n") == 0;
+    case WRITE:
+        client->broadcast->written[number_of(client)] = request->value;
+        client->broadcast->is_settled[request->value] = true;
+        return strcmp(reply, "+OK\r\n") == 0;
+    default:
+        return take_value(client, request, reply);
+    }
 }
 
 /* ---- Answers to publishers ---- */
@@ -140,16 +221,24 @@ static bool take_receivers(struct client *client, const struct asked *request, c
 /* Notes what an error says about a request. Returns false if there is no reason for the error. */
 static bool take_error(struct client *client, const struct asked *request, const char *error)
 {
-    const struct broadcast *broadcast = client->broadcast;
+    struct broadcast *broadcast = client->broadcast;
     bool is_uncertain = cable_begins(error, "-UNCERTAIN "), is_down = cable_begins(error, "-CLUSTERDOWN ");
 
     check_no_answer(client->node, request->sent_us, error + 1);
-    if (request->verb <= UNSUBSCRIBE) {
+    if (request->verb <= UNSUBSCRIBE || request->verb == RESET) {
         client->has_failed = true;
         return is_down && !broadcast->is_calm;
     }
     for (int i = 0; i < request->count && !is_uncertain; i++)
         messages_refused(broadcast->messages, request->first + i);
+    if (request->verb == WRITE)
+        broadcast->is_settled[request->value] = !is_uncertain;
+    if (cable_begins(error, "-ERR Can't execute "))
+        return is_restricted(client) && request->verb != PING;
+    if (cable_begins(error, "-MASTERDOWN ")) /* redis/outage.h */
+        return request->verb == PING && !broadcast->is_calm;
+    if (cable_begins(error, "-OOM ")) /* messages need no memory */
+        return request->verb == WRITE && the_sim->memory_bytes_max != 0;
     if (cable_begins(error, "-UNDONE "))
         return request->verb == EVALUATE_AND_FAIL;
     return !broadcast->is_calm &&
@@ -163,28 +252,33 @@ static void take_reply(struct client *client, const char *reply)
 
     if (client->request_count == 0)
         sim_fail("a publisher or subscriber gets a reply without a request: %.*s", size, reply);
+    if (request.verb == TRANSACT && request.queued < 3) {
+        if (strcmp(reply, client->requests[0].queued++ == 0 ? "+OK\r\n" : "+QUEUED\r\n") != 0)
+            sim_fail("a publisher or subscriber gets an answer that is not due to it: %.*s", size, reply);
+        return;
+    }
     memmove(client->requests, client->requests + 1, (size_t)--client->request_count * sizeof request);
     sim_trace(the_sim, "broadcast client %d is answered with %.*s", number_of(client), size, reply);
     bool is_valid = reply[0] == '-'               ? take_error(client, &request, reply)
                     : request.verb <= UNSUBSCRIBE ? take_confirmation(client, &request, reply)
+                    : request.verb < PUBLISH      ? take_talk(client, &request, reply)
                                                   : take_receivers(client, &request, reply);
 
     if (!is_valid)
         sim_fail("a publisher or subscriber gets an answer that is not due to it: %.*s", size, reply);
 }
 
-/* Takes a message, or the replies to the oldest request. Returns their size, or 0 if they are not complete yet. */
+/* Takes a message, or a reply to the oldest request. Returns its size, or 0 if it is not complete yet. */
 static size_t take_next(struct client *client, char *text)
 {
-    bool transacts = client->request_count > 0 && client->requests[0].verb == TRANSACT;
-    size_t size = cable_replies_size(text, transacts ? 4 : 1);
+    size_t size = cable_replies_size(text, 1);
     char next = text[size];
 
     if (size == 0 || client->has_failed)
         return size;
     text[size] = '\0';
     if (!take_message(client, text))
-        take_reply(client, text + (transacts && cable_begins(text, CABLE_QUEUED) ? strlen(CABLE_QUEUED) : 0));
+        take_reply(client, text);
     text[size] = next;
     return size;
 }
@@ -222,6 +316,7 @@ static const struct cable_calls CALLS = {hear, lose};
 static void open_cable(struct client *client, raft_id node)
 {
     client->node = node;
+    client->is_talkative = number_of(client) < SUBSCRIBERS && sim_flip_coin();
     client->cable = cable_open(client->broadcast->sim, node, &CALLS, client);
     cable_keep_alive(client->cable);
 }
@@ -281,13 +376,60 @@ static struct asked put_publishing(struct client *client, enum verb verb, struct
     return request;
 }
 
-static struct asked put_request(struct client *client, struct mailraft_buffer *out)
+static struct asked put_drawn_publishing(struct client *client, struct mailraft_buffer *out)
 {
     static const enum verb VERBS[] = {PUBLISH,  PUBLISH,  PUBLISH,  PUBLISH,
                                       TRANSACT, EVALUATE, EVALUATE, EVALUATE_AND_FAIL};
+    struct asked request = put_publishing(client, VERBS[sim_draw(the_sim, 0, sizeof VERBS / sizeof *VERBS)], out);
+    struct asked *before = client->request_count > 0 ? &client->requests[client->request_count - 1] : NULL;
 
+    if (before != NULL && before->verb == SUBSCRIBE && before->chaser == 0)
+        before->chaser = request.first;
+    return request;
+}
+
+/* While the clients are calm, subscribers do not publish, because the subscriptions of the others change meanwhile. */
+static enum verb draw_talk(const struct client *client)
+{
+    static const enum verb VERBS[] = {PING, READ, READ, WRITE, WRITE, PUBLISH, PUBLISH, PUBLISH};
+
+    if (sim_chance(the_sim, 0.06))
+        return RESET;
+    if (!client->is_resp3 || client->resets > 0)
+        return count_confirmed(client) == 0 || sim_chance(the_sim, 0.2) ? SWITCH
+               : sim_chance(the_sim, 0.8)                               ? PING
+                                                                        : READ;
+    enum verb verb = VERBS[sim_draw(the_sim, 0, sizeof VERBS / sizeof *VERBS)];
+    bool is_possible =
+        verb == WRITE ? client->broadcast->last_value < WRITES_MAX : verb != PUBLISH || !client->broadcast->is_calm;
+
+    return is_possible ? verb : READ;
+}
+
+static struct asked put_talk(struct client *client, enum verb verb, struct mailraft_buffer *out)
+{
+    struct broadcast *broadcast = client->broadcast;
+
+    if (verb == PUBLISH)
+        return put_drawn_publishing(client, out);
+    if (verb == WRITE)
+        buffer_print(out, "SET " OWN_KEY " %d\r\n", number_of(client), ++broadcast->last_value);
+    else if (verb == READ)
+        buffer_print(out, "GET " OWN_KEY "\r\n", number_of(client));
+    else
+        buffer_print(out, "%s\r\n", verb == SWITCH ? "HELLO 3" : verb == PING ? "PING" : "RESET");
+    client->resets += verb == RESET;
+    for (int i = 0; verb == RESET && i < MESSAGES_TOPICS; i++)
+        client->hearer.topics[i].leaving++;
+    return (struct asked){.verb = verb, .sent_us = the_sim->now_us, .value = broadcast->last_value};
+}
+
+static struct asked put_request(struct client *client, struct mailraft_buffer *out)
+{
     if (number_of(client) >= SUBSCRIBERS)
-        return put_publishing(client, VERBS[sim_draw(the_sim, 0, sizeof VERBS / sizeof *VERBS)], out);
+        return put_drawn_publishing(client, out);
+    if (client->is_talkative && sim_chance(the_sim, 0.65))
+        return put_talk(client, draw_talk(client), out);
     int topic = (int)sim_draw(the_sim, 0, MESSAGES_TOPICS);
 
     return put_change(client, sim_chance(the_sim, 0.6) ? SUBSCRIBE : UNSUBSCRIBE, topic, out);
@@ -309,8 +451,11 @@ static void send_some(struct client *client)
     struct mailraft_buffer out = {.bytes = NULL};
     int64_t count = sim_flip_coin() ? 1 : sim_draw(the_sim, 1, BATCH_MAX + 1);
 
-    while (count-- > 0 && client->request_count < REQUESTS_MAX && messages_have_room(client->broadcast->messages, 2))
-        client->requests[client->request_count++] = put_request(client, &out);
+    while (count-- > 0 && client->request_count < REQUESTS_MAX && messages_have_room(client->broadcast->messages, 2)) {
+        struct asked request = put_request(client, &out);
+
+        client->requests[client->request_count++] = request;
+    }
     send_out(client, &out);
 }
 
@@ -349,11 +494,12 @@ void broadcast_call(struct broadcast *broadcast)
     if (sim_chance(sim, 0.2))
         chase(&broadcast->list[sim_draw(sim, 0, SUBSCRIBERS)], &broadcast->list[CLIENTS - 1]);
     for (struct client *client = broadcast->list; client < broadcast->list + CLIENTS; client++) {
-        if (!sim_chance(sim, number_of(client) < SUBSCRIBERS && client->cable != NULL ? 0.1 : 0.3))
+        if (!sim_chance(sim,
+                        number_of(client) < SUBSCRIBERS && client->cable != NULL && !client->is_talkative ? 0.1 : 0.3))
             continue;
         if (client->cable == NULL)
             open_cable(client, sim->machines[sim_draw(sim, 0, sim->machine_count)]->id);
-        if (sim_chance(sim, 0.05))
+        if (sim_chance(sim, client->is_talkative ? 0.02 : 0.05))
             hang_up(client);
         else
             send_some(client);

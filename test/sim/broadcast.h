@@ -3,6 +3,9 @@
  * and gaps. The clients check the rest:
  *
  * - Each request gets exactly one reply. A subscriber whose request fails is disconnected.
+ * - Half of the subscribers are *talkative*: they also send PING and RESET. Most of these speak RESP3, and then also
+ *   read, write and publish. Replies keep the order of the requests, and each message has the present protocol's type.
+ *   A subscriber reads what it has written. It hears what it publishes behind a SUBSCRIBE, but not what it did before.
  * - When the faults have ended, each subscriber hears all that is due to it, or is disconnected.
  * - Without faults, no client gets an error or is disconnected, and PUBLISH counts the confirmed subscriptions. */
 #ifndef SIM_BROADCAST_H

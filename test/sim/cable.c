@@ -256,7 +256,9 @@ size_t cable_replies_size(const char *text, int count)
 
     for (const char *end; count > 0 && (end = strchr(line, '\n')) != NULL; line = end + 1, count--)
         if (line[1] != '-')
-            count += line[0] == '*' ? atoi(line + 1) : line[0] == '$';
+            count += line[0] == '*' || line[0] == '>' ? atoi(line + 1)
+                     : line[0] == '%'                 ? 2 * atoi(line + 1)
+                                                      : line[0] == '$';
     return count == 0 ? (size_t)(line - text) : 0;
 }
 

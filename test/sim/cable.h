@@ -35,7 +35,8 @@ uint64_t cable_life(const struct cable *cable); /* the number of the life that h
 #define CABLE_QUEUED "+OK\r\n+QUEUED\r\n+QUEUED\r\n" /* the replies to MULTI and two commands */
 
 bool cable_begins(const char *text, const char *begin);
-/* Returns the size of the first `count` replies, or 0 if they are not complete. No string may contain a line's end. */
+/* Returns the size of the first `count` replies in RESP2 or RESP3, or 0 if they are not complete. No string may contain
+ * a line's end. */
 size_t cable_replies_size(const char *text, int count);
 
 /* ---- The node's end ---- */

@@ -312,21 +312,6 @@ static const char *next_line(const char *text)
     return strchr(text, '\n') + 1;
 }
 
-/* Returns the size of the first reply in RESP2 or RESP3, or 0 if it is not complete. */
-static size_t reply_size(const char *text)
-{
-    const char *line = text;
-    long count = 1;
-
-    for (; count > 0 && strchr(line, '\n') != NULL; line = next_line(line), count--) {
-        long number = strtol(line + 1, NULL, 10);
-
-        if (number >= 0 && strchr("*>%$", line[0]) != NULL)
-            count += line[0] == '$' ? 1 : line[0] == '%' ? 2 * number : number;
-    }
-    return count == 0 ? (size_t)(line - text) : 0;
-}
-
 static void drop(struct client *client, int first, int count)
 {
     for (int key = first; key < first + count; key++)
@@ -419,7 +404,7 @@ static void hear(void *context, const uint8_t *bytes, size_t size)
 
     mailraft_buffer_put(input, bytes, size);
     mailraft_buffer_put(input, "", 1);
-    for (char *text = (char *)input->bytes; (size = reply_size(text)) > 0;) {
+    for (char *text = (char *)input->bytes; (size = cable_replies_size(text, 1)) > 0;) {
         char next = text[size];
 
         text[size] = '\0';

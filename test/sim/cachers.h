@@ -8,8 +8,7 @@
  * Stale:   a cached value is *stale* if a request that was sent after its arrival has read or written another value.
  * Checked: a cacher with a stale value sends nothing more. Once it has its answers, and while its node is not paused,
  *          it must lose the value: soon after the node has applied the change, or when the node has applied nothing for
- *          the time that conf/manual/caching.md states. After the faults, each cache must come to agree with the store.
- * Limits:  the stores must have no small limit of memory. */
+ *          the time that conf/manual/caching.md states. After the faults, each cache must come to agree with the store. */
 #ifndef SIM_CACHERS_H
 #define SIM_CACHERS_H
 

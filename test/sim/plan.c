@@ -40,6 +40,7 @@ const char *const FAULT_NAMES[FAULT_COUNT] = {
     [DELAY] = "delay",
     [REORDERING] = "reordering",
     [DRIFT] = "drift",
+    [DEPOSAL] = "deposal",
 };
 
 void plan_init(struct plan *plan)

@@ -44,7 +44,8 @@ enum fault {
     DUPLICATION,
     DELAY,
     REORDERING,
-    DRIFT, /* clocks run at different speeds */
+    DRIFT,   /* clocks run at different speeds */
+    DEPOSAL, /* when all other faults have ended, leaders are replaced while they live (deposal.h) */
     FAULT_COUNT
 };
 #define FAULT_EVENT_COUNT LOSS /* number of kinds that happen now and then */

@@ -219,7 +219,10 @@ static void take_answer(struct restorer *restorer, const char *line, struct text
 {
     sim_trace(restorer->sim, "the restorer is answered with %s", line);
     check_no_answer(restorer->node, restorer->began_us, line + 1);
-    bool is_refused = cable_begins(line, "-CLUSTERDOWN ") || cable_begins(line, "-MISCONF ");
+    bool is_refused = cable_begins(line, "-CLUSTERDOWN ") || cable_begins(line, "-MISCONF ") ||
+                      (cable_begins(line, "-OOM ") && restorer->sim->memory_bytes_max != 0) ||
+                      (strstr(line, "too many keys or elements") != NULL && restorer->sim->work_max != 0 &&
+                       restorer->call == CALL_RESTORE);
 
     if (cable_begins(line, "-UNCERTAIN ") || (is_refused && restorer->must_be_answered)) {
         give_up(restorer);

@@ -5,7 +5,7 @@
  * Checked: each answer. The restorer knows what its keys hold, because nobody else uses them. DUMP must return all parts
  *          of the value that was restored last, and PTTL its expiry. If the outcome of a RESTORE is unknown, the
  *          restorer never uses that key again.
- * Limits:  the stores must have no small limit of memory or work. */
+ * Limits:  a RESTORE that a small limit of memory or work refuses must leave its key as it was. */
 #ifndef SIM_RESTORER_H
 #define SIM_RESTORER_H
 

@@ -11,25 +11,33 @@
 #include "sim/cable.h"
 #include "sim/twin.h"
 
-#define ROVERS         4
-#define CALLS_MAX      6 /* that one rover waits for */
-#define COMMANDS_MAX   3 /* in a script or a transaction */
-#define BURST_MAX      8 /* calls */
-#define GAP_US_MAX     1500
-#define SPAN_MS_MAX    30 /* until a key expires */
-#define WORK_LIMIT_MAX 40 /* items; a collection has up to MEMBERS */
-#define MEMBERS        16 /* different names in a collection */
-#define WORD_MAX       70 /* bytes. A few such words fill a leaf of a tree */
+#define ROVERS       4
+#define CALLS_MAX    6 /* that one rover waits for */
+#define COMMANDS_MAX 3 /* in a script or a transaction */
+#define BURST_MAX    8 /* calls */
+#define GAP_US_MAX   1500
+#define SPAN_MS_MAX  30 /* until a key expires */
+#define MEMBERS      16 /* different names in a collection */
+#define WORD_MAX     70 /* bytes. A few such words fill a leaf of a tree */
+
+#define LARGE_KEY      2
+#define LARGE_STOCK    160 /* members that a large collection is stocked with; more than 128 are hashed */
+#define LARGE_MEMBERS  400 /* different names in it */
+#define LARGE_WORD_MAX 36
+#define STOCK_WORDS    40 /* in one command; they fit into a request */
+#define STOCK_TEXT_MAX (16 + 2 * STOCK_WORDS)
 
 #define REQUEST_BYTES_MAX 2048 /* of the nodes (serving.c). A rare transaction of long scripts exceeds it */
 
-/* In a command, K is one of the type's two keys, M a member, V a new value, N a small number and T a time to live. */
+/* In a command, K is one of the type's two keys, M a member, S the next member of the stock, V a new value, N a
+ * small number and T a time to live. */
 struct type {
     const char *name;
     const char *add;       /* makes the key exist */
     const char *reads[3];  /* the first one shows all that the key holds */
     const char *writes[8]; /* these two end with NULL if they are shorter */
     const char *costly;    /* counts work for each element; NULL: there is no such write */
+    const char *stock[2];  /* a command, and the words that it repeats; NULL: the type has no large collection */
 };
 
 static const struct type TYPES[] = {
@@ -37,35 +45,41 @@ static const struct type TYPES[] = {
      "SET K V",
      {"GET K", "MGET K K"},
      {"SET K V NX PX T", "GETDEL K", "GETEX K PX T", "MSETNX K V K V"},
-     NULL},
+     NULL,
+     {NULL}},
     {"list",
      "RPUSH K V V",
      {"LRANGE K 0 -1", "LLEN K"},
      {"LPOP K N", "LMOVE K K LEFT RIGHT", "LSET K N V", "LTRIM K N 12"},
-     "SORT K ALPHA LIMIT 0 6 STORE K"},
+     "SORT K ALPHA LIMIT 0 6 STORE K",
+     {"RPUSH K", " S"}},
     {"hash",
      "HSET K M V M V M V",
      {"HGETALL K", "HMGET K M M", "HPTTL K FIELDS 2 M M"},
      {"HDEL K M M", "HSETNX K M V", "HINCRBY K count N", "HSET K M V", "HPEXPIRE K T FIELDS 3 M M M",
       "HSETEX K PX T FIELDS 1 M V", "HGETEX K PERSIST FIELDS 2 M M", "HGETDEL K FIELDS 1 M"},
-     NULL},
+     NULL,
+     {"HSET K", " S V"}},
     {"set",
      "SADD K M M M M",
      {"SMEMBERS K", "SINTER K K", "SCARD K"},
      {"SREM K M M", "SPOP K", "SMOVE K K M", "SUNIONSTORE K K K"},
-     "SUNIONSTORE K K K K"},
+     "SUNIONSTORE K K K K",
+     {"SADD K", " S"}},
     {"zset",
      "ZADD K N M N M N M",
      {"ZRANGE K 0 -1 WITHSCORES", "ZRANK K M"},
      {"ZREM K M", "ZINCRBY K N M", "ZPOPMIN K N", "ZREMRANGEBYSCORE K N N", "ZUNIONSTORE K 2 K K AGGREGATE MAX"},
-     "ZRANGESTORE K K 0 -1"},
+     "ZRANGESTORE K K 0 -1",
+     {"ZADD K", " N S"}},
     {"stream",
      "XADD K MAXLEN 12 * M V",
      {"XRANGE K - +", "XPENDING K group - + 20", "XLEN K"},
      {"XGROUP CREATE K group 0 MKSTREAM", "XGROUP CREATE K group 0", "XREADGROUP GROUP group M COUNT 2 STREAMS K >",
       "XREADGROUP GROUP group M STREAMS K >", "XAUTOCLAIM K group M 0 0 COUNT 2", "XGROUP DELCONSUMER K group M",
       "XTRIM K MAXLEN N"},
-     NULL},
+     NULL,
+     {NULL}},
 };
 static const struct type ANY_TYPE = {
     .reads = {"EXISTS K", "PTTL K"},
@@ -94,6 +108,8 @@ struct rovers {
     struct event next_call; /* scheduled during a burst */
     struct sim *sim;
     const struct type *favourite; /* half of the bursts use it, so that its keys grow */
+    const struct type *large;     /* the type of the large collection; NULL: there is none */
+    int stocked;                  /* members that were sent for it */
     int word_bytes;               /* the length of members and values */
     int values;                   /* how many there were */
     struct rover list[ROVERS];
@@ -216,7 +232,10 @@ static void add_word(struct rovers *rovers, struct words *words, struct text wor
     if (text_equals_string(word, "K"))
         snprintf(made, room, TWIN_PREFIX "%s%d", rovers->type->name, rovers->key < 0 ? sim_flip_coin() : rovers->key);
     else if (text_equals_string(word, "M"))
-        snprintf(made, room, "m%0*d", rovers->word_bytes - 1, (int)sim_draw(sim, 0, MEMBERS));
+        snprintf(made, room, "m%0*d", rovers->word_bytes - 1,
+                 (int)sim_draw(sim, 0, rovers->key == LARGE_KEY ? LARGE_MEMBERS : MEMBERS));
+    else if (text_equals_string(word, "S"))
+        snprintf(made, room, "m%0*d", rovers->word_bytes - 1, rovers->stocked++ % LARGE_STOCK);
     else if (text_equals_string(word, "V"))
         snprintf(made, room, "v%0*d", rovers->word_bytes - 1, ++rovers->values);
     else if (text_equals_string(word, "N") || text_equals_string(word, "T"))
@@ -248,7 +267,7 @@ static const char *draw_command(const struct rovers *rovers)
 
     if (sim->work_max != 0 && rovers->type->costly != NULL && rovers->read_share < 0.5 && sim_chance(sim, 0.4))
         return rovers->type->costly;
-    const struct type *type = sim_chance(sim, 0.25) ? &ANY_TYPE : rovers->type;
+    const struct type *type = sim_chance(sim, rovers->key == LARGE_KEY ? 0.03 : 0.25) ? &ANY_TYPE : rovers->type;
 
     if (sim_chance(sim, rovers->read_share))
         return sim_flip_coin() ? type->reads[0] : draw_from(sim, type->reads, LENGTH(type->reads));
@@ -316,20 +335,43 @@ static void make_call(struct rover *rover, const char *const *commands, int64_t 
               (int)count, commands[0] != NULL ? commands[0] : "a script");
 }
 
-static void next_call_fire(struct event *event)
+static void make_drawn_call(struct rover *rover)
 {
-    struct rovers *rovers = (struct rovers *)event;
-    struct sim *sim = rovers->sim;
+    struct sim *sim = the_sim;
     const char *commands[COMMANDS_MAX];
     int64_t count = sim_chance(sim, sim->work_max != 0 ? 0.6 : 0.25) ? sim_draw(sim, 2, COMMANDS_MAX + 1) : 1;
 
     for (int64_t i = 0; i < count; i++)
-        commands[i] = draw_command(rovers);
+        commands[i] = draw_command(rover->rovers);
     if (sim_chance(sim, 0.4))
         commands[sim_draw(sim, 0, count)] = NULL;
-    make_call(draw_rover(rovers), commands, count);
+    make_call(rover, commands, count);
+}
+
+static void next_call_fire(struct event *event)
+{
+    struct rovers *rovers = (struct rovers *)event;
+    struct sim *sim = rovers->sim;
+
+    make_drawn_call(draw_rover(rovers));
     if (--rovers->calls_left > 0)
         event_schedule(sim, event, sim->now_us + sim_draw(sim, 0, GAP_US_MAX));
+}
+
+/* Turns the burst into changes of the large collection, and begins it with many members. */
+static void aim_at_large(struct rovers *rovers)
+{
+    const char *const *stock = rovers->large->stock;
+    char command[STOCK_TEXT_MAX];
+    int size = snprintf(command, sizeof command, "%s", stock[0]);
+
+    for (size_t words = 0; words < STOCK_WORDS; words += strlen(stock[1]) / 2)
+        size += snprintf(command + size, sizeof command - (size_t)size, "%s", stock[1]);
+    rovers->type = rovers->large;
+    rovers->key = LARGE_KEY;
+    rovers->read_share = 0.15;
+    for (int count = rovers->stocked < 2 * LARGE_STOCK ? 2 : sim_chance(rovers->sim, 0.3); count > 0; count--)
+        make_call(draw_rover(rovers), (const char *const[]){command}, 1);
 }
 
 /* Lets one key expire soon, and turns the burst into reads of it. Returns how long the key lives. */
@@ -355,7 +397,13 @@ void rovers_call(struct rovers *rovers)
     rovers->key = -1;
     rovers->read_share = 0.35;
     rovers->calls_left = sim_draw(sim, 2, BURST_MAX + 1);
-    event_schedule(sim, &rovers->next_call, sim->now_us + (sim_chance(sim, 0.25) ? aim_at_expiry(rovers) : 0));
+    int64_t wait_us = 0;
+
+    if (rovers->large != NULL && sim_flip_coin())
+        aim_at_large(rovers);
+    else if (sim_chance(sim, 0.25))
+        wait_us = aim_at_expiry(rovers);
+    event_schedule(sim, &rovers->next_call, sim->now_us + wait_us);
 }
 
 void rovers_read_at(struct rovers *rovers, raft_id node)
@@ -369,6 +417,16 @@ void rovers_read_at(struct rovers *rovers, raft_id node)
     }
 }
 
+void rovers_write_at(struct rovers *rovers, raft_id node)
+{
+    struct rover *rover = &rovers->list[sim_draw(rovers->sim, 0, ROVERS)];
+
+    go_to(rover, node);
+    rovers->read_share = 0.1;
+    for (int64_t count = sim_draw(rovers->sim, 1, CALLS_MAX); count > 0; count--)
+        make_drawn_call(rover);
+}
+
 void rovers_rest(struct rovers *rovers)
 {
     if (rovers != NULL)
@@ -377,25 +435,28 @@ void rovers_rest(struct rovers *rovers)
 
 /* ---- All rovers ---- */
 
-struct rovers *rovers_new(struct sim *sim)
+struct rovers *rovers_new(struct sim *sim, bool has_large)
 {
     struct rovers *rovers = calloc(1, sizeof *rovers);
 
     assert(rovers != NULL);
     *rovers = (struct rovers){.next_call.fire = next_call_fire, .sim = sim};
-    rovers->type = rovers->favourite = &TYPES[sim_draw(sim, 0, LENGTH(TYPES))];
-    rovers->word_bytes = (int)sim_draw(sim, 2, WORD_MAX + 1);
+    do
+        rovers->type = rovers->favourite = &TYPES[sim_draw(sim, 0, LENGTH(TYPES))];
+    while (sim->work_max != 0 && rovers->favourite->costly == NULL);
+    while (has_large && (rovers->large == NULL || rovers->large->stock[0] == NULL))
+        rovers->large = &TYPES[sim_draw(sim, 0, LENGTH(TYPES))];
+    rovers->word_bytes = (int)sim_draw(sim, 2, (has_large ? LARGE_WORD_MAX : WORD_MAX) + 1);
     for (int i = 0; i < ROVERS; i++)
         rovers->list[i].rovers = rovers;
     sim->twin = twin_new();
     return rovers;
 }
 
-void rovers_limit_work(struct rovers *rovers)
+/* A member may be in two trees, or have a value. Its hash and its score take about 32 bytes. */
+size_t rovers_large_bytes(const struct rovers *rovers)
 {
-    rovers->sim->work_max = (uint64_t)sim_draw(rovers->sim, 2, WORK_LIMIT_MAX + 1);
-    while (rovers->favourite->costly == NULL)
-        rovers->favourite = &TYPES[sim_draw(rovers->sim, 0, LENGTH(TYPES))];
+    return rovers->large != NULL ? (size_t)(LARGE_STOCK * 5 / 4 * (2 * rovers->word_bytes + 32)) : 0;
 }
 
 void rovers_free(struct rovers *rovers)

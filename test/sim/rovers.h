@@ -3,6 +3,8 @@
  *
  * Bursts:  several rovers use the two keys of one type within a short time, so that their calls meet. Some bursts come
  *          just when such a key expires.
+ * Large:   in some runs, half of the bursts use a third key of one type, and stock it. That collection has many
+ *          leaves, is hashed, and changes in place (data/collection.h, store/call.h).
  * Checked: each answer is one that the twin has noted for this request. Its place is not before any entry that some
  *          node had applied when the call was made. So a stale answer is found even if its keys have not changed. */
 #ifndef SIM_ROVERS_H
@@ -10,15 +12,15 @@
 
 #include "sim/sim.h"
 
-struct rovers *rovers_new(struct sim *sim); /* also makes sim->twin */
-void rovers_free(struct rovers *rovers);    /* NULL is fine, as for the next function */
+/* Makes the rovers, and sim->twin. If sim->work_max is set, they aim at that limit. */
+struct rovers *rovers_new(struct sim *sim, bool has_large);
+void rovers_free(struct rovers *rovers); /* NULL is fine, as for rovers_rest() */
 
-/* Gives all stores a small limit of work, and lets the rovers reach it. Call it before any node starts. The other
- * clients must use no costly operation (store/work.h). */
-void rovers_limit_work(struct rovers *rovers);
+size_t rovers_large_bytes(const struct rovers *rovers); /* about the memory that their large collection needs, or 0 */
 
-void rovers_rest(struct rovers *rovers);                  /* cancels the rest of a burst */
-void rovers_call(struct rovers *rovers);                  /* begins a burst, unless one is under way */
-void rovers_read_at(struct rovers *rovers, raft_id node); /* two rovers go to this node, and read in different ways */
+void rovers_rest(struct rovers *rovers);                   /* cancels the rest of a burst */
+void rovers_call(struct rovers *rovers);                   /* begins a burst, unless one is under way */
+void rovers_read_at(struct rovers *rovers, raft_id node);  /* two rovers go to this node, and read in different ways */
+void rovers_write_at(struct rovers *rovers, raft_id node); /* one rover goes to this node, and sends a pipeline */
 
 #endif

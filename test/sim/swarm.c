@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "sim/damage.h"
+#include "sim/deposal.h"
 #include "sim/operators.h"
 #include "sim/rot.h"
 #include "sim/check_archive.h"
@@ -23,6 +24,7 @@
 
 #define HAND_OVER_DELAYS 8 /* how many messages follow one another at most until a leader's successor leads */
 #define LAG_ATTEMPTS     20
+#define DEPOSALS_MAX     4
 
 #define RUSH_CALLS 40 /* around a planned stop under load */
 
@@ -42,18 +44,6 @@ static int64_t least(int64_t left, int64_t right)
 
 /* ---- Clients during the faults ---- */
 
-/* Most proposals add their own number, so that the checker can tell them apart. */
-static void draw_request(struct swarm *swarm, char request[40])
-{
-    static const char *const OTHERS[] = {"get", "expire 0", "expire 20", "expire 300", "multiply 2"};
-    struct sim *sim = swarm->sim;
-
-    if (sim_chance(sim, 0.05))
-        snprintf(request, 40, "%s", OTHERS[sim_draw(sim, 0, LENGTH(OTHERS))]);
-    else
-        snprintf(request, 40, "add %zu", sim->proposal_count + 1);
-}
-
 static raft_id draw_node(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
@@ -70,13 +60,8 @@ static void propose_some(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
     int64_t count = sim_chance(sim, 0.1) ? sim_draw(sim, 2, 40) : 1;
-    raft_id id = draw_node(swarm);
-    char request[40];
 
-    while (count-- > 0) {
-        draw_request(swarm, request);
-        sim_propose_anywhere(sim, id, request);
-    }
+    swarm_propose(swarm, draw_node(swarm), count);
 }
 
 /* Proposals often come just before a fault, so that the fault hits them. */
@@ -102,8 +87,10 @@ static bool is_trial_repeated(const struct swarm *swarm)
 
 static void call_with_news(struct swarm *swarm) /* of the clients that wait for news: subscribers and workers */
 {
-    broadcast_call(swarm->broadcast);
-    workers_call(swarm->workers);
+    if (swarm->broadcast != NULL)
+        broadcast_call(swarm->broadcast);
+    if (swarm->workers != NULL)
+        workers_call(swarm->workers);
 }
 
 /* While there are two leaders, the old one must be careful with its answers. This time is short, so clients hurry, and
@@ -118,9 +105,9 @@ static void proposal_fire(struct event *event)
                  (users_see_two_leaders(swarm->users) || (sim->slow_scripts && is_trial_repeated(swarm)));
 
     if (sim->now_us >= swarm->proposal_due_us || hurry) {
-        if (swarm->workers != NULL && sim->now_us >= swarm->proposal_due_us && sim_flip_coin())
+        if (sim->now_us >= swarm->proposal_due_us && sim_flip_coin())
             call_with_news(swarm);
-        else if (swarm->users != NULL)
+        if (swarm->users != NULL)
             users_call(swarm->users);
         else
             propose_some(swarm);
@@ -130,6 +117,8 @@ static void proposal_fire(struct event *event)
             restorer_call(swarm->restorer);
         if (swarm->cachers != NULL)
             cachers_call(swarm->cachers);
+        if (swarm->has.little_memory)
+            squeeze_call(&swarm->squeeze);
         swarm->proposal_due_us = next_proposal_us(swarm);
         if (swarm->ambush != NULL && !swarm->is_mended)
             ambush_prepare(swarm->ambush);
@@ -246,8 +235,15 @@ static void mend(struct swarm *swarm)
     swarm_draw_disks(swarm, swarm->timeout_us / 50);
     for (int i = 0; i < swarm->count; i++)
         faults_mend(swarm->faults, sim->machines[i]);
-    if (sim->operators != NULL)
-        operators_end(sim);
+}
+
+static void depose_leaders(struct swarm *swarm)
+{
+    for (int64_t count = sim_draw(swarm->sim, 1, DEPOSALS_MAX + 1); count > 0; count--) {
+        deposal_run(swarm);
+        for (int i = 0; i < swarm->count; i++)
+            faults_mend(swarm->faults, swarm->sim->machines[i]);
+    }
 }
 
 /* Returns whether all nodes that are not left out follow one leader, and none is about to change its term. */
@@ -561,6 +557,7 @@ struct hand_over {
 struct rush {
     struct event event;
     struct swarm *swarm;
+    raft_id leader_id;
     int calls; /* that are still to come */
 };
 
@@ -594,12 +591,13 @@ static void rush_fire(struct event *event)
 }
 
 /* Returns whether a leader has entries that are not committed yet. In a run with scripts, it must also have a trial. */
-static bool is_busy(struct sim *sim, void *leader)
+static bool is_busy(struct sim *sim, void *context)
 {
-    const struct server *server = sim_server(sim, ((const struct machine *)leader)->id);
+    const struct rush *rush = context;
+    const struct server *server = sim_server(sim, rush->leader_id);
 
     return server->commit_index < raft_log_last_index(&server->raft_log) &&
-           (!swarm_has_scripts(sim) || server->trials.term != 0);
+           (!rush->swarm->has.scripts || server->trials.term != 0);
 }
 
 /* Stops the leader while clients go on. Its successor must lead before any election timeout could have passed.
@@ -609,7 +607,7 @@ static void check_hand_over(struct swarm *swarm, int rush_calls)
     struct sim *sim = swarm->sim;
     struct machine *leader = sim_machine(sim, sim_leader(sim));
     struct hand_over hand_over = {leader->ghost.term};
-    struct rush rush = {{.fire = rush_fire}, swarm, rush_calls};
+    struct rush rush = {{.fire = rush_fire}, swarm, leader->id, rush_calls};
     int64_t within_us = leader->settings.election_timeout_min_us / 2;
 
     if (ids_count(sim->lineup.voters) == 1 || HAND_OVER_DELAYS * swarm->delay_mended_us > within_us)
@@ -617,9 +615,9 @@ static void check_hand_over(struct swarm *swarm, int rush_calls)
     if (rush_calls > 0) {
         rush_fire(&rush.event);
         sim_run_us(sim, sim_draw(sim, 0, 3 * swarm->delay_mended_us));
-        sim_run_until(sim, rush_calls * swarm->delay_mended_us / 4, is_busy, leader);
+        sim_run_until(sim, rush_calls * swarm->delay_mended_us / 4, is_busy, &rush);
     }
-    sim_trace(sim, "the leader is told to stop, and is %s", is_busy(sim, leader) ? "busy" : "not busy");
+    sim_trace(sim, "the leader is told to stop, and is %s", is_busy(sim, &rush) ? "busy" : "not busy");
     sim_stop(sim, leader->id);
     if (!sim_run_until(sim, within_us, has_successor, &hand_over))
         sim_fail("node %d was told to stop%s, and has no successor after half an election timeout", leader->id,
@@ -751,7 +749,7 @@ static bool watch_step(struct sim *sim, void *context)
 
 static void check_after_faults(struct swarm *swarm)
 {
-    if (swarm->sim->seed % 20 == 19 && swarm->sim->chosen_count > 0) {
+    if (swarm->has.recovery && swarm->sim->chosen_count > 0) {
         event_cancel(swarm->sim, &swarm->next_proposal);
         survivor_recover(swarm->sim, swarm->timeout_us);
         return;
@@ -786,6 +784,10 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
     event_schedule(swarm->sim, &swarm->next_proposal, 0);
     sim_run_until(swarm->sim, least(swarm_draw_times(swarm, 10, 60), plan->until_us), watch_step, swarm);
     mend(swarm);
+    if (faults_include(swarm->faults, DEPOSAL))
+        depose_leaders(swarm);
+    if (swarm->has.changes)
+        operators_end(swarm->sim);
     check_after_faults(swarm);
     note_result(swarm->sim, swarm);
     if (swarm->users != NULL)
@@ -794,8 +796,11 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
     restorer_free(swarm->restorer);
     cachers_free(swarm->cachers);
     ambush_free(swarm->ambush);
+    squeeze_end(&swarm->squeeze);
     broadcast_free(swarm->broadcast);
     workers_free(swarm->workers);
+    free(swarm->sim->queues);
+    swarm->sim->queues = NULL;
     sim_free(swarm->sim);
     faults_free(swarm->faults);
     free(swarm);

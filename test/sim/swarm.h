@@ -3,7 +3,8 @@
  *
  * A run has these phases:
  * - Faults happen (faults.h), while clients use all nodes.
- * - All faults end, and nodes with rotten disks must heal (rot.h). Then, in half of the runs, a minority is killed or cut off.
+ * - All faults end. In half of the runs, some leaders are then deposed with entries that only they have (deposal.h).
+ * - Nodes with rotten disks must heal (rot.h). Then, in half of the runs, a minority is killed or cut off.
  *   Within 20 election timeouts, all nodes of the majority must follow one leader, which must then stay.
  * - Within 20 more timeouts after the last call, all their logs must be equal and applied, and all clients must have an
  *   answer. Then new calls must succeed.
@@ -14,21 +15,10 @@
  *   election timeout could have passed.
  * - At last, all nodes are told to stop. They must end in time, and leave nothing behind.
  *
- * Odd seeds:  the state machine is a counter, and the test proposes requests directly (proposer.c).
- * Even seeds: the state machine is the key-value service, and clients use it over cables (users.h). At the end, every
- *             key is read at every node, and all results must be linearizable.
- * Queues:     in the seeds 2, 10, 18 and so on, more clients push to lists, pop and block (workers.h). Others publish
- *             and subscribe (broadcast.h).
- * Rovers:     in the even seeds with leases, and in half of the other even ones, more clients use all types by all
- *             paths (rovers.h). At the end, a second store repeats their requests in log order (twin.h).
- * Restorer:   in the seeds 6, 28, 50 and so on, one more client uses DUMP and RESTORE, unless memory is short
- *             (restorer.h).
- * Cachers:    in the seeds 8, 42, 76 and so on, more clients cache what they read, unless memory is short
- *             (cachers.h).
- * Members:    seeds that end in 3, 4, 8 or 9 have spare machines, and operators who change members during the faults
- *             (operators.h). Afterwards, each change must end, and each node must learn whether it is a member.
- * Format:     in the seeds 0, 1, 2, 13, 14, 15 and so on, frames stay packed, and a node refuses a damaged log.
- * Recovery:   the seeds 19, 39, 59 and so on end with a recovery right after the faults (survivor.h). */
+ * The seed also decides the run's *traits* (swarm_draw.h), each by itself. With odd seeds, the state machine is a
+ * counter, and the test proposes requests directly (proposer.c). With even seeds, it is the key-value service, and
+ * clients use it over cables (users.h). At the end, every key is then read at every node, and all results must be
+ * linearizable. The other traits add kinds of clients, small limits, changes of the members, and more. */
 #ifndef SIM_SWARM_H
 #define SIM_SWARM_H
 

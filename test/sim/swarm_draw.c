@@ -5,15 +5,23 @@
 #include <string.h>
 
 #include "sim/operators.h"
+#include "sim/queues.h"
 #include "store/feature.h"
 
 /* The most memory that a node may need with these clients and peers. */
 #define LIFE_BYTES_MAX (3 * 1024 * 1024)
 
 /* Limits for the store of a node, if it has little memory. An empty store takes 4096 bytes, and a key about 100. */
-#define STORE_BYTES_MIN  4500
-#define STORE_BYTES_MAX  7000
-#define ROVERS_BYTES_MAX 6000 /* added for their collections */
+#define STORE_BYTES_MIN 4500
+#define STORE_BYTES_MAX 7000
+
+/* Up to this much is added for each kind of clients. Blocked clients may take a quarter of the whole. */
+#define ROVERS_BYTES_MAX   6000
+#define WORKERS_BYTES_MAX  40000
+#define CACHERS_BYTES_MAX  2000
+#define RESTORER_BYTES_MAX 6000
+
+#define WORK_LIMIT_MAX 40 /* items (store/work.h) */
 
 #define CLOCK_DRIFT_MAX 50000 /* in millionths; much more than any real clock */
 
@@ -71,9 +79,46 @@ void swarm_draw_disks(struct swarm *swarm, int64_t max_us)
     }
 }
 
-bool swarm_has_scripts(const struct sim *sim)
+/* Most proposals add their own number, so that the checker can tell them apart. */
+void swarm_propose(struct swarm *swarm, raft_id id, int64_t count)
 {
-    return sim->seed % 6 == 4;
+    static const char *const OTHERS[] = {"get", "expire 0", "expire 20", "expire 300", "multiply 2"};
+    struct sim *sim = swarm->sim;
+    char request[40];
+
+    while (count-- > 0) {
+        if (sim_chance(sim, 0.05))
+            snprintf(request, sizeof request, "%s", OTHERS[sim_draw(sim, 0, LENGTH(OTHERS))]);
+        else
+            snprintf(request, sizeof request, "add %zu", sim->proposal_count + 1);
+        sim_propose_anywhere(sim, id, request);
+    }
+}
+
+/* Two traits depend on the seed's number, so that mutants/run can select their seeds. They are independent all the
+ * same, because 2 and 7 have no common divisor. */
+static struct traits draw_traits(struct sim *sim)
+{
+    struct traits has = {.serves = sim->seed % 2 == 0, .leases = sim->seed % 7 < 2};
+
+    has.changes = sim_chance(sim, 0.4);
+    has.packed = sim_chance(sim, 0.23);
+    has.history = sim_chance(sim, 0.15);
+    has.scrub = sim_chance(sim, 0.4);
+    has.old_programs = sim_chance(sim, has.serves || has.leases ? 0.15 : 1); /* a counter needs no level otherwise */
+    has.recovery = !has.serves && sim_chance(sim, 0.1);                      /* its checks need the counter */
+    if (!has.serves)
+        return has;
+    has.scripts = sim_chance(sim, 0.35);
+    has.rovers = sim_chance(sim, 0.75);
+    has.workers = sim_chance(sim, 0.35);
+    has.broadcast = sim_chance(sim, 0.3);
+    has.cachers = sim_chance(sim, 0.3);
+    has.restorer = sim_chance(sim, 0.1);
+    has.large = sim_chance(sim, 0.4);
+    has.little_memory = sim_chance(sim, 0.4);
+    has.little_work = sim_chance(sim, 0.15);
+    return has;
 }
 
 static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool fast_failover)
@@ -85,9 +130,7 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
     uint64_t scale = swarm->sim->stays_packed ? 1 : (uint64_t)sim_draw(swarm->sim, 2, 9);
     uint64_t snapshot_log_bytes = scale * (uint64_t)sim_draw(swarm->sim, 2000, 60000);
     uint64_t log_keep_bytes = scale * (uint64_t)sim_draw(swarm->sim, 0, 20000);
-    bool needs_features = swarm_has_scripts(swarm->sim) || swarm->workers != NULL || swarm->rovers != NULL ||
-                          swarm->restorer != NULL || swarm->cachers != NULL || swarm->sim->leases;
-    bool is_up_to_date = needs_features && sim_chance(swarm->sim, 0.9); /* or their calls are mostly refused */
+    bool is_up_to_date = !swarm->has.old_programs;
 
     swarm->sim->feature_level_max = !is_up_to_date && sim_chance(swarm->sim, 0.3) ? FEATURE_BASIS : FEATURE_HIGHEST;
     assert(settings != NULL); /* with birth_all, all votes are needed, so they must not take too long */
@@ -102,9 +145,9 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
         settings->segment_bytes = (8 + 24 * scale) * 1024;
         settings->snapshot_log_bytes = snapshot_log_bytes;
         settings->log_keep_bytes = log_keep_bytes;
-        settings->history_us = swarm->sim->seed % 7 == 3 ? id * 10 * timeouts->min_us : 0;
+        settings->history_us = swarm->has.history ? id * 10 * timeouts->min_us : 0;
         settings->history_bytes = (uint64_t)id * 4 * settings->segment_bytes;
-        settings->scrub_interval_us = swarm->sim->seed % 5 < 2 ? id * timeouts->min_us : 0;
+        settings->scrub_interval_us = swarm->has.scrub ? id * timeouts->min_us : 0;
         settings->feature_highest = is_up_to_date ? FEATURE_HIGHEST : FEATURE_BASIS;
         sim_add_node(swarm->sim, settings);
     }
@@ -116,10 +159,11 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
 static void draw_clients(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
+    const struct traits *has = &swarm->has;
     int64_t timeout_us = 20 * swarm->delay_mended_us + swarm_draw_times(swarm, 1, 20),
             longer_us = swarm_draw_times(swarm, 1, 4);
 
-    if (sim->seed % 2 == 1) {
+    if (!has->serves) {
         sim_count(sim);
         sim->telling = true;
         return;
@@ -127,49 +171,44 @@ static void draw_clients(struct swarm *swarm)
     sim_serve(sim, timeout_us);
     swarm->users = users_new(sim, (int)sim_draw(sim, 1, 9), swarm->count,
                              timeout_us * (sim_chance(sim, 0.8) ? 1 : 0) + 20 * swarm->delay_mended_us + longer_us);
-    sim->slow_scripts = swarm_has_scripts(sim);
-    if (sim->slow_scripts)
+    if (has->scripts)
         users_use_scripts(swarm->users);
-    if (sim->leases || sim_flip_coin())
-        swarm->rovers = rovers_new(sim);
-    if (swarm->rovers != NULL && sim->seed % 8 != 2 && sim->seed % 11 == 4)
-        rovers_limit_work(swarm->rovers);
-    if (sim->seed % 8 != 2)
-        return;
-    swarm->workers = workers_new(sim, 4 * swarm->timeout_us);
-    swarm->broadcast = broadcast_new(sim);
+    if (has->rovers)
+        swarm->rovers = rovers_new(sim, has->large);
+    if (has->workers || has->broadcast)
+        sim->queues = queues_new(sim);
+    if (has->workers)
+        swarm->workers = workers_new(sim, 4 * swarm->timeout_us);
+    if (has->broadcast)
+        swarm->broadcast = broadcast_new(sim);
+    if (has->restorer)
+        swarm->restorer = restorer_new(sim, 20 * swarm->delay_mended_us + 5 * swarm->timeout_us);
+    if (has->cachers)
+        swarm->cachers = cachers_new(sim, swarm->timeout_us);
 }
 
-/* In some runs without workers, each life of a node has another memory limit, and clients reach them. */
-static void draw_memory(struct swarm *swarm)
+/* Each life of a node has another memory limit. Clients reach it by themselves, or when it is squeezed. */
+static void limit_memory(struct swarm *swarm)
 {
+    const struct traits *has = &swarm->has;
     struct sim *sim = swarm->sim;
-
-    if (swarm->users == NULL || swarm->workers != NULL || !sim_chance(sim, swarm->rovers != NULL ? 0.4 : 0.25))
-        return;
-    size_t more_bytes = swarm->rovers != NULL ? (size_t)sim_draw(sim, 0, ROVERS_BYTES_MAX) : 0;
+    int64_t more_max = has->rovers * ROVERS_BYTES_MAX + has->workers * WORKERS_BYTES_MAX +
+                       has->cachers * CACHERS_BYTES_MAX + has->restorer * RESTORER_BYTES_MAX;
+    size_t more_bytes = (size_t)sim_draw(sim, 0, more_max) + (has->rovers ? rovers_large_bytes(swarm->rovers) : 0);
 
     users_expect_little_memory(swarm->users);
     sim->memory_bytes_min = STORE_BYTES_MIN + more_bytes;
     sim->memory_bytes_max = STORE_BYTES_MAX + more_bytes;
 }
 
-/* The seed's number decides, and no draw. So all other seeds run as they would without this client. */
-static void add_restorer(struct swarm *swarm)
+static void trace_traits(struct sim *sim, const struct traits *has)
 {
-    struct sim *sim = swarm->sim;
-
-    if (swarm->users != NULL && sim->seed % 11 == 6 && sim->memory_bytes_max == 0)
-        swarm->restorer = restorer_new(sim, 20 * swarm->delay_mended_us + 5 * swarm->timeout_us);
-}
-
-static void add_cachers(struct swarm *swarm)
-{
-    struct sim *sim = swarm->sim;
-
-    if (swarm->users != NULL && sim->seed % 17 == 8 && sim->memory_bytes_max == 0)
-        swarm->cachers = cachers_new(sim, swarm->timeout_us);
-    sim->flushes = swarm->cachers != NULL;
+    sim_trace(sim,
+              "seed=%llu leases=%d changes=%d packed=%d history=%d scrub=%d old_programs=%d recovery=%d scripts=%d"
+              " rovers=%d workers=%d broadcast=%d cachers=%d restorer=%d large=%d little_memory=%d little_work=%d",
+              (unsigned long long)sim->seed, has->leases, has->changes, has->packed, has->history, has->scrub,
+              has->old_programs, has->recovery, has->scripts, has->rovers, has->workers, has->broadcast, has->cachers,
+              has->restorer, has->large, has->little_memory, has->little_work);
 }
 
 static void trace_swarm(const struct swarm *swarm)
@@ -183,6 +222,7 @@ static void trace_swarm(const struct swarm *swarm)
               (long long)swarm->timeout_us, sim->network.loss, sim->network.duplication,
               (long long)sim->network.tail_max_us, sim->network.reordering, (long long)sim->clock_drift_max,
               (long long)sim->wake_max_us, (long long)swarm->propose_every_us);
+    trace_traits(swarm->sim, &swarm->has);
     faults_trace(swarm->faults);
 }
 
@@ -200,7 +240,7 @@ static void draw_members(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
 
-    if (sim->seed % 5 < 3) {
+    if (!swarm->has.changes) {
         swarm->count = swarm->founders = COUNTS[sim_draw(sim, 0, LENGTH(COUNTS))];
         return;
     }
@@ -215,6 +255,7 @@ void swarm_draw(struct swarm *swarm)
     const struct timeouts *timeouts = &TIMEOUTS[sim_draw(sim, 0, LENGTH(TIMEOUTS))];
 
     swarm->timeout_us = timeouts->max_us;
+    swarm->has = draw_traits(sim);
     draw_members(swarm);
     swarm->delay_mended_us = timeouts->delay_mended_us;
     swarm->faults = faults_new(sim, swarm->plan);
@@ -222,14 +263,16 @@ void swarm_draw(struct swarm *swarm)
     sim->life_bytes_max = LIFE_BYTES_MAX;
     sim->wake_max_us = sim_draw(sim, 0, 50);
     sim->clock_drift_max = faults_include(swarm->faults, DRIFT) ? CLOCK_DRIFT_MAX : 0;
-    sim->leases = sim->seed % 7 < 2;
-    sim->stays_packed = sim->seed % 13 < 3;
+    sim->leases = swarm->has.leases;
+    sim->suspends = swarm->has.leases && !swarm->has.serves; /* clients expect keys to expire in time */
+    sim->stays_packed = swarm->has.packed;
+    sim->slow_scripts = swarm->has.scripts;
+    sim->flushes = swarm->has.cachers;
+    sim->work_max = swarm->has.little_work ? (uint64_t)sim_draw(sim, 2, WORK_LIMIT_MAX + 1) : 0;
     draw_network(swarm, timeouts->delay_max_us);
     draw_clients(swarm);
-    sim->suspends = sim->leases && swarm->users == NULL; /* clients expect keys to expire in time */
-    draw_memory(swarm);
-    add_restorer(swarm);
-    add_cachers(swarm);
+    if (swarm->has.little_memory)
+        limit_memory(swarm);
     add_nodes(swarm, timeouts, !sim_chance(sim, 0.25));
     swarm_draw_disks(swarm, sim_flip_coin() ? FAST_SYNC_US_MAX : timeouts->min_us / 4);
     trace_swarm(swarm);

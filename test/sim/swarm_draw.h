@@ -8,6 +8,7 @@
 #include "sim/faults.h"
 #include "sim/restorer.h"
 #include "sim/rovers.h"
+#include "sim/squeeze.h"
 #include "sim/swarm.h"
 #include "sim/users.h"
 #include "sim/workers.h"
@@ -15,13 +16,32 @@
 
 #define LENGTH(array) ((int64_t)(sizeof(array) / sizeof *(array)))
 
+/* What a run has. swarm_draw.c draws each trait by itself, and no trait excludes another, so that all of them meet. */
+struct traits {
+    bool serves;       /* the state machine is the key-value service; otherwise a counter */
+    bool leases;       /* each life of a node allows a lease */
+    bool changes;      /* there are spare machines and operators */
+    bool packed;       /* frames stay packed */
+    bool history;      /* nodes keep one */
+    bool scrub;        /* they read their files again and again */
+    bool old_programs; /* they begin with the lowest feature level */
+    bool recovery;     /* the run ends with one (survivor.h) */
+
+    /* These count only with the service. */
+    bool scripts, rovers, workers, broadcast, cachers, restorer; /* kinds of clients */
+    bool large;                                                  /* rovers have a large collection */
+    bool little_memory, little_work;                             /* limits of the stores */
+};
+
 struct swarm {
     struct event next_proposal; /* fires earlier than proposal_due_us, to look for a second leader */
     int64_t proposal_due_us;
     struct sim *sim;
     const struct plan *plan;
     struct swarm_result *result;
+    struct traits has;
     struct faults *faults;
+    struct squeeze squeeze;      /* used only with little memory */
     struct ambush *ambush;       /* NULL: there are no users */
     struct users *users;         /* NULL: the state machine is a counter, and the test proposes directly */
     struct workers *workers;     /* NULL: no client uses lists */
@@ -45,6 +65,6 @@ void swarm_draw(struct swarm *swarm);
 
 int64_t swarm_draw_times(struct swarm *swarm, double min, double max); /* a duration in timeouts */
 void swarm_draw_disks(struct swarm *swarm, int64_t max_us);            /* how long their syncs take */
-bool swarm_has_scripts(const struct sim *sim);
+void swarm_propose(struct swarm *swarm, raft_id id, int64_t count);    /* requests to the counter, at this node */
 
 #endif

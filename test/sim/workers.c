@@ -23,7 +23,9 @@ struct worker {
     raft_id node;
     bool has_left; /* it has hung up, and only listens for the checker */
     int number;    /* of its call; 0: it has none */
-    bool blocks, is_transaction;
+    enum queue_verb verb;
+    bool blocks;
+    int queued; /* commands in its transaction; 0: it is none */
     int64_t began_us, timeout_ms;
     int overslept;            /* how many looks in a row have found it asleep, although it should be awake */
     int excused_number;       /* this call has met a full disk, which may delay it ... */
@@ -54,6 +56,10 @@ static bool is_error_allowed(const struct worker *worker, const char *error)
 {
     if (strstr(error, "MISCONF ") != NULL || strstr(error, "needs feature level") != NULL)
         return true;
+    if (strstr(error, "OOM command not allowed") != NULL && worker->verb == QUEUE_PUSH)
+        return the_sim->memory_bytes_max != 0;
+    if (strstr(error, "too much work") != NULL)
+        return worker->queued > 2;
     if (!cable_begins(error, "-UNCERTAIN ") && !cable_begins(error, "-CLUSTERDOWN "))
         return false;
     if (!worker->blocks || worker->has_left)
@@ -71,6 +77,15 @@ static void end_call(struct worker *worker, enum queue_result result, const char
     worker->input[0] = '\0';
 }
 
+/* The model knows only the answers to the two pushes. */
+static void end_transaction(struct worker *worker, const char *answers)
+{
+    char pushes[sizeof worker->input];
+
+    snprintf(pushes, sizeof pushes, "%.*s", (int)cable_replies_size(answers, 2), answers);
+    end_call(worker, QUEUE_ANSWERED, pushes);
+}
+
 static void take_answer(struct worker *worker, const char *answer)
 {
     int size = (int)strcspn(answer, "\r");
@@ -80,8 +95,10 @@ static void take_answer(struct worker *worker, const char *answer)
         sim_fail("call %d times out early", worker->number);
     if (answer[0] == '-' && !worker->has_left)
         check_no_answer(worker->node, worker->began_us, answer + 1);
-    if (answer[0] != '-')
-        end_call(worker, QUEUE_ANSWERED, worker->is_transaction ? answer + size + 2 : answer);
+    if (answer[0] != '-' && worker->queued > 0)
+        end_transaction(worker, answer + size + 2);
+    else if (answer[0] != '-' || (worker->blocks && cable_begins(answer, "-OOM "))) /* the store keeps that answer */
+        end_call(worker, QUEUE_ANSWERED, answer);
     else if (is_error_allowed(worker, answer))
         end_call(worker, cable_begins(answer, "-UNCERTAIN ") ? QUEUE_UNKNOWN : QUEUE_REFUSED, NULL);
     else
@@ -95,8 +112,12 @@ static void hear(void *client, const uint8_t *bytes, size_t size)
     if (worker->number == 0 || strlen(worker->input) + size >= sizeof worker->input)
         sim_fail("a worker got more than it asked for");
     strncat(worker->input, (const char *)bytes, size);
-    if (cable_replies_size(worker->input, worker->is_transaction ? 4 : 1) > 0)
-        take_answer(worker, worker->input + (cable_begins(worker->input, CABLE_QUEUED) ? strlen(CABLE_QUEUED) : 0));
+    int before = worker->queued > 0 ? 1 + worker->queued : 0; /* the replies to MULTI and the commands */
+
+    if (cable_replies_size(worker->input, before + 1) > 0)
+        take_answer(worker,
+                    worker->input +
+                        (cable_begins(worker->input, CABLE_QUEUED) ? cable_replies_size(worker->input, before) : 0));
 }
 
 /* ---- Cables ---- */
@@ -149,11 +170,13 @@ static void put_pushes(struct worker *worker, struct queue_call call, struct mai
 
     buffer_print(out, "%s", head);
     put_push(worker->workers, call.list, worker->number * QUEUES_PUSH_MAX, out);
-    worker->is_transaction = cable_begins(head, "MULTI");
-    if (!worker->is_transaction)
+    if (!cable_begins(head, "MULTI"))
         return;
+    worker->queued = the_sim->work_max != 0 ? 3 : 2;
     buffer_print(out, "RPUSH");
     put_push(worker->workers, call.other, worker->number * QUEUES_PUSH_MAX + QUEUES_PUSH_MAX / 2, out);
+    if (worker->queued > 2) /* it may be too much work, so that the pushes are undone before they serve anybody */
+        buffer_print(out, "SORT " QUEUES_KEY " ALPHA LIMIT 0 1 STORE sorted\r\n", call.list);
     buffer_print(out, "EXEC\r\n");
 }
 
@@ -199,11 +222,9 @@ static void make_call(struct worker *worker)
     struct queue_call call = draw_call(worker);
     struct mailraft_buffer out = {.bytes = NULL};
 
-    *worker = (struct worker){worker->workers,
-                              worker->cable,
-                              worker->node,
-                              .number = queues_begin(sim->queues, call),
-                              .blocks = call.verb >= QUEUE_BLPOP,
+    *worker = (struct worker){worker->workers,        worker->cable,
+                              worker->node,           .number = queues_begin(sim->queues, call),
+                              .verb = call.verb,      .blocks = call.verb >= QUEUE_BLPOP,
                               .began_us = sim->now_us};
     if (worker->number == 0)
         return;
@@ -355,7 +376,6 @@ struct workers *workers_new(struct sim *sim, int64_t timeout_us)
         .look.fire = look_fire, .sim = sim, .timeout_us = timeout_us, .is_flood = sim_chance(sim, 0.3)};
     for (int i = 0; i < WORKERS; i++)
         workers->list[i].workers = workers;
-    sim->queues = queues_new(sim);
     return workers;
 }
 
@@ -367,7 +387,5 @@ void workers_free(struct workers *workers)
         if (workers->list[i].cable != NULL)
             cable_close(workers->list[i].cable);
     event_cancel(workers->sim, &workers->look);
-    free(workers->sim->queues);
-    workers->sim->queues = NULL;
     free(workers);
 }

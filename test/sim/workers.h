@@ -3,6 +3,7 @@
  *
  * - A timeout never ends a call early.
  * - A blocking call gets an error only for a reason other than a change of leader.
+ * - Only a small limit of memory or work refuses a push or a blocking call. Nothing refuses an LPOP for that reason.
  * - When a node has applied or skipped the entry that should wake a call, it asks for the answer as soon as it can.
  * - Without faults, no call stays blocked if it has been served, its time is over, or its client has hung up. */
 #ifndef SIM_WORKERS_H
@@ -10,7 +11,7 @@
 
 #include "sim/sim.h"
 
-/* Makes the workers, and sim->queues. timeout_us: the longest timeout of their calls. */
+/* Makes the workers. sim->queues must exist. timeout_us: the longest timeout of their calls. */
 struct workers *workers_new(struct sim *sim, int64_t timeout_us);
 void workers_free(struct workers *workers); /* NULL is fine */
 

@@ -83,14 +83,26 @@ static char *faults_of(uint64_t seed)
     return faults;
 }
 
-/* Before the phase of faults ends, whose length is the seed's. The members are fixed in these seeds. */
+static bool trace_has(uint64_t seed, const char *words)
+{
+    char *trace = trace_of(seed);
+    bool has = strstr(trace, words) != NULL;
+
+    free(trace);
+    return has;
+}
+
+/* Before the phase of faults ends, whose length is the seed's. A change of the members would hasten faults. */
 Test(swarm, leaving_out_a_fault_changes_no_other)
 {
-    for (uint64_t seed = 1; seed < 26; seed += 5) {
+    for (uint64_t seed = 1, tested = 0; tested < 4; seed++) {
         char *all, *rest;
         unsigned long left_out;
 
         plan_init(&plan);
+        if (trace_has(seed, " changes=1 ") || !trace_has(seed, " fault #"))
+            continue;
+        tested++;
         all = faults_of(seed);
         left_out = strtoul(all + 1, NULL, 10); /* the first */
         plan.without[left_out - 1] = true;
@@ -144,6 +156,15 @@ Test(swarm, every_kind_of_fault_happens)
         }
         free(faults);
     }
+}
+
+/* The other faults are left out, because they only take time here. */
+Test(swarm, deposed_leaders_live_on_and_take_the_log_of_their_successors)
+{
+    memset(plan.without_kind, true, sizeof plan.without_kind);
+    plan.without_kind[DEPOSAL] = false;
+    for (uint64_t seed = 1; !trace_has(seed, "has taken the log of its successor"); seed += 2)
+        cr_assert_lt(seed, 40);
 }
 
 /* Nothing else empties a folder here. */
