@@ -21,7 +21,8 @@
 #define CACHERS_BYTES_MAX  2000
 #define RESTORER_BYTES_MAX 6000
 
-#define WORK_LIMIT_MAX 40 /* items (store/work.h) */
+#define SMALL_CACHE_BYTES_MAX 2000
+#define WORK_LIMIT_MAX        40 /* items (store/work.h) */
 
 #define CLOCK_DRIFT_MAX 50000 /* in millionths; much more than any real clock */
 
@@ -105,6 +106,7 @@ static struct traits draw_traits(struct sim *sim)
     has.packed = sim_chance(sim, 0.23);
     has.history = sim_chance(sim, 0.15);
     has.scrub = sim_chance(sim, 0.4);
+    has.small_cache = sim_chance(sim, 0.25);
     has.old_programs = sim_chance(sim, has.serves || has.leases ? 0.15 : 1); /* a counter needs no level otherwise */
     has.recovery = !has.serves && sim_chance(sim, 0.1);                      /* its checks need the counter */
     if (!has.serves)
@@ -145,6 +147,8 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
         settings->segment_bytes = (8 + 24 * scale) * 1024;
         settings->snapshot_log_bytes = snapshot_log_bytes;
         settings->log_keep_bytes = log_keep_bytes;
+        if (swarm->has.small_cache)
+            settings->log_cache_bytes = (size_t)sim_draw(swarm->sim, 1, SMALL_CACHE_BYTES_MAX);
         settings->history_us = swarm->has.history ? id * 10 * timeouts->min_us : 0;
         settings->history_bytes = (uint64_t)id * 4 * settings->segment_bytes;
         settings->scrub_interval_us = swarm->has.scrub ? id * timeouts->min_us : 0;
@@ -204,11 +208,12 @@ static void limit_memory(struct swarm *swarm)
 static void trace_traits(struct sim *sim, const struct traits *has)
 {
     sim_trace(sim,
-              "seed=%llu leases=%d changes=%d packed=%d history=%d scrub=%d old_programs=%d recovery=%d scripts=%d"
-              " rovers=%d workers=%d broadcast=%d cachers=%d restorer=%d large=%d little_memory=%d little_work=%d",
+              "seed=%llu leases=%d changes=%d packed=%d history=%d scrub=%d small_cache=%d old_programs=%d recovery=%d"
+              " scripts=%d rovers=%d workers=%d broadcast=%d cachers=%d restorer=%d"
+              " large=%d little_memory=%d little_work=%d",
               (unsigned long long)sim->seed, has->leases, has->changes, has->packed, has->history, has->scrub,
-              has->old_programs, has->recovery, has->scripts, has->rovers, has->workers, has->broadcast, has->cachers,
-              has->restorer, has->large, has->little_memory, has->little_work);
+              has->small_cache, has->old_programs, has->recovery, has->scripts, has->rovers, has->workers,
+              has->broadcast, has->cachers, has->restorer, has->large, has->little_memory, has->little_work);
 }
 
 static void trace_swarm(const struct swarm *swarm)

@@ -24,6 +24,7 @@ struct traits {
     bool packed;       /* frames stay packed */
     bool history;      /* nodes keep one */
     bool scrub;        /* they read their files again and again */
+    bool small_cache;  /* they keep only a few entries in memory */
     bool old_programs; /* they begin with the lowest feature level */
     bool recovery;     /* the run ends with one (survivor.h) */
 
