@@ -3,6 +3,7 @@
 
 #include "check.h"
 #include "raft/server.h"
+#include "raft/replication.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 #include "sim/cable.h"
@@ -41,8 +42,10 @@ static struct sim *open_cluster(int count, int64_t history_us, uint64_t history_
 static raft_index write_many(struct sim *sim, int count)
 {
     struct caller *caller = caller_open(sim, sim_leader(sim));
-    for (int i = 0; i < count; i++)
+    for (int i = 0; i < count; i++) {
         cr_assert_str_eq(caller_ask(caller, "SET key%d %d", i % 10, i), "OK");
+        sim_run_us(sim, REPLICATION_REST_US); /* so each write has a frame, even at a follower that rests */
+    }
     caller_close(caller);
     return sim_server(sim, sim_leader(sim))->commit_index;
 }

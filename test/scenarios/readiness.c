@@ -143,6 +143,7 @@ Test(catchup, a_node_with_a_debt_is_not_counted)
     raft_id leader = sim_leader(sim), damaged = hands_next(leader, 1, 3);
     char path[DISK_PATH_MAX];
     write_many(sim);
+    write_many(sim); /* a follower that rests has fewer frames */
     sim_run_us(sim, SECOND);
     segment_path(SIM_DATA_DIR, sim_server(sim, damaged)->compaction.last_file, path);
     sim_kill(sim, damaged);
