@@ -55,6 +55,14 @@ bool credit_await(struct credit *credit)
     return credit_take(credit, 0);
 }
 
+bool credit_is_used_up(struct credit *credit)
+{
+    mutex_lock(&credit->mutex);
+    bool is_used_up = credit->left <= 0;
+    mutex_unlock(&credit->mutex);
+    return is_used_up;
+}
+
 void credit_give(struct credit *credit, size_t bytes)
 {
     mutex_lock(&credit->mutex);

@@ -3,7 +3,7 @@
  * The sender takes credit for a letter before it sends the letter, and waits if no credit is left. The letter gives its
  * credit back when it is freed (letter.h). So a fast sender cannot fill the memory of a slow receiver.
  *
- * Threads:   give and close may be called from any thread, the others only from the sender's.
+ * Threads:   give, close and is_used_up may be called from any thread, the others only from the sender's.
  * Ownership: letters refer to their credit. So free it after the last of these letters, or call credit_abandon(). */
 #ifndef BASE_CREDIT_H
 #define BASE_CREDIT_H
@@ -24,6 +24,8 @@ bool credit_take(struct credit *credit, size_t bytes);
  * until any credit is left. await returns false if the credit has been closed. */
 void credit_charge(struct credit *credit, size_t bytes);
 bool credit_await(struct credit *credit);
+
+bool credit_is_used_up(struct credit *credit); /* returns whether the sender would have to wait */
 
 void credit_give(struct credit *credit, size_t bytes); /* gives back what was taken */
 void credit_close(struct credit *credit);              /* ends all waits for credit; closing twice is harmless */

@@ -4,8 +4,10 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -21,6 +23,7 @@
 struct stream {
     int fd;
     struct tls_socket *tls;       /* NULL: plain */
+    _Atomic uint64_t bytes_read;  /* without TLS, which counts for itself */
     char peer[ENDPOINT_TEXT_MAX]; /* see stream_peer() */
 };
 
@@ -237,6 +240,7 @@ static bool read_some(struct stream *stream, void *bytes, size_t size, int flags
     }
     ssize_t received = recv(stream->fd, bytes, size, flags);
     *got = received > 0 ? (size_t)received : 0;
+    atomic_fetch_add_explicit(&stream->bytes_read, *got, memory_order_relaxed);
     if (received == 0)
         return error_raise(err, &NETWORK_ERROR, "the other end closed it");
     return received > 0 || errno == EINTR || errno == EAGAIN || error_raise_os(err, &NETWORK_ERROR, "reading failed");
@@ -251,6 +255,17 @@ bool stream_read_full(struct stream *stream, void *bytes, size_t size, int64_t d
             !read_some(stream, (uint8_t *)bytes + at, size - at, flags, &got, err))
             return false;
     return true;
+}
+
+uint64_t stream_bytes_read(const struct stream *stream)
+{
+    return stream->tls != NULL ? tls_bytes_read(stream->tls) : stream->bytes_read;
+}
+
+bool stream_has_unread(const struct stream *stream)
+{
+    int count = 0;
+    return ioctl(stream->fd, FIONREAD, &count) == 0 && count > 0;
 }
 
 bool stream_write_parts(struct stream *stream, struct iovec *parts, size_t count, size_t *written,

@@ -64,6 +64,11 @@ const struct tls_socket *stream_tls(const struct stream *stream); /* NULL: the s
 bool stream_read_full(struct stream *stream, void *bytes, size_t size, int64_t deadline_us, const struct bell *stop,
                       struct mailraft_error *err);
 
+/* These two return how many bytes were taken from the socket, and whether more have arrived. With TLS, parts of records
+ * count, too. Any thread may call them after stream_begin_tls(). */
+uint64_t stream_bytes_read(const struct stream *stream);
+bool stream_has_unread(const struct stream *stream);
+
 /* Writes as many bytes as the socket takes without waiting, perhaps none. */
 bool stream_write_some(struct stream *stream, const void *bytes, size_t size, size_t *written,
                        struct mailraft_error *err);

@@ -6,6 +6,7 @@
 #include <openssl/provider.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
+#include <stdatomic.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -59,6 +60,8 @@ struct tls_socket {
     bool ended;          /* recv(2) has found the end */
     bool starved;        /* the last call waited for bytes */
     const char *refusal; /* why check_message() has refused a message; NULL: it has not */
+
+    _Atomic uint64_t bytes_read; /* from the socket */
 };
 
 /* Returns the first cause of OpenSSL's last error on this thread. */
@@ -95,6 +98,8 @@ static int receive_some(BIO *bio, char *bytes, int size)
     errno = EAGAIN;
     ssize_t got = may_read ? recv(socket->fd, bytes, (size_t)size, socket->flags) : -1;
     socket->ended = got == 0;
+    if (got > 0)
+        atomic_fetch_add_explicit(&socket->bytes_read, (uint64_t)got, memory_order_relaxed);
     return outcome(bio, got, BIO_FLAGS_READ);
 }
 
@@ -512,6 +517,11 @@ enum tls_result tls_read(struct tls_socket *socket, void *bytes, size_t size, in
     socket->flags = flags;
     *got = 0;
     return judge(socket, end_call(socket, SSL_read_ex(ssl, bytes, size, got)), err);
+}
+
+uint64_t tls_bytes_read(const struct tls_socket *socket)
+{
+    return socket->bytes_read;
 }
 
 bool tls_has_pending(const struct tls_socket *socket)

@@ -54,6 +54,8 @@ enum tls_role { TLS_CALLS_PEER, TLS_ACCEPTS_PEER, TLS_ACCEPTS_CLIENT };
 struct tls_socket *tls_socket_new(const struct tls_port *port, enum tls_role role, int fd, struct mailraft_error *err);
 void tls_socket_free(struct tls_socket *socket); /* NULL is fine */
 
+uint64_t tls_bytes_read(const struct tls_socket *socket); /* from the descriptor; any thread may ask */
+
 /* Frees the connection's buffers whenever they are empty. This saves 33 KiB, and costs some 2 % of the throughput. */
 void tls_save_memory(struct tls_socket *socket);
 
