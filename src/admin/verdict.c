@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #include "base/clock.h"
@@ -28,6 +29,7 @@ static const char *const REASONS[RESIGNATION_LAST + 1] = {
     [RESIGNATION_PAUSED] = "its process was paused by a signal",
     [RESIGNATION_STARVED] = "its processor was overloaded: it was ready to send heartbeats, but had to wait",
     [RESIGNATION_STALLED] = "it stood still and sent no heartbeats, for an unknown reason",
+    [RESIGNATION_LINKS] = "too many of its links were stuck: heartbeats passed, but entries or requests did not",
 };
 
 /* The diary was written between our question and its arrival. We trust the sender's wall clock only if it names a time
@@ -246,6 +248,8 @@ static const char *reason_of(const struct change *change, const struct note *res
 {
     raft_id id = change->old->peer, noticer = change->next && change->next->peer != id ? change->next->peer : ANY_NODE;
     enum resignation resignation = resigned != NULL ? resigned->resignation : RESIGNATION_NONE;
+    if (find(change, ANY_NODE, NOTE_LINKS, id) != NULL)
+        resignation = RESIGNATION_LINKS;
     const struct note *sync = find(change, id, NOTE_SLOW_SYNC, 0);
     if (resignation == RESIGNATION_DISK && sync != NULL)
         return "its disk was slow: a write did not end within disk_stall_ms";
@@ -332,7 +336,7 @@ static int compare_steps(const void *left, const void *right)
 static bool belongs(const struct change *change, const struct diary *diary, const struct note *note)
 {
     raft_term next_term = change->next != NULL ? change->next->term : 0;
-    if (note->kind == NOTE_UNFIT)
+    if (note->kind == NOTE_UNFIT || note->kind == NOTE_STUCK)
         return false;
     if (note->kind == NOTE_LEADER)
         return note->term == next_term;
@@ -388,21 +392,25 @@ static void put_change(struct mailraft_buffer *lines, const struct inquiry *inqu
 
 /* ---- The present ---- */
 
-/* Returns whether one of the first `count` diaries has a NOTE_UNFIT about this peer. */
-static bool is_reported(const struct inquiry *inquiry, size_t count, raft_id peer)
+/* Returns whether one of the first `count` diaries has a note about the same unfit member, or the same stuck link. */
+static bool is_reported(const struct inquiry *inquiry, size_t count, const struct note *finding)
 {
     for (size_t i = 0; i < count; i++)
-        if (diary_find(&inquiry->testimonies[i]->diary, NOTE_UNFIT, 0, peer) != NULL)
-            return true;
+        for (size_t j = 0; j < inquiry->testimonies[i]->diary.count; j++) {
+            const struct note *note = &inquiry->testimonies[i]->diary.notes[j];
+            if (note->kind == finding->kind &&
+                (note->kind == NOTE_UNFIT ? note->peer == finding->peer : strcmp(note->text, finding->text) == 0))
+                return true;
+        }
     return false;
 }
 
-static void put_unfit(struct mailraft_buffer *lines, const struct inquiry *inquiry)
+static void put_findings(struct mailraft_buffer *lines, const struct inquiry *inquiry, enum note_kind kind)
 {
     for (size_t i = 0; i < inquiry->count; i++)
         for (size_t j = 0; j < inquiry->testimonies[i]->diary.count; j++) {
             const struct note *note = &inquiry->testimonies[i]->diary.notes[j];
-            if (note->kind == NOTE_UNFIT && !is_reported(inquiry, i, note->peer))
+            if (note->kind == kind && !is_reported(inquiry, i, note))
                 buffer_print(lines, "Node %d %s.\n", inquiry->testimonies[i]->id, note->text);
         }
 }
@@ -411,5 +419,6 @@ void verdict_put(struct mailraft_buffer *lines, const struct inquiry *inquiry)
 {
     put_change(lines, inquiry);
     if (inquiry->leaderless)
-        put_unfit(lines, inquiry);
+        put_findings(lines, inquiry, NOTE_UNFIT);
+    put_findings(lines, inquiry, NOTE_STUCK);
 }

@@ -27,7 +27,7 @@ void testimony_take(struct testimony *testimony, const struct message *response,
                     int64_t arrived_us);
 
 /* Appends a sentence with the cause, and then the steps. Without a leader, sentences follow about the members that
- * cannot help to elect one. Each line ends with a line feed. */
+ * cannot help to elect one. The last sentences name the links that are stuck now. Each line ends with a line feed. */
 void verdict_put(struct mailraft_buffer *lines, const struct inquiry *inquiry);
 
 #endif

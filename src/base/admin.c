@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/bytes.h"
+#include "base/letter.h"
 
 void admin_put(struct mailraft_buffer *buffer, const struct admin *admin)
 {
@@ -29,6 +30,16 @@ bool admin_read(const uint8_t *bytes, size_t size, struct admin *admin)
     return true;
 }
 
+/* Puts a field such as " stuck_to=bulk,clients", unless the set is empty. */
+static void put_channels(struct mailraft_buffer *buffer, const char *field, channel_set channels)
+{
+    for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++)
+        if (channels_have(channels, channel)) {
+            buffer_print(buffer, "%s%s", field, CHANNEL_NAMES[channel]);
+            field = ",";
+        }
+}
+
 static void put_member(struct mailraft_buffer *buffer, const struct status *status, const struct member_status *known,
                        const struct member *member)
 {
@@ -41,7 +52,7 @@ static void put_member(struct mailraft_buffer *buffer, const struct status *stat
         snprintf(figures, sizeof figures, "lag=%" PRIu64 " round_trip_ms=%.2f heard_ms=%" PRId64,
                  leads ? 0 : status->last_index - known->match_index, (double)known->round_trip_us / 1000,
                  known->silent_us / 1000);
-    int length = snprintf(line, sizeof line, "id=%" PRId32 " role=%s peer=%s client=%s state=%s %s%s%s\n", member->id,
+    int length = snprintf(line, sizeof line, "id=%" PRId32 " role=%s peer=%s client=%s state=%s %s%s%s", member->id,
                           leads            ? "leader"
                           : known->learner ? "learner"
                                            : "voter",
@@ -49,6 +60,9 @@ static void put_member(struct mailraft_buffer *buffer, const struct status *stat
                           member->id == status->joining_id ? " change=joining" : "",
                           member->id == status->leaving_id ? " change=leaving" : "");
     mailraft_buffer_put(buffer, line, (size_t)length);
+    put_channels(buffer, " stuck_to=", known->stuck_to);
+    put_channels(buffer, " stuck_from=", known->stuck_from);
+    mailraft_buffer_put(buffer, "\n", 1);
 }
 
 void admin_put_members(struct mailraft_buffer *buffer, const struct status *status, const struct members *members)

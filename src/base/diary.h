@@ -40,7 +40,10 @@ enum note_kind {
     NOTE_ABSENT,   /* the peer had stopped answering us long before our majority did */
     NOTE_UNLISTED, /* the answers of the peer did not count, because the cluster does not list its data folder */
     NOTE_UNFIT,    /* the peer cannot help to elect a leader at present (raft/fitness.h); peer 0: too many cannot */
-    NOTE_KIND_LAST = NOTE_UNFIT
+    NOTE_LINKS,    /* the peer gave up the lead because of stuck links, and the text names one. Its NOTE_RESIGNED has
+                    * RESIGNATION_UNKNOWN, because older programs refuse a diary with RESIGNATION_LINKS */
+    NOTE_STUCK,    /* the link that the text names is stuck at present */
+    NOTE_KIND_LAST = NOTE_STUCK
 };
 
 struct note {

@@ -39,6 +39,16 @@ enum channel {
 #define CHANNEL_COUNT 3
 extern const char *const CHANNEL_NAMES[CHANNEL_COUNT];
 
+static inline channel_set channels_of(enum channel channel)
+{
+    return 1U << channel;
+}
+
+static inline bool channels_have(channel_set channels, enum channel channel)
+{
+    return (channels & channels_of(channel)) != 0;
+}
+
 /* A connection to another member. */
 struct link {
     raft_id peer; /* the other member */
@@ -291,6 +301,7 @@ struct introduction {
 };
 
 #define VERSION_DIARIES 2 /* this version of the protocol adds REQUEST_DIARY, RESPONSE_DIARY, and laps in replies */
+#define VERSION_PROBES  3 /* this one adds LINK_PROBE */
 
 /* Letters that go to the same pile, the oldest first. All zeros: an empty list. */
 struct letter_list {

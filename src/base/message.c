@@ -22,6 +22,7 @@ static const char *const TYPE_NAMES[MESSAGE_TYPE_LAST + 1] = {
     [RESPONSE_DIARY] = "RESPONSE_DIARY",
     [REQUEST_ENTRIES] = "REQUEST_ENTRIES",
     [RESPONSE_ENTRIES] = "RESPONSE_ENTRIES",
+    [LINK_PROBE] = "LINK_PROBE",
 };
 
 static const char *const REFUSAL_NAMES[REFUSAL_LAST + 1] = {
@@ -156,6 +157,12 @@ const char *message_describe(const struct message *message, char *text, size_t s
         add_part(&description, message);
         add(&description, " match_index=%" PRIu64, message->match_index);
         add_request_link(&description, message);
+        break;
+    case LINK_PROBE:
+        add(&description,
+            " stuck_channels=%" PRIu32 " still_channels=%" PRIu32 " wants_padding=%d is_padded=%d round=%" PRIu64,
+            message->stuck_channels, message->still_channels, message->wants_padding, message->is_padded,
+            message->round);
         break;
     case HELLO:
     case TIMEOUT_NOW:

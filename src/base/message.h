@@ -19,11 +19,14 @@ typedef uint64_t raft_term;  /* the first term is 1; 0: none */
 typedef uint64_t raft_index; /* the position of an entry in the log. The first entry has index 1; 0: none */
 typedef int32_t raft_id;     /* of a member: 1 to 2147483647, or NO_ONE */
 
+typedef uint32_t channel_set; /* one bit for each enum channel (letter.h) */
+
 #define NO_ONE                ((raft_id)-1)
 #define MEMBERS_MAX           31
 #define PEERS_MAX             64                /* members, and nodes that are about to be added or were removed */
 #define SNAPSHOT_PART_BYTES   (1024 * 1024)     /* the largest part of a snapshot that one message brings */
 #define CLIENT_LIST_BYTES_MAX (8 * 1024 * 1024) /* of one member */
+#define PROBE_PADDING_BYTES   (16 * 1024)       /* more than a jumbo frame of Ethernet holds */
 
 enum message_type {
     HELLO = 1,            /* the first message on each connection, in both directions. Never reaches the server */
@@ -44,7 +47,8 @@ enum message_type {
     RESPONSE_DIARY = 15,   /* large_bytes of a diary (diary.h) follow. time_us is the time by the sender's wall clock */
     REQUEST_ENTRIES = 16,  /* asks any member for the entries behind prev_index and prev_term (raft/rescue.h) */
     RESPONSE_ENTRIES = 17, /* brings some of them, like a REQUEST_APPEND_ENTRIES */
-    MESSAGE_TYPE_LAST = RESPONSE_ENTRIES
+    LINK_PROBE = 18,       /* travels over every channel, and shows which of them work (raft/links.h) */
+    MESSAGE_TYPE_LAST = LINK_PROBE
 };
 
 /* Why a voter refuses a vote or a pre-vote. */
@@ -75,7 +79,8 @@ enum resignation {
     RESIGNATION_STARVED = 10,    /* ... because it waited for a processor ... */
     RESIGNATION_STALLED = 11,    /* ... or for another reason */
     RESIGNATION_UNANSWERED = 12, /* it sent them in time, but no majority answered */
-    RESIGNATION_LAST = RESIGNATION_UNANSWERED
+    RESIGNATION_LINKS = 13,      /* too many of its links were stuck; diaries have a NOTE_LINKS for this (diary.h) */
+    RESIGNATION_LAST = RESIGNATION_LINKS
 };
 
 /* A checksum of the state machine's state, after the entry at this index (raft/digest.h). Index 0: there is none. */
@@ -146,6 +151,11 @@ struct message {
      * After a recovery, a node may be connected to two clusters of the same name. */
     struct cluster_uuid cluster_uuid;
 
+    /* LINK_PROBE. The sets are about the links from the receiver to the sender. */
+    channel_set stuck_channels, still_channels;
+    bool wants_padding; /* the receiver shall pad its own probes */
+    bool is_padded;     /* PROBE_PADDING_BYTES without a meaning follow the message */
+
     /* All RESPONSE_ types but the votes, FORWARDED: which connection the request came over (struct link, letter.h). If
      * the receiver has restarted or reconnected since it sent the request, it ignores the answer.
      * FORWARD: request_connection is the connection that the message is meant for; 0: any. */
@@ -158,7 +168,8 @@ struct message {
     uint64_t large_bytes;
 
     /* All REQUEST_ and RESPONSE_ types: the number of a candidate's round of votes, or of a leader's round of
-     * heartbeats. An answer repeats the number of its request, so that the receiver recognizes late answers. */
+     * heartbeats. An answer repeats the number of its request, so that the receiver recognizes late answers.
+     * LINK_PROBE: the number of the sender's round of probes. */
     uint64_t round;
 };
 

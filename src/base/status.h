@@ -43,6 +43,8 @@ struct member_status {
     bool has_answered;       /* we lead, and it has answered a heartbeat ... */
     int64_t round_trip_us;   /* ... this fast ... */
     int64_t silent_us;       /* ... and this long ago */
+
+    channel_set stuck_to, stuck_from; /* the stuck links from this node to the member, and back (raft/links.h) */
 };
 
 /* Facts about a server for health checks and metrics. */

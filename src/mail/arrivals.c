@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/credit.h"
 #include "base/memory.h"
 
 TAILQ_HEAD(arrival_list, arrival);
@@ -240,6 +241,24 @@ void arrivals_replace(struct arrival *arrival)
     mutex_lock(&arrival->arrivals->mutex);
     shut_older(arrival->arrivals, arrival);
     mutex_unlock(&arrival->arrivals->mutex);
+}
+
+struct intake arrivals_intake(struct arrivals *arrivals, raft_id id, enum channel channel)
+{
+    struct intake intake = {.connection = 0};
+    mutex_lock(&arrivals->mutex);
+    int position = find_position(arrivals, id);
+    const struct arrival *arrival = position >= 0 ? arrivals->newest[position][channel] : NULL;
+    if (arrival != NULL) {
+        /* Bytes that the reader takes between these two calls show in the count. */
+        intake.reader_is_behind = stream_has_unread(arrival->stream);
+        intake.bytes = stream_bytes_read(arrival->stream);
+        intake.connection = arrival->link.connection;
+    }
+    mutex_unlock(&arrivals->mutex);
+    if (intake.connection != 0 && credit_is_used_up(arrivals->shared->credits[position][channel]))
+        intake.reader_is_behind = true;
+    return intake;
 }
 
 void arrivals_shut(struct arrivals *arrivals)

@@ -5,7 +5,7 @@
  *            not newer than the present one, and a connection of another process with the same id, while any connection
  *            of the first process is open. So of two processes with one id, only one is heard.
  * Threads:   the listener calls await_room, start and sweep. Each reader calls admit, replace and leave, for its own
- *            arrival. The thread that stops the mailbox calls shut and free.
+ *            arrival. The server calls intake. The thread that stops the mailbox calls shut and free.
  * Ownership: a reader owns its arrival, and the stream in it, until it calls arrivals_leave(). The next sweep joins the
  *            reader's thread and frees the arrival. */
 #ifndef MAIL_ARRIVALS_H
@@ -58,6 +58,8 @@ bool arrivals_admit(struct arrival *arrival, const struct hello *hello, struct m
  * LETTER_CONNECTED on the server's pile. Otherwise the server would hear of the end of the old connection first, and
  * take a leader that has just reconnected for dead. */
 void arrivals_replace(struct arrival *arrival);
+
+struct intake arrivals_intake(struct arrivals *arrivals, raft_id id, enum channel channel); /* see mailbox.h */
 
 /* Closes the stream. The reader's thread must end after this call. */
 void arrivals_leave(struct arrival *arrival);

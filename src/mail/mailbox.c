@@ -168,6 +168,18 @@ size_t mailbox_waiting_bytes(struct mailbox *mailbox, raft_id to, enum channel c
     return call != NULL ? outbox_waiting_bytes(writers_outbox(call->writers, channel)) : 0;
 }
 
+struct intake mailbox_intake(struct mailbox *mailbox, raft_id from, enum channel channel)
+{
+    return arrivals_intake(mailbox->arrivals, from, channel);
+}
+
+void mailbox_reconnect(struct mailbox *mailbox, raft_id to, enum channel channel)
+{
+    const struct call *call = find_call(mailbox, to);
+    if (call != NULL)
+        outbox_give_up(writers_outbox(call->writers, channel));
+}
+
 uint64_t mailbox_incarnation(const struct mailbox *mailbox)
 {
     return mailbox->shared.self.incarnation;

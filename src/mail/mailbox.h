@@ -16,7 +16,7 @@
  * Sending:     never waits. If the socket has no room, or there is no connection, messages wait in an outbox
  *              (outbox.h), which drops the oldest when it is full. On the bulk channel it has room for
  *              MAILBOX_BULK_BYTES and one largest entry. A sender that keeps less than that on its way loses nothing
- *              while the connection lasts. Messages on the clients channel are not dropped.
+ *              while the connection lasts. The messages of mailbox_forward() are not dropped.
  * Connections: LETTER_REACHED comes before anything is sent over a connection that this node has opened, and
  *              LETTER_LOST when it has ended. Messages that waited in its outbox are lost then; nothing is sent twice.
  * Bad input:   everything that comes from outside is checked. A peer that sends something wrong loses that one
@@ -42,6 +42,13 @@ struct mailbox;
 struct hints {
     int count;
     struct address list[HINTS_MAX];
+};
+
+/* What has come from a peer over one channel. All zeros: it has no connection to this node. */
+struct intake {
+    uint64_t connection;   /* as in struct link */
+    uint64_t bytes;        /* that the reader has taken from the socket, parts of messages included */
+    bool reader_is_behind; /* bytes wait for it, or it waits until the server has handled earlier mail */
 };
 
 struct mailbox_settings {
@@ -99,6 +106,11 @@ void mailbox_forward(struct mailbox *mailbox, raft_id to, const struct message *
 
 /* Returns how many bytes wait for a connection or for room in the socket. */
 size_t mailbox_waiting_bytes(struct mailbox *mailbox, raft_id to, enum channel channel);
+
+struct intake mailbox_intake(struct mailbox *mailbox, raft_id from, enum channel channel);
+
+/* Ends this node's connection to a peer over one channel, if there is one. The next one is opened as usual. */
+void mailbox_reconnect(struct mailbox *mailbox, raft_id to, enum channel channel);
 
 /* Returns the random number that tells this process from earlier ones of the same member. It is never 0. */
 uint64_t mailbox_incarnation(const struct mailbox *mailbox);

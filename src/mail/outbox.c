@@ -164,6 +164,17 @@ void outbox_nudge(struct outbox *outbox)
     bell_ring(&outbox->bell);
 }
 
+void outbox_give_up(struct outbox *outbox)
+{
+    mutex_lock(&outbox->mutex);
+    bool works = outbox->stream != NULL && outbox->failure.class == NULL;
+    if (works)
+        error_raise(&outbox->failure, &NETWORK_ERROR, "nothing arrives over it");
+    mutex_unlock(&outbox->mutex);
+    if (works)
+        bell_ring(&outbox->bell);
+}
+
 const struct bell *outbox_bell(const struct outbox *outbox)
 {
     return &outbox->bell;

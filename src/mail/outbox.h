@@ -1,7 +1,7 @@
 /* outbox.h - the frames that wait to be sent to one peer over one channel.
  *
- * Threads:   only the server's thread calls send. Any thread may call nudge and waiting_bytes. The rest is for the
- *            outbox's writer thread (writer.h), which opens the connection and closes it.
+ * Threads:   only the server's thread calls send. Any thread may call nudge, give_up and waiting_bytes. The rest is
+ *            for the outbox's writer thread (writer.h), which opens the connection and closes it.
  * Sending:   outbox_send() never waits. It offers the frame to the socket at once, and what the socket does not take
  *            stays here until the writer sends it. A mutex guards the frames and the socket. No thread blocks while it
  *            holds the mutex. Frames with a large request or reply are left to the writer, because the kernel takes
@@ -30,6 +30,9 @@ size_t outbox_waiting_bytes(struct outbox *outbox);           /* how many bytes 
 
 /* Wakes a writer that waits before its next attempt to connect, because the peer has just been heard. */
 void outbox_nudge(struct outbox *outbox);
+
+/* Lets the present connection fail, because nothing arrives over it. */
+void outbox_give_up(struct outbox *outbox);
 
 /* ---- For the writer ---- */
 

@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/diary.h"
 #include "base/memory.h"
+#include "base/random.h"
 #include "raft_message.pb-c.h"
 
 #define FLAG_DROPPABLE 1u
@@ -125,6 +126,9 @@ static struct frame *write_packet(const struct message *message, size_t body_siz
     packet.about_clients = message->about_clients;
     packet.with_figures = message->with_figures;
     packet.resignation = message->resignation;
+    packet.stuck_channels = message->stuck_channels;
+    packet.still_channels = message->still_channels;
+    packet.wants_padding = message->wants_padding;
     return frame_pack(&packet, body_size, entries, droppable);
 }
 
@@ -144,8 +148,13 @@ struct frame *wire_write_message(const struct message *message, const struct bat
 {
     assert(message->type_of_message > HELLO && message->type_of_message <= MESSAGE_TYPE_LAST);
     assert(!is_for_clients(message->type_of_message));
+    assert(!message->is_padded || message->type_of_message == LINK_PROBE);
     assert_entries_fit(message, entries);
-    return write_packet(message, 0, entries, droppable);
+    size_t padding_size = message->is_padded ? PROBE_PADDING_BYTES : 0;
+    struct frame *frame = write_packet(message, padding_size, entries, droppable);
+    if (message->is_padded) /* a tunnel could compress zeros into a small packet */
+        random_bytes(frame->bytes + frame->own_size - padding_size, padding_size);
+    return frame;
 }
 
 struct frame *wire_write_body(const struct message *message, const uint8_t *body, size_t size)
@@ -301,7 +310,7 @@ static bool check_message(const Mailraft__RaftMessage *packet, const struct wire
     uint32_t type = packet->type_of_message;
     if (type <= HELLO || type > MESSAGE_TYPE_LAST)
         return error_raise(err, &UNEXPECTED_MESSAGE_ERROR, "Unexpected message type: %" PRIu32, type);
-    if (is_for_clients(type) != (rules->channel == CHANNEL_CLIENTS))
+    if (type != LINK_PROBE && is_for_clients(type) != (rules->channel == CHANNEL_CLIENTS))
         return error_raise(err, &UNEXPECTED_MESSAGE_ERROR, "Unexpected message type: %" PRIu32 " on the %s channel",
                            type, CHANNEL_NAMES[rules->channel]);
     if (packet->server_id != rules->sender)
@@ -353,6 +362,10 @@ static void copy_message(struct message *message, const Mailraft__RaftMessage *p
         .about_clients = packet->about_clients,
         .with_figures = packet->with_figures,
         .loading = packet->loading,
+        /* A later version may have more channels. */
+        .stuck_channels = packet->stuck_channels % (1U << CHANNEL_COUNT),
+        .still_channels = packet->still_channels % (1U << CHANNEL_COUNT),
+        .wants_padding = packet->wants_padding,
     };
     if (packet->data_id.len == DATA_ID_SIZE)
         memcpy(message->data_id.bytes, packet->data_id.data, DATA_ID_SIZE);
@@ -421,6 +434,10 @@ bool wire_read_message(const uint8_t *rest, const struct wire_sizes *sizes, cons
     copy_message(message, packet);
     if (has_body(message->type_of_message) && message->entry_count == 0)
         return read_body(cargo, sizes->cargo, message->type_of_message, body, err);
+    if (message->type_of_message == LINK_PROBE && message->entry_count == 0) {
+        message->is_padded = sizes->cargo >= PROBE_PADDING_BYTES;
+        return true;
+    }
     if (sizes->cargo > 0) {
         *entries = read_entries(cargo, sizes->cargo, rules, message, err);
         return *entries != NULL;

@@ -10,10 +10,11 @@
  *
  *            The type of the message decides what the cargo is. REQUEST_APPEND_ENTRIES may have log entries
  *            (base/entry.h) on the bulk channel. FORWARD always has requests, and FORWARDED always has replies
- *            (base/requests.h); we call them the body. Other types have no cargo.
+ *            (base/requests.h); we call them the body. LINK_PROBE may have padding. Other types have no cargo.
  *            If the last request or reply of a body is large, its bytes follow the frame. The part of a snapshot that a
  *            REQUEST_INSTALL_SNAPSHOT brings follows the frame, too, and so does the diary of a RESPONSE_DIARY. The
- *            message says how many bytes these are. Only these four types travel on the clients channel.
+ *            message says how many bytes these are. Only these four types and LINK_PROBE travel on the clients
+ *            channel.
  * Checking:  the functions that read check the form of what another process has sent: lengths, ranges, types, that the
  *            entries begin where the message says, and that requests and replies are valid. They raise PROTOCOL_ERROR,
  *            or UNEXPECTED_MESSAGE_ERROR for a type that does not belong there. Whether a message makes sense is for

@@ -235,6 +235,7 @@ static void handle_message(struct server *server)
     case RESPONSE_DIARY:
     case REQUEST_ENTRIES:
     case RESPONSE_ENTRIES:
+    case LINK_PROBE:
         break;
     }
 }

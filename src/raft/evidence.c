@@ -178,10 +178,16 @@ static void note_resignation(struct server *server, raft_id id, raft_term term, 
 {
     struct note note = server_note(server, NOTE_RESIGNED, id, server->settings.election_timeout_min_us);
     note.term = term;
-    note.resignation = resignation;
-    if (id == server->settings.id)
+    note.resignation = resignation == RESIGNATION_LINKS ? RESIGNATION_UNKNOWN : resignation;
+    bool is_own = id == server->settings.id;
+    if (!is_own && (term > server->current_term || diary_find(&server->diary, NOTE_RESIGNED, term, id) != NULL))
+        return;
+    if (resignation == RESIGNATION_LINKS)
+        links_note(server, is_own ? 0 : id, (struct note){NOTE_LINKS, .peer = id, .term = term, .at_us = note.at_us},
+                   &server->diary);
+    if (is_own)
         diary_add(&server->diary, note, "gives up the lead");
-    else if (term <= server->current_term && diary_find(&server->diary, NOTE_RESIGNED, term, id) == NULL)
+    else
         diary_add(&server->diary, note, "learns why node %d gave up the lead", id);
 }
 
@@ -236,6 +242,8 @@ static enum resignation own_reason(const struct server *server, bool hands_over)
         return leaves ? RESIGNATION_REMOVED : RESIGNATION_TRANSFER;
     if (hands_over)
         return server->parted ? RESIGNATION_WRONG_DATA : RESIGNATION_DISK_FULL;
+    if (server->probing.resigned_term == server->current_term)
+        return RESIGNATION_LINKS;
     if (server->waiting || stalled) /* a higher term has deposed us, or our other threads may have stood still, too */
         return RESIGNATION_UNKNOWN;
     if (server_disk_hangs(server))
@@ -321,7 +329,7 @@ void evidence_tell(const struct server *server, struct message *message)
     const struct note *note = find(server, NOTE_RESIGNED, server->settings.id);
     if (note == NULL)
         return;
-    message->resignation = note->resignation;
+    message->resignation = server->probing.resigned_term == note->term ? RESIGNATION_LINKS : note->resignation;
     message->prev_term = note->term;
 }
 
@@ -336,6 +344,7 @@ static struct letter *write_diary(const struct server *server, const struct mess
     struct diary diary = {.count = 0};
     diary_copy(&diary, &server->diary);
     fitness_note(server, &diary);
+    links_note(server, 0, (struct note){.kind = NOTE_STUCK, .at_us = server->now_us}, &diary);
     diary_write(&diary, clock_now_us(), &letter->large);
     diary_fini(&diary);
     letter->message = (struct message){.type_of_message = RESPONSE_DIARY,

@@ -7,6 +7,7 @@
 #include "raft/inbox.h"
 #include "raft/install.h"
 #include "raft/lease.h"
+#include "raft/links.h"
 #include "raft/membership.h"
 #include "raft/namesakes.h"
 #include "raft/proposals.h"
@@ -89,6 +90,8 @@ static bool may_stand(struct server *server)
         log_info(server->log, "Not standing cause=\"our log lacks entries that it had\"");
     else if (must_stand_back(server))
         log_info(server->log, "Not standing cause=\"our data is wrong\"");
+    else if (links_forbid_standing(server))
+        log_info(server->log, "Not standing cause=\"too many of our links are stuck\"");
     else
         return membership_obstacle(server) == NULL && !namesakes_forbid_standing(server);
     return false;
@@ -133,6 +136,7 @@ static void handle_message(struct server *server)
     case RESPONSE_DIARY:
     case REQUEST_ENTRIES:
     case RESPONSE_ENTRIES:
+    case LINK_PROBE:
         break;
     }
 }

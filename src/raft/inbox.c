@@ -16,6 +16,7 @@
 #include "raft/heartbeat.h"
 #include "raft/install.h"
 #include "raft/invariants.h"
+#include "raft/links.h"
 #include "raft/membership.h"
 #include "raft/namesakes.h"
 #include "raft/peers.h"
@@ -157,6 +158,10 @@ static enum mail open_message(struct server *server)
     if (!is_acceptable(server, message))
         return MAIL_CHANGED;
     server->message = message;
+    if (message->type_of_message == LINK_PROBE) { /* says nothing about terms and leaders */
+        links_take(server);
+        return MAIL_CHANGED;
+    }
     evidence_message(server);
     if (message->type_of_message == REQUEST_DIARY || message->type_of_message == RESPONSE_DIARY) { /* in any term */
         evidence_pass_on(server);
@@ -511,6 +516,7 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
     evidence_review(server);
     namesakes_go_on(server);
     catchup_go_on(server);
+    int64_t probe_us = links_go_on(server);
     if (!server->waiting) /* otherwise nothing is known of the new term, so the route stays as it is */
         look_at_route(server);
     trials_check(server);
@@ -524,7 +530,7 @@ enum mail inbox_take(struct server *server, int64_t deadline_us)
         return MAIL_CHANGED;
     }
     int64_t until_us = wait_until(server, deadline_us), scrub_us = scrub_go_on(server);
-    int64_t wake_us = clock_earlier(scrub_us, publish_status(server));
+    int64_t wake_us = clock_earlier(clock_earlier(scrub_us, probe_us), publish_status(server));
     server->letter = take_letter(server, until_us, wake_us);
     server_watch_machine(server);
     evidence_watch(server);

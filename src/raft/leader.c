@@ -11,6 +11,7 @@
 #include "raft/install.h"
 #include "raft/joining.h"
 #include "raft/lease.h"
+#include "raft/links.h"
 #include "raft/membership.h"
 #include "raft/proposals.h"
 #include "raft/quorum.h"
@@ -112,6 +113,7 @@ static void handle_message(struct server *server)
     case RESPONSE_DIARY:
     case REQUEST_ENTRIES:
     case RESPONSE_ENTRIES:
+    case LINK_PROBE:
         break;
     }
 }
@@ -193,7 +195,8 @@ static int64_t next_deadline_us(const struct server *server)
  * seems to be missing. */
 static void meet_deadlines(struct server *server)
 {
-    if (!check_quorum(server) || !check_disk(server) || !check_machine(server) || !transfer_check(server))
+    if (!check_quorum(server) || !links_check(server) || !check_disk(server) || !check_machine(server) ||
+        !transfer_check(server))
         return;
     append_time(server);
     replication_send(server);

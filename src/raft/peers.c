@@ -3,6 +3,7 @@
 #include "raft/evidence.h"
 #include "raft/forward.h"
 #include "raft/joining.h"
+#include "raft/links.h"
 #include "raft/membership.h"
 #include "raft/replication.h"
 #include "raft/roster.h"
@@ -12,6 +13,7 @@
 static void begin_incarnation(struct server *server, struct peer *peer, uint64_t incarnation)
 {
     evidence_restarted(server, peer);
+    links_forget(server, (int)(peer - server->peers));
     peer->incarnation = incarnation;
     peer->has_answered = false;
     peer->keeps_up_us = 0;
@@ -67,6 +69,7 @@ static void note_reached(struct server *server, struct peer *peer, int position)
     peer->reached_folder = letter->hello.data_id;
     peer->reached_born = !cluster_uuid_is_none(&letter->hello.cluster_uuid);
     membership_warn(server);
+    links_reached(server, position);
     if (letter->link.channel == CHANNEL_BULK && server->role == LEADER)
         replication_reached(server, position);
 }

@@ -50,7 +50,7 @@ static void send_batch(struct server *server, int position, struct batch *entrie
                               .time_us = cluster_time_now(&server->time, server->now_us)};
     progress_sent(progress, entries->list[entries->count - 1]->index, entries->bytes, server->now_us);
     progress_tell(progress, server->commit_index, entries->list[entries->count - 1]->index);
-    server_send_entries(server, server->peers[position].id, &request, entries);
+    server_send_over(server, server->peers[position].id, CHANNEL_BULK, &request, entries);
 }
 
 /* Returns whether enough entries wait for a follower to be worth a message while another one is on its way. */

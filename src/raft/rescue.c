@@ -58,7 +58,7 @@ static void deliver(struct server *server, int position, struct entry_id previou
     if (position == server->self)
         extend_log(server, server->settings.id, previous, entries);
     else
-        server_send_entries(server, server->peers[position].id, &answer, entries);
+        server_send_over(server, server->peers[position].id, CHANNEL_BULK, &answer, entries);
 }
 
 /* Sends a member the entries behind `last`, or asks the log reader for them. */

@@ -37,14 +37,15 @@ static struct route look(const struct server *server)
     }
     if (server->role != FOLLOWER || server->leader_id == NO_ONE || server->waiting || server->excluded)
         return route;
-    const struct peer *peer = &server->peers[server_find(server, server->leader_id)];
+    int position = server_find(server, server->leader_id);
+    const struct peer *peer = &server->peers[position];
     route.incarnation = peer->incarnation;
     route.reached = peer->reached[CHANNEL_CLIENTS];
     route.connection = peer->connected[CHANNEL_CLIENTS] ? peer->connection[CHANNEL_CLIENTS] : 0;
     route.has_tags = server->format >= FORMAT_TAGS;
     route.open = route.reached != 0 && route.connection != 0 && !server->leader_silent &&
                  server->stop_phase == RUNNING && server->refused_term != server->current_term && !server->parted &&
-                 membership_is_born(server);
+                 membership_is_born(server) && !links_are_stuck(server, position);
     return route;
 }
 
@@ -61,6 +62,8 @@ static const char *state_of(const struct server *server, int position, bool conn
     const struct peer *peer = &server->peers[position];
     if (server->role != LEADER || namesakes_include(server, position))
         return fitness_state(server, position);
+    if (links_are_stuck(server, position))
+        return "stuck";
     if (!connected)
         return "down";
     if (position == server->self ? healing_is_due(server) : peer->is_damaged)
@@ -87,6 +90,8 @@ static void describe_member(const struct server *server, int position, struct me
                         (peer->connected[CHANNEL_URGENT] && (!we_lead || server_is_answered(server, position)));
     member->learner = !quorum_is_voter(server, position);
     member->state = state_of(server, position, member->connected);
+    member->stuck_to = peer->links.stuck_to;
+    member->stuck_from = peer->links.stuck_from;
     if (position == server->self) {
         member->room = server->room;
         member->has_answered = we_lead;

@@ -1,5 +1,5 @@
 /* route.h - the route from this node's clients to the leader: this node itself, or the member that it follows and
- * reaches over the clients channel in both directions.
+ * reaches over the clients channel in both directions. No link between the two may be stuck (links.h).
  *
  * Each route has a number, the view. A client's request names the view that its session knows, and is refused if that
  * is not the present one. So the requests of one client go to one leader at a time, in order, although the route may

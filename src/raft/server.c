@@ -144,7 +144,8 @@ bool server_has_follower(const struct server *server, int position)
 bool server_keeps_up(const struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
-    return peer->connected[CHANNEL_URGENT] && !peer->loading && server->now_us < peer->keeps_up_us;
+    return peer->connected[CHANNEL_URGENT] && !links_are_stuck(server, position) && !peer->loading &&
+           server->now_us < peer->keeps_up_us;
 }
 
 bool server_is_answered(const struct server *server, int position)
@@ -181,16 +182,16 @@ static void prepare_to_send(const struct server *server, raft_id to, struct mess
 }
 
 /* A full outbox may drop any of these messages: elections ask again, and replication sends again. */
-void server_send(struct server *server, raft_id to, struct message *message)
+void server_send_over(struct server *server, raft_id to, enum channel channel, struct message *message,
+                      const struct batch *entries)
 {
     prepare_to_send(server, to, message);
-    mailbox_send(server->mailbox, to, CHANNEL_URGENT, message, NULL);
+    mailbox_send(server->mailbox, to, channel, message, entries);
 }
 
-void server_send_entries(struct server *server, raft_id to, struct message *message, const struct batch *entries)
+void server_send(struct server *server, raft_id to, struct message *message)
 {
-    prepare_to_send(server, to, message);
-    mailbox_send(server->mailbox, to, CHANNEL_BULK, message, entries);
+    server_send_over(server, to, CHANNEL_URGENT, message, NULL);
 }
 
 void server_forward(struct server *server, raft_id to, struct message *message, struct mailraft_buffer *body,

@@ -14,7 +14,7 @@
  *      +-- a leader of its term, --------+                         |
  *      |   or a higher term (campaign, inbox_take)                 |
  *      +-- a higher term (inbox_take), no majority answers, -------+
- *          or its disk hangs (lead, leader.c)
+ *          its links are stuck, or its disk hangs (lead, leader.c)
  *
  *   FOLLOWER   answers requests. leader_id is the leader of current_term, once it has spoken.
  *   CANDIDATE  asks for pre-votes, then raises the term, votes for itself and asks for votes.
@@ -44,6 +44,7 @@
 #include "raft/applier.h"
 #include "raft/cluster_time.h"
 #include "raft/configuration.h"
+#include "raft/links.h"
 #include "raft/progress.h"
 #include "raft/raft_log.h"
 #include "raft/settings.h"
@@ -94,6 +95,7 @@ typedef uint64_t peer_set; /* one bit for each position in server->peers */
 enum fitness {
     FITNESS_FIT, /* as far as we know */
     FITNESS_DOWN,
+    FITNESS_STUCK,
     FITNESS_OTHER_CLUSTER,
     FITNESS_LOST_FOLDER,
     FITNESS_DAMAGED,
@@ -121,6 +123,8 @@ struct peer {
     int64_t spoke_us;                   /* when its last message arrived ... */
     raft_term spoke_term;               /* ... and evidence.term then, if it or we led that term; otherwise 0 */
     int64_t closed_us;                  /* when its urgent connection last closed right after a message; 0: never */
+
+    struct links links; /* whether work gets through these connections */
 
     int64_t namesake_until_us; /* until then, a node with its id is known to be in another cluster (namesakes.h) */
 
@@ -421,6 +425,7 @@ struct server {
     struct scrub scrub;
     struct catchup catchup;
     struct namesakes namesakes;
+    struct probing probing;
     unsigned loads; /* how many snapshots the applier must still load. Meanwhile applied_index does not move */
 
     /* Digests of the state machine's state (digest.h). */
@@ -592,8 +597,8 @@ bool server_is_settled(const struct server *server);
  * committed, because that may still fail. */
 bool server_has_follower(const struct server *server, int position);
 
-/* Returns whether a follower could vote or lead without delaying anybody: it is connected, loads no snapshot, and has
- * caught up with our log within the last election timeout. Only for a leader. */
+/* Returns whether a follower could vote or lead without delaying anybody: it is connected, has no stuck link with us,
+ * loads no snapshot, and has caught up with our log within the last election timeout. Only for a leader. */
 bool server_keeps_up(const struct server *server, int position);
 
 /* Returns whether a member has answered a heartbeat that we sent within the last election timeout. Only for a leader.
@@ -613,8 +618,9 @@ void server_send(struct server *server, raft_id to, struct message *message);
 /* Answers the present message, and echoes its round. */
 void server_answer(struct server *server, struct message *answer);
 
-/* Sends a message with entries over the bulk channel. The entries are borrowed. */
-void server_send_entries(struct server *server, raft_id to, struct message *message, const struct batch *entries);
+/* Sends a message over any channel. entries: borrowed, and only for the bulk channel; NULL: none. */
+void server_send_over(struct server *server, raft_id to, enum channel channel, struct message *message,
+                      const struct batch *entries);
 
 /* Returns whether the state machine is still loading a snapshot. */
 bool server_loads(const struct server *server);

@@ -3,12 +3,13 @@
 #include "raft/evidence.h"
 #include "raft/quorum.h"
 
-/* A successor must be connected, count, and have answered within the minimum election timeout. */
+/* A successor must be connected, count, have no stuck link with us, and have answered within the minimum election
+ * timeout. */
 static bool may_take_over(const struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
     return position != server->self && peer->connected[CHANNEL_URGENT] && quorum_counts(server, position) &&
-           peer->answered_round != server->earlier_rounds &&
+           !links_are_stuck(server, position) && peer->answered_round != server->earlier_rounds &&
            server->now_us - peer->answered_sent_us < server->settings.election_timeout_min_us;
 }
 

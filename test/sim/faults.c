@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "sim/damage.h"
+#include "sim/narrows.h"
 #include "sim/rot.h"
 
 #define FLAPPING_MAX  (MEMBERS_MAX * (MEMBERS_MAX - 1)) /* pairs of machines, in both directions */
@@ -451,6 +452,17 @@ static bool do_to_ways(struct faults *faults, enum fault fault, const struct mac
     return sim->machine_count > 1;
 }
 
+/* This fault may last longer than others, because the nodes need seconds to find it. */
+static bool narrow(struct faults *faults, const struct machine *victim)
+{
+    struct sim *sim = faults->sim;
+
+    narrows_begin(sim, victim->id, sim_flip_coin() ? NO_ONE : sim->machines[sim_draw(sim, 0, sim->machine_count)]->id);
+    event_schedule(sim, &faults->heal,
+                   sim->now_us + sim_draw(sim, 0, narrows_recovery_us(faults->settings.timeout_us)));
+    return sim->machine_count > 1;
+}
+
 static bool hang_up(const struct faults *faults)
 {
     if (faults->settings.users != NULL)
@@ -477,6 +489,8 @@ static bool do_fault(struct faults *faults, enum fault fault)
     case ONE_WAY:
     case BLOCK:
         return do_to_ways(faults, fault, victim);
+    case NARROW:
+        return narrow(faults, victim);
     case FLAP:
         return flap(faults, victim);
     case BREAK:

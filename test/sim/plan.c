@@ -30,6 +30,7 @@ const char *const FAULT_NAMES[FAULT_COUNT] = {
     [BRIDGE] = "bridge",
     [RING] = "ring",
     [ONE_WAY] = "one_way",
+    [NARROW] = "narrow",
     [FLAP] = "flap",
     [BREAK] = "break",
     [STRAGGLE] = "straggle",

@@ -34,6 +34,7 @@ enum fault {
     BRIDGE, /* two halves, and one node that reaches both */
     RING,   /* each node reaches only its two neighbours */
     ONE_WAY,
+    NARROW,   /* links of one node pass only small messages (narrows.h) */
     FLAP,     /* links are cut and healed again and again */
     BREAK,    /* connections break, and the newest mail is lost */
     STRAGGLE, /* connections break, and old mail arrives after the next ones have opened */

@@ -167,8 +167,12 @@ struct sim_network *sim_network(struct sim *sim); /* may be changed at any time 
 
 void sim_cut(struct sim *sim, raft_id from, raft_id to);      /* in one direction */
 void sim_isolate(struct sim *sim, raft_id id);                /* from and to all machines, in both directions */
-void sim_heal(struct sim *sim);                               /* ends all cuts */
+void sim_heal(struct sim *sim);                               /* ends all cuts, and widens all links */
 void sim_heal_way(struct sim *sim, raft_id from, raft_id to); /* in one direction */
+/* Lets a link pass only messages that are smaller than this. Connections can still be opened, even with 0. */
+void sim_narrow(struct sim *sim, raft_id from, raft_id to, enum channel channel, size_t bytes);
+void sim_throttle(struct sim *sim, raft_id from, raft_id to, enum channel channel,
+                  int64_t bytes_per_second); /* 0: ends */
 /* Breaks the connections between two running nodes, or only that of one channel. The newest messages on their way are
  * lost. Then the connections are opened again. */
 void sim_break_connection(struct sim *sim, raft_id from, raft_id to);

@@ -10,6 +10,9 @@
  *              keepalive time, or when the machine runs again.
  * Lost mail:   an urgent connection can lose single messages, because outboxes drop them. Other connections lose
  *              messages only when they break.
+ * Narrow:      a path may pass only small messages. The first larger one blocks its connection, as in TCP: all later
+ *              messages wait behind it, until the path is wide again or the connection is given up.
+ * Slow:        a path may carry only so many bytes a second.
  * Forwarded:   forwarded requests and replies arrive at most once and in order, as mailbox.h promises. Other messages
  *              may arrive twice and out of order. */
 #include "mail/mailbox.h"
@@ -22,8 +25,10 @@
 #include "base/requests.h"
 #include "base/random.h"
 #include "sim/world.h"
+#include "store/feature.h"
 
 #define HELD_MAX      4
+#define MESSAGE_BYTES 50   /* roughly the size of a message without entries or a body */
 #define NOTICE_US_MAX 1000 /* longest time until a peer notices a closed socket */
 #define RETRY_US_MIN  2000 /* time between two attempts to connect */
 #define RETRY_US_MAX  40000
@@ -48,6 +53,12 @@ struct path {
     struct event notice; /* fires when the sender notices that the other end has closed */
     struct machine *from, *to;
     bool cut;
+    uint64_t arrived; /* how many messages have */
+    bool is_narrow;
+    size_t narrow_bytes;       /* then only smaller messages pass */
+    bool is_blocked;           /* the present connection, by a larger one */
+    int64_t bytes_per_second;  /* 0: any number */
+    int64_t busy_us;           /* until when the messages so far take the whole rate */
     bool open;                 /* as the sender sees it */
     uint64_t to_life;          /* number of the receiver's life */
     struct link link;          /* the present connection, or the last one */
@@ -80,6 +91,7 @@ struct delivery {
     enum letter_kind kind;
     struct link link;
     struct parcel *parcel; /* owned; NULL: none */
+    struct path *carrier;  /* of the parcel */
     struct introduction hello;
     struct path *opened;     /* for LETTER_CONNECTED: the path, ... */
     uint64_t opened_by_life; /* ... and the number of the life that has opened it */
@@ -208,6 +220,8 @@ static void delivery_fire(struct event *event)
         delivery->path->closing = NULL;
     if (reached && delivery->opened != NULL)
         check_order(delivery->opened, delivery->opened_by_life);
+    if (reached && delivery->carrier != NULL)
+        delivery->carrier->arrived++;
     if (reached) {
         mailbox_arrive(the_sim, to->life, delivery->kind, &delivery->link, delivery->parcel, &delivery->hello);
         if (delivery->parcel != NULL && delivery->parcel->message.type_of_message == RESPONSE_APPEND_ENTRIES)
@@ -283,13 +297,28 @@ static int64_t not_before_us(const struct sim *sim, const struct path *path, con
     return parcel_is_forward(parcel) ? path->latest_forward_us : path->opened_us;
 }
 
+static size_t wire_bytes(const struct parcel *parcel)
+{
+    return MESSAGE_BYTES + parcel->size + (parcel->message.is_padded ? PROBE_PADDING_BYTES : 0);
+}
+
+/* Returns when the last byte of a parcel has left. */
+static int64_t path_occupy(const struct sim *sim, struct path *path, const struct parcel *parcel)
+{
+    if (path->bytes_per_second == 0)
+        return sim->now_us;
+    path->busy_us = latest(path->busy_us, sim->now_us) + (int64_t)wire_bytes(parcel) * 1000000 / path->bytes_per_second;
+    return path->busy_us;
+}
+
 /* Sends a parcel over an open path. Takes the parcel. */
 static void path_carry(struct sim *sim, struct path *path, struct parcel *parcel)
 {
     struct delivery *delivery = delivery_new(path->to, path->to_life, LETTER_MESSAGE, &path->link);
-    int64_t due_us = latest(sim->now_us + draw_delay(sim), not_before_us(sim, path, parcel));
+    int64_t due_us = latest(path_occupy(sim, path, parcel) + draw_delay(sim), not_before_us(sim, path, parcel));
 
     delivery->parcel = parcel;
+    delivery->carrier = path;
     path->latest_us = latest(path->latest_us, due_us);
     if (parcel_is_forward(parcel))
         path->latest_forward_us = due_us;
@@ -318,12 +347,20 @@ static void path_hold(struct path *path, struct parcel *parcel)
     }
 }
 
+/* Returns whether the connection is blocked, if this parcel comes next. */
+static bool is_blocked_by(struct sim *sim, struct path *path, const struct parcel *parcel)
+{
+    if (!path->is_blocked && path->is_narrow && wire_bytes(parcel) >= path->narrow_bytes) {
+        path->is_blocked = true;
+        event_schedule(sim, &path->notice, sim->now_us + KEEPALIVE_US + sim_draw(sim, 0, 1000000));
+    }
+    return path->is_blocked;
+}
+
 static void path_release_held(struct sim *sim, struct path *path)
 {
-    struct parcel *parcel;
-
-    while ((parcel = parcels_take(&path->held)) != NULL)
-        path_carry(sim, path, parcel);
+    while (path->held.first != NULL && !is_blocked_by(sim, path, path->held.first))
+        path_carry(sim, path, parcels_take(&path->held));
 }
 
 static void path_break(struct sim *sim, struct path *path);
@@ -349,13 +386,19 @@ static void path_send(struct sim *sim, struct path *path, struct parcel *parcel)
         free(parcel);
         return;
     }
-    if (!path->open || path->cut) {
+    if (!path->open || path->cut || is_blocked_by(sim, path, parcel)) {
         path_hold(path, parcel);
         return;
     }
     if (!parcel_is_forward(parcel) && sim_chance(sim, sim->network.duplication))
         path_carry(sim, path, parcel_copy(parcel));
     path_carry(sim, path, parcel);
+}
+
+/* Tests pick out single messages of Raft. They get no probes, because they would make the links seem stuck. */
+static bool is_let_pass(struct sim *sim, const struct machine *from, const struct parcel *parcel)
+{
+    return sim->lets_pass == NULL || parcel->message.type_of_message == LINK_PROBE || sim->lets_pass(sim, from, parcel);
 }
 
 /* Sends a parcel from a mailbox to a member. Takes the parcel. */
@@ -369,8 +412,7 @@ static void mailbox_post(const struct mailbox *mailbox, raft_id to, struct parce
     parcel->to = to;
     if (sim->scripted)
         parcels_put(&from->sent, parcel);
-    else if (receiver != NULL && mailbox->called[receiver->position] &&
-             (sim->lets_pass == NULL || sim->lets_pass(sim, from, parcel)))
+    else if (receiver != NULL && mailbox->called[receiver->position] && is_let_pass(sim, from, parcel))
         path_send(sim, path_between(sim, from, receiver, parcel->channel), parcel);
     else
         free(parcel);
@@ -416,6 +458,27 @@ size_t mailbox_waiting_bytes(struct mailbox *mailbox, raft_id to, enum channel c
     return bytes;
 }
 
+/* Only changes of the count of bytes matter. It grows with each message, and all the time while a slow path is busy. */
+struct intake mailbox_intake(struct mailbox *mailbox, raft_id from, enum channel channel)
+{
+    struct sim *sim = the_sim;
+    const struct machine *sender = sim_find_machine(sim, from);
+    const struct path *path = sender != NULL ? path_between(sim, sender, mailbox->life->machine, channel) : NULL;
+
+    if (sim->scripted || path == NULL || !path->open)
+        return (struct intake){.connection = 0};
+    int64_t trickled_us = sim->now_us < path->busy_us ? sim->now_us : path->busy_us;
+    return (struct intake){.connection = path->link.connection, .bytes = path->arrived + (uint64_t)trickled_us};
+}
+
+void mailbox_reconnect(struct mailbox *mailbox, raft_id to, enum channel channel)
+{
+    const struct machine *receiver = sim_find_machine(the_sim, to);
+
+    if (!the_sim->scripted && receiver != NULL)
+        path_break(the_sim, path_between(the_sim, mailbox->life->machine, receiver, channel));
+}
+
 /* ---- Connecting and disconnecting ---- */
 
 static void path_retry(struct sim *sim, struct path *path, int64_t min_us, int64_t max_us)
@@ -428,7 +491,8 @@ static void path_close(struct sim *sim, struct path *path, int64_t noticed_us)
 {
     if (!path->open)
         return;
-    path->open = false;
+    path->open = path->is_blocked = false;
+    path->busy_us = 0;
     event_cancel(sim, &path->notice);
     parcels_empty(&path->held);
     tell_opener(sim, path, LETTER_LOST, NULL, sim->now_us);
@@ -441,7 +505,7 @@ static void path_close(struct sim *sim, struct path *path, int64_t noticed_us)
 
 static int64_t notice_us(struct sim *sim, const struct path *path, bool silently)
 {
-    if (silently || path->cut)
+    if (silently || path->cut || path->is_blocked)
         return sim->now_us + KEEPALIVE_US + sim_draw(sim, 0, 1000000);
     return sim->now_us + sim_draw(sim, 10, NOTICE_US_MAX);
 }
@@ -549,13 +613,20 @@ static bool belong_together(const struct mailbox *mailbox, const struct mailbox 
            other->settings.feature_highest >= mailbox->feature_level;
 }
 
+/* FEATURE_BASIS is also the level of today's program with another state machine. */
+uint32_t network_version(uint32_t feature_highest)
+{
+    return feature_highest > FEATURE_BASIS && feature_highest <= FEATURE_ANSWERS ? VERSION_DIARIES : VERSION_PROBES;
+}
+
 static struct introduction introduce(const struct mailbox *mailbox)
 {
     const struct mailbox_settings *settings = &mailbox->settings;
 
-    return (struct introduction){settings->data_id,         settings->cluster_uuid,     settings->rejoin_empty,
-                                 settings->feature_allowed, settings->memory_bytes_max, VERSION_DIARIES,
-                                 settings->lease_us,        settings->format_allowed,   mailbox->stance};
+    return (struct introduction){
+        settings->data_id,         settings->cluster_uuid,     settings->rejoin_empty,
+        settings->feature_allowed, settings->memory_bytes_max, network_version(settings->feature_highest),
+        settings->lease_us,        settings->format_allowed,   mailbox->stance};
 }
 
 static void path_connect(struct sim *sim, struct path *path)
@@ -887,12 +958,30 @@ void sim_isolate(struct sim *sim, raft_id id)
     }
 }
 
+void sim_narrow(struct sim *sim, raft_id from, raft_id to, enum channel channel, size_t bytes)
+{
+    struct path *path = path_between(sim, sim_machine(sim, from), sim_machine(sim, to), channel);
+
+    sim_trace(sim, "%d -> %d %s passes only messages below %zu bytes", from, to, CHANNEL_NAMES[channel], bytes);
+    path->is_narrow = true;
+    path->narrow_bytes = bytes;
+}
+
+void sim_throttle(struct sim *sim, raft_id from, raft_id to, enum channel channel, int64_t bytes_per_second)
+{
+    path_between(sim, sim_machine(sim, from), sim_machine(sim, to), channel)->bytes_per_second = bytes_per_second;
+}
+
 static void path_heal(struct sim *sim, struct path *path)
 {
+    bool held_up = path->cut || path->is_blocked;
+
+    if (path->is_blocked && is_process(path->to, path->to_life))
+        event_cancel(sim, &path->notice);
+    path->cut = path->is_narrow = path->is_blocked = false;
     path_reset(sim, path); /* also if only the way back was cut */
-    if (!path->cut)
+    if (!held_up)
         return;
-    path->cut = false;
     if (path->open)
         path_release_held(sim, path);
     path_hasten_closing(sim, path);

@@ -6,6 +6,7 @@
 
 #include "sim/damage.h"
 #include "sim/deposal.h"
+#include "sim/narrows.h"
 #include "sim/operators.h"
 #include "sim/rot.h"
 #include "sim/check_archive.h"
@@ -286,6 +287,8 @@ static void check_leader_comes(struct swarm *swarm)
 
     if (!sim_run_until(sim, SCRIBE_RETRY_US + 20 * swarm->timeout_us, all_have_room, NULL))
         sim_fail("20 timeouts after it should have tried again, a node has not noticed that its disk has room");
+    if (!sim_run_until(sim, 2 * narrows_recovery_us(swarm->timeout_us), narrows_are_forgotten, NULL))
+        sim_fail("without a fault, a node still doubts its links");
     sim_run_us(sim, SETTLING_US + 3 * swarm->timeout_us);
     if (!sim_run_until(sim, 20 * swarm->timeout_us, all_follow, swarm))
         sim_fail("20 timeouts after the last fault, there is no leader whom all nodes follow");
@@ -548,6 +551,35 @@ static void check_serves(struct swarm *swarm)
     event_schedule(swarm->sim, &swarm->next_proposal, swarm->sim->now_us);
 }
 
+/* ---- Links that half work ---- */
+
+/* Lets the links of one member half work, with all others or with one. All members that are well connected must go on,
+ * and their leader must stay. */
+static void check_half_broken(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+    raft_id leader = sim_leader(sim);
+    struct machine *victim = sim_machine(sim, draw_node(swarm));
+    bool is_one_link = victim->id != leader && sim_flip_coin();
+
+    if (ids_count(sim->lineup.voters) < 3 || !is_member(sim, victim->position) || !narrows_can_be_found(sim))
+        return;
+    sim_trace(sim, "the links of node %d half work", victim->id);
+    narrows_begin(sim, victim->id, is_one_link ? leader : NO_ONE);
+    swarm->left_out[victim->position] = true;
+    sim_run_us(sim, narrows_recovery_us(swarm->timeout_us));
+    uint64_t elections = sim->elections;
+    for (int i = 0; i < swarm->count; i++)
+        if (!swarm->left_out[i] && !sim_server(sim, sim->machines[i]->id)->route.open)
+            sim_fail("the links of node %d half work, and node %d does not go on", victim->id, sim->machines[i]->id);
+    check_serves(swarm);
+    if (sim->elections != elections)
+        sim_fail("the links of node %d half work, and the leader changes again", victim->id);
+    swarm->left_out[victim->position] = false;
+    sim_heal(sim);
+    check_leader_comes(swarm);
+}
+
 /* ---- A planned stop ---- */
 
 struct hand_over {
@@ -641,6 +673,8 @@ static void check_liveness(struct swarm *swarm)
     check_agreement(swarm);
     check_serves(swarm);
     check_return(swarm);
+    if (faults_include(swarm->faults, NARROW) && sim_flip_coin())
+        check_half_broken(swarm);
     if (swarm->workers != NULL)
         let_sleepers_lag(swarm);
     check_leader_stays(swarm);

@@ -1,0 +1,266 @@
+/* Scenarios with links that half work, and with links that are only slow (raft/links.h). */
+#include <stdio.h>
+#include <string.h>
+
+#include "check.h"
+#include "scenarios/caller.h"
+#include "scenarios/served.h"
+#include "sim/world.h"
+#include "store/feature.h"
+
+#define MTU_BYTES   1400
+#define LARGE_BYTES 2000
+#define RECOVERY_US (INT64_C(5) * SECOND)
+#define EVERY       ((channel_set)((1U << CHANNEL_COUNT) - 1))
+
+struct scene {
+    struct sim *sim;
+    raft_id leader, follower, third;
+    raft_term term;
+};
+
+static struct scene open_scene(uint64_t seed)
+{
+    struct sim *sim = served_cluster(seed, 3);
+    sim_run_us(sim, SECOND + sim_draw_us(sim, SECOND));
+    raft_id leader = sim_leader(sim);
+    return (struct scene){sim, leader, leader % 3 + 1, (leader + 1) % 3 + 1, sim_server(sim, leader)->current_term};
+}
+
+static void narrow(struct sim *sim, raft_id from, raft_id to, channel_set channels, size_t bytes)
+{
+    for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++)
+        if (channels_have(channels, channel) && from != to)
+            sim_narrow(sim, from, to, channel, bytes);
+}
+
+/* Returns whether a node has acknowledged a large write, and then returned it. */
+static bool writes(struct sim *sim, raft_id id)
+{
+    struct caller *caller = caller_open(sim, id);
+    bool has_written = strcmp(caller_ask(caller, "SET large %0*d", LARGE_BYTES, 0), "OK") == 0 &&
+                       strlen(caller_ask(caller, "GET large")) == LARGE_BYTES + 2;
+    caller_close(caller);
+    return has_written;
+}
+
+static void assert_writes_until(struct sim *sim, raft_id id, int64_t deadline_us)
+{
+    while (!writes(sim, id) && sim_now_us(sim) < deadline_us)
+        sim_run_us(sim, 10 * (int64_t)MS);
+    cr_assert_lt(sim_now_us(sim), deadline_us, "node %d does not write", id);
+}
+
+static bool serves(struct sim *sim, raft_id id)
+{
+    return sim_server(sim, id)->route.open;
+}
+
+static bool has_logged(struct sim *sim, raft_id id, const char *event, raft_id from, raft_id to, enum channel channel)
+{
+    char text[200];
+    snprintf(text, sizeof text, "%s from=%d to=%d channel=%s", event, from, to, CHANNEL_NAMES[channel]);
+    return sim_log_has(sim, id, text);
+}
+
+static void assert_says(struct sim *sim, raft_id id, const char *command, const char *text)
+{
+    struct caller *caller = caller_open(sim, id);
+    const char *answer = caller_ask(caller, "%s", command);
+    cr_assert(strstr(answer, text) != NULL, "%s lacks \"%s\": %s", command, text, answer);
+    caller_close(caller);
+}
+
+static void assert_nothing_was_stuck(const struct scene *scene)
+{
+    for (raft_id id = 1; id <= 3; id++)
+        cr_assert_not(sim_log_has(scene->sim, id, "stuck"), "%s", sim_log_text(scene->sim, id));
+    cr_assert_eq(sim_server(scene->sim, scene->leader)->current_term, scene->term);
+}
+
+/* ---- One node ---- */
+
+/* The fault begins without any large message on its way. The first one comes from a client of a healthy node. */
+static void break_half(uint64_t seed, bool at_leader, bool outwards, channel_set channels, size_t bytes)
+{
+    struct scene scene = open_scene(seed);
+    struct sim *sim = scene.sim;
+    raft_id victim = at_leader ? scene.leader : scene.follower;
+    for (raft_id id = 1; id <= 3; id++)
+        narrow(sim, outwards ? victim : id, outwards ? id : victim, channels, bytes);
+    int64_t deadline_us = sim_now_us(sim) + RECOVERY_US;
+    assert_writes_until(sim, scene.third, deadline_us);
+    assert_writes_until(sim, at_leader ? scene.follower : scene.leader, deadline_us);
+    if (bytes > 0) /* the victim's own clients may be the only ones whose messages are too large */
+        writes(sim, victim);
+    sim_run_us(sim, 2 * RECOVERY_US);
+    bool is_idle = bytes > 0 && channels == channels_of(CHANNEL_BULK) && at_leader != outwards;
+    cr_assert_eq(serves(sim, victim), is_idle, "seed %d, channels %u", (int)seed, channels);
+    cr_assert(writes(sim, scene.third));
+    cr_assert_leq(sim_server(sim, scene.third)->current_term, scene.term + (at_leader ? 2 : 0));
+
+    sim_heal(sim);
+    assert_writes_until(sim, victim, sim_now_us(sim) + RECOVERY_US);
+    sim_free(sim);
+}
+
+static void break_half_everywhere(channel_set channels, size_t bytes)
+{
+    for (uint64_t seed = 0; seed < 8; seed++)
+        break_half(seed, seed % 2 == 0, seed / 2 % 2 == 0, channels, bytes);
+}
+
+Test(links, the_others_write_again_if_one_node_loses_its_large_messages)
+{
+    break_half_everywhere(EVERY, MTU_BYTES);
+    break_half_everywhere(channels_of(CHANNEL_BULK), MTU_BYTES);
+    break_half_everywhere(channels_of(CHANNEL_CLIENTS), MTU_BYTES);
+}
+
+Test(links, the_others_write_again_if_one_or_two_channels_of_one_node_carry_nothing)
+{
+    for (channel_set channels = 1; channels < EVERY; channels++)
+        break_half_everywhere(channels, 0);
+}
+
+Test(links, a_leader_that_steps_down_for_its_links_says_which_are_stuck)
+{
+    struct scene scene = open_scene(1);
+    struct sim *sim = scene.sim;
+    char text[200];
+    narrow(sim, scene.leader, scene.follower, EVERY, MTU_BYTES);
+    narrow(sim, scene.leader, scene.third, EVERY, MTU_BYTES);
+    assert_writes_until(sim, scene.follower, sim_now_us(sim) + RECOVERY_US);
+    cr_assert(sim_log_has(sim, scene.leader, "LEADER -> FOLLOWER cause=\"too many of our links are stuck\""));
+    sim_run_us(sim, RECOVERY_US);
+
+    raft_id leader = sim_leader(sim);
+    cr_assert(has_logged(sim, leader, "firewalls", scene.leader, leader, CHANNEL_BULK));
+    cr_assert(has_logged(sim, scene.leader, "firewalls", scene.leader, leader, CHANNEL_BULK));
+    assert_says(sim, leader, "RAFT MEMBERS", "state=stuck");
+    assert_says(sim, leader, "RAFT MEMBERS", " stuck_from=bulk,clients");
+    assert_says(sim, scene.leader, "RAFT MEMBERS", " stuck_to=bulk,clients");
+    assert_says(sim, leader, "RAFT WHY", "because too many of its links were stuck");
+    snprintf(text, sizeof text, "finds that the bulk link from node %d to node %d is stuck.", scene.leader, leader);
+    assert_says(sim, leader, "RAFT WHY", text);
+    snprintf(text, sizeof text, "RAFT TRANSFER %d", scene.leader);
+    assert_says(sim, leader, text, "is not ready to lead");
+
+    sim_heal(sim);
+    assert_writes_until(sim, scene.leader, sim_now_us(sim) + RECOVERY_US);
+    cr_assert(has_logged(sim, leader, "A link works again", scene.leader, leader, CHANNEL_BULK));
+    assert_says(sim, leader, "RAFT WHY", "because too many of its links were stuck");
+    sim_free(sim);
+}
+
+/* ---- One link ---- */
+
+Test(links, a_leader_stays_if_only_one_link_is_stuck_and_the_follower_sends_its_clients_away)
+{
+    struct scene scene = open_scene(2);
+    struct sim *sim = scene.sim;
+    struct caller *caller = caller_open(sim, scene.follower);
+    narrow(sim, scene.leader, scene.follower, EVERY, MTU_BYTES);
+    cr_assert(writes(sim, scene.leader));
+    for (int64_t end_us = sim_now_us(sim) + 12 * RECOVERY_US; sim_now_us(sim) < end_us; sim_run_us(sim, SECOND))
+        cr_assert(writes(sim, scene.third));
+    cr_assert_eq(sim_server(sim, scene.third)->current_term, scene.term);
+    cr_assert_str_eq(caller_ask(caller, "PING"), "lost");
+    cr_assert_eq(sim_log_count(sim, scene.follower, "A link is stuck"), 2, "new connections must not hide the fault");
+    caller_close(caller);
+    sim_free(sim);
+}
+
+Test(links, a_fault_shows_on_a_new_connection_although_no_large_message_is_sent)
+{
+    struct scene scene = open_scene(3);
+    narrow(scene.sim, scene.follower, scene.third, EVERY, MTU_BYTES);
+    sim_break_channel(scene.sim, scene.follower, scene.third, CHANNEL_BULK);
+    sim_run_us(scene.sim, RECOVERY_US);
+    cr_assert(has_logged(scene.sim, scene.third, "firewalls", scene.follower, scene.third, CHANNEL_BULK));
+    cr_assert(has_logged(scene.sim, scene.third, "firewalls", scene.follower, scene.third, CHANNEL_CLIENTS));
+    cr_assert(serves(scene.sim, scene.follower) && serves(scene.sim, scene.third));
+    sim_free(scene.sim);
+}
+
+Test(links, a_leader_that_can_commit_stays_if_no_other_node_could_do_better)
+{
+    struct scene scene = open_scene(4);
+    sim_kill(scene.sim, scene.third);
+    narrow(scene.sim, scene.follower, scene.leader, channels_of(CHANNEL_CLIENTS), 0);
+    sim_run_us(scene.sim, 2 * RECOVERY_US);
+    cr_assert(writes(scene.sim, scene.leader));
+    cr_assert_eq(sim_server(scene.sim, scene.leader)->current_term, scene.term);
+    cr_assert_not(serves(scene.sim, scene.follower));
+    sim_free(scene.sim);
+}
+
+/* ---- All links ---- */
+
+Test(links, terms_do_not_race_if_all_links_are_stuck_and_the_cluster_recovers_with_them)
+{
+    const channel_set kinds[] = {EVERY, channels_of(CHANNEL_CLIENTS)};
+    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+        struct scene scene = open_scene(5);
+        for (raft_id from = 1; from <= 3; from++)
+            for (raft_id to = 1; to <= 3; to++)
+                narrow(scene.sim, from, to, kinds[i], MTU_BYTES);
+        cr_assert_not(writes(scene.sim, scene.follower));
+        sim_run_us(scene.sim, INT64_C(120) * SECOND);
+        raft_term term = sim_server(scene.sim, scene.leader)->current_term;
+        cr_assert_gt(term, scene.term, "some node must stand again");
+        cr_assert_lt(term, scene.term + 30);
+        sim_heal(scene.sim);
+        assert_writes_until(scene.sim, scene.follower, sim_now_us(scene.sim) + RECOVERY_US);
+        sim_free(scene.sim);
+    }
+}
+
+/* ---- No fault of a link ---- */
+
+Test(links, a_link_that_is_only_slow_is_not_stuck)
+{
+    struct scene scene = open_scene(6);
+    struct caller *caller = caller_open(scene.sim, scene.leader);
+    sim_throttle(scene.sim, scene.leader, scene.follower, CHANNEL_BULK, 500);
+    sim_throttle(scene.sim, scene.leader, scene.third, CHANNEL_BULK, 500);
+    caller_say(caller, "SET large %0*d", LARGE_BYTES, 0);
+    sim_run_us(scene.sim, 2 * RECOVERY_US);
+    assert_nothing_was_stuck(&scene);
+    caller_close(caller);
+    sim_free(scene.sim);
+}
+
+Test(links, a_node_that_is_paused_or_has_a_slow_disk_has_no_stuck_links)
+{
+    struct scene scene = open_scene(7);
+    sim_pause(scene.sim, scene.follower);
+    sim_run_us(scene.sim, RECOVERY_US);
+    sim_resume(scene.sim, scene.follower);
+    sim_disk_sync_us(scene.sim, scene.follower, INT64_C(3) * SECOND, INT64_C(4) * SECOND);
+    sim_disk_sync_us(scene.sim, scene.third, INT64_C(3) * SECOND, INT64_C(4) * SECOND);
+    for (int i = 0; i < 5; i++)
+        writes(scene.sim, scene.leader);
+    assert_nothing_was_stuck(&scene);
+    sim_free(scene.sim);
+}
+
+Test(links, an_older_program_gets_no_probes_and_is_never_called_stuck)
+{
+    struct sim *sim = sim_new(8);
+    sim_log_keep(sim);
+    sim_log_level(sim, LOG_DEBUG);
+    for (raft_id id = 1; id <= 3; id++) {
+        struct node_settings settings;
+        sim_configure(&settings, id, 3);
+        if (id == 3)
+            settings.feature_highest = settings.feature_allowed = FEATURE_ANSWERS;
+        sim_add_node(sim, &settings);
+    }
+    narrow(sim, 1, 3, channels_of(CHANNEL_BULK), 0);
+    sim_run_us(sim, RECOVERY_US);
+    cr_assert(sim_log_has(sim, 1, "SEND: to=2 type_of_message=LINK_PROBE"));
+    cr_assert_not(sim_log_has(sim, 1, "SEND: to=3 type_of_message=LINK_PROBE"));
+    cr_assert_not(sim_log_has(sim, 1, "A link is stuck"));
+    sim_free(sim);
+}
