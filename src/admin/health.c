@@ -27,8 +27,16 @@ static bool follows(const struct facts *facts)
     return strcmp(facts->status->role, "FOLLOWER") == 0 && health_has_leader(facts);
 }
 
+static bool has_stuck_link_to_leader(const struct status *status)
+{
+    for (const struct member_status *each = status->members; each < status->members + status->member_count; each++)
+        if (each->id == status->leader_id)
+            return (each->stuck_to | each->stuck_from) != 0;
+    return false;
+}
+
 enum probe { LIVE = 1, READY = 2, HEALTHY = 4 };
-enum { CHECK_COUNT = 11 };
+enum { CHECK_COUNT = 12 };
 
 struct checks {
     struct check {
@@ -54,6 +62,7 @@ static struct checks check(const struct facts *facts)
         {"member", READY | HEALTHY, !status->excluded, "the node is not a member of the cluster"},
         {"data", READY | HEALTHY, !status->parted, "the node's data is wrong, and is being replaced"},
         {"leader", READY, health_has_leader(facts), "no leader answers this node"},
+        {"links", READY | HEALTHY, !has_stuck_link_to_leader(status), "a link with the leader is stuck"},
         {"cluster", READY | HEALTHY, !status->vitals.yields_to_namesake, "another cluster has the same name"},
         {"vote", HEALTHY, status->vitals.is_counted, "the node's data folder is new or lost, or its log is damaged"},
         {"log", HEALTHY, clock_now_us() < status->vitals.caught_up_until_us,

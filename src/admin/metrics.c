@@ -7,6 +7,7 @@
 
 #include "admin/pages.h"
 #include "base/clock.h"
+#include "base/letter.h"
 
 #define FIRST_BUCKET 6 /* all times up to 64 microseconds share one bucket */
 
@@ -159,6 +160,23 @@ static void put_members(struct mailraft_buffer *out, const struct facts *facts)
                      each->id == facts->id ? 0 : status->last_index - each->match_index);
 }
 
+static void put_stuck(struct mailraft_buffer *out, raft_id peer, const char *direction, channel_set stuck)
+{
+    for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++)
+        if (channels_have(stuck, channel))
+            buffer_print(out, "mailraft_link_stuck{peer=\"%" PRId32 "\",channel=\"%s\",direction=\"%s\"} 1\n", peer,
+                         CHANNEL_NAMES[channel], direction);
+}
+
+static void put_links(struct mailraft_buffer *out, const struct status *status)
+{
+    put_head(out, "mailraft_link_stuck", "1 if this link to or from the peer is stuck. Other links are not listed.");
+    for (const struct member_status *each = status->members; each < status->members + status->member_count; each++) {
+        put_stuck(out, each->id, "to", each->stuck_to);
+        put_stuck(out, each->id, "from", each->stuck_from);
+    }
+}
+
 static void put_disk(struct mailraft_buffer *out, const struct facts *facts)
 {
     const struct status *status = facts->status;
@@ -237,6 +255,7 @@ int page_metrics(const struct facts *facts, struct mailraft_buffer *body)
         put_members(body, facts);
     else if (!has_leader && strcmp(facts->status->role, "LEADER") != 0)
         put_states(body, facts->status, false);
+    put_links(body, facts->status);
     put_disk(body, facts);
     put_history(body, &facts->status->history);
     put_damage(body, &facts->status->vitals);

@@ -5,9 +5,11 @@
 
 /**
  * @typedef {{id: number, state: string, lag?: number, round_trip_us?: number}} View
+ * @typedef {{from: number, to: number, channels: string[]}} Stuck
  * @typedef {{role: string, leads: boolean, leader_id?: number, commit_index: number, memory_bytes: number,
  *     memory_bytes_max?: number, disk_bytes: number, free_bytes?: number, snapshot_failed: boolean,
- *     reload_failed: boolean, failures: Record<string, string>, command_times: number[], views: View[]}} Figures
+ *     reload_failed: boolean, failures: Record<string, string>, command_times: number[], views: View[],
+ *     stuck?: Stuck[]}} Figures
  * @typedef {{at: number, role: string}} Change
  * @typedef {{id: number, answers: boolean, voter?: boolean, peer?: string, admin?: string, heard?: number,
  *     term?: number, figures?: Figures, roles?: Change[]}} Member
@@ -26,6 +28,7 @@ const SAMPLES_MAX = 11; // five seconds of reports
 /** @type {Record<string, string>} */
 const TROUBLES = {
     'down': 'does not answer the leader',
+    'stuck': 'has a link that half works',
     'behind': 'is catching up, or its disk is slow',
     'snapshot': 'is fetching a snapshot',
     'damaged': 'has damage in its log or snapshot',
@@ -180,7 +183,7 @@ function troublesOf(cluster, member) {
     const troubles = Object.values(failures).map(failure => `${name}: ${failure}.`);
     if (!member.answers && state === 'ok')
         troubles.push(`${name} does not answer node ${cluster.id}, but the leader still reaches it.`);
-    else if (!member.answers && state !== 'other-cluster')
+    else if (!member.answers && state !== 'other-cluster' && state !== 'stuck')
         troubles.push(`${name} does not answer.`);
     else if (state in TROUBLES && (state !== 'down' || leaderOf(cluster)?.figures))
         troubles.push(`${name} ${TROUBLES[state]}.`);
@@ -195,6 +198,14 @@ function troublesOf(cluster, member) {
     return troubles;
 }
 
+/** Both ends report a stuck link, but only one of them may be heard.
+ * @type {(cluster: Cluster) => string[]} */
+function stuckLinksOf(cluster) {
+    const sentences = cluster.members.flatMap(member => figuresOf(member)?.stuck ?? []).flatMap(({from, to, channels}) =>
+        channels.map(channel => `The ${channel} link from node ${from} to node ${to} is stuck.`));
+    return Array.from(new Set(sentences)).sort();
+}
+
 /** @type {(tone: string, headline: string, lines: Child[][]) => void} */
 function showSummary(tone, headline, lines) {
     byId('summary').className = `card summary ${tone}`;
@@ -206,9 +217,9 @@ function showSummary(tone, headline, lines) {
 function showHealth(cluster) {
     const leader = leaderOf(cluster), voters = cluster.members.filter(member => member.voter);
     const isUp = (/** @type {Member} */ member) => leader?.figures ?
-        !['down', 'lost-folder', 'other-cluster'].includes(viewOf(cluster, member)?.state ?? 'down') : member.answers;
+        !['down', 'stuck', 'lost-folder', 'other-cluster'].includes(viewOf(cluster, member)?.state ?? 'down') : member.answers;
     const up = voters.filter(isUp).length, majority = Math.floor(voters.length / 2) + 1;
-    const troubles = cluster.members.flatMap(member => troublesOf(cluster, member));
+    const troubles = [...cluster.members.flatMap(member => troublesOf(cluster, member)), ...stuckLinksOf(cluster)];
     const count = `${up} of ${voters.length} voters ${up === 1 ? 'answers' : 'answer'}`;
     const leads = `Node ${leader?.id} leads term ${leader?.term}`;
     const served = cluster.members.find(member => member.id !== cluster.id && figuresOf(member)?.leader_id);

@@ -7,6 +7,7 @@
 #include "admin/space.h"
 #include "admin/verdict.h"
 #include "base/clock.h"
+#include "base/letter.h"
 #include "base/memory.h"
 
 #define WANTED_US     5000000                         /* the server gathers reports for this long after a request */
@@ -88,6 +89,27 @@ static void add_views(struct json_object *figures, const struct status *status)
     }
 }
 
+static void add_stuck(struct json_object *list, raft_id from, raft_id to, channel_set stuck)
+{
+    if (stuck == 0)
+        return;
+    struct json_object *links = add_item(list), *channels = add_list(links, "channels");
+    add_number(links, "from", (uint64_t)from);
+    add_number(links, "to", (uint64_t)to);
+    for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++)
+        if (channels_have(stuck, channel))
+            json_object_array_add(channels, json_object_new_string(CHANNEL_NAMES[channel]));
+}
+
+static void add_stuck_links(struct json_object *figures, const struct status *status, raft_id id)
+{
+    struct json_object *list = add_list(figures, "stuck");
+    for (const struct member_status *each = status->members; each < status->members + status->member_count; each++) {
+        add_stuck(list, id, each->id, each->stuck_to);
+        add_stuck(list, each->id, id, each->stuck_from);
+    }
+}
+
 static void put_figures(const void *context, const struct status *status, struct mailraft_buffer *text)
 {
     struct facts facts = *(const struct facts *)context;
@@ -111,6 +133,7 @@ static void put_figures(const void *context, const struct status *status, struct
     add_flag(figures, "reload_failed", facts.board->reload_failed);
     add_command_times(figures, facts.stats);
     add_views(figures, status);
+    add_stuck_links(figures, status, facts.id);
     put_json(figures, text);
 }
 
