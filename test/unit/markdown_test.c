@@ -76,7 +76,7 @@ static int follow_links(const char *path)
     return count;
 }
 
-Test(links, every_relative_link_leads_to_a_file_and_its_heading)
+Test(markdown, every_relative_link_leads_to_a_file_and_its_heading)
 {
     glob_t pages;
     cr_assert_eq(glob("*.md", 0, NULL, &pages), 0, "tests run from the top folder");
