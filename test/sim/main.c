@@ -300,6 +300,7 @@ static void tell_tally(const struct disk_tally *tally)
         printf(" %" PRIu64 " times %s,", tally->rots[i], ROT_NAMES[i]);
     printf(" of these %" PRIu64 " in snapshots, %" PRIu64 " while running, %" PRIu64 " beyond a minority\n",
            tally->rots_in_snapshots, tally->rots_while_running, tally->rots_beyond_minority);
+    printf("%" PRIu64 " elections depended on a damaged node\n", tally->dilemmas);
     printf("%" PRIu64 " garbled blocks; %" PRIu64 " starts, %" PRIu64 " with several log files to remove, %" PRIu64
            " lost power just then\n",
            tally->garbled_blocks, tally->starts, tally->starts_with_removals, tally->cuts_in_removals);

@@ -6,6 +6,7 @@
 
 #include "sim/damage.h"
 #include "sim/deposal.h"
+#include "sim/dilemma.h"
 #include "sim/narrows.h"
 #include "sim/operators.h"
 #include "sim/rot.h"
@@ -667,6 +668,7 @@ static void check_liveness(struct swarm *swarm)
         check_changes_end(swarm);
     rot_check_healing(swarm->sim, SCRIBE_RETRY_US + 60 * swarm->timeout_us);
     check_all_count(swarm);
+    dilemma_pose(swarm->sim, swarm->timeout_us);
     leave_some_out(swarm);
     check_leader_comes(swarm);
     check_leader_stays(swarm);
