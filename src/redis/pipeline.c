@@ -149,13 +149,13 @@ void pipeline_land(const struct exchange *exchange)
 
 void pipeline_place(const struct exchange *exchange)
 {
-    if (exchange->number > exchange->session->effect_number)
-        exchange->session->effect_number = exchange->number;
+    if (exchange->number > exchange->session->placed_number)
+        exchange->session->placed_number = exchange->number;
 }
 
 bool pipeline_is_overtaken(const struct exchange *exchange)
 {
-    return exchange->flight != 0 && exchange->number < exchange->session->effect_number;
+    return exchange->flight != 0 && exchange->number < exchange->session->placed_number;
 }
 
 bool pipeline_has_overtaken(const struct exchange *exchange)

@@ -90,11 +90,11 @@ struct exchange {
     struct continuation then; /* zeros if the client gets the leader's answer as it is */
     int protocol;             /* the session's when the wait began, because HELLO may follow; 0: its present one */
     bool is_try;              /* the query is not sent again; if it fails, `then` gets NULL */
-    bool is_logged;           /* the query was last sent through the log (queue.h) */
+    bool is_logged;           /* the query was last sent through the log (pipeline.h) */
     bool is_repeatable;       /* the store executes the command once, however often it is sent (blocked.h) */
     bool is_begun;            /* such a command may have reached the store */
     bool has_script;          /* the command needs a trial at the leader */
-    bool may_join;            /* the request may run in a trial, between scripts (queue.h) */
+    bool may_join;            /* the request may run in a trial, between scripts (pipeline.h) */
     bool was_dropped;         /* ... but the leader has dropped it there, so it does not join again */
     bool is_message;          /* it holds a message for a subscriber, and had no request */
     bool is_kept;             /* it holds an answer that had to wait for earlier ones */
@@ -147,12 +147,12 @@ struct session {
     size_t kept_bytes, message_bytes;             /* the parts of this that are answers and messages */
     size_t commands_in_flight, queries_in_flight; /* a logged query counts as a command */
     uint64_t logged_number; /* of the last query that was logged because a command followed; 0: none */
-    uint64_t effect_number; /* of the last command that is not in flight any more, and may have had an effect */
+    uint64_t placed_number; /* of the last request that is placed, so no earlier one is sent again (pipeline.h) */
     uint64_t script_number; /* of the last exchange with a script that was sent */
     bool has_sent_script;   /* the exchange that was sent last runs in a trial ... */
     int64_t script_due_us;  /* ... whose script may run until this time */
-    bool is_script_alone;   /* it may leave no entry, so nothing is sent behind it (queue.h) */
-    uint64_t flight_view;   /* over which these were sent; see queue.h */
+    bool is_script_alone;   /* it may leave no entry, so nothing is sent behind it (pipeline.h) */
+    uint64_t flight_view;   /* over which these were sent; see pipeline.h */
     uint64_t sent_number;   /* number of the exchange that was sent last */
     bool took_shortcut;     /* session_read_now() has answered the last command for the store */
     bool is_query_behind;   /* the last query in flight was sent with letter->behind, so it sees all earlier commands */
