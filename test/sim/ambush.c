@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "sim/ballast.h"
+#include "sim/shortage.h"
 
 #define BREAK_SHARE  0.25 /* of the calls are followed by an attempt to break a clients connection */
 #define BREAK_US_MAX 1500 /* it comes within this time plus that of two messages, so that it also hits trials */
@@ -160,6 +161,8 @@ struct ambush *ambush_new(struct sim *sim, const struct faults *faults, struct w
                               .faults = faults,
                               .workers = workers,
                               .timeout_us = timeout_us};
+    if (faults_include(faults, FILL) && faults_include(faults, BREAK))
+        shortage_allow();
     return ambush;
 }
 
@@ -170,6 +173,7 @@ void ambush_end(struct ambush *ambush)
     if (ambush_lags(ambush))
         end_lag(&ambush->lag);
     event_cancel(ambush->sim, &ambush->strike);
+    shortage_forbid();
 }
 
 void ambush_free(struct ambush *ambush)

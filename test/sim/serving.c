@@ -7,6 +7,7 @@
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "sim/queues.h"
+#include "sim/shortage.h"
 #include "sim/twin.h"
 #include "store/leases.h"
 #include "sim/world.h"
@@ -57,9 +58,12 @@ static struct moment seen_by_trial(const struct life *life)
 
 static bool machine_prepare(void *context, const struct mailraft_proposal *proposal, struct mailraft_buffer *command)
 {
+    const struct life *life = context;
     const struct mailraft_machine *store = model_of(context);
+    struct mailraft_proposal shown = *proposal;
 
-    if (store->prepare(store->context, proposal, command))
+    shown.room = shortage_room(life->machine->id, proposal);
+    if (store->prepare(store->context, &shown, command))
         return true;
     if (!text_equals((struct text){command->bytes, command->size}, text_from(STORE_RENEWED)))
         the_sim->refused_us = the_sim->now_us;
