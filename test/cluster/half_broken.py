@@ -1,0 +1,201 @@
+"""half_broken.py [MIN_MS MAX_MS] - drops the large packets of real nodes, each in a network namespace of its own.
+
+The arguments are the election timeouts. The script must run as the first process of new namespaces for users, networks
+and processes, so that nothing outlives it. MAILRAFTD names the program. It prints how long the other nodes took to
+write again.
+"""
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.error
+import urllib.request
+
+import redis
+
+PATIENCE_S = 60
+TIMEOUTS_MS = [int(word) for word in sys.argv[1:]] or [1000, 1500]
+IDS = (1, 2, 3)
+LARGE = b"x" * 5000
+
+
+def run(*words):
+    subprocess.run([str(word) for word in words], check=True)
+
+
+def wait_for(holds, what):
+    deadline = time.monotonic() + PATIENCE_S
+    while not (result := holds()):
+        assert time.monotonic() < deadline, f"waited in vain for {what}"
+        time.sleep(0.05)
+    return result
+
+
+def host(id):
+    return f"10.77.0.{id}"
+
+
+class Node:
+    """A node behind a port of the bridge. Its network card makes packets of the size that a real wire carries."""
+
+    def __init__(self, folder, id):
+        self.id, self.log_path = id, f"{folder}/log{id}"
+        holder = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE,
+                                  stdout=subprocess.PIPE)
+        holder.stdout.readline()
+        self.holder, self.inside = holder, ("nsenter", f"--net=/proc/{holder.pid}/ns/net")
+        run("ip", "link", "add", f"port{id}", "type", "veth", "peer", "name", "eth0", "netns", holder.pid)
+        run("ip", "link", "set", f"port{id}", "master", "bridge0", "up")
+        run(*self.inside, "sh", "-ec", f"ip addr add {host(id)}/24 dev eth0; ip link set eth0 gso_max_segs 1 up")
+        with open(self.log_path, "w") as log:
+            subprocess.Popen([*self.inside, os.environ["MAILRAFTD"], f"{folder}/config.json", "--id", str(id)],
+                             stdout=log)
+
+    def drop_large_packets(self, sender):
+        run(*self.inside, "iptables", "-A", "INPUT", "-s", host(sender.id), "-m", "length", "--length", "1200:65535",
+            "-j", "DROP")
+
+    def log(self):
+        with open(self.log_path) as log:
+            return log.read()
+
+    def ask(self, *words, timeout_s=PATIENCE_S):
+        """Returns the answer, or None after an error."""
+        try:
+            with redis.Redis(host(self.id), socket_timeout=timeout_s) as client:
+                return client.execute_command(*words)
+        except redis.RedisError:
+            return None
+
+    def lines(self, *words):
+        return b"\n".join(self.ask(*words) or []).decode()
+
+    def page(self, path):
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        try:
+            with opener.open(f"http://{host(self.id)}:8101/{path}", timeout=PATIENCE_S) as answer:
+                return answer.read().decode()
+        except urllib.error.HTTPError as failure:
+            return failure.read().decode()
+        except urllib.error.URLError:
+            return ""
+
+    def writes(self):
+        return self.ask("SET", "large", LARGE, timeout_s=0.5) and self.ask("GET", "large", timeout_s=0.5) == LARGE
+
+
+def start(folder):
+    members = [{"id": id, "peer": f"{host(id)}:7101", "client": f"{host(id)}:6379", "admin": f"{host(id)}:8101"}
+               for id in IDS]
+    with open(f"{folder}/config.json", "w") as file:
+        json.dump({"data_dir": "data{id}", "trusted_network": True, "cluster": {"name": "test", "members": members},
+                   "election_timeout_ms": dict(zip(("min", "max"), TIMEOUTS_MS))}, file)
+    run("sh", "-ec", f"ip link add bridge0 type bridge; ip addr add {host(100)}/24 dev bridge0; ip link set bridge0 up")
+    return [Node(folder, id) for id in IDS]
+
+
+def heal(nodes):
+    """Ends all faults. Returns the leader and the two followers."""
+    for node in nodes:
+        run(*node.inside, "iptables", "-F")
+    for node in nodes:
+        wait_for(lambda: node.page("healthz") == "ok\n" and node.writes(), f"the health of node {node.id}")
+        wait_for(lambda: "mailraft_link_stuck{" not in node.page("metrics"), f"the links of node {node.id}")
+    leader = wait_for(lambda: next((node for node in nodes if node.page("leader") == "ok\n"), None), "a leader")
+    return [leader] + [node for node in nodes if node is not leader]
+
+
+def await_writes(what, nodes):
+    began = time.monotonic()
+    for node in nodes:
+        wait_for(node.writes, f"a write at node {node.id}, with large packets dropped {what}")
+    print(f"large packets dropped {what}: the others wrote after {time.monotonic() - began:.1f} s", flush=True)
+
+
+def assert_named(leader, victim):
+    """Checks that operators learn of the bulk link from the leader to the victim, and that its clients move on."""
+    event = rf"A link is stuck.* from={leader.id} to={victim.id} channel=bulk"
+    sentence = f"the bulk link from node {leader.id} to node {victim.id} is stuck"
+    metric = f'mailraft_link_stuck{{peer="{victim.id}",channel="bulk",direction="to"}} 1'
+
+    def is_on_the_page():
+        figures = json.loads(leader.page("cluster"))["members"][leader.id - 1].get("figures", {"stuck": []})
+        return any((each["from"], each["to"]) == (leader.id, victim.id) and "bulk" in each["channels"]
+                   for each in figures["stuck"])
+    wait_for(lambda: re.search(event, leader.log()) and re.search(event, victim.log()), event)
+    wait_for(lambda: re.search(rf"id={victim.id} .*state=stuck .*stuck_to=bulk", leader.lines("RAFT", "MEMBERS")),
+             "RAFT MEMBERS")
+    wait_for(lambda: sentence in leader.lines("RAFT", "WHY"), sentence)
+    wait_for(lambda: metric in leader.page("metrics"), metric)
+    wait_for(is_on_the_page, "the status page")
+    wait_for(lambda: "[-]links failed" in victim.page("readyz"), "a node that is not ready")
+    wait_for(lambda: victim.ask("PING") is None, "a node that sends its clients away")
+
+
+def break_node(victim, others):
+    for other in others:
+        victim.drop_large_packets(other)
+        other.drop_large_packets(victim)
+
+
+def break_the_leader(nodes):
+    old, *others = heal(nodes)
+    break_node(old, others)
+    await_writes("at the leader", others)
+    leader = next(node for node in others if node.page("leader") == "ok\n")
+    assert_named(leader, old)
+    assert "because too many of its links were stuck" in leader.lines("RAFT", "WHY")
+
+
+def break_the_way_to_the_leader(nodes):
+    old, *others = heal(nodes)
+    for other in others:
+        old.drop_large_packets(other)
+    await_writes("on the way to the leader", others)
+    wait_for(lambda: "[-]links failed" in old.page("readyz"), "a node that is not ready")
+
+
+def break_a_follower(nodes):
+    leader, victim, third = heal(nodes)
+    break_node(victim, [leader, third])
+    await_writes("at a follower", [leader, third])
+    assert_named(leader, victim)
+
+
+def break_one_link(nodes):
+    leader, victim, third = heal(nodes)
+    victim.drop_large_packets(leader)
+    await_writes("on one link", [leader, third])
+    assert_named(leader, victim)
+    assert leader.page("leader") == "ok\n"
+
+
+def slow_down_the_leader(nodes):
+    """The value needs about twice as long as a link may be still."""
+    leader = heal(nodes)[0]
+    before = [node.log().count("A link is stuck") for node in nodes]
+    run(*leader.inside, "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", "2mbit", "burst", "16kb", "latency",
+        "100ms")
+    leader.ask("SET", "huge", os.urandom(700_000))
+    wait_for(lambda: leader.lines("RAFT", "MEMBERS").count("state=ok lag=0") == len(nodes), "the slow followers")
+    assert leader.ask("STRLEN", "huge") == 700_000
+    assert [node.log().count("A link is stuck") for node in nodes] == before
+
+
+def main():
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
+        nodes = start(folder)
+        try:
+            for step in (break_the_leader, break_the_way_to_the_leader, break_a_follower, break_one_link,
+                         slow_down_the_leader):
+                step(nodes)
+        except AssertionError:
+            for node in nodes:
+                print(*node.log().splitlines()[-30:], sep="\n", file=sys.stderr)
+            raise
+
+
+main()
