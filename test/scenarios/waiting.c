@@ -160,7 +160,7 @@ Test(waiting, a_poll_takes_two_entries_and_its_end_two_more)
     raft_index before = last_index(sim_leader(sim));
     workers[node] = caller_open(sim, node);
     for (int i = 0; i < 10; i++)
-        cr_assert_str_eq(caller_ask(workers[node], "BZPOPMIN z 5.1"), "nil");
+        cr_assert_str_eq(caller_ask(workers[node], "BZPOPMIN z 5.03"), "nil");
     cr_assert_eq(last_index(sim_leader(sim)) - before, 20);
     cr_assert_eq(entries_within(60 * SECOND), 2, "the receipt, and the removal of the waiter");
     finish();
@@ -260,10 +260,13 @@ Test(waiting, a_leader_without_a_majority_ends_no_lease)
     begin(be_slow_to_give_up);
     wait_everywhere();
     sim_run_us(sim, 3 * SECOND);
-    sim_isolate(sim, sim_leader(sim));
-    raft_id leader = sim_leader(sim);
+    raft_id leader = sim_leader(sim), first = a_follower();
     raft_index before = last_index(leader);
+    sim_isolate(sim, leader);
     sim_run_us(sim, 3 * SECOND);
+    sim_heal_way(sim, leader, first);
+    sim_heal_way(sim, first, leader);
+    sim_run_us(sim, 400 * MS); /* the majority is back, but the third node is still silent */
     sim_heal(sim);
     sim_run_us(sim, 10 * SECOND);
     cr_assert_eq(last_index(leader), before, "a time without a majority counts against leases");
