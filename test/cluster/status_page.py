@@ -254,7 +254,9 @@ def admit_trouble(browser, cluster, home):
     """Changes the answers again, because these states are short or rare in a real cluster."""
     views = [{"id": id, "state": "ok" if id == home else "down"} for id in cluster.members]
     leading = json.dumps({"role": "LEADER", "leads": True, "views": views})
+    stuck = json.dumps({"stuck": [{"from": 7, "to": 8, "channels": ["bulk"]}]})
     for figures, tone, summary in [
+            (f"{{...member.figures, ...{stuck}}}", "bad", "The bulk link from node 7 to node 8 is stuck"),
             ("{...member.figures, leader_id: 9}", "warn", f"^Node {home} follows node 9, but has no report"),
             (f"{{...member.figures, ...{leading}}}", "bad", f"^Node {home} has lost its majority1 of 3"),
             ("{}", "bad", "^This page cannot read")]:

@@ -113,7 +113,8 @@ static void check_written_again(const struct letter *letter, const struct wire_r
     assert(wire_read_message(first.bytes + WIRE_HEAD_BYTES, &sizes, rules, &message, &entries, &body, &err));
     frame_again = write_frame(&message, entries, &body);
     struct mailraft_buffer second = bytes_of(frame_again);
-    assert(first.size == second.size && memcmp(first.bytes, second.bytes, first.size) == 0);
+    size_t random_size = message.is_padded ? PROBE_PADDING_BYTES : 0;
+    assert(first.size == second.size && memcmp(first.bytes, second.bytes, first.size - random_size) == 0);
     frame_free(frame);
     frame_free(frame_again);
     batch_free(entries);
@@ -142,7 +143,8 @@ static void check_cargo(const struct letter *letter)
     enum channel channel = letter->link.channel;
 
     assert(channel == CHANNEL_BULK || entries == NULL);
-    assert((channel == CHANNEL_CLIENTS) ==
+    assert(!message->is_padded || (message->type_of_message == LINK_PROBE && channel != CHANNEL_URGENT));
+    assert((channel == CHANNEL_CLIENTS && message->type_of_message != LINK_PROBE) ==
            (letter->body.size > 0 || message->type_of_message == REQUEST_INSTALL_SNAPSHOT ||
             message->type_of_message == RESPONSE_DIARY));
     assert(letter->large.size == message->large_bytes);

@@ -397,6 +397,11 @@ static void make_peers(void)
     save("peer", "entries");
     put_u8(1);
     put_hello(CHANNEL_CLIENTS, 1, "test");
+    put_message(&(struct message){.type_of_message = LINK_PROBE, .round = 1, .stuck_channels = 2, .still_channels = 6});
+    put_message(&(struct message){.type_of_message = LINK_PROBE, .round = 2, .wants_padding = true, .is_padded = true});
+    save("peer", "probes");
+    put_u8(1);
+    put_hello(CHANNEL_CLIENTS, 1, "test");
     put_body_message(FORWARD, 0);
     put_body_message(FORWARDED, 0);
     put_body_message(FORWARDED, 5);

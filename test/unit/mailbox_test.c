@@ -3,6 +3,7 @@
 #include "mail/mailbox.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/buffer.h"
 #include "base/memory.h"
@@ -158,6 +159,43 @@ Test(mailbox, drops_what_is_forwarded_without_a_connection)
     forward(1, 2, 2, 1000); /* it is kept now, even if the writer has not flushed yet */
     letter_free(post_take_of(2, CHANNEL_CLIENTS, LETTER_CONNECTED));
     assert_forward_comes(2, 2, 1000);
+}
+
+Test(mailbox, carries_probes_over_every_channel_and_counts_their_bytes)
+{
+    post_start(1);
+    post_start(2);
+    for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++) {
+        struct message probe = {.type_of_message = LINK_PROBE, .server_id = 1, .round = 7};
+        probe.stuck_channels = 5;
+        probe.still_channels = 6;
+        probe.wants_padding = true;
+        probe.is_padded = channel != CHANNEL_URGENT;
+        letter_free(post_take_of(2, channel, LETTER_CONNECTED));
+        struct intake before = mailbox_intake(post_node(2)->mailbox, 1, channel);
+        mailbox_send(post_node(1)->mailbox, 2, channel, &probe, NULL);
+        struct letter *letter = post_take_of(2, channel, LETTER_MESSAGE);
+        char text[MESSAGE_TEXT_MAX], expected[MESSAGE_TEXT_MAX];
+        cr_assert_str_eq(message_describe(&letter->message, text, sizeof text),
+                         message_describe(&probe, expected, sizeof expected));
+        cr_assert(strstr(text, "stuck_channels=5 still_channels=6 wants_padding=1 is_padded=") != NULL, "%s", text);
+        struct intake after = mailbox_intake(post_node(2)->mailbox, 1, channel);
+        cr_assert(after.connection == letter->link.connection && !after.reader_is_behind);
+        cr_assert_gt(after.bytes, before.bytes + (probe.is_padded ? PROBE_PADDING_BYTES : 0));
+        cr_assert_eq(mailbox_intake(post_node(2)->mailbox, 3, channel).connection, 0u);
+        letter_free(letter);
+    }
+}
+
+Test(mailbox, opens_a_connection_anew_when_it_is_told_to)
+{
+    start_two();
+    uint64_t first = mailbox_intake(post_node(2)->mailbox, 1, CHANNEL_CLIENTS).connection;
+    mailbox_reconnect(post_node(1)->mailbox, 2, CHANNEL_CLIENTS);
+    letter_free(post_take_of(1, CHANNEL_CLIENTS, LETTER_LOST));
+    letter_free(post_take_of(1, CHANNEL_CLIENTS, LETTER_REACHED));
+    cr_assert_gt(mailbox_intake(post_node(2)->mailbox, 1, CHANNEL_CLIENTS).connection, first);
+    post_await_lines(1, "nothing arrives over it channel=clients", 1);
 }
 
 Test(mailbox, puts_the_uuid_into_every_hello_after_it_was_set)

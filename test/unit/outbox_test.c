@@ -605,6 +605,7 @@ Test(outbox, a_frame_that_tls_has_encrypted_is_not_dropped)
         flush_outbox();
         cr_assert_leq(tls_read(peer, record, sizeof record, MSG_DONTWAIT, &got, &err), TLS_WAITS, "%s", err.message);
     }
+    cr_assert_gt(tls_bytes_read(peer), sent);
     batch_free(early);
     batch_free(late);
     close_outbox(stream);

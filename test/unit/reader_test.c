@@ -43,7 +43,7 @@ Test(reader, refuses_wrong_hellos)
     post_start(1);
     struct hello hello = post_hello(1);
     hello.version_lowest = hello.version_highest = 9;
-    post_assert_refused(&hello, "it speaks protocol versions 9 to 9, this node speaks 1 to 2 level=warn");
+    post_assert_refused(&hello, "it speaks protocol versions 9 to 9, this node speaks 1 to 3 level=warn");
     hello = post_hello(1);
     strcpy(hello.cluster_name, "away");
     post_assert_refused(&hello, "it belongs to cluster \"away\", this node to \"home\" level=warn");
@@ -393,6 +393,46 @@ Test(reader, needs_credit_for_the_bytes_of_entries_too)
     size_t left = bytes_on_the_pile();
     cr_assert_geq(left, 1u);
     cr_assert_leq(left, 1024 * 1024 + 2 * entries->bytes);
+    batch_free(entries);
+}
+
+/* Each wait for the pile's other lanes gives the reader a millisecond. */
+static void await_intake(bool (*holds)(struct intake intake, uint64_t bytes), uint64_t bytes)
+{
+    int64_t now_us = clock_now_us(), deadline_us = now_us + WAIT_MS * INT64_C(1000);
+    while (!holds(mailbox_intake(post_node(1)->mailbox, 2, CHANNEL_BULK), bytes)) {
+        cr_assert_lt(now_us, deadline_us);
+        cr_assert_null(pile_take(post_node(1)->pile, LANE_CONTROL, now_us + 1000, &now_us));
+    }
+}
+
+static bool has_read(struct intake intake, uint64_t bytes)
+{
+    return intake.bytes == bytes && !intake.reader_is_behind;
+}
+
+static bool has_read_and_waits(struct intake intake, uint64_t bytes)
+{
+    return intake.bytes == bytes && intake.reader_is_behind;
+}
+
+Test(reader, counts_the_parts_of_a_message_and_says_when_it_waits_for_credit)
+{
+    struct batch *entries = post_entries(1, 100 * 1024);
+    struct frame *frame = post_append(entries);
+    uint8_t *bytes = post_frame_bytes(frame);
+    post_start(1);
+    int fd = post_call_over(CHANNEL_BULK, 1);
+    uint64_t count = mailbox_intake(post_node(1)->mailbox, 2, CHANNEL_BULK).bytes;
+    cr_assert_eq(write(fd, bytes, 100), 100);
+    await_intake(has_read, count + 100);
+    cr_assert_eq(write(fd, bytes + 100, frame->size - 100), (ssize_t)(frame->size - 100));
+    for (int i = 1; i < 11; i++) /* the last of these uses up the credit, and leaves nothing in the socket */
+        post_say_frame(fd, post_append(entries));
+    await_intake(has_read_and_waits, count + 11 * frame->size);
+    close(fd);
+    memory_free(bytes);
+    frame_free(frame);
     batch_free(entries);
 }
 
