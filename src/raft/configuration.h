@@ -36,7 +36,7 @@
  * committed. */
 #define FORMAT_TAGS    1 /* forwarded commands have tags, and trials may have parts (base/tag.h) */
 #define FORMAT_HEALING 2 /* frames are aligned (storage/segment.h), and damage is healed (healing.h) */
-#define FORMAT_MARKS   3 /* a node marks where its log ends, far from that end (storage/recovery.h) */
+#define FORMAT_MARKS   3 /* a node marks where its log ends, far from that end (storage/end_mark.h) */
 #define FORMAT_HIGHEST FORMAT_MARKS
 
 enum suffrage {
