@@ -222,7 +222,20 @@ uint64_t archive_padding(struct disk_file *segment)
     return estimate < size / 2 ? 0 : estimate < size ? estimate : size;
 }
 
-/* ---- The note that files went early ---- */
+/* ---- The other files ---- */
+
+const char *archive_temporary_path(const char *data_dir, char path[DISK_PATH_MAX])
+{
+    snprintf(path, DISK_PATH_MAX, "%s/" ARCHIVE_NAME "/log/repacking.tmp", data_dir);
+    return path;
+}
+
+void archive_remove_temporary(const char *data_dir)
+{
+    char path[DISK_PATH_MAX];
+    struct mailraft_error ignored;
+    disk_unlink(archive_temporary_path(data_dir, path), &ignored);
+}
 
 static const char *cut_short_path(const char *data_dir, char path[DISK_PATH_MAX])
 {
@@ -337,9 +350,11 @@ void archive_trim(const char *data_dir, struct archive_limits limits, uint64_t n
     struct mailraft_error ignored;
     if (archive_list(&archive, data_dir, &ignored) && remove_oldest(&archive, limits, needed_bytes))
         archive_note_cut_short(data_dir, true);
-    if (limits.age_us == 0)
-        archive_note_cut_short(data_dir, false);
     archive_fini(&archive);
+    if (limits.age_us > 0)
+        return;
+    archive_remove_temporary(data_dir);
+    archive_note_cut_short(data_dir, false);
 }
 
 void archive_clear(const char *data_dir)

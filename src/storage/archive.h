@@ -43,6 +43,10 @@ void archive_clear(const char *data_dir); /* removes all retired files, because 
 /* Trims the archive if a write of this size would nearly fill the disk. Otherwise it costs one call of the disk. */
 void archive_give_way(const char *data_dir, uint64_t write_bytes);
 
+/* A segment is repacked into this file (repack.h). A crash may leave it behind. */
+const char *archive_temporary_path(const char *data_dir, char path[DISK_PATH_MAX]);
+void archive_remove_temporary(const char *data_dir);
+
 /* Trimming makes the file cut-short. The archivist removes it when the archive has its full age again. */
 void archive_note_cut_short(const char *data_dir, bool is_cut_short);
 bool archive_was_cut_short(const char *data_dir);

@@ -343,7 +343,7 @@ static void archivist_main(void *context)
     struct archivist *archivist = context;
     struct letter *last;
     int64_t now_us;
-    repack_clean_up(archivist->data_dir);
+    archive_remove_temporary(archivist->data_dir);
     report(archivist);
     while ((last = pile_take(archivist->pile, LANE_CONTROL, clock_now_us() + LOOK_EVERY_US, &now_us)) == NULL)
         look(archivist);

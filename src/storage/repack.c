@@ -1,7 +1,6 @@
 #include "storage/repack.h"
 
 #include <errno.h>
-#include <stdio.h>
 
 #include "base/buffer.h"
 #include "base/bytes.h"
@@ -29,19 +28,6 @@ struct repacking {
     struct frame_head head;
     raft_term last_term; /* of its last entry, or of the entry before it */
 };
-
-static const char *temporary_path(const char *data_dir, char path[DISK_PATH_MAX])
-{
-    snprintf(path, DISK_PATH_MAX, "%s/" ARCHIVE_NAME "/log/repacking.tmp", data_dir);
-    return path;
-}
-
-void repack_clean_up(const char *data_dir)
-{
-    char path[DISK_PATH_MAX];
-    struct mailraft_error ignored;
-    disk_unlink(temporary_path(data_dir, path), &ignored);
-}
 
 /* ---- Merging frames ---- */
 
@@ -151,8 +137,9 @@ static bool write_temporary(struct repacking *work, struct disk_file *source, co
     char path[DISK_PATH_MAX];
     struct segment_header result = {
         .data_id = header->data_id, .number = header->number, .salt = header->salt, .is_aligned = true};
-    repack_clean_up(work->data_dir); /* after a power cut in a rename, this may be a second name of a segment */
-    work->file = disk_open(temporary_path(work->data_dir, path), DISK_REPLACE, work->err);
+    archive_remove_temporary(
+        work->data_dir); /* after a power cut in a rename, this may be a second name of a segment */
+    work->file = disk_open(archive_temporary_path(work->data_dir, path), DISK_REPLACE, work->err);
     bool is_written = work->file != NULL && archive_read_frames(source, header, take_frame, work, work->err) &&
                       !work->has_failed && write_frame(work) && end_file(work, result);
     if (is_written)
@@ -168,7 +155,7 @@ static bool replace(struct repacking *work, const char *path)
     char temporary[DISK_PATH_MAX];
     bool exists;
     return disk_exists(path, &exists, work->err) &&
-           (!exists || disk_rename(temporary_path(work->data_dir, temporary), path, work->err));
+           (!exists || disk_rename(archive_temporary_path(work->data_dir, temporary), path, work->err));
 }
 
 bool repack_segment(const struct archive *archive, struct archive_file segment, bool (*is_interrupted)(void *context),
@@ -183,7 +170,7 @@ bool repack_segment(const struct archive *archive, struct archive_file segment, 
     bool good = true;
     if (archive_padding(source) > 0 && segment_header_find(source, &header, err)) {
         good = write_temporary(&work, source, &header) && (work.size >= header.size || replace(&work, path));
-        repack_clean_up(archive->data_dir);
+        archive_remove_temporary(archive->data_dir);
     }
     disk_close(source);
     return good;

@@ -17,7 +17,4 @@
 bool repack_segment(const struct archive *archive, struct archive_file segment, bool (*is_interrupted)(void *context),
                     void *context, struct mailraft_error *err);
 
-/* Removes the temporary file, which a crash may have left. */
-void repack_clean_up(const char *data_dir);
-
 #endif

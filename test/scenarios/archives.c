@@ -299,19 +299,26 @@ Test(archives, a_segment_stays_as_it_is_if_it_cannot_be_repacked)
     sim_free(sim);
 }
 
-Test(archives, damage_leaves_a_gap_whether_it_comes_before_or_after_repacking)
+Test(archives, repacking_keeps_the_moments_before_a_damaged_frame)
 {
-    for (int is_before = 0; is_before <= 1; is_before++) {
-        struct sim *sim = open_padded_history();
-        bool is_done = false;
-        if (is_before)
-            sim_disk_flip(sim, 1, RETIRED("log/00000002.seg"), SEGMENT_DATA_OFFSET + ALIGNED_HEAD_BYTES + 20);
-        cr_assert(sim_run_on(sim, 1, repack_oldest, &is_done) && is_done);
-        if (!is_before)
-            sim_disk_flip(sim, 1, RETIRED("log/00000002.seg"), SEGMENT_DATA_OFFSET + ALIGNED_HEAD_BYTES + 20);
-        cr_assert_eq(check_archive(sim, 1).spans, 2);
-        sim_free(sim);
-    }
+    struct sim *sim = open_padded_history();
+    bool is_done = false;
+    sim_disk_flip(sim, 1, RETIRED("log/00000002.seg"), SEGMENT / 2);
+    struct archive_survey before = check_archive(sim, 1);
+    cr_assert_eq(before.spans, 2);
+    cr_assert(sim_run_on(sim, 1, repack_oldest, &is_done) && is_done);
+    cr_assert_eq(check_archive(sim, 1).moments, before.moments);
+    sim_free(sim);
+}
+
+Test(archives, damage_in_a_repacked_segment_leaves_a_gap)
+{
+    struct sim *sim = open_padded_history();
+    bool is_done = false;
+    cr_assert(sim_run_on(sim, 1, repack_oldest, &is_done) && is_done);
+    sim_disk_flip(sim, 1, RETIRED("log/00000002.seg"), SEGMENT_DATA_OFFSET + 4 * ALIGNED_HEAD_BYTES);
+    cr_assert_eq(check_archive(sim, 1).spans, 2);
+    sim_free(sim);
 }
 
 static void trim_to_bytes(void *context)
@@ -378,6 +385,41 @@ Test(archives, the_snapshot_behind_a_gap_stays)
     sim_free(sim);
 }
 
+static void find_oldest_snapshot(void *context)
+{
+    struct archive archive;
+    struct mailraft_error err;
+    cr_assert(archive_list(&archive, SIM_DATA_DIR, &err));
+    disk_close(archive_open(&archive, archive.snapshots.list[0], context, &err));
+    archive_fini(&archive);
+}
+
+/* Its head stays whole. The node is restarted. */
+static void damage_oldest_snapshot(struct sim *sim)
+{
+    char path[DISK_PATH_MAX];
+    sim_kill(sim, 1);
+    cr_assert(sim_run_on(sim, 1, find_oldest_snapshot, path));
+    sim_disk_flip(sim, 1, path, size_of(sim, path) - 10);
+    sim_restart(sim, 1);
+    served_settle(sim);
+}
+
+Test(archives, the_snapshot_behind_a_damaged_one_stays)
+{
+    size_t counts[2];
+    for (int is_damaged = 0; is_damaged <= 1; is_damaged++) {
+        struct sim *sim = open_with_much_data(1, HOUR);
+        write_slowly(sim, 3);
+        if (is_damaged)
+            damage_oldest_snapshot(sim);
+        write_slowly(sim, 8);
+        counts[is_damaged] = kill_and_survey(sim, 1).retired_snapshots;
+        sim_free(sim);
+    }
+    cr_assert_eq(counts[1], counts[0] + 1);
+}
+
 Test(archives, old_moments_still_go_while_snapshots_are_thinned_out)
 {
     struct sim *sim = open_with_much_data(1, 600 * SECOND);
@@ -434,27 +476,13 @@ Test(archives, a_history_that_lacks_space_says_so_until_it_is_long_enough)
     sim_free(sim);
 }
 
-static void find_oldest_snapshot(void *context)
-{
-    struct archive archive;
-    struct mailraft_error err;
-    cr_assert(archive_list(&archive, SIM_DATA_DIR, &err));
-    disk_close(archive_open(&archive, archive.snapshots.list[0], context, &err));
-    archive_fini(&archive);
-}
-
 Test(archives, a_damaged_snapshot_does_not_count_as_the_oldest_moment)
 {
-    char path[DISK_PATH_MAX];
     struct sim *sim = open_cluster(1, HOUR, 8 * REPACKED);
     write_many(sim, WRITES);
     sim_run_us(sim, 22 * SECOND);
     int64_t oldest_us = sim_server(sim, 1)->history.oldest_us;
-    sim_kill(sim, 1);
-    cr_assert(sim_run_on(sim, 1, find_oldest_snapshot, path));
-    sim_disk_flip(sim, 1, path, size_of(sim, path) - 10);
-    sim_restart(sim, 1);
-    served_settle(sim);
+    damage_oldest_snapshot(sim);
     cr_assert_gt(sim_server(sim, 1)->history.oldest_us, oldest_us);
     sim_free(sim);
 }

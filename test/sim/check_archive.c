@@ -39,6 +39,7 @@ static void read_from(struct surveying *work, const struct archive *archive, str
         survey->first = base.index > 0 ? base.index : 1;
     else if (base.index > survey->last)
         survey->resumed = base.index;
+    survey->moments += work->last - (base.index > survey->last ? base.index : survey->last);
     survey->last = work->last;
 }
 
@@ -119,7 +120,7 @@ void check_repacked_archive(struct sim *sim, raft_id id)
     if (!sim_run_on(sim, id, repack_all, NULL))
         sim_fail("the log of node %d was not repacked to its end", id);
     struct archive_survey after = check_archive(sim, id);
-    if (after.spans != before.spans || after.first != before.first || after.resumed != before.resumed ||
+    if (after.spans != before.spans || after.first != before.first || after.moments != before.moments ||
         after.last != before.last)
         sim_fail("repacking has changed the moments in the archive of node %d", id);
 }

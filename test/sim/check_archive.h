@@ -9,6 +9,7 @@ struct archive_survey {
     int spans;              /* stretches without a gap */
     raft_index first, last; /* the oldest and the newest entry whose state it holds; zeros: none */
     raft_index resumed;     /* the first one behind the last gap; 0: there is no gap */
+    uint64_t moments;       /* how many entries lie in the spans, behind the first of each */
     uint64_t retired_bytes;
     size_t retired_snapshots;
 };
