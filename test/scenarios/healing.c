@@ -179,7 +179,7 @@ static void rot_snapshot(struct trio *trio, raft_id id)
 
 Test(healing, a_node_whose_newest_entry_went_bad_elects_no_leader_that_lacks_it)
 {
-    struct trio trio = trio_open(1, 3, with_large_files);
+    struct trio trio = trio_open(1, 3, without_end_mark);
     sim_kill(trio.sim, trio.third);
     raft_index last = add(&trio, 3);
     kill_all(&trio);
@@ -450,8 +450,9 @@ Test(healing, a_node_that_has_lost_the_end_of_its_log_elects_no_leader_that_lack
 Test(healing, two_nodes_that_have_lost_their_ends_after_a_clean_stop_elect_the_third)
 {
     struct trio trio = trio_open(21, 3, with_large_files);
-    cut_before_entry(&trio, trio.second, add(&trio, 5));
+    raft_index last = add(&trio, 5);
     stop_all(&trio);
+    cut_before_entry(&trio, trio.second, last);
     lose_end(&trio, trio.leader, ALL_FILES);
     restart_all(&trio);
     expect_whole(&trio);
