@@ -25,6 +25,8 @@
 #define LARGE_MEMBERS  400 /* different names in it */
 #define LARGE_WORD_MAX 36
 #define STOCK_WORDS    40 /* in one command; they fit into a request */
+#define STOCKS_AT_ONCE 4
+#define STOCKS_ENOUGH  10
 #define STOCK_TEXT_MAX (16 + 2 * STOCK_WORDS)
 
 #define REQUEST_BYTES_MAX 2048 /* of the nodes (serving.c). A rare transaction of long scripts exceeds it */
@@ -93,6 +95,7 @@ struct call {
     int64_t began_us;
     int replies;  /* the last one is the answer */
     size_t bytes; /* that it has sent */
+    bool is_stock;
 };
 
 struct rover {
@@ -109,6 +112,7 @@ struct rovers {
     struct sim *sim;
     const struct type *favourite; /* half of the bursts use it, so that its keys grow */
     const struct type *large;     /* the type of the large collection; NULL: there is none */
+    int stocks;                   /* calls that have stocked it */
     int stocked;                  /* members that were sent for it */
     int word_bytes;               /* the length of members and values */
     int values;                   /* how many there were */
@@ -149,6 +153,7 @@ static void take_answer(struct rover *rover, const char *answer, size_t size)
         !twin_has_answer(the_sim->twin, call->hash, call->since, (struct text){(const uint8_t *)answer, size}))
         sim_fail("node %d gives an answer that its request had at no place from entry %" PRIu64 " on: %.*s",
                  rover->node, call->since, line, answer);
+    rover->rovers->stocks += call->is_stock && answer[0] == ':';
     rover->call_count--;
     memmove(rover->calls, rover->calls + 1, (size_t)rover->call_count * sizeof *rover->calls);
 }
@@ -358,8 +363,15 @@ static void next_call_fire(struct event *event)
         event_schedule(sim, event, sim->now_us + sim_draw(sim, 0, GAP_US_MAX));
 }
 
-/* Turns the burst into changes of the large collection, and begins it with many members. */
+/* Turns the burst into changes of the large collection. */
 static void aim_at_large(struct rovers *rovers)
+{
+    rovers->type = rovers->large;
+    rovers->key = LARGE_KEY;
+    rovers->read_share = 0.15;
+}
+
+static void stock_large(struct rovers *rovers)
 {
     const char *const *stock = rovers->large->stock;
     char command[STOCK_TEXT_MAX];
@@ -367,11 +379,12 @@ static void aim_at_large(struct rovers *rovers)
 
     for (size_t words = 0; words < STOCK_WORDS; words += strlen(stock[1]) / 2)
         size += snprintf(command + size, sizeof command - (size_t)size, "%s", stock[1]);
-    rovers->type = rovers->large;
-    rovers->key = LARGE_KEY;
-    rovers->read_share = 0.15;
-    for (int count = rovers->stocked < 2 * LARGE_STOCK ? 2 : sim_chance(rovers->sim, 0.3); count > 0; count--)
-        make_call(draw_rover(rovers), (const char *const[]){command}, 1);
+    for (int i = 0; i < STOCKS_AT_ONCE; i++) {
+        struct rover *rover = draw_rover(rovers);
+
+        make_call(rover, (const char *const[]){command}, 1);
+        rover->calls[rover->call_count - 1].is_stock = true;
+    }
 }
 
 /* Lets one key expire soon, and turns the burst into reads of it. Returns how long the key lives. */
@@ -399,10 +412,13 @@ void rovers_call(struct rovers *rovers)
     rovers->calls_left = sim_draw(sim, 2, BURST_MAX + 1);
     int64_t wait_us = 0;
 
-    if (rovers->large != NULL && sim_flip_coin())
+    if (rovers->large != NULL && sim_flip_coin()) {
         aim_at_large(rovers);
-    else if (sim_chance(sim, 0.25))
+        if (rovers->stocks < STOCKS_ENOUGH || sim_chance(sim, 0.1)) /* it may have been removed since */
+            stock_large(rovers);
+    } else if (sim_chance(sim, 0.25)) {
         wait_us = aim_at_expiry(rovers);
+    }
     event_schedule(sim, &rovers->next_call, sim->now_us + wait_us);
 }
 
@@ -422,6 +438,8 @@ void rovers_write_at(struct rovers *rovers, raft_id node)
     struct rover *rover = &rovers->list[sim_draw(rovers->sim, 0, ROVERS)];
 
     go_to(rover, node);
+    if (rovers->large != NULL)
+        aim_at_large(rovers);
     rovers->read_share = 0.1;
     for (int64_t count = sim_draw(rovers->sim, 1, CALLS_MAX); count > 0; count--)
         make_drawn_call(rover);

@@ -1,7 +1,7 @@
 /* squeeze.h - fills the memory up to a few hundred bytes below its limit, and frees it again after a while.
  *
- * So all other clients meet the limit, however large their data are. With that little room, the leader still logs a
- * small command, and the store must refuse it after it has begun the change. */
+ * So all other clients meet the limit, however large their data are. The leader refuses most of their writes before it
+ * logs them. But a filling is a small request. So writes right behind it are logged, and the store must refuse them. */
 #ifndef SIM_SQUEEZE_H
 #define SIM_SQUEEZE_H
 
@@ -14,7 +14,9 @@ struct squeeze {
     int64_t bytes; /* of its one string, by the last answer */
 };
 
-void squeeze_call(struct squeeze *squeeze); /* now and then begins or ends a squeeze, or fills what has become free */
-void squeeze_end(struct squeeze *squeeze);  /* hangs up, and leaves the memory as it is */
+/* Now and then begins or ends a squeeze, or fills what has become free. Returns the leader if it gets a filling now, and
+ * otherwise NO_ONE. */
+raft_id squeeze_call(struct squeeze *squeeze);
+void squeeze_end(struct squeeze *squeeze); /* hangs up, and leaves the memory as it is */
 
 #endif

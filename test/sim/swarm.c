@@ -95,6 +95,14 @@ static void call_with_news(struct swarm *swarm) /* of the clients that wait for 
         workers_call(swarm->workers);
 }
 
+static void squeeze_memory(struct swarm *swarm)
+{
+    raft_id leader = squeeze_call(&swarm->squeeze);
+
+    if (leader != NO_ONE && swarm->rovers != NULL)
+        rovers_write_at(swarm->rovers, leader);
+}
+
 /* While there are two leaders, the old one must be careful with its answers. This time is short, so clients hurry, and
  * do not wait until the next proposal is due. They also hurry after a conflict, so that trials become exclusive.
  * While a follower lags, workers and publishers hurry, so that its snapshot skips news. */
@@ -120,7 +128,7 @@ static void proposal_fire(struct event *event)
         if (swarm->cachers != NULL)
             cachers_call(swarm->cachers);
         if (swarm->has.little_memory)
-            squeeze_call(&swarm->squeeze);
+            squeeze_memory(swarm);
         swarm->proposal_due_us = next_proposal_us(swarm);
         if (swarm->ambush != NULL && !swarm->is_mended)
             ambush_prepare(swarm->ambush);
