@@ -113,7 +113,9 @@ void ambush_begin_lag(struct ambush *ambush)
 {
     struct lag *lag = &ambush->lag;
     struct sim *sim = ambush->sim;
-    raft_id node = workers_find_sleeper(ambush->workers), leader = sim_leader(sim);
+    raft_id leader = sim_leader(sim);
+    raft_id node = ambush->workers != NULL ? workers_find_sleeper(ambush->workers)
+                                           : sim->machines[sim_draw(sim, 0, sim->machine_count)]->id;
     const struct server *server = node != NO_ONE ? sim_server(sim, node) : NULL;
 
     if (server == NULL || leader == NO_ONE || leader == node || server->leader_id != leader ||
@@ -146,7 +148,7 @@ void ambush_prepare(struct ambush *ambush)
     if ((breaks || faults_include(ambush->faults, STRAGGLE)) && sim_chance(sim, BREAK_SHARE))
         event_schedule(sim, &ambush->strike,
                        sim->now_us + sim_draw(sim, 0, BREAK_US_MAX + 2 * sim->network.delay_max_us));
-    if (breaks && ambush->workers != NULL && ambush->lag.count < LAGS_MAX && sim_chance(sim, LAG_SHARE))
+    if (breaks && sim->queues != NULL && ambush->lag.count < LAGS_MAX && sim_chance(sim, LAG_SHARE))
         ambush_begin_lag(ambush);
 }
 

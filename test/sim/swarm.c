@@ -685,7 +685,7 @@ static void check_liveness(struct swarm *swarm)
     check_return(swarm);
     if (faults_include(swarm->faults, NARROW) && sim_flip_coin())
         check_half_broken(swarm);
-    if (swarm->workers != NULL)
+    if (swarm->workers != NULL || swarm->broadcast != NULL)
         let_sleepers_lag(swarm);
     check_leader_stays(swarm);
     if (swarm->rovers != NULL)

@@ -9,7 +9,7 @@
  * - Within 20 more timeouts after the last call, all their logs must be equal and applied, and all clients must have an
  *   answer. Then new calls must succeed.
  * - The other nodes come back. They must not depose the leader, and the same conditions must hold for all nodes.
- * - In runs with queues, a follower with blocked clients falls behind until it needs a snapshot (ambush.h).
+ * - In runs with blocked clients or subscribers, a follower falls behind until it needs a snapshot (ambush.h).
  * - In runs with rovers, the leader is cut off, and gets reads as soon as it has a successor.
  * - The leader is told to stop, and later its successor under load. Each time, another node must lead before an
  *   election timeout could have passed.
