@@ -49,7 +49,7 @@ static bool make_segment(struct file_maker *maker, struct segment_header *header
         return true;
     if (!maker->has_archive || !error_is(err, &FULL_ERROR))
         return false;
-    archive_clear(maker->data_dir);
+    archive_trim(maker->data_dir, maker->archive, UINT64_MAX);
     return make_if_room(maker, header, err);
 }
 

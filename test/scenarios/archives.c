@@ -476,6 +476,21 @@ Test(archives, a_history_that_lacks_space_says_so_until_it_is_long_enough)
     sim_free(sim);
 }
 
+Test(archives, a_history_that_has_given_way_to_the_log_is_cut_short)
+{
+    struct sim *sim = open_cluster(1, HOUR, UINT64_MAX);
+    struct caller *caller = caller_open(sim, 1);
+    write_many(sim, WRITES);
+    sim_disk_fill(sim, 1, true);
+    while (sim_server(sim, 1)->room == MAILRAFT_ROOM_ENOUGH)
+        caller_ask(caller, "INCR count");
+    caller_close(caller);
+    sim_run_us(sim, SECOND);
+    sim_disk_fill(sim, 1, false);
+    check_reach(sim, true);
+    sim_free(sim);
+}
+
 Test(archives, a_damaged_snapshot_does_not_count_as_the_oldest_moment)
 {
     struct sim *sim = open_cluster(1, HOUR, 8 * REPACKED);
