@@ -807,7 +807,7 @@ static void check_after_faults(struct swarm *swarm)
         broadcast_check_calm(swarm->broadcast, 20 * swarm->timeout_us);
     check_all_end(swarm);
     for (int i = 0; i < swarm->count; i++)
-        check_archive(swarm->sim, swarm->sim->machines[i]->id);
+        check_repacked_archive(swarm->sim, swarm->sim->machines[i]->id);
     if (swarm->rovers != NULL)
         twin_replay(swarm->sim->twin);
 }
