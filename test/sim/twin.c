@@ -458,6 +458,9 @@ void twin_replay(struct twin *twin)
         replay.act = act;
         if (act->hash != 0)
             run_request(&replay);
+        /* Fields that are gone would otherwise count for the size at which a hash is hashed. */
+        if (act->stage == AT_ENTRY)
+            databases_tidy_fields(replay.databases, INT32_MAX);
         replayed += act->hash != 0;
     }
     sim_trace(the_sim, "the twin agrees with %zu answers", replayed);
