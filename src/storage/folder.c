@@ -317,14 +317,30 @@ void folder_close(struct folder *folder)
 
 /* ---- While it is open ---- */
 
+static bool replace_identity(struct folder *folder, const struct identity *identity, struct mailraft_error *err)
+{
+    char path[PATH_MAX_BYTES];
+    struct mailraft_error ignored;
+    /* After a power cut in a rename, the temporary name may be a second name of the identity itself. */
+    disk_unlink(path_of(folder, "identity.tmp", path), &ignored);
+    if (!make_identity(folder, identity, err) || !disk_sync_folder(folder->path, err))
+        return false;
+    folder->identity = *identity;
+    return true;
+}
+
 bool folder_save_uuid(struct folder *folder, const struct cluster_uuid *uuid, struct mailraft_error *err)
 {
     struct identity identity = folder->identity;
     identity.cluster_uuid = *uuid;
-    if (!make_identity(folder, &identity, err) || !disk_sync_folder(folder->path, err))
-        return false;
-    folder->identity = identity;
-    return true;
+    return replace_identity(folder, &identity, err);
+}
+
+bool folder_note_mark(struct folder *folder, struct mailraft_error *err)
+{
+    struct identity identity = folder->identity;
+    identity.is_marked = true;
+    return folder->identity.is_marked || replace_identity(folder, &identity, err);
 }
 
 /* ---- Founding a new cluster ---- */

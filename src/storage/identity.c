@@ -8,7 +8,7 @@
 #include "storage/segment.h" /* DATA_DIR_ADVICE */
 
 #define MAGIC   0x544e4449u /* "IDNT" */
-#define VERSION 1u
+#define VERSION 2u          /* the highest */
 
 #define NAME_BYTES (CLUSTER_NAME_MAX - 1) /* the final zero is not stored */
 
@@ -32,7 +32,7 @@ static void encode(uint8_t *bytes, const struct identity *identity)
     assert(identity->node_id > 0 && name_length <= NAME_BYTES);
     memset(bytes, 0, BYTES);
     bytes_put_u32(bytes + AT_MAGIC, MAGIC);
-    bytes_put_u32(bytes + AT_VERSION, VERSION);
+    bytes_put_u32(bytes + AT_VERSION, identity->is_marked ? 2 : 1);
     bytes_put_u32(bytes + AT_NODE_ID, (uint32_t)identity->node_id);
     bytes_put_u32(bytes + AT_NAME_LENGTH, (uint32_t)name_length);
     memcpy(bytes + AT_DATA_ID, identity->data_id.bytes, DATA_ID_SIZE);
@@ -58,12 +58,12 @@ static bool is_name(const uint8_t *name, uint32_t length)
 /* Returns false if encode() cannot have written these bytes, although their checksum matches. */
 static bool decode(const uint8_t *bytes, size_t size, struct identity *identity)
 {
-    if (size != BYTES || bytes_get_u32(bytes + AT_VERSION) != VERSION)
+    if (size != BYTES || bytes_get_u32(bytes + AT_VERSION) == 0)
         return false;
     uint32_t name_length = bytes_get_u32(bytes + AT_NAME_LENGTH), node_id = bytes_get_u32(bytes + AT_NODE_ID);
     if (node_id == 0 || node_id > INT32_MAX || !is_name(bytes + AT_NAME, name_length))
         return false;
-    *identity = (struct identity){.node_id = (raft_id)node_id};
+    *identity = (struct identity){.node_id = (raft_id)node_id, .is_marked = bytes_get_u32(bytes + AT_VERSION) == 2};
     memcpy(identity->data_id.bytes, bytes + AT_DATA_ID, DATA_ID_SIZE);
     memcpy(identity->cluster_uuid.bytes, bytes + AT_CLUSTER_UUID, CLUSTER_UUID_SIZE);
     memcpy(identity->cluster_name, bytes + AT_NAME, name_length);

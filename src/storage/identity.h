@@ -3,7 +3,7 @@
  * Format:    120 bytes. Numbers are little-endian.
  *
  *                 0  u32  magic: the bytes "IDNT"
- *                 4  u32  version: 1
+ *                 4  u32  version: 1, or 2 once the folder may have an end mark
  *                 8  u32  node id
  *                12  u32  length of the cluster's name
  *                16  16   data id: drawn at random when the folder is made
@@ -26,6 +26,7 @@ struct identity {
     char cluster_name[CLUSTER_NAME_MAX];
     struct data_id data_id;
     struct cluster_uuid cluster_uuid; /* zeros: not known yet */
+    bool is_marked;                   /* the folder may have an end mark (end_mark.h) */
 };
 
 /* Makes or replaces a file and syncs it. The caller makes its name durable. */

@@ -227,7 +227,8 @@ static bool make_mark(struct scribe *scribe, struct mailraft_error *err)
     if (!tail->standing.has_end_mark || scribe->end_mark.file != NULL)
         return true;
     struct end_mark mark = appender_end_mark(&scribe->appender, false);
-    if (!end_mark_open(&scribe->end_mark, scribe->settings.data_dir, &tail->header.data_id, &mark, err))
+    if (!folder_note_mark(&scribe->folder, err) ||
+        !end_mark_open(&scribe->end_mark, scribe->settings.data_dir, &tail->header.data_id, &mark, err))
         return postpone_mark(scribe, err);
     return disk_sync_folder(scribe->settings.data_dir, err);
 }

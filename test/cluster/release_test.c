@@ -331,3 +331,8 @@ Test(release, v0_1_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_i
 {
     refuse_a_higher_level(&V0_1);
 }
+
+Test(release, v0_2_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
+{
+    refuse_a_higher_level(&V0_2);
+}

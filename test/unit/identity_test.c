@@ -167,7 +167,7 @@ Test(identity, a_file_of_another_size_is_damaged)
 Test(identity, a_newer_version_is_refused_and_not_taken_for_damage)
 {
     struct sim *sim = machine_with(&OURS);
-    uint8_t bytes[200] = {'I', 'D', 'N', 'T', 2};
+    uint8_t bytes[200] = {'I', 'D', 'N', 'T', 3};
     bytes_put_u64(bytes + 192, bytes_checksum(bytes, 192));
     sim_disk_put(sim, 1, PATH, 0, bytes, sizeof bytes);
     expect_damaged(sim, "newer mailraft");
