@@ -5,11 +5,11 @@
 #include "base/memory.h"
 #include "raft/digest.h"
 #include "raft/healing.h"
+#include "raft/install.h"
 
 #define RETRY_US 10000000 /* after a failed snapshot, mostly because the disk is full */
 #define HURRY_US 1000000  /* instead of RETRY_US, while the snapshot would replace damage */
 #define CUT_US   1000000  /* between two looks for files of the log that can go */
-#define HOLD_US  5000000  /* how long the log waits for a silent follower that was being sent a snapshot */
 #define STALL_US 30000000 /* how long a client's snapshot waits for a node that catches up no further */
 
 /* ---- When ---- */
@@ -206,19 +206,26 @@ void compaction_saved(struct server *server)
 
 /* ---- What goes ---- */
 
+/* Returns whether the entries behind this one are few enough to keep them for a follower. A link that is faster than
+ * the writes carries a snapshot before they have logged as much again. Beyond that, the next snapshot is the shorter
+ * way. The constant part allows for the log's padding, which does not travel. */
+static bool is_worth_holding(const struct server *server, raft_index index)
+{
+    uint64_t bytes = compaction_bytes_after(server, index), twice_the_state = 2 * server->machine_bytes;
+    return bytes <= twice_the_state || (bytes - twice_the_state) / 8 <= server->settings.snapshot_log_bytes;
+}
+
 /* Returns up to which entry the log may go. That is `index`, or less if later entries are still needed: by our state
- * machine, or by a follower that is being sent a snapshot. */
+ * machine, or by a follower that catches up with a snapshot. */
 static raft_index unneeded(const struct server *server, raft_index index)
 {
     if (index > server->handed_index)
         index = server->handed_index;
     for (int i = 0; i < server->peer_count && server->room == MAILRAFT_ROOM_ENOUGH; i++) {
-        const struct peer *peer = &server->peers[i];
-        raft_index needed = peer->install.sending ? peer->install.part.index : peer->progress.match_index;
-        if (server->role == LEADER && server_has_follower(server, i) && peer->install.holds_log &&
-            server->now_us - peer->answered_sent_us < HOLD_US && needed >= raft_log_base_index(&server->raft_log) &&
-            needed < index)
-            index = needed;
+        raft_index held = install_held_index(server, i);
+        if (held > 0 && held >= raft_log_base_index(&server->raft_log) && held < index &&
+            is_worth_holding(server, held))
+            index = held;
     }
     return index;
 }

@@ -1,5 +1,7 @@
 #include "raft/install.h"
 
+#include <sys/param.h>
+
 #include "base/clock.h"
 #include "base/error.h"
 #include "raft/append.h"
@@ -7,8 +9,11 @@
 #include "raft/compaction.h"
 #include "raft/digest.h"
 #include "raft/membership.h"
+#include "raft/replication.h"
 
 #define READ_US           10000000 /* how long a follower may read a complete file before it is asked again */
+#define SILENT_US         5000000  /* how long the log waits for a follower that neither answers nor gets any further */
+#define STALL_US          60000000 /* how long it waits for one that answers, but gets no further */
 #define PARTS_UNSAVED_MAX 2        /* a new leader's first part need not wait for the last part of the old one */
 
 /* ---- Leader ---- */
@@ -18,20 +23,27 @@ void install_forget(struct server *server, int position)
     server->peers[position].install = (struct install){.sending = false};
 }
 
-static void read_part(struct server *server, struct install *install)
+static void read_part(struct server *server, int position)
 {
+    struct install *install = &server->peers[position].install;
     install->read_number = ++server->read_number;
     install->sent_us = server->now_us;
     keeper_read_part(server->keeper, install->read_number, &install->part);
 }
 
-/* Returns whether the last part, or the answer to it, has been on its way for so long that it must be lost. */
+/* Returns whether the last part, or the answer to it, has been on its way for so long that it must be lost. On a slow
+ * link, a part waits in the sockets' buffers, and a copy of it would only take the link's time. So the wait grows with
+ * the time of the part before, or the size of the first one, and with each attempt. */
 static bool is_lost(const struct server *server, const struct peer *peer)
 {
-    int64_t patience_us = server->settings.election_timeout_max_us + 4 * peer->round_trip_us;
-    if (peer->install.complete)
+    const struct install *install = &peer->install;
+    int64_t guessed_us = (int64_t)MIN(install->part.file_bytes, SNAPSHOT_PART_BYTES) * REPLICATION_SLOW_BYTE_US;
+    int64_t part_us = install->part_us > 0 ? install->part_us : guessed_us;
+    int64_t slowness_us = MIN(2 * part_us + MAX(install->sent_us - install->moved_us, 0), READ_US);
+    int64_t patience_us = server->settings.election_timeout_max_us + 4 * peer->round_trip_us + slowness_us;
+    if (install->complete)
         patience_us = READ_US;
-    return peer->install.read_number == 0 && server->now_us - peer->install.sent_us > patience_us &&
+    return install->read_number == 0 && server->now_us - install->sent_us > patience_us &&
            mailbox_waiting_bytes(server->mailbox, peer->id, CHANNEL_CLIENTS) == 0;
 }
 
@@ -74,9 +86,9 @@ static void send(struct server *server, int position, const char *cause)
     }
     if (!install->sending) {
         log_info(server->log, "Sending a snapshot to %d cause=\"%s\"", peer->id, cause);
-        *install = (struct install){.sending = true, .holds_log = true};
+        *install = (struct install){.sending = true, .moved_us = server->now_us, .holds_log = true};
     }
-    read_part(server, install);
+    read_part(server, position);
 }
 
 void install_send(struct server *server, int position)
@@ -135,8 +147,9 @@ void install_read(struct server *server)
 }
 
 /* Handles the answer of a follower that does not have the snapshot yet. */
-static void go_on(struct server *server, struct install *install)
+static void go_on(struct server *server, int position)
 {
+    struct install *install = &server->peers[position].install;
     const struct message *answer = server->message;
     if (!install->sending || install->read_number != 0 || answer->prev_index != install->part.index ||
         answer->prev_term != install->part.term)
@@ -149,6 +162,10 @@ static void go_on(struct server *server, struct install *install)
     if (answer->part_offset > 0 && answer->part_offset == install->part.offset)
         return; /* the part before was sent twice, and this one is on its way */
     install->sent_us = server->now_us;
+    if (answer->part_offset > install->part.offset) {
+        install->part_us = server->now_us - install->moved_us;
+        install->moved_us = server->now_us;
+    }
     install->complete = answer->part_offset == install->part.file_bytes;
     if (install->complete)
         return; /* the follower answers again when it has read the file */
@@ -156,7 +173,7 @@ static void go_on(struct server *server, struct install *install)
         install->part.offset = answer->part_offset;
     else
         install->part = (struct part){.index = 0}; /* it begins anew, so it should get the newest one */
-    read_part(server, install);
+    read_part(server, position);
 }
 
 bool install_answered(struct server *server, int position)
@@ -164,13 +181,36 @@ bool install_answered(struct server *server, int position)
     struct peer *peer = &server->peers[position];
     raft_index match_index = server->message->match_index;
     if (match_index == 0 || match_index > server->commit_index) {
-        go_on(server, &peer->install);
+        go_on(server, position);
         return false;
     }
     if (peer->install.sending)
         log_info(server->log, "Node %d has the snapshot index=%" PRIu64, peer->id, match_index);
     peer->install.sending = false;
+    peer->install.moved_us = server->now_us;
     return true;
+}
+
+void install_note_entries(struct server *server, int position)
+{
+    struct peer *peer = &server->peers[position];
+    peer->install.moved_us = server->now_us;
+    if (peer->progress.match_index == raft_log_last_index(&server->raft_log))
+        peer->install.holds_log = false;
+}
+
+raft_index install_held_index(const struct server *server, int position)
+{
+    const struct peer *peer = &server->peers[position];
+    const struct install *install = &peer->install;
+    if (server->role != LEADER || !server_has_follower(server, position) || !install->holds_log)
+        return 0;
+    int64_t still_us = server->now_us - install->moved_us;
+    bool answers = server->now_us - peer->answered_sent_us < SILENT_US;
+    bool reads_file = install->sending && install->complete; /* that shows no progress, and takes long if it is large */
+    if (still_us >= SILENT_US && !(answers && (still_us < STALL_US || reads_file)))
+        return 0;
+    return MAX(install->part.index, peer->progress.match_index);
 }
 
 /* ---- Follower ---- */

@@ -8,6 +8,9 @@
  * Follower:  once the file is complete, valid and durable, its log begins anew behind the snapshot, unless it has the
  *            snapshot's last entry already. Then the state machine loads the file. Meanwhile the follower answers
  *            heartbeats and votes, and acknowledges entries, but does not stand for election.
+ * Holding:   the leader's log keeps the entries behind the snapshot until the follower has caught up. Otherwise a
+ *            follower on a slow link would need one snapshot after the other. The log does not wait for a follower
+ *            that gets no further, and compaction.h limits how much it keeps.
  * Healing:   a follower whose data differs from that of the majority asks for a snapshot, too, and so does one that got
  *            a damaged file. The leader writes a new snapshot for it. A follower whose log is right keeps it, and
  *            applies what follows the snapshot again. If a follower refuses the file, or a part cannot be read, the
@@ -27,6 +30,11 @@ void install_read(struct server *server); /* the present letter is a LETTER_PART
 
 /* Handles a RESPONSE_INSTALL_SNAPSHOT. Returns whether the follower has all that the snapshot holds. */
 bool install_answered(struct server *server, int position);
+
+void install_note_entries(struct server *server, int position); /* the follower has acknowledged further entries */
+
+/* Returns the entry behind which our log should stay for this follower, or 0. Any role may ask. */
+raft_index install_held_index(const struct server *server, int position);
 
 /* ---- Follower ---- */
 

@@ -1,6 +1,7 @@
 #include "raft/replication.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -98,8 +99,6 @@ static void send_to(struct server *server, int position, bool answered)
         install_send(server, position);
         return;
     }
-    if (raft_log_has(log, progress->next_index))
-        server->peers[position].install.holds_log = false;
     while (progress->next_index <= raft_log_last_index(log) && progress_has_room(progress)) {
         if (!raft_log_has(log, progress->next_index)) {
             read_old(server, progress);
@@ -261,8 +260,9 @@ static void rejected(struct server *server, int position)
 /* Sends unacknowledged entries again, because a full outbox drops messages. Sending restarts after the last entry known
  * to match, or with the newest entry if no match is known. If messages are in flight, the leader first waits for two
  * heartbeat intervals plus four round trips without progress. Each failed attempt doubles this wait, up to six times,
- * to spare a slow disk or network. If all entries were sent and none is in flight, but some are still unacknowledged,
- * the leader does not wait. */
+ * to spare a slow disk or network. The time that the messages take on a slow link is added, because they may wait in the
+ * sockets' buffers, where we cannot see them. If all entries were sent and none is in flight, but some are still
+ * unacknowledged, the leader does not wait. */
 static void resend_lost(struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
@@ -274,8 +274,10 @@ static void resend_lost(struct server *server, int position)
         progress->moved_us = server->now_us; /* what waits is not lost: the link is slow */
         return;
     }
+    int64_t carrying_us = (int64_t)MIN(progress->in_flight_bytes, PROGRESS_WINDOW_BYTES) * REPLICATION_SLOW_BYTE_US;
+    bool is_late = server->now_us - progress->moved_us > (patience_us << doublings) + carrying_us;
     bool forgotten = progress->count == 0 && progress->match_index < last && progress->next_index > last;
-    if (!forgotten && (progress->count == 0 || server->now_us - progress->moved_us <= patience_us << doublings))
+    if (!forgotten && (progress->count == 0 || !is_late))
         return;
     probe(server, position);
     progress->resent++;
@@ -317,6 +319,7 @@ static void acknowledged(struct server *server, int position)
     bool news = progress_acknowledged(progress, answer->match_index, server->now_us);
     note_pace(server, &server->peers[position]);
     if (news) {
+        install_note_entries(server, position);
         note_need(server, &server->peers[position], sent_us);
         replication_count(server);
     }

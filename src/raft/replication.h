@@ -17,6 +17,7 @@
 #include "raft/server.h"
 
 #define REPLICATION_GATHER_BYTES (64 * 1024)
+#define REPLICATION_SLOW_BYTE_US 2 /* how long a byte may take on a slow link before its message counts as lost */
 #define REPLICATION_REST_US      2000
 #define REPLICATION_LATE_ANSWERS 4
 
