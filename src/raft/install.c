@@ -28,7 +28,7 @@ static void read_part(struct server *server, int position)
     struct install *install = &server->peers[position].install;
     install->read_number = ++server->read_number;
     install->sent_us = server->now_us;
-    keeper_read_part(server->keeper, install->read_number, &install->part);
+    keeper_read_part(server->keeper, install->read_number, position, &install->part);
 }
 
 /* Returns whether the last part, or the answer to it, has been on its way for so long that it must be lost. On a slow

@@ -61,6 +61,7 @@ void raft_take_diary(struct sessions *sessions, const struct letter *letter); /*
 /* saving.c: snapshots */
 local_command run_bgsave, run_save, run_lastsave, run_raft_backup, run_raft_fetch, run_replconf, run_sync;
 void saving_take_part(struct sessions *sessions, const struct letter *letter); /* a LETTER_FETCHED */
+void saving_end(struct session *session); /* tells the keeper that this client has left, if it has fetched */
 
 /* sentinel.c: SENTINEL */
 local_command run_sentinel_ckquorum, run_sentinel_get_master_addr_by_name, run_sentinel_master, run_sentinel_masters,

@@ -177,7 +177,6 @@ static void put_part(struct session *session, void *context, const uint8_t *byte
 }
 
 static finish_function put_rdb_part;
-static void drop_download(void *context);
 
 /* Asks for a part once the client has read the earlier ones. Otherwise a pipeline would fill the memory with them.
  * context: a struct fetch. */
@@ -185,15 +184,16 @@ static void ask_keeper(struct session *session, void *context, const uint8_t *by
 {
     (void)bytes, (void)size;
     session_await_time(session, clock_now_us() + (session->choked ? LOOK_EVERY_US : FETCH_US), NULL);
-    bool is_rdb = ((const struct fetch *)context)->converter != NULL;
-    finish_function *put = is_rdb ? put_rdb_part : put_part;
-    session->current->then = (struct continuation){
-        .finish = session->choked ? ask_keeper : put, .drop = is_rdb ? drop_download : memory_free, .context = context};
+    finish_function *put = ((const struct fetch *)context)->converter != NULL ? put_rdb_part : put_part;
+    session->current->then =
+        (struct continuation){.finish = session->choked ? ask_keeper : put, .drop = memory_free, .context = context};
     if (session->choked)
         return;
     struct letter *letter = letter_new(LETTER_FETCH);
     letter->number = session->current->arrival;
     letter->fetch = *(const struct fetch *)context;
+    letter->fetch.client = session->id;
+    session->has_fetched = true;
     letter_list_add(&session->sessions->letters, letter);
 }
 
@@ -225,22 +225,16 @@ void saving_take_part(struct sessions *sessions, const struct letter *letter)
         }
 }
 
-/* ---- REPLCONF and SYNC, as redis-cli --rdb sends them ---- */
-
-struct download {
-    struct fetch fetch; /* first, so that the download can be the context of ask_keeper() */
-    struct sessions *sessions;
-};
-
-/* Ends the keeper's transfer, which may hold a large key. Otherwise it would stay for a minute after the client left. */
-static void drop_download(void *context)
+void saving_end(struct session *session)
 {
-    struct download *download = context;
+    if (!session->has_fetched)
+        return;
     struct letter *letter = letter_new(LETTER_FETCH);
-    letter->fetch = (struct fetch){.transfer = download->fetch.transfer, .asker = NULL};
-    letter_list_add(&download->sessions->letters, letter);
-    memory_free(download);
+    letter->fetch = (struct fetch){.client = session->id, .asker = NULL};
+    letter_list_add(&session->sessions->letters, letter);
 }
+
+/* ---- REPLCONF and SYNC, as redis-cli --rdb sends them ---- */
 
 /* Puts the 40 bytes that stand before and behind a file of unknown size. */
 static void put_mark(struct session *session, const struct fetch *wanted)
@@ -276,12 +270,11 @@ static void put_rdb_part(struct session *session, void *context, const uint8_t *
 
 static void begin_rdb(struct session *session)
 {
-    struct download *download = memory_new(sizeof *download);
-    *download = (struct download){{.asker = session->sessions->pile, .converter = &RDB_CONVERTER}, session->sessions};
-    if (session->wants_only_functions)
-        download->fetch.converter = &FUNCTIONS_CONVERTER;
-    random_bytes(&download->fetch.transfer, sizeof download->fetch.transfer);
-    ask_keeper(session, download, NULL, 0);
+    struct fetch *fetch = memory_new(sizeof *fetch);
+    *fetch = (struct fetch){.asker = session->sessions->pile,
+                            .converter = session->wants_only_functions ? &FUNCTIONS_CONVERTER : &RDB_CONVERTER};
+    random_bytes(&fetch->transfer, sizeof fetch->transfer);
+    ask_keeper(session, fetch, NULL, 0);
 }
 
 static void take_turn_of_sync(struct session *session)

@@ -8,6 +8,7 @@
 #include "redis/blocked.h"
 #include "redis/continuation.h"
 #include "redis/latency.h"
+#include "redis/local_commands.h"
 #include "redis/monitor.h"
 #include "redis/queue.h"
 #include "redis/statistics.h"
@@ -83,6 +84,7 @@ void session_free(struct session *session)
     subscriptions_forget(session);
     tracking_end(session);
     monitor_end(session);
+    saving_end(session);
     resp_reader_free(session->reader);
     memory_free(session->name);
     memory_free(session->lib_name);

@@ -13,15 +13,18 @@
 
 #define SCRUB_BYTES (256 * 1024) /* a step of the scrub reads portions until it has this much */
 
-#define SENT_MAX    4 /* how many different snapshots can be on their way to followers */
-#define FETCHED_MAX 4 /* how many transfers to clients can run at once */
+#define CLIENTS_MAX 4  /* how many transfers to connected clients can run at once */
+#define FETCHED_MAX 16 /* how many can be open, with those whose client has left, and may come back */
 
 /* A snapshot that is being sent. Its file stays open, so it can be read after a newer one has replaced it. */
 struct sent {
-    struct snapshot snapshot;      /* index 0: none */
-    int64_t read_us;               /* when a part was last wanted */
-    uint64_t transfer;             /* only for a client: see struct fetch */
-    struct transcoder *transcoder; /* only for a client with a converter; has taken over the file */
+    struct snapshot snapshot; /* index 0: this place is free */
+    int64_t read_us;          /* when a part was last wanted */
+
+    /* Only for a client. */
+    uint64_t transfer;             /* see struct fetch */
+    uint64_t client;               /* the one that wanted the last part; 0: it has left */
+    struct transcoder *transcoder; /* only with a converter; has taken over the file */
 };
 
 struct snapshot_keeper {
@@ -35,9 +38,10 @@ struct snapshot_keeper {
     struct snapshot_writer writer;
     struct part received; /* the leader's: which one, and how much is there. index 0: none */
     struct disk_file *receiving;
-    int64_t received_us;                      /* when its last part came */
-    struct sent sent[SENT_MAX + FETCHED_MAX]; /* first those for followers, then those for clients */
-    struct snapshot_reader scrubbed;          /* the newest snapshot, while the scrub reads it */
+    int64_t received_us;              /* when its last part came */
+    struct sent sent[PEERS_MAX];      /* to followers, by their position */
+    struct sent fetched[FETCHED_MAX]; /* by clients */
+    struct snapshot_reader scrubbed;  /* the newest snapshot, while the scrub reads it */
 };
 
 /* ---- Names ---- */
@@ -232,7 +236,7 @@ static void save_part(struct snapshot_keeper *keeper, const struct part *part)
         publish_received(keeper);
 }
 
-/* ---- Sending ---- */
+/* ---- Sending to followers ---- */
 
 static void stop_sending(struct sent *sent)
 {
@@ -241,37 +245,18 @@ static void stop_sending(struct sent *sent)
     *sent = (struct sent){.read_us = 0};
 }
 
-/* Returns the place of this snapshot, or else the place that was not used for the longest time. */
-static struct sent *find_sent(struct snapshot_keeper *keeper, raft_index index)
+/* Makes sure that a follower's place has this snapshot open. Returns false if it is gone. index 0: the newest one. */
+static bool open_sent(struct snapshot_keeper *keeper, struct sent *sent, raft_index index)
 {
-    struct sent *oldest = keeper->sent;
-    for (struct sent *sent = keeper->sent; sent < keeper->sent + SENT_MAX; sent++) {
-        if (sent->snapshot.index == index)
-            return sent;
-        if (sent->read_us < oldest->read_us)
-            oldest = sent;
-    }
-    return oldest;
-}
-
-/* Returns the open snapshot with this index, or NULL if it is gone. index 0: the newest one. */
-static struct sent *open_sent(struct snapshot_keeper *keeper, raft_index index)
-{
-    struct snapshot newest;
     struct mailraft_error err;
-    struct sent *sent = find_sent(keeper, index);
     if (index != 0 && sent->snapshot.index == index)
-        return sent;
-    if (!snapshot_find(keeper->data_dir, &newest, &err) || newest.index == 0)
-        return NULL;
-    if (index != 0 && newest.index != index) {
-        snapshot_fini(&newest);
-        return NULL;
-    }
-    sent = find_sent(keeper, newest.index);
+        return true;
     stop_sending(sent);
-    sent->snapshot = newest;
-    return sent;
+    if (snapshot_find(keeper->data_dir, &sent->snapshot, &err) && sent->snapshot.index > 0 &&
+        (index == 0 || sent->snapshot.index == index))
+        return true;
+    stop_sending(sent);
+    return false;
 }
 
 /* Reads the part at an offset, which is inside the file. */
@@ -289,11 +274,10 @@ static bool read_bytes(struct sent *sent, uint64_t offset, struct mailraft_buffe
 }
 
 /* Reads a part. Returns false if that snapshot is gone, or cannot be read. */
-static bool read_part(struct snapshot_keeper *keeper, const struct part *wanted, struct part *part)
+static bool read_part(struct snapshot_keeper *keeper, struct sent *sent, const struct part *wanted, struct part *part)
 {
     struct mailraft_error err;
-    struct sent *sent = open_sent(keeper, wanted->index);
-    if (sent == NULL || wanted->offset >= sent->snapshot.file_bytes)
+    if (!open_sent(keeper, sent, wanted->index) || wanted->offset >= sent->snapshot.file_bytes)
         return false;
     const struct snapshot *snapshot = &sent->snapshot;
     *part = (struct part){snapshot->index, snapshot->term, wanted->offset, snapshot->file_bytes, {.bytes = NULL}};
@@ -304,22 +288,52 @@ static void answer_part(struct snapshot_keeper *keeper, const struct letter *req
 {
     struct letter *letter = letter_new(LETTER_PART_READ);
     letter->number = request->number;
-    if (!read_part(keeper, &request->part, &letter->part))
+    if (!read_part(keeper, &keeper->sent[request->follower], &request->part, &letter->part))
         letter->part = (struct part){.index = 0};
     pile_put(keeper->answers, LANE_INNER, letter);
 }
 
-/* Returns the place of a client's transfer, or else the place that was not used for the longest time. */
+/* ---- Sending to clients ---- */
+
 static struct sent *find_fetched(struct snapshot_keeper *keeper, uint64_t transfer)
 {
-    struct sent *first = keeper->sent + SENT_MAX, *oldest = first;
-    for (struct sent *sent = first; sent < first + FETCHED_MAX; sent++) {
+    for (struct sent *sent = keeper->fetched; sent < keeper->fetched + FETCHED_MAX; sent++)
         if (sent->snapshot.index > 0 && sent->transfer == transfer)
             return sent;
-        if (sent->read_us < oldest->read_us)
-            oldest = sent;
+    return NULL;
+}
+
+/* Returns the place for one more transfer, or NULL if that would be one too many. */
+static struct sent *find_free_place(struct snapshot_keeper *keeper)
+{
+    struct sent *place = NULL;
+    int clients = 0;
+    for (struct sent *sent = keeper->fetched; sent < keeper->fetched + FETCHED_MAX; sent++) {
+        if (sent->snapshot.index == 0)
+            place = sent;
+        else if (sent->client != 0)
+            clients++;
     }
-    return oldest;
+    return clients < CLIENTS_MAX ? place : NULL;
+}
+
+/* Ties a transfer to the newest snapshot. A client that repeats offset 0 begins anew in the same place. */
+static struct sent *begin_fetched(struct snapshot_keeper *keeper, uint64_t transfer, struct mailraft_error *err)
+{
+    struct sent *sent = find_fetched(keeper, transfer);
+    if (sent == NULL)
+        sent = find_free_place(keeper);
+    if (sent == NULL) {
+        error_raise(err, &SERVER_ERROR, "this node is sending too many files already; try again later");
+        return NULL;
+    }
+    stop_sending(sent);
+    sent->transfer = transfer;
+    if (snapshot_find(keeper->data_dir, &sent->snapshot, err) &&
+        (sent->snapshot.index > 0 || error_raise(err, &SERVER_ERROR, "this node has no snapshot")))
+        return sent;
+    stop_sending(sent);
+    return NULL;
 }
 
 static bool convert_part(struct snapshot_keeper *keeper, struct sent *sent, struct fetch *fetch,
@@ -334,49 +348,44 @@ static bool convert_part(struct snapshot_keeper *keeper, struct sent *sent, stru
     }
     bool good = sent->transcoder != NULL && transcoder_read(sent->transcoder, &fetch->bytes, &fetch->is_last, err);
     sent->read_us = clock_now_us();
-    if (!good || fetch->is_last)
-        stop_sending(sent);
     return good;
 }
 
 static bool fetch_part(struct snapshot_keeper *keeper, struct fetch *fetch, struct mailraft_error *err)
 {
+    if (fetch->offset == 0 && begin_fetched(keeper, fetch->transfer, err) == NULL)
+        return false;
     struct sent *sent = find_fetched(keeper, fetch->transfer);
-    if (fetch->offset == 0 && fetch->converter != NULL && sent->snapshot.index > 0)
-        return error_raise(err, &SERVER_ERROR, "this node is sending %d files already; try again later", FETCHED_MAX);
-    if (fetch->offset == 0) {
-        stop_sending(sent);
-        sent->transfer = fetch->transfer;
-        if (!snapshot_find(keeper->data_dir, &sent->snapshot, err))
-            return false;
-        if (sent->snapshot.index == 0)
-            return error_raise(err, &SERVER_ERROR, "this node has no snapshot");
-    }
-    if (sent->snapshot.index == 0 || sent->transfer != fetch->transfer ||
-        (sent->transcoder != NULL && fetch->converter == NULL))
+    if (sent == NULL || (sent->transcoder != NULL && fetch->converter == NULL))
         return error_raise(err, &SERVER_ERROR,
-                           "no such transfer: it has paused for a minute, more than %d ran at once, or the node has "
-                           "restarted",
-                           FETCHED_MAX);
+                           "no such transfer: it has ended or paused for a minute, or the node has restarted");
+    sent->client = fetch->client;
+    bool good = true;
     if (fetch->converter != NULL)
-        return convert_part(keeper, sent, fetch, err);
-    if (fetch->offset < sent->snapshot.file_bytes)
-        return read_bytes(sent, fetch->offset, &fetch->bytes, err);
-    stop_sending(sent);
-    return true;
+        good = convert_part(keeper, sent, fetch, err);
+    else if (fetch->offset < sent->snapshot.file_bytes)
+        good = read_bytes(sent, fetch->offset, &fetch->bytes, err);
+    if (!good || (fetch->converter != NULL ? fetch->is_last : fetch->bytes.size == 0))
+        stop_sending(sent);
+    return good;
 }
 
-static void end_fetch(struct snapshot_keeper *keeper, uint64_t transfer)
+/* A conversion ends with its client, because no other connection can go on with it, and it may hold a large key. */
+static void forget_client(struct snapshot_keeper *keeper, uint64_t client)
 {
-    struct sent *sent = find_fetched(keeper, transfer);
-    if (sent->transfer == transfer)
-        stop_sending(sent);
+    for (struct sent *sent = keeper->fetched; sent < keeper->fetched + FETCHED_MAX; sent++) {
+        if (sent->client != client)
+            continue;
+        sent->client = 0;
+        if (sent->transcoder != NULL)
+            stop_sending(sent);
+    }
 }
 
 static void answer_fetch(struct snapshot_keeper *keeper, const struct letter *request)
 {
     if (request->fetch.asker == NULL) {
-        end_fetch(keeper, request->fetch.transfer);
+        forget_client(keeper, request->fetch.client);
         return;
     }
     struct mailraft_error err;
@@ -455,6 +464,18 @@ static void scrub(struct snapshot_keeper *keeper, struct letter *letter)
 
 /* ---- The thread ---- */
 
+/* Frees the places that were not read since this time. Returns how many stay in use. */
+static int stop_stalled(struct sent *places, int count, int64_t since_us)
+{
+    int used = 0;
+    for (struct sent *sent = places; sent < places + count; sent++) {
+        if (sent->snapshot.index > 0 && sent->read_us < since_us)
+            stop_sending(sent);
+        used += sent->snapshot.index > 0;
+    }
+    return used;
+}
+
 /* Gives up the transfers that have not moved since this time. Returns whether others go on. */
 static bool end_transfers(struct snapshot_keeper *keeper, int64_t since_us)
 {
@@ -462,13 +483,9 @@ static bool end_transfers(struct snapshot_keeper *keeper, int64_t since_us)
         end_receiving(keeper);
         remove_temporary(keeper, RECEIVING);
     }
-    bool others = keeper->receiving != NULL;
-    for (struct sent *sent = keeper->sent; sent < keeper->sent + SENT_MAX + FETCHED_MAX; sent++) {
-        if (sent->read_us < since_us)
-            stop_sending(sent);
-        others = others || sent->snapshot.index > 0;
-    }
-    return others;
+    int sent = stop_stalled(keeper->sent, PEERS_MAX, since_us);
+    int fetched = stop_stalled(keeper->fetched, FETCHED_MAX, since_us);
+    return keeper->receiving != NULL || sent > 0 || fetched > 0;
 }
 
 static struct letter *take_letter(struct snapshot_keeper *keeper)
@@ -554,10 +571,11 @@ void keeper_save_part(struct snapshot_keeper *keeper, struct part *part)
     pile_put(keeper->pile, LANE_INNER, letter);
 }
 
-void keeper_read_part(struct snapshot_keeper *keeper, uint64_t number, const struct part *part)
+void keeper_read_part(struct snapshot_keeper *keeper, uint64_t number, int follower, const struct part *part)
 {
     struct letter *letter = letter_new(LETTER_READ_PART);
     letter->number = number;
+    letter->follower = follower;
     letter->part = (struct part){.index = part->index, .term = part->term, .offset = part->offset};
     pile_put(keeper->pile, LANE_INNER, letter);
 }
@@ -566,8 +584,11 @@ void keeper_fetch(struct snapshot_keeper *keeper, uint64_t number, const struct 
 {
     struct letter *letter = letter_new(LETTER_FETCH);
     letter->number = number;
-    letter->fetch = (struct fetch){
-        .transfer = fetch->transfer, .offset = fetch->offset, .asker = fetch->asker, .converter = fetch->converter};
+    letter->fetch = (struct fetch){.transfer = fetch->transfer,
+                                   .offset = fetch->offset,
+                                   .asker = fetch->asker,
+                                   .converter = fetch->converter,
+                                   .client = fetch->client};
     pile_put(keeper->pile, LANE_INNER, letter);
 }
 

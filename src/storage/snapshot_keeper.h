@@ -11,11 +11,12 @@
  * Durable:   a LETTER_SNAPSHOT_SAVED to the server says that a snapshot of either kind is durable under its name, and
  *            that all older ones are gone. If that failed, it says why. The file is removed then, and the node goes on.
  * Sent:      keeper_read_part() is answered by a LETTER_PART_READ. The keeper leaves the file open. So it can go on
- *            sending a snapshot after a newer one has replaced it.
- * Fetched:   keeper_fetch() does the same for a client, and is answered by a LETTER_FETCHED. Each transfer has an
- *            open file of its own, because two snapshots may have the same index and yet differ in their bytes.
- *            If all places are taken, a new transfer with a converter is refused, and any other one displaces the
- *            idlest. A fetch without an asker ends its transfer, and gets no answer.
+ *            sending a snapshot after a newer one has replaced it. Each transfer has an open file of its own, because
+ *            two snapshots may have the same index and yet differ in their bytes. No transfer ever ends another.
+ * Fetched:   keeper_fetch() does the same for a client, and is answered by a LETTER_FETCHED. A transfer that is one too
+ *            many is refused. A fetch without an asker says that its client has left, and gets no answer. The transfers
+ *            of that client then make room for others. Those without a converter stay open under a higher limit,
+ *            because a new connection may go on with them.
  * Room:      old files of the archive (archive.h) are removed before a snapshot would fill the disk.
  * Scrub:     each LETTER_SCRUB checks the next portions of the newest snapshot, past the kernel's cache, and comes back
  *            as a LETTER_SCRUBBED. The check is done as soon as a newer snapshot has replaced the file.
@@ -43,8 +44,9 @@ void keeper_write(struct snapshot_keeper *keeper, struct pile *applier, struct s
 /* Adds a part of the leader's snapshot, whose bytes are moved out of `part`. */
 void keeper_save_part(struct snapshot_keeper *keeper, struct part *part);
 
-/* Asks for the part at part->offset of the snapshot that it names. index 0: of the newest one, from the beginning. */
-void keeper_read_part(struct snapshot_keeper *keeper, uint64_t number, const struct part *part);
+/* Asks for the part at part->offset of the snapshot that it names. index 0: of the newest one, from the beginning.
+ * follower: its position among the server's peers. */
+void keeper_read_part(struct snapshot_keeper *keeper, uint64_t number, int follower, const struct part *part);
 
 /* Asks for a part for a client. The answer goes to fetch->asker, with this number. */
 void keeper_fetch(struct snapshot_keeper *keeper, uint64_t number, const struct fetch *fetch);

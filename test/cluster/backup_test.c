@@ -154,6 +154,26 @@ Test(backup, outlasts_a_newer_snapshot_and_a_closed_connection)
     cluster_free(cluster);
 }
 
+/* Four backups wait in the middle of their files, because their pipes are not read. */
+Test(backup, that_is_one_too_many_is_refused_and_the_others_go_on)
+{
+    struct cluster *cluster = serving_start(1, STEADY);
+    fill(cluster, 1);
+    shell(cluster,
+          "for n in 1 2 3 4; do\n"
+          "    mkfifo go$n; mailraftd --backup - node1.json |\n"
+          "        { dd bs=1 count=1; touch began$n; read <go$n; cat; } | mailraftd --verify - >result$n &\n"
+          "    until test -e began$n; do sleep 0.01; done\n"
+          "done\n"
+          "status=0; fails 1 'try again later' mailraftd --backup b.snap node1.json || status=1\n"
+          "for n in 1 2 3 4; do echo >go$n; done; wait; test $status = 0\n"
+          "test $(cat result? | grep -c ' keys=%d ') = 4\n"
+          "for n in 1 2 3 4 5; do mailraftd --backup - node1.json | head -c 1 >/dev/null || true; done\n"
+          "mailraftd --backup b.snap node1.json",
+          KEYS);
+    cluster_free(cluster);
+}
+
 Test(backup, that_fails_leaves_the_last_one_and_the_metric_alone)
 {
     struct cluster *cluster = serving_start(1, STEADY);

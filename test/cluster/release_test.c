@@ -98,11 +98,18 @@ static void outlast_a_lease(struct cluster *cluster)
 
 /* ---- Node by node ---- */
 
-static struct cluster *start_old_cluster(const struct release *release)
+/* Returns the path of a release's program. Skips the test if there is none. */
+static const char *find_program(const struct release *release)
 {
     const char *program = getenv(release->program);
     if (program == NULL || access(program, X_OK) != 0)
         cr_skip_test("skipped: the earlier release is not built (make release-program needs the git history)");
+    return program;
+}
+
+static struct cluster *start_old_cluster(const struct release *release)
+{
+    find_program(release);
     old = release;
     struct cluster *cluster = serving_new(NODES, SETTINGS);
     cluster->program = old->program;
@@ -239,6 +246,20 @@ Test(release, v0_1_comes_back_node_by_node_while_one_node_holds_its_level)
 Test(release, v0_2_comes_back_node_by_node_while_one_node_holds_its_level)
 {
     upgrade_and_go_back(&V0_2);
+}
+
+/* A node sends only a few files at once, so each backup must free its place. */
+Test(release, v0_2_makes_backups_in_a_row_from_a_node_of_today)
+{
+    char config[CLUSTER_PATH_MAX], file[CLUSTER_PATH_MAX];
+    const char *program = find_program(&V0_2);
+    struct cluster *cluster = serving_start(1, STEADY);
+    cluster_path(cluster, "node1.json", config);
+    cluster_path(cluster, "backup.snap", file);
+    for (int i = 0; i < 20; i++)
+        process_run((const char *[]){program, "--backup", file, config, NULL});
+    process_run((const char *[]){getenv(NEW), "--verify", file, NULL});
+    cluster_free(cluster);
 }
 
 /* ---- Formats ---- */

@@ -133,6 +133,18 @@ Test(saving, raft_fetch_waits_until_the_client_has_read_the_last_part)
     cr_assert_str_eq(desk_asked(), "FETCH 4");
 }
 
+Test(saving, the_keeper_learns_that_a_client_has_left_between_two_parts)
+{
+    client_says(client, "RAFT FETCH 7 0\r\n");
+    cr_assert_str_eq(desk_asked(), "FETCH 0");
+    struct letter part = {.number = client_session(client)->blocking->arrival,
+                          .fetch.bytes = {(uint8_t *)"SNAP", 4, 4}};
+    saving_take_part(desk_sessions(), &part);
+    client_close(client);
+    desk_pass(LOOK_US);
+    cr_assert_str_eq(desk_asked(), "END OF FETCH");
+}
+
 Test(saving, the_keeper_learns_that_a_client_has_left_during_sync)
 {
     client_says(client, "REPLCONF capa eof rdb-only 1\r\nSYNC\r\n");

@@ -22,6 +22,7 @@ static struct scene {
     struct pile *server, *applier;
     struct snapshot_keeper *leader, *follower;
     const struct snapshot_converter *converter; /* for fetch() */
+    int follower_position;                      /* for read_part() */
     int conversions;                            /* that have begun, and not ended */
 } scene;
 
@@ -141,7 +142,8 @@ Test(snapshot_keeper, a_snapshot_that_is_given_up_leaves_the_last_one_alone)
 /* Reads a part at the leader. Its index is 0 if there is no such snapshot. */
 static struct part read_part(raft_index index, uint64_t offset)
 {
-    keeper_read_part(scene.leader, 77, &(struct part){.index = index, .term = index > 0 ? 3 : 0, .offset = offset});
+    keeper_read_part(scene.leader, 77, scene.follower_position,
+                     &(struct part){.index = index, .term = index > 0 ? 3 : 0, .offset = offset});
     struct letter *letter = expect(scene.server, LANE_INNER, LETTER_PART_READ);
     struct part part = letter->part;
     cr_assert_eq(letter->number, 77);
@@ -175,9 +177,6 @@ static void send(void)
     cr_assert(is_saved(5) && exists(FOLLOWER, 5));
     part = read_part(6, 0);
     cr_assert_eq(pass(part), SNAPSHOT_PART_BYTES, "a newer one begins anew");
-    part = read_part(5, 0);
-    cr_assert_eq(part.index, 5, "another follower may still read the old one");
-    buffer_fini(&part.bytes);
     part = read_part(6, SNAPSHOT_PART_BYTES);
     part.bytes.bytes[part.bytes.size / 2] ^= 1;
     cr_assert_eq(pass(part), part.file_bytes);
@@ -187,8 +186,9 @@ static void send(void)
     cr_assert(is_saved(6) && exists(FOLLOWER, 6) && !exists(FOLLOWER, 5));
     int64_t now_us;
     pass(read_part(6, 0));
+    save(7);
     cr_assert_null(pile_take(scene.server, LANE_INNER, clock_now_us() + 90000000, &now_us));
-    cr_assert_eq(read_part(5, 0).index, 0, "nobody has wanted it for long");
+    cr_assert_eq(read_part(6, 0).index, 0, "nobody has wanted it for long");
     cr_assert_not(sim_disk_exists(scene.sim, 1, FOLLOWER "/snapshot/receiving.tmp"));
 }
 
@@ -249,6 +249,34 @@ Test(snapshot_keeper, a_snapshot_goes_to_a_follower_in_parts_and_is_checked_ther
     play(send);
 }
 
+static uint64_t file_bytes_for(int follower, raft_index index)
+{
+    scene.follower_position = follower;
+    struct part part = read_part(index, 0);
+    buffer_fini(&part.bytes);
+    return part.file_bytes;
+}
+
+static void send_to_many(void)
+{
+    save(5);
+    uint64_t large = file_bytes_for(0, 0);
+    give(5, 100, true, NULL); /* a small one with the same name */
+    cr_assert(is_written() && is_saved(5));
+    cr_assert_lt(file_bytes_for(1, 0), 1000);
+    for (int follower = 2; follower < MEMBERS_MAX; follower++) {
+        give(5 + (raft_index)follower, 100, true, NULL);
+        cr_assert(is_written() && is_saved(5 + (raft_index)follower));
+        cr_assert_gt(file_bytes_for(follower, 0), 0);
+    }
+    cr_assert_eq(file_bytes_for(0, 5), large);
+}
+
+Test(snapshot_keeper, a_follower_keeps_its_file_however_many_others_get_newer_ones)
+{
+    play(send_to_many);
+}
+
 static void give_way(void)
 {
     struct archive_limits limits = {INT64_MAX, UINT64_MAX};
@@ -277,14 +305,25 @@ Test(snapshot_keeper, the_archive_gives_way_to_a_snapshot_that_is_written_or_rec
 /* ---- On the way to a client ---- */
 
 /* Returns the size of a part, or -1 if it was refused. */
-static long fetch(uint64_t transfer, uint64_t offset)
+static long fetch_as(uint64_t client, uint64_t transfer, uint64_t offset)
 {
-    keeper_fetch(scene.leader, 77, &(struct fetch){transfer, offset, scene.server, .converter = scene.converter});
+    keeper_fetch(scene.leader, 77, &(struct fetch){transfer, offset, scene.server, scene.converter, .client = client});
     struct letter *letter = expect(scene.server, LANE_INNER, LETTER_FETCHED);
     long size = letter->fetch.failure != NULL ? -1 : (long)letter->fetch.bytes.size;
     cr_assert_eq(letter->number, 77);
     letter_free(letter);
     return size;
+}
+
+/* Fetches as the client that has the transfer's number. */
+static long fetch(uint64_t transfer, uint64_t offset)
+{
+    return fetch_as(transfer, transfer, offset);
+}
+
+static void leave(uint64_t client)
+{
+    keeper_fetch(scene.leader, 0, &(struct fetch){.client = client});
 }
 
 static void fetch_while_replaced(void)
@@ -308,6 +347,49 @@ static void fetch_while_replaced(void)
 Test(snapshot_keeper, a_client_keeps_its_file_while_another_one_replaces_it)
 {
     play(fetch_while_replaced);
+}
+
+static void fetch_five(void)
+{
+    save(5);
+    for (uint64_t transfer = 1; transfer <= 4; transfer++)
+        cr_assert_eq(fetch(transfer, 0), SNAPSHOT_PART_BYTES);
+    cr_assert_eq(fetch(5, 0), -1);
+    cr_assert_eq(fetch(4, 0), SNAPSHOT_PART_BYTES, "it may begin anew");
+    cr_assert_eq(fetch_as(9, 1, 1), SNAPSHOT_PART_BYTES);
+    leave(1);
+    cr_assert_eq(fetch(5, 0), -1, "another connection had taken the transfer over");
+    cr_assert_eq(fetch(2, UINT32_MAX), 0);
+    cr_assert_eq(fetch(5, 0), SNAPSHOT_PART_BYTES);
+    cr_assert_eq(fetch(6, 0), -1);
+    leave(3);
+    cr_assert_eq(fetch(6, 0), SNAPSHOT_PART_BYTES);
+    for (uint64_t transfer = 3; transfer <= 6; transfer++)
+        cr_assert_eq(fetch(transfer, 1), SNAPSHOT_PART_BYTES);
+}
+
+Test(snapshot_keeper, a_fifth_transfer_is_refused_until_one_has_ended_or_its_client_has_left)
+{
+    play(fetch_five);
+}
+
+static void fetch_and_leave(void)
+{
+    save(5);
+    uint64_t open = 0;
+    while (fetch(open + 1, 0) > 0 && open < 100)
+        leave(++open);
+    cr_assert_eq(open, 16);
+    for (uint64_t transfer = 1; transfer <= open; transfer++)
+        cr_assert_eq(fetch(transfer, 1), SNAPSHOT_PART_BYTES);
+    int64_t now_us;
+    cr_assert_null(pile_take(scene.server, LANE_INNER, clock_now_us() + 90000000, &now_us));
+    cr_assert_eq(fetch(open + 1, 0), SNAPSHOT_PART_BYTES);
+}
+
+Test(snapshot_keeper, clients_that_have_left_can_go_on_for_a_minute_and_hold_few_files)
+{
+    play(fetch_and_leave);
 }
 
 static void *begin_copy(void)
@@ -338,8 +420,8 @@ static void convert_five(void)
     for (uint64_t transfer = 1; transfer <= 4; transfer++)
         cr_assert_eq(fetch(transfer, 0), SNAPSHOT_PART_BYTES);
     cr_assert_eq(fetch(5, 0), -1);
-    keeper_fetch(scene.leader, 0, &(struct fetch){.transfer = 5});
-    keeper_fetch(scene.leader, 0, &(struct fetch){.transfer = 2});
+    leave(5);
+    leave(2);
     cr_assert_eq(fetch(2, 1), -1, "it has ended");
     cr_assert_eq(scene.conversions, 3);
     cr_assert_eq(fetch(5, 0), SNAPSHOT_PART_BYTES);
