@@ -2,8 +2,20 @@
 groups:
   - name: mailraft
     rules:
+      # Dead nodes report nothing, and in Kubernetes even their "up" vanishes. So a job counts as a cluster if it has
+      # reported within a day, or has our name. The last line is for a Prometheus that knows no cluster at all.
+      - alert: MailraftClusterDown
+        expr: >
+          (count by (job) (max_over_time(mailraft_has_leader[1d])) or avg by (job) (up{job=~"mailraft.*"}) <= 0.5)
+          unless on (job) mailraft_has_leader == 1
+          or on () (absent(mailraft_has_leader) unless on () up{job=~"mailraft.*"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No node of {{ or $labels.job "mailraft" }} reports a leader. Most or all are dead, or cut off.'
+
       - alert: MailraftUnreachable
-        expr: up{job=~"mailraft.*"} == 0
+        expr: up{job=~"mailraft.*"} == 0 or (up == 0 and on (job, instance) max_over_time(mailraft_has_leader[1d]))
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -15,6 +27,30 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no leader, and serves no clients."
+
+      # The rule drops the instance, so that it outlasts a change of the leader.
+      - alert: MailraftWritesStall
+        expr: count by (job) (mailraft_last_index offset 1m > mailraft_applied_index and mailraft_is_leader == 1)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The leader of {{ $labels.job }} has not applied writes that are a minute old. Ask RAFT MEMBERS."
+
+      - alert: MailraftLinkStuck
+        expr: mailraft_link_stuck == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The {{ $labels.channel }} link of {{ $labels.instance }} {{ $labels.direction }} node {{ $labels.peer }}
+            is stuck. Check the MTU and the firewalls between them.
+
+      # A node that comes back within seconds is never down for long enough to raise another alert.
+      - alert: MailraftRestartsOften
+        expr: changes(process_start_time_seconds[30m]) > 3 and max_over_time(mailraft_has_leader[30m])
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} restarts often. Read its log, and the kernel's for a lack of memory."
 
       # Nodes report another cluster only if they reach it. The uuids show one in any case.
       - alert: MailraftTwoClusters
@@ -50,6 +86,28 @@ groups:
         annotations:
           summary: "Member {{ $labels.member }} of {{ $labels.job }} does not keep up. Ask RAFT MEMBERS."
 
+      # All nodes hold the same data under the same limit, so one alert stands for the cluster. No key is ever evicted.
+      - alert: MailraftMemoryFills
+        expr: max by (job) (mailraft_memory_used_bytes / mailraft_memory_max_bytes) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The data of {{ $labels.job }} take {{ $value | humanizePercentage }} of max_memory_bytes."
+
+      - alert: MailraftMemoryFull
+        expr: max by (job) (mailraft_memory_used_bytes / mailraft_memory_max_bytes) > 0.95
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The memory of {{ $labels.job }} is nearly full. At the limit, writes get -OOM."
+
+      - alert: MailraftTooManyClients
+        expr: mailraft_connected_clients / mailraft_max_clients > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has nearly max_clients connections, and will soon refuse new ones."
+
       # A sync that never ends is in no bucket.
       - alert: MailraftDiskSlow
         expr: >
@@ -84,6 +142,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "No backup was reported in the last 26 hours."
+
+      # The history of a young node is short, too, but was not cut.
+      - alert: MailraftHistoryShort
+        expr: mailraft_history_seconds < mailraft_history_wanted_seconds and mailraft_history_cut_short == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The history of {{ $labels.instance }} lacks space, and holds only {{ $value | humanizeDuration }}."
 
       - alert: MailraftWrongData
         expr: increase(mailraft_digest_mismatches_total[1h]) > 0

@@ -1,6 +1,157 @@
 # Tests of the alert rules, for `promtool test rules`. The instance "good" must raise no alert.
 rule_files: [../../conf/alerts.yml]
 tests:
+  # Six clusters in one Prometheus. All nodes of "static" die, and the targets of "pods" vanish. "most" keeps one node
+  # of three, and "mailraft-new" has never started. "good" loses one node, and "elects" has no leader for a moment.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="static",instance="a"}', values: 1x4 0x60}
+      - {series: 'mailraft_has_leader{job="static",instance="a"}', values: 1x4 stale}
+      - {series: 'up{job="pods",instance="a"}', values: 1x4 stale}
+      - {series: 'mailraft_has_leader{job="pods",instance="a"}', values: 1x4 stale}
+      - {series: 'mailraft_has_leader{job="most",instance="a"}', values: 1x4 stale}
+      - {series: 'mailraft_has_leader{job="most",instance="b"}', values: 1x4 stale}
+      - {series: 'mailraft_has_leader{job="most",instance="c"}', values: 1x4 0x60}
+      - {series: 'up{job="mailraft-new",instance="a"}', values: _x5 0x60}
+      - {series: 'mailraft_has_leader{job="good",instance="a"}', values: 1x4 stale}
+      - {series: 'mailraft_has_leader{job="good",instance="b"}', values: 1x64}
+      - {series: 'mailraft_has_leader{job="elects",instance="a"}', values: 1x5 0 1x60}
+      - {series: 'up{job="mailraft-exporter"}', values: 1x64}
+      - {series: 'up{job="other"}', values: 0x64}
+    alert_rule_test:
+      - {alertname: MailraftClusterDown, eval_time: 5m, exp_alerts: []}
+      - alertname: MailraftClusterDown
+        eval_time: 6m
+        exp_alerts: &dead
+          - exp_labels: {job: static, severity: critical}
+            exp_annotations: {summary: "No node of static reports a leader. Most or all are dead, or cut off."}
+          - exp_labels: {job: pods, severity: critical}
+            exp_annotations: {summary: "No node of pods reports a leader. Most or all are dead, or cut off."}
+          - exp_labels: {job: most, severity: critical}
+            exp_annotations: {summary: "No node of most reports a leader. Most or all are dead, or cut off."}
+          - exp_labels: {job: mailraft-new, severity: critical}
+            exp_annotations: {summary: "No node of mailraft-new reports a leader. Most or all are dead, or cut off."}
+      - {alertname: MailraftClusterDown, eval_time: 1h, exp_alerts: *dead}
+      - alertname: MailraftUnreachable
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: static, instance: a, severity: warning}
+            exp_annotations: {summary: "a does not answer Prometheus."}
+          - exp_labels: {job: mailraft-new, instance: a, severity: warning}
+            exp_annotations: {summary: "a does not answer Prometheus."}
+
+  # The only cluster has not reported yet. Then it runs, and dies.
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_has_leader{job="only",instance="a"}', values: _x3 1 1 stale}
+    alert_rule_test:
+      - alertname: MailraftClusterDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations: {summary: "No node of mailraft reports a leader. Most or all are dead, or cut off."}
+      - {alertname: MailraftClusterDown, eval_time: 4m, exp_alerts: []}
+      - alertname: MailraftClusterDown
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: only, severity: critical}
+            exp_annotations: {summary: "No node of only reports a leader. Most or all are dead, or cut off."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_is_leader{job="mailraft",instance="a"}', values: 1x5}
+      - {series: 'mailraft_last_index{job="mailraft",instance="a"}', values: 100+1x5}
+      - {series: 'mailraft_applied_index{job="mailraft",instance="a"}', values: 99x5}
+      - {series: 'mailraft_is_leader{job="good",instance="busy"}', values: 1x5}
+      - {series: 'mailraft_last_index{job="good",instance="busy"}', values: 100+1000x5}
+      - {series: 'mailraft_applied_index{job="good",instance="busy"}', values: 0+1000x5}
+      - {series: 'mailraft_is_leader{job="good",instance="loading"}', values: 0x5}
+      - {series: 'mailraft_last_index{job="good",instance="loading"}', values: 100+1000x5}
+      - {series: 'mailraft_applied_index{job="good",instance="loading"}', values: 0x5}
+    alert_rule_test:
+      - alertname: MailraftWritesStall
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {job: mailraft, severity: critical}
+            exp_annotations:
+              summary: "The leader of mailraft has not applied writes that are a minute old. Ask RAFT MEMBERS."
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_link_stuck{job="mailraft",instance="a",peer="3",channel="bulk",direction="to"}', values: 1x2}
+      - series: 'mailraft_link_stuck{job="mailraft",instance="good",peer="1",channel="clients",direction="from"}'
+        values: 1 stale
+    alert_rule_test:
+      - alertname: MailraftLinkStuck
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, peer: "3", channel: bulk, direction: to, severity: warning}
+            exp_annotations:
+              summary: "The bulk link of a to node 3 is stuck. Check the MTU and the firewalls between them."
+
+  - interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="mailraft",instance="a"}', values: 0+60x5}
+      - {series: 'mailraft_has_leader{job="mailraft",instance="a"}', values: 1x5}
+      - {series: 'process_start_time_seconds{job="mailraft",instance="good"}', values: 0 0 120 120 240 240}
+      - {series: 'mailraft_has_leader{job="mailraft",instance="good"}', values: 1x5}
+      - {series: 'process_start_time_seconds{job="other",instance="a"}', values: 0+60x5}
+    alert_rule_test:
+      - alertname: MailraftRestartsOften
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: warning}
+            exp_annotations: {summary: "a restarts often. Read its log, and the kernel's for a lack of memory."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_memory_used_bytes{job="mailraft",instance="a"}', values: 85x6 96 96}
+      - {series: 'mailraft_memory_max_bytes{job="mailraft",instance="a"}', values: 100x8}
+      - {series: 'mailraft_memory_used_bytes{job="mailraft",instance="b"}', values: 84x6 96 96}
+      - {series: 'mailraft_memory_max_bytes{job="mailraft",instance="b"}', values: 100x8}
+      - {series: 'mailraft_memory_used_bytes{job="good",instance="a"}', values: 79x8}
+      - {series: 'mailraft_memory_max_bytes{job="good",instance="a"}', values: 100x8}
+    alert_rule_test:
+      - alertname: MailraftMemoryFills
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {job: mailraft, severity: warning}
+            exp_annotations: {summary: "The data of mailraft take 85% of max_memory_bytes."}
+      - {alertname: MailraftMemoryFull, eval_time: 6m, exp_alerts: []}
+      - alertname: MailraftMemoryFull
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: mailraft, severity: critical}
+            exp_annotations: {summary: "The memory of mailraft is nearly full. At the limit, writes get -OOM."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_connected_clients{job="mailraft",instance="a"}', values: 95x5}
+      - {series: 'mailraft_max_clients{job="mailraft",instance="a"}', values: 100x5}
+      - {series: 'mailraft_connected_clients{job="mailraft",instance="good"}', values: 85x5}
+      - {series: 'mailraft_max_clients{job="mailraft",instance="good"}', values: 100x5}
+    alert_rule_test:
+      - alertname: MailraftTooManyClients
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: warning}
+            exp_annotations: {summary: "a has nearly max_clients connections, and will soon refuse new ones."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_history_seconds{job="mailraft",instance="a"}', values: 10800x10}
+      - {series: 'mailraft_history_wanted_seconds{job="mailraft",instance="a"}', values: 86400x10}
+      - {series: 'mailraft_history_cut_short{job="mailraft",instance="a"}', values: 1x10}
+      - {series: 'mailraft_history_seconds{job="mailraft",instance="young"}', values: 0+60x10}
+      - {series: 'mailraft_history_wanted_seconds{job="mailraft",instance="young"}', values: 86400x10}
+      - {series: 'mailraft_history_cut_short{job="mailraft",instance="young"}', values: 0x10}
+    alert_rule_test:
+      - alertname: MailraftHistoryShort
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: mailraft, instance: a, severity: warning}
+            exp_annotations: {summary: "The history of a lacks space, and holds only 3h 0m 0s."}
+
   - interval: 1m
     input_series:
       - {series: 'up{job="mailraft",instance="a"}', values: 0x9}

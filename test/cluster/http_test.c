@@ -406,7 +406,8 @@ Test(http, the_alert_rules_pass_their_tests)
 
 Test(http, metrics_come_over_https_pass_promtool_and_cover_the_alert_rules)
 {
-    struct cluster *cluster = new_nodes(1, STEADY "," WITH_TLS(",\"clients\":false,\"client_certificates\":true"));
+    struct cluster *cluster =
+        new_nodes(1, STEADY ",\"history_ms\":60000," WITH_TLS(",\"clients\":false,\"client_certificates\":true"));
     cluster_make_certificates(cluster, NULL);
     await_page(cluster, start_nodes(cluster), "/leader", 200, "ok");
     await_page(cluster, 1, "/metrics", 200, "\nmailraft_disk_available_bytes ");
@@ -417,7 +418,8 @@ Test(http, metrics_come_over_https_pass_promtool_and_cover_the_alert_rules)
           cluster->nodes[0].admin_port);
     shell(cluster, "$MAILRAFTD --backup $1 $1/node1.json");
     shell(cluster, TOOLS "promtool check metrics <$1/metrics");
-    shell(cluster, "names=$(grep -o 'mailraft_[a-z_]*' conf/alerts.yml)\n"
+    /* A lone node has no link that could be stuck. */
+    shell(cluster, "names=$(grep -o 'mailraft_[a-z_]*' conf/alerts.yml | grep -v link_stuck)\n"
                    "for name in $names; do grep -q \"^$name[ {]\" $1/metrics $1/mailraft.prom; done");
     cluster_stop(cluster, 1);
     cluster_free(cluster);

@@ -8,7 +8,11 @@
     .Release.Namespace $name }}
 {{- $rules := list }}
 {{- range (first (.Files.Get "alerts.yml" | fromYaml).groups).rules }}
-{{- if ne .alert "MailraftBackupOld" }}
+{{- if eq .alert "MailraftClusterDown" }}
+{{- /* Here the job is known, so the rule also fires if no pod has ever started, and for as long as none does. */}}
+{{- $leaders := printf "mailraft_has_leader{job=%q}" $job }}
+{{- $rules = append $rules (set . "expr" (printf "absent(%s) or max by (job) (%s) == 0" $leaders $leaders)) }}
+{{- else if ne .alert "MailraftBackupOld" }}
 {{- $rules = append $rules (set . "expr" (printf "(%s) and on (job) up{job=%q}" (trim .expr) $job)) }}
 {{- else if $.Values.backup.claimName }}
 {{- $rules = append $rules (set . "expr" (replace "mailraft_backup_timestamp_seconds" $backups .expr)) }}
