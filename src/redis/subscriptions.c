@@ -323,6 +323,8 @@ bool subscriptions_delay(struct session *session, struct text command)
         session->blocking = STAILQ_FIRST(&session->queue);
     else if (!is_subscription)
         session->blocking = session->subscribing;
+    if (session->blocking == NULL && session->subscriptions != NULL && text_is(command, "reset"))
+        session->blocking = STAILQ_FIRST(&session->queue); /* it ends subscriptions, too */
     return session->blocking != NULL;
 }
 

@@ -144,6 +144,19 @@ Test(precedence, a_subscribe_behind_a_refused_errand_keeps_its_place)
     cr_assert_not(client_is_closing(later));
 }
 
+Test(precedence, a_reset_does_not_overtake_a_publish_of_its_connection)
+{
+    struct client *client = says("HELLO 3\r\nSUBSCRIBE a\r\n");
+    uint64_t head[REGISTER_FIELD_COUNT] = {[REGISTER_PROCESS] = desk_sessions()->process_id, [REGISTER_TICKET] = 1};
+    cr_assert_str_eq(desk_asked(), "REGISTER");
+    census_take_report(desk_sessions(), text_from_u64s(head, REGISTER_FIELD_COUNT));
+    desk_applies(0, ":1\r\n");
+    client_says(client, "PUBLISH b x\r\nRESET\r\nSUBSCRIBE b\r\n");
+    cr_assert_str_eq(desk_asked(), "3:publish b x");
+    desk_applies(1, ":0\r\n");
+    cr_assert_str_eq(desk_asked(), "REGISTER");
+}
+
 #define TOO_LOW "-ERR this needs feature level 4\r\n"
 
 Test(precedence, a_deposed_leaders_refusal_neither_confirms_a_subscription_nor_ends_the_wait)
