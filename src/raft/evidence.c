@@ -238,12 +238,12 @@ static enum resignation own_reason(const struct server *server, bool hands_over)
     bool stalled = server->now_us - server->evidence.stall_ended_us < server->settings.election_timeout_max_us;
     if (hands_over && server->stop_phase != RUNNING)
         return RESIGNATION_STOP;
+    if (server->probing.resigned_term == server->current_term)
+        return RESIGNATION_LINKS;
     if (server->successor_id != 0 && (hands_over || server->now_us >= server->successor_due_us))
         return leaves ? RESIGNATION_REMOVED : RESIGNATION_TRANSFER;
     if (hands_over)
         return server->parted ? RESIGNATION_WRONG_DATA : RESIGNATION_DISK_FULL;
-    if (server->probing.resigned_term == server->current_term)
-        return RESIGNATION_LINKS;
     if (server->waiting || stalled) /* a higher term has deposed us, or our other threads may have stood still, too */
         return RESIGNATION_UNKNOWN;
     if (server_disk_hangs(server))

@@ -14,7 +14,6 @@ static const struct {
 } WORDS[] = {
     [FITNESS_FIT] = {"connected", NULL},
     [FITNESS_DOWN] = {"down", NULL},
-    [FITNESS_STUCK] = {"stuck", NULL},
     [FITNESS_OTHER_CLUSTER] = {"other-cluster", "belongs to another cluster of the same name"},
     [FITNESS_LOST_FOLDER] = {"lost-folder", "has lost its data folder, so its vote does not count"},
     [FITNESS_DAMAGED] = {"damaged", "has damage in its log or snapshot"},
@@ -79,8 +78,6 @@ static enum fitness fitness_of(const struct server *server, int position)
     if (position == server->self)
         return have_lost_folder(server) ? FITNESS_LOST_FOLDER
                                         : fitness_from(healing_is_due(server), server->parted, server->room);
-    if (links_are_stuck(server, position))
-        return FITNESS_STUCK;
     if (!peer->connected[CHANNEL_URGENT])
         return namesakes_include(server, position) ? FITNESS_OTHER_CLUSTER : FITNESS_DOWN;
     if (!membership_is_same_cluster(server, position))
@@ -98,7 +95,8 @@ static enum fitness fitness_of(const struct server *server, int position)
 
 const char *fitness_state(const struct server *server, int position)
 {
-    return WORDS[fitness_of(server, position)].state;
+    enum fitness fitness = fitness_of(server, position);
+    return WORDS[fitness].finding == NULL && links_are_stuck(server, position) ? "stuck" : WORDS[fitness].state;
 }
 
 static peer_set lost_voters(const struct server *server)

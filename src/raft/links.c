@@ -1,11 +1,15 @@
 #include "raft/links.h"
 
 #include "raft/quorum.h"
+#include "raft/transfer.h"
 
-#define STILL_US      (2 * LINKS_ROUND_US) /* a link is reported as still from then on */
-#define PAD_EVERY_US  1000000
-#define QUIET_ROUNDS  4 /* two followers without a doubt send each other only one round in this many */
-#define DOUBLINGS_MAX 5
+#define STILL_US     (2 * LINKS_ROUND_US) /* a link is reported as still from then on */
+#define PAD_EVERY_US 1000000
+#define QUIET_ROUNDS 4 /* two followers without a doubt send each other only one round in this many */
+
+/* How often the waits double: before a node stands again, and before one that can commit steps down again. */
+#define STAND_DOUBLINGS_MAX  5
+#define RESIGN_DOUBLINGS_MAX 11
 
 static int64_t patience_us(const struct server *server)
 {
@@ -68,6 +72,9 @@ void links_take(struct server *server)
 void links_forget(struct server *server, int position)
 {
     struct links *links = &server->peers[position].links;
+    if (links_are_stuck(server, position))
+        log_info(server->log, "Stuck links are forgotten, because their peer is silent or has restarted peer=%d",
+                 server->peers[position].id);
     links->stuck_from = links->stuck_to = links->still_to = 0;
     links->wants_padding = false;
     links->heard_round = links->looked_round = 0;
@@ -117,7 +124,7 @@ static channel_set still_from(const struct links *links)
  * links. */
 static bool look_at_all(struct server *server)
 {
-    bool hears = false, has_stuck = false, has_still = false;
+    bool hears = false, has_stuck = false, has_doubt = false;
     for (int i = 0; i < server->peer_count; i++) {
         const struct links *links = &server->peers[i].links;
         if (links->heard_round > 0 && server->now_us - links->heard_us >= 2 * patience_us(server))
@@ -125,9 +132,10 @@ static bool look_at_all(struct server *server)
         look_at(server, &server->peers[i]);
         hears |= links->heard_round > 0;
         has_stuck |= links_are_stuck(server, i);
-        has_still |= (still_from(links) | links->still_to) != 0;
+        has_doubt |= ((still_from(links) & ~links->stuck_from) | (links->still_to & ~links->stuck_to)) != 0;
     }
-    server->probing.has_doubt = has_stuck || has_still;
+    server->probing.has_doubt = has_doubt;
+    server->probing.has_stuck = has_stuck;
     if (!has_stuck)
         server->probing.resignations = 0;
     return hears;
@@ -183,8 +191,8 @@ static void reconnect_stuck(struct server *server, struct peer *peer)
 static bool send_round(struct server *server, struct peer *peer)
 {
     struct links *links = &peer->links;
-    bool has_doubt = server->probing.has_doubt || links->wants_padding;
-    bool is_quiet = server->role == FOLLOWER && server->leader_id != peer->id && !has_doubt;
+    bool has_doubt = server->probing.has_doubt || links->wants_padding || links->stuck_to != 0;
+    bool is_quiet = server->role == FOLLOWER && server->leader_id != peer->id && !has_doubt && links->stuck_from == 0;
     bool is_due = !is_quiet || server->probing.round % QUIET_ROUNDS == 0;
     bool pads = has_doubt && server->now_us - links->padded_us >= PAD_EVERY_US;
     bool takes_any = false;
@@ -219,9 +227,10 @@ int64_t links_go_on(struct server *server)
 
 /* ---- Leading ---- */
 
-/* What this node could do as a leader. */
+/* A prospect says what this node could do as a leader. */
 enum prospect {
     PROSPECT_LEADS,   /* stuck links do not keep it from a majority, or the others could not do better */
+    PROSPECT_SUSPECT, /* it has a majority, but several voters have stuck links with it, so the fault may be its own */
     PROSPECT_COMMITS, /* it could commit, but only a minority could serve clients */
     PROSPECT_STANDSTILL
 };
@@ -245,28 +254,47 @@ static enum prospect prospect_of(const struct server *server)
         without_entries |= (peer_set)!carries_entries(&peer->links) << i;
     }
     if (stuck == 0 || quorum_has(server, alive & ~stuck))
-        return PROSPECT_LEADS;
+        return __builtin_popcountll(stuck) > 1 ? PROSPECT_SUSPECT : PROSPECT_LEADS;
     if (!quorum_has(server, alive & ~without_entries))
         return PROSPECT_STANDSTILL;
     return quorum_has(server, alive & ~self) ? PROSPECT_COMMITS : PROSPECT_LEADS;
 }
 
-static int64_t doubled_wait_us(const struct server *server)
+static int64_t doubled_wait_us(const struct server *server, unsigned doublings_max)
 {
     unsigned count = server->probing.resignations;
-    return patience_us(server) << (count < DOUBLINGS_MAX ? count : DOUBLINGS_MAX);
+    return patience_us(server) << (count < doublings_max ? count : doublings_max);
+}
+
+static void note_resignation(struct server *server)
+{
+    server->probing.resignations++;
+    server->probing.resigned_us = server->now_us;
+    server->probing.resigned_term = server->current_term;
+}
+
+/* Hands over only once, because the fault may lie with those voters after all. */
+static void try_another_leader(struct server *server)
+{
+    raft_id successor_id = transfer_best(server);
+    if (server->probing.resignations > 0 || server->successor_id != 0 || server->stop_phase != RUNNING ||
+        successor_id == 0)
+        return;
+    note_resignation(server);
+    transfer_plan(server, successor_id);
 }
 
 bool links_check(struct server *server)
 {
-    struct probing *probing = &server->probing;
-    enum prospect prospect = probing->has_doubt ? prospect_of(server) : PROSPECT_LEADS;
-    bool is_too_soon = probing->resignations > 0 && server->now_us - probing->resigned_us < doubled_wait_us(server);
-    if (prospect == PROSPECT_LEADS || (prospect == PROSPECT_COMMITS && is_too_soon))
+    const struct probing *probing = &server->probing;
+    enum prospect prospect = probing->has_stuck ? prospect_of(server) : PROSPECT_LEADS;
+    bool is_too_soon = probing->resignations > 0 &&
+                       server->now_us - probing->resigned_us < doubled_wait_us(server, RESIGN_DOUBLINGS_MAX);
+    if (prospect == PROSPECT_SUSPECT)
+        try_another_leader(server);
+    if (prospect <= PROSPECT_SUSPECT || (prospect == PROSPECT_COMMITS && is_too_soon))
         return true;
-    probing->resignations++;
-    probing->resigned_us = server->now_us;
-    probing->resigned_term = server->current_term;
+    note_resignation(server);
     server_transition(server, FOLLOWER, "too many of our links are stuck");
     return false;
 }
@@ -275,9 +303,8 @@ bool links_forbid_standing(const struct server *server)
 {
     enum prospect prospect = prospect_of(server);
     int64_t leaderless_us = server->now_us - (server->led_us > server->heard_us ? server->led_us : server->heard_us);
-    if (prospect == PROSPECT_LEADS)
-        return false;
-    return leaderless_us < (prospect == PROSPECT_COMMITS ? patience_us(server) : doubled_wait_us(server));
+    return prospect > PROSPECT_SUSPECT &&
+           leaderless_us < doubled_wait_us(server, prospect == PROSPECT_COMMITS ? 0 : STAND_DOUBLINGS_MAX);
 }
 
 /* ---- For operators ---- */

@@ -11,13 +11,15 @@
  *            connection anew, again and again. The link is stuck until a *padded* probe has passed, which is larger
  *            than a packet. The urgent channel carries only small messages, so its probes are never padded.
  * Doubt:     a link that carries only small messages hides its fault. So each connection begins with a padded probe.
- *            And while a node has a still or stuck link, the probes on all its links are padded once a second.
+ *            And a node with a still link that is not stuck yet has a *doubt*: the probes on all its links are
+ *            padded, once a second.
  * Following: a follower with a stuck link to or from its leader has no route (route.h). It cannot take over, either.
  * Leading:   a node *yields* if it has no majority without the voters with whom it has a stuck link. As a leader, it
  *            steps down. Its log is probably the longest, so it then stands back, or it would win again. It stands
  *            again after a wait, because it may be the only node that can win. The wait doubles each time, so that
  *            terms do not race if all links are bad. A node that can still commit yields only if the others are a
- *            majority without it, and steps down at most once in such a wait.
+ *            majority without it, and steps down at most once in such a wait. A leader that keeps its majority, but
+ *            has stuck links with several voters, hands over once (transfer.h).
  * Threads:   the server's thread. */
 #ifndef RAFT_LINKS_H
 #define RAFT_LINKS_H
@@ -57,9 +59,10 @@ struct links {
 /* This node's own part in it. */
 struct probing {
     uint64_t round;
-    int64_t due_us;          /* of the next round; CLOCK_NEVER: no peer takes or sends probes */
-    bool has_doubt;          /* a link of ours was still or stuck at the last look */
-    unsigned resignations;   /* how often we have stepped down since none was stuck ... */
+    int64_t due_us; /* of the next round; CLOCK_NEVER: no peer takes or sends probes */
+    bool has_doubt; /* these two: at the last look */
+    bool has_stuck;
+    unsigned resignations;   /* how often we have given up the lead since no link was stuck ... */
     int64_t resigned_us;     /* ... when we last did ... */
     raft_term resigned_term; /* ... and in which term; 0: never */
 };
@@ -73,7 +76,7 @@ void links_reached(struct server *server, int position);         /* the present 
 void links_forget(struct server *server, int position);          /* the peer has a new process */
 bool links_are_stuck(const struct server *server, int position); /* any of the six with this peer */
 
-/* Steps down, and returns false, if this leader must yield. */
+/* Steps down, and returns false, if this leader must yield. May also plan a hand-over. */
 bool links_check(struct server *server);
 bool links_forbid_standing(const struct server *server);
 

@@ -95,7 +95,6 @@ typedef uint64_t peer_set; /* one bit for each position in server->peers */
 enum fitness {
     FITNESS_FIT, /* as far as we know */
     FITNESS_DOWN,
-    FITNESS_STUCK,
     FITNESS_OTHER_CLUSTER,
     FITNESS_LOST_FOLDER,
     FITNESS_DAMAGED,

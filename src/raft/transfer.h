@@ -2,9 +2,10 @@
  * section 3.10). It brings a follower's log up to date, and tells that follower to stand at once.
  *
  * Forced:    the leader stops, its data is wrong, or its disk has less room than a follower's.
- * Planned:   an operator wants another leader, or the leader is to be removed. The leader takes no more requests, and
- *            first commits those that it has taken. So no client gets an error. The leader steps down even if the
- *            successor fails, because a member that it has refused sends no more requests in this term (route.h). */
+ * Planned:   an operator wants another leader, or the leader is to be removed, or several of its links are stuck. The
+ *            leader takes no more requests, and first commits those that it has taken. So no client gets an error. The
+ *            leader steps down even if the successor fails, because a member that it has refused sends no more
+ *            requests in this term (route.h). */
 #ifndef RAFT_TRANSFER_H
 #define RAFT_TRANSFER_H
 

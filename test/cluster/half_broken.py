@@ -1,8 +1,8 @@
-"""half_broken.py [MIN_MS MAX_MS] - drops the large packets of real nodes, each in a network namespace of its own.
+"""half_broken.py plain|tls [MIN_MS MAX_MS] - drops the large packets of real nodes, each in a network namespace of its own.
 
-The arguments are the election timeouts. The script must run as the first process of new namespaces for users, networks
-and processes, so that nothing outlives it. MAILRAFTD names the program. It prints how long the other nodes took to
-write again.
+With TLS between the nodes, it takes only the first step. The numbers are the election timeouts. The script must run as
+the first process of new namespaces for users, networks and processes, so that nothing outlives it. MAILRAFTD names the
+program. The script prints how long the other nodes took to write again.
 """
 import json
 import os
@@ -17,7 +17,8 @@ import urllib.request
 import redis
 
 PATIENCE_S = 60
-TIMEOUTS_MS = [int(word) for word in sys.argv[1:]] or [1000, 1500]
+HAS_TLS = sys.argv[1] == "tls"
+TIMEOUTS_MS = [int(word) for word in sys.argv[2:]] or [1000, 1500]
 IDS = (1, 2, 3)
 LARGE = b"x" * 5000
 
@@ -90,9 +91,14 @@ class Node:
 def start(folder):
     members = [{"id": id, "peer": f"{host(id)}:7101", "client": f"{host(id)}:6379", "admin": f"{host(id)}:8101"}
                for id in IDS]
+    config = {"data_dir": "data{id}", "trusted_network": True, "cluster": {"name": "test", "members": members},
+              "election_timeout_ms": dict(zip(("min", "max"), TIMEOUTS_MS))}
+    if HAS_TLS:
+        run("test/cluster/certificates", folder, len(IDS), f"s/DNS:raft$id/IP:{host('$id')}/")
+        config["tls"] = {"cert_file": "node{id}.crt", "key_file": "node{id}.key", "ca_file": "ca.crt",
+                         "clients": False}
     with open(f"{folder}/config.json", "w") as file:
-        json.dump({"data_dir": "data{id}", "trusted_network": True, "cluster": {"name": "test", "members": members},
-                   "election_timeout_ms": dict(zip(("min", "max"), TIMEOUTS_MS))}, file)
+        json.dump(config, file)
     run("sh", "-ec", f"ip link add bridge0 type bridge; ip addr add {host(100)}/24 dev bridge0; ip link set bridge0 up")
     return [Node(folder, id) for id in IDS]
 
@@ -189,8 +195,8 @@ def main():
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
         nodes = start(folder)
         try:
-            for step in (break_the_leader, break_the_way_to_the_leader, break_a_follower, break_one_link,
-                         slow_down_the_leader):
+            steps = break_the_leader, break_the_way_to_the_leader, break_a_follower, break_one_link, slow_down_the_leader
+            for step in steps[:1] if HAS_TLS else steps:
                 step(nodes)
         except AssertionError:
             for node in nodes:

@@ -16,7 +16,7 @@ static int run(struct process *process, const char *const *arguments)
     return process_await_end(process);
 }
 
-Test(half_broken, the_others_go_on_and_name_the_link_if_large_packets_vanish, .timeout = 300)
+static void run_script(const char *mode)
 {
     static const char TOOLS[] = "ip link add a type veth peer name b && ip link add c type bridge && "
                                 "iptables -A INPUT -m length --length 1200:65535 -j DROP && "
@@ -26,9 +26,20 @@ Test(half_broken, the_others_go_on_and_name_the_link_if_large_packets_vanish, .t
     process_fini(&trial);
     if (!has_tools)
         cr_skip_test("skipped: this needs a network of its own, with iptables");
-    int status = run(&script, (const char *[]){UNSHARE, "/usr/bin/python3", "-B", "test/cluster/half_broken.py", NULL});
+    int status =
+        run(&script, (const char *[]){UNSHARE, "/usr/bin/python3", "-B", "test/cluster/half_broken.py", mode, NULL});
     cr_assert_eq(status, 0, "%s", script.printed[1].text);
     process_fini(&script);
+}
+
+Test(half_broken, the_others_go_on_and_name_the_link_if_large_packets_vanish, .timeout = 300)
+{
+    run_script("plain");
+}
+
+Test(half_broken, the_others_go_on_if_large_packets_vanish_with_tls, .timeout = 300)
+{
+    run_script("tls");
 }
 
 #endif

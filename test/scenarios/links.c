@@ -153,6 +153,37 @@ Test(links, a_leader_that_steps_down_for_its_links_says_which_are_stuck)
     sim_free(sim);
 }
 
+/* Returns how many terms have passed. */
+static raft_term break_two_of_five(bool is_leaders_fault)
+{
+    struct sim *sim = served_cluster(1, 5);
+    raft_id leader = sim_leader(sim), one = leader % 5 + 1, other = one % 5 + 1;
+    raft_term term = sim_server(sim, leader)->current_term;
+    for (raft_id from = 1; from <= 5; from++)
+        if (from == leader || !is_leaders_fault) {
+            narrow(sim, from, one, EVERY, MTU_BYTES);
+            narrow(sim, from, other, EVERY, MTU_BYTES);
+        }
+    int64_t deadline_us = sim_now_us(sim) + RECOVERY_US;
+    cr_assert(writes(sim, leader));
+    if (is_leaders_fault) {
+        assert_writes_until(sim, one, deadline_us);
+        assert_writes_until(sim, other, deadline_us);
+        assert_says(sim, sim_leader(sim), "RAFT WHY", "because too many of its links were stuck");
+    }
+    for (int i = 0; i < 60; i++, sim_run_us(sim, SECOND))
+        cr_assert(writes(sim, leader));
+    term = sim_server(sim, leader)->current_term - term;
+    sim_free(sim);
+    return term;
+}
+
+Test(links, a_leader_with_a_majority_hands_over_once_if_several_voters_have_stuck_links_with_it)
+{
+    cr_assert_eq(break_two_of_five(true), 1U);
+    cr_assert_leq(break_two_of_five(false), 3U);
+}
+
 /* ---- One link ---- */
 
 Test(links, a_leader_stays_if_only_one_link_is_stuck_and_the_follower_sends_its_clients_away)
@@ -167,6 +198,12 @@ Test(links, a_leader_stays_if_only_one_link_is_stuck_and_the_follower_sends_its_
     cr_assert_eq(sim_server(sim, scene.third)->current_term, scene.term);
     cr_assert_str_eq(caller_ask(caller, "PING"), "lost");
     cr_assert_eq(sim_log_count(sim, scene.follower, "A link is stuck"), 2, "new connections must not hide the fault");
+    sim_log_level(sim, LOG_DEBUG);
+    sim_run_us(sim, RECOVERY_US);
+    cr_assert(sim_log_has(sim, scene.third, "is_padded=0") && !sim_log_has(sim, scene.third, "is_padded=1"));
+    sim_kill(sim, scene.follower);
+    sim_run_us(sim, RECOVERY_US);
+    cr_assert(sim_log_has(sim, scene.leader, "Stuck links are forgotten"));
     caller_close(caller);
     sim_free(sim);
 }
