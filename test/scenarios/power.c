@@ -70,9 +70,14 @@ Test(power, a_power_cut_at_any_call_of_a_start_garbles_no_durable_frame)
     struct sim *sim = served_cluster(1, 3);
     sim_run_us(sim, SECOND);
     sim_kill(sim, 1);
-    for (uint64_t i = 0; i < 800; i++) {
+    uint64_t before = sim_disk_calls(sim, 1);
+    sim_restart(sim, 1);
+    sim_run_us(sim, 5 * MS);
+    sim_kill(sim, 1);
+    uint64_t calls = sim_disk_calls(sim, 1) - before;
+    for (uint64_t i = 0; i < 12 * calls; i++) {
         sim_restart(sim, 1);
-        sim_end_at_call(sim, 1, 1 + i % 100, SIM_POWER_CUT);
+        sim_end_at_call(sim, 1, 1 + i % calls, SIM_POWER_CUT);
         sim_run_us(sim, 5 * MS);
         sim_power_cut(sim, 1);
     }
