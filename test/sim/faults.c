@@ -10,7 +10,7 @@
 #include "sim/rot.h"
 
 #define FLAPPING_MAX  (MEMBERS_MAX * (MEMBERS_MAX - 1)) /* pairs of machines, in both directions */
-#define START_CALLS   100                               /* roughly the number of disk calls during a start */
+#define START_CALLS   150                               /* roughly the number of disk calls during a start */
 #define STARTS_TO_END 5                                 /* how many starts in a row may be cut short */
 
 struct repair { /* the repair of a machine that is down, paused or hanging */
