@@ -525,7 +525,7 @@ static void owe_end(struct recovery *recovery)
                     (!lacks || entry_id_is_behind(terms_end(&opened->terms), mark->owed));
     if (lacks || (is_exact && opened->bytes_cut > 0))
         note_bad_end(recovery);
-    if (lacks && is_exact)
+    if ((lacks || may_lack) && is_exact) /* a full disk may have kept the debt out of the frames */
         replay_owe(&recovery->replay, mark->owed);
     if ((lacks || may_lack) && !is_exact && opened->ballot.term > 0)
         replay_owe(&recovery->replay, (struct entry_id){DEBT_UNBOUNDED, opened->ballot.term});

@@ -506,3 +506,31 @@ Test(replay, an_unbounded_debt_survives_in_the_frames_of_the_next_file)
     expect(scene, 43, 44);
     scene_free(scene);
 }
+
+/* Starts and stops cleanly, without room for a frame. */
+static void save_final_mark(void *context)
+{
+    struct scene *scene = context;
+    struct storage_opened *opened = memory_new(sizeof *opened);
+    struct appender appender;
+    struct tail tail;
+    struct end_mark_file file = {.file = NULL};
+    cr_assert(recover(scene, opened, &tail), "%s", scene->err.message);
+    appender_open(&appender, &tail);
+    struct end_mark mark = appender_end_mark(&appender, true);
+    cr_assert(end_mark_open(&file, DATA_DIR, &OURS, &mark, &scene->err) && disk_sync_folder(DATA_DIR, &scene->err));
+    end_mark_close(&file);
+    appender_close(&appender);
+    storage_opened_free(opened);
+}
+
+Test(replay, a_debt_that_no_frame_records_survives_a_clean_stop)
+{
+    struct scene *scene = history();
+    cut_file(scene, HISTORY_FILES, scene->places[44].offset);
+    for (int stop = 0; stop < 2; stop++) {
+        cr_assert(sim_run_on(scene->sim, 1, save_final_mark, scene));
+        expect(scene, 43, DEBT_UNBOUNDED);
+    }
+    scene_free(scene);
+}
