@@ -29,6 +29,13 @@ struct repacking {
     raft_term last_term; /* of its last entry, or of the entry before it */
 };
 
+/* Fails if the work is interrupted. Each use of the temporary name needs this check. A thread that was abandoned while
+ * its disk hung may have a successor by now, and then that name is the successor's. */
+static bool may_go_on(const struct repacking *work)
+{
+    return !work->is_interrupted(work->context) || error_raise(work->err, &SERVER_ERROR, "it was interrupted");
+}
+
 /* ---- Merging frames ---- */
 
 static bool append(struct repacking *work, const uint8_t *bytes, size_t size)
@@ -98,8 +105,8 @@ static void merge(struct repacking *work, const struct frame_head *next, const s
 
 static bool add_frame(struct repacking *work, const struct frame_head *head, const struct batch *entries)
 {
-    if (work->is_interrupted(work->context))
-        return error_raise(work->err, &SERVER_ERROR, "it was interrupted");
+    if (!may_go_on(work))
+        return false;
     if (!can_merge(work, head, entries)) {
         if (!write_frame(work))
             return false;
@@ -131,14 +138,21 @@ static bool end_file(struct repacking *work, struct segment_header header)
     return is_ended;
 }
 
+static void remove_temporary(const struct repacking *work)
+{
+    if (!work->is_interrupted(work->context))
+        archive_remove_temporary(work->data_dir);
+}
+
 /* A block that cannot be read is a failure, because a later read may succeed. */
 static bool write_temporary(struct repacking *work, struct disk_file *source, const struct segment_header *header)
 {
     char path[DISK_PATH_MAX];
     struct segment_header result = {
         .data_id = header->data_id, .number = header->number, .salt = header->salt, .is_aligned = true};
-    archive_remove_temporary(
-        work->data_dir); /* after a power cut in a rename, this may be a second name of a segment */
+    remove_temporary(work); /* after a power cut in a rename, this may be a second name of a segment */
+    if (!may_go_on(work))
+        return false;
     work->file = disk_open(archive_temporary_path(work->data_dir, path), DISK_REPLACE, work->err);
     bool is_written = work->file != NULL && archive_read_frames(source, header, take_frame, work, work->err) &&
                       !work->has_failed && write_frame(work) && end_file(work, result);
@@ -154,7 +168,7 @@ static bool replace(struct repacking *work, const char *path)
 {
     char temporary[DISK_PATH_MAX];
     bool exists;
-    return disk_exists(path, &exists, work->err) &&
+    return disk_exists(path, &exists, work->err) && may_go_on(work) &&
            (!exists || disk_rename(archive_temporary_path(work->data_dir, temporary), path, work->err));
 }
 
@@ -170,7 +184,7 @@ bool repack_segment(const struct archive *archive, struct archive_file segment, 
     bool good = true;
     if (archive_padding(source) > 0 && segment_header_find(source, &header, err)) {
         good = write_temporary(&work, source, &header) && (work.size >= header.size || replace(&work, path));
-        archive_remove_temporary(archive->data_dir);
+        remove_temporary(&work);
     }
     disk_close(source);
     return good;

@@ -13,7 +13,8 @@
 #include "storage/archive.h"
 
 /* Repacks a retired segment, unless it has little padding, is gone, or has no valid header. Gives up as soon as
- * is_interrupted(context) returns true. After any failure, the segment is as it was. */
+ * is_interrupted(context) returns true, which it must do from then on. The temporary file is left to the next start in
+ * that case. After any failure, the segment is as it was. */
 bool repack_segment(const struct archive *archive, struct archive_file segment, bool (*is_interrupted)(void *context),
                     void *context, struct mailraft_error *err);
 

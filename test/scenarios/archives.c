@@ -299,6 +299,62 @@ Test(archives, a_segment_stays_as_it_is_if_it_cannot_be_repacked)
     sim_free(sim);
 }
 
+Test(archives, a_half_repacked_file_goes_if_the_setting_is_removed)
+{
+    struct sim *sim = open_padded_history();
+    sim_disk_put(sim, 1, RETIRED("log/repacking.tmp"), 0, "half", 4);
+    sim_machine(sim, 1)->settings.history_us = 0;
+    sim_restart(sim, 1);
+    served_settle(sim);
+    cr_assert_not(sim_disk_exists(sim, 1, RETIRED("log/repacking.tmp")));
+    sim_free(sim);
+}
+
+/* An archivist hangs, and is abandoned. Its successor has begun a temporary file when it goes on. */
+struct succession {
+    struct sim *sim;
+    int checks_left;     /* until the archivist finds that it was abandoned */
+    size_t written_size; /* of its own temporary file at that time */
+    bool is_done;
+};
+
+static bool is_succeeded(void *context)
+{
+    struct succession *succession = context;
+    struct mailraft_error err;
+    if (--succession->checks_left == 0) {
+        succession->written_size = size_of(succession->sim, RETIRED("log/repacking.tmp"));
+        archive_remove_temporary(SIM_DATA_DIR);
+        struct disk_file *file = disk_open(RETIRED("log/repacking.tmp"), DISK_REPLACE, &err);
+        cr_assert(file != NULL && disk_write(file, 0, "half", 4, &err));
+        disk_close(file);
+    }
+    return succession->checks_left <= 0;
+}
+
+static void repack_until_succeeded(void *context)
+{
+    struct succession *succession = context;
+    struct archive archive;
+    struct mailraft_error err;
+    cr_assert(archive_list(&archive, SIM_DATA_DIR, &err));
+    succession->is_done = repack_segment(&archive, archive.segments.list[2], is_succeeded, succession, &err);
+    archive_fini(&archive);
+}
+
+Test(archives, an_abandoned_archivist_leaves_the_file_of_its_successor_alone)
+{
+    struct succession succession = {.sim = open_padded_history()};
+    for (int nth = 1; succession.written_size < REPACKED; nth++) {
+        succession.checks_left = nth;
+        cr_assert(sim_run_on(succession.sim, 1, repack_until_succeeded, &succession));
+        cr_assert_not(succession.is_done);
+        cr_assert_eq(size_of(succession.sim, RETIRED("log/00000003.seg")), SEGMENT);
+        cr_assert_eq(size_of(succession.sim, RETIRED("log/repacking.tmp")), 4);
+    }
+    sim_free(succession.sim);
+}
+
 Test(archives, repacking_keeps_the_moments_before_a_damaged_frame)
 {
     struct sim *sim = open_padded_history();
