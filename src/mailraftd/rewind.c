@@ -129,9 +129,11 @@ static void begin_state(struct rewinding *work)
     work->state = (struct rebuild){&work->machine, .head.cluster_uuid = work->identity.cluster_uuid};
 }
 
+/* Returns whether the log reaches back to the empty state. One that was lost and has healed begins in a later file. */
 static bool has_first_segment(const struct rewinding *work)
 {
-    return work->archive.segments.count > 0 && work->archive.segments.list[0].number == 1;
+    const struct archive_files *segments = &work->archive.segments;
+    return (segments->count > 0 && segments->list[0].number == 1) || archive_has_first_entry(&work->archive);
 }
 
 /* Begins with a snapshot. One that cannot be used is no failure, because another one may do. */

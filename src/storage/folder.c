@@ -375,7 +375,8 @@ bool folder_end_founding(struct folder *folder, raft_term term, uint64_t segment
     disk_unlink(path_of(folder, "identity.tmp", path), &ignored);
     folder->identity = folder->next_identity;
     archive_clear(folder->path); /* the new log uses the same names again */
-    return remove_log(folder, err) && make_log(folder, segment_bytes, &folder->identity, err) &&
+    return make_subfolders(folder, err) && remove_log(folder, err) &&
+           make_log(folder, segment_bytes, &folder->identity, err) &&
            ballot_save(&folder->ballot, (struct ballot){term, NO_ONE}, err) && ballot_copy(&folder->ballot, err) &&
            make_identity(folder, &folder->identity, err) && disk_sync_folder(folder->path, err) &&
            disk_unlink(path_of(folder, "founding", path), err) && disk_sync_folder(folder->path, err);

@@ -352,6 +352,20 @@ Test(healing, a_node_heals_if_its_log_is_deleted)
     cluster_free(cluster);
 }
 
+Test(healing, a_log_that_has_healed_into_later_files_has_a_history_from_its_first_entry)
+{
+    struct cluster *cluster = start(3, QUICK PATIENT ONE_FILE);
+    append(cluster, DAMAGED, 1, 3, 1);
+    stop_all(cluster);
+    process_run((const char *[]){"sh", "-c", "rm $0/data1/log/00000001.seg", cluster->folder, NULL});
+    start_all(cluster);
+    assert_has(cluster, DAMAGED, 3);
+    stop_all(cluster);
+    run(cluster, "--history data1", 0, " index=1 begins");
+    run(cluster, "--history data1 --before 3 --backup old.snap", 0, "good backup index=2 ");
+    cluster_free(cluster);
+}
+
 /* ---- Damage on all nodes ---- */
 
 Test(healing, a_flipped_bit_in_each_log_costs_nothing_if_the_snapshots_hold_those_entries)
@@ -553,6 +567,15 @@ Test(healing, a_new_cluster_gets_all_entries_in_spite_of_damage_that_the_snapsho
     damage_piece(cluster, DAMAGED, 2, DAMAGE_NOISE);
     found(cluster, "node1.json " FORCE " --yes");
     assert_has(cluster, DAMAGED, PREPARED_PIECES);
+    cluster_free(cluster);
+}
+
+Test(healing, a_new_cluster_gets_the_snapshot_of_a_node_whose_log_is_deleted)
+{
+    struct cluster *cluster = prepare_one();
+    process_run((const char *[]){"sh", "-c", "rm -r $0/data1/log", cluster->folder, NULL});
+    found(cluster, "node1.json " FORCE " --yes");
+    assert_has(cluster, 1, 3);
     cluster_free(cluster);
 }
 
