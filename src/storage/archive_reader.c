@@ -68,6 +68,16 @@ static void take_frame(struct reading *reading, const struct frame_head *head, c
         show_until(reading, head->commit_index < last.index ? head->commit_index : last.index);
 }
 
+/* A snapshot may be written before any frame says that its last entry is committed. */
+static void take_snapshots(struct reading *reading, const struct archive_files *snapshots)
+{
+    for (size_t i = 0; i < snapshots->count; i++) {
+        struct entry_id last = {snapshots->list[i].number, snapshots->list[i].term};
+        if (is_known(reading, last))
+            show_until(reading, last.index);
+    }
+}
+
 /* ---- From segments to frames ---- */
 
 struct scan {
@@ -152,6 +162,8 @@ bool archive_read(const struct archive *archive, struct entry_id base, bool (*ea
             read_segment(&reading, file);
         disk_close(file);
     }
+    if (good)
+        take_snapshots(&reading, &archive->snapshots);
     batch_free(reading.pending);
     return good;
 }

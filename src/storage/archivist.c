@@ -131,7 +131,9 @@ static bool leads_to(struct archivist *archivist, const struct archive *log, str
 {
     struct walk walk = {archivist, .goal = {to.number, to.term}};
     struct mailraft_error ignored;
-    return archive_read(log, (struct entry_id){from.number, from.term}, walk_on, &walk, &ignored) && walk.is_reached;
+    struct archive alone = *log;
+    alone.snapshots.count = 0; /* they may go, and so prove nothing here */
+    return archive_read(&alone, (struct entry_id){from.number, from.term}, walk_on, &walk, &ignored) && walk.is_reached;
 }
 
 /* Returns when a snapshot was begun, or 0 if its head cannot be read. */

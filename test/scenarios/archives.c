@@ -72,6 +72,20 @@ Test(archives, every_node_holds_all_moments_a_second_after_the_last_write)
     sim_free(sim);
 }
 
+Test(archives, a_snapshot_that_is_ahead_of_the_commit_index_in_the_log_leaves_no_gap)
+{
+    struct sim *sim = open_cluster(1, HOUR, UINT64_MAX);
+    struct caller *caller = caller_open(sim, 1);
+    write_many(sim, 3);
+    cr_assert_str_eq(caller_ask(caller, "SET last 1"), "OK");
+    cr_assert_str_eq(caller_ask(caller, "SAVE"), "OK");
+    raft_index last = sim_server(sim, 1)->commit_index;
+    caller_close(caller);
+    struct archive_survey survey = kill_and_survey(sim, 1);
+    cr_assert(survey.spans == 1 && survey.first == 1 && survey.last == last);
+    sim_free(sim);
+}
+
 Test(archives, a_leader_that_is_cut_off_does_not_show_its_last_entries)
 {
     struct sim *sim = open_cluster(3, HOUR, UINT64_MAX);
