@@ -52,8 +52,8 @@ void links_take(struct server *server)
     enum channel channel = server->letter->link.channel;
     struct peer *peer = &server->peers[server_find(server, probe->server_id)];
     struct links *links = &peer->links;
-    if (!server_is_present(server))
-        return;
+    if (!server_is_present(server) || (peer->place < 0 && peer->id != server->leader_id))
+        return; /* nothing depends on the links of an outsider, and its hellos may be refused on purpose */
     begin_probing(server);
     links->from[channel].still_us = 0;
     if (probe->round > links->from[channel].round)

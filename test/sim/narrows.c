@@ -53,7 +53,8 @@ bool narrows_are_forgotten(struct sim *sim, void *unused)
     for (int i = 0; i < sim->machine_count; i++) {
         const struct server *server = sim_server(sim, sim->machines[i]->id);
 
-        if (server != NULL && (server->probing.has_doubt || server->probing.has_stuck))
+        if (server != NULL && ids_have(sim->lineup.members, server->settings.id) &&
+            (server->probing.has_doubt || server->probing.has_stuck))
             return false;
     }
     return true;

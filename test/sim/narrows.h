@@ -12,6 +12,6 @@ void narrows_begin(struct sim *sim, raft_id id, raft_id peer);
 int64_t narrows_recovery_us(int64_t timeout_us);
 
 bool narrows_can_be_found(const struct sim *sim);          /* no member runs a program that sends no probes */
-bool narrows_are_forgotten(struct sim *sim, void *unused); /* no node has a still or stuck link */
+bool narrows_are_forgotten(struct sim *sim, void *unused); /* no member has a still or stuck link */
 
 #endif
