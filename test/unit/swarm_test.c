@@ -131,7 +131,7 @@ Test(swarm, faults_end_when_the_plan_says)
 
     plan.until_us = 1000000;
     swarm_run_plan(3, &plan, NULL, &few);
-    cr_assert_lt(few.simulated_us, all.simulated_us);
+    cr_assert(trace_has(3, "\n1.000000 the faults end"));
     cr_assert_lt(few.faults_number, all.faults_number);
 }
 
