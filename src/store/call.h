@@ -89,7 +89,7 @@ struct store_call {
     struct blocking *blocking;    /* NULL: the command must not wait, as in a transaction or a script */
 
     struct store_figures *figures; /* NULL: hits and misses are not counted */
-    struct leases *leases;         /* NULL except in a query */
+    struct leases *leases;         /* NULL except in a query, and in an entry that is applied for good */
 };
 
 /* The functions of all operations. */

@@ -68,7 +68,7 @@ void store_register(struct store_call *call)
         set_count(counts, text_u64(arguments[i + 1], 0), arguments[i], text_u64(arguments[i + 1], 1));
     set_count(counts, SUBSCRIPTION_KIND_COUNT, text_from(""), only_renews ? newest : serial);
     keyspace_put_collection(keyspace, name, counts, true, call->index);
-    leases_set_expiry(call, KEYSPACE_SUBSCRIPTIONS, name);
+    leases_extend(call, KEYSPACE_SUBSCRIPTIONS, name);
     news_put(call->news, (struct report){.kind = REPORT_SUBSCRIBED, .subject = arguments[0]});
     reply_put_integer(call->out, 1);
 }

@@ -122,7 +122,7 @@ void leases_load(struct leases *leases, const struct databases *databases)
     mutex_unlock(&leases->mutex);
 }
 
-/* Only a request of its own process changes the key of a lease, so each change is a renewal. */
+/* A change of the key is no renewal, because another client's write changes it when a waiter lapses. */
 void leases_see(struct leases *leases, const struct databases *databases, enum key_event event, size_t database,
                 const struct key *key)
 {
@@ -131,9 +131,10 @@ void leases_see(struct leases *leases, const struct databases *databases, enum k
     uint64_t process = text_u64(key_name(key), 0);
     mutex_lock(&leases->mutex);
     struct lease *lease = find(leases, database, process);
-    if (event != KEY_REMOVED && event != KEY_EXPIRED)
-        prolong(leases, lease != NULL ? lease : add(leases, database, process), databases_moment(databases).time_us);
-    else if (lease != NULL)
+    bool is_gone = event == KEY_REMOVED || event == KEY_EXPIRED;
+    if (lease == NULL && !is_gone)
+        prolong(leases, add(leases, database, process), databases_moment(databases).time_us);
+    else if (lease != NULL && is_gone)
         *lease = leases->list[--leases->count];
     mutex_unlock(&leases->mutex);
 }
@@ -149,7 +150,7 @@ static void renew(struct leases *leases, size_t database, uint64_t process, int6
     mutex_unlock(&leases->mutex);
 }
 
-/* A registration with more arguments changes the key, and renews the lease in that way. */
+/* A registration with more arguments renews the lease when its entry is applied. */
 bool leases_renew(struct leases *leases, const struct mailraft_proposal *proposal, struct store_contents contents)
 {
     struct text arguments[2];
@@ -166,6 +167,16 @@ bool leases_renew(struct leases *leases, const struct mailraft_proposal *proposa
         return text_u64(arguments[0], REGISTER_TICKET) == 0;
     }
     return false;
+}
+
+void leases_extend(const struct store_call *call, size_t database, struct text name)
+{
+    struct keyspace *keyspace = databases_at(call->databases, database);
+    struct key *key = call->feature_level < FEATURE_QUIET ? keyspace_find(keyspace, name) : NULL;
+    if (key != NULL)
+        keyspace_set_expiry(keyspace, key, call->time_us / 1000 + STORE_LEASE_MS, call->index);
+    if (call->feature_level >= FEATURE_QUIET && call->leases != NULL)
+        renew(call->leases, database, text_u64(name, 0), call->time_us);
 }
 
 /* ---- Ending ---- */
@@ -211,7 +222,7 @@ static void put_u64s(struct mailraft_buffer *out, uint64_t *numbers, size_t coun
 
 void store_check_leases(struct store_call *call)
 {
-    if (call->leases == NULL) {
+    if (call->leases == NULL || call->index != 0) { /* it is no query */
         store_put_syntax_error(call);
         return;
     }
@@ -234,7 +245,21 @@ bool leases_is_end(struct store_contents contents)
            store_contents_take_op(&contents, &argument, &count) == STORE_END_LEASE;
 }
 
-/* The version keeps a node's lease if one of its requests was logged between the check and this entry. */
+/* Returns whether the lease's own process has added to it since it had this version. Waiters that have left do not
+ * count. Otherwise the writes of other clients could put off the end again and again. */
+static bool has_grown(struct databases *databases, size_t database, const struct key *key, uint64_t version)
+{
+    if (database == KEYSPACE_SUBSCRIPTIONS)
+        return key_version(key) != version;
+    struct collection waiters = databases_collection(databases, TYPE_LIST, key);
+    bool has_joined = false;
+    for (size_t i = 0; i < collection_count(&waiters) && !has_joined; i++)
+        has_joined = text_u64(tree_at(&waiters.items, i).value, 0) > version;
+    collection_clear(&waiters);
+    return has_joined;
+}
+
+/* A node keeps its lease if one of its requests was logged between the check and this entry. */
 void store_end_lease(struct store_call *call)
 {
     uint64_t database = text_u64(call->arguments[0], LEASE_KEYSPACE);
@@ -242,7 +267,7 @@ void store_end_lease(struct store_call *call)
     struct text name = text_from_u64s(&process, 1);
     const struct key *key =
         is_lease(database, name) ? keyspace_find(databases_at(call->databases, database), name) : NULL;
-    bool ends = key != NULL && key_version(key) == text_u64(call->arguments[0], LEASE_VERSION);
+    bool ends = key != NULL && !has_grown(call->databases, database, key, text_u64(call->arguments[0], LEASE_VERSION));
     if (ends && database == KEYSPACE_WAITERS && call->ready != NULL)
         waiters_see_lease_end(call->databases, call->ready, key);
     if (ends)
@@ -258,14 +283,6 @@ int64_t leases_deadline_us(const struct databases *databases, uint32_t feature_l
 }
 
 /* ---- Expiries, below FEATURE_QUIET ---- */
-
-void leases_set_expiry(const struct store_call *call, size_t database, struct text name)
-{
-    struct keyspace *keyspace = databases_at(call->databases, database);
-    struct key *key = call->feature_level < FEATURE_QUIET ? keyspace_find(keyspace, name) : NULL;
-    if (key != NULL)
-        keyspace_set_expiry(keyspace, key, call->time_us / 1000 + STORE_LEASE_MS, call->index);
-}
 
 /* Moves the expiry of all leases. by_ms: KEY_STAYS removes it. */
 static void move_expiries(struct databases *databases, int64_t by_ms, uint64_t index)

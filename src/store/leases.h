@@ -26,7 +26,7 @@
  *                its answer          'W' or 'E'; the microseconds until the next check; behind 'E', the argument of a
  *                                    STORE_END_LEASE that is due
  *                STORE_END_LEASE     enum lease_field, or nothing if only garbage is due. The answer is 1 if the lease
- *                                    has ended, and 0 if its key has changed since the check
+ *                                    has ended, and 0 if it is gone, or if its process has added to it since the check
  *
  * Threads:   any thread may call leases_renew(). All else belongs to the machine's thread, or to a query. */
 #ifndef STORE_LEASES_H
@@ -47,7 +47,8 @@ void leases_free(struct leases *leases);
 
 void leases_load(struct leases *leases, const struct databases *databases); /* fills the table from the data */
 
-/* Keeps the table in step with an event of the data. Only from FEATURE_QUIET on. */
+/* Keeps the table in step with an event of the data. Only from FEATURE_QUIET on, and not in a trial, because
+ * the end of a trial does not restore the table. */
 void leases_see(struct leases *leases, const struct databases *databases, enum key_event event, size_t database,
                 const struct key *key);
 
@@ -56,8 +57,8 @@ bool leases_renew(struct leases *leases, const struct mailraft_proposal *proposa
 
 bool leases_is_end(struct store_contents contents); /* the request is a STORE_END_LEASE */
 
-/* Lets a lease last for STORE_LEASE_MS from the call's entry on. Does nothing from FEATURE_QUIET on. */
-void leases_set_expiry(const struct store_call *call, size_t database, struct text name);
+/* Lets a lease last for STORE_LEASE_MS from the call's entry on. The entry is a request of the lease's process. */
+void leases_extend(const struct store_call *call, size_t database, struct text name);
 
 /* Prepares the leases for the next entry, while the databases still have the time of the entry before. level_before:
  * the feature level of that one. */

@@ -212,7 +212,7 @@ static void see_key(void *context, enum key_event event, size_t database, const 
     if (store->news.has_changes && database < DATABASE_COUNT)
         report_change(store, event, database, key);
     store->has_new_settings |= database == KEYSPACE_SETTINGS;
-    if (database >= DATABASE_COUNT && store->last.feature_level >= FEATURE_QUIET)
+    if (database >= DATABASE_COUNT && store->last.feature_level >= FEATURE_QUIET && store->trial.databases == NULL)
         leases_see(store->leases, store->databases, event, database, key);
     if (event == KEY_CHANGED)
         return;
@@ -416,6 +416,7 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
     } else if ((contents.flags & STORE_TRIED) == 0) {
         struct store_call call = call_for(store, &contents, entry->time_us, out);
         call.figures = store->counts_logged ? &store->figures : NULL;
+        call.leases = store->trial.databases == NULL ? store->leases : NULL;
         call.index = store->news.command_index = entry->index;
         run(store, &contents, &call);
         store->news.command_index = 0;

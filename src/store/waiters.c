@@ -6,7 +6,8 @@
  *     line     kind (store_wake), 9 zeros, the key   its WAITING waiters (lineup.h)      their index
  *     excerpt  kind, a serial number, 0, the key     entries of that stream            order: how many readers hold it
  *
- * A lease has the format of a line. A reader holds an excerpt if its name stands in the place of the undo. */
+ * A lease has the format of a line. From FEATURE_QUIET on, the value of each item is the index of the entry that has
+ * added it. A reader holds an excerpt if its name stands in the place of the undo. */
 #include "store/waiters.h"
 
 #include "base/buffer.h"
@@ -172,7 +173,7 @@ static struct text key_in(struct text line_or_excerpt)
     return (struct text){line_or_excerpt.bytes + ID_BYTES + 1, line_or_excerpt.size - ID_BYTES - 1};
 }
 
-/* Puts a waiter into a line or a lease, or takes it out. */
+/* Puts a waiter into a line, or takes it out. */
 static void enlist(const struct waiter *waiter, struct text name, bool is_in, struct wish wish)
 {
     struct collection line = get(waiter->call, name);
@@ -182,6 +183,21 @@ static void enlist(const struct waiter *waiter, struct text name, bool is_in, st
         lineup_remove(&line, waiter->fields[TICKET], waiter->id);
     keyspace_put_collection(keyspace_of(waiter->call), name, &line, true, waiter->call->index);
     collection_clear(&line);
+}
+
+/* Puts a waiter into the lease of its process, or takes it out. */
+static void enlist_in_lease(const struct waiter *waiter, struct text name, bool is_in)
+{
+    const struct store_call *call = waiter->call;
+    if (!is_in || call->feature_level < FEATURE_QUIET) {
+        enlist(waiter, name, is_in, (struct wish){PARTY_UNKNOWN, 0});
+        return;
+    }
+    struct collection lease = get(call, name);
+    struct text index = text_from_u64s(&(uint64_t){call->index}, 1);
+    tree_put(lease.forest, &lease.items, (struct item){waiter->fields[TICKET], waiter->id, index});
+    keyspace_put_collection(keyspace_of(call), name, &lease, true, call->index);
+    collection_clear(&lease);
 }
 
 static struct text argument_at(const struct waiter *waiter, size_t i)
@@ -220,9 +236,9 @@ static void set_state(struct waiter *waiter, enum state state)
     if ((old == WAITING) != (state == WAITING))
         enlist_in_lines(waiter, state == WAITING);
     if ((old == WAITING || old == SERVED) != is_leased)
-        enlist(waiter, lease, is_leased, (struct wish){PARTY_UNKNOWN, 0});
+        enlist_in_lease(waiter, lease, is_leased);
     if (state == WAITING)
-        leases_set_expiry(waiter->call, KEYSPACE_WAITERS, lease);
+        leases_extend(waiter->call, KEYSPACE_WAITERS, lease);
     if (state == SERVED || state == LAPSED)
         news_put(waiter->call->news, (struct report){REPORT_WAKE, .subject = waiter->id});
     if (state == ANSWERED || state == CLOSED)
@@ -449,7 +465,7 @@ void store_attend(struct store_call *call)
     uint64_t process = text_u64(call->arguments[0], 0);
     for (size_t i = call->arguments[1].size / size; i > 0; i--)
         take_receipt(call, process, (struct text){call->arguments[1].bytes + (i - 1) * size, size});
-    leases_set_expiry(call, KEYSPACE_WAITERS, text_from_u64s(&process, 1));
+    leases_extend(call, KEYSPACE_WAITERS, text_from_u64s(&process, 1));
     reply_put_simple(call->out, "OK");
 }
 

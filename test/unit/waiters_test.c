@@ -633,6 +633,64 @@ Test(waiters, a_lease_stays_if_its_node_registers_between_the_check_and_the_end)
     twins_close();
 }
 
+Test(waiters, the_writes_of_other_clients_neither_renew_a_lease_nor_put_off_its_end)
+{
+    twins_open(SECOND);
+    ask(1, 1, STORE_BLPOP, "q 0");
+    xread(2, "BLOCK 0 STREAMS early $");
+    xread(3, "BLOCK 0 STREAMS late $");
+    twins_ask("rpush|q|job");
+    check_after(0, 1);
+    for (int i = 0; i < 3; i++)
+        cr_assert_null(check_after(LEASE_CHECK_US, 1).bytes);
+    twins_ask("xadd|early|1-0|f|v");
+    struct text lease = check_after(LEASE_CHECK_US, 1);
+    cr_assert_not_null(lease.bytes, "serving a reader renews the lease of its node");
+    twins_ask("xadd|late|1-0|f|v");
+    cr_assert_str_eq(run_op(STORE_END_LEASE, &lease, 1), ":1", "serving a reader puts off the end of a lease");
+    cr_assert_str_eq(twins_ask("llen|q"), ":1");
+    twins_close();
+}
+
+Test(waiters, a_lease_stays_if_a_lapsed_waiter_returns_between_the_check_and_the_end)
+{
+    twins_open(SECOND);
+    ask(1, 1, STORE_BLPOP, "q 0");
+    checks_until_due(LEASE_CHECK_US, 1);
+    cr_assert_str_eq(run_op(STORE_END_LEASE, (struct text[]){check_after(0, 1)}, 1), ":1");
+    ask(2, 1, STORE_BLPOP, "q 0");
+    checks_until_due(LEASE_CHECK_US, 1);
+    struct text lease = check_after(0, 1);
+    cr_assert_str_eq(ask(1, 1, STORE_BLPOP, "q 0"), "W");
+    cr_assert_str_eq(run_op(STORE_END_LEASE, &lease, 1), ":0");
+    cr_assert_eq(checks_until_due(LEASE_CHECK_US, 1), 4);
+    twins_close();
+}
+
+Test(waiters, a_lease_whose_end_a_trial_has_only_assumed_is_still_due)
+{
+    twins_open(SECOND);
+    subscribe(1);
+    checks_until_due(LEASE_CHECK_US, 1);
+    struct mailraft_buffer bytes = {.bytes = NULL}, end = {.bytes = NULL};
+    struct store_request request;
+    store_request_begin(&request, &bytes, 0);
+    store_request_ops(&request);
+    store_request_op(&request, STORE_END_LEASE, (struct text[]){check_after(0, 1)}, 1);
+    struct mailraft_proposal proposal = twins.proposal;
+    proposal.request = bytes.bytes;
+    proposal.size = bytes.size;
+    cr_assert(twins.leader.prepare(twins.leader.context, &proposal, &end));
+    twins.assumed = &end;
+    cr_assert_str_eq(twins_try((const char *[]){"eval|return redis.call('publish', 'c', 'x')|0", NULL}), ":0");
+    twins.assumed = NULL;
+    cr_assert_str_eq(twins_ask("publish|c|x"), ":1");
+    cr_assert_not_null(check_after(0, 1).bytes, "the table has lost a lease that the data still hold");
+    buffer_fini(&bytes);
+    buffer_fini(&end);
+    twins_close();
+}
+
 Test(waiters, a_waiter_that_has_ended_asks_for_one_entry_when_it_is_due)
 {
     twins_open(SECOND);
