@@ -1,6 +1,6 @@
 /* service.c - the key-value store and its clients. The log drives the store (store.h). Sessions turn what clients ask
- * into proposals (sessions.h). clients.h has the sockets. A node without an address for clients keeps the store, but
- * serves nobody. */
+ * into proposals (sessions.h). clients.h has the sockets. A node without an address for clients serves nobody. It
+ * still runs the clients' thread, because it may lead, and then it must end the leases of others (redis/sweeper.h). */
 #include "mailraftd/service.h"
 
 #include <sys/resource.h>
@@ -25,7 +25,7 @@ struct service {
     struct mailraft_machine machine;
     struct node *node;
     char bound[DOOR_TEXT_MAX]; /* where clients_open() listens */
-    struct pile *pile;         /* of the clients' thread; NULL, like the next two, if there is no address for clients */
+    struct pile *pile;         /* of the clients' thread */
     struct sessions *sessions;
     struct clients *clients;
 };
@@ -39,8 +39,9 @@ struct service *service_new(const struct service_settings *settings)
     service->store = store_new(settings->sessions.memory_bytes_max, settings->feature_highest);
     service->machine = store_machine(service->store);
     service->settings.sessions.store = service->store;
-    if (settings->clients.listen.port != 0)
-        service->pile = pile_new();
+    service->settings.sessions.is_portless = settings->clients.listen.port == 0;
+    service->settings.sessions.refuse_without_leader &= !service->settings.sessions.is_portless;
+    service->pile = pile_new();
     return service;
 }
 
@@ -107,8 +108,6 @@ bool service_start(struct service *service, struct node *node, struct log *log, 
     if (service->settings.data_dir != NULL)
         users_copy_open_file(store_users(service->store), service->settings.data_dir, log);
     service->node = node;
-    if (service->pile == NULL)
-        return true;
     limit_clients(service);
     return start_clients(service, log, err);
 }

@@ -37,8 +37,7 @@
 
 struct clients {
     struct connections connections;
-    struct door door;
-    struct door operator_door; /* count 0: there is none */
+    struct door door, operator_door; /* count 0: there is none */
     struct pile *pile;
     struct bell bell; /* rung by the first letter that comes while the thread sleeps, and by clients_stop() */
     struct thread thread;
@@ -87,14 +86,18 @@ static bool watch(int epoll, int fd, void *what, struct mailraft_error *err)
            error_raise_os(err, &SERVER_ERROR, "Couldn't wait for clients");
 }
 
+static bool watch_if_open(int epoll, struct door *door, struct mailraft_error *err)
+{
+    return door->count == 0 || watch(epoll, door->fd, door, err);
+}
+
 static bool open_epoll(struct clients *clients, int *epoll, struct mailraft_error *err)
 {
     *epoll = epoll_create1(EPOLL_CLOEXEC);
     if (*epoll < 0)
         return error_raise_os(err, &SERVER_ERROR, "Couldn't make an epoll");
-    struct door *second = &clients->operator_door;
-    if (watch(*epoll, clients->bell.fd, &clients->bell, err) && watch(*epoll, clients->door.fd, &clients->door, err) &&
-        (second->count == 0 || watch(*epoll, second->fd, second, err)))
+    if (watch(*epoll, clients->bell.fd, &clients->bell, err) && watch_if_open(*epoll, &clients->door, err) &&
+        watch_if_open(*epoll, &clients->operator_door, err))
         return true;
     close(*epoll);
     return false;
@@ -108,6 +111,8 @@ static void ring(void *context)
 static bool open_door(struct door *door, const struct address *address, const struct clients_settings *settings,
                       struct mailraft_error *err)
 {
+    if (address->port == 0)
+        return true;
     const struct patience patience = {.deadline_us = clock_now_us() + RESOLVE_US, .interrupted = settings->interrupted};
     if (!door_open(door, address, &patience, err))
         return false;
@@ -120,7 +125,8 @@ static void close_doors(struct clients *clients)
 {
     if (clients->operator_door.count > 0)
         door_close(&clients->operator_door);
-    door_close(&clients->door);
+    if (clients->door.count > 0)
+        door_close(&clients->door);
 }
 
 static bool open_all(struct clients *clients, const struct clients_settings *settings, int *epoll,
@@ -130,8 +136,7 @@ static bool open_all(struct clients *clients, const struct clients_settings *set
         return false;
     if (settings->bound != NULL)
         door_format(&clients->door, settings->bound);
-    const struct address *second = &settings->listen_operator;
-    if ((second->port == 0 || open_door(&clients->operator_door, second, settings, err)) &&
+    if (open_door(&clients->operator_door, &settings->listen_operator, settings, err) &&
         bell_init(&clients->bell, err)) {
         if (open_epoll(clients, epoll, err))
             return true;

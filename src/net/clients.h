@@ -71,7 +71,7 @@ struct clients_calls {
 };
 
 struct clients_settings {
-    struct address listen;
+    struct address listen;          /* port 0: none, so the thread only hands out letters and keeps the time */
     struct address listen_operator; /* a second address, which never refuses; port 0: none */
     struct tls_port port;
     size_t connections_max;  /* any further client gets too_many, and is closed */

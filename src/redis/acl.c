@@ -188,7 +188,7 @@ static void take_errands_answer(struct sessions *sessions, struct text answer)
 
 void acl_doubt(struct sessions *sessions)
 {
-    if (sessions->settings.store == NULL)
+    if (sessions->settings.store == NULL || sessions->settings.is_portless)
         return;
     sessions->awaits_users = true;
     errand_want(&sessions->errands[ERRAND_USERS], 0);

@@ -80,7 +80,7 @@ void outage_decide_refusal(struct sessions *sessions)
 int64_t outage_due_us(const struct sessions *sessions)
 {
     const struct outage *outage = &sessions->outage;
-    if (sessions->status.open || sessions->ended)
+    if (sessions->status.open || sessions->ended || sessions->settings.is_portless)
         return CLOCK_NEVER;
     if (sessions->status.excluded && !outage->lasts) /* no leader is going to answer */
         return outage->answered_us;

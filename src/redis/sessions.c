@@ -269,7 +269,7 @@ static void note_route(struct sessions *sessions, const struct status *status)
 
 static void take_status(struct sessions *sessions, const struct status *status)
 {
-    if (sessions->status.view == 0)
+    if (sessions->status.view == 0 && !sessions->settings.is_portless)
         log_start(sessions);
     if (status->view != sessions->status.view || status->open != sessions->status.open)
         sessions->resume_us = 0;
@@ -300,6 +300,8 @@ static void take_status(struct sessions *sessions, const struct status *status)
 
 static void take_report(struct sessions *sessions, const struct report *report)
 {
+    if (sessions->settings.is_portless)
+        return;
     if (report->kind == REPORT_GAP) {
         blocked_wake_all(sessions);
         tracking_invalidate_all(sessions);

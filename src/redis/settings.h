@@ -18,6 +18,7 @@ struct sessions_settings {
     struct address client;  /* where this node serves clients */
     const char *bound;      /* the addresses that are bound for them; read at the first status; NULL: not known */
     enum presentation present_as;
+    bool is_portless;           /* no client can connect. The sessions log nothing, and only run the sweeper */
     bool refuse_without_leader; /* see outage.h */
     bool list_all_clients;      /* see roll_call.h */
     int64_t client_timeout_us;

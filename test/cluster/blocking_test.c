@@ -1,6 +1,7 @@
 /* Tests of blocking commands with real processes. The simulator checks their promise under all kinds of faults. */
 #include <string.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "check.h"
@@ -142,6 +143,40 @@ Test(blocking, an_element_passes_clients_that_are_gone_and_reaches_one_that_has_
     assert_answer(control, "0", "EXISTS q");
     redisFree(dies);
     redisFree(at_leader);
+    redisFree(control);
+    cluster_free(cluster);
+}
+
+static bool third_takes_the_lead(struct cluster *cluster, void *context)
+{
+    (void)context;
+    return strcmp(serving_ask_node(cluster, 1, "RAFT TRANSFER 3"), "OK") == 0 && cluster_settle(cluster) == 3;
+}
+
+Test(blocking, a_leader_without_a_port_for_clients_takes_an_element_back_from_a_dead_node)
+{
+    struct cluster *cluster = serving_new(3, NULL);
+    close(cluster_node(cluster, 3)->client_port_holder);
+    cluster_node(cluster, 3)->client_port = 0;
+    cluster_write_configs(cluster, PATIENT ",\"refuse_without_leader\":true");
+    for (int id = 1; id <= 3; id++)
+        cluster_start_node(cluster, id, NULL);
+    cluster_settle(cluster);
+    cluster_expect(cluster, 1, "Accepting clients");
+    cluster_expect(cluster, 2, "Accepting clients");
+    cluster_wait(cluster, "node 3 to take the lead", third_takes_the_lead, NULL);
+    redisContext *control = serving_connect(cluster, 1), *at_second = serving_connect(cluster, 2);
+    redisContext *dies = send_to(cluster, 2, "BLPOP q 0");
+    await_blocked(at_second, 1);
+    cluster_kill(cluster, 2);
+    assert_answer(control, "1", "RPUSH q job");
+    assert_answer(control, "[\"q\", \"job\"]", "BLPOP q 0");
+    cr_assert_eq(cluster_settle(cluster), 3);
+    cluster_stop(cluster, 3);
+    cluster_assert_never(cluster, 3, "Clients connect");
+    cluster_assert_never(cluster, 3, " clients");
+    redisFree(dies);
+    redisFree(at_second);
     redisFree(control);
     cluster_free(cluster);
 }

@@ -237,6 +237,27 @@ Test(waiting, the_element_of_a_dead_node_returns_within_the_lease)
     }
 }
 
+Test(waiting, a_leader_without_a_port_for_clients_ends_leases)
+{
+    begin(NULL);
+    raft_id portless = sim->portless_id = a_follower();
+    sim_kill(sim, portless);
+    sim_restart(sim, portless);
+    served_settle(sim);
+    raft_id dies = portless % 3 + 1, stays = dies % 3 + 1;
+    struct caller *caller = caller_open(sim, stays);
+    cr_assert_str_eq(caller_ask(caller, "RAFT TRANSFER %d", portless), "OK");
+    wait_at(dies);
+    kill_node(dies);
+    cr_assert_str_eq(caller_ask(caller, "RPUSH q job"), "1");
+    sim_run_us(sim, LEASE_US + 50 * MS);
+    cr_assert_eq(sim_leader(sim), portless);
+    cr_assert_str_eq(caller_ask(caller, "LLEN q"), "1");
+    cr_assert_str_eq(caller_ask(caller, "PUBSUB NUMSUB c"), "[\"c\", 0]");
+    caller_close(caller);
+    finish();
+}
+
 /* The new leader has heard no renewal since these leases began. */
 Test(waiting, a_new_leader_gives_every_lease_a_full_period)
 {

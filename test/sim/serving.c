@@ -316,7 +316,7 @@ static void configure(struct service_settings *settings, const struct node_setti
     };
     strcpy(settings->sessions.cluster_name, node->cluster_name);
     strcpy(settings->sessions.client.host, node->listen.host);
-    settings->sessions.client.port = settings->clients.listen.port = 6400;
+    settings->sessions.client.port = settings->clients.listen.port = node->id != the_sim->portless_id ? 6400 : 0;
 }
 
 /* Gives each member an address for clients, so that they can be told of it. */

@@ -390,6 +390,7 @@ struct sim {
     bool serving;              /* new lives have the key-value service */
     int64_t client_timeout_us; /* for that service */
     bool guides_clients;       /* it presents itself as a Redis Cluster, and has refuse_without_leader */
+    raft_id portless_id;       /* this node has no address for clients; 0: all have one */
     bool flushes;              /* clients flush a database */
     int64_t refused_us;        /* when a leader last had a reason to leave no entry for a command */
     bool slow_scripts;         /* a trial may take longer than an election */

@@ -359,7 +359,7 @@ Test(service, a_node_without_an_address_for_clients_keeps_the_store_and_serves_n
 {
     service_settings.clients.listen.port = 0;
     start();
-    cr_assert_null(service_pile(service));
+    cr_assert_not_null(service_pile(service), "the sweeper does not learn whether its node leads");
     cr_assert_not_null(service_machine(service)->apply);
 }
 
