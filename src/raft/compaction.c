@@ -208,11 +208,11 @@ void compaction_saved(struct server *server)
 
 /* Returns whether the entries behind this one are few enough to keep them for a follower. A link that is faster than
  * the writes carries a snapshot before they have logged as much again. Beyond that, the next snapshot is the shorter
- * way. The constant part allows for the log's padding, which does not travel. */
-static bool is_worth_holding(const struct server *server, raft_index index)
+ * way. The log's padding does not count for this, because it does not travel. A small log is kept in any case. */
+static bool is_worth_holding(const struct server *server, const struct install *install, raft_index index)
 {
-    uint64_t bytes = compaction_bytes_after(server, index), twice_the_state = 2 * server->machine_bytes;
-    return bytes <= twice_the_state || (bytes - twice_the_state) / 8 <= server->settings.snapshot_log_bytes;
+    return server->raft_log.appended_bytes <= install->sent_bytes + 2 * server->machine_bytes ||
+           compaction_bytes_after(server, index) / 8 <= server->settings.snapshot_log_bytes;
 }
 
 /* Returns up to which entry the log may go. That is `index`, or less if later entries are still needed: by our state
@@ -224,7 +224,7 @@ static raft_index unneeded(const struct server *server, raft_index index)
     for (int i = 0; i < server->peer_count && server->room == MAILRAFT_ROOM_ENOUGH; i++) {
         raft_index held = install_held_index(server, i);
         if (held > 0 && held >= raft_log_base_index(&server->raft_log) && held < index &&
-            is_worth_holding(server, held))
+            is_worth_holding(server, &server->peers[i].install, held))
             index = held;
     }
     return index;

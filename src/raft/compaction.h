@@ -9,8 +9,8 @@
  *            times the size of the data, plus a constant.
  * What goes: whole files of the log, if a durable snapshot holds all their entries. The newest log_keep_bytes stay, so
  *            that a follower that was away for a short time needs no snapshot. The entries for a follower that
- *            catches up with a snapshot stay, too (install.h), up to twice the state's size plus eight times
- *            snapshot_log_bytes. That comes on top of the bound.
+ *            catches up with a snapshot stay, too (install.h), while they are at most twice as large as the state,
+ *            or their files eight times snapshot_log_bytes. That comes on top of the bound.
  * Room:      the log leaves room on the disk for the next snapshot. If the disk is short of room, a snapshot is due as
  *            soon as it would free one file, and no log stays for followers.
  * Threads:   the server's thread only. */

@@ -86,7 +86,10 @@ static void send(struct server *server, int position, const char *cause)
     }
     if (!install->sending) {
         log_info(server->log, "Sending a snapshot to %d cause=\"%s\"", peer->id, cause);
-        *install = (struct install){.sending = true, .moved_us = server->now_us, .holds_log = true};
+        *install = (struct install){.sending = true,
+                                    .moved_us = server->now_us,
+                                    .holds_log = true,
+                                    .sent_bytes = server->raft_log.appended_bytes};
     }
     read_part(server, position);
 }
@@ -169,6 +172,12 @@ static void go_on(struct server *server, int position)
     install->complete = answer->part_offset == install->part.file_bytes;
     if (install->complete)
         return; /* the follower answers again when it has read the file */
+    if (MAX(install->part.index, server->peers[position].progress.match_index) <
+        raft_log_base_index(&server->raft_log)) {
+        install_forget(server, position);
+        send(server, position, "the entries behind the last one could not be kept");
+        return;
+    }
     if (answer->part_offset > 0)
         install->part.offset = answer->part_offset;
     else

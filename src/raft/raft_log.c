@@ -160,6 +160,7 @@ void raft_log_append(struct raft_log *log, struct entry *entry)
     if (window_count(log) > log->window_room)
         grow(log);
     enter_window(log, entry);
+    log->appended_bytes += entry->size;
     note_config(log, entry);
     if (log->unsaved == NULL)
         log->unsaved = batch_new();

@@ -24,6 +24,7 @@ struct raft_log {
     struct entry **window;   /* a ring: entry i is at i % window_room */
     size_t window_room;      /* a power of two */
     size_t window_bytes;
+    uint64_t appended_bytes; /* of all entries since the start */
 
     struct batch *unsaved;  /* the end of the log, which the scribe has not got yet; NULL: it has everything */
     uint64_t saved_number;  /* of the last request to the scribe ... */

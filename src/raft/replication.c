@@ -50,6 +50,7 @@ static void send_batch(struct server *server, int position, struct batch *entrie
                               .entry_count = (uint32_t)entries->count,
                               .time_us = cluster_time_now(&server->time, server->now_us)};
     progress_sent(progress, entries->list[entries->count - 1]->index, entries->bytes, server->now_us);
+    server->peers[position].install.sent_bytes += entries->bytes;
     progress_tell(progress, server->commit_index, entries->list[entries->count - 1]->index);
     server_send_over(server, server->peers[position].id, CHANNEL_BULK, &request, entries);
 }
@@ -260,8 +261,8 @@ static void rejected(struct server *server, int position)
 /* Sends unacknowledged entries again, because a full outbox drops messages. Sending restarts after the last entry known
  * to match, or with the newest entry if no match is known. If messages are in flight, the leader first waits for two
  * heartbeat intervals plus four round trips without progress. Each failed attempt doubles this wait, up to six times,
- * to spare a slow disk or network. The time that the messages take on a slow link is added, because they may wait in the
- * sockets' buffers, where we cannot see them. If all entries were sent and none is in flight, but some are still
+ * to spare a slow disk or network. The time that the messages take on a slow link is added, because they may wait in
+ * the sockets' buffers, where we cannot see them. If all entries were sent and none is in flight, but some are still
  * unacknowledged, the leader does not wait. */
 static void resend_lost(struct server *server, int position)
 {

@@ -87,6 +87,7 @@ struct install {
     raft_index needed_index; /* ... that holds this entry ... (0: any will do) */
     uint64_t needed_after;   /* ... and is written later: snapshot_status.ended must exceed this */
     bool holds_log;          /* the log behind the snapshot stays until the follower has caught up */
+    uint64_t sent_bytes; /* raft_log.appended_bytes when the transfer began, plus the entries that were sent since */
 };
 
 typedef uint64_t peer_set; /* one bit for each position in server->peers */

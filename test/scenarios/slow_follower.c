@@ -19,6 +19,7 @@ static struct {
     struct sim *sim;
     raft_id leader, follower;
     struct caller *writer;
+    int write_bytes;
     uint64_t part_bytes; /* of all parts of snapshots that were sent */
 } scene;
 
@@ -44,10 +45,10 @@ static const struct peer *follower(void)
 static void write_for(int64_t us, int64_t bytes_per_second)
 {
     char value[WRITE_BYTES + 1] = "";
-    memset(value, 'x', WRITE_BYTES);
+    memset(value, 'x', (size_t)scene.write_bytes);
     for (int64_t until_us = scene.sim->now_us + us; scene.sim->now_us < until_us;) {
         caller_say(scene.writer, "SET written %s", value);
-        sim_run_us(scene.sim, (int64_t)WRITE_BYTES * SECOND / bytes_per_second);
+        sim_run_us(scene.sim, (int64_t)scene.write_bytes * SECOND / bytes_per_second);
         cr_assert_str_eq(caller_wait(scene.writer), "OK");
     }
 }
@@ -55,6 +56,7 @@ static void write_for(int64_t us, int64_t bytes_per_second)
 static void open_cluster(void)
 {
     scene.sim = sim_new(1);
+    scene.write_bytes = WRITE_BYTES;
     sim_log_keep(scene.sim);
     sim_serve(scene.sim, 5 * SECOND);
     for (raft_id id = 1; id <= 3; id++) {
@@ -125,18 +127,39 @@ Test(slow_follower, catches_up_with_one_snapshot_if_its_link_is_twice_as_fast_as
     end();
 }
 
+/* Each write takes a block of the log, so the files grow much faster than the link is. */
+Test(slow_follower, catches_up_with_one_snapshot_although_small_writes_are_mostly_padding)
+{
+    begin(300000);
+    scene.write_bytes = 100;
+    uint64_t most = 0;
+    for (int seconds = 0; !server_keeps_up(leader(), server_find(leader(), scene.follower)); seconds++) {
+        cr_assert_lt(seconds, 25, "%s", sim_log_text(scene.sim, scene.leader));
+        write_for(SECOND, 30000);
+        most = log_bytes() > most ? log_bytes() : most;
+    }
+    cr_assert_gt(most, 3 * leader()->machine_bytes);
+    cr_assert_eq(snapshots_sent(), 1, "%s", sim_log_text(scene.sim, scene.leader));
+    end();
+}
+
 Test(slow_follower, holds_only_so_much_of_the_log_if_its_link_is_slower_than_the_writes)
 {
     begin(100000);
-    uint64_t most = 0;
-    for (int seconds = 0; seconds < 12; seconds++) {
-        write_for(SECOND, 400000);
-        most = log_bytes() > most ? log_bytes() : most;
+    int64_t rate = 400000, written = 0;
+    for (uint64_t before = 0; log_bytes() >= before || before < usual_log_bytes(); written += rate) {
+        cr_assert_lt((uint64_t)written, 3 * leader()->machine_bytes);
+        before = log_bytes();
+        write_for(SECOND, rate);
     }
     cr_assert(follower()->install.sending);
-    cr_assert_gt(most, 2 * leader()->machine_bytes);
-    cr_assert_lt(most, 3 * leader()->machine_bytes);
+    cr_assert_gt((uint64_t)written, 3 * leader()->machine_bytes / 2);
     cr_assert_lt(log_bytes(), usual_log_bytes());
+    for (int seconds = 0; snapshots_sent() < 2 && seconds < 60; seconds++)
+        sim_run_us(scene.sim, SECOND);
+    cr_assert(sim_log_has(scene.sim, scene.leader, "the entries behind the last one could not be kept"), "%s",
+              sim_log_text(scene.sim, scene.leader));
+    cr_assert_not(sim_log_has(scene.sim, scene.leader, "has the snapshot"), "a useless snapshot was sent to its end");
     end();
 }
 
