@@ -225,7 +225,7 @@ static void put_service(struct mailraft_buffer *out, const struct facts *facts)
     put(out, "mailraft_memory_used_bytes", facts->status->memory_bytes, "Memory of the data.");
     put(out, "mailraft_memory_max_bytes", facts->status->memory_bytes_max, "How much memory the data may take.");
     put(out, "mailraft_connected_clients", stats->clients, "Clients that are connected to this node.");
-    put(out, "mailraft_max_clients", facts->clients_max, "How many clients the config allows.");
+    put(out, "mailraft_max_clients", facts->clients_max, "How many clients the config and ulimit -n allow.");
     put(out, "mailraft_connections_received_total", stats->connections, "Connections that clients have opened.");
     put(out, "mailraft_failed_logins_total", stats->failed_logins, "Logins with a wrong user or password.");
     put_head(out, COMMANDS, "Time from the arrival of a command at this node to its answer.");

@@ -126,7 +126,8 @@ static void set_board(struct config *config)
 }
 
 /* Starts to serve HTTP, if the config has an address for it. The pages of other members show this node in any case. */
-static bool start_admin(const struct config *config, struct log *log, struct http **http, struct mailraft_error *err)
+static bool start_admin(const struct config *config, const struct service *service, struct log *log, struct http **http,
+                        struct mailraft_error *err)
 {
     const struct clients_settings *clients = &config->service.clients;
     const struct clients_settings settings = {.listen = config->listen_admin,
@@ -137,7 +138,7 @@ static bool start_admin(const struct config *config, struct log *log, struct htt
     facts = (struct facts){.id = config->node.id,
                            .cluster_name = config->node.cluster_name,
                            .data_dir = config->node.data_dir,
-                           .clients_max = clients->listen.port != 0 ? clients->connections_max : 0,
+                           .clients_max = service_clients_max(service),
                            .certificate_expiry_s = config->service.sessions.certificate_expiry_s,
                            .board = config->node.board,
                            .stats = config->service.sessions.stats};
@@ -157,7 +158,7 @@ static bool run_service(struct config *config, struct log *log, bool *stuck, str
     config->node.watcher = service_pile(service);
     struct node *node = node_new(&config->node, log);
     struct http *http = NULL;
-    bool started = start_admin(config, log, &http, err) && service_start(service, node, log, err);
+    bool started = start_admin(config, service, log, &http, err) && service_start(service, node, log, err);
     bool good = started ? signals_run_node(config, node, log, err) : signals_told_to_stop(NULL);
     http_stop(http);
     service_stop(service);

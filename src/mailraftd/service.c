@@ -30,31 +30,6 @@ struct service {
     struct clients *clients;
 };
 
-struct service *service_new(const struct service_settings *settings)
-{
-    struct service *service = memory_new(sizeof *service);
-    service->settings = *settings;
-    service->settings.clients.bound = service->bound;
-    service->settings.sessions.bound = service->bound;
-    service->store = store_new(settings->sessions.memory_bytes_max, settings->feature_highest);
-    service->machine = store_machine(service->store);
-    service->settings.sessions.store = service->store;
-    service->settings.sessions.is_portless = settings->clients.listen.port == 0;
-    service->settings.sessions.refuse_without_leader &= !service->settings.sessions.is_portless;
-    service->pile = pile_new();
-    return service;
-}
-
-struct pile *service_pile(const struct service *service)
-{
-    return service->pile;
-}
-
-const struct mailraft_machine *service_machine(const struct service *service)
-{
-    return &service->machine;
-}
-
 /* Returns how many of the files that the process may open are not for clients. The members of the config always get
  * theirs. Up to half of all files are kept, so that there are also some for members that are added later, and for
  * strangers who connect to the port for peers. */
@@ -83,6 +58,37 @@ static void limit_clients(struct service *service)
     sessions->connections_max = room;
 }
 
+struct service *service_new(const struct service_settings *settings)
+{
+    struct service *service = memory_new(sizeof *service);
+    service->settings = *settings;
+    limit_clients(service);
+    service->settings.clients.bound = service->bound;
+    service->settings.sessions.bound = service->bound;
+    service->store = store_new(settings->sessions.memory_bytes_max, settings->feature_highest);
+    service->machine = store_machine(service->store);
+    service->settings.sessions.store = service->store;
+    service->settings.sessions.is_portless = settings->clients.listen.port == 0;
+    service->settings.sessions.refuse_without_leader &= !service->settings.sessions.is_portless;
+    service->pile = pile_new();
+    return service;
+}
+
+struct pile *service_pile(const struct service *service)
+{
+    return service->pile;
+}
+
+size_t service_clients_max(const struct service *service)
+{
+    return service->settings.clients.listen.port != 0 ? service->settings.clients.connections_max : 0;
+}
+
+const struct mailraft_machine *service_machine(const struct service *service)
+{
+    return &service->machine;
+}
+
 static void ask(void *context, struct letter_list *letters)
 {
     const struct service *service = context;
@@ -108,7 +114,6 @@ bool service_start(struct service *service, struct node *node, struct log *log, 
     if (service->settings.data_dir != NULL)
         users_copy_open_file(store_users(service->store), service->settings.data_dir, log);
     service->node = node;
-    limit_clients(service);
     return start_clients(service, log, err);
 }
 

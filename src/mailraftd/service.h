@@ -24,7 +24,8 @@ struct service_settings {
 struct service;
 
 struct service *service_new(const struct service_settings *settings); /* settings: copied */
-struct pile *service_pile(const struct service *service); /* for node_settings.watcher; NULL if nobody watches */
+struct pile *service_pile(const struct service *service);             /* for node_settings.watcher */
+size_t service_clients_max(const struct service *service);            /* that the config and ulimit allow; 0: no port */
 const struct mailraft_machine *service_machine(const struct service *service);
 
 /* Starts to serve. Proposals may reach the node from here on, even before it runs. Raises BIND_ERROR or CONNECT_ERROR

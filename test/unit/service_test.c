@@ -386,6 +386,7 @@ Test(service, few_file_descriptors_mean_fewer_clients)
     int fd = client();
     ask(fd, "SET a 1\r\n", "+OK\r\n");
     close(fd);
+    cr_assert_eq(service_clients_max(service), 60u);
     stop();
     cr_assert(has_logged("No more than 60 clients can connect: a process may have 120 files open here (ulimit -n) "
                          "max_clients=100 level=warn\n"));
