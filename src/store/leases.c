@@ -259,7 +259,7 @@ static bool has_grown(struct databases *databases, size_t database, const struct
     return has_joined;
 }
 
-/* A node keeps its lease if one of its requests was logged between the check and this entry. */
+/* A process keeps its lease if it has added a waiter, or changed its subscriptions, since the check. */
 void store_end_lease(struct store_call *call)
 {
     uint64_t database = text_u64(call->arguments[0], LEASE_KEYSPACE);
