@@ -265,9 +265,22 @@ static const char *reason_of(const struct change *change, const struct note *res
     return "its connection closed suddenly: its process ended, or else the network reset the connection";
 }
 
+static bool has_stuck_link(const struct inquiry *inquiry, raft_id id)
+{
+    for (size_t i = 0; i < inquiry->count; i++)
+        for (size_t j = 0; j < inquiry->testimonies[i]->diary.count; j++) {
+            const struct note *note = &inquiry->testimonies[i]->diary.notes[j];
+            if (note->kind == NOTE_STUCK && (note->peer == id || inquiry->testimonies[i]->id == id))
+                return true;
+        }
+    return false;
+}
+
 static const char *what_is_known(const struct change *change, const struct note *resigned)
 {
     raft_id id = change->old->peer;
+    if (has_stuck_link(change->inquiry, id))
+        return "it runs, but a link with it is stuck now, as the last lines say";
     if (resigned != NULL && find(change, ANY_NODE, NOTE_CLOSED, id) != NULL)
         return "a connection from it closed, although it ran on";
     if (resigned != NULL && resigned->resignation == RESIGNATION_UNANSWERED)

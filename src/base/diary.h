@@ -42,7 +42,7 @@ enum note_kind {
     NOTE_UNFIT,    /* the peer cannot help to elect a leader at present (raft/fitness.h); peer 0: too many cannot */
     NOTE_LINKS,    /* the peer gave up the lead because of stuck links, and the text names one. Its NOTE_RESIGNED has
                     * RESIGNATION_UNKNOWN, because older programs refuse a diary with RESIGNATION_LINKS */
-    NOTE_STUCK,    /* the link that the text names is stuck at present */
+    NOTE_STUCK,    /* a link with the peer is stuck at present, and the text names it */
     NOTE_KIND_LAST = NOTE_STUCK
 };
 

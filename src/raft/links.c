@@ -322,6 +322,8 @@ void links_note(const struct server *server, raft_id peer_id, struct note note, 
     for (const struct peer *peer = server->peers; peer < server->peers + server->peer_count; peer++) {
         if (peer_id != 0 && peer->id != peer_id)
             continue;
+        if (note.kind == NOTE_STUCK)
+            note.peer = peer->id;
         note_stuck(diary, note, peer->links.stuck_to, server->settings.id, peer->id);
         note_stuck(diary, note, peer->links.stuck_from, peer->id, server->settings.id);
     }

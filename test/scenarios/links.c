@@ -153,6 +153,16 @@ Test(links, a_leader_that_steps_down_for_its_links_says_which_are_stuck)
     sim_free(sim);
 }
 
+Test(links, a_leader_whose_urgent_links_are_stuck_is_not_taken_for_dead)
+{
+    struct scene scene = open_scene(1);
+    narrow(scene.sim, scene.follower, scene.leader, channels_of(CHANNEL_URGENT), 0);
+    narrow(scene.sim, scene.third, scene.leader, channels_of(CHANNEL_URGENT), 0);
+    sim_run_us(scene.sim, RECOVERY_US);
+    assert_says(scene.sim, sim_leader(scene.sim), "RAFT WHY", "it runs, but a link with it is stuck now");
+    sim_free(scene.sim);
+}
+
 /* Returns how many terms have passed. */
 static raft_term break_two_of_five(bool is_leaders_fault)
 {
