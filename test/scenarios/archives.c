@@ -400,7 +400,8 @@ Test(archives, padding_that_is_about_to_go_pushes_out_no_moment)
 {
     struct sim *sim = open_padded_history();
     struct archive_survey before = check_archive(sim, 1);
-    cr_assert(sim_run_on(sim, 1, trim_to_bytes, &(uint64_t){before.retired_bytes / 2}));
+    uint64_t half = before.retired_bytes / 2;
+    cr_assert(sim_run_on(sim, 1, trim_to_bytes, &half));
     check_same_moments(check_archive(sim, 1), before);
     sim_free(sim);
 }

@@ -364,9 +364,9 @@ static struct asked put_publishing(struct client *client, enum verb verb, struct
 {
     static const char *const HEADS[] = {[PUBLISH] = "PUBLISH",
                                         [TRANSACT] = "MULTI\r\nPUBLISH",
-                                        [EVALUATE] = "EVAL \"" SCRIPT "return n\" 0",
+                                        [EVALUATE] = ("EVAL \"" SCRIPT "return n\" 0"),
                                         [EVALUATE_AND_FAIL] =
-                                            "EVAL \"" SCRIPT "error({err = 'UNDONE on purpose'})\" 0"};
+                                            ("EVAL \"" SCRIPT "error({err = 'UNDONE on purpose'})\" 0")};
     struct asked request = {.verb = verb, .sent_us = the_sim->now_us};
 
     put_message(client, &request, HEADS[verb], out);

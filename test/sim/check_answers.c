@@ -50,7 +50,7 @@ static bool has_reason(const struct machine *machine, int64_t asked_us, const ch
         return has_timed_out(asked_us);
     if (strstr(error, "a later command may have") != NULL)
         return the_sim->refused_us >= asked_us || has_timed_out(asked_us); /* then a later one may be uncertain */
-    return strstr(error, "no leader answers this node") != NULL; /* redis/outage.h */
+    return strstr(error, "no leader answers this node") != NULL;           /* redis/outage.h */
 }
 
 void check_no_answer(raft_id node, int64_t asked_us, const char *error)
