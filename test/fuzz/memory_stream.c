@@ -83,6 +83,17 @@ bool stream_check_silent(struct stream *stream, struct mailraft_error *err)
     return stream->left == 0 || error_raise(err, &PROTOCOL_ERROR, "bytes came where none may");
 }
 
+uint64_t stream_bytes_read(const struct stream *stream) /* only the server asks, and no target has one */
+{
+    (void)stream;
+    return 0;
+}
+
+bool stream_has_unread(const struct stream *stream)
+{
+    return stream->left > 0;
+}
+
 void stream_shutdown(struct stream *stream)
 {
     (void)stream;
