@@ -226,6 +226,12 @@ struct pile *service_pile(const struct service *service)
     return NULL;
 }
 
+size_t service_clients_max(const struct service *service)
+{
+    (void)service;
+    return 0;
+}
+
 const struct mailraft_machine *service_machine(const struct service *service)
 {
     return &service->machine;
