@@ -232,8 +232,8 @@ Test(snapshots, reach_a_follower_that_is_paused_and_killed_while_clients_write)
     serving_await_applied(cluster);
     load_await(load, 50);
     cr_assert_eq(cluster_settle(cluster), leader, "the leader was not disturbed");
-    assert_filled(cluster, follower, 1000, 7);
     load_end(load, follower);
+    assert_filled(cluster, follower, 1000, 7);
     cluster_free(cluster);
 }
 
