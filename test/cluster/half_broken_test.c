@@ -18,9 +18,9 @@ static int run(struct process *process, const char *const *arguments)
 
 static void run_script(const char *mode)
 {
-    static const char TOOLS[] = "ip link add a type veth peer name b && ip link add c type bridge && "
+    static const char TOOLS[] = "ip link add v1 type veth peer name v2 && ip link add br1 type bridge && "
                                 "iptables -A INPUT -m length --length 1200:65535 -j DROP && "
-                                "tc qdisc add dev a root tbf rate 2mbit burst 16kb latency 100ms";
+                                "tc qdisc add dev v1 root tbf rate 2mbit burst 16kb latency 100ms";
     struct process trial = {0}, script = {0};
     bool has_tools = run(&trial, (const char *[]){UNSHARE, "sh", "-c", TOOLS, NULL}) == 0;
     process_fini(&trial);
