@@ -9,13 +9,26 @@
 #define REFOUND_CALLS 80      /* roughly the number of disk calls of a recovery */
 #define START_US      2000000 /* how long a node may take to start, and to load a snapshot */
 
+static bool can_survive(const struct machine *machine)
+{
+    return durable_last_index(machine) > 0 && machine->ghost.hurt.degree == HURT_NOT;
+}
+
+bool survivor_exists(const struct sim *sim)
+{
+    for (int i = 0; i < sim->machine_count; i++)
+        if (can_survive(sim->machines[i]))
+            return true;
+    return false;
+}
+
 static struct machine *draw_survivor(struct sim *sim)
 {
     struct machine *machine;
 
     do
         machine = sim->machines[sim_draw(sim, 0, sim->machine_count)];
-    while (durable_last_index(machine) == 0 || machine->ghost.hurt.degree != HURT_NOT);
+    while (!can_survive(machine));
     return machine;
 }
 

@@ -11,7 +11,10 @@
 
 #include "sim/world.h"
 
-/* The run must have counters and operators, and its faults must be mended. The cluster must be born.
+/* Tells whether a machine has a log without damage. All may be damaged at once, each in another frame. */
+bool survivor_exists(const struct sim *sim);
+
+/* The run must have counters and operators, and its faults must be mended. The cluster must be born, with a survivor.
  * timeout_us: the longest election timeout. */
 void survivor_recover(struct sim *sim, int64_t timeout_us);
 

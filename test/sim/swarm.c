@@ -793,7 +793,7 @@ static bool watch_step(struct sim *sim, void *context)
 
 static void check_after_faults(struct swarm *swarm)
 {
-    if (swarm->has.recovery && swarm->sim->chosen_count > 0) {
+    if (swarm->has.recovery && swarm->sim->chosen_count > 0 && survivor_exists(swarm->sim)) {
         event_cancel(swarm->sim, &swarm->next_proposal);
         survivor_recover(swarm->sim, swarm->timeout_us);
         return;
