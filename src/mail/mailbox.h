@@ -44,7 +44,7 @@ struct hints {
     struct address list[HINTS_MAX];
 };
 
-/* What has come from a peer over one channel. All zeros: it has no connection to this node. */
+/* The input from a peer over one channel. All zeros: the peer has no connection to this node. */
 struct intake {
     uint64_t connection;   /* as in struct link */
     uint64_t bytes;        /* that the reader has taken from the socket, parts of messages included */

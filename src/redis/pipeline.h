@@ -31,7 +31,7 @@
 /* The answers that a session expects may take this many bytes together, or less if its connection has less room. */
 #define ANSWERS_MAX ((size_t)4 * 1024 * 1024)
 
-/* What a request asks of the leader. */
+/* The demands of a request on the leader. */
 struct departure {
     bool is_command; /* it goes through the log, even if it is a query */
     bool is_behind;  /* it is a query that must wait for the commands before it */

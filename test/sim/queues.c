@@ -85,7 +85,7 @@ struct queues {
     void (*follow)(void *context, struct text news); /* NULL: no other checker follows the log */
     void *follow_context;
 
-    /* What the real store has made of the present entry. */
+    /* The real store's results for the present entry. */
     char answers[2 * ANSWER_MAX]; /* their beginning, ... */
     const char *next_answer;      /* ... and the first line that the model has not looked at */
     struct text news;

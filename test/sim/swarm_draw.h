@@ -16,7 +16,7 @@
 
 #define LENGTH(array) ((int64_t)(sizeof(array) / sizeof *(array)))
 
-/* What a run has. swarm_draw.c draws each trait by itself, and no trait excludes another, so that all of them meet. */
+/* The traits of a run. swarm_draw.c draws each by itself, and none excludes another, so that all of them meet. */
 struct traits {
     bool serves;       /* the state machine is the key-value service; otherwise a counter */
     bool leases;       /* each life of a node allows a lease */
