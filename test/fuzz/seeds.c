@@ -1045,6 +1045,14 @@ static void make_events(void)
     put_event(0, 2);
     put_say(2, "CLIENT KILL ID 1\r\nGET a\r\nMULTI\r\nROLE\r\nCLIENT KILL TYPE normal\r\nEXEC\r\nRPUSH q a\r\n");
     save("session", "kills");
+    put_u8(128 + 64); /* WITH_PASSWORD */
+    put_event(0, 3);
+    put_u8(0x09); /* this node leads */
+    put_say(0, "GET a\r\n");
+    put_event(0, 2);
+    put_event(0, 8);
+    put_u16(60000);
+    save("session", "a_leader_with_a_stranger");
 }
 
 static void copy_file(const char *path, const char *name)

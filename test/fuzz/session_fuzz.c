@@ -2,7 +2,7 @@
  * client must get the same answers whether its bytes come at once or in pieces. Clients must get only complete replies,
  * one for each request, and the server only valid requests, even if clients disconnect or kill each other, requests
  * fail or the leader changes. When the last client is gone, nothing may be left of it. If there is a password, nothing
- * but the question for the users may reach the server before a login.
+ * but the node's own questions may reach the server before a login.
  *
  * Input: u8 kind. 0 to 127: the bytes of one client, and u8 a seed for the pieces. Otherwise events: u8 kind, and the
  * arguments of do_next(). If the bit WITH_PASSWORD of the first kind is set, clients must log in. */
@@ -146,15 +146,19 @@ static void check_sound(const struct letter *letter)
         fuzz_reach(transacted);
 }
 
-static bool asks_for_users(const struct letter *letter)
+/* Returns whether the node asks this for itself: for the users, or as a leader for leases that have run out. */
+static bool is_nodes_own(const struct letter *letter)
 {
     struct store_contents contents;
-    struct text known;
+    struct text argument;
     size_t count;
 
-    return letter->kind == LETTER_READ &&
-           store_contents_read(&contents, letter->request.bytes, letter->request.size, false) && contents.ops == 1 &&
-           contents.arguments_max == 1 && store_contents_take_op(&contents, &known, &count) == STORE_GET_USERS;
+    if (letter->kind != LETTER_READ ||
+        !store_contents_read(&contents, letter->request.bytes, letter->request.size, false) || contents.ops != 1 ||
+        contents.arguments_max != 1)
+        return false;
+    enum store_op op = store_contents_take_op(&contents, &argument, &count);
+    return op == STORE_GET_USERS || op == STORE_CHECK_LEASES;
 }
 
 static void on_ask(void *context, struct letter_list *letters)
@@ -164,7 +168,7 @@ static void on_ask(void *context, struct letter_list *letters)
     (void)context;
     assert(!desk.stopped);
     while ((letter = letter_list_take(letters)) != NULL) {
-        if (secret_is_set(password) && !asks_for_users(letter)) {
+        if (secret_is_set(password) && !is_nodes_own(letter)) {
             assert(desk.may_know);
             fuzz_reach(let_in);
         }
