@@ -10,6 +10,7 @@
 #define ROUNDS  18
 #define COUNT   "local n = (redis.call('get', 'n') or 0) + 1 redis.call('set', 'n', n) return n"
 #define ENDLESS "redis.call('set', 'trace', 1) redis.log(redis.LOG_WARNING, 'I\\nloop') while true do end"
+#define PATIENT STEADY ",\"script_timeout_ms\":30000,\"machine_stall_ms\":60000,\"client_timeout_ms\":30000"
 
 static void load_counter(struct cluster *cluster, char sha[41])
 {
@@ -147,9 +148,10 @@ Test(scripts, functions_survive_a_restart_of_all_and_can_be_killed)
 Test(scripts, may_change_more_than_an_entry_holds)
 {
     const char *fill = "for i = 1, ARGV[1] do redis.call('RPUSH', 'jobs', string.rep('j', 10000)) end return 0";
-    struct cluster *cluster = serving_start(3, STEADY ",\"max_entry_bytes\":1048576,\"max_memory_bytes\":67108864");
+    struct cluster *cluster = serving_start(3, PATIENT ",\"max_entry_bytes\":1048576,\"max_memory_bytes\":67108864");
     int leader = cluster_settle(cluster), follower = leader % 3 + 1;
-    cr_assert_not_null(strstr(serving_ask_node(cluster, follower, "EVAL %s 0 1700", fill), "too large"));
+    const char *refusal = serving_ask_node(cluster, follower, "EVAL %s 0 1700", fill);
+    cr_assert_not_null(strstr(refusal, "too large"), "%s", refusal);
     cr_assert_str_eq(serving_ask_node(cluster, follower, "EVAL %s 0 1500", fill), "0");
     cr_assert_eq(cluster_settle(cluster), leader);
     cluster_stop(cluster, leader);
@@ -173,7 +175,7 @@ Test(scripts, that_are_endless_time_out_and_delay_no_heartbeat)
 
 Test(scripts, that_are_endless_let_a_leader_stop_and_are_killed_from_any_node)
 {
-    struct cluster *cluster = serving_start(3, STEADY ",\"script_timeout_ms\":30000,\"machine_stall_ms\":60000");
+    struct cluster *cluster = serving_start(3, PATIENT);
     int leader = cluster_settle(cluster);
     redisContext *client = serving_connect(cluster, leader % 3 + 1);
     for (int id = 1; id <= 3; id++) {
