@@ -33,13 +33,16 @@ static void read_part(struct server *server, int position)
 
 /* Returns whether the last part, or the answer to it, has been on its way for so long that it must be lost. On a slow
  * link, a part waits in the sockets' buffers, and a copy of it would only take the link's time. So the wait grows with
- * the time of the part before, or the size of the first one, and with each attempt. */
-static bool is_lost(const struct server *server, const struct peer *peer)
+ * the time of the part before, or the size of the first one, and with each attempt. Attempts that met a silent follower
+ * stop counting when it answers again, because they say nothing about the link's speed. */
+static bool is_lost(const struct server *server, int position)
 {
+    const struct peer *peer = &server->peers[position];
     const struct install *install = &peer->install;
+    int64_t tried_from_us = MAX(install->moved_us, server_is_answered(server, position) ? install->silent_us : 0);
     int64_t guessed_us = (int64_t)MIN(install->part.file_bytes, SNAPSHOT_PART_BYTES) * REPLICATION_SLOW_BYTE_US;
     int64_t part_us = install->part_us > 0 ? install->part_us : guessed_us;
-    int64_t slowness_us = MIN(2 * part_us + MAX(install->sent_us - install->moved_us, 0), READ_US);
+    int64_t slowness_us = MIN(2 * part_us + MAX(install->sent_us - tried_from_us, 0), READ_US);
     int64_t patience_us = server->settings.election_timeout_max_us + 4 * peer->round_trip_us + slowness_us;
     if (install->complete)
         patience_us = READ_US;
@@ -78,7 +81,9 @@ static void send(struct server *server, int position, const char *cause)
 {
     struct peer *peer = &server->peers[position];
     struct install *install = &peer->install;
-    if (server->parted || peer->reached[CHANNEL_CLIENTS] == 0 || (install->sending && !is_lost(server, peer)))
+    if (!server_is_answered(server, position))
+        install->silent_us = server->now_us;
+    if (server->parted || peer->reached[CHANNEL_CLIENTS] == 0 || (install->sending && !is_lost(server, position)))
         return;
     if (!install->sending && !has_needed(server, install)) {
         write_another(server);

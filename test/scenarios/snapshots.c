@@ -135,6 +135,23 @@ Test(snapshots, a_follower_whose_last_answer_is_lost_gets_the_next_one_at_once)
     }
 }
 
+/* The follower ignores parts while it cannot answer. The leader waits longer after each of them. */
+Test(snapshots, a_follower_that_answers_again_gets_its_part_at_once)
+{
+    for (int seconds = 5; seconds < 8; seconds++) {
+        struct sim *sim = hands_open_with(1, 3, write_snapshots_often);
+        raft_id leader = sim_leader(sim), behind = leave_behind(sim, leader), ids[] = {leader, behind};
+        sim_narrow(sim, behind, leader, CHANNEL_URGENT, 0);
+        sim_narrow(sim, leader, behind, CHANNEL_CLIENTS, 300);
+        sim_restart(sim, behind);
+        sim_run_us(sim, seconds * SECOND);
+        cr_assert_not(has_the_same(sim, ids));
+        sim_heal(sim);
+        cr_assert(sim_run_until(sim, SECOND, has_the_same, ids), "the follower still waits for its snapshot");
+        hands_close(sim);
+    }
+}
+
 /* The leader sends a part again whenever the answer is late. */
 Test(snapshots, parts_do_not_pile_up_at_a_follower_whose_disk_hangs)
 {
