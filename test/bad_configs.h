@@ -20,9 +20,10 @@
 #define NO_PASSWORD                                                                                                    \
     "can be reached by other machines, and clients need no password; set requirepass, use 127.0.0.1, or set "          \
     "'trusted_network': true if only trusted machines can reach it"
-#define SECRET_RIGHT(least) "the value is not right; write a text of " least " to 512 bytes, or {'file': ...}"
-#define TLS_WITH(more)      ",'tls':{'cert_file':'c','key_file':'k','ca_file':'a'" more "}"
-#define EXPOSED             ",'listen':{'peer':'0.0.0.0:1','client':'0.0.0.0:2'}"
+#define SECRET_RIGHT(least)                                                                                            \
+    "the value is not right; write a text of " least " to 512 bytes, {'file': ...} or {'env': ...}"
+#define TLS_WITH(more) ",'tls':{'cert_file':'c','key_file':'k','ca_file':'a'" more "}"
+#define EXPOSED        ",'listen':{'peer':'0.0.0.0:1','client':'0.0.0.0:2'}"
 
 #define SIZE_RIGHT(range)                                                                                              \
     "is not right; write " range                                                                                       \
@@ -275,7 +276,11 @@ static const struct bad_config {
     /* TLS and passwords. No error shows a password. */
     {WITH(",'requirepass':''"), "requirepass: " SECRET_RIGHT("1")},
     {WITH(",'requirepass':1234"), "requirepass: " SECRET_RIGHT("1")},
-    {WITH(",'requirepass':{'text':'sesame'}"), "requirepass.text: the value is not known; the keys here are file"},
+    {WITH(",'requirepass':{'text':'sesame'}"), "requirepass.text: the value is not known; the keys here are file, env"},
+    {WITH(",'requirepass':{}"), "requirepass: needs exactly one of the keys file and env"},
+    {WITH(",'requirepass':{'file':'p','env':'P'}"), "requirepass: needs exactly one of the keys file and env"},
+    {WITH(",'requirepass':{'env':'${P}'}"),
+     "requirepass.env: the value is no name of a variable; write letters, digits and _, without $ and braces"},
     {WITH(",'log':{'password':'sesame'}"), "log.password: the value is not known; the keys here are level"},
     {"{'cluster':[{'secret':'sesame'}]}", "cluster: the value must be an object: {...}"},
     {"{'cluster':{'name':'c','members':[" THREE_MEMBERS "],'secret':'sesame'}}", "cluster.secret: " SECRET_RIGHT("16")},

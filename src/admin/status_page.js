@@ -9,7 +9,7 @@
  * @typedef {{role: string, leads: boolean, leader_id?: number, commit_index: number, memory_bytes: number,
  *     memory_bytes_max?: number, disk_bytes: number, free_bytes?: number, snapshot_failed: boolean,
  *     reload_failed: boolean, failures: Record<string, string>, command_times: number[], views: View[],
- *     stuck?: Stuck[]}} Figures
+ *     stuck?: Stuck[], has_placeholder?: boolean}} Figures
  * @typedef {{at: number, role: string}} Change
  * @typedef {{id: number, answers: boolean, voter?: boolean, peer?: string, admin?: string, heard?: number,
  *     term?: number, figures?: Figures, roles?: Change[]}} Member
@@ -191,6 +191,8 @@ function troublesOf(cluster, member) {
         troubles.push(`${name} could not write its last snapshot.`);
     if (figures?.reload_failed)
         troubles.push(`${name} could not load its changed config, certificates or passwords.`);
+    if (figures?.has_placeholder)
+        troubles.push(`${name} has a password or secret that looks like a placeholder.`);
     if (figures?.free_bytes !== undefined && figures.free_bytes < 2 * figures.memory_bytes + 400e6)
         troubles.push(`${name} has only ${size(figures.free_bytes)} free on its disk.`);
     if (member === leaderOf(cluster) && figures && figures.memory_bytes > 0.9 * (figures.memory_bytes_max ?? Infinity))

@@ -131,6 +131,7 @@ static void put_figures(const void *context, const struct status *status, struct
         add_number(figures, "free_bytes", free_bytes);
     add_flag(figures, "snapshot_failed", status->snapshot.failed);
     add_flag(figures, "reload_failed", facts.board->reload_failed);
+    add_flag(figures, "has_placeholder", facts.board->has_placeholder);
     add_command_times(figures, facts.stats);
     add_views(figures, status);
     add_stuck_links(figures, status, facts.id);

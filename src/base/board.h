@@ -53,6 +53,7 @@ struct board {         /* all zeros at first */
     /* The thread "signals" writes these. */
     _Atomic uint64_t passwords, secrets; /* how many are in force */
     _Atomic bool reload_failed;
+    _Atomic bool has_placeholder; /* a password or secret in force looks like one (config/placeholder.h) */
 };
 
 void histogram_add(struct histogram *histogram, int64_t duration_us);

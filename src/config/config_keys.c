@@ -32,6 +32,7 @@ static const char *const WRONG[] = {
     [KEY_READS] = "is not right; write \"index\" or \"lease\"",
     [KEY_LEVEL] = "is no level; write \"error\", \"warn\", \"info\", \"debug\" or \"trace\"",
     [KEY_NAME] = "is no name; write 1 to 64 printable ASCII characters without spaces and quotes",
+    [KEY_VARIABLE] = "is no name of a variable; write letters, digits and _, without $ and braces",
     [KEY_PATH] = "is no file; write a path, such as \"node{id}.crt\"",
     [KEY_DATA_DIR] = "is no folder; write a path, such as \"data/{id}\"",
 };
@@ -48,8 +49,9 @@ static const struct config_key MEMBER[] = {
     {.name = NULL},
 };
 
-static const struct config_key SECRET_FILE[] = {
-    {"file", KEY_PATH, KEY_IN(struct config_secret, file), .needed = "the path of a file that holds the value"},
+static const struct config_key SECRET_SOURCE[] = {
+    {"file", KEY_PATH, KEY_IN(struct config_secret, file)},
+    {"env", KEY_VARIABLE, KEY_IN(struct config_secret, env)},
     {.name = NULL},
 };
 
@@ -125,6 +127,15 @@ static bool put_name(const char *text, char name[CLUSTER_NAME_MAX])
     return text[0] != '\0' && snprintf(name, CLUSTER_NAME_MAX, "%s", text) < CLUSTER_NAME_MAX;
 }
 
+static bool put_variable(const char *text, char name[CONFIG_ENV_MAX + 1])
+{
+    size_t length = strspn(text, CONFIG_VARIABLE_LETTERS);
+    if (length == 0 || length > CONFIG_ENV_MAX || text[length] != '\0')
+        return false;
+    strcpy(name, text);
+    return true;
+}
+
 static bool put_choice(const struct config_key *key, const char *text, void *field)
 {
     for (int i = 0; key->choices[i] != NULL; i++)
@@ -191,6 +202,8 @@ static bool put_value(const struct config_key *key, struct json_object *value, v
         return log_level_from_name(text, field);
     case KEY_NAME:
         return put_name(text, field);
+    case KEY_VARIABLE:
+        return put_variable(text, field);
     case KEY_PATH:
         return text[0] != '\0' && snprintf(field, key->size, "%s", text) < CONFIG_PATH_MAX;
     case KEY_DATA_DIR:
@@ -232,12 +245,15 @@ static bool read_secret(const char *path, struct json_object *value, const struc
                         struct config_secret *secret, struct mailraft_error *err)
 {
     if (json_object_is_type(value, json_type_object))
-        return read_object(path, value, SECRET_FILE, secret, err);
+        return read_object(path, value, SECRET_SOURCE, secret, err) &&
+               (json_object_object_length(value) == 1 ||
+                error_raise(err, &CONFIG_ERROR, "%s: needs exactly one of the keys file and env", path));
     int length = json_object_get_string_len(value);
     if (length < key->min || length > key->max)
         return refuse(path, value, err,
-                      "is not right; write a text of %" PRId64 " to %" PRId64 " bytes, or {\"file\": ...}", key->min,
-                      key->max);
+                      "is not right; write a text of %" PRId64 " to %" PRId64
+                      " bytes, {\"file\": ...} or {\"env\": ...}",
+                      key->min, key->max);
     strcpy(secret->text, json_object_get_string(value));
     return true;
 }

@@ -11,16 +11,18 @@
 
 #define CONFIG_BYTES_MAX  (1024 * 1024) /* of the file */
 #define CONFIG_SECRET_MAX 512           /* bytes of a password or secret */
+#define CONFIG_ENV_MAX    128           /* bytes of the name of an environment variable */
 #define CONFIG_MIB        ((int64_t)1024 * 1024)
 
-struct config_secret { /* both empty: there is none */
+struct config_secret { /* at most one field is set; all empty: there is none */
     char text[CONFIG_SECRET_MAX + 1];
     char file[DISK_PATH_MAX];
+    char env[CONFIG_ENV_MAX + 1]; /* the name of a variable; only secret_file_read() looks it up */
 };
 
 static inline bool config_secret_is_given(const struct config_secret *secret)
 {
-    return secret->text[0] != '\0' || secret->file[0] != '\0';
+    return secret->text[0] != '\0' || secret->file[0] != '\0' || secret->env[0] != '\0';
 }
 
 enum key_kind {
@@ -37,7 +39,8 @@ enum key_kind {
     KEY_NAME,         /* the cluster's name */
     KEY_OBJECT,       /* an object with a table of its own */
     KEY_MEMBERS,      /* a list of objects with the keys of a member */
-    KEY_SECRET,       /* a text, or {"file": ...} */
+    KEY_SECRET,       /* a text, {"file": ...} or {"env": ...} */
+    KEY_VARIABLE,     /* the name of an environment variable */
     KEY_PATH,         /* a file; node_config_set_paths() completes the path later */
     KEY_DATA_DIR      /* a folder; node_config_set_paths() stores it later, because it depends on the id */
 };

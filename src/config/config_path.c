@@ -13,8 +13,7 @@
 #include "base/line.h"
 #include "base/memory.h"
 
-#define SHOWN_MAX    200 /* bytes of a path in a message */
-#define NAME_LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_0123456789"
+#define SHOWN_MAX 200 /* bytes of a path in a message */
 
 /* ---- Joining ---- */
 
@@ -62,7 +61,7 @@ static size_t variable_length(const char *text)
         return 0;
     bool has_braces = text[1] == '{';
     const char *name = text + 1 + has_braces;
-    size_t length = strspn(name, NAME_LETTERS);
+    size_t length = strspn(name, CONFIG_VARIABLE_LETTERS);
     if (length == 0 || (name[0] >= '0' && name[0] <= '9') || (has_braces && name[length] != '}'))
         return 0;
     return length + (has_braces ? strlen("${}") : strlen("$"));

@@ -13,6 +13,7 @@
 
 #define CONFIG_PATH_MAX         (DISK_PATH_MAX - 64) /* leaves room for the names of files in data_dir */
 #define CONFIG_PATH_WARNING_MAX 1024
+#define CONFIG_VARIABLE_LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_0123456789"
 
 struct config_paths {
     const char *config_file; /* borrowed */

@@ -1,11 +1,17 @@
 #include "config/secret_file.h"
 
+#include <stdlib.h>
 #include <string.h>
+
+#include "config/placeholder.h"
 
 #define FILE_BYTES_MAX  4096
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define INVISIBLE       BYTE_ORDER_MARK " \t\v\f\x1a\xc2\xa0" /* with the end mark of DOS, and a no-break space */
 #define LINE_ENDS       "\r\n"
+
+#define MUST_HOLD                                                                                                      \
+    "must hold one line of %d to %d bytes, or two different ones during a change, and no comment or invisible line"
 
 _Static_assert(2 * SECRET_FILE_LINES_MAX <= SECRET_VALUES_MAX, "each line may yield two values");
 
@@ -48,18 +54,36 @@ static bool add_lines(struct secret_file *file, const char *text, size_t size, s
     return true;
 }
 
-bool secret_file_read(const char *key, const struct config_secret *setting, int least, struct secret_file *file,
+/* Returns the name of a variable for an error. Hides an unusual name, because a template may have put the secret itself
+ * in its place. */
+static const char *shown_name(const char *name)
+{
+    bool has_only_capitals = name[strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789")] == '\0';
+    bool is_usual = has_only_capitals && (strchr(name, '_') != NULL || strpbrk(name, "0123456789") == NULL);
+    return is_usual ? name : "of that name";
+}
+
+static bool read_variable(const char *key, const char *name, int least, struct secret_file *file,
+                          struct mailraft_error *err)
+{
+    const char *text = getenv(name);
+    if (text == NULL || text[0] == '\0')
+        return error_raise(err, &CONFIG_ERROR, "%s.env: the environment variable %s is %s", key, shown_name(name),
+                           text == NULL ? "not set" : "empty");
+    if (!add_lines(file, text, strlen(text), (size_t)least))
+        return error_raise(err, &CONFIG_ERROR, "%s.env: the environment variable %s " MUST_HOLD, key, name, least,
+                           CONFIG_SECRET_MAX);
+    file->is_variable = true;
+    file->is_ended = false;
+    return true;
+}
+
+static bool read_file(const char *key, const char *path, int least, struct secret_file *file,
                       struct mailraft_error *err)
 {
-    memset(file, 0, sizeof *file);
-    if (setting->file[0] == '\0') {
-        strcpy(file->values[0], setting->text);
-        file->lines = file->count = setting->text[0] != '\0';
-        return true;
-    }
     char text[FILE_BYTES_MAX + 2] = "";
     size_t size = 0;
-    struct disk_file *source = disk_open(setting->file, DISK_READ, err);
+    struct disk_file *source = disk_open(path, DISK_READ, err);
     bool good = source != NULL && disk_read(source, 0, text, FILE_BYTES_MAX + 1, &size, err);
     disk_close(source);
     if (!good) {
@@ -68,11 +92,27 @@ bool secret_file_read(const char *key, const struct config_secret *setting, int 
     }
     bool is_utf16 = strncmp(text, "\xff\xfe", 2) == 0 || strncmp(text, "\xfe\xff", 2) == 0;
     return add_lines(file, text, size, (size_t)least) ||
-           error_raise(err, &CONFIG_ERROR,
-                       "%s.file: %s must hold one line of %d to %d bytes, or two different ones during a change, and "
-                       "no comment or invisible line%s",
-                       key, setting->file, least, CONFIG_SECRET_MAX,
+           error_raise(err, &CONFIG_ERROR, "%s.file: %s " MUST_HOLD "%s", key, path, least, CONFIG_SECRET_MAX,
                        is_utf16 ? "; save it as UTF-8, not as UTF-16" : "");
+}
+
+bool secret_file_read(const char *key, const struct config_secret *setting, int least, struct secret_file *file,
+                      struct mailraft_error *err)
+{
+    memset(file, 0, sizeof *file);
+    if (setting->file[0] != '\0') {
+        if (!read_file(key, setting->file, least, file, err))
+            return false;
+    } else if (setting->env[0] != '\0') {
+        if (!read_variable(key, setting->env, least, file, err))
+            return false;
+    } else {
+        strcpy(file->values[0], setting->text);
+        file->lines = file->count = setting->text[0] != '\0';
+    }
+    for (int i = 0; i < file->count; i++)
+        file->has_placeholder |= placeholder_matches(file->values[i]);
+    return true;
 }
 
 void secret_file_apply(const struct secret_file *file, struct secret *secret)

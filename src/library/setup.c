@@ -9,6 +9,7 @@
 #include <json-c/json.h>
 
 #include "base/memory.h"
+#include "config/placeholder.h"
 #include "config/secret_file.h"
 #include "raft/applier.h"
 #include "raft/configuration.h"
@@ -94,6 +95,8 @@ static bool load_credentials(struct setup *setup, struct mailraft_error *err)
     if (!secret_file_read("cluster.secret", &setup->cluster_secret, CONFIG_CLUSTER_SECRET_MIN, &file, err))
         return false;
     secret_file_apply(&file, setup->node.secret);
+    if (file.has_placeholder)
+        setup->node.warnings[1] = "The value of cluster.secret " PLACEHOLDER_WARNING;
     if (setup->tls_files.certificate[0] == '\0')
         return true;
     setup->node.port.tls = tls_new();

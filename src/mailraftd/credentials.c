@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "config/placeholder.h"
 #include "config/secret_file.h"
 
 #define DAY_S (24 * 60 * 60)
@@ -136,9 +137,19 @@ void credentials_publish(const struct config *config)
     board->passwords = (uint64_t)config->credentials->secrets[SOURCE_PASSWORD].lines;
     board->secrets = (uint64_t)config->credentials->secrets[SOURCE_SECRET].lines;
     board->reload_failed = config->credentials->failure.class != NULL;
+    board->has_placeholder = config->credentials->secrets[SOURCE_PASSWORD].has_placeholder ||
+                             config->credentials->secrets[SOURCE_SECRET].has_placeholder;
 }
 
 /* ---- Warnings ---- */
+
+static void report(struct log *log, const char *subject, const char *key, const char *oddity)
+{
+    if (log != NULL)
+        log_warn(log, "The %s of %s %s", subject, key, oddity);
+    else
+        fprintf(stderr, "mailraftd: warning: the %s of %s %s\n", subject, key, oddity);
+}
 
 /* Reports what an operator may not expect of the secrets in force. log: NULL for standard error. */
 static void report_oddities(const struct credentials *credentials, struct log *log)
@@ -153,10 +164,10 @@ static void report_oddities(const struct credentials *credentials, struct log *l
             file->lines > 1 ? "has two lines, and each is accepted: remove the old one when the change is done" : NULL,
         };
         for (size_t j = 0; j < sizeof oddities / sizeof *oddities; j++)
-            if (oddities[j] != NULL && log != NULL)
-                log_warn(log, "The file of %s %s", SECRETS[i].key, oddities[j]);
-            else if (oddities[j] != NULL)
-                fprintf(stderr, "mailraftd: warning: the file of %s %s\n", SECRETS[i].key, oddities[j]);
+            if (oddities[j] != NULL)
+                report(log, file->is_variable ? "variable" : "file", SECRETS[i].key, oddities[j]);
+        if (file->has_placeholder)
+            report(log, "value", SECRETS[i].key, PLACEHOLDER_WARNING);
     }
 }
 

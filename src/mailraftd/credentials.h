@@ -19,7 +19,7 @@ bool credentials_open(struct config *config, struct mailraft_error *err);
  * clock may be wrong while a machine boots. Raises CONFIG_ERROR. */
 bool credentials_check(const struct config *config, struct mailraft_error *err);
 
-/* Prints a line on standard error for each oddity in the files of the password and the secret. */
+/* Prints a line on standard error for each oddity of the password and the secret, such as a placeholder. */
 void credentials_print_warnings(const struct config *config);
 
 /* Reads the config's file again, and replaces all credentials, or none if one is wrong. Logs the outcome. */

@@ -826,3 +826,18 @@ Test(credentials, invisible_bytes_in_a_password_file_are_named_and_both_forms_wo
     }
     finish();
 }
+
+Test(credentials, a_placeholder_works_and_causes_a_warning_also_after_a_reload)
+{
+    static const char WARNING[] = "value of requirepass looks like a placeholder";
+    cluster = serving_new(1, STEADY PASSWORD_FILE);
+    write_file("password", "${sesame}\n");
+    assert_check_says(WARNING, 0);
+    cluster_start_node(cluster, 1, NULL);
+    cluster_expect(cluster, 1, "%s", WARNING);
+    cr_assert(logs_in("${sesame}"));
+    write_file("password", "sesame\n<next-sesame>\n");
+    hang_up(1, "Reloaded the credentials certificate=0 password=2");
+    cluster_expect(cluster, 1, "%s", WARNING);
+    finish();
+}

@@ -14,6 +14,7 @@
 #include "config/address.h"
 #include "mailraftd/config.h"
 #include "config/json_strict.h"
+#include "config/placeholder.h"
 #include "storage/segment.h"
 
 #define PATH "fuzz.json"
@@ -84,7 +85,8 @@ static void check_service(const struct service_settings *service, const struct n
 static bool is_given(const struct config_secret *secret)
 {
     assert(secret->file[0] == '\0' || (secret->file[0] == '/' && secret->text[0] == '\0'));
-    return secret->text[0] != '\0' || secret->file[0] != '\0';
+    assert(secret->env[0] == '\0' || (secret->file[0] == '\0' && secret->text[0] == '\0'));
+    return secret->text[0] != '\0' || secret->file[0] != '\0' || secret->env[0] != '\0';
 }
 
 static bool keeps_strangers_out(const struct config *config)
@@ -173,6 +175,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
         check_node(&config->node);
         check_service(&config->service, &config->node);
         check_trust(config);
+        placeholder_matches(config->password.text); /* must bear any text */
         check_written(text, config);
     } else {
         check_error(&err);

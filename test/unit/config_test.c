@@ -352,6 +352,9 @@ Test(config, ports_that_keep_strangers_out_need_no_trusted_network)
     read_good("{'data_dir':'d','cluster':{'name':'c','members':[" THREE_MEMBERS "],'secret':{'file':'s'}}" EXPOSED
               ",'requirepass':{'file':'p'}}",
               1);
+    read_good("{'data_dir':'d','cluster':{'name':'c','members':[" THREE_MEMBERS "],'secret':{'env':'NOT_SET'}}" EXPOSED
+              ",'requirepass':{'env':'NOT_SET'}}",
+              1);
 }
 
 Test(config, peers_off_the_loopback_interface_are_recognized)
