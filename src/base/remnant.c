@@ -53,3 +53,49 @@ void remnant_bridge(struct remnant *remnant, struct entry_id last, struct entry_
     if (hole.first <= hole.last)
         catalog_add(&remnant->catalog, &hole);
 }
+
+/* Adds the places of the entries first to last, as far as `from` has them. No runs are joined. */
+static void add_places(struct catalog *to, const struct catalog *from, raft_index first, raft_index last)
+{
+    for (size_t i = 0; i < from->count; i++) {
+        struct run run = from->list[i];
+        run.first = run.first > first ? run.first : first;
+        run.last = run.last < last ? run.last : last;
+        if (run.first > run.last)
+            continue;
+        catalog_add(to, &run);
+        catalog_cut(to, run.last);
+    }
+}
+
+/* Lets the terms begin where `earlier` begins. Both have the entry at index `shared`. */
+static void reach_back(struct terms *terms, const struct terms *earlier, raft_index shared)
+{
+    struct terms all;
+    terms_copy(&all, earlier);
+    terms_cut(&all, shared);
+    while (all.last_index < terms->last_index) {
+        raft_term term = terms_at(terms, all.last_index + 1);
+        terms_extend(&all, (struct entry_id){terms_last_of(terms, term), term});
+    }
+    terms_fini(terms);
+    *terms = all;
+}
+
+void remnant_mend(struct remnant *remnant, const struct remnant *copies)
+{
+    raft_index base = copies->terms.base_index, shared = copies->terms.last_index;
+    while (shared > base && !terms_have(&remnant->terms, (struct entry_id){shared, terms_at(&copies->terms, shared)}))
+        shared--;
+    if (shared == base)
+        return;
+    struct catalog catalog;
+    catalog_init(&catalog);
+    add_places(&catalog, &remnant->catalog, 1, base);
+    add_places(&catalog, &copies->catalog, base + 1, shared);
+    add_places(&catalog, &remnant->catalog, shared + 1, remnant->terms.last_index);
+    catalog_fini(&remnant->catalog);
+    remnant->catalog = catalog;
+    if (base < remnant->terms.base_index)
+        reach_back(&remnant->terms, &copies->terms, shared);
+}

@@ -31,4 +31,8 @@ void remnant_note_commit(struct remnant *remnant, raft_index index);
  * If these two entries do not tell the terms in the hole, the remnant begins anew behind `last`. */
 void remnant_bridge(struct remnant *remnant, struct entry_id last, struct entry_id earlier, struct run hole);
 
+/* Lets the remnant point to other copies of its entries, because the old ones may be in a hole. Only the copies up to
+ * the last entry that both have count. They may reach back before the remnant's beginning. */
+void remnant_mend(struct remnant *remnant, const struct remnant *copies);
+
 #endif

@@ -459,7 +459,7 @@ static bool join_snapshot(struct recovery *recovery, struct mailraft_error *err)
 {
     if (!check_beginning(recovery, err) && !tolerate(recovery, err))
         return false;
-    replay_snapshot(&recovery->replay);
+    replay_finish(&recovery->replay);
     return true;
 }
 

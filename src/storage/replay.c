@@ -8,6 +8,7 @@ void replay_fini(struct replay *replay)
 {
     entry_drop(replay->remnant_config);
     replay->remnant_config = NULL;
+    remnant_fini(&replay->copies);
 }
 
 static struct entry_id entry_before(const struct frame_head *head)
@@ -78,6 +79,30 @@ static void add_to_log(struct storage_opened *opened, const struct frame_head *h
     opened->standing.commit_index = head->commit_index;
 }
 
+/* ---- Copies ---- */
+
+static void use_copies(struct replay *replay)
+{
+    remnant_mend(&replay->opened->remnant, &replay->copies);
+    remnant_fini(&replay->copies);
+}
+
+/* Collects the entries of consecutive frames, because only a later one may show that they belong to the remnant. */
+static void add_copies(struct replay *replay, const struct frame_head *head, const struct batch *entries,
+                       struct run place)
+{
+    struct remnant *copies = &replay->copies;
+    if (!copies->exists || copies->terms.last_index != head->first - 1 ||
+        terms_last(&copies->terms) != head->term_before) {
+        use_copies(replay);
+        copies->exists = true;
+        terms_begin(&copies->terms, head->first - 1, head->term_before);
+    }
+    for (size_t i = 0; i < entries->count; i++)
+        terms_add(&copies->terms, entries->list[i]->index, entries->list[i]->term);
+    add_run(&copies->catalog, head, place);
+}
+
 /* ---- The remnant ---- */
 
 /* Removes the entries of the log that the frames in a hole have replaced. No later frame joins the log's last run. */
@@ -92,7 +117,7 @@ static void cut_replaced(struct storage_opened *opened)
     catalog_cut(&opened->catalog, last);
 }
 
-/* If the frame was written to pay an earlier debt, the remnant may reach further already. Then it stays as it is. */
+/* If the frame was written to pay an earlier debt, the remnant may reach further already. Then it keeps its end. */
 static void add_to_remnant(struct replay *replay, const struct frame_head *head, const struct batch *entries,
                            struct run place, struct run gap)
 {
@@ -100,9 +125,12 @@ static void add_to_remnant(struct replay *replay, const struct frame_head *head,
     struct remnant *remnant = &opened->remnant;
     replay_owe(replay, end_of(head, entries));
     remnant_begin(remnant, &opened->terms, &opened->catalog);
-    if (head->debt.index > 0 && entry_id_is_behind(end_of(head, entries), terms_end(&remnant->terms)))
+    if (head->debt.index > 0 && entry_id_is_behind(end_of(head, entries), terms_end(&remnant->terms))) {
+        add_copies(replay, head, entries, place);
         return;
+    }
     remnant_bridge(remnant, entry_before(head), head->earlier, gap);
+    use_copies(replay);
     for (size_t i = 0; i < entries->count; i++) {
         terms_add(&remnant->terms, entries->list[i]->index, entries->list[i]->term);
         if (entries->list[i]->kind != ENTRY_CONFIG)
@@ -122,10 +150,12 @@ void replay_frame(struct replay *replay, const struct frame_head *head, const st
 {
     raft_index snapshot_index = replay->snapshot != NULL ? replay->snapshot->index : 0;
     replay->opened->standing.debt = head->debt;
-    if (replay->heals && !terms_have(&replay->opened->terms, entry_before(head)) && head->first - 1 > snapshot_index)
+    if (replay->heals && !terms_have(&replay->opened->terms, entry_before(head)) && head->first - 1 > snapshot_index) {
         add_to_remnant(replay, head, entries, place, gap);
-    else
-        add_to_log(replay->opened, head, entries, place);
+        return;
+    }
+    use_copies(replay);
+    add_to_log(replay->opened, head, entries, place);
 }
 
 /* Puts the newest CONFIG entry of the snapshot before those of the log, unless the log has it. */
@@ -138,9 +168,10 @@ static void add_config(struct storage_opened *opened, struct entry *config)
     opened->configs[0] = entry_hold(config);
 }
 
-void replay_snapshot(struct replay *replay)
+void replay_finish(struct replay *replay)
 {
     const struct snapshot *snapshot = replay->snapshot;
+    use_copies(replay);
     if (snapshot == NULL)
         return;
     struct entry_id last = {snapshot->index, snapshot->term};

@@ -494,6 +494,44 @@ Test(replay, the_debt_and_the_remnant_last_until_the_log_is_whole_again)
     scene_free(scene);
 }
 
+/* Loses the frames from entry 3 on, pays the debt, and then loses entry 2. The old copies are still unreadable then. */
+static void expect_new_copies_found(const raft_term terms[3], size_t paying_count)
+{
+    const struct entry_id debt = {6, terms[2]};
+    const struct step steps[] = {{1, 1, .term = 1},
+                                 {2, 2, .term = 1},
+                                 {3, 3, .term = terms[0]},
+                                 {4, 4, .term = terms[1]},
+                                 {5, 5, .term = terms[2]},
+                                 {6, 6, .term = terms[2]},
+                                 {0}};
+    const struct step paying[] = {{3, 3, terms[0], .debt = debt}, {.debt = debt},
+                                  {4, 4, terms[1], .debt = debt}, {5, 5, terms[2], .debt = debt},
+                                  {6, 6, terms[2], .debt = debt}, {0}};
+    struct scene *scene = scene_new(steps, sizeof steps / sizeof *steps);
+    for (raft_index index = 3; index <= 5; index++)
+        harm_entry(scene, index);
+    write_more(scene, paying, paying_count);
+    harm_entry(scene, 2);
+    scene->end = debt;
+    expect(scene, 1, 6);
+    for (raft_index index = 3; index <= 6; index++)
+        cr_assert(scene->is_readable[index], "entry %d, after %zu frames", (int)index, paying_count);
+    scene_free(scene);
+}
+
+Test(replay, entries_that_have_paid_a_debt_stay_readable_behind_a_later_hole)
+{
+    for (size_t paying_count = 4; paying_count <= 6; paying_count++)
+        expect_new_copies_found((raft_term[]){1, 1, 1}, paying_count);
+}
+
+Test(replay, entries_that_have_paid_a_debt_stay_readable_even_if_the_terms_of_the_first_hole_are_unknown)
+{
+    for (size_t paying_count = 4; paying_count <= 6; paying_count++)
+        expect_new_copies_found((raft_term[]){2, 3, 4}, paying_count);
+}
+
 Test(replay, an_unbounded_debt_survives_in_the_frames_of_the_next_file)
 {
     const struct step paying[] = {{.debt = {DEBT_UNBOUNDED, TERM}}, {.debt = {44, 9}}};
