@@ -46,6 +46,7 @@ struct restorer {
     int64_t began_us;
     const char *expected;  /* the answer to RESTORE, ... */
     struct value restored; /* ... and the key's value after that */
+    bool is_damaged;       /* its payload, so that it never has an effect */
 };
 
 /* ---- The hash of a value ---- */
@@ -191,12 +192,13 @@ static const char *damage(struct mailraft_buffer *payload)
 
 /* ---- Answers ---- */
 
-/* Ends a call whose outcome is unknown. A RESTORE could still take effect at any later time. */
+/* Ends a call whose outcome is unknown. A RESTORE could still take effect at any later time. That includes one
+ * without REPLACE whose key exists now, because a later call may remove the key. */
 static void give_up(struct restorer *restorer)
 {
     if (restorer->call != CALL_NONE && restorer->must_be_answered)
         sim_fail("without a fault, node %d gives the restorer no answer", restorer->node);
-    if (restorer->call == CALL_RESTORE && restorer->expected[0] == '+')
+    if (restorer->call == CALL_RESTORE && !restorer->is_damaged)
         *restorer->key = (struct known_key){.number = restorer->key->number + KEYS};
     restorer->call = CALL_NONE;
 }
@@ -321,7 +323,8 @@ static void send_restore(struct restorer *restorer)
     draw_payload(&writer);
     restorer->restored =
         (struct value){is_over ? 0 : hash_payload((struct text){writer.out.bytes, writer.out.size}), days};
-    restorer->expected = sim_chance(sim, 0.25) ? damage(&writer.out) : "+OK";
+    restorer->is_damaged = sim_chance(sim, 0.25);
+    restorer->expected = restorer->is_damaged ? damage(&writer.out) : "+OK";
     if (!replaces && restorer->key->value.hash != 0)
         restorer->expected = "-BUSYKEY Target key name already exists.";
     struct text words[4] = {rdb_digits(digits, ttl_ms), {writer.out.bytes, writer.out.size}};
