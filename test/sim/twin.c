@@ -285,8 +285,9 @@ struct replay {
     struct databases *databases;
     const struct act *entry; /* the last one */
     const struct act *act;
-    const char *rest; /* of the act's answer; it is not compared yet */
-    uint64_t worked;  /* by the act so far, without its scripts */
+    uint32_t feature_level; /* under which the act got its answer */
+    const char *rest;       /* of the act's answer; it is not compared yet */
+    uint64_t worked;        /* by the act so far, without its scripts */
     struct mailraft_buffer out;
 };
 
@@ -325,8 +326,8 @@ static bool is_refusal(const struct replay *replay, enum store_op op)
     const char *answer = replay->rest;
 
     if (cable_begins(answer, TOO_MUCH))
-        return the_sim->work_max != 0 && (store_op_is_read(op) || answer == replay->act->answer ||
-                                          replay->entry->feature_level < FEATURE_ANSWERS);
+        return the_sim->work_max != 0 &&
+               (store_op_is_read(op) || answer == replay->act->answer || replay->feature_level < FEATURE_ANSWERS);
     if (cable_begins(answer, "-OOM "))
         return !store_op_is_read(op) && the_sim->memory_bytes_max != 0;
     if (cable_begins(answer, "-MISCONF "))
@@ -337,7 +338,6 @@ static bool is_refusal(const struct replay *replay, enum store_op op)
 static void run_op(struct replay *replay, enum store_op op, const struct text *arguments, size_t count, bool by_script)
 {
     const struct act *act = replay->act;
-    assert(replay->entry != NULL);
     struct store_call call = {.databases = replay->databases,
                               .keyspace = databases_at(replay->databases, 0),
                               .arguments = arguments,
@@ -350,7 +350,7 @@ static void run_op(struct replay *replay, enum store_op op, const struct text *a
                               .index = act->index,
                               .time_us = act->seen.time_us,
                               .wall_offset_us = (act->is_query ? replay->entry : act)->wall_offset_us,
-                              .feature_level = replay->entry->feature_level,
+                              .feature_level = replay->feature_level,
                               .limit = UINT64_MAX};
 
     if (is_refusal(replay, op)) {
@@ -399,6 +399,17 @@ static void run_script(struct replay *replay, const struct text *arguments, size
         run_op(replay, command_of(at + 1, count_words(*at), &replay->out)->op, at + 2, count_words(*at) - 1, true);
 }
 
+/* Returns the level of the last entry that an act has seen. The level may rise between a trial and its entry. */
+static uint32_t level_seen(const struct replay *replay)
+{
+    const struct act *entry = replay->entry;
+
+    assert(entry != NULL);
+    while (entry->stage != AT_ENTRY || entry->index > replay->act->seen.index)
+        entry--;
+    return entry->feature_level;
+}
+
 static void run_request(struct replay *replay)
 {
     const struct act *act = replay->act;
@@ -406,6 +417,7 @@ static void run_request(struct replay *replay)
     struct store_contents contents;
 
     store_contents_read(&contents, act->request, act->request_size, !act->is_query);
+    replay->feature_level = level_seen(replay);
     replay->rest = act->answer;
     replay->worked = 0;
     if (the_sim->work_max != 0 && cable_begins(act->answer, TOO_MUCH_EXEC))
