@@ -7,7 +7,8 @@
  *
  * Order:     the command begins when all earlier ones of its client are answered, so its answer never has to wait.
  * Disks:     if the leader refuses to repeat a command because the disks are full, the command may have run already.
- *            The session then finds that out by queries. The store settles it when this node's lease ends.
+ *            The session then finds that out by queries. These wait for the leader's whole log, because the command's
+ *            entry may not be committed yet. The store settles the command when this node's lease ends.
  *            Nearly full disks refuse only a large command. The session repeats that one without its arguments.
  * Threads:   the clients' thread. */
 #ifndef REDIS_BLOCKED_H

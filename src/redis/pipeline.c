@@ -121,7 +121,7 @@ struct departure pipeline_depart(struct exchange *exchange, bool is_tried)
     choose_path(exchange, is_tried);
     bool is_command = travels_as_command(exchange), needs_order = is_tried && status->has_tags;
     struct departure departure = {.is_command = is_command,
-                                  .is_behind = !is_command && is_behind(session),
+                                  .is_behind = !is_command && (is_behind(session) || exchange->is_begun),
                                   .must_log = needs_order && is_pipelined(session)};
     session->is_script_alone = needs_order && !departure.must_log;
     session->is_query_behind = departure.is_behind;

@@ -276,6 +276,67 @@ Test(storage, a_blocked_client_learns_its_outcome_although_the_disks_fill_under_
     sim_free(sim);
 }
 
+static struct sim *cluster_with_snapshots(void)
+{
+    struct sim *sim = sim_new(1);
+    sim_serve(sim, 30 * SECOND);
+    for (raft_id id = 1; id <= 3; id++) {
+        struct node_settings settings;
+        sim_configure(&settings, id, 3);
+        settings.snapshot_log_bytes = 20000;
+        settings.log_keep_bytes = 0;
+        sim_add_node(sim, &settings);
+    }
+    served_settle(sim);
+    sim_run_us(sim, SECOND);
+    return sim;
+}
+
+/* Fills the leader's disk with entries for which no client waits. */
+static void log_until_full(struct sim *sim, raft_id leader)
+{
+    sim_disk_fill(sim, leader, true);
+    for (int i = 0; sim_server(sim, leader)->clients_room != MAILRAFT_ROOM_LAST; i++) {
+        cr_assert_lt(i, 100);
+        struct caller *caller = caller_open(sim, leader);
+        caller_say(caller, "DEL none");
+        sim_run_us(sim, 2 * MS);
+        caller_close(caller);
+    }
+}
+
+/* The leader logs the BLPOP, but cannot commit it. Node `late` loses the answer and loads a snapshot, so it repeats the
+ * command. The leader refuses that, and its store knows nothing of the first entry yet. */
+Test(storage, a_blocked_client_is_not_refused_while_its_entry_may_still_be_committed)
+{
+    struct sim *sim = cluster_with_snapshots();
+    raft_id leader = sim_leader(sim), late = leader % 3 + 1, third = late % 3 + 1;
+    struct caller *popper = caller_open(sim, late), *pusher = caller_open(sim, leader);
+    cr_assert_str_eq(caller_ask(popper, "RPUSH q job"), "1");
+    raft_index last = raft_log_last_index(&sim_server(sim, leader)->raft_log);
+    sim_narrow(sim, leader, late, CHANNEL_BULK, 0);
+    sim_narrow(sim, leader, late, CHANNEL_CLIENTS, 0);
+    for (int i = 0; raft_log_base_index(&sim_server(sim, leader)->raft_log) <= last + 1; i++) {
+        cr_assert_lt(i, 400);
+        caller_ask(pusher, "INCR a");
+    }
+    sim_narrow(sim, leader, third, CHANNEL_BULK, 0);
+    caller_say(popper, "BLPOP q 0");
+    sim_run_us(sim, 10 * MS);
+    log_until_full(sim, leader);
+
+    sim_narrow(sim, leader, late, CHANNEL_CLIENTS, SIZE_MAX);
+    sim_break_channel(sim, leader, late, CHANNEL_CLIENTS);
+    sim_break_channel(sim, leader, late, CHANNEL_BULK);
+    sim_run_us(sim, 500 * MS);
+    cr_assert_gt(raft_log_base_index(&sim_server(sim, late)->raft_log), last, "it has loaded a snapshot");
+    sim_heal(sim);
+    cr_assert_str_eq(caller_wait(popper), "[\"q\", \"job\"]");
+    caller_close(popper);
+    caller_close(pusher);
+    sim_free(sim);
+}
+
 Test(storage, a_restart_on_a_full_disk_keeps_the_file_that_was_made_ahead)
 {
     struct sim *sim = served_cluster(1, 3);
