@@ -34,10 +34,13 @@ void check_answers_step(struct machine *machine, const struct server *server)
     struct ghost *ghost = &machine->ghost;
     bool is_excused = server->stop_phase != RUNNING || server->loads > 0 || server->parted || server->excluded ||
                       server->format < FORMAT_TAGS;
+    /* A node may be removed and added again between two steps. Then only this index shows it. */
+    bool was_excluded = server->excluded_index != 0 && server->excluded_index != ghost->excluded_index;
 
-    if (has_stalled(ghost, server) || is_excused || ghost->is_excused)
+    if (has_stalled(ghost, server) || is_excused || ghost->is_excused || was_excluded)
         ghost->excused_us = the_sim->now_us;
     ghost->is_excused = is_excused;
+    ghost->excluded_index = server->excluded_index;
     if (server->format > the_sim->lineup.format && !the_sim->scripted && !the_sim->refounded)
         sim_fail("node %d uses format %u, but no such CONFIG entry is committed", machine->id, server->format);
 }

@@ -276,6 +276,7 @@ struct ghost {
     size_t votes_room;             /* number of terms that fit into votes */
     bool is_excused;               /* it may be unable to learn the outcome of commands (check_answers.c), ... */
     int64_t excused_us;            /* ... and was so last at this time */
+    raft_index excluded_index;     /* the server's, at the last step */
     raft_index awaiting_index;     /* its applied index while commands wait for its log, ... */
     int64_t awaiting_us;           /* ... and since when that is so; 0: none wait */
     bool stop_asked;               /* told to stop in this life, so it may be handing over */
