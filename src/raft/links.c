@@ -7,6 +7,10 @@
 #define PAD_EVERY_US 1000000
 #define QUIET_ROUNDS 4 /* two followers without a doubt send each other only one round in this many */
 
+/* A look counts at most this many new rounds. It finds two if one came just too late for the look before. More than two
+ * have been held up together, for example by a pause, so the lagging link may be about to deliver them, too. */
+#define ROUNDS_PER_LOOK_MAX 2
+
 /* How often the waits double: before a node stands again, and before one that can commit steps down again. */
 #define STAND_DOUBLINGS_MAX  5
 #define RESIGN_DOUBLINGS_MAX 11
@@ -56,6 +60,7 @@ void links_take(struct server *server)
         return; /* nothing depends on the links of an outsider, and its hellos may be refused on purpose */
     begin_probing(server);
     links->from[channel].still_us = 0;
+    links->from[channel].missed_rounds = 0;
     if (probe->round > links->from[channel].round)
         links->from[channel].round = probe->round;
     if (probe->is_padded || channel == CHANNEL_URGENT)
@@ -64,6 +69,9 @@ void links_take(struct server *server)
         return;
     links->heard_round = probe->round;
     links->heard_us = server->now_us;
+    for (enum channel other = 0; other < CHANNEL_COUNT; other++)
+        if (other != channel && links->from[other].missed_rounds < ROUNDS_PER_LOOK_MAX)
+            links->from[other].missed_rounds++;
     links->still_to = probe->still_channels;
     links->wants_padding = probe->wants_padding;
     set_stuck(server, &links->stuck_to, probe->stuck_channels, server->settings.id, peer->id);
@@ -77,7 +85,7 @@ void links_forget(struct server *server, int position)
                  server->peers[position].id);
     links->stuck_from = links->stuck_to = links->still_to = 0;
     links->wants_padding = false;
-    links->heard_round = links->looked_round = 0;
+    links->heard_round = 0;
     for (int channel = 0; channel < CHANNEL_COUNT; channel++)
         links->from[channel] = (struct inbound){.round = 0};
 }
@@ -102,12 +110,12 @@ static void look_at(struct server *server, struct peer *peer)
         struct inbound *inbound = &links->from[channel];
         if (inbound->round == links->heard_round || has_moved(server, peer, channel))
             inbound->still_us = 0;
-        else if (links->heard_round > links->looked_round)
-            inbound->still_us += LINKS_ROUND_US;
+        else
+            inbound->still_us += inbound->missed_rounds * (int64_t)LINKS_ROUND_US;
+        inbound->missed_rounds = 0;
         if (inbound->still_us >= patience_us(server))
             stuck |= channels_of(channel);
     }
-    links->looked_round = links->heard_round;
     set_stuck(server, &links->stuck_from, stuck, peer->id, server->settings.id);
 }
 

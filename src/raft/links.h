@@ -39,13 +39,13 @@ struct links {
     channel_set still_to;
     bool wants_padding;
 
-    uint64_t heard_round;  /* its newest probe, over any channel ... */
-    int64_t heard_us;      /* ... and when that came */
-    uint64_t looked_round; /* heard_round at our last look */
+    uint64_t heard_round; /* its newest probe, over any channel ... */
+    int64_t heard_us;     /* ... and when that came */
     struct inbound {
         uint64_t round;             /* of the newest probe that came over this channel */
         uint64_t connection, bytes; /* as in struct intake (mail/mailbox.h), at the last look at which it lagged */
         int64_t still_us;           /* for how long it has been still */
+        int missed_rounds;          /* new rounds over other channels, since our last look and its own last probe */
     } from[CHANNEL_COUNT];
 
     uint64_t sent_round; /* our newest probe */

@@ -230,6 +230,27 @@ Test(links, a_fault_shows_on_a_new_connection_although_no_large_message_is_sent)
     sim_free(scene.sim);
 }
 
+/* The leader looks at its links alternately after and before the follower's probes arrive. So it finds two new rounds
+ * at every other look, and none in between. */
+Test(links, a_stuck_link_is_found_in_time_although_probes_arrive_unevenly)
+{
+    struct scene scene = open_scene(1);
+    struct sim *sim = scene.sim;
+    struct probing *looking = &sim_server(sim, scene.leader)->probing;
+    const struct probing *sending = &sim_server(sim, scene.follower)->probing;
+    const struct life *leader = sim_machine(sim, scene.leader)->life, *sender = sim_machine(sim, scene.follower)->life;
+    sim_run_us(sim, life_moment_us(sender, sending->due_us) + LINKS_ROUND_US / 2 - sim_now_us(sim));
+    narrow(sim, scene.follower, scene.leader, channels_of(CHANNEL_BULK), 0);
+    for (int round = 0; round <= LINKS_PATIENCE_US / LINKS_ROUND_US; round++) {
+        cr_assert_not(looking->has_stuck, "after only %d rounds", round);
+        int64_t shift_us = (round % 2 == 0 ? LINKS_ROUND_US : -LINKS_ROUND_US) / 4;
+        looking->due_us = life_clock_us(leader, life_moment_us(sender, sending->due_us) + shift_us);
+        sim_run_us(sim, LINKS_ROUND_US);
+    }
+    cr_assert(looking->has_stuck);
+    sim_free(sim);
+}
+
 Test(links, a_leader_that_can_commit_stays_if_no_other_node_could_do_better)
 {
     struct scene scene = open_scene(4);
