@@ -136,6 +136,13 @@ void sim_count(struct sim *sim)
     sim->counting = true;
 }
 
+bool sim_may_propose(const struct sim *sim, raft_id id)
+{
+    const struct life *life = sim_machine(sim, id)->life;
+
+    return life != NULL && life->node != NULL && life->client_pile != NULL && life->not_answered < NOT_ANSWERED_MAX;
+}
+
 /* view: what the client knows of the route to the leader (raft/route.h). */
 static bool propose(struct sim *sim, raft_id id, const char *request, uint64_t view)
 {
@@ -143,7 +150,7 @@ static bool propose(struct sim *sim, raft_id id, const char *request, uint64_t v
     struct letter_list letters = {0};
     struct letter *letter;
 
-    if (life == NULL || life->node == NULL || life->client_pile == NULL || life->not_answered >= NOT_ANSWERED_MAX)
+    if (!sim_may_propose(sim, id))
         return false;
     life->not_answered++;
     life_enter(sim, life);

@@ -64,6 +64,7 @@ void sim_count(struct sim *sim);
 /* Proposes a request at a node. The simulator checks the answer. Returns false if the node is not running, or has too
  * many proposals without an answer. */
 bool sim_propose(struct sim *sim, raft_id id, const char *request);
+bool sim_may_propose(const struct sim *sim, raft_id id); /* whether sim_propose() would return true */
 /* Like sim_propose(), but a node that follows a leader forwards the request to it. */
 bool sim_propose_anywhere(struct sim *sim, raft_id id, const char *request);
 /* Gives an operator's request to a running server, once. Returns the number that the answer will have. */

@@ -515,16 +515,25 @@ static bool is_applied(struct sim *sim, void *applied)
     return sim_outcomes(sim, OUTCOME_APPLIED) >= *(const uint64_t *)applied;
 }
 
-/* A new proposal to the leader must be applied. */
+static bool may_propose(struct sim *sim, void *id)
+{
+    return sim_may_propose(sim, *(const raft_id *)id);
+}
+
+/* A new proposal to the leader must be applied. Under load, the simulator's client may have to wait for the answer to an
+ * earlier one first. That wait counts towards the same limit. */
 static void check_proposal_is_applied(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
-    uint64_t applied = sim_outcomes(sim, OUTCOME_APPLIED) + 1;
+    raft_id leader = sim_leader(sim);
+    int64_t deadline_us = sim->now_us + 20 * swarm->timeout_us;
     char request[40];
 
+    sim_run_until(sim, deadline_us - sim->now_us, may_propose, &leader);
+    uint64_t applied = sim_outcomes(sim, OUTCOME_APPLIED) + 1;
+
     snprintf(request, sizeof request, "add %zu", sim->proposal_count + 1);
-    if (!sim_propose(sim, sim_leader(sim), request) ||
-        !sim_run_until(sim, 20 * swarm->timeout_us, is_applied, &applied))
+    if (!sim_propose(sim, leader, request) || !sim_run_until(sim, deadline_us - sim->now_us, is_applied, &applied))
         sim_fail("without a fault, a new proposal was not applied within 20 timeouts");
 }
 
