@@ -7,6 +7,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/session_state.h"
 #include "sim/cable.h"
 
 #define FULL_BYTES 64                /* a connection that gets more in a round counts as full */
@@ -103,6 +104,15 @@ void connection_shut(struct connection *connection)
 {
     connection->sending = SHUT;
     wake_up(connection->clients);
+}
+
+/* ---- For checks ---- */
+
+bool clients_await_users(const struct clients *clients)
+{
+    const struct sessions *sessions = clients->calls.context;
+
+    return sessions->awaits_users;
 }
 
 /* ---- Functions for sessions ---- */
