@@ -99,3 +99,26 @@ void remnant_mend(struct remnant *remnant, const struct remnant *copies)
     if (base < remnant->terms.base_index)
         reach_back(&remnant->terms, &copies->terms, shared);
 }
+
+/* Returns whether the remnant has an entry that never reached the disk. Its catalog ends before that entry. */
+static bool is_unplaced(const struct remnant *remnant, raft_index index)
+{
+    return index > remnant->terms.base_index && catalog_find(&remnant->catalog, index) == NULL;
+}
+
+void remnant_keep(struct remnant *remnant, const struct terms *terms, const struct catalog *catalog, raft_index first,
+                  raft_index last)
+{
+    if (!remnant->exists) {
+        remnant_begin(remnant, terms, catalog);
+        return;
+    }
+    if (first > last || is_unplaced(remnant, first - 1)) /* a catalog has no gaps */
+        return;
+    struct remnant copies = {.exists = false};
+    remnant_begin(&copies, terms, catalog);
+    terms_cut(&copies.terms, last);
+    terms_drop(&copies.terms, first - 1);
+    remnant_mend(remnant, &copies);
+    remnant_fini(&copies);
+}

@@ -35,4 +35,9 @@ void remnant_bridge(struct remnant *remnant, struct entry_id last, struct entry_
  * the last entry that both have count. They may reach back before the remnant's beginning. */
 void remnant_mend(struct remnant *remnant, const struct remnant *copies);
 
+/* Does the same as remnant_begin(). But an existing remnant then points to the log's copies of the entries first to
+ * last, as in remnant_mend(). The log must have these entries on the disk. first > last: there are none. */
+void remnant_keep(struct remnant *remnant, const struct terms *terms, const struct catalog *catalog, raft_index first,
+                  raft_index last);
+
 #endif

@@ -67,7 +67,8 @@ static void add_to_log(struct storage_opened *opened, const struct frame_head *h
 {
     bool has_debt = head->debt.index > 0, has_previous = terms_have(&opened->terms, entry_before(head));
     if (has_debt && (!has_previous || head->first <= opened->terms.last_index))
-        remnant_begin(&opened->remnant, &opened->terms, &opened->catalog);
+        remnant_keep(&opened->remnant, &opened->terms, &opened->catalog, opened->terms.base_index + 1,
+                     opened->terms.last_index);
     if (!has_previous)
         begin_anew(opened, entry_before(head));
     cut_log(opened, head->first - 1);

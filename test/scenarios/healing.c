@@ -693,6 +693,37 @@ Test(healing, a_damaged_node_and_one_that_is_behind_need_no_third)
     hands_close(trio.sim);
 }
 
+/* The second node heals one of its two holes. Then it finds an earlier entry damaged, and cuts off the new copy. By
+ * then, no other node has the healed entry. */
+Test(healing, a_running_node_still_offers_a_healed_entry_behind_a_later_hole)
+{
+    struct trio trio = trio_open(8, 3, with_large_files);
+    raft_index healed = add(&trio, 4);
+    sim_run_us(trio.sim, 100 * US);
+    sim_kill(trio.sim, trio.third);
+    raft_index lacking = add(&trio, 8);
+    add(&trio, 1);
+    kill_all(&trio);
+    rot_entry(&trio, trio.second, healed);
+    rot_entry(&trio, trio.second, lacking);
+    sim_restart(trio.sim, trio.second);
+    sim_restart(trio.sim, trio.third);
+    expect_no_leader(&trio);
+    cr_assert_eq(hands_last_index(trio.sim, trio.second), lacking - 1);
+
+    sim_kill(trio.sim, trio.third);
+    rot_entry(&trio, trio.third, healed);
+    rot_entry(&trio, trio.leader, healed);
+    rot_entry(&trio, trio.leader, healed - 1);
+    rot_entry(&trio, trio.second, healed - 1);
+    sim_restart(trio.sim, trio.leader);
+    expect_no_leader(&trio);
+    cr_assert_eq(hands_last_index(trio.sim, trio.second), healed - 2);
+    sim_restart(trio.sim, trio.third);
+    expect_whole(&trio);
+    hands_close(trio.sim);
+}
+
 Test(healing, entries_that_a_frame_in_a_hole_has_replaced_do_not_come_back)
 {
     struct trio trio = trio_open(12, 3, with_large_files);

@@ -64,3 +64,35 @@ Test(remnant, begins_anew_if_the_hole_hides_a_whole_term)
 {
     expect_bridged("11", (struct entry_id){5, 3}, (struct entry_id){4, 2}, "----3", "-----");
 }
+
+/* Lets the remnant keep entries of a log in file 2, and checks the file of each entry. The remnant's own entries behind
+ * `placed` have never reached the disk. */
+static void expect_kept(const char *had, raft_index placed, const char *text, raft_index first, const char *files)
+{
+    struct remnant remnant = remnant_of(had), log = remnant_of(text);
+    char found_files[20] = "";
+    catalog_cut(&remnant.catalog, placed);
+    log.catalog.list[0].file = 2;
+    remnant_keep(&remnant, &log.terms, &log.catalog, first, log.terms.last_index);
+    for (raft_index index = 1; index <= remnant.terms.last_index; index++) {
+        const struct run *run = catalog_find(&remnant.catalog, index);
+        found_files[index - 1] = "-12"[run != NULL ? run->file : 0];
+    }
+    cr_assert_str_eq(found_files, files);
+    remnant_fini(&remnant);
+    remnant_fini(&log);
+}
+
+Test(remnant, an_existing_one_points_to_the_chosen_copies_of_its_own_entries)
+{
+    expect_kept("11222", 5, "1122", 1, "22221");
+    expect_kept("11222", 5, "1122", 3, "11221");
+    expect_kept("11222", 5, "1122", 5, "11111");
+    expect_kept("11222", 5, "1123", 2, "12211");
+}
+
+Test(remnant, copies_leave_no_gap_behind_entries_that_never_reached_the_disk)
+{
+    expect_kept("11222", 2, "1122", 3, "1122-");
+    expect_kept("11222", 2, "1122", 4, "11---");
+}

@@ -532,6 +532,24 @@ Test(replay, entries_that_have_paid_a_debt_stay_readable_even_if_the_terms_of_th
         expect_new_copies_found((raft_term[]){2, 3, 4}, paying_count);
 }
 
+/* The node has failed to read entry 2 while it was paying a debt, and has written that entry again. But the old frame
+ * is readable at the next start. */
+Test(replay, entries_that_have_paid_a_debt_stay_readable_if_a_later_frame_cuts_them_off)
+{
+    const struct entry_id debt = {5, 1};
+    const struct step steps[] = {{1, 1, .term = 1}, {2, 2, .term = 1}, {3, 3, .term = 1},
+                                 {4, 4, .term = 1}, {5, 5, .term = 1}, {0}};
+    const struct step paying[] = {{3, 3, 1, .debt = debt}, {2, 2, 1, .debt = debt}};
+    struct scene *scene = scene_new(steps, sizeof steps / sizeof *steps);
+    harm_entry(scene, 3);
+    write_more(scene, paying, sizeof paying / sizeof *paying);
+    scene->end = debt;
+    expect(scene, 2, 5);
+    for (raft_index index = 1; index <= 5; index++)
+        cr_assert(scene->is_readable[index], "entry %d", (int)index);
+    scene_free(scene);
+}
+
 Test(replay, an_unbounded_debt_survives_in_the_frames_of_the_next_file)
 {
     const struct step paying[] = {{.debt = {DEBT_UNBOUNDED, TERM}}, {.debt = {44, 9}}};
