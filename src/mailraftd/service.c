@@ -11,7 +11,7 @@
 #include "redis/acl_check.h"
 #include "redis/commands.h"
 #include "store/store.h"
-#include "store/stored_users.h"
+#include "store/known_users.h"
 
 #define LAST_WORDS_US 200000 /* how long the last replies may take, unless clients are still reading */
 
@@ -112,7 +112,7 @@ bool service_start(struct service *service, struct node *node, struct log *log, 
                                             &ACL_SCRIPT_RIGHTS};
     store_enable_scripts(service->store, &scripts);
     if (service->settings.data_dir != NULL)
-        users_copy_open_file(store_users(service->store), service->settings.data_dir, log);
+        known_users_open_file(store_users(service->store), service->settings.data_dir, log);
     service->node = node;
     return start_clients(service, log, err);
 }

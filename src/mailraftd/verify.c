@@ -18,6 +18,7 @@
 #include "storage/recovery.h"
 #include "store/feature.h"
 #include "store/store.h"
+#include "store/user_bulletin.h"
 
 /* ---- A snapshot ---- */
 
@@ -53,6 +54,11 @@ static size_t count_keys(const struct mailraft_machine *machine, int64_t time_us
     store_request_ops(&request);
     store_request_op(&request, STORE_STATE, NULL, 0);
     machine->read(machine->context, query.bytes, query.size, time_us, &state);
+    if (stale_answer_take(&(struct text){state.bytes, state.size})) { /* the data have users */
+        store_request_stamp(&query, (struct user_stamp){.version = STAMP_UNCHECKED});
+        buffer_clear(&state);
+        machine->read(machine->context, query.bytes, query.size, time_us, &state);
+    }
     assert(state.size == (1 + 2 * DATABASE_COUNT) * sizeof(uint64_t));
     size_t keys = 0;
     for (size_t i = 0; i < DATABASE_COUNT; i++)

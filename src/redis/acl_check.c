@@ -162,6 +162,14 @@ bool acl_allows_channel(const struct acl_user *user, struct text channel, bool i
     return false;
 }
 
+bool acl_allows_reading(const struct acl_user *user, struct text key)
+{
+    for (size_t i = 0; i < user->selector_count; i++)
+        if (user->selectors[i].has_all_keys || has_match(&user->selectors[i].keys, key, ACL_MAY_READ))
+            return true;
+    return false;
+}
+
 void acl_explain(const struct acl_user *user, struct acl_verdict verdict, bool names_object,
                  struct mailraft_buffer *out)
 {
@@ -213,11 +221,9 @@ bool acl_take_note(struct text *answer, struct acl_verdict *verdict)
     return true;
 }
 
-/* A user whose rules this version cannot read may do nothing. */
 static void *open_user(struct text description)
 {
-    struct acl_user *user = acl_user_read(description);
-    return user != NULL ? user : acl_user_new(text_from("unknown"));
+    return acl_user_load(description);
 }
 
 /* A command that does not exist gets no error here, because the caller has a better one. */

@@ -5,7 +5,7 @@
 #ifndef REDIS_ACL_CHECK_H
 #define REDIS_ACL_CHECK_H
 
-#include "redis/acl_user.h"
+#include "redis/acl_names.h"
 
 /* If several selectors refuse a request, the reason that comes last here is reported. */
 enum acl_reason { ACL_ALLOWED, ACL_DENIED_COMMAND, ACL_DENIED_KEY, ACL_DENIED_CHANNEL, ACL_DENIED_LOGIN };
@@ -26,6 +26,7 @@ struct acl_verdict acl_check(const struct acl_user *user, const struct command *
                              size_t count);
 
 bool acl_allows_channel(const struct acl_user *user, struct text channel, bool is_pattern);
+bool acl_allows_reading(const struct acl_user *user, struct text key); /* with whatever command */
 
 /* Appends why a request is refused, in Redis's words. names_object: even if it is a key or a channel. */
 void acl_explain(const struct acl_user *user, struct acl_verdict verdict, bool names_object,

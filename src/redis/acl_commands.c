@@ -1,162 +1,15 @@
-/* acl_commands.c - ACL: lists and changes the users (acl.h).
- *
- * A change is made here, on the leader's newest text, and is stored only if that text is still the newest. Otherwise
- * it is made again. So no password leaves this node, and the store needs no table of commands. */
+/* acl_commands.c - the subcommands of ACL that change no user. Those that show users follow an inquiry (inquiry.h). */
 #include <sodium.h>
 #include <string.h>
 
 #include "base/buffer.h"
-#include "base/memory.h"
 #include "base/random.h"
 #include "redis/acl.h"
 #include "redis/local_commands.h"
 #include "resp/number.h"
 
-#define NAME_BYTES_MAX    256
-#define RULES_BYTES_MAX   (32 * 1024)   /* of one user, because each rule is compared with the earlier ones */
-#define TEXT_BYTES_MAX    (1024 * 1024) /* of all users */
 #define PASSWORD_BITS     256
 #define PASSWORD_BITS_MAX 4096
-
-/* ---- SETUSER and DELUSER ---- */
-
-struct acl_change { /* while the store is asked */
-    struct text_list *words;
-    int64_t deleted;
-};
-
-static struct text text_of(const struct mailraft_buffer *buffer)
-{
-    return (struct text){buffer->bytes, buffer->size};
-}
-
-static bool is_among(struct text name, const struct text *names, size_t count)
-{
-    for (size_t i = 0; i < count; i++)
-        if (text_equals(name, names[i]))
-            return true;
-    return false;
-}
-
-/* Copies the lines of all users but these. Returns how many it has left out. *last: gets the last of those. */
-static int64_t copy_others(const struct session *session, const struct text *names, size_t count,
-                           struct mailraft_buffer *text, struct text *last)
-{
-    int64_t left_out = 0;
-    for (struct text rest = text_of(&session->sessions->users->text), line;
-         (line = text_take_until(&rest, '\n')).size > 0;) {
-        struct text rules = line;
-        if (is_among(text_take_until(&rules, ' '), names, count)) {
-            *last = line;
-            left_out++;
-        } else {
-            mailraft_buffer_put(text, line.bytes, line.size + 1);
-        }
-    }
-    return left_out;
-}
-
-/* Both make the new text. They return what the command answers, or -1 after putting an error. */
-static int64_t set_user(struct session *session, const struct text *words, size_t count, struct mailraft_buffer *text)
-{
-    struct text line = text_from(ACL_DEFAULT_NAME " " ACL_DEFAULT_RULES);
-    bool exists = copy_others(session, &words[2], 1, text, &line) > 0 || text_equals_string(words[2], ACL_DEFAULT_NAME);
-    struct acl_user *user = exists ? acl_user_read(line) : acl_user_new(words[2]);
-    size_t began = text->size;
-    if (user == NULL) {
-        reply_put_error(session_reply(session), "ERR a newer version has changed this user; ask an updated node");
-        return -1;
-    }
-    bool is_changed = acl_user_change(user, words + 3, count - 3, session_reply(session));
-    acl_user_describe(user, true, text);
-    mailraft_buffer_put(text, "\n", 1);
-    acl_user_free(user);
-    if (is_changed && (text->size - began > RULES_BYTES_MAX || text->size > TEXT_BYTES_MAX)) {
-        reply_put_error(session_reply(session), "ERR the rules may take 32 KiB for one user, and 1 MiB for all");
-        return -1;
-    }
-    return is_changed ? 0 : -1;
-}
-
-static int64_t delete_users(struct session *session, const struct text *words, size_t count,
-                            struct mailraft_buffer *text)
-{
-    return copy_others(session, words + 2, count - 2, text, &(struct text){NULL, 0});
-}
-
-static void change(struct session *session, const struct text *words, size_t count);
-
-static void take_result(struct session *session, void *context, const uint8_t *bytes, size_t size)
-{
-    const struct acl_change *pending = context;
-    if (!acl_take_answer(session->sessions, (struct text){bytes, size}))
-        mailraft_buffer_put(session_reply(session), bytes, size);
-    else if (bytes[0] != 'S')
-        change(session, pending->words->list, pending->words->count);
-    else if (text_is(pending->words->list[1], "setuser"))
-        reply_put_simple(session_reply(session), "OK");
-    else
-        reply_put_integer(session_reply(session), pending->deleted);
-}
-
-static void free_change(void *context)
-{
-    memory_free(((struct acl_change *)context)->words);
-    memory_free(context);
-}
-
-static void change(struct session *session, const struct text *words, size_t count)
-{
-    struct mailraft_buffer text = {.bytes = NULL};
-    bool sets = text_is(words[1], "setuser");
-    int64_t deleted = (sets ? set_user : delete_users)(session, words, count, &text);
-    if (deleted == 0 && !sets) {
-        reply_put_integer(session_reply(session), 0);
-    } else if (deleted >= 0) {
-        struct acl_change *pending = memory_new(sizeof *pending);
-        *pending = (struct acl_change){text_list_copy(words, count), deleted};
-        const struct text arguments[] = {text_from_u64s(&(uint64_t){session->sessions->users->version}, 1),
-                                         text_of(&text),
-                                         text_from(text_equals_string(words[2], ACL_DEFAULT_NAME) ? "default" : "")};
-        session_ask_store(session, STORE_SET_USERS, arguments, 3, take_result, free_change, pending);
-        session->blocking = session->current;
-    }
-    buffer_fini(&text);
-}
-
-static size_t bytes_of(const struct text *words, size_t count)
-{
-    size_t bytes = 0;
-    for (size_t i = 0; i < count; i++)
-        bytes += words[i].size + 1;
-    return bytes;
-}
-
-static void begin_change(struct session *session, const struct text *words, size_t count)
-{
-    if (bytes_of(words, count) > RULES_BYTES_MAX)
-        reply_put_error(session_reply(session), "ERR the arguments may take 32 KiB together");
-    else
-        acl_refresh(session, words, count, true, change);
-}
-
-void run_acl_setuser(struct session *session, const struct text *arguments, size_t count)
-{
-    if (!acl_is_word(arguments[2]))
-        reply_put_error(session_reply(session), "ERR Usernames can't contain spaces or null characters");
-    else if (arguments[2].size == 0 || arguments[2].size > NAME_BYTES_MAX)
-        reply_put_error(session_reply(session), "ERR a user's name must have 1 to %d bytes", NAME_BYTES_MAX);
-    else
-        begin_change(session, arguments, count);
-}
-
-void run_acl_deluser(struct session *session, const struct text *arguments, size_t count)
-{
-    if (is_among(text_from(ACL_DEFAULT_NAME), arguments + 2, count - 2))
-        reply_put_error(session_reply(session), "ERR The 'default' user cannot be removed");
-    else
-        begin_change(session, arguments, count);
-}
 
 /* ---- LIST, USERS, GETUSER and DRYRUN ---- */
 
@@ -164,18 +17,18 @@ void run_acl_deluser(struct session *session, const struct text *arguments, size
 static struct acl_user as_in_force(const struct session *session, const struct acl_user *user)
 {
     struct acl_user shown = *user;
-    shown.needs_no_password = !acl_needs_password(session->sessions, user);
+    shown.needs_no_password = !login_needs_password(session->sessions, user);
     return shown;
 }
 
-static void put_users(struct session *session, const struct text *words, size_t count)
+void run_acl_list(struct session *session, const struct text *words, size_t count)
 {
     (void)count;
-    const struct acl_table *table = session->sessions->users;
+    const struct sessions *sessions = session->sessions;
     struct mailraft_buffer line = {.bytes = NULL};
-    reply_put_array(session_reply(session), table->count);
-    for (size_t i = 0; i < table->count; i++) {
-        struct acl_user shown = as_in_force(session, table->users[i]);
+    reply_put_array(session_reply(session), accounts_count(sessions));
+    for (size_t i = 0; i < accounts_count(sessions); i++) {
+        struct acl_user shown = as_in_force(session, accounts_at(sessions, i)->user);
         buffer_clear(&line);
         buffer_print(&line, "%s", text_is(words[1], "list") ? "user " : shown.name);
         if (text_is(words[1], "list"))
@@ -198,17 +51,17 @@ static void put_selector(struct mailraft_buffer *reply, const struct acl_selecto
     buffer_fini(&rules);
 }
 
-static void put_user(struct session *session, const struct text *words, size_t count)
+void run_acl_getuser(struct session *session, const struct text *words, size_t count)
 {
     (void)count;
     struct mailraft_buffer *reply = session_reply(session);
     bool resp3 = session_is_resp3(session);
-    const struct acl_user *found = acl_find(session->sessions, words[2]);
+    const struct account *found = accounts_find(session->sessions, words[2]);
     if (found == NULL) {
         reply_put_null(reply, resp3);
         return;
     }
-    struct acl_user user = as_in_force(session, found);
+    struct acl_user user = as_in_force(session, found->user);
     reply_put_map(reply, 6, resp3);
     reply_put_text(reply, "flags");
     reply_put_set(reply, 1 + user.needs_no_password, resp3);
@@ -228,15 +81,17 @@ static void put_user(struct session *session, const struct text *words, size_t c
     }
 }
 
-static void put_verdict(struct session *session, const struct text *words, size_t count)
+void run_acl_dryrun(struct session *session, const struct text *words, size_t count)
 {
     struct mailraft_buffer *reply = session_reply(session), why = {.bytes = NULL};
-    const struct acl_user *user = acl_find(session->sessions, words[2]);
+    const struct account *account = accounts_find(session->sessions, words[2]);
+    const struct acl_user *user = account != NULL ? account->user : NULL;
     const struct command *command = command_find(words[3]);
     if (user == NULL || command == NULL) {
         struct text name = words[user == NULL ? 2 : 3];
         reply_put_error(reply, "ERR %s '%.*s' not found", user == NULL ? "User" : "Command",
-                        (int)(name.size < NAME_BYTES_MAX ? name.size : NAME_BYTES_MAX), (const char *)name.bytes);
+                        (int)(name.size < ACL_NAME_BYTES_MAX ? name.size : ACL_NAME_BYTES_MAX),
+                        (const char *)name.bytes);
         return;
     }
     if ((command = command_of(words + 3, count - 3, reply)) == NULL)
@@ -251,27 +106,12 @@ static void put_verdict(struct session *session, const struct text *words, size_
     buffer_fini(&why);
 }
 
-void run_acl_list(struct session *session, const struct text *arguments, size_t count)
-{
-    acl_refresh(session, arguments, count, false, put_users);
-}
-
-void run_acl_getuser(struct session *session, const struct text *arguments, size_t count)
-{
-    acl_refresh(session, arguments, count, false, put_user);
-}
-
-void run_acl_dryrun(struct session *session, const struct text *arguments, size_t count)
-{
-    acl_refresh(session, arguments, count, false, put_verdict);
-}
-
 /* ---- The others ---- */
 
 void run_acl_whoami(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
-    reply_put_text(session_reply(session), session->user->name);
+    reply_put_text(session_reply(session), login_user(session)->name);
 }
 
 /* Puts the names of the commands and subcommands in a category, and returns how many there are. */

@@ -7,8 +7,8 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "redis/local_commands.h"
+#include "redis/login.h"
 #include "resp/number.h"
-#include "store/request.h"
 
 #define DENIALS_MAX    128
 #define DENIALS_SHOWN  10       /* unless the client names a count */
@@ -111,21 +111,11 @@ void acl_log_add(const struct session *session, struct acl_verdict verdict, stru
     add(session, verdict, user, session->transaction != NULL ? "multi" : "toplevel");
 }
 
-/* Returns the name of the user whose rights a request carries. The session may have another user by now. */
-static struct text signer_of(const struct exchange *exchange)
-{
-    struct store_contents contents;
-    if (!store_contents_read(&contents, exchange->bytes.bytes, exchange->bytes.size, false) ||
-        contents.rights.size == 0)
-        return text_from(exchange->session->user->name);
-    return text_take_until(&contents.rights, ' ');
-}
-
 void acl_log_take_notes(const struct exchange *exchange, struct mailraft_buffer *answer)
 {
     struct text rest = {answer->bytes, answer->size};
     for (struct acl_verdict verdict; acl_take_note(&rest, &verdict);)
-        add(exchange->session, verdict, signer_of(exchange), "lua");
+        add(exchange->session, verdict, text_from(exchange->login->account->user->name), "lua");
     if (rest.size == answer->size)
         return;
     memmove(answer->bytes, rest.bytes, rest.size);

@@ -6,8 +6,8 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
-#include "redis/acl.h"
 #include "redis/local_commands.h"
+#include "redis/login.h"
 #include "redis/queue.h"
 #include "redis/roll_call.h"
 #include "redis/session.h"
@@ -27,14 +27,20 @@ static void put_syntax_error(struct session *session)
 
 /* ---- Names ---- */
 
-/* Sets a text of the session, or removes it if the new one is empty. Refuses a text that is long or would make CLIENT
- * LIST unreadable: then returns false, with an error about `what` in session_reply(). */
-static bool set_text(struct session *session, char **slot, struct text text, struct text what)
+const char *client_text_fault(struct text text)
 {
     const char *reason = text.size > CLIENT_TEXT_MAX ? "be longer than 512 bytes" : NULL;
     for (size_t i = 0; i < text.size && reason == NULL; i++)
         if (text.bytes[i] < '!' || text.bytes[i] > '~')
             reason = "contain spaces, newlines or special characters";
+    return reason;
+}
+
+/* Sets a text of the session, or removes it if the new one is empty. Refuses a text that is long or would make CLIENT
+ * LIST unreadable: then returns false, with an error about `what` in session_reply(). */
+static bool set_text(struct session *session, char **slot, struct text text, struct text what)
+{
+    const char *reason = client_text_fault(text);
     if (reason != NULL) {
         reply_put_error(session_reply(session), "ERR %.*s cannot %s.", (int)what.size, (const char *)what.bytes,
                         reason);
@@ -141,8 +147,8 @@ static void put_client(struct mailraft_buffer *out, const struct session *sessio
         subscriptions_count(session, SUBSCRIPTION_CHANNEL), subscriptions_count(session, SUBSCRIPTION_PATTERN),
         subscriptions_count(session, SUBSCRIPTION_SHARD), transaction_queue_count(session),
         transaction_watch_count(session), output, session->counted + output,
-        session->command != NULL ? session->command->name : "NULL", session->user->name, tracking_redirect_of(session),
-        session->protocol, or_empty(session->lib_name), or_empty(session->lib_version));
+        session->command != NULL ? session->command->name : "NULL", login_user(session)->name,
+        tracking_redirect_of(session), session->protocol, or_empty(session->lib_name), or_empty(session->lib_version));
     mailraft_buffer_put(out, line, (size_t)size);
 }
 
@@ -248,11 +254,11 @@ void run_client_list(struct session *session, const struct text *arguments, size
 
 /* ---- KILL ---- */
 
-struct kill_filter {             /* a client is closed if it has all of these */
-    int64_t id;                  /* 0: any */
-    struct text peer, local;     /* addresses; without bytes: any */
-    int64_t age_s;               /* it has been connected for at least this long */
-    const struct acl_user *user; /* NULL: any */
+struct kill_filter {            /* a client is closed if it has all of these */
+    int64_t id;                 /* 0: any */
+    struct text peer, local;    /* addresses; without bytes: any */
+    int64_t age_s;              /* it has been connected for at least this long */
+    const struct account *user; /* NULL: any */
     enum client_type type;
     bool spare_self;
 };
@@ -282,7 +288,7 @@ static bool take_option(struct session *session, struct kill_filter *filter, str
         return filter->type != TYPE_UNKNOWN;
     }
     if (text_is(option, "user")) {
-        filter->user = acl_find(session->sessions, value);
+        filter->user = accounts_find(session->sessions, value);
         if (filter->user != NULL)
             return true;
         reply_put_error(session_reply(session), "ERR No such user '%.*s'", (int)value.size, (const char *)value.bytes);
@@ -307,7 +313,7 @@ static bool passes(const struct session *session, const struct kill_filter *filt
 {
     return !session->closing && is_of_type(session, filter->type) &&
            (filter->age_s == 0 || (clock_now_us() - session->opened_us) / 1000000 >= filter->age_s) &&
-           (filter->user == NULL || session->user == filter->user) &&
+           (filter->user == NULL || session->login->account == filter->user) &&
            (filter->id == 0 || (int64_t)session->id == filter->id) &&
            (filter->peer.bytes == NULL || text_equals_string(filter->peer, session->peer)) &&
            (filter->local.bytes == NULL || text_equals_string(filter->local, session->local));

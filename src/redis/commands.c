@@ -20,19 +20,6 @@ _Static_assert(RESP_ARGUMENTS_MAX == STORE_ARGUMENTS_MAX, "the store takes every
 
 /* ---- Words ---- */
 
-bool text_equals_string(struct text text, const char *word)
-{
-    return text.size == strlen(word) && (text.size == 0 || memcmp(text.bytes, word, text.size) == 0);
-}
-
-bool text_is(struct text text, const char *word)
-{
-    for (size_t i = 0; i < text.size; i++) /* also ends at the end of the word, whose zero is in no name */
-        if (word[i] == '\0' || tolower(text.bytes[i]) != word[i])
-            return false;
-    return word[text.size] == '\0';
-}
-
 bool name_matches(const char *name, struct text pattern)
 {
     uint8_t lower[GLOB_NAME_PATTERN_MAX];

@@ -36,6 +36,10 @@ enum command_flag {
     CMD_NOT_QUEUED = 1 << 18, /* is carried out at once even after MULTI */
     CMD_WAITS = 1 << 19,      /* is meant to take long, so it is never reported as slow */
     CMD_SUBSCRIBED = 1 << 20, /* is allowed for a subscriber with RESP2, beside the commands for subscribing */
+    /* These three are for commands that the session carries out by itself. */
+    CMD_ALWAYS_OPEN = 1 << 21, /* may begin while this node does not know its users (inquiry.h) */
+    CMD_ASKS_LEADER = 1 << 22, /* shows data or changes this node, so it needs the leader's users (inquiry.h) */
+    CMD_HAS_EFFECT = 1 << 23,  /* changes something, so in a transaction it waits for the outcome (deferred.h) */
 };
 
 enum command_category {
@@ -127,9 +131,6 @@ unsigned command_category_find(struct text name); /* in any case, without the @;
 
 /* Returns whether a request may have this many arguments. */
 bool command_takes(const struct command *command, size_t count);
-
-bool text_equals_string(struct text text, const char *word);
-bool text_is(struct text text, const char *word); /* in any case; word: in lower case */
 
 /* Returns whether a name in lower case matches a glob pattern, in which upper and lower case are the same. */
 bool name_matches(const char *name, struct text pattern);

@@ -312,26 +312,51 @@ static void put_answer(struct session *session, void *context, const uint8_t *by
     mailraft_buffer_put(session_reply(session), bytes, size);
 }
 
-void run_config_set(struct session *session, const struct text *arguments, size_t count)
+static bool check_words(struct session *session, const struct text *words, size_t count)
 {
-    if (count % 2 != 0) {
-        reply_put_error(session_reply(session), "ERR syntax error");
-        return;
-    }
-    if (!check_pairs(session, arguments + 2, count - 2))
-        return;
-    const struct text *events = NULL;
+    if (count % 2 == 0)
+        return check_pairs(session, words + 2, count - 2);
+    reply_put_error(session_reply(session), "ERR syntax error");
+    return false;
+}
+
+/* Returns the value of EVENTS that the store has to keep, or NULL. */
+static const struct text *events_of(const struct sessions *sessions, const struct text *words, size_t count)
+{
+    for (size_t i = 2; i < count; i += 2)
+        if (text_is(words[i], EVENTS) && (words[i + 1].size > 0 || may_have_events(sessions)))
+            return &words[i + 1];
+    return NULL;
+}
+
+void config_set_locally(struct session *session, const struct text *words, size_t count)
+{
     for (size_t i = 2; i < count; i += 2) {
-        const struct setting *setting = setting_of(arguments[i]);
+        const struct setting *setting = setting_of(words[i]);
         int64_t number;
-        if (setting->set == check_events)
-            events = &arguments[i + 1];
-        else if (setting->set != NULL)
-            setting->set(session->sessions, arguments[i + 1]);
-        else if (setting->number.set != NULL && number_read(arguments[i + 1], &number))
+        if (setting->set != NULL && setting->set != check_events)
+            setting->set(session->sessions, words[i + 1]);
+        else if (setting->number.set != NULL && number_read(words[i + 1], &number))
             setting->number.set(session->sessions, number);
     }
-    if (events != NULL && (events->size > 0 || may_have_events(session->sessions)))
+}
+
+bool config_set_put_op(struct session *session, const struct text *words, size_t count, struct store_request *request)
+{
+    const struct text *events = check_words(session, words, count) ? events_of(session->sessions, words, count) : NULL;
+    buffer_clear(session_reply(session));
+    if (events != NULL)
+        store_request_op(request, STORE_SET_EVENTS, events, 1);
+    return events != NULL;
+}
+
+void run_config_set(struct session *session, const struct text *arguments, size_t count)
+{
+    if (!check_words(session, arguments, count))
+        return;
+    const struct text *events = events_of(session->sessions, arguments, count);
+    config_set_locally(session, arguments, count);
+    if (events != NULL)
         session_ask_store(session, STORE_SET_EVENTS, events, 1, put_answer, NULL, NULL);
     else
         reply_put_simple(session_reply(session), "OK");

@@ -5,9 +5,10 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "raft/shortcut.h"
-#include "redis/acl.h"
 #include "redis/commands.h"
+#include "redis/login.h"
 #include "redis/queue.h"
+#include "store/user_bulletin.h"
 
 struct mailraft_buffer *session_reply(struct session *session)
 {
@@ -55,11 +56,13 @@ bool session_read_now(struct session *session, const struct command *command, co
     if (session->answer_bytes > ANSWER_SMALL)
         return false;
     session_put_request(session, command->op, arguments, count, &sessions->query);
+    accounts_stamp(sessions, session->login->account, &sessions->query);
     if (!shortcut_read(sessions->settings.shortcut, &sessions->query, &session->reply))
         return false;
     if (session->reply.size > ANSWER_SMALL)
         session->answer_bytes = session->reply.size;
-    if (queue_admit(session, session->reply.size))
+    if (!stale_answer_take(&(struct text){session->reply.bytes, session->reply.size}) &&
+        queue_admit(session, session->reply.size))
         return true;
     buffer_clear(&session->reply);
     return false;
@@ -83,8 +86,7 @@ void session_ask_store(struct session *session, enum store_op op, const struct t
     struct exchange *exchange = queue_current(session);
     session_put_request(session, op, arguments, count, &exchange->bytes);
     exchange->has_script = store_op_is_script(op);
-    if (exchange->has_script)
-        acl_sign(session, &exchange->bytes);
+    exchange->is_inquiry = false;
     exchange->may_join = finish == NULL && store_op_may_join(op);
     exchange->is_once = store_op_kills(op);
     await(session, store_op_is_read(op) ? NEEDS_QUERY : NEEDS_COMMAND,

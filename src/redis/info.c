@@ -13,6 +13,7 @@
 #include "base/memory.h"
 #include "redis/acl_log.h"
 #include "redis/local_commands.h"
+#include "redis/login.h"
 #include "redis/queue.h"
 #include "redis/roles.h"
 #include "redis/statistics.h"
@@ -396,21 +397,22 @@ static void put_raft(struct info_report *report)
 static const struct section {
     const char *title, *name;
     void (*put)(struct info_report *report);
+    bool is_open; /* even to strangers, at a node that does not know its users (inquiry.h) */
 } SECTIONS[] = {
     /* in the order of the report */
-    {"Server", "server", put_server},
-    {"Clients", "clients", put_clients},
-    {"Memory", "memory", put_memory},
-    {"Persistence", "persistence", put_persistence},
-    {"Stats", "stats", put_stats},
-    {"Replication", "replication", put_replication},
-    {"CPU", "cpu", put_cpu},
-    {"Commandstats", "commandstats", put_commandstats},
-    {"Errorstats", "errorstats", put_errorstats},
-    {"Latencystats", "latencystats", put_latencystats},
-    {"Cluster", "cluster", put_cluster},
-    {"Keyspace", "keyspace", put_keyspace},
-    {"Raft", "raft", put_raft},
+    {"Server", "server", put_server, true},
+    {"Clients", "clients", put_clients, false},
+    {"Memory", "memory", put_memory, false},
+    {"Persistence", "persistence", put_persistence, true},
+    {"Stats", "stats", put_stats, false},
+    {"Replication", "replication", put_replication, true},
+    {"CPU", "cpu", put_cpu, false},
+    {"Commandstats", "commandstats", put_commandstats, false},
+    {"Errorstats", "errorstats", put_errorstats, false},
+    {"Latencystats", "latencystats", put_latencystats, false},
+    {"Cluster", "cluster", put_cluster, true},
+    {"Keyspace", "keyspace", put_keyspace, false},
+    {"Raft", "raft", put_raft, true},
 };
 
 #define SECTION_COUNT (sizeof SECTIONS / sizeof *SECTIONS)
@@ -501,13 +503,31 @@ static void gather(struct session *session, struct wanted_sections *wanted, fini
         session->blocking = session->current; /* later requests must not get ahead of the question for the keys */
 }
 
+static struct wanted_sections wanted_by(const struct text *words, size_t count)
+{
+    struct wanted_sections wanted = {.finish = NULL};
+    if (count == 1)
+        want(&wanted, text_from("default"));
+    for (size_t i = 1; i < count; i++)
+        want(&wanted, words[i]);
+    return wanted;
+}
+
+bool info_is_open(const struct text *words, size_t count)
+{
+    struct wanted_sections wanted = wanted_by(words, count);
+    for (size_t i = 0; i < SECTION_COUNT; i++)
+        if (wanted.is_wanted[i] && !SECTIONS[i].is_open)
+            return false;
+    return true;
+}
+
 void run_info(struct session *session, const struct text *arguments, size_t count)
 {
     struct wanted_sections *wanted = memory_new(sizeof *wanted);
-    if (count == 1)
-        want(wanted, (struct text){(const uint8_t *)"default", 7});
-    for (size_t i = 1; i < count; i++)
-        want(wanted, arguments[i]);
+    *wanted = wanted_by(arguments, count);
+    for (size_t i = 0; i < SECTION_COUNT && login_is_stranger(session); i++)
+        wanted->is_wanted[i] &= SECTIONS[i].is_open;
     gather(session, wanted, finish_info);
 }
 

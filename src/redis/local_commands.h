@@ -15,9 +15,32 @@ typedef void local_command(struct session *session, const struct text *arguments
 /* session_commands.c: the connection */
 local_command run_ping, run_echo, run_select, run_quit, run_reset, run_auth, run_hello, run_debug;
 
+/* The login that AUTH or HELLO asks for. */
+struct credentials {
+    struct text name;   /* empty: the command names several users */
+    bool would_succeed; /* by the users that this node knows */
+};
+
+/* Returns false if the command is no login. */
+bool credentials_of(const struct session *session, const struct command *command, const struct text *words,
+                    size_t count, struct credentials *credentials);
+
+/* Returns the protocol that a HELLO would choose, or 0 if it would choose none. */
+int hello_protocol(const struct session *session, const struct text *words, size_t count);
+
 /* acl_commands.c, and acl_log.c for the last one */
-local_command run_acl_cat, run_acl_deluser, run_acl_dryrun, run_acl_genpass, run_acl_getuser, run_acl_list,
-    run_acl_save, run_acl_setuser, run_acl_whoami, run_acl_log;
+local_command run_acl_cat, run_acl_dryrun, run_acl_genpass, run_acl_getuser, run_acl_list, run_acl_save, run_acl_whoami,
+    run_acl_log;
+
+/* acl_change.c: ACL SETUSER and DELUSER */
+local_command run_acl_change;
+
+/* Adds the command to a transaction's request. Returns false if it is wrong, or the store has no operation for it. */
+bool acl_change_put_op(const struct session *session, const struct text *words, size_t count,
+                       struct store_request *request);
+
+/* Passes on the store's answer to that operation. An error gets back the password that a hash has replaced. */
+void acl_change_put_answer(const struct text *words, size_t count, struct text answer, struct mailraft_buffer *out);
 
 /* client_commands.c: CLIENT */
 local_command run_client_id, run_client_getname, run_client_setname, run_client_setinfo, run_client_info,
@@ -44,8 +67,13 @@ local_command run_command_docs;
 /* config_commands.c: CONFIG */
 local_command run_config_get, run_config_set, run_config_resetstat, run_config_rewrite;
 
+/* These two are the halves of a CONFIG SET in a transaction. The first returns false if the store has no part in it. */
+bool config_set_put_op(struct session *session, const struct text *words, size_t count, struct store_request *request);
+void config_set_locally(struct session *session, const struct text *words, size_t count);
+
 /* info.c: the state of the node */
 local_command run_info, run_memory_stats, run_role, run_lolwut, run_module_list;
+bool info_is_open(const struct text *words, size_t count); /* it asks only for sections that strangers may see */
 
 /* monitor.c */
 local_command run_monitor;
@@ -77,6 +105,8 @@ local_command run_multi, run_exec, run_discard, run_watch, run_unwatch;
 local_command run_wait, run_waitaof;
 
 void client_describe(const struct session *session, struct mailraft_buffer *out); /* its line of CLIENT LIST */
+
+const char *client_text_fault(struct text text); /* what a client's name must not do; NULL: this one is fine */
 
 /* Sets the client's name. Returns false, with an error in session_reply(), if it is not allowed. For CLIENT SETNAME and
  * HELLO. */

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "base/clock.h"
-#include "redis/acl.h"
+#include "redis/accounts.h"
 #include "redis/queue.h"
 #include "redis/tracking.h"
 #include "resp/reply.h"
@@ -98,7 +98,7 @@ static void begin(struct sessions *sessions, int64_t now_us)
         log_begin(sessions);
     outage_decide_refusal(sessions);
     tracking_invalidate_all(sessions);
-    acl_doubt(sessions);
+    accounts_doubt(sessions);
 }
 
 /* Disconnects the clients that have been connected for client_timeout_us. They are the first in the list, because it is

@@ -1,5 +1,6 @@
 #include "redis/pipeline.h"
 
+#include "redis/login.h"
 #include "store/feature.h"
 
 #define LOGGED_REACH 16 /* a query is logged if a command follows within this many requests ... */
@@ -23,7 +24,7 @@ bool pipeline_may_send(const struct session *session, enum exchange_needs needs,
     const struct sessions *sessions = session->sessions;
     size_t in_flight = session->commands_in_flight + session->queries_in_flight;
     if (!sessions->status.open || sessions->ended || sessions->resume_us != 0 || session->choked ||
-        sessions->awaits_users || session->is_shut_out)
+        sessions->awaits_users)
         return false;
     if (in_flight == 0) /* the first in the queue needs no room, because all kept answers wait for it */
         return session->kept_bytes == 0 || STAILQ_FIRST(&session->queue)->number == number || has_room(session, 0);
@@ -34,6 +35,13 @@ bool pipeline_may_send(const struct session *session, enum exchange_needs needs,
     if (session->flight_view != sessions->status.view || number < session->sent_number)
         return false;                                                 /* the two rules for routes */
     return needs != NEEDS_COMMAND || session->queries_in_flight == 0; /* a command must not overtake a query */
+}
+
+bool pipeline_fits_stamp(const struct exchange *exchange)
+{
+    const struct session *session = exchange->session;
+    return session->commands_in_flight + session->queries_in_flight == 0 ||
+           session->flight_stamp == accounts_stamp_id(session->sessions, exchange->login->account);
 }
 
 /* ---- How it travels ---- */
@@ -126,6 +134,7 @@ struct departure pipeline_depart(struct exchange *exchange, bool is_tried)
     session->is_script_alone = needs_order && !departure.must_log;
     session->is_query_behind = departure.is_behind;
     session->flight_view = status->view;
+    session->flight_stamp = accounts_stamp_id(session->sessions, exchange->login->account);
     session->sent_number = exchange->number;
     session->has_sent_script = is_tried;
     if (exchange->has_script)

@@ -10,6 +10,7 @@
  * Scripts:   keep their order at the leader, but other requests may overtake them (raft/trials.h). So a session never
  *            has scripts and other requests in flight together. To save a commit at each change of kind, small requests
  *            near a script *join* its trial, and then count as scripts here.
+ * Stamps:    all requests in flight have the same stamp (accounts.h). So none behind a stale one is executed.
  * Overtaken: a request that left no entry in the log comes back unexecuted if its answer was lost (raft/tags.h). Later
  *            requests may have been executed all the same. A request is *placed* as soon as it may have had an effect,
  *            or its answer from the data is kept for the client. No request is sent again once a later one is placed:
@@ -45,6 +46,9 @@ bool pipeline_is_tried(const struct exchange *exchange);
 
 /* Returns whether a request may be sent now. is_tried: it runs in a trial. number: that of its exchange. */
 bool pipeline_may_send(const struct session *session, enum exchange_needs needs, bool is_tried, uint64_t number);
+
+/* Returns whether the request's stamp is that of the requests in flight. */
+bool pipeline_fits_stamp(const struct exchange *exchange);
 
 /* Decides how a request travels, and counts it as in flight. session->unsent must have moved past it. */
 struct departure pipeline_depart(struct exchange *exchange, bool is_tried);

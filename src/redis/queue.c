@@ -7,6 +7,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/acl.h"
 #include "redis/acl_log.h"
 #include "redis/convoy.h"
 #include "redis/errand.h"
@@ -16,6 +17,7 @@
 #include "redis/statistics.h"
 #include "redis/tracking.h"
 #include "resp/reply.h"
+#include "store/user_bulletin.h"
 
 /* A session is not read from while it has more exchanges, or more bytes in them, than the first limit of each pair. It
  * is read from again when both are below the second. */
@@ -41,7 +43,7 @@
 void queue_recount(struct exchange *exchange)
 {
     struct session *session = exchange->session;
-    size_t counted = sizeof *exchange + exchange->bytes.size + exchange->words.size;
+    size_t counted = sizeof *exchange + exchange->bytes.size + exchange->words.size + exchange->claims.size;
     session->counted += counted - exchange->counted;
     session->sessions->counted += counted - exchange->counted;
     exchange->counted = counted;
@@ -64,6 +66,8 @@ static void free_exchange(struct sessions *sessions, struct exchange *exchange)
         buffer_fini(&exchange->bytes);
     if (!is_kept || exchange->words.room > FREE_BYTES_MAX)
         buffer_fini(&exchange->words);
+    if (!is_kept || exchange->claims.room > FREE_BYTES_MAX)
+        buffer_fini(&exchange->claims);
     if (!is_kept) {
         memory_free(exchange);
         return;
@@ -78,6 +82,7 @@ void queue_fini(struct sessions *sessions)
         struct exchange *exchange = new_exchange(sessions);
         buffer_fini(&exchange->bytes);
         buffer_fini(&exchange->words);
+        buffer_fini(&exchange->claims);
         memory_free(exchange);
     }
 }
@@ -85,15 +90,20 @@ void queue_fini(struct sessions *sessions)
 struct exchange *queue_put(struct session *session)
 {
     struct exchange *exchange = new_exchange(session->sessions);
-    struct mailraft_buffer room = exchange->bytes, words = exchange->words;
+    struct mailraft_buffer room = exchange->bytes, words = exchange->words, claims = exchange->claims;
     buffer_clear(&room);
     buffer_clear(&words);
+    buffer_clear(&claims);
+    session->login->references++;
     *exchange = (struct exchange){.session = session,
                                   .number = ++session->last_number,
                                   .arrival = ++session->sessions->last_arrival,
                                   .silent = session->reply_mode != REPLY_ON,
                                   .bytes = room,
                                   .words = words,
+                                  .login = session->login,
+                                  .revision = session->login->account->revision,
+                                  .claims = claims,
                                   .arrived_us = session->active_us};
     STAILQ_INSERT_TAIL(&session->queue, exchange, in_queue);
     session->exchange_count++;
@@ -121,6 +131,7 @@ static void pop(struct session *session)
         session->message_bytes -= exchange->counted;
         session->sessions->message_bytes -= exchange->counted;
     }
+    login_release(exchange->login);
     free_exchange(session->sessions, exchange);
 }
 
@@ -228,6 +239,7 @@ static struct letter *new_request(const struct exchange *exchange, struct depart
     struct letter *letter =
         letter_pool_take(&session->sessions->letter_pool, departure.is_command ? LETTER_PROPOSE : LETTER_READ);
     mailraft_buffer_put(&letter->request, exchange->bytes.bytes, exchange->bytes.size);
+    acl_seal(exchange, &letter->request);
     letter->behind = departure.is_behind;
     return letter;
 }
@@ -265,19 +277,45 @@ static const char *why_overtaken(const struct exchange *exchange)
     return "the answer was lost, and a later command may have been executed";
 }
 
+static bool needs_new_check(const struct exchange *exchange)
+{
+    return !acl_is_checked(exchange) && !exchange->is_inquiry && exchange->needs != NEEDS_REPLICAS &&
+           (exchange->needs != NEEDS_ADMIN || exchange->session->admin.stage == ADMIN_NEW);
+}
+
+/* Checks a request whose user has changed. Returns whether it may still be sent. Otherwise answers it. */
+static bool check_again(struct exchange *exchange)
+{
+    struct mailraft_buffer error = {.bytes = NULL};
+    if (acl_check_again(exchange, &error))
+        return true;
+    if (exchange->has_effect) /* only a deferred command is refused */
+        queue_finish(exchange, error.bytes, error.size);
+    else
+        queue_answer(exchange, &error);
+    buffer_fini(&error);
+    return false;
+}
+
+/* No answer may leave during a step. The session sends again after it. */
 void queue_send(struct session *session)
 {
     struct exchange *exchange;
     while ((exchange = session->unsent) != NULL) {
+        if (needs_new_check(exchange) && session->is_acting)
+            return;
+        if (needs_new_check(exchange) && !check_again(exchange))
+            continue;
         bool is_tried = pipeline_is_tried(exchange);
-        if (!pipeline_may_send(session, exchange->needs, is_tried, exchange->number) || !precedence_allows(exchange))
+        if (!pipeline_may_send(session, exchange->needs, is_tried, exchange->number) ||
+            !pipeline_fits_stamp(exchange) || !precedence_allows(exchange))
             return;
         if (!pipeline_is_overtaken(exchange))
             send_request(exchange, is_tried);
         else if (!session->is_acting)
             give_up(exchange, false, why_overtaken(exchange));
         else
-            return; /* no answer may leave during a step; the session sends again after it */
+            return;
     }
 }
 
@@ -412,11 +450,12 @@ void queue_flush_dismissed(struct sessions *sessions)
     while (sessions->has_dismissed) {
         sessions->has_dismissed = false;
         struct session *session;
-        TAILQ_FOREACH (session, &sessions->all, in_all)
-            if (session->is_shut_out && session->unsent != NULL)
-                queue_end(session, "this connection's user has changed");
-            else if (session->closing)
+        TAILQ_FOREACH (session, &sessions->all, in_all) {
+            if (session->is_shut_out)
+                queue_send(session); /* refuses the requests that wait for a route */
+            if (session->closing)
                 queue_flush(session);
+        }
     }
 }
 
@@ -469,7 +508,8 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
     if (exchange->unblocker_id != 0)
         end_unblocked(exchange, answer);
     latency_end(exchange, answer);
-    statistics_count_answer(session->sessions, answer);
+    if (!exchange->is_inquiry || !exchange->silent) /* the request that it was for is answered later */
+        statistics_count_answer(session->sessions, answer);
     settle(exchange);
     if (STAILQ_FIRST(&session->queue) == exchange) {
         send_answer(session, exchange->silent, answer);
@@ -625,7 +665,7 @@ static void give_up(struct exchange *exchange, bool is_uncertain, const char *re
 {
     struct mailraft_buffer error = {.bytes = NULL};
     abandon_flight(exchange);
-    if (is_uncertain)
+    if (is_uncertain || exchange->has_effect)
         reply_put_error(&error, "UNCERTAIN %s: the command may or may not be executed", reason);
     else
         reply_put_error(&error, "CLUSTERDOWN %s; not executed", reason);
@@ -708,6 +748,9 @@ static enum outcome outcome_of(const struct exchange *exchange, const struct let
 static void take_outcome(struct exchange *exchange, struct letter *letter)
 {
     enum outcome outcome = outcome_of(exchange, letter);
+    bool has_passed = letter->reply.outcome == OUTCOME_APPLIED || letter->reply.outcome == OUTCOME_READ;
+    if (exchange->login->state != LOGIN_CONFIRMED && has_passed && !exchange->is_inquiry)
+        login_confirm(exchange->login);
     if (outcome == OUTCOME_APPLIED || outcome == OUTCOME_UNCERTAIN)
         note_effect(exchange);
     switch (outcome) {
@@ -767,13 +810,31 @@ static void note_answer(struct session *session, size_t size)
         session->answer_bytes = size;
 }
 
+/* Takes an answer that says that the request's user has changed. It is no progress, so the request can time out. */
+static void take_stale(struct exchange *exchange, struct text bulletin)
+{
+    struct sessions *sessions = exchange->session->sessions;
+    accounts_take_answer(sessions, bulletin);
+    if (accounts_stamp_id(sessions, exchange->login->account) == exchange->session->flight_stamp) {
+        accounts_ask_soon(sessions); /* the leader could not say what has changed */
+        sessions->resume_us = clock_now_us() + RESUME_US;
+    }
+    hold(exchange);
+    queue_send(exchange->session);
+}
+
 void queue_reply(struct sessions *sessions, struct letter *letter)
 {
     struct exchange *exchange = end_flight(sessions, letter->number);
     if (exchange == NULL)
         return;
     struct session *session = exchange->session;
-    note_answer(session, letter->reply.bytes.size);
+    struct text answer = {letter->reply.bytes.bytes, letter->reply.bytes.size};
+    if (exchange->needs != NEEDS_ADMIN && stale_answer_take(&answer)) {
+        take_stale(exchange, answer);
+        return;
+    }
+    note_answer(session, answer.size);
     if (letter->reply.outcome == OUTCOME_APPLIED)
         convoy_answered(session, &letter->reply.stopwatch.laps);
     laps_add(&exchange->laps, &letter->reply.stopwatch.laps);

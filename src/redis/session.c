@@ -7,6 +7,7 @@
 #include "redis/acl.h"
 #include "redis/blocked.h"
 #include "redis/continuation.h"
+#include "redis/inquiry.h"
 #include "redis/latency.h"
 #include "redis/local_commands.h"
 #include "redis/monitor.h"
@@ -47,7 +48,7 @@ struct session *session_new(struct sessions *sessions, struct connection *connec
     session->reader = resp_reader_new(sessions->settings.request_bytes_max);
     session->id = (uint64_t)(sessions->settings.id - 1) % ID_RANGES * ID_RANGE + ++sessions->last_id;
     tree_put_address(&sessions->forest, &sessions->by_id, session->id, session);
-    acl_log_out(session);
+    login_reset(session);
     session->protocol = 2;
     session->unproven_bytes = UNPROVEN_FIRST;
     snprintf(session->peer, sizeof session->peer, "%s", peer);
@@ -85,6 +86,7 @@ void session_free(struct session *session)
     tracking_end(session);
     monitor_end(session);
     saving_end(session);
+    login_end(session);
     resp_reader_free(session->reader);
     memory_free(session->name);
     memory_free(session->lib_name);
@@ -116,6 +118,8 @@ static void refuse(struct session *session, struct text name)
  * it is carried out or queued. */
 static bool is_permitted(struct session *session, const struct command *command, const struct text *words, size_t count)
 {
+    if (session->login->state != LOGIN_CONFIRMED)
+        login_review(session);
     if (!session->must_log_in || (command->flags & CMD_NO_AUTH) != 0)
         return acl_permits(session, command, words, count);
     reply_put_error(session_reply(session), "NOAUTH Authentication required.");
@@ -147,16 +151,18 @@ static void begin(struct session *session, const struct command *command, const 
     } else {
         queue_send(session);
         command->run(session, arguments, count);
+        if (session->current != NULL)
+            acl_claim(session->current, arguments, count);
     }
     latency_begin(session, arguments, count);
     if (monitor_is_on(session->sessions))
         monitor_show(session, command, arguments, count);
 }
 
-/* Puts the answer into session_reply(), or asks for what it takes. */
-static void carry_out(struct session *session, const struct text *arguments, size_t count)
+/* Puts the answer into session_reply(), or asks for what it takes. command: NULL if the error is there already. */
+static void carry_out(struct session *session, const struct command *command, const struct text *arguments,
+                      size_t count)
 {
-    const struct command *command = command_of(arguments, count, session_reply(session));
     session->command = command;
     statistics_count_request(session);
     if (session->tracker != NULL)
@@ -167,20 +173,38 @@ static void carry_out(struct session *session, const struct text *arguments, siz
         refuse(session, arguments[0]);
     } else if (transaction_takes(session, arguments[0])) {
         transaction_queue(session, command, arguments, count);
-    } else if (command->op != 0 && !may_pass_on(session)) {
+    } else if (command->op != 0 ? !may_pass_on(session) : !inquiry_allows(session, command, arguments, count)) {
         statistics_count_rejection(session->sessions, command);
+        if (command->run == run_exec)
+            transaction_forget(session);
     } else {
         begin(session, command, arguments, count);
     }
 }
 
-static void take_request(struct session *session, const struct text *arguments, size_t count)
+static void pause(struct session *session)
+{
+    if (!session->paused)
+        session->sessions->connection.pause(session->connection, true);
+    session->paused = true;
+}
+
+/* Returns false if the request has to wait for an inquiry. */
+static bool take_request(struct session *session, const struct text *arguments, size_t count)
 {
     queue_begin_step(session, NULL);
-    carry_out(session, arguments, count);
+    const struct command *command = command_of(arguments, count, session_reply(session));
+    if (command != NULL && command->op == 0 && inquiry_begin(session, command, arguments, count)) {
+        queue_end_step(session);
+        pause(session);
+        return false;
+    }
+    carry_out(session, command, arguments, count);
+    session->inquiry = INQUIRY_NONE;
     queue_end_step(session);
     queue_flush(session);
     pass_reply_mode(session);
+    return true;
 }
 
 /* Answers something that is no request, and closes the connection. */
@@ -212,13 +236,6 @@ static void break_off_browser(struct session *session)
 
 /* ---- Bytes ---- */
 
-static void pause(struct session *session)
-{
-    if (!session->paused)
-        session->sessions->connection.pause(session->connection, true);
-    session->paused = true;
-}
-
 /* Returns whether one more request may be read now. While the requests of all clients take too many bytes, sessions
  * stand in line. let_go_on() in sessions.c gives them their turn in order. A session leaves the line only when it finds
  * room. */
@@ -246,10 +263,9 @@ static bool may_read(struct session *session)
 
 /* Returns whether a request may be taken now. Otherwise the session waits until there is room for what the request adds
  * to its transaction, or until it cannot overtake earlier ones. */
-static bool may_take(struct session *session, const struct text *words, size_t count)
+static bool may_take(struct session *session, struct text name)
 {
-    struct text name = words[0];
-    if (subscriptions_delay(session, name) || acl_delays(session, words, count)) {
+    if (subscriptions_delay(session, name)) {
         pause(session);
         return false;
     }
@@ -278,16 +294,14 @@ static bool take(struct session *session)
 {
     size_t count;
     const struct text *arguments = resp_arguments(session->reader, &count);
-    if (session->must_log_in && ++session->early_requests > EARLY_REQUESTS_MAX)
+    if (session->must_log_in && session->inquiry == INQUIRY_NONE && ++session->early_requests > EARLY_REQUESTS_MAX)
         break_off(session, "too many requests without authentication");
     else if (count == 0)
         return true;
     else if (is_browser(arguments[0]))
         break_off_browser(session);
-    else if (may_take(session, arguments, count))
-        take_request(session, arguments, count);
     else
-        return false;
+        return may_take(session, arguments[0]) && take_request(session, arguments, count);
     return true;
 }
 

@@ -2,9 +2,9 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "redis/acl.h"
 #include "redis/census.h"
 #include "redis/local_commands.h"
+#include "redis/login.h"
 #include "redis/monitor.h"
 #include "redis/outage.h"
 #include "redis/roles.h"
@@ -67,7 +67,7 @@ void run_reset(struct session *session, const struct text *arguments, size_t cou
     subscriptions_forget(session);
     tracking_end(session);
     monitor_end(session);
-    acl_log_out(session);
+    login_reset(session);
     session->protocol = 2;
     session->database = 0;
     session->reply_mode = REPLY_ON;
@@ -80,36 +80,43 @@ void run_reset(struct session *session, const struct text *arguments, size_t cou
 
 /* ---- AUTH ---- */
 
-/* Returns whether a login needs no word with the leader: it is that of requirepass, in a cluster without users. */
-static bool is_plain_login(const struct sessions *sessions, struct text user, struct text password)
-{
-    return sessions->users->version == 0 && acl_accepts(sessions, user, password);
-}
-
 static struct text user_of_auth(const struct text *arguments, size_t count)
 {
     return count == 3 ? arguments[1] : text_from(ACL_DEFAULT_NAME);
 }
 
-static void authenticate(struct session *session, const struct text *arguments, size_t count)
+void run_auth(struct session *session, const struct text *arguments, size_t count)
 {
     struct mailraft_buffer *reply = session_reply(session);
-    struct text user = user_of_auth(arguments, count);
-    if (count == 2 && !acl_needs_password(session->sessions, acl_find(session->sessions, user)))
+    if (count > 3)
+        reply_put_error(reply, "ERR syntax error");
+    else if (count == 2 && !login_needs_password(session->sessions, session->sessions->accounts->default_account->user))
         reply_put_error(reply, "ERR AUTH <password> called without any password configured for the default user. Are "
                                "you sure your configuration is correct?");
-    else if (acl_log_in(session, user, arguments[count - 1]))
+    else if (login_begin(session, user_of_auth(arguments, count), arguments[count - 1]))
         reply_put_simple(reply, "OK");
 }
 
-void run_auth(struct session *session, const struct text *arguments, size_t count)
+bool credentials_of(const struct session *session, const struct command *command, const struct text *words,
+                    size_t count, struct credentials *credentials)
 {
-    if (count > 3)
-        reply_put_error(session_reply(session), "ERR syntax error");
-    else if (is_plain_login(session->sessions, user_of_auth(arguments, count), arguments[count - 1]))
-        authenticate(session, arguments, count);
-    else
-        acl_refresh(session, arguments, count, false, authenticate);
+    const struct sessions *sessions = session->sessions;
+    size_t found = 0;
+    if (command->run == run_auth && count <= 3) {
+        credentials->name = user_of_auth(words, count);
+        credentials->would_succeed =
+            login_is_accepted(sessions, credentials->name, words[count - 1]) &&
+            (count == 3 || login_needs_password(sessions, sessions->accounts->default_account->user));
+        return true;
+    }
+    credentials->would_succeed = true;
+    for (size_t i = 2; command->run == run_hello && i + 2 < count; i += text_is(words[i], "auth") ? 3 : 2) {
+        if (!text_is(words[i], "auth"))
+            continue;
+        credentials->name = found++ == 0 ? words[i + 1] : text_from("");
+        credentials->would_succeed &= login_is_accepted(sessions, words[i + 1], words[i + 2]);
+    }
+    return found > 0;
 }
 
 /* ---- HELLO ---- */
@@ -143,7 +150,7 @@ static bool take_options(struct session *session, const struct text *options, si
     for (size_t i = 0; i < count; i++) {
         size_t behind = count - 1 - i;
         if (text_is(options[i], "auth") && behind >= 2) {
-            if (!acl_log_in(session, options[i + 1], options[i + 2]))
+            if (!login_begin(session, options[i + 1], options[i + 2]))
                 return false;
             i += 2;
         } else if (text_is(options[i], "setname") && behind >= 1) {
@@ -170,7 +177,7 @@ static void put_number(struct mailraft_buffer *reply, const char *name, int64_t 
     reply_put_integer(reply, value);
 }
 
-static void greet(struct session *session, const struct text *arguments, size_t count)
+void run_hello(struct session *session, const struct text *arguments, size_t count)
 {
     struct mailraft_buffer *reply = session_reply(session);
     if (count > 1 && (!check_version(session, arguments[1]) || !take_options(session, arguments + 2, count - 2)))
@@ -194,14 +201,18 @@ static void greet(struct session *session, const struct text *arguments, size_t 
     reply_put_array(reply, 0);
 }
 
-void run_hello(struct session *session, const struct text *arguments, size_t count)
+int hello_protocol(const struct session *session, const struct text *words, size_t count)
 {
-    for (size_t i = 2; i + 2 < count; i++)
-        if (text_is(arguments[i], "auth") && !is_plain_login(session->sessions, arguments[i + 1], arguments[i + 2])) {
-            acl_refresh(session, arguments, count, false, greet);
-            return;
-        }
-    greet(session, arguments, count);
+    size_t at = 2;
+    while (at < count)
+        if (at + 2 < count && text_is(words[at], "auth") &&
+            login_is_accepted(session->sessions, words[at + 1], words[at + 2]))
+            at += 3;
+        else if (at + 1 < count && text_is(words[at], "setname") && client_text_fault(words[at + 1]) == NULL)
+            at += 2;
+        else
+            return 0;
+    return count < 2 ? 0 : text_is(words[1], "2") ? 2 : text_is(words[1], "3") ? 3 : 0;
 }
 
 /* ---- DEBUG ---- */

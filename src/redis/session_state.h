@@ -18,11 +18,11 @@
 
 #define SESSION_ADDRESS_MAX 80 /* bytes of an address as text, the final zero included */
 
+struct accounts;      /* accounts.h */
 struct acl_log;       /* acl_log.c */
-struct acl_table;     /* acl.h */
-struct acl_user;      /* acl_user.h */
 struct command;       /* commands.h */
 struct latency;       /* latency.h */
+struct login;         /* login.h */
 struct resp_reader;   /* resp.h */
 struct session;       /* below */
 struct statistics;    /* statistics.h */
@@ -38,6 +38,9 @@ enum reply_mode {
     REPLY_SKIP_NEXT, /* CLIENT REPLY SKIP is being carried out: it has no reply, ... */
     REPLY_SKIP       /* ... and the next command has none either */
 };
+
+/* The state of the inquiry for the request that is read next (inquiry.h). */
+enum inquiry_state { INQUIRY_NONE, INQUIRY_UNANSWERED, INQUIRY_ANSWERED };
 
 /* The diagram in queue.h explains these. */
 enum exchange_state { EXCHANGE_HELD, EXCHANGE_IN_FLIGHT, EXCHANGE_WAITING, EXCHANGE_ANSWERED };
@@ -103,6 +106,13 @@ struct exchange {
     uint64_t unblocker_id;    /* the session whose CLIENT UNBLOCK has ended its wait; 0: none ... */
     bool wants_error;         /* ... and an error takes the place of the answer for a timeout */
     bool is_once;             /* the command acts without an entry in the log, so it must never be repeated */
+    bool has_effect;          /* its transaction is executed, and its deferred commands run (deferred.h) */
+
+    /* For acl.h. */
+    struct login *login;           /* a reference: the session's when the request was read */
+    uint64_t revision;             /* of that login's account, by which the request was checked */
+    struct mailraft_buffer claims; /* see acl_claim() */
+    bool is_inquiry;               /* the request only asks for the users, so it needs no right */
 
     /* For latency.h. */
     const struct command *command; /* NULL: the exchange is neither counted nor timed */
@@ -115,15 +125,18 @@ struct exchange {
 STAILQ_HEAD(exchange_queue, exchange);
 TAILQ_HEAD(exchange_list, exchange);
 TAILQ_HEAD(session_list, session);
+TAILQ_HEAD(login_list, login);
 
 struct session {
     TAILQ_ENTRY(session) in_all, in_holding, in_line, in_monitors; /* lists of struct sessions */
+    TAILQ_ENTRY(session) in_account;                               /* account->sessions */
     struct sessions *sessions;
     struct connection *connection;
     struct resp_reader *reader;
-    const struct acl_user *user; /* of sessions->users; the default one before a login */
+    struct login *login; /* a reference */
+    enum inquiry_state inquiry;
     bool must_log_in;
-    bool is_shut_out;   /* its user has changed, so the requests that have not left never will (acl.h) */
+    bool is_shut_out;   /* a change of its user has disconnected it (login.h) */
     bool is_operator;   /* it has connected to the address for operators, so an outage does not end it */
     int early_requests; /* sent while must_log_in was set; 0 after a login */
 
@@ -153,6 +166,7 @@ struct session {
     int64_t script_due_us;  /* ... whose script may run until this time */
     bool is_script_alone;   /* it may leave no entry, so nothing is sent behind it (pipeline.h) */
     uint64_t flight_view;   /* over which these were sent; see pipeline.h */
+    uint64_t flight_stamp;  /* the id of their stamp (accounts.h) */
     uint64_t sent_number;   /* number of the exchange that was sent last */
     bool took_shortcut;     /* session_read_now() has answered the last command for the store */
     bool is_query_behind;   /* the last query in flight was sent with letter->behind, so it sees all earlier commands */
@@ -289,9 +303,10 @@ struct sessions {
     uint64_t last_arrival; /* of the newest exchange */
     uint64_t process_id;   /* random; the store knows this node's waiters and subscribers by it */
     struct errand errands[ERRAND_COUNT];
-    struct acl_table *users;
+    struct accounts *accounts;
+    struct login_list unconfirmed; /* login.c */
     struct acl_log *denials;
-    bool awaits_users;               /* they may be old, so no request of a client leaves (acl.h) */
+    bool awaits_users;               /* they may be old, so no request of a client leaves (accounts.h) */
     struct blocked_clients *blocked; /* blocked.c */
     struct audience *audience;       /* subscriptions.c */
     struct tracking *tracking;       /* tracking.c */

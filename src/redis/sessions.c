@@ -7,7 +7,8 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
-#include "redis/acl.h"
+#include "redis/accounts.h"
+#include "redis/acl_log.h"
 #include "redis/blocked.h"
 #include "redis/convoy.h"
 #include "redis/errand.h"
@@ -47,6 +48,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     sessions->ask_context = context;
     sessions->log = log;
     sessions->latency = latency_new();
+    sessions->denials = acl_log_new();
     sessions->statistics = memory_new(sizeof *sessions->statistics);
     complaints_init(&sessions->complaints, log);
     sessions->started_us = clock_now_us();
@@ -58,6 +60,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     random_bytes(&sessions->process_id, sizeof sessions->process_id);
     slots_init(&sessions->flights, sizeof(struct flight));
     TAILQ_INIT(&sessions->all);
+    TAILQ_INIT(&sessions->unconfirmed);
     TAILQ_INIT(&sessions->monitors);
     TAILQ_INIT(&sessions->holding);
     TAILQ_INIT(&sessions->waiting);
@@ -70,7 +73,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     subscriptions_init(sessions);
     tracking_init(sessions);
     sweeper_init(sessions);
-    acl_init(sessions);
+    accounts_init(sessions);
     return sessions;
 }
 
@@ -105,7 +108,8 @@ void sessions_free(struct sessions *sessions)
     subscriptions_fini(sessions);
     tracking_fini(sessions);
     sweeper_fini(sessions);
-    acl_fini(sessions);
+    accounts_fini(sessions);
+    acl_log_free(sessions->denials);
     precedence_fini(sessions);
     queue_fini(sessions);
     letter_pool_fini(&sessions->letter_pool);
@@ -305,12 +309,12 @@ static void take_report(struct sessions *sessions, const struct report *report)
     if (report->kind == REPORT_GAP) {
         blocked_wake_all(sessions);
         tracking_invalidate_all(sessions);
-        acl_take_own(sessions);
+        accounts_take_own(sessions, text_from(""));
     }
     if (report->kind == REPORT_WAKE)
         blocked_wake(sessions, report->subject);
     else if (report->kind == REPORT_USERS)
-        acl_take_report(sessions, report->subject);
+        accounts_take_own(sessions, report->body);
     else if (report->kind == REPORT_CHANGED || report->kind == REPORT_FLUSHED)
         sessions->news_steps += tracking_take_report(sessions, report);
     else

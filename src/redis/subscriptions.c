@@ -316,6 +316,14 @@ void run_subscription(struct session *session, const struct text *arguments, siz
         census_await(session);
 }
 
+bool subscriptions_name_only_sentinel(const struct text *words, size_t count)
+{
+    for (size_t i = 1; i < count; i++)
+        if (!is_sentinels(words[i]))
+            return false;
+    return true;
+}
+
 bool subscriptions_delay(struct session *session, struct text command)
 {
     bool is_subscription = command.size >= strlen("subscribe") && kind_of(command) < SUBSCRIPTION_KIND_COUNT;

@@ -26,6 +26,9 @@ size_t subscriptions_topic_count(const struct sessions *sessions, enum subscript
 size_t subscriptions_count(const struct session *session, enum subscription_kind kind);
 void subscriptions_forget(struct session *session); /* ends all of a session's subscriptions */
 
+/* Returns whether a command of run_subscription() names only the channels of Sentinel, which carry no data. */
+bool subscriptions_name_only_sentinel(const struct text *words, size_t count);
+
 /* Returns whether `allows` holds for each of the session's subscriptions. */
 bool subscriptions_are_allowed(const struct session *session,
                                bool (*allows)(const struct session *session, enum subscription_kind kind,

@@ -5,6 +5,7 @@
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/memory.h"
+#include "redis/acl.h"
 #include "redis/census.h"
 #include "redis/key_specs.h"
 #include "redis/queue.h"
@@ -210,8 +211,11 @@ static uint64_t tell_listeners(struct tracking *tracking, struct text name, raft
     for (size_t rank = 0; rank < prefixes->tally.count && tree_at(prefixes, rank).order <= name.size; count++) {
         struct text prefix = {name.bytes, (size_t)tree_at(prefixes, rank).order};
         tree_seek(prefixes, prefix.size, prefix, &rank);
-        for (; has_name(prefixes, rank, prefix); rank++, count++)
-            invalidate_key(tracker_of(tracking, tree_at(prefixes, rank)), name, index);
+        for (; has_name(prefixes, rank, prefix); rank++, count++) {
+            struct tracker *tracker = tracker_of(tracking, tree_at(prefixes, rank));
+            if (acl_allows_reading(login_user(tracker->session), name))
+                invalidate_key(tracker, name, index);
+        }
         tree_seek(prefixes, prefix.size + 1, text_from(""), &rank);
     }
     return count;
@@ -407,6 +411,16 @@ static void send_due(struct tracker *tracker)
         tracker->due.size -= at;
         tracker->last_due_at -= at;
     }
+}
+
+/* A tracker that cannot be told anything only loses its keys, because a message would disconnect it. */
+void tracking_invalidate(struct session *session)
+{
+    struct tracker *tracker = session->tracker;
+    if (tracker != NULL && (session->protocol == 3 || tracker->options.redirect != 0))
+        invalidate_cache(tracker);
+    else if (tracker != NULL && !tracker->options.is_broadcast)
+        take_new_number(session->sessions->tracking, tracker);
 }
 
 /* Answers may take long when this node is in trouble. So a tracker that waits for some is told twice. */

@@ -12,6 +12,7 @@
  * Doubt:     if changes may be missing, the whole cache is invalidated: when this node loads a snapshot, has no leader
  *            (outage.h), or gets no entries (census.h). That happens at once, and again behind the answers that are
  *            under way. A tracker that cannot be told anything is disconnected.
+ * Rights:    a tracker hears only of keys that its user may read. If that user changes, the whole cache is invalidated.
  * Memory:    if the tables exceed tracking_bytes_max, random keys are invalidated. A tracker that leaves, or whose
  *            whole cache is invalidated, gives up its number. Its keys stay until they change, or are drawn.
  * Threads:   the clients' thread. */
@@ -85,6 +86,7 @@ void tracking_note_entry(struct session *session, raft_index index); /* it holds
 /* Takes a REPORT_CHANGED or REPORT_FLUSHED. Returns how much work that was, in steps (allowance.h). */
 uint64_t tracking_take_report(struct sessions *sessions, const struct report *report);
 
+void tracking_invalidate(struct session *session);       /* its whole cache, if it is a tracker */
 void tracking_invalidate_all(struct sessions *sessions); /* because changes may be missing */
 void tracking_send(struct sessions *sessions); /* the invalidations whose turn has come; at the end of a round */
 

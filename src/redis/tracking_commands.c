@@ -155,8 +155,10 @@ void run_client_caching(struct session *session, const struct text *arguments, s
                         is_yes ? "YES" : "NO", is_yes ? "OPTIN" : "OPTOUT");
     } else {
         /* EXEC notes all its keys at the end. So a NO in a transaction would also hit the reads before it. */
-        if (is_yes || session->command->run == run_client_caching)
+        if (session->command->run == run_client_caching)
             tracker->caching = CACHING_NEXT;
+        else if (is_yes)
+            tracker->caching = CACHING_PRESENT;
         reply_put_simple(session_reply(session), "OK");
     }
 }

@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "base/memory.h"
 #include "redis/acl.h"
+#include "redis/deferred.h"
 #include "redis/local_commands.h"
 #include "redis/monitor.h"
 #include "redis/queue.h"
@@ -17,7 +18,8 @@
 
 struct queued_command {
     const struct command *command;
-    bool is_literal;   /* its only argument is its answer */
+    bool is_literal; /* its only argument is its answer */
+    bool is_deferred;
     unsigned database; /* since EXEC: the one that it uses */
     size_t at;         /* where its arguments begin in transaction->bytes */
     size_t count;
@@ -32,10 +34,12 @@ struct transaction {
     unsigned database;            /* the session returns to it when this struct is freed */
 
     /* Since EXEC: */
-    struct watches *watches;       /* a reference; NULL: none */
-    size_t done;                   /* this many commands of the list are literals, or for the store */
-    struct mailraft_buffer rights; /* for its scripts: those of the user who gave EXEC, whatever a queued AUTH does */
-    struct continuation inner;     /* of the command list[done], if it waits for something; otherwise zeros */
+    struct watches *watches;   /* a reference; NULL: none */
+    size_t done;               /* this many commands of the list are literals, deferred, or for the store */
+    size_t deferred_from;      /* the session's own commands from this place on are deferred */
+    struct deferred *deferred; /* NULL: none, or the request is not made yet */
+    bool has_listened;         /* a command has begun to listen, and the transaction is not known to be executed */
+    struct continuation inner; /* of the command list[done], if it waits for something; otherwise zeros */
 };
 
 struct watched_key {
@@ -272,7 +276,9 @@ static void free_transaction(void *context)
     transaction->session->database = transaction->database;
     forget_commands(transaction);
     drop_watches(transaction->watches);
-    buffer_fini(&transaction->rights);
+    deferred_free(transaction->deferred);
+    if (transaction->has_listened)
+        queue_dismiss(transaction->session);
     memory_free(transaction);
 }
 
@@ -326,6 +332,16 @@ bool transaction_takes(const struct session *session, struct text name)
         return false;
     const struct command *command = command_find(name);
     return command == NULL || (command->flags & CMD_NOT_QUEUED) == 0;
+}
+
+bool transaction_needs_users(const struct session *session)
+{
+    for (size_t i = 0; session->transaction != NULL && i < session->transaction->count; i++) {
+        const struct command *command = session->transaction->list[i].command;
+        if ((command->flags & (CMD_ASKS_LEADER | CMD_NO_AUTH)) != 0)
+            return true;
+    }
+    return false;
 }
 
 /* Makes EXEC refuse the transaction, and frees its commands at once. */
@@ -449,28 +465,58 @@ static void put_watches(struct store_request *request, const struct watches *wat
     }
 }
 
-static void put_command(struct store_request *request, const struct transaction *transaction,
-                        const struct queued_command *queued)
+static void put_command(struct store_request *request, struct transaction *transaction, size_t position)
 {
+    const struct queued_command *queued = &transaction->list[position];
     struct text *arguments = read_arguments(transaction, queued);
     request->database = queued->database;
-    if (queued->is_literal)
+    if (queued->is_deferred && transaction->deferred == NULL)
+        transaction->deferred = deferred_new();
+    if (queued->is_deferred)
+        deferred_add(transaction->deferred, transaction->session, queued->command, arguments, queued->count, position,
+                     request);
+    else if (queued->is_literal)
         store_request_op(request, STORE_LITERAL, arguments, 1);
     else
         store_request_op(request, queued->command->op, arguments + 1, queued->count - 1);
-    if (!queued->is_literal && transaction->session->tracker != NULL)
+    if (queued->command->op != 0 && transaction->session->tracker != NULL)
         tracking_note_keys(transaction->session, queued->command, arguments, queued->count);
     memory_free(arguments);
 }
 
-/* Takes the answer to a transaction that selects another database. The session stays there if it was executed. */
+/* Takes the answer to a transaction that changes its session. The changes stay only if it was executed. */
 static void take_result(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     struct transaction *transaction = context;
+    struct deferred *deferred = transaction->deferred;
     bool is_executed = size > 1 && bytes[0] == '*' && bytes[1] != '-'; /* otherwise it is null or an error */
-    if (is_executed)
+    if (is_executed) {
         transaction->database = session->database;
-    mailraft_buffer_put(session_reply(session), bytes, size);
+        transaction->has_listened = false;
+    }
+    if (is_executed && deferred != NULL) {
+        transaction->deferred = NULL;
+        deferred_run(deferred, session, (struct text){bytes, size});
+    } else if (deferred != NULL && size > 0 && bytes[0] != '-') { /* a HELLO has not changed the protocol */
+        reply_put_null_array(session_reply(session), session_is_resp3(session));
+    } else {
+        mailraft_buffer_put(session_reply(session), bytes, size);
+    }
+}
+
+/* Returns whether the store answers in RESP3. The last HELLO decides that for the whole transaction. */
+static bool wants_resp3(const struct transaction *transaction)
+{
+    int protocol = 0;
+    for (size_t i = transaction->count; protocol == 0 && i-- > transaction->deferred_from;) {
+        const struct queued_command *queued = &transaction->list[i];
+        if (queued->command->run != run_hello)
+            continue;
+        struct text *words = read_arguments(transaction, queued);
+        protocol = hello_protocol(transaction->session, words, queued->count);
+        memory_free(words);
+    }
+    return protocol != 0 ? protocol == 3 : session_is_resp3(transaction->session);
 }
 
 static bool has_script(const struct transaction *transaction)
@@ -488,18 +534,14 @@ static void propose(struct transaction *transaction)
     struct exchange *exchange = session->current;
     struct store_request request;
     buffer_clear(&exchange->bytes);
-    store_request_begin(&request, &exchange->bytes, STORE_TRANSACTION | (session_is_resp3(session) ? STORE_RESP3 : 0u));
+    store_request_begin(&request, &exchange->bytes, STORE_TRANSACTION | (wants_resp3(transaction) ? STORE_RESP3 : 0u));
     put_watches(&request, transaction->watches);
     store_request_ops(&request);
     for (size_t i = 0; i < transaction->count; i++)
-        put_command(&request, transaction, &transaction->list[i]);
+        put_command(&request, transaction, i);
     exchange->has_script = has_script(transaction);
-    if (transaction->rights.size > 0) {
-        store_request_sign(&exchange->bytes);
-        mailraft_buffer_put(&exchange->bytes, transaction->rights.bytes, transaction->rights.size);
-    }
     queue_await(exchange, NEEDS_COMMAND);
-    if (session->database == transaction->database)
+    if (session->database == transaction->database && transaction->deferred == NULL && !transaction->has_listened)
         return;
     exchange->then = (struct continuation){.finish = take_result, .drop = free_transaction, .context = transaction};
     session->blocking = exchange;
@@ -553,19 +595,49 @@ static void report(const struct transaction *transaction, const struct queued_co
     memory_free(arguments);
 }
 
+static bool listens(const struct command *command)
+{
+    return command->run == run_subscription || command->run == run_client_tracking;
+}
+
+/* Returns the place of the first command that is deferred, or the count. */
+static size_t first_deferred(const struct transaction *transaction)
+{
+    size_t first = transaction->count;
+    bool must_defer = transaction->watches != NULL;
+    for (size_t i = transaction->count; i-- > 0;) {
+        const struct command *command = transaction->list[i].command;
+        if ((command->flags & CMD_HAS_EFFECT) == 0)
+            continue;
+        first = i;
+        must_defer |= !listens(command);
+    }
+    return must_defer ? first : transaction->count;
+}
+
+/* SELECT and CLIENT CACHING decide how the store's commands are sent, and neither outlasts a failed EXEC. */
+static bool is_deferred(const struct transaction *transaction, const struct command *command)
+{
+    bool is_early =
+        command->run == run_select || (command->run == run_client_caching && transaction->session->tracker != NULL);
+    return transaction->done >= transaction->deferred_from && command->op == 0 && !is_early;
+}
+
 /* Carries out the session's own commands from list[done] on. Returns false if EXEC has to wait, or was answered. */
 static bool carry_out(struct transaction *transaction)
 {
     struct session *session = transaction->session;
     for (; transaction->done < transaction->count; transaction->done++) {
         struct queued_command *queued = &transaction->list[transaction->done];
-        if (queued->command->op != 0) {
+        queued->is_deferred = is_deferred(transaction, queued->command);
+        if (queued->command->op != 0 || queued->is_deferred) {
             queued->database = session->database;
             report(transaction, queued);
             continue;
         }
         struct text *arguments = read_arguments(transaction, queued);
         buffer_clear(session_reply(session));
+        transaction->has_listened |= listens(queued->command);
         queued->command->run(session, arguments, queued->count);
         memory_free(arguments);
         report(transaction, queued); /* only now, because the line of SELECT has the new database */
@@ -605,12 +677,23 @@ static void go_on(struct session *session, void *context, const uint8_t *bytes, 
 static bool is_still_permitted(struct session *session, const struct transaction *transaction)
 {
     bool is_permitted = true;
-    for (size_t i = 0; i < transaction->count && is_permitted && !acl_user_may_do_all(session->user); i++) {
+    for (size_t i = 0; i < transaction->count && is_permitted && !acl_user_may_do_all(login_user(session)); i++) {
         struct text *words = read_arguments(transaction, &transaction->list[i]);
         is_permitted = acl_permits(session, transaction->list[i].command, words, transaction->list[i].count);
         memory_free(words);
     }
     return is_permitted;
+}
+
+static void claim_own_commands(struct exchange *exchange, const struct transaction *transaction)
+{
+    for (size_t i = 0; i < transaction->count; i++) {
+        if (transaction->list[i].command->op != 0)
+            continue;
+        struct text *words = read_arguments(transaction, &transaction->list[i]);
+        acl_claim(exchange, words, transaction->list[i].count);
+        memory_free(words);
+    }
 }
 
 void run_exec(struct session *session, const struct text *arguments, size_t count)
@@ -628,12 +711,11 @@ void run_exec(struct session *session, const struct text *arguments, size_t coun
         transaction_forget(session);
         reply_put_array(session_reply(session), 0);
     } else {
-        if (has_script(transaction))
-            acl_put_rights(session, &transaction->rights);
         transaction->watches = session->watches;
+        transaction->deferred_from = first_deferred(transaction);
         session->transaction = NULL;
         session->watches = NULL;
-        queue_current(session);
+        claim_own_commands(queue_current(session), transaction);
         queue_continue(
             session, (struct continuation){.finish = go_on, .drop = free_transaction, .context = transaction}, NULL, 0);
     }

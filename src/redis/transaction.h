@@ -2,8 +2,10 @@
  * makes them one request, and so one entry of the log.
  *
  * Own commands:  commands that the session carries out by itself, such as PING, are carried out when EXEC comes. Their
- *                answers become part of the request, as literals.
- * SELECT:        is one of these. If EXEC executes nothing, the session goes back to the database that it had before.
+ *                answers become part of the request, as literals. Those with an effect are deferred (deferred.h).
+ * Listening:     SUBSCRIBE and CLIENT TRACKING are not deferred if no key is watched and nothing else has an effect,
+ *                so that the client misses no message. If such a transaction fails, the client is disconnected.
+ * SELECT:        is never deferred. If EXEC executes nothing, the session goes back to the database that it had before.
  *                Until that is known, nothing else of the client is read.
  * Watched keys:  WATCH asks the store for the version of each key. EXEC's request names keys and versions, and the
  *                store executes nothing if one has changed. So a watch survives a change of leader.
@@ -22,6 +24,9 @@ bool transaction_allows(struct session *session, const struct command *command);
 
 /* Returns whether the session is between MULTI and EXEC, and so queues this command instead of carrying it out. */
 bool transaction_takes(const struct session *session, struct text name);
+
+/* Returns whether a queued command needs an inquiry before EXEC (inquiry.h). */
+bool transaction_needs_users(const struct session *session);
 
 /* Returns whether there is room for what this command adds to a transaction, or to the watched keys. If there is none,
  * the session may still become the foremost one, which needs no room. */

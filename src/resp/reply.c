@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "resp/number.h"
 
 #define HEADER_BYTES_MAX 24 /* a type, a sign, 19 digits, CR and LF */
 
@@ -160,4 +161,30 @@ void reply_put_bool(struct mailraft_buffer *out, bool value, bool resp3)
         put_string(out, value ? "#t\r\n" : "#f\r\n");
     else
         reply_put_integer(out, value);
+}
+
+/* Returns the number behind the type of a line, or -1 if there is none. */
+static int64_t number_in(struct text line)
+{
+    int64_t number;
+    return line.size > 2 && number_read((struct text){line.bytes + 1, line.size - 2}, &number) ? number : -1;
+}
+
+struct text reply_take(struct text *rest)
+{
+    struct text all = *rest;
+    for (uint64_t due = 1; due > 0 && rest->size > 0; due--) {
+        struct text line = text_take_until(rest, '\n');
+        int64_t number = number_in(line);
+        if (number < 0)
+            continue;
+        size_t count = (uint64_t)number < rest->size ? (size_t)number : rest->size;
+        if (line.bytes[0] == '$' || line.bytes[0] == '=') {
+            size_t size = count + 2 < rest->size ? count + 2 : rest->size;
+            *rest = (struct text){rest->bytes + size, rest->size - size};
+        } else if (line.bytes[0] == '*' || line.bytes[0] == '~' || line.bytes[0] == '%') {
+            due += line.bytes[0] == '%' ? 2 * count : count;
+        }
+    }
+    return (struct text){all.bytes, all.size - rest->size};
 }

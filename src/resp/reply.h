@@ -6,6 +6,7 @@
 #define RESP_REPLY_H
 
 #include "mailraft/machine.h"
+#include "resp/text.h"
 
 void reply_put_simple(struct mailraft_buffer *out, const char *text); /* +text, which must be one line */
 
@@ -31,5 +32,8 @@ void reply_insert_array(struct mailraft_buffer *out, size_t at, size_t count);
 
 void reply_put_verbatim(struct mailraft_buffer *out, const void *bytes, size_t size, bool resp3); /* a bulk, or =txt: */
 void reply_put_bool(struct mailraft_buffer *out, bool value, bool resp3); /* :1 and :0, or #t and #f */
+
+/* Takes the first reply from *rest, with all its elements. A reply that is cut short takes all that is left. */
+struct text reply_take(struct text *rest);
 
 #endif

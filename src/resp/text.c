@@ -1,5 +1,6 @@
 #include "resp/text.h"
 
+#include <ctype.h>
 #include <sodium.h>
 #include <string.h>
 
@@ -14,6 +15,19 @@ struct text text_from(const char *string)
 bool text_equals(struct text a, struct text b)
 {
     return a.size == b.size && (a.size == 0 || memcmp(a.bytes, b.bytes, a.size) == 0);
+}
+
+bool text_equals_string(struct text text, const char *word)
+{
+    return text.size == strlen(word) && (text.size == 0 || memcmp(text.bytes, word, text.size) == 0);
+}
+
+bool text_is(struct text text, const char *word)
+{
+    for (size_t i = 0; i < text.size; i++) /* also ends at the end of the word, whose zero is in no name */
+        if (word[i] == '\0' || tolower(text.bytes[i]) != word[i])
+            return false;
+    return word[text.size] == '\0';
 }
 
 bool text_begins(struct text text, const char *begin)

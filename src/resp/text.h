@@ -13,6 +13,8 @@ struct text {
 
 struct text text_from(const char *string);
 bool text_equals(struct text a, struct text b);
+bool text_equals_string(struct text text, const char *word);
+bool text_is(struct text text, const char *word); /* in any case; word: in lower case */
 bool text_begins(struct text text, const char *begin);
 int text_compare(struct text a, struct text b); /* as memcmp(3); a text comes before those that begin with it */
 

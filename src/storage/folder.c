@@ -31,8 +31,10 @@ static bool has(const struct folder *folder, const char *name, bool *exists, str
 
 static bool is_our_name(const char *name)
 {
-    static const char *const OURS[] = {"identity", "identity.tmp", "ballot",     "ballot.tmp", "lock",
-                                       "log",      "snapshot",     ARCHIVE_NAME, END_MARK_NAME};
+    static const char *const OURS[] = {"identity", "identity.tmp", "ballot", "ballot.tmp", "lock", "log", "snapshot",
+                                       ARCHIVE_NAME, END_MARK_NAME,
+                                       /* mailraftd's machine writes these: */
+                                       "known-users", "known-users.tmp"};
     for (size_t i = 0; i < sizeof OURS / sizeof *OURS; i++)
         if (strcmp(name, OURS[i]) == 0)
             return true;

@@ -18,7 +18,7 @@ enum report_kind {
     REPORT_SHARD_MESSAGE, /* likewise, from SPUBLISH */
     REPORT_SUBSCRIBED,    /* a node's subscriptions count from here on (channels.h) */
     REPORT_GAP,           /* a snapshot has skipped reports; never in a row */
-    REPORT_USERS,         /* the users have changed (stored_users.h) */
+    REPORT_USERS,         /* body: a bulletin with changed users (user_bulletin.h); empty: see known_users.h */
     REPORT_WAKE,          /* subject: the id of a waiter that should ask again (waiters.h) */
 
     /* Only after store_report_changes(). body: the number of the database (u8), an enum key_event (u8), and the index

@@ -3,7 +3,7 @@
 #include "base/board.h"
 #include "store/feature.h"
 
-enum { WRITES = 0, READS = 1, GROWS = 2, TRIED = 4, ANY_KEY = 8, PUBLISHES = 16, BLOCKS = 32 };
+enum { WRITES = 0, READS = 1, GROWS = 2, TRIED = 4, ANY_KEY = 8, PUBLISHES = 16, BLOCKS = 32, FOR_NODE = 64 };
 enum { PLAIN = 0 };
 #define TYPE_ANY TYPE_COUNT
 
@@ -20,6 +20,7 @@ const struct store_operation STORE_OPERATIONS[STORE_OP_LAST + 1] = {
                 .script = (TRIED & (kind)) != 0,                                                                       \
                 .all_keys = (ANY_KEY & (kind)) != 0,                                                                   \
                 .publishes = (PUBLISHES & (kind)) != 0,                                                                \
+                .is_for_node = (FOR_NODE & (kind)) != 0,                                                               \
                 .blocks = (BLOCKS & (kind)) != 0},
 #include "store/operations.def"
 };

@@ -28,6 +28,8 @@ struct store_operation {
     bool publishes; /* PUBLISHES: the operation is an effect of a trial, although it changes no key */
     bool blocks;    /* BLOCKS: the operation may call store_block() */
     bool script;    /* TRIED: only the leader runs the operation, in a trial. It is never logged */
+
+    bool is_for_node; /* FOR_NODE: a node asks for itself, so no user is checked (stored_users.h) */
 };
 
 extern const struct store_operation STORE_OPERATIONS[STORE_OP_LAST + 1]; /* by enum store_op */

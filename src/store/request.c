@@ -6,10 +6,12 @@
 #include "store/feature.h"
 #include "store/operations.h"
 
-#define FLAGS            (STORE_RESP3 | STORE_TRANSACTION | STORE_SETTLED | STORE_TRIED | STORE_JOINS | STORE_SIGNED)
+#define FLAGS                                                                                                          \
+    (STORE_RESP3 | STORE_TRANSACTION | STORE_SETTLED | STORE_TRIED | STORE_JOINS | STORE_SIGNED | STORE_STAMPED)
 #define TRIED_FLAGS      (STORE_TRANSACTION | STORE_SETTLED | STORE_TRIED)
 #define WATCH_HEAD_BYTES 13 /* a watch without the key's name */
 #define OP_HEAD_BYTES    7  /* an operation without its arguments */
+#define STAMP_TAIL_BYTES 10 /* a stamp without the user's name */
 
 /* ---- Building ---- */
 
@@ -57,9 +59,19 @@ void store_request_join(struct mailraft_buffer *bytes)
     bytes->bytes[0] |= STORE_JOINS;
 }
 
-void store_request_sign(struct mailraft_buffer *bytes)
+void store_request_sign(struct mailraft_buffer *bytes, struct text rights)
 {
     bytes->bytes[0] |= STORE_SIGNED;
+    mailraft_buffer_put(bytes, rights.bytes, rights.size);
+}
+
+void store_request_stamp(struct mailraft_buffer *bytes, struct user_stamp stamp)
+{
+    assert(stamp.name.size <= UINT16_MAX);
+    bytes->bytes[0] |= STORE_STAMPED;
+    mailraft_buffer_put(bytes, stamp.name.bytes, stamp.name.size);
+    put_u16(bytes, (uint16_t)stamp.name.size);
+    put_u64(bytes, stamp.version);
 }
 
 static void put_database(const struct store_request *request)
@@ -189,6 +201,7 @@ static void check_op(struct store_contents *contents, struct cursor *cursor)
     for (size_t i = 0; i < count && !cursor->invalid; i++)
         take(cursor, take_u32(cursor));
     need_level(contents, operation->feature_level);
+    contents->is_for_user |= !operation->is_for_node;
     contents->grows |= operation->grows;
     contents->is_costly |= store_op_is_costly((enum store_op)op);
     contents->changes |= !operation->read && !operation->script;
@@ -225,6 +238,19 @@ static void check_tried(struct store_contents *contents, struct cursor *cursor)
     need_level(contents, FEATURE_SCRIPTS);
 }
 
+/* Takes the stamp from the end of what is left. */
+static void check_stamp(struct store_contents *contents, struct cursor *cursor)
+{
+    const uint8_t *tail = cursor->left >= STAMP_TAIL_BYTES ? cursor->at + cursor->left - STAMP_TAIL_BYTES : NULL;
+    if (tail == NULL || get_u16(tail) > cursor->left - STAMP_TAIL_BYTES) {
+        cursor->invalid = true;
+        return;
+    }
+    contents->stamp = (struct user_stamp){{tail - get_u16(tail), get_u16(tail)}, bytes_get_u64(tail + 2)};
+    cursor->left -= STAMP_TAIL_BYTES + contents->stamp.name.size;
+    need_level(contents, FEATURE_USERS);
+}
+
 bool store_contents_read(struct store_contents *contents, const void *bytes, size_t size, bool settled)
 {
     struct cursor cursor = {bytes, size, false};
@@ -241,6 +267,9 @@ bool store_contents_read(struct store_contents *contents, const void *bytes, siz
     check_watches(contents, &cursor);
     check_ops(contents, &cursor);
     contents->needs_trial = contents->script != 0 || (contents->flags & STORE_JOINS) != 0;
+    contents->is_for_user |= (contents->flags & STORE_TRANSACTION) != 0;
+    if ((contents->flags & STORE_STAMPED) != 0)
+        check_stamp(contents, &cursor);
     if ((contents->flags & STORE_SIGNED) != 0) {
         cursor.invalid |= contents->script == 0 || cursor.left == 0;
         contents->rights = (struct text){cursor.at, cursor.left};

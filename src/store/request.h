@@ -32,7 +32,9 @@
  *                (8 bytes)                 i64  the wall clock's lead over that time, microseconds
  *                00                        u8   1: all keys count as watched
  *
- * Signed:    with the flag STORE_SIGNED, all bytes behind the last operation are the rights of a user.
+ * Signed:    with the flag STORE_SIGNED, all bytes between the last operation and the stamp are the rights of a user.
+ * Stamped:   with the flag STORE_STAMPED, the request ends with the name of its user, the size of that name (u16), and a
+ *            version of the users (u64).
  * Errors:    requests come from sessions, from other nodes and from the log, and may hold any bytes.
  *            store_contents_read() checks every byte. After it has returned true, the other functions need no more
  *            checks: every operation and database exists, and no operation has more than STORE_ARGUMENTS_MAX arguments.
@@ -68,6 +70,8 @@ struct store_contents {
     enum store_op script;            /* the last operation that needs a trial; 0: there is none */
     bool needs_trial;                /* it has such an operation, or STORE_JOINS */
     struct text rights;              /* with STORE_SIGNED; otherwise empty */
+    struct user_stamp stamp;         /* with STORE_STAMPED; otherwise zeros */
+    bool is_for_user;                /* a client has asked for it, and not a node for itself */
     unsigned database;               /* of the watch or operation that was taken last */
     const uint8_t *watch_at, *op_at; /* the next watch and operation to be taken */
     const char *unknown;             /* "flag", "operation" or "database": only a newer program knows ... */

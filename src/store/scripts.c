@@ -32,6 +32,13 @@
 
 #define NOT_BUSY "NOTBUSY No scripts in execution right now."
 
+#define USERS_KEPT 251 /* parsed rights; a prime, because their hash chooses the place */
+
+struct parsed_rights {
+    struct mailraft_buffer text;
+    void *user; /* NULL: the place is empty */
+};
+
 enum script_state { IDLE, RUNS, KILLED, TIMED_OUT, CANCELLED };
 
 struct scripts {
@@ -44,6 +51,7 @@ struct scripts {
     void *user;                      /* whose rights limit the request; NULL: it has no limits */
     struct mailraft_buffer denials;  /* the notes about the first commands that were denied to that user */
     size_t denial_count;
+    struct parsed_rights parsed[USERS_KEPT];
     int64_t trial_began_us, deadline_us;
     int64_t line_second; /* in which redis.log() has written ... */
     int line_count;      /* ... this many lines */
@@ -414,10 +422,29 @@ void scripts_kill(struct scripts *scripts, struct mailraft_buffer *out)
 
 /* ---- Requests ---- */
 
+static void forget_rights(const struct scripts *scripts, struct parsed_rights *place)
+{
+    if (place->user != NULL)
+        scripts->settings.rights->close(place->user);
+    buffer_fini(&place->text);
+}
+
+/* Returns the user with these rights. They are parsed only when they are new, because that costs more than a script. */
+static void *user_of(struct scripts *scripts, struct text rights)
+{
+    struct parsed_rights *place = &scripts->parsed[bytes_checksum(rights.bytes, rights.size) % USERS_KEPT];
+    if (text_equals(rights, (struct text){place->text.bytes, place->text.size}))
+        return place->user;
+    forget_rights(scripts, place);
+    mailraft_buffer_put(&place->text, rights.bytes, rights.size);
+    place->user = scripts->settings.rights->open(rights);
+    return place->user;
+}
+
 void scripts_begin(struct scripts *scripts, bool has_script, struct text rights)
 {
     if (rights.size > 0 && scripts->settings.rights != NULL)
-        scripts->user = scripts->settings.rights->open(rights);
+        scripts->user = user_of(scripts, rights);
     int64_t now_us = clock_now_us();
     if (scripts->trial->commands == 1) {
         scripts->trial_began_us = now_us;
@@ -462,8 +489,6 @@ void scripts_run(struct scripts *scripts, enum store_op op, unsigned database, s
 
 enum mailraft_verdict scripts_end(struct scripts *scripts, struct mailraft_buffer *answer)
 {
-    if (scripts->user != NULL)
-        scripts->settings.rights->close(scripts->user);
     scripts->user = NULL;
     enum script_state state = atomic_exchange(&scripts->state, IDLE);
     if (state == IDLE) /* a request without a script, which has not given way */
@@ -522,6 +547,8 @@ void scripts_free(struct scripts *scripts)
     if (scripts == NULL)
         return;
     interpreter_free(scripts->interpreter);
+    for (size_t i = 0; i < USERS_KEPT; i++)
+        forget_rights(scripts, &scripts->parsed[i]);
     buffer_fini(&scripts->denials);
     memory_free(scripts);
 }

@@ -15,6 +15,7 @@
 #include "store/channels.h"
 #include "store/feature.h"
 #include "store/functions.h"
+#include "store/known_users.h"
 #include "store/leases.h"
 #include "store/operations.h"
 #include "store/request.h"
@@ -33,7 +34,7 @@ struct store {
     atomic_bool counts_logged;   /* ... and this: store_count_logged_reads() */
     struct store_figures figures;
     struct running_function running;
-    struct users_copy users;
+    struct known_users *users;
     struct leases *leases;
 
     /* Only the machine's thread uses what follows, or a query on another thread while that one waits. */
@@ -44,7 +45,6 @@ struct store {
     size_t arguments_room;
     struct mailraft_buffer scratch; /* for answers that nobody on this node waits for */
     struct load *load;              /* the snapshot that restore() reads; NULL: none */
-    bool has_new_settings;          /* the present entry has changed a key in KEYSPACE_SETTINGS */
     struct trial trial;
     struct news news;
     struct collection ready; /* for waiters.h; empty between entries */
@@ -86,6 +86,23 @@ static bool check_room(const struct mailraft_proposal *proposal, const struct st
     return false;
 }
 
+/* Answers SCRIPT KILL and FUNCTION STATS, which cannot wait for the machine's thread, because that one is busy with the
+ * script. Returns false for other requests. This thread cannot read a user's record, so any change makes a stamp stale. */
+static bool answer_beside_script(const struct store *store, const struct store_contents *contents,
+                                 struct mailraft_buffer *answer)
+{
+    bool kills = store_op_kills(contents->script), is_stale = known_users_overtake(store->users, contents->stamp);
+    if ((contents->flags & STORE_TRANSACTION) != 0 || (!kills && contents->script != STORE_FUNCTION_STATS))
+        return false;
+    if (!kills) /* with a stale stamp, it waits for its trial */
+        return !is_stale && functions_put_running(store->figures.running, (contents->flags & STORE_RESP3) != 0, answer);
+    if (is_stale)
+        stale_answer_begin(answer);
+    else
+        scripts_kill(store->scripts, answer);
+    return true;
+}
+
 static bool prepare(void *context, const struct mailraft_proposal *proposal, struct mailraft_buffer *command)
 {
     const struct store *store = context;
@@ -99,12 +116,7 @@ static bool prepare(void *context, const struct mailraft_proposal *proposal, str
         store_put_level_error(command, contents.feature_level, proposal->feature_level);
         return false;
     }
-    if (store_op_kills(contents.script) && (contents.flags & STORE_TRANSACTION) == 0) {
-        scripts_kill(store->scripts, command); /* here, because the machine's thread is busy with the script */
-        return false;
-    }
-    if (contents.script == STORE_FUNCTION_STATS && (contents.flags & STORE_TRANSACTION) == 0 &&
-        functions_put_running(store->figures.running, (contents.flags & STORE_RESP3) != 0, command))
+    if (contents.script != 0 && answer_beside_script(store, &contents, command))
         return false;
     if (leases_renew(store->leases, proposal, contents)) {
         mailraft_buffer_put(command, STORE_RENEWED, strlen(STORE_RENEWED));
@@ -211,7 +223,8 @@ static void see_key(void *context, enum key_event event, size_t database, const 
     }
     if (store->news.has_changes && database < DATABASE_COUNT)
         report_change(store, event, database, key);
-    store->has_new_settings |= database == KEYSPACE_SETTINGS;
+    if (database == KEYSPACE_SETTINGS && key != NULL)
+        known_users_note(store->users, key_name(key));
     if (database >= DATABASE_COUNT && store->last.feature_level >= FEATURE_QUIET && store->trial.databases == NULL)
         leases_see(store->leases, store->databases, event, database, key);
     if (event == KEY_CHANGED)
@@ -259,8 +272,25 @@ static void run_transaction(struct store *store, struct store_contents *contents
         run_all(store, contents, call);
 }
 
+/* Returns whether the user of a request has not changed since its node checked it. Otherwise puts the stale answer. A
+ * trial always looks at the data, so that its effects watch the user. It passes on no record that it may still undo. */
+static bool check_user(const struct store *store, const struct store_contents *contents, struct store_call *call)
+{
+    if (!contents->is_for_user || call->feature_level < FEATURE_USERS || call->is_repeated)
+        return true;
+    if ((store->trial.databases == NULL && !known_users_overtake(store->users, contents->stamp)) ||
+        !stored_users_overtake(store->databases, contents->stamp))
+        return true;
+    stale_answer_begin(call->out);
+    if (stored_users_version(store->databases) == known_users_version(store->users))
+        stored_users_put_some(store->databases, &contents->stamp.name, 1, call->out);
+    return false;
+}
+
 static void run(struct store *store, struct store_contents *contents, struct store_call *call)
 {
+    if (!check_user(store, contents, call))
+        return;
     reserve_arguments(store, contents->arguments_max);
     if ((contents->flags & STORE_TRANSACTION) != 0)
         run_transaction(store, contents, call);
@@ -460,11 +490,13 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
     if (!check_level(store, entry->index, entry->feature_level, err))
         return false;
     leases_meet_entry(store->leases, store->databases, entry, store->last.feature_level);
+    if (store->last.feature_level < FEATURE_USERS && entry->feature_level >= FEATURE_USERS) {
+        stored_users_convert(store->databases, entry->index);
+        known_users_load(store->users, store->databases);
+    }
     store->last = (struct snapshot_codec_head){entry->wall_offset_us, entry->feature_level};
     bool is_known = change_data(store, entry, err);
-    if (store->has_new_settings)
-        users_copy_update(&store->users, store->databases);
-    store->has_new_settings = false;
+    known_users_follow(store->users, store->databases);
     return is_known;
 }
 
@@ -506,6 +538,7 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
         if (!is_known)
             return false;
     }
+    known_users_save(store->users, store->databases);
     *standing =
         (struct mailraft_standing){.deadline_us = leases_deadline_us(store->databases, store->last.feature_level),
                                    .memory_bytes = databases_bytes(store->databases),
@@ -607,7 +640,8 @@ static void replace_databases(struct store *store, struct databases *databases)
     store->ready = databases_collection(databases, TYPE_LIST, NULL);
     databases_set_observer(databases, (struct observer){see_key, store});
     channels_load_events(databases, &store->news);
-    users_copy_update(&store->users, databases);
+    known_users_load(store->users, databases);
+    known_users_save(store->users, databases);
     atomic_store(&store->has_secret, databases_secret(databases) != NULL);
     leases_load(store->leases, databases);
     note_figures(store, databases_bytes(databases));
@@ -650,7 +684,7 @@ struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest)
     atomic_init(&store->has_secret, false);
     mutex_init(&store->running.mutex);
     store->figures.running = &store->running;
-    users_copy_init(&store->users);
+    store->users = known_users_new();
     store->leases = leases_new();
     replace_databases(store, databases_new());
     return store;
@@ -662,9 +696,9 @@ void store_limit_work(struct store *store, uint64_t items)
     store->work_max = items;
 }
 
-struct users_copy *store_users(struct store *store)
+struct known_users *store_users(struct store *store)
 {
-    return &store->users;
+    return store->users;
 }
 
 void store_report_changes(struct store *store, bool wanted)
@@ -697,7 +731,7 @@ void store_free(struct store *store)
     buffer_fini(&store->scratch);
     load_abandon(store->load);
     leases_free(store->leases);
-    users_copy_fini(&store->users);
+    known_users_free(store->users);
     mutex_fini(&store->running.mutex);
     memory_free(store);
 }

@@ -19,8 +19,9 @@
  *            `prepare` refuses a request that needs a higher level than the one in force. If an entry holds something
  *            that this program does not know, `apply` fails, and the node stops.
  * Leases:    the store forgets the waiters and subscribers of a node that is silent for STORE_LEASE_MS (leases.h).
+ * Users:     a request whose user has changed since its node checked it is not executed (stored_users.h).
  * Scripts:   a request with a script is not logged. The leader runs it in a trial, and logs what it did (trial.h).
- * Threads:   as machine.h says. `prepare` runs beside the other functions, and shares with them two atomic
+ * Threads:   as machine.h says. `prepare` runs beside the other functions, and shares with them three atomic
  *            variables, the function that runs, and the table of leases. */
 #ifndef STORE_STORE_H
 #define STORE_STORE_H
@@ -49,7 +50,8 @@ enum store_flag {
     STORE_SETTLED = 4, /* the leader has prepared the request for the log (request.h). Sessions never set this ... */
     STORE_TRIED = 8,   /* ... nor this: the request holds the effects of a trial (request.h) */
     STORE_JOINS = 16,  /* the request runs in a trial, although it has no script. This flag is never logged */
-    STORE_SIGNED = 32  /* the request has a script, and ends with the rights of its user. This flag is never logged */
+    STORE_SIGNED = 32, /* the request has a script, and carries the rights of its user. This flag is never logged */
+    STORE_STAMPED = 64 /* the request ends with a struct user_stamp */
 };
 
 /* A request that is being built. Call store_request_begin(), then store_request_watch() for each watched key, then
@@ -64,8 +66,19 @@ struct store_request {
 /* Lets a complete request run in a trial, so that it keeps its place among scripts. Needs FEATURE_ANSWERS. */
 void store_request_join(struct mailraft_buffer *bytes);
 
-/* Says that the caller appends the rights of a user to a complete request (struct script_rights). */
-void store_request_sign(struct mailraft_buffer *bytes);
+/* Appends the rights of a user to a complete request with a script (struct script_rights). */
+void store_request_sign(struct mailraft_buffer *bytes, struct text rights);
+
+/* Names the user of a request, and the version of the users by which its node has permitted it (stored_users.h). */
+struct user_stamp {
+    struct text name;
+    uint64_t version;
+};
+
+#define STAMP_UNCHECKED UINT64_MAX /* a version that no change overtakes */
+
+/* Appends a stamp to a complete request, behind its rights. Needs FEATURE_USERS. */
+void store_request_stamp(struct mailraft_buffer *bytes, struct user_stamp stamp);
 
 void store_request_begin(struct store_request *request, struct mailraft_buffer *bytes, unsigned flags);
 void store_request_watch(struct store_request *request, struct text key, uint64_t version);
@@ -118,7 +131,7 @@ const struct store_figures *store_figures(const struct store *store);
  * them, too. Any thread may call this. */
 void store_count_logged_reads(struct store *store, bool wanted);
 
-struct users_copy *store_users(struct store *store); /* stored_users.h */
+struct known_users *store_users(struct store *store); /* known_users.h */
 
 /* Checks the commands of a script for a user. The store does not read the rights itself. */
 struct script_rights {

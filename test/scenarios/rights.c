@@ -7,7 +7,7 @@
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 #include "sim/world.h"
-#include "store/stored_users.h"
+#include "store/users_file.h"
 
 #define SEEDS  10
 #define NO_KEY "-NOPERM No permissions to access a key"
@@ -183,7 +183,10 @@ Test(rights, a_blocked_client_that_loses_its_key_takes_no_element)
         sim_run_us(sim, 50 * MS);
         caller_say(admin, "ACL SETUSER bob resetkeys");
         caller_say(admin, "RPUSH a job");
-        cr_assert_str_eq(caller_wait(worker), "lost");
+        const char *answer = caller_wait(worker); /* the refusal, if the push has woken it */
+        cr_assert(strcmp(answer, "lost") == 0 || strcmp(answer, NO_KEY) == 0, "%s", answer);
+        sim_run_us(sim, 50 * MS);
+        cr_assert(caller_is_lost(worker));
         cr_assert_str_eq(ask_once(sim, 3, "BLPOP a 10"), "[\"a\", \"job\"]");
         caller_close(worker);
         caller_close(admin);
@@ -209,7 +212,7 @@ Test(rights, a_node_that_was_away_passes_on_no_command_of_a_user_who_is_off)
         caller_say(stranger, "INCR a");
         sim_run_us(sim, 10 * MS);
         sim_heal(sim);
-        cr_assert(is_clusterdown(caller_wait(stranger)));
+        cr_assert_str_eq(caller_wait(stranger), NOAUTH);
         cr_assert_str_eq(ask_once(sim, away, "INCR a"), NOAUTH);
         struct caller *bob = log_in(sim, away);
         cr_assert_str_eq(caller_ask(bob, "GET a"), "nil");
@@ -247,6 +250,124 @@ Test(rights, a_node_whose_disk_is_full_learns_of_the_first_change_within_a_secon
     cr_assert_str_eq(ask_once(sim, leader, "ACL SETUSER default off"), "OK");
     sim_run_us(sim, SECOND);
     cr_assert_str_eq(ask_once(sim, follower, "GET a"), NOAUTH);
+    sim_free(sim);
+}
+
+Test(rights, a_node_that_applies_nothing_obeys_a_revocation_at_once)
+{
+    static const char *const COMMANDS[] = {"GET a",       "SET a 2",  "BLPOP a1 0", "EVAL \"return 1\" 0", "MONITOR",
+                                           "SLOWLOG GET", "ACL LIST", "SAVE",       "RAFT FETCH 1 0"};
+    for (size_t i = 0; i < sizeof COMMANDS / sizeof *COMMANDS; i++) {
+        struct sim *sim = open_with_bob(1 + i);
+        raft_id leader = sim_leader(sim), follower = leader % 3 + 1;
+        struct caller *bob = log_in(sim, follower), *stranger;
+        sim_disk_hang(sim, follower, true);
+        cr_assert_str_eq(ask_once(sim, leader, "SET a 1"), "OK");
+        cr_assert_str_eq(ask_once(sim, leader, "ACL SETUSER bob -@all"), "OK");
+        cr_assert_not_null(strstr(caller_ask(bob, "%s", COMMANDS[i]), "-NOPERM"), "%s", COMMANDS[i]);
+        cr_assert_str_eq(ask_once(sim, leader, "ACL SETUSER default off"), "OK");
+        stranger = caller_open(sim, follower);
+        cr_assert_str_eq(caller_ask(stranger, "%s", COMMANDS[i]), NOAUTH, "%s", COMMANDS[i]);
+        caller_close(bob);
+        caller_close(stranger);
+        sim_free(sim);
+    }
+}
+
+Test(rights, a_deleted_user_changes_no_member_when_a_leader_returns)
+{
+    struct sim *sim = open_with_bob(1);
+    raft_id leader = sim_leader(sim), away = leader % 3 + 1;
+    sim_run_us(sim, SECOND);
+    sim_isolate(sim, away);
+    cr_assert_str_eq(ask_once(sim, leader, "ACL DELUSER bob"), "1");
+    sim_run_us(sim, SECOND);
+    struct caller *bob = log_in(sim, away);
+    caller_say(bob, "RAFT REMOVE %d", away % 3 + 1);
+    sim_run_us(sim, 10 * MS);
+    sim_heal(sim);
+    cr_assert_str_eq(caller_wait(bob), "-NOPERM this connection's user was deleted");
+    cr_assert_null(strstr(ask_once(sim, away % 3 + 1, "SET a 1"), "not a member"));
+    caller_close(bob);
+    sim_free(sim);
+}
+
+Test(rights, a_node_of_an_idle_cluster_knows_its_users_after_a_restart)
+{
+    struct sim *sim = served_cluster_patient(1, 3, 5 * SECOND);
+    sim_run_us(sim, SECOND);
+    for (raft_id id = 1; id <= 3; id++)
+        sim_power_cut(sim, id);
+    sim_restart(sim, 1);
+    sim_run_us(sim, SECOND);
+    cr_assert_str_eq(ask_once(sim, 1, "ACL WHOAMI"), "\"default\"");
+    sim_free(sim);
+}
+
+Test(rights, an_idle_client_stays_logged_in_when_the_default_user_gets_a_password)
+{
+    struct sim *sim = served_cluster_patient(1, 3, 5 * SECOND);
+    struct caller *idle = caller_open(sim, 1);
+    sim_run_us(sim, 50 * MS);
+    cr_assert_str_eq(ask_once(sim, 2, "ACL SETUSER default >secret"), "OK");
+    sim_run_us(sim, 50 * MS);
+    cr_assert_str_eq(caller_ask(idle, "GET a"), "nil");
+    cr_assert_str_eq(ask_once(sim, 1, "GET a"), NOAUTH);
+    caller_close(idle);
+    sim_free(sim);
+}
+
+Test(rights, rules_that_change_nothing_make_no_request_stale)
+{
+    struct sim *sim = open_with_bob(1);
+    raft_id leader = sim_leader(sim), follower = leader % 3 + 1;
+    struct caller *bob = log_in(sim, follower);
+    sim_run_us(sim, SECOND);
+    sim_disk_hang(sim, follower, true);
+    raft_index before = sim_server(sim, leader)->commit_index;
+    cr_assert_str_eq(ask_once(sim, leader, "ACL SETUSER bob on >secret"), "OK");
+    cr_assert_str_eq(caller_ask(bob, "INCR a"), "1");
+    cr_assert_eq(sim_server(sim, leader)->commit_index, before + 2);
+    caller_close(bob);
+    sim_free(sim);
+}
+
+Test(rights, a_transaction_shows_the_users_that_it_has_changed)
+{
+    struct sim *sim = open_with_bob(1);
+    struct caller *caller = caller_open(sim, sim_leader(sim) % 3 + 1);
+    static const char *const QUEUED[] = {"MULTI",
+                                         "ACL USERS",
+                                         "ACL SETUSER eve on >e +@all",
+                                         "ACL DELUSER bob nobody",
+                                         "ACL SETUSER eve <bad",
+                                         "INCR a",
+                                         "ACL USERS",
+                                         "AUTH eve e",
+                                         "ACL WHOAMI"};
+    for (size_t i = 0; i < sizeof QUEUED / sizeof *QUEUED; i++)
+        caller_ask(caller, "%s", QUEUED[i]);
+    cr_assert_str_eq(caller_ask(caller, "EXEC"),
+                     "[[\"bob\", \"default\"], OK, 1, -ERR Error in ACL SETUSER modifier '<bad': The password you are "
+                     "trying to remove from the user does not exist, 1, "
+                     "[\"default\", \"eve\"], OK, \"eve\"]");
+    caller_close(caller);
+    sim_free(sim);
+}
+
+static bool forbids_forward(struct sim *sim, const struct machine *from, const struct parcel *parcel)
+{
+    (void)sim, (void)from;
+    cr_assert_neq(parcel->message.type_of_message, FORWARD);
+    return true;
+}
+
+Test(rights, without_users_no_node_asks_the_leader_for_them)
+{
+    struct sim *sim = served_cluster_patient(1, 3, 5 * SECOND);
+    sim_run_us(sim, 2 * SECOND);
+    sim->lets_pass = forbids_forward;
+    sim_run_us(sim, 10 * SECOND);
     sim_free(sim);
 }
 

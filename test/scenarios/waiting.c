@@ -144,6 +144,7 @@ Test(waiting, causes_no_entries_with_reads_by_lease)
 Test(waiting, a_cacher_alone_causes_no_entry_at_all)
 {
     begin(NULL);
+    sim_run_us(sim, SECOND); /* a new node of an idle cluster logs one question for the users */
     raft_id node = a_follower();
     raft_index before = last_index(sim_leader(sim));
     cachers[node] = caller_open(sim, node);

@@ -573,6 +573,10 @@ bool queues_apply(struct queues *queues, const struct mailraft_machine *store, c
         store_report_changes(store->context, true);
     if (!store->apply(store->context, &(const struct mailraft_entry *){&copy}, 1, standing, err))
         sim_fail("%s", err->message);
+    if (entry->index <= queues->index) { /* another node was faster, while this one wrote the file of its users */
+        buffer_fini(&reply);
+        return true;
+    }
     snprintf(queues->answers, sizeof queues->answers, "%.*s", (int)copy.reply->size,
              copy.reply->size > 0 ? (const char *)copy.reply->bytes : "");
     queues->next_answer = queues->answers;

@@ -146,7 +146,7 @@ static bool apply_one(const struct mailraft_machine *store, const struct mailraf
     bool is_applied = the_sim->queues != NULL ? queues_apply(the_sim->queues, store, entry, standing, err)
                                               : store->apply(store->context, &entry, 1, standing, err);
 
-    if (is_new && is_applied)
+    if (is_new && is_applied && entry->index > twin_index(the_sim->twin)) /* another node may have been faster */
         twin_note_entry(the_sim->twin, entry, standing->memory_bytes);
     buffer_fini(&reply);
     return is_applied;

@@ -1,5 +1,5 @@
 /* Rules are drawn, and given to acl_user.c and to a real Redis. Both must accept the same, and then allow the same. */
-#include "redis/acl_user.h"
+#include "store/acl_user.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -44,6 +44,17 @@ static enum acl_reason reason_for(const struct acl_user *user, const char *reque
     return acl_check(user, command, words, count).reason;
 }
 
+/* Returns the user after an ACL SETUSER, as a node checks it and the store applies it. NULL: the error is put. */
+static struct acl_user *changed(const char *line, const struct text *rules, size_t count, struct mailraft_buffer *error)
+{
+    struct mailraft_buffer new_line = {.bytes = NULL};
+    bool is_valid = acl_rules_check(text_from(line), rules, count, acl_resolve, error) &&
+                    acl_line_change(text_from("bob"), text_from(line), rules, count, &new_line, error);
+    struct acl_user *user = is_valid ? acl_user_load((struct text){new_line.bytes, new_line.size}) : NULL;
+    buffer_fini(&new_line);
+    return user;
+}
+
 Test(acl_user, a_line_of_valkey_is_taken_unless_it_limits_the_databases)
 {
     struct acl_user *user = acl_user_read(text_from("bob on sanitize-payload ~a alldbs -@all (~b alldbs +get)"));
@@ -56,8 +67,10 @@ Test(acl_user, a_line_of_valkey_is_taken_unless_it_limits_the_databases)
 
 Test(acl_user, the_text_has_only_hashes_and_the_rules_that_still_count)
 {
-    struct acl_user *user = acl_user_read(
-        text_from("bob on >a >b <b ~x %R~y %W~y %R~z &c +GET +config|get +@read -config -get ( +set %W~w ) (&*)"));
+    struct text rules[2 * WORDS_MAX];
+    size_t count =
+        split("on >a >b <b ~x %R~y %W~y %R~z &c +GET +config|get +@read -config -get ( +set %W~w ) (&*)", rules);
+    struct acl_user *user = changed("", rules, count, &(struct mailraft_buffer){.bytes = NULL});
     cr_assert_str_eq(described(user), "bob on #" HASH_OF_A " ~x ~y %R~z resetchannels &c -@all +@read -config -get "
                                       "(%W~w resetchannels -@all +set) (&* -@all)");
     cr_assert(acl_user_has_password(user, text_from("a")) && !acl_user_has_password(user, text_from("b")));
@@ -66,7 +79,7 @@ Test(acl_user, the_text_has_only_hashes_and_the_rules_that_still_count)
 
 Test(acl_user, a_stored_rule_about_a_newer_command_is_kept)
 {
-    struct acl_user *user = acl_user_read(text_from("bob +@all -future +@future"));
+    struct acl_user *user = acl_user_load(text_from("bob +@all -future +@future"));
     cr_assert_str_eq(described(user), "bob off resetchannels +@all -future +@future");
     cr_assert_eq(reason_for(user, "PING"), ACL_ALLOWED);
     acl_user_free(user);
@@ -76,11 +89,9 @@ Test(acl_user, no_rule_can_add_others_to_the_text)
 {
     static const char *const RULES[] = {"~a\n+@all", "&a +@all", "(~a) +@all)", "+select|0 +@all", "(~a\t)"};
     for (size_t i = 0; i < COUNT_OF(RULES); i++) {
-        struct acl_user *user = acl_user_new(text_from("bob"));
         struct mailraft_buffer error = {.bytes = NULL};
-        cr_assert_not(acl_user_change(user, (struct text[]){text_from(RULES[i])}, 1, &error), "%s", RULES[i]);
+        cr_assert_null(changed("", (struct text[]){text_from(RULES[i])}, 1, &error), "%s", RULES[i]);
         buffer_fini(&error);
-        acl_user_free(user);
     }
 }
 
@@ -95,7 +106,7 @@ Test(acl_user, no_option_hides_a_key)
                                            "SORT_RO a GET secret*",
                                            "ZUNIONSTORE a 1 secret",
                                            "ZUNIONSTORE secret 0 a"};
-    struct acl_user *user = acl_user_read(text_from("bob +@all ~a ~STREAMS ~STOREDIST"));
+    struct acl_user *user = acl_user_load(text_from("bob +@all ~a ~STREAMS ~STOREDIST"));
     for (size_t i = 0; i < COUNT_OF(REQUESTS); i++)
         cr_assert_eq(reason_for(user, REQUESTS[i]), ACL_DENIED_KEY, "%s", REQUESTS[i]);
     cr_assert_eq(reason_for(user, "SORT a BY nosort GET #"), ACL_ALLOWED);
@@ -134,14 +145,13 @@ static struct acl_user *change_both(const struct real_redis *redis, struct acl_u
 {
     struct text words[WORDS_MAX];
     struct mailraft_buffer error = {.bytes = NULL};
-    struct acl_user *changed = acl_user_read(text_from(described(user)));
-    cr_assert_not_null(changed, "%s", described(user));
-    bool is_valid = acl_user_change(changed, words, split(rule, words), &error);
+    struct acl_user *result = changed(described(user), words, split(rule, words), &error);
+    bool is_valid = result != NULL;
     mailraft_buffer_put(&error, "", 1);
     cr_assert_str_eq(is_valid ? "+OK\r\n" : (const char *)error.bytes, ask(redis, "ACL SETUSER bob", rule), "%s", rule);
     buffer_fini(&error);
-    acl_user_free(is_valid ? user : changed);
-    return is_valid ? changed : user;
+    acl_user_free(is_valid ? user : result);
+    return is_valid ? result : user;
 }
 
 Test(acl_user, drawn_rules_are_accepted_and_allow_what_they_do_in_redis)

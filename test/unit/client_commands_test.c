@@ -183,11 +183,12 @@ Test(client_commands, the_queue_of_a_killed_client_is_not_touched_before_the_end
 Test(client_commands, a_transaction_may_kill_a_client_while_the_waiting_commands_are_walked_through)
 {
     struct client *self = client_open();
-    client_says(self, "MULTI\r\nROLE\r\nCLIENT KILL ID 2\r\nEXEC\r\n");
+    client_says(self, "MULTI\r\nCLIENT NO-EVICT ON\r\nROLE\r\nCLIENT KILL ID 2\r\nEXEC\r\n");
+    desk_applies(0, "*3\r\n+OK\r\n+OK\r\n+OK\r\n");
     struct client *blocked = open_blocked("BLPOP q 0\r\n"), *last = open_blocked("ROLE\r\n");
     desk_asked();
     desk_status(1, true);
-    cr_assert_not_null(strstr(desk_asked(), ", LITERAL :1]"));
+    cr_assert_not_null(strstr(client_hears(self), "\r\n:1\r\n"));
     cr_assert(client_is_closing(blocked));
     cr_assert_str_eq(client_hears(blocked), "");
     cr_assert_str_neq(client_hears(last), "");

@@ -157,7 +157,7 @@ static void put_request(const struct mailraft_buffer *request)
         at = put_op(at);
     }
     put("%s", is_transaction ? "]" : "");
-    cr_assert_eq(at, request->bytes + request->size);
+    cr_assert_eq(at == request->bytes + request->size, (request->bytes[0] & (STORE_SIGNED | STORE_STAMPED)) == 0);
 }
 
 static void note(const struct letter *letter)

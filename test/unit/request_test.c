@@ -152,7 +152,7 @@ static void assert_unknown(const char *kind, unsigned number)
 Test(request, unknown_flags_are_refused_by_their_numbers)
 {
     build_set(0);
-    for (unsigned flag = 2 * STORE_SIGNED; flag < 256; flag *= 2) {
+    for (unsigned flag = 2 * STORE_STAMPED; flag < 256; flag *= 2) {
         request.bytes[0] = (uint8_t)(flag | STORE_RESP3);
         assert_unknown("flag", flag);
     }

@@ -111,9 +111,12 @@ Test(saving, without_a_leader_save_takes_what_is_there_and_raft_backup_fails)
 Test(saving, bgsave_works_in_a_transaction)
 {
     client_says(client, "MULTI\r\nBGSAVE\r\nEXEC\r\n");
-    name_index(0, 41);
+    cr_assert_str_eq(desk_asked(), "[LITERAL +OK]");
+    desk_reply(0, OUTCOME_APPLIED, 40, "*1\r\n+OK\r\n");
+    name_index(1, 41);
     tell(false, 0, false);
-    cr_assert_str_eq(desk_asked(), "STATUS; SAVE 41; [LITERAL +Background saving started]");
+    cr_assert_str_eq(desk_asked(), "STATUS; SAVE 41");
+    cr_assert_str_eq(client_hears(client), "+OK\r\n+QUEUED\r\n*1\r\n+Background saving started\r\n");
 }
 
 Test(saving, raft_fetch_waits_until_the_client_has_read_the_last_part)

@@ -407,9 +407,9 @@ static void assert_unknown(const char *what)
 Test(store, apply_fails_if_an_entry_holds_something_that_this_program_does_not_know)
 {
     ask(STORE_SET, "a 1");
-    command.bytes[0] |= 64;
-    assert_unknown("flag 64,");
-    command.bytes[0] ^= 64;
+    command.bytes[0] |= 128;
+    assert_unknown("flag 128,");
+    command.bytes[0] ^= 128;
     command.bytes[41] = 255; /* behind u8 flags, the settled part of 32 bytes, and two counts of u32 */
     assert_unknown("operation 255,");
     command.bytes[41] = STORE_SET;

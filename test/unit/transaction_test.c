@@ -394,7 +394,9 @@ Test(transaction, answers_of_the_session_itself_are_literals)
 Test(transaction, a_command_without_an_answer_has_one_in_execs_array)
 {
     client_says(client, "MULTI\r\nCLIENT REPLY OFF\r\nPING\r\nEXEC\r\n");
-    cr_assert_str_eq(desk_asked(), "[LITERAL +OK, LITERAL +PONG]");
+    cr_assert_str_eq(desk_asked(), "[LITERAL +OK, LITERAL +OK]");
+    desk_applies(0, "*2\r\n" OK OK);
+    cr_assert_str_eq(client_hears(client), OK QUEUED QUEUED "*2\r\n" OK "+PONG\r\n");
 }
 
 /* ---- SELECT ---- */

@@ -1,4 +1,4 @@
-#include "redis/acl_user.h"
+#include "store/acl_user.h"
 
 #include <ctype.h>
 #include <sodium.h>
@@ -12,14 +12,21 @@
 #define RULE_BYTES_SHOWN 200
 
 /* The functions that apply a rule return NULL, or one of these reasons. Clients know them from Redis. */
-#define SYNTAX  "Syntax error"
-#define UNKNOWN "Unknown command or category name in ACL"
+#define SYNTAX ACL_SYNTAX_ERROR
 #define NEEDLESS_KEYS                                                                                                  \
     "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try "     \
     "'resetkeys' to start with an empty list of patterns"
 #define NEEDLESS_CHANNELS                                                                                              \
     "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. Try " \
     "'resetchannels' to start with an empty list of channels"
+
+static const char NO_SUCH_PASSWORD[] = "The password you are trying to remove from the user does not exist";
+
+/* How rules are applied. */
+struct reading {
+    bool is_stored;        /* they come from acl_user_describe(), so none repeats or replaces another */
+    acl_resolver *resolve; /* NULL: rules about commands may have any name */
+};
 
 /* ---- Lists of rules ---- */
 
@@ -44,6 +51,11 @@ bool acl_is_word(struct text text)
     return true;
 }
 
+bool acl_is_name(struct text text)
+{
+    return text.size > 0 && text.size <= ACL_NAME_BYTES_MAX && acl_is_word(text);
+}
+
 static struct acl_rule *find_rule(const struct acl_rules *rules, struct text text)
 {
     for (size_t i = 0; i < rules->count; i++)
@@ -54,14 +66,15 @@ static struct acl_rule *find_rule(const struct acl_rules *rules, struct text tex
 
 static struct acl_rule *add_rule(struct acl_rules *rules, struct text text)
 {
-    rules->list = memory_resize(rules->list, (rules->count + 1) * sizeof *rules->list);
+    if ((rules->count & (rules->count - 1)) == 0) /* the room doubles at each power of two */
+        rules->list = memory_resize(rules->list, (2 * rules->count + 1) * sizeof *rules->list);
     rules->list[rules->count] = (struct acl_rule){.text = copy_of(text)};
     return &rules->list[rules->count++];
 }
 
-static struct acl_rule *find_or_add_rule(struct acl_rules *rules, struct text text)
+static struct acl_rule *find_or_add_rule(struct acl_rules *rules, struct text text, struct reading how)
 {
-    struct acl_rule *found = find_rule(rules, text);
+    struct acl_rule *found = how.is_stored ? NULL : find_rule(rules, text);
     return found != NULL ? found : add_rule(rules, text);
 }
 
@@ -89,7 +102,7 @@ static const char *reset_rules(struct acl_rules *rules, bool *has_all, bool give
 }
 
 /* Takes ~PATTERN, or %R~PATTERN and its kin. */
-static const char *add_keys(struct acl_selector *selector, struct text rule)
+static const char *add_keys(struct acl_selector *selector, struct text rule, struct reading how)
 {
     if (selector->has_all_keys)
         return NEEDLESS_KEYS;
@@ -105,115 +118,33 @@ static const char *add_keys(struct acl_selector *selector, struct text rule)
     }
     if (at == rule.size || access == 0)
         return SYNTAX;
-    struct acl_rule *pattern = find_or_add_rule(&selector->keys, behind(rule, at + 1));
+    struct acl_rule *pattern = find_or_add_rule(&selector->keys, behind(rule, at + 1), how);
     pattern->bits |= access;
     if (pattern->bits == ACL_MAY_BOTH && strcmp(pattern->text, "*") == 0)
         reset_rules(&selector->keys, &selector->has_all_keys, true);
     return NULL;
 }
 
-/* The commands of Redis and Valkey that mailraft leaves out (conf/manual/commands.md). A rule may name them, so that a
- * line such as "+@all -shutdown" can be taken over. Any other unknown name is refused, because it may be a typo. */
-static const char *const LEFT_OUT[] = {
-    "acl|load",
-    "bgrewriteaof",
-    "client|pause",
-    "client|unpause",
-    "cluster|addslots",
-    "cluster|addslotsrange",
-    "cluster|bumpepoch",
-    "cluster|count-failure-reports",
-    "cluster|countkeysinslot",
-    "cluster|delslots",
-    "cluster|delslotsrange",
-    "cluster|failover",
-    "cluster|flushslots",
-    "cluster|forget",
-    "cluster|getkeysinslot",
-    "cluster|links",
-    "cluster|meet",
-    "cluster|replicate",
-    "cluster|reset",
-    "cluster|saveconfig",
-    "cluster|set-config-epoch",
-    "cluster|setslot",
-    "cluster|slot-stats",
-    "cluster|syncslots",
-    "failover",
-    "memory|doctor",
-    "memory|malloc-stats",
-    "memory|purge",
-    "migrate",
-    "module|load",
-    "module|loadex",
-    "module|unload",
-    "pfdebug",
-    "pfselftest",
-    "psync",
-    "replicaof",
-    "restore-asking",
-    "script|debug",
-    "shutdown",
-    "slaveof",
-    "swapdb",
-};
-
-/* Returns whether a rule's name is that of a command, or goes on with a subcommand or an argument of it. */
-static bool falls_under(const char *name, const char *command)
+bool acl_falls_under(const char *name, const char *command)
 {
     size_t size = strlen(command);
     return strncmp(name, command, size) == 0 && (name[size] == '\0' || name[size] == '|');
 }
 
-static bool is_left_out(const char *name)
-{
-    for (size_t i = 0; i < sizeof LEFT_OUT / sizeof *LEFT_OUT; i++)
-        if (falls_under(name, LEFT_OUT[i]))
-            return true;
-    return false;
-}
-
-/* Finds what a rule such as "+config|get" names. A command without subcommands may have its first argument named. */
-static const char *look_up(struct acl_rule *rule)
-{
-    const char *name = rule->text + 1, *bar = strchr(name, '|');
-    if (name[0] == '@') {
-        rule->bits = command_category_find(text_from(name + 1));
-        return rule->bits != 0 ? NULL : UNKNOWN;
-    }
-    if (is_left_out(name))
-        return NULL;
-    const struct command *command = command_find((struct text){(const uint8_t *)name, strcspn(name, "|")});
-    if (command == NULL)
-        return UNKNOWN;
-    if (bar != NULL && strchr(bar + 1, '|') != NULL)
-        return "Allowing first-arg of a subcommand is not supported";
-    if (bar != NULL && bar[1] == '\0')
-        return SYNTAX;
-    if (bar != NULL && command->subcommands != NULL)
-        command = subcommand_find(command, text_from(bar + 1));
-    else if (bar != NULL && rule->text[0] == '+')
-        rule->first_argument = bar + 1;
-    else if (bar != NULL)
-        return UNKNOWN;
-    rule->command = command;
-    return command != NULL ? NULL : UNKNOWN;
-}
-
 /* Earlier rules about the same command, or about its subcommands, have no effect any more, and are dropped. */
-static const char *add_commands(struct acl_rules *rules, struct text text, bool is_stored)
+static const char *add_commands(struct acl_rules *rules, struct text text, struct reading how)
 {
     struct acl_rule *rule = add_rule(rules, text);
     for (char *at = rule->text; *at != '\0'; at++)
         *at = (char)tolower((unsigned char)*at);
-    const char *name = rule->text + 1, *reason = look_up(rule);
-    for (size_t i = rules->count - 1; i > 0; i--)
-        if (falls_under(rules->list[i - 1].text + 1, name))
+    const char *name = rule->text + 1, *reason = how.resolve != NULL ? how.resolve(rule) : NULL;
+    for (size_t i = rules->count - 1; i > 0 && !how.is_stored; i--)
+        if (acl_falls_under(rules->list[i - 1].text + 1, name))
             remove_rule(rules, &rules->list[i - 1]);
-    return is_stored ? NULL : reason;
+    return reason;
 }
 
-static const char *change_selector(struct acl_selector *selector, struct text rule, bool is_stored)
+static const char *change_selector(struct acl_selector *selector, struct text rule, struct reading how)
 {
     if (rule.size == 0 || !acl_is_word(rule))
         return SYNTAX;
@@ -228,14 +159,14 @@ static const char *change_selector(struct acl_selector *selector, struct text ru
     if (text_is(rule, "alldbs")) /* Valkey 9.1 lists this. Here every user has all databases */
         return NULL;
     if (rule.bytes[0] == '~' || rule.bytes[0] == '%')
-        return add_keys(selector, rule);
+        return add_keys(selector, rule, how);
     if (rule.bytes[0] == '+' || rule.bytes[0] == '-')
-        return add_commands(&selector->commands, rule, is_stored);
+        return add_commands(&selector->commands, rule, how);
     if (rule.bytes[0] != '&')
         return SYNTAX;
     if (selector->has_all_channels)
         return NEEDLESS_CHANNELS;
-    find_or_add_rule(&selector->channels, behind(rule, 1));
+    find_or_add_rule(&selector->channels, behind(rule, 1), how);
     return NULL;
 }
 
@@ -264,14 +195,14 @@ static void cut_selectors(struct acl_user *user, size_t kept)
 }
 
 /* Takes the rules between parentheses. None may end with one, because it would end the selector in the user's text. */
-static const char *read_selector(struct acl_user *user, struct text rules, bool is_stored)
+static const char *read_selector(struct acl_user *user, struct text rules, struct reading how)
 {
     struct acl_selector *selector = add_selector(user);
     const char *reason = NULL;
     while (rules.size > 0 && reason == NULL) {
         struct text word = text_take_until(&rules, ' ');
         if (word.size > 0)
-            reason = ends_selector(word) ? SYNTAX : change_selector(selector, word, is_stored);
+            reason = ends_selector(word) ? SYNTAX : change_selector(selector, word, how);
     }
     return reason;
 }
@@ -302,7 +233,7 @@ static bool is_hash(struct text text)
 }
 
 /* Takes >PASSWORD, <PASSWORD, #HASH or !HASH. */
-static const char *change_password(struct acl_user *user, struct text rule)
+static const char *change_password(struct acl_user *user, struct text rule, struct reading how)
 {
     char digits[HASH_DIGITS + 1];
     bool is_plain = rule.bytes[0] == '>' || rule.bytes[0] == '<';
@@ -310,25 +241,25 @@ static const char *change_password(struct acl_user *user, struct text rule)
     if (!is_hash(hash))
         return "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
     if (rule.bytes[0] == '>' || rule.bytes[0] == '#') {
-        find_or_add_rule(&user->passwords, hash);
+        find_or_add_rule(&user->passwords, hash, how);
         user->needs_no_password = false;
         return NULL;
     }
     struct acl_rule *found = find_rule(&user->passwords, hash);
     if (found == NULL)
-        return "The password you are trying to remove from the user does not exist";
+        return NO_SUCH_PASSWORD;
     remove_rule(&user->passwords, found);
     return NULL;
 }
 
-static const char *change_user(struct acl_user *user, struct text rule, bool is_stored)
+static const char *change_user(struct acl_user *user, struct text rule, struct reading how)
 {
     if (rule.size == 0 || text_is(rule, "sanitize-payload") || text_is(rule, "skip-sanitize-payload"))
         return NULL; /* RESTORE always checks its payload */
     if (rule.bytes[0] != '\0' && strchr("><#!", rule.bytes[0]) != NULL)
-        return change_password(user, rule);
+        return change_password(user, rule, how);
     if (rule.bytes[0] == '(')
-        return read_selector(user, (struct text){rule.bytes + 1, rule.size - 2}, is_stored);
+        return read_selector(user, (struct text){rule.bytes + 1, rule.size - 2}, how);
     if (text_is(rule, "on") || text_is(rule, "off")) {
         user->is_on = text_is(rule, "on");
     } else if (text_is(rule, "nopass") || text_is(rule, "resetpass")) {
@@ -341,7 +272,7 @@ static const char *change_user(struct acl_user *user, struct text rule, bool is_
         cut_selectors(user, 0);
         add_selector(user);
     } else {
-        return change_selector(&user->selectors[0], rule, is_stored);
+        return change_selector(&user->selectors[0], rule, how);
     }
     return NULL;
 }
@@ -352,7 +283,7 @@ static int shown_size(struct text text)
 }
 
 /* A selector may come in several words, which are joined. */
-static bool change_all(struct acl_user *user, const struct text *words, size_t count, bool is_stored,
+static bool change_all(struct acl_user *user, const struct text *words, size_t count, struct reading how,
                        struct mailraft_buffer *error)
 {
     struct mailraft_buffer joined = {.bytes = NULL};
@@ -369,7 +300,9 @@ static bool change_all(struct acl_user *user, const struct text *words, size_t c
             rule = (struct text){joined.bytes, joined.size - 1};
             buffer_clear(&joined);
         }
-        reason = change_user(user, rule, is_stored);
+        reason = change_user(user, rule, how);
+        if (reason == NO_SUCH_PASSWORD && how.resolve != NULL) /* acl_rules_check() does not know the real user */
+            reason = NULL;
     }
     bool is_whole = reason == NULL && joined.size == 0;
     if (reason != NULL)
@@ -382,9 +315,55 @@ static bool change_all(struct acl_user *user, const struct text *words, size_t c
     return is_whole;
 }
 
-bool acl_user_change(struct acl_user *user, const struct text *rules, size_t count, struct mailraft_buffer *error)
+static bool try_rules(struct acl_user *user, const struct text *rules, size_t count, acl_resolver *resolve,
+                      struct mailraft_buffer *error)
 {
-    return change_all(user, rules, count, false, error);
+    bool is_valid = change_all(user, rules, count, (struct reading){.resolve = resolve}, error);
+    acl_user_free(user);
+    return is_valid;
+}
+
+bool acl_rules_check(struct text line, const struct text *rules, size_t count, acl_resolver *resolve,
+                     struct mailraft_buffer *error)
+{
+    struct mailraft_buffer reason = {.bytes = NULL};
+    bool is_valid = try_rules(acl_user_new(text_from("")), rules, count, resolve, &reason);
+    struct acl_user *user = !is_valid && line.size > 0 ? acl_user_read(line) : NULL;
+    if (user == NULL || try_rules(user, rules, count, resolve, error))
+        mailraft_buffer_put(error, reason.bytes, reason.size);
+    buffer_fini(&reason);
+    return is_valid;
+}
+
+void acl_rule_hide_password(struct text rule, struct mailraft_buffer *out)
+{
+    char digits[HASH_DIGITS + 1];
+    if (text_begins(rule, ">") || text_begins(rule, "<")) {
+        mailraft_buffer_put(out, rule.bytes[0] == '>' ? "#" : "!", 1);
+        rule = hash_of(behind(rule, 1), digits);
+    }
+    mailraft_buffer_put(out, rule.bytes, rule.size);
+}
+
+bool acl_line_change(struct text name, struct text line, const struct text *rules, size_t count,
+                     struct mailraft_buffer *new_line, struct mailraft_buffer *error)
+{
+    if (line.size == 0)
+        line = text_equals_string(name, ACL_DEFAULT_NAME) ? text_from(ACL_DEFAULT_NAME " " ACL_DEFAULT_RULES) : name;
+    struct acl_user *user = acl_user_read(line);
+    if (user == NULL) {
+        reply_put_error(error, "ERR a newer version has changed this user; ask an updated node");
+        return false;
+    }
+    size_t began = new_line->size;
+    bool is_changed = change_all(user, rules, count, (struct reading){.is_stored = false}, error);
+    acl_user_describe(user, true, new_line);
+    acl_user_free(user);
+    if (is_changed && new_line->size - began >= ACL_RULES_BYTES_MAX) {
+        reply_put_error(error, "ERR the rules may take 32 KiB for one user");
+        return false;
+    }
+    return is_changed;
 }
 
 /* ---- The whole ---- */
@@ -416,7 +395,8 @@ struct acl_user *acl_user_read(struct text line)
         struct text word = text_take_until(&line, ' ');
         mailraft_buffer_put(&words, &word, sizeof word);
     }
-    bool is_valid = change_all(user, (const void *)words.bytes, words.size / sizeof line, true, &error);
+    bool is_valid = change_all(user, (const void *)words.bytes, words.size / sizeof line,
+                               (struct reading){.is_stored = true}, &error);
     buffer_fini(&words);
     buffer_fini(&error);
     if (is_valid)
@@ -425,21 +405,27 @@ struct acl_user *acl_user_read(struct text line)
     return NULL;
 }
 
+static void put_rule(struct mailraft_buffer *out, const char *mark, const struct acl_rule *rule)
+{
+    buffer_print(out, " %s", mark);
+    mailraft_buffer_put(out, rule->text, strlen(rule->text));
+}
+
 void acl_selector_describe(const struct acl_selector *selector, enum acl_part part, struct mailraft_buffer *out)
 {
     static const char *const MARKS[] = {[ACL_MAY_READ] = "%R~", [ACL_MAY_WRITE] = "%W~", [ACL_MAY_BOTH] = "~"};
     if (part == ACL_PART_KEYS) {
         buffer_print(out, "%s", selector->has_all_keys ? " ~*" : "");
         for (size_t i = 0; i < selector->keys.count; i++)
-            buffer_print(out, " %s%s", MARKS[selector->keys.list[i].bits], selector->keys.list[i].text);
+            put_rule(out, MARKS[selector->keys.list[i].bits], &selector->keys.list[i]);
     } else if (part == ACL_PART_CHANNELS) {
         buffer_print(out, "%s", selector->has_all_channels ? " &*" : "");
         for (size_t i = 0; i < selector->channels.count; i++)
-            buffer_print(out, " &%s", selector->channels.list[i].text);
+            put_rule(out, "&", &selector->channels.list[i]);
     } else {
         buffer_print(out, " %c@all", selector->has_all_commands ? '+' : '-');
         for (size_t i = 0; i < selector->commands.count; i++)
-            buffer_print(out, " %s", selector->commands.list[i].text);
+            put_rule(out, "", &selector->commands.list[i]);
     }
 }
 
