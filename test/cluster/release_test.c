@@ -357,3 +357,146 @@ Test(release, v0_2_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_i
 {
     refuse_a_higher_level(&V0_2);
 }
+
+/* ---- Users ---- */
+
+#define ADMIN_PASSWORD "sesame"
+
+static int user_round; /* how often change_users() has run */
+
+/* Sends a command as a user, over a connection of its own. Returns the answer, or the refusal of the login. */
+static const char *ask_as(struct cluster *cluster, int id, const char *login, const char *command)
+{
+    redisContext *client = serving_connect(cluster, id);
+    cr_assert_gt(dprintf(client->fd, "AUTH %s\n%s\n", login, command), 0);
+    const char *answer = serving_take(client);
+    if (strcmp(answer, "OK") == 0)
+        answer = serving_take(client);
+    redisFree(client);
+    return answer;
+}
+
+/* Copies a text. If it has a #, the number takes its place. */
+static void fill_in(char *out, size_t size, const char *text, int number)
+{
+    const char *mark = strchr(text, '#');
+    if (mark == NULL)
+        snprintf(out, size, "%s", text);
+    else
+        snprintf(out, size, "%.*s%d%s", (int)(mark - text), text, number, mark + 1);
+}
+
+/* Checks the beginning of an answer. The login and the command may each have a # for the number. */
+static void assert_as(struct cluster *cluster, int id, const char *expected, const char *login, const char *command,
+                      int number)
+{
+    char full_login[64], full_command[128];
+    fill_in(full_login, sizeof full_login, login, number);
+    fill_in(full_command, sizeof full_command, command, number);
+    const char *answer = ask_as(cluster, id, full_login, full_command);
+    cr_assert_eq(strncmp(answer, expected, strlen(expected)), 0, "node %d, as %s: %s: %s", id, full_login, full_command,
+                 answer);
+}
+
+/* Checks the users of the old release, and those of the last round. */
+static void assert_users(struct cluster *cluster, int id)
+{
+    static const char SCRIPT[] = "EVAL \"return redis.call('GET', 'began')\" 0";
+    assert_answer_of(cluster, id, "-NOAUTH Authentication required.", "GET began");
+    assert_as(cluster, id, "OK", "shop first", "SET shop:a 1", 0);
+    assert_as(cluster, id, "nil", "shop second", "GET report:a", 0);
+    assert_as(cluster, id, "-NOPERM ", "shop first", "SET report:a 1", 0);
+    assert_as(cluster, id, "-NOPERM ", "shop first", "FLUSHALL", 0);
+    assert_as(cluster, id, "-NOPERM ", "shop first", "PUBLISH news 1", 0);
+    assert_as(cluster, id, "-ERR ACL failure in script", "shop first", SCRIPT, 0);
+    assert_as(cluster, id, "-WRONGPASS ", "former first", "PING", 0);
+
+    assert_as(cluster, id, "OK", "changing password#", "SET key# 1", user_round);
+    assert_as(cluster, id, "-NOPERM ", "changing password#", "SET key0 1", user_round);
+    assert_as(cluster, id, "-WRONGPASS ", "changing password#", "PING", user_round - 1);
+    assert_as(cluster, id, "PONG", "guest# any", "PING", user_round);
+    assert_as(cluster, id, "-WRONGPASS ", "guest# any", "PING", user_round - 1);
+}
+
+/* Makes, changes and deletes a user through each node, and checks the result at the next node. */
+static void change_users(struct cluster *cluster)
+{
+    for (int through = 1; through <= NODES; through++) {
+        int round = ++user_round;
+        assert_as(cluster, through, "OK", ADMIN_PASSWORD, "ACL SETUSER guest# on nopass +ping", round);
+        assert_as(cluster, through, "1", ADMIN_PASSWORD, "ACL DELUSER guest#", round - 1);
+        assert_as(cluster, through, "OK", ADMIN_PASSWORD, "ACL SETUSER changing resetpass >password#", round);
+        assert_as(cluster, through, "OK", ADMIN_PASSWORD, "ACL SETUSER changing resetkeys ~key#", round);
+        assert_users(cluster, through % NODES + 1);
+    }
+}
+
+static bool leads_as_admin(struct cluster *cluster, void *context)
+{
+    char command[32];
+    int id = *(const int *)context;
+    snprintf(command, sizeof command, "RAFT TRANSFER %d", id);
+    return strcmp(ask_as(cluster, id, ADMIN_PASSWORD, command), "OK") == 0 && cluster_settle(cluster) == id;
+}
+
+static bool has_level_as_admin(struct cluster *cluster, void *context)
+{
+    char field[40];
+    snprintf(field, sizeof field, "raft_feature_level:%d\r", *(const int *)context);
+    for (int id = 1; id <= NODES; id++)
+        if (strstr(ask_as(cluster, id, ADMIN_PASSWORD, "INFO raft"), field) == NULL)
+            return false;
+    return true;
+}
+
+/* Restarts each node with a program. Then users are changed under that node as the leader, and under another one. Node 2
+ * starts from a snapshot. */
+static void replace_under_users(struct cluster *cluster, const char *program)
+{
+    cluster->program = program;
+    for (int id = 1; id <= NODES; id++) {
+        if (id == 2)
+            assert_as(cluster, id, "OK", ADMIN_PASSWORD, "SAVE", 0);
+        cluster_stop(cluster, id);
+        cluster_start_node(cluster, id, NULL);
+        cluster_settle(cluster);
+        assert_users(cluster, id);
+        for (int i = 0; i < 2; i++) {
+            int leader = i == 0 ? id : id % NODES + 1;
+            cluster_wait(cluster, "a node to take the lead", leads_as_admin, &leader);
+            change_users(cluster);
+        }
+    }
+}
+
+Test(release, v0_2_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
+{
+    struct cluster *cluster = start_old_cluster(&V0_2);
+    assert_answer_of(cluster, 1, "OK", "ACL SETUSER shop on >first >second ~shop:* &shop:* +@all -@dangerous %s",
+                     "(%R~report:* +get)");
+    assert_answer_of(cluster, 2, "OK", "ACL SETUSER former off >first ~* +@all");
+    assert_answer_of(cluster, 3, "OK", "ACL SETUSER changing on +set");
+    assert_answer_of(cluster, 1, "OK", "ACL SETUSER guest0");
+    assert_answer_of(cluster, 1, "OK", "ACL SETUSER default >" ADMIN_PASSWORD);
+    change_users(cluster);
+    char *shop = strdup(ask_as(cluster, 1, ADMIN_PASSWORD, "ACL GETUSER shop"));
+
+    hold_level(cluster);
+    replace_under_users(cluster, NEW);
+    int level = old->level;
+    cr_assert(has_level_as_admin(cluster, &level));
+    cluster_write_config_of(cluster, 2, SETTINGS);
+    replace_under_users(cluster, old->program);
+
+    replace_under_users(cluster, NEW);
+    level = FEATURE_HIGHEST;
+    cluster_wait(cluster, "the highest level", has_level_as_admin, &level);
+    change_users(cluster);
+    replace_under_users(cluster, NEW);
+    for (int id = 1; id <= NODES; id++) {
+        cr_assert_str_eq(ask_as(cluster, id, ADMIN_PASSWORD, "ACL GETUSER shop"), shop);
+        cluster_assert_never(cluster, id, "Our data is wrong");
+    }
+    free(shop);
+    cluster_free(cluster);
+}
