@@ -21,6 +21,7 @@
 #include "store/feature.h"
 #include "store/operations.h"
 #include "store/store.h"
+#include "store/user_bulletin.h"
 
 #define NUMBER_MAX (INT64_MAX - 1) /* the largest term, index or time */
 
@@ -845,6 +846,65 @@ static void make_types(void)
                            "pubsub|numsub numsub c;get-events;set a 1 px 5");
 }
 
+static void put_stamped(unsigned deed, enum store_op op, const char *const *words, unsigned version, const char *name)
+{
+    size_t flags_at = out.size + 1;
+
+    put_ask(deed, op, words);
+    out.bytes[flags_at] = STORE_STAMPED;
+    put_u8(version);
+    put_u8((unsigned)strlen(name));
+    put_text(name);
+}
+
+static void make_stamps(void)
+{
+    put_ask(0, STORE_CHANGE_USER, WORDS("b", "bob", "on", "nopass", "~a*", "+get"));
+    put_stamped(0, STORE_SET, WORDS("a", "1"), 1, "bob");
+    put_ask(0, STORE_CHANGE_USER, WORDS("", "bob", "(%R~b &c +set)", "off"));
+    put_stamped(1, STORE_GET, WORDS("a"), 1, "bob");
+    put_stamped(0, STORE_SCRIPT_LOAD, WORDS("LOAD", "return 1"), 1, "bob");
+    put_u8(6); /* a snapshot */
+    put_ask(0, STORE_CHANGE_USER, WORDS("", "default", "resetkeys"));
+    put_ask(0, STORE_DELETE_USERS, WORDS("b", "bob", "nobody", "default"));
+    put_stamped(0, STORE_INCR, WORDS("a"), 200, "bob");
+    put_ask(1, STORE_GET_USERS, WORDS("version:"));
+    put_ask(1, STORE_GET_USERS, WORDS("version:bob"));
+    save("store", "users");
+}
+
+static void put_bulletin(struct bulletin head, uint64_t generation, const char *line)
+{
+    struct mailraft_buffer bulletin = {.bytes = NULL};
+
+    bulletin_put_head(head, &bulletin);
+    bulletin_put_record((struct user_record){generation, head.version, text_from(line)}, &bulletin);
+    put_u32((uint32_t)bulletin.size);
+    put_u8(1);
+    put(bulletin.bytes, bulletin.size);
+    put_u64(0); /* the target corrects the checksum */
+    buffer_fini(&bulletin);
+}
+
+static void make_users(void)
+{
+    put_u8(1);
+    put_u32(1);
+    put_u64(7);
+    put_text("bob on nopass ~a* &b +@all -get\ndefault off\n");
+    put_u64(0);
+    save("users", "a_text");
+    for (int is_torn = 0; is_torn < 2; is_torn++) {
+        put_u8(1);
+        put_u32(2);
+        put_bulletin((struct bulletin){.kind = BULLETIN_ALL, .version = 3}, 4, "bob on nopass ~a* (%R~b +get)");
+        put_bulletin((struct bulletin){.kind = BULLETIN_SOME, .version = 5, .base = 3}, GENERATION_NONE, "bob");
+        put_bulletin((struct bulletin){.kind = BULLETIN_SOME, .version = 8, .base = 5}, 9, "bob off &* +@read");
+        put_text(is_torn ? "torn" : "");
+        save("users", is_torn ? "torn" : "changes");
+    }
+}
+
 /* Calls each operation with as few arguments as it takes. A short run of the fuzzer would reach a new operation only
  * by chance. Those without arguments come first, while the store has never had any. */
 static void make_every_operation(void)
@@ -1053,6 +1113,17 @@ static void make_events(void)
     put_event(0, 8);
     put_u16(60000);
     save("session", "a_leader_with_a_stranger");
+    put_u8(128);
+    put_say(0, "ACL SETUSER bob on >b ~a* &c +@all\r\n");
+    put_event(0, 2);
+    put_say(1, "AUTH bob b\r\n");
+    put_say(2, "HELLO 3 AUTH bob b\r\nCLIENT TRACKING ON BCAST\r\nSUBSCRIBE c\r\n");
+    put_event(0, 2);
+    put_say(0, "ACL SETUSER bob resetkeys ~ab resetchannels\r\n");
+    put_say(1, "SET ab 1\r\nSET ac 1\r\nACL LIST\r\n"); /* the writes are stale */
+    put_event(0, 2);
+    put_say(0, "WATCH a\r\nMULTI\r\nACL DELUSER bob\r\nACL SETUSER bob on\r\nACL USERS\r\nEXEC\r\n");
+    save("session", "users");
 }
 
 static void copy_file(const char *path, const char *name)
@@ -1113,6 +1184,8 @@ int main(int argc, char **argv)
     make_types();
     make_every_operation();
     make_waiters();
+    make_stamps();
+    make_users();
     make_sessions();
     make_logins();
     make_events();

@@ -14,7 +14,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
-#include "redis/acl.h"
+#include "redis/accounts.h"
 #include "redis/commands.h"
 #include "redis/session_state.h"
 #include "redis/sessions.h"
@@ -25,6 +25,7 @@
 #include "store/news.h"
 #include "store/request.h"
 #include "store/store.h"
+#include "store/user_bulletin.h"
 
 #define WITH_PASSWORD 64
 #define PASSWORD      "sesame"
@@ -47,6 +48,7 @@ FUZZ_MARK(unsure, "an answer that is not certain");
 FUZZ_MARK(not_executed, "a command that was not executed, and may be sent again");
 FUZZ_MARK(choked, "a client that does not read");
 FUZZ_MARK(let_in, "a request after a login");
+FUZZ_MARK(stale, "a request whose user has changed");
 FUZZ_MARK(kept_out, "a client that is told to log in");
 
 struct client { /* plays the connection of a client */
@@ -298,6 +300,8 @@ static void answer(unsigned how)
             answer_well(question, reply);
         else
             answer_badly(question, reply, how);
+        if (stale_answer_take(&(struct text){reply->reply.bytes.bytes, reply->reply.bytes.size}))
+            fuzz_reach(stale);
         desk.calls.letter(desk.calls.context, reply);
     }
     letter_free(question);
@@ -420,7 +424,7 @@ static void open_client(struct client *client)
         desk.calls.opened(desk.calls.context, (struct connection *)client, "127.0.0.1:50322", "127.0.0.1:6401");
 }
 
-/* A request that waits for the node's users is not taken yet. Its wait is an exchange without a command or a reply.
+/* A request that waits for an inquiry is not taken yet. That inquiry is an exchange without a reply.
  * A message answers no request. */
 static long count_owed(const struct session *session)
 {
@@ -428,7 +432,7 @@ static long count_owed(const struct session *session)
     long count = 0;
 
     STAILQ_FOREACH (exchange, &session->queue, in_queue)
-        count += !exchange->is_message && (exchange->command != NULL || exchange->needs != NEEDS_TIME);
+        count += !exchange->is_message && !(exchange->is_inquiry && exchange->silent);
     return count;
 }
 
@@ -480,7 +484,7 @@ static void check_heard(const struct client *client)
     assert(replies >= 0);
     if (replies > 1)
         fuzz_reach(answered);
-    bool may_have_user = desk.may_know && desk.sessions->users->version > 0; /* which another client has made */
+    bool may_have_user = desk.may_know && desk.sessions->accounts->announced > 0; /* which another client has made */
     if (secret_is_set(password) && !client->may_know && !may_have_user)
         check_kept_out(&client->out);
 }

@@ -8,7 +8,8 @@
  *
  * Input: events, each u8 kind and its arguments. A request is u8 flags, u8 how many watches and, in the upper half, how
  * many further operations. A watch is u64 version, u8 size, key. An operation is u8 op, u8 how many arguments and, in
- * the upper half, the number of the database; for each argument u8 size, bytes. */
+ * the upper half, the number of the database; for each argument u8 size, bytes. With the flag STORE_STAMPED, the
+ * request ends with u8 version, u8 size, name. */
 #include "fuzz.h"
 
 #include <string.h>
@@ -19,9 +20,11 @@
 #include "data/snapshot_codec.h"
 #include "replies.h"
 #include "store/feature.h"
+#include "store/known_users.h"
 #include "store/operations.h"
 #include "store/request.h"
 #include "store/store.h"
+#include "store/user_bulletin.h"
 
 #define MEMORY_MAX  (1024 * 1024)
 #define WORDS_MAX   15
@@ -41,6 +44,8 @@ FUZZ_MARK(full, "a command that finds no room");
 FUZZ_MARK(expired, "time that removes keys");
 FUZZ_MARK(woken, "a waiter that is woken");
 FUZZ_MARK(subscribed, "subscriptions that are registered");
+FUZZ_MARK(announced, "a change of a user");
+FUZZ_MARK(stale, "a request whose user has changed");
 FUZZ_MARK(copied, "a snapshot of several keys");
 
 static struct store *stores[2];
@@ -116,7 +121,8 @@ static void take_snapshot(void)
 static bool is_plain(enum store_op op)
 {
     return op != STORE_LITERAL && op != STORE_VERSIONS && op != STORE_STATE && op != STORE_AWAIT && op != STORE_PEEK &&
-           op != STORE_GET_USERS && op != STORE_SET_USERS && op != STORE_CHECK_LEASES && op != STORE_GET_INDEX;
+           op != STORE_GET_USERS && op != STORE_SET_USERS && op != STORE_CHECK_LEASES && op != STORE_GET_INDEX &&
+           op != STORE_CHANGE_USER && op != STORE_DELETE_USERS;
 }
 
 static bool runs_no_script(enum store_op op)
@@ -136,8 +142,25 @@ static bool all_ops(struct store_contents contents, bool (*passes)(enum store_op
     return all;
 }
 
+static void check_bulletin(struct text bytes)
+{
+    struct bulletin bulletin;
+
+    assert(bulletin_read(&bulletin, bytes));
+    for (struct user_record record; bulletin.rest.size > 0;)
+        assert(bulletin_take(&bulletin, &record));
+}
+
 static void check_answer(const struct mailraft_buffer *answer, bool plain)
 {
+    struct text rest = {answer->bytes, answer->size};
+
+    if (plain && stale_answer_take(&rest)) {
+        fuzz_reach(stale);
+        if (rest.size > 0)
+            check_bulletin(rest);
+        return;
+    }
     assert(answer->size > 0 || !plain);
     if (plain)
         assert(replies_count(answer->bytes, answer->size) == 1);
@@ -154,10 +177,14 @@ static void read_news(struct mailraft_buffer *news)
     struct report report;
 
     for (struct text row = {news->bytes, news->size}; news_take(&row, &report);)
-        if (report.kind == REPORT_WAKE)
+        if (report.kind == REPORT_WAKE) {
             fuzz_reach(woken);
-        else if (report.kind == REPORT_SUBSCRIBED)
+        } else if (report.kind == REPORT_SUBSCRIBED) {
             fuzz_reach(subscribed);
+        } else if (report.kind == REPORT_USERS) {
+            fuzz_reach(announced);
+            check_bulletin(report.body);
+        }
     buffer_fini(news);
 }
 
@@ -299,12 +326,25 @@ static enum store_op take_op(struct fuzz_input *input, struct store_request *req
     return op;
 }
 
+/* If there are users, a request without a stamp would never get to its operations. */
+static void take_stamp(struct fuzz_input *input, bool is_given, struct mailraft_buffer *request)
+{
+    struct user_stamp stamp = {.version = STAMP_UNCHECKED};
+
+    if (is_given) {
+        stamp.version = fuzz_take(input, 1);
+        stamp.name = take_word(input);
+    }
+    if (is_given || known_users_version(store_users(stores[0])) > 0)
+        store_request_stamp(request, stamp);
+}
+
 /* *plain: whether the answer is a reply. */
 static struct mailraft_buffer take_request(struct fuzz_input *input, bool *plain)
 {
     struct mailraft_buffer bytes = {.bytes = NULL};
     struct store_request request;
-    unsigned flags = (unsigned)fuzz_take(input, 1) & (STORE_RESP3 | STORE_TRANSACTION);
+    unsigned given = (unsigned)fuzz_take(input, 1), flags = given & (STORE_RESP3 | STORE_TRANSACTION);
     size_t counts = (size_t)fuzz_take(input, 1), watches = counts % 4, ops = 1 + counts / 16 % OPS_MAX;
 
     *plain = true;
@@ -316,6 +356,7 @@ static struct mailraft_buffer take_request(struct fuzz_input *input, bool *plain
     store_request_ops(&request);
     for (size_t i = 0; i < ((flags & STORE_TRANSACTION) != 0 ? ops : 1); i++)
         *plain &= is_plain(take_op(input, &request));
+    take_stamp(input, (given & STORE_STAMPED) != 0, &bytes);
     return bytes;
 }
 
