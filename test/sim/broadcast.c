@@ -42,6 +42,7 @@ struct client {
     struct mailraft_buffer input;
     struct hearer hearer;
     bool has_failed;   /* a subscriber has got an error, so its node must disconnect it */
+    bool leaves;       /* ... unless the node has not begun the request, because it lacks its users (inquiry.h) */
     int last_answered; /* a publisher's newest message that was answered */
 
     /* Only for subscribers. */
@@ -227,6 +228,7 @@ static bool take_error(struct client *client, const struct asked *request, const
     check_no_answer(client->node, request->sent_us, error + 1);
     if (request->verb <= UNSUBSCRIBE || request->verb == RESET) {
         client->has_failed = true;
+        client->leaves = strstr(error, "does not know its users") != NULL;
         return is_down && !broadcast->is_calm;
     }
     for (int i = 0; i < request->count && !is_uncertain; i++)
@@ -283,6 +285,8 @@ static size_t take_next(struct client *client, char *text)
     return size;
 }
 
+static void hang_up(struct client *client);
+
 static void hear(void *context, const uint8_t *bytes, size_t size)
 {
     struct client *client = context;
@@ -296,6 +300,8 @@ static void hear(void *context, const uint8_t *bytes, size_t size)
         at += size;
     input->size -= at + 1;
     memmove(input->bytes, input->bytes + at, input->size);
+    if (client->leaves)
+        hang_up(client);
 }
 
 /* ---- Cables ---- */

@@ -49,7 +49,7 @@ static bool has_reason(const struct machine *machine, int64_t asked_us, const ch
 {
     if (machine->ghost.is_excused || machine->ghost.excused_us >= asked_us || sim_server(the_sim, machine->id) == NULL)
         return true;
-    if (strstr(error, "no answer from a leader within") != NULL)
+    if (strstr(error, "no answer from a leader within") != NULL || strstr(error, "does not know its users") != NULL)
         return has_timed_out(asked_us);
     if (strstr(error, "a later command may have") != NULL)
         return the_sim->refused_us >= asked_us || has_timed_out(asked_us); /* then a later one may be uncertain */
