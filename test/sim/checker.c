@@ -158,6 +158,7 @@ void check_disk_emptied(struct machine *machine)
     struct ghost *ghost = &machine->ghost;
 
     ghost->emptied = true;
+    ghost->emptied_us = the_sim->now_us;
     ghost->durable = (struct ballot){.term = 0, .voted_for = NO_ONE};
     ghost->hurt.degree = HURT_NOT;
     free(ghost->log.frames);

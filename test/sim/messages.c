@@ -77,7 +77,7 @@ static void follow_message(struct messages *messages, struct text body)
 void messages_follow(struct messages *messages, struct text news)
 {
     for (struct report report; news_take(&news, &report);)
-        if (report.kind == REPORT_MESSAGE)
+        if (report.kind == REPORT_MESSAGE && text_begins(report.subject, "news:")) /* tenants have others */
             follow_message(messages, report.body);
 }
 

@@ -13,6 +13,7 @@
 #include "store/feature.h"
 #include "store/leases.h"
 #include "store/request.h"
+#include "store/user_bulletin.h"
 #include "store/waiters.h"
 
 #define CALLS_MAX     4096
@@ -510,7 +511,7 @@ static void compare_list(struct list *list, const struct mailraft_machine *store
     store_request_begin(&request, &query, 0);
     store_request_ops(&request);
     store_request_op(&request, STORE_LRANGE, (struct text[]){text_from(list->key), text_from("0"), text_from("-1")}, 3);
-    store->read(store->context, query.bytes, query.size, entry->time_us, &answer);
+    serving_read(store, &query, entry->time_us, &answer);
     const uint8_t *bulk = answer.bytes + answer.size % BULK_BYTES;
     bool is_same = answer.size / BULK_BYTES == (size_t)list->length;
 
@@ -519,7 +520,6 @@ static void compare_list(struct list *list, const struct mailraft_machine *store
     if (!is_same)
         sim_fail("after entry %" PRIu64 ", %s does not hold the elements that it should", entry->index, list->key);
     list->is_changed = false;
-    buffer_fini(&query);
     buffer_fini(&answer);
 }
 
@@ -580,7 +580,8 @@ bool queues_apply(struct queues *queues, const struct mailraft_machine *store, c
     snprintf(queues->answers, sizeof queues->answers, "%.*s", (int)copy.reply->size,
              copy.reply->size > 0 ? (const char *)copy.reply->bytes : "");
     queues->next_answer = queues->answers;
-    bool has_effect = has_request && ((request.flags & STORE_TRIED) == 0 || copy.reply->size == 0);
+    bool is_stale = stale_answer_take(&(struct text){copy.reply->bytes, copy.reply->size});
+    bool has_effect = has_request && !is_stale && ((request.flags & STORE_TRIED) == 0 || copy.reply->size == 0);
     size_t news = entry->news->size - old_news;
 
     queues->ends_lease = text_equals((struct text){copy.reply->bytes, copy.reply->size}, text_from(":1\r\n"));

@@ -13,6 +13,7 @@
 #include "sim/world.h"
 #include "store/feature.h"
 #include "store/store.h"
+#include "store/user_bulletin.h"
 
 #define LOOK_EVERY       8    /* entries between two looks at the state */
 #define PORTIONS_SMALLER 300  /* how many times smaller portions of a snapshot are */
@@ -93,6 +94,23 @@ static void machine_read(void *context, const void *query, size_t size, int64_t 
     leave(life);
 }
 
+/* A stamp needs FEATURE_USERS, so it is added only if the store asks for one. */
+void serving_read(const struct mailraft_machine *store, struct mailraft_buffer *query, int64_t time_us,
+                  struct mailraft_buffer *answers)
+{
+    struct mailraft_buffer answer = {.bytes = NULL};
+
+    store->read(store->context, query->bytes, query->size, time_us, &answer);
+    if (stale_answer_take(&(struct text){answer.bytes, answer.size})) {
+        store_request_stamp(query, (struct user_stamp){.version = STAMP_UNCHECKED});
+        buffer_clear(&answer);
+        store->read(store->context, query->bytes, query->size, time_us, &answer);
+    }
+    mailraft_buffer_put(answers, answer.bytes, answer.size);
+    buffer_fini(&answer);
+    buffer_fini(query);
+}
+
 static void put_answer(const struct mailraft_machine *store, unsigned database, enum store_op op,
                        const struct text *keys, size_t count, int64_t time_us, struct mailraft_buffer *answers)
 {
@@ -103,8 +121,7 @@ static void put_answer(const struct mailraft_machine *store, unsigned database, 
     request.database = database;
     store_request_ops(&request);
     store_request_op(&request, op, keys, count);
-    store->read(store->context, query.bytes, query.size, time_us, answers);
-    buffer_fini(&query);
+    serving_read(store, &query, time_us, answers);
 }
 
 /* Returns a hash over the values and versions of the clients' keys, and over the sizes of all data. */

@@ -258,6 +258,8 @@ static void end_round(struct clients *clients, bool all)
     struct connection **at = &clients->first;
 
     clients->calls.gathered(clients->calls.context);
+    if (((const struct sessions *)clients->calls.context)->outage.lasts)
+        the_sim->life->machine->ghost.outage_us = the_sim->now_us;
     while (*at != NULL) {
         struct connection *connection = *at;
 

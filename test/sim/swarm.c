@@ -127,6 +127,8 @@ static void proposal_fire(struct event *event)
             restorer_call(swarm->restorer);
         if (swarm->cachers != NULL)
             cachers_call(swarm->cachers);
+        if (swarm->tenants != NULL)
+            tenants_call(swarm->tenants);
         if (swarm->has.little_memory)
             squeeze_memory(swarm);
         swarm->proposal_due_us = next_proposal_us(swarm);
@@ -485,6 +487,8 @@ static void end_calls(struct swarm *swarm)
 {
     event_cancel(swarm->sim, &swarm->next_proposal);
     rovers_rest(swarm->rovers);
+    if (swarm->tenants != NULL)
+        tenants_check(swarm->tenants, agreement_us(swarm));
     if (swarm->broadcast != NULL)
         broadcast_check(swarm->broadcast, agreement_us(swarm));
     if (swarm->workers != NULL)
@@ -848,6 +852,7 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
     rovers_free(swarm->rovers);
     restorer_free(swarm->restorer);
     cachers_free(swarm->cachers);
+    tenants_free(swarm->tenants);
     ambush_free(swarm->ambush);
     squeeze_end(&swarm->squeeze);
     broadcast_free(swarm->broadcast);

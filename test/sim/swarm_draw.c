@@ -20,6 +20,7 @@
 #define WORKERS_BYTES_MAX  40000
 #define CACHERS_BYTES_MAX  2000
 #define RESTORER_BYTES_MAX 6000
+#define TENANTS_BYTES_MAX  6000
 
 #define SMALL_CACHE_BYTES_MAX 2000
 #define WORK_LIMIT_MAX        40 /* items (store/work.h) */
@@ -96,8 +97,8 @@ void swarm_propose(struct swarm *swarm, raft_id id, int64_t count)
     }
 }
 
-/* Two traits depend on the seed's number, so that mutants/run can select their seeds. They are independent all the
- * same, because 2 and 7 have no common divisor. */
+/* Three traits depend on the seed's number, so that mutants/run can select their seeds. They are independent all the
+ * same, because 2, 5 and 7 have no common divisor. */
 static struct traits draw_traits(struct sim *sim)
 {
     struct traits has = {.serves = sim->seed % 2 == 0, .leases = sim->seed % 7 < 2};
@@ -110,6 +111,11 @@ static struct traits draw_traits(struct sim *sim)
     has.old_programs = sim_chance(sim, has.serves || has.leases ? 0.15 : 1); /* a counter needs no level otherwise */
     has.recovery = !has.serves && sim_chance(sim, 0.1);                      /* its checks need the counter */
     if (!has.serves)
+        return has;
+    has.tenants = sim->seed % 5 == 0;
+    has.old_programs |= has.tenants && sim_chance(sim, 0.2); /* the level rises while there are users */
+    has.locked = has.tenants && sim_chance(sim, 0.4);
+    if (has.locked)
         return has;
     has.scripts = sim_chance(sim, 0.35);
     has.rovers = sim_chance(sim, 0.75);
@@ -133,6 +139,7 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
     uint64_t snapshot_log_bytes = scale * (uint64_t)sim_draw(swarm->sim, 2000, 60000);
     uint64_t log_keep_bytes = scale * (uint64_t)sim_draw(swarm->sim, 0, 20000);
     bool is_up_to_date = !swarm->has.old_programs;
+    uint32_t oldest = swarm->has.tenants ? FEATURE_ANSWERS : FEATURE_BASIS; /* the first level with users */
 
     swarm->sim->feature_level_max = !is_up_to_date && sim_chance(swarm->sim, 0.3) ? FEATURE_BASIS : FEATURE_HIGHEST;
     assert(settings != NULL); /* with birth_all, all votes are needed, so they must not take too long */
@@ -152,7 +159,7 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
         settings->history_us = swarm->has.history ? id * 10 * timeouts->min_us : 0;
         settings->history_bytes = (uint64_t)id * 4 * settings->segment_bytes;
         settings->scrub_interval_us = swarm->has.scrub ? id * timeouts->min_us : 0;
-        settings->feature_highest = is_up_to_date ? FEATURE_HIGHEST : FEATURE_BASIS;
+        settings->feature_highest = is_up_to_date ? FEATURE_HIGHEST : oldest;
         sim_add_node(swarm->sim, settings);
     }
     free(settings);
@@ -173,6 +180,12 @@ static void draw_clients(struct swarm *swarm)
         return;
     }
     sim_serve(sim, timeout_us);
+    if (has->tenants)
+        swarm->tenants = tenants_new(sim, swarm->timeout_us, has->locked);
+    if (has->locked) {
+        swarm->users = users_new(sim, 0, 0, 0); /* none, because they do not log in */
+        return;
+    }
     swarm->users = users_new(sim, (int)sim_draw(sim, 1, 9), swarm->count,
                              timeout_us * (sim_chance(sim, 0.8) ? 1 : 0) + 20 * swarm->delay_mended_us + longer_us);
     if (has->scripts)
@@ -197,7 +210,8 @@ static void limit_memory(struct swarm *swarm)
     const struct traits *has = &swarm->has;
     struct sim *sim = swarm->sim;
     int64_t more_max = has->rovers * ROVERS_BYTES_MAX + has->workers * WORKERS_BYTES_MAX +
-                       has->cachers * CACHERS_BYTES_MAX + has->restorer * RESTORER_BYTES_MAX;
+                       has->cachers * CACHERS_BYTES_MAX + has->restorer * RESTORER_BYTES_MAX +
+                       has->tenants * TENANTS_BYTES_MAX;
     size_t more_bytes = (size_t)sim_draw(sim, 0, more_max) + (has->rovers ? rovers_large_bytes(swarm->rovers) : 0);
 
     users_expect_little_memory(swarm->users);
@@ -210,10 +224,11 @@ static void trace_traits(struct sim *sim, const struct traits *has)
     sim_trace(sim,
               "seed=%llu leases=%d changes=%d packed=%d history=%d scrub=%d small_cache=%d old_programs=%d recovery=%d"
               " scripts=%d rovers=%d workers=%d broadcast=%d cachers=%d restorer=%d"
-              " large=%d little_memory=%d little_work=%d",
+              " large=%d little_memory=%d little_work=%d tenants=%d locked=%d",
               (unsigned long long)sim->seed, has->leases, has->changes, has->packed, has->history, has->scrub,
               has->small_cache, has->old_programs, has->recovery, has->scripts, has->rovers, has->workers,
-              has->broadcast, has->cachers, has->restorer, has->large, has->little_memory, has->little_work);
+              has->broadcast, has->cachers, has->restorer, has->large, has->little_memory, has->little_work,
+              has->tenants, has->locked);
 }
 
 static void trace_swarm(const struct swarm *swarm)

@@ -10,13 +10,14 @@
 #include "sim/rovers.h"
 #include "sim/squeeze.h"
 #include "sim/swarm.h"
+#include "sim/tenants.h"
 #include "sim/users.h"
 #include "sim/workers.h"
 #include "sim/world.h"
 
 #define LENGTH(array) ((int64_t)(sizeof(array) / sizeof *(array)))
 
-/* The traits of a run. swarm_draw.c draws each by itself, and none excludes another, so that all of them meet. */
+/* The traits of a run. swarm_draw.c draws each by itself, so that all of them meet. Only `locked` excludes others. */
 struct traits {
     bool serves;       /* the state machine is the key-value service; otherwise a counter */
     bool leases;       /* each life of a node allows a lease */
@@ -32,6 +33,8 @@ struct traits {
     bool scripts, rovers, workers, broadcast, cachers, restorer; /* kinds of clients */
     bool large;                                                  /* rovers have a large collection */
     bool little_memory, little_work;                             /* limits of the stores */
+    bool tenants;                                                /* clients log in, and their users change */
+    bool locked; /* the default user is locked, so tenants are the only clients */
 };
 
 struct swarm {
@@ -50,6 +53,7 @@ struct swarm {
     struct rovers *rovers;       /* NULL: no client uses the other types */
     struct restorer *restorer;   /* NULL: no client uses DUMP and RESTORE */
     struct cachers *cachers;     /* NULL: no client caches */
+    struct tenants *tenants;     /* NULL: no client logs in */
     int count;                   /* of machines */
     int founders;                /* the first machines; the others wait to be added */
     int64_t timeout_us;          /* longest election timeout; durations are multiples of it */

@@ -13,6 +13,7 @@
 #include "store/feature.h"
 #include "store/operations.h"
 #include "store/request.h"
+#include "store/user_bulletin.h"
 
 #define TOO_MUCH      "-ERR the request goes through too many keys or elements"
 #define TOO_MUCH_EXEC "-EXECABORT Transaction discarded because of: too much work"
@@ -114,6 +115,8 @@ static void add_act(struct twin *twin, struct act act, struct text request, cons
         act.hash = hash_request(contents);
         act.limit = contents.settled.limit;
     }
+    if (act.hash != 0 && stale_answer_take(&(struct text){answer->bytes, answer->size}))
+        act.hash = 0; /* it was not executed, and its node sends it again */
     if (act.hash != 0) {
         act.request = copy_of(request.bytes, request.size);
         act.request_size = request.size;
@@ -155,14 +158,14 @@ static void check_growth(const struct twin *twin, size_t memory_bytes, uint64_t 
                  memory_bytes, limit);
 }
 
-/* Blocked clients and subscribers get room even in a full store, and so does an element that is given back. */
-static bool is_for_waiting_clients(const struct mailraft_entry *entry, struct store_contents contents)
+/* Blocked clients and subscribers get room even in a full store, and so do users and an element that is given back. */
+static bool is_spared(const struct mailraft_entry *entry, struct store_contents contents)
 {
     struct text news = {entry->news->bytes, entry->news->size}, arguments[ARGUMENTS_MAX];
     size_t count;
 
     for (struct report report; news_take(&news, &report);)
-        if (report.kind == REPORT_WAKE)
+        if (report.kind == REPORT_WAKE || report.kind == REPORT_USERS)
             return true;
     if ((contents.flags & STORE_TRANSACTION) != 0)
         return false;
@@ -193,7 +196,7 @@ void twin_note_entry(struct twin *twin, const struct mailraft_entry *entry, size
         if (is_tried)
             limit =
                 entry->reply->size == 0 ? place_trial(twin, contents.tried.moment, entry->index, BEFORE_ENTRY, 0) : 0;
-        if (!is_for_waiting_clients(entry, contents))
+        if (!is_spared(entry, contents))
             check_growth(twin, memory_bytes, has_reserve ? store_with_reserve(limit) : limit);
     }
     twin->memory_bytes = memory_bytes;

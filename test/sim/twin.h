@@ -13,7 +13,7 @@
  * Work:     the twin also leaves out a request that is refused as too much work. It counts the work of all other
  *           requests, which must stay within the limit. So a transaction must not go on behind a write that is refused.
  * Memory:   no entry of any client may grow the data beyond the limit and its reserve. A single command that Redis
- *           refuses at its limit has no reserve. Entries for blocked clients and subscribers are exempt.
+ *           refuses at its limit has no reserve. Entries for blocked clients, subscribers and users are exempt.
  * Errors:   a function that finds a violation calls sim_fail(). */
 #ifndef SIM_TWIN_H
 #define SIM_TWIN_H

@@ -262,6 +262,8 @@ struct ghost {
     struct durable_log log; /* synced log of all lives */
     struct hurt hurt;
     bool emptied;                  /* the data folder was removed, with all promises in it */
+    int64_t emptied_us;            /* when that happened last */
+    int64_t outage_us;             /* when its sessions last had an outage (redis/outage.h) */
     bool loaded;                   /* in this life, the server has read its log */
     bool spoiled;                  /* the test has told the server that its data is wrong */
     bool may_refuse;               /* it loads a snapshot from a decayed disk, and may find the snapshot damaged */
@@ -529,6 +531,9 @@ void serving_begin(struct life *life); /* before the node is made, ... */
 void serving_start(struct life *life); /* ... before it runs, ... */
 void serving_stop(struct life *life);  /* ... after it has run, ... */
 void serving_end(struct life *life);   /* ... and after it is freed. */
+/* Appends a store's answer to a query of the checker, whatever users there are. Frees the query. */
+void serving_read(const struct mailraft_machine *store, struct mailraft_buffer *query, int64_t time_us,
+                  struct mailraft_buffer *answers);
 
 void counting_begin(struct life *life); /* makes the counter machine */
 void embedder_run(struct life *life);   /* the main thread of a life with the library (embedder.c) */
