@@ -70,7 +70,7 @@ struct client {
     struct cable *cable; /* NULL: none */
     struct mailraft_buffer input;
     struct login login;                  /* by the answers so far */
-    bool listens;                        /* so it sends nothing more */
+    int64_t listens_us; /* since when it listens, and sends nothing more; 0: it does not */
     int64_t count;                       /* the last that it has seen */
     struct asked requests[REQUESTS_MAX]; /* without an answer, oldest first */
     int request_count;
@@ -325,7 +325,7 @@ static void send_one(struct client *client)
 
 static void begin_to_listen(struct client *client)
 {
-    client->listens = true;
+    client->listens_us = the_sim->now_us;
     if (sim_flip_coin()) {
         ask(client, UNJUDGED, "SUBSCRIBE " ERA, draw_era(client->tenants, client->login.user));
     } else {
@@ -351,10 +351,10 @@ static void call_tenant(struct client *client)
             log_in(client, draw_user());
     } else if (sim_chance(the_sim, client->login.user == DEFAULT ? 0.15 : 0.04)) {
         hang_up(client);
-    } else if (client->request_count == 0 && !client->listens && sim_chance(the_sim, 0.06)) {
+    } else if (client->request_count == 0 && client->listens_us == 0 && sim_chance(the_sim, 0.06)) {
         begin_to_listen(client);
     }
-    if (client->cable != NULL && !client->listens && client->request_count <= BURST_MAX && sim_chance(the_sim, 0.4))
+    if (client->cable != NULL && client->listens_us == 0 && client->request_count <= BURST_MAX && sim_chance(the_sim, 0.4))
         for (int64_t count = sim_draw(the_sim, 1, BURST_MAX + 1); count > 0; count--)
             send_one(client);
 }
@@ -479,9 +479,9 @@ static int64_t last_number(const char *reply)
     return strtoll(line + (line[0] == ':'), NULL, 10);
 }
 
-static bool has_had_outage(const struct client *client, const struct asked *request)
+static bool has_had_outage(const struct client *client, int64_t since_us)
 {
-    return sim_machine(the_sim, client->node)->ghost.outage_us >= request->sent_us;
+    return sim_machine(the_sim, client->node)->ghost.outage_us >= since_us;
 }
 
 static void take_inspection(const struct client *client, const struct asked *request)
@@ -490,7 +490,7 @@ static void take_inspection(const struct client *client, const struct asked *req
     bool is_informed = ids_have(tenants->informed, client->node) &&
                        sim_machine(the_sim, client->node)->ghost.emptied_us < tenants->locked_us;
 
-    if (!has_had_outage(client, request) || (client->login.user == DEFAULT && !is_informed))
+    if (!has_had_outage(client, request->sent_us) || (client->login.user == DEFAULT && !is_informed))
         forbid(client, "inspects a node", flaw_of_inspection(tenants, client->login, request->at));
 }
 
@@ -510,6 +510,17 @@ static void take_use(const struct client *client, const char *deed, int era, mom
 {
     forbid(client, deed, flaw_of_use(client->tenants, client->login, era, at));
     note_use(client->tenants, client->login.user, era);
+}
+
+/* CLIENT TRACKING is a local command. So after an outage, an old password may show keys from before its revocation. */
+static void take_key(const struct client *client, int era, moment written_at)
+{
+    struct login login = client->login;
+
+    if (has_had_outage(client, client->listens_us) && written_at < login.at)
+        login.at = written_at;
+    forbid(client, "hears of a key", flaw_of_use(client->tenants, login, era, written_at));
+    note_use(client->tenants, login.user, era);
 }
 
 static void take_change(struct client *admin, int number, const char *reply)
@@ -534,7 +545,7 @@ static void take_change(struct client *admin, int number, const char *reply)
 static bool is_untouched(const struct client *client, const struct asked *request)
 {
     if (request->verb == LOG_IN)
-        return request->is_due && !has_had_outage(client, request);
+        return request->is_due && !has_had_outage(client, request->sent_us);
     if (client->login.user == ALICE)
         return client->login.era == NO_ERA && (request->verb == COUNT || request->verb == LOOK);
     return client->login.user == ADMIN || (client->login.user == DEFAULT && !client->tenants->locks);
@@ -574,7 +585,7 @@ static void take_success(struct client *client, const struct asked *request, con
 
 static void take_answer(struct client *client, const char *reply)
 {
-    if (client->request_count == 0 && client->listens && reply[0] == '-')
+    if (client->request_count == 0 && client->listens_us != 0 && reply[0] == '-')
         return; /* the reason why it is disconnected */
     if (client->request_count == 0)
         sim_fail("a tenant gets a reply without a request: %s", reply);
@@ -605,7 +616,7 @@ static void take_reply(struct client *client, const char *reply)
         if (is_message)
             take_use(client, "hears a message", era, (moment)last_number(reply));
         else
-            take_use(client, "hears of a key", era, (moment)strtol(end + 1, NULL, 10));
+            take_key(client, era, (moment)strtol(end + 1, NULL, 10));
         name = end;
     }
 }
