@@ -214,6 +214,7 @@ static void put_errand(struct sessions *sessions, struct store_request *request)
     store_request_op(request, STORE_GET_USERS, &(struct text){question.bytes, question.size}, 1);
     buffer_fini(&question);
     logins_note_question(sessions);
+    sessions->accounts->has_asked = true;
     int64_t entry_due_us = sessions->accounts->entry_due_us;
     sessions->errands[ERRAND_USERS].is_query = entry_due_us == 0 || sessions->status.feature_level < FEATURE_ANSWERS ||
                                                entry_due_us > clock_now_us() || sessions->awaits_users ||
@@ -225,7 +226,7 @@ static void note_known(struct sessions *sessions, uint64_t version)
     if (!sessions->accounts->is_known)
         sessions->accounts->entry_due_us = clock_now_us() + ERRAND_RENEWAL_US;
     sessions->accounts->is_known = true;
-    sessions->awaits_users = false;
+    sessions->awaits_users &= !sessions->accounts->has_asked;
     known_users_set_goal(store_users(sessions->settings.store), version);
 }
 
@@ -260,6 +261,7 @@ void accounts_ask_soon(struct sessions *sessions)
 void accounts_doubt(struct sessions *sessions)
 {
     sessions->awaits_users = may_ask(sessions);
+    sessions->accounts->has_asked = false;
     accounts_ask_soon(sessions);
 }
 

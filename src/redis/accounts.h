@@ -42,6 +42,7 @@ struct accounts {
     uint64_t own_version; /* the highest that this node has applied since its start */
     int64_t entry_due_us; /* from then on, the errand is logged if the file still needs an entry; 0: never */
     bool is_known;
+    bool has_asked;    /* since the last doubt. The answer to an earlier question may be from before an outage */
     bool is_from_file; /* the leader may have a lower version then, if the cluster was founded anew */
     bool has_records;  /* the cluster has reached FEATURE_USERS */
     bool is_stamping;  /* ... and it has had a user */
