@@ -70,7 +70,7 @@ struct client {
     struct cable *cable; /* NULL: none */
     struct mailraft_buffer input;
     struct login login;                  /* by the answers so far */
-    int64_t listens_us; /* since when it listens, and sends nothing more; 0: it does not */
+    int64_t listens_us;                  /* since when it listens, and sends nothing more; 0: it does not */
     int64_t count;                       /* the last that it has seen */
     struct asked requests[REQUESTS_MAX]; /* without an answer, oldest first */
     int request_count;
@@ -354,7 +354,8 @@ static void call_tenant(struct client *client)
     } else if (client->request_count == 0 && client->listens_us == 0 && sim_chance(the_sim, 0.06)) {
         begin_to_listen(client);
     }
-    if (client->cable != NULL && client->listens_us == 0 && client->request_count <= BURST_MAX && sim_chance(the_sim, 0.4))
+    if (client->cable != NULL && client->listens_us == 0 && client->request_count <= BURST_MAX &&
+        sim_chance(the_sim, 0.4))
         for (int64_t count = sim_draw(the_sim, 1, BURST_MAX + 1); count > 0; count--)
             send_one(client);
 }

@@ -167,6 +167,17 @@ Test(swarm, deposed_leaders_live_on_and_take_the_log_of_their_successors)
         cr_assert_lt(seed, 40);
 }
 
+/* Tenants that never get as far as a change or a refusal would find nothing. */
+Test(swarm, tenants_meet_a_lock_and_a_deleted_user)
+{
+    static const char *const SIGNS[] = {"gets -NOAUTH", "gets -NOPERM this connection's user was deleted"};
+
+    memset(plan.without_kind, true, sizeof plan.without_kind);
+    for (size_t i = 0; i < sizeof SIGNS / sizeof *SIGNS; i++)
+        for (uint64_t seed = 10; !trace_has(seed, SIGNS[i]); seed += 10)
+            cr_assert_lt(seed, 300, "%s", SIGNS[i]);
+}
+
 /* Nothing else empties a folder here. */
 Test(swarm, a_node_that_refuses_its_damaged_disk_starts_again_with_an_empty_one)
 {
