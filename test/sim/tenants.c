@@ -83,8 +83,9 @@ struct tenants {
     struct sim *sim;
     int64_t timeout_us;
     bool locks, has_admin, has_alice;
-    int64_t locked_us;
-    id_set informed; /* the nodes that may have learned of the users before the lock */
+    bool is_ending;    /* tenants_check() waits for the last answers */
+    int64_t locked_us; /* when the lock was acknowledged; 0: not yet */
+    id_set informed;   /* the nodes that may have learned of the users before the lock */
     int acknowledged;
     int64_t count;
     struct era eras[ERAS_MAX]; /* the first is that of the default user */
@@ -528,15 +529,15 @@ static void take_change(struct client *admin, int number, const char *reply)
 {
     struct tenants *tenants = admin->tenants;
     struct era *era = &tenants->eras[number];
+    bool is_refused = cable_begins(reply, "-CLUSTERDOWN ") || cable_begins(reply, "-EXECABORT ");
 
-    if (reply[0] == '_' || cable_begins(reply, "*-1") ||
-        strstr(reply, "; not executed") == reply + strlen(reply) - 16) {
+    if (is_refused || reply[0] == '_' || cable_begins(reply, "*-1")) {
         era->state = ERA_VOID;
         check_void(tenants, number);
     } else if (reply[0] != '-' && strstr(reply, "\n-") == NULL) {
         acknowledge(tenants, era);
     }
-    if (tenants->rush_calls < 0) /* the calls have ended */
+    if (tenants->is_ending)
         return;
     stir(admin, era->user);
     rush(tenants, era->user);
@@ -661,7 +662,7 @@ void tenants_check(struct tenants *tenants, int64_t within_us)
     struct client *admin = &tenants->list[0];
 
     event_cancel(tenants->sim, &tenants->rush);
-    tenants->rush_calls = -1;
+    tenants->is_ending = true;
     for (int i = 0; i < CLIENTS; i++)
         finish(&tenants->list[i], within_us);
     if (tenants->has_admin) {
@@ -670,6 +671,7 @@ void tenants_check(struct tenants *tenants, int64_t within_us)
         ask(admin, (struct asked){.verb = SEARCH}, "KEYS era:*:" TRESPASS);
         finish(admin, within_us);
     }
+    tenants->is_ending = false;
     sim_trace(tenants->sim, "tenants have seen %d changes, and have counted to %lld", tenants->acknowledged,
               (long long)tenants->count);
 }
