@@ -114,7 +114,8 @@ static void check_copy(const struct client *client, int key, struct copy *copy)
 {
     struct sim *sim = client->cachers->sim;
     const struct machine *machine = sim_machine(sim, client->node);
-    bool has_change = copy->changed_index != 0 && machine->ghost.applied_index > copy->changed_index;
+    bool has_change = copy->changed_index != 0 && machine->ghost.applied_index > copy->changed_index &&
+                      !serving_saves_users(machine->life);
     raft_index applied_index = has_change ? copy->changed_index + 1 : machine->ghost.applied_index;
     int64_t allowed_us = has_change ? 4 * client->cachers->timeout_us + SLACK_US : silence_us(client->cachers);
 

@@ -44,6 +44,11 @@ static void leave(struct life *life)
     life->in_machine = NULL;
 }
 
+bool serving_saves_users(const struct life *life)
+{
+    return life != NULL && life->in_machine != NULL && life->in_machine->call != NULL;
+}
+
 static struct moment seen_by(const struct life *life, int64_t time_us)
 {
     return (struct moment){life->machine->ghost.applied_index, time_us};

@@ -311,6 +311,8 @@ static bool oversleeps(const struct worker *worker)
     const struct machine *machine = sim_machine(sim, worker->node);
     const struct server *server = sim_server(sim, worker->node);
 
+    if (serving_saves_users(machine->life))
+        return false;
     return server != NULL && machine->life->number == cable_life(worker->cable) && !machine->life->paused &&
            machine->ghost.applied_index >= index && server->route.open && !server->waiting &&
            server->forwarded_bytes == 0 && server->pending_count == 0 && server->trials.held.first == NULL &&

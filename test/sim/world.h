@@ -531,6 +531,8 @@ void serving_begin(struct life *life); /* before the node is made, ... */
 void serving_start(struct life *life); /* ... before it runs, ... */
 void serving_stop(struct life *life);  /* ... after it has run, ... */
 void serving_end(struct life *life);   /* ... and after it is freed. */
+/* Returns whether the store writes the file of its users. The news of the same batch of entries wait for that. */
+bool serving_saves_users(const struct life *life);
 /* Appends a store's answer to a query of the checker, whatever users there are. Frees the query. */
 void serving_read(const struct mailraft_machine *store, struct mailraft_buffer *query, int64_t time_us,
                   struct mailraft_buffer *answers);
