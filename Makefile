@@ -41,45 +41,48 @@ LIBS     := -ljson-c -lprotobuf-c -lssl -lcrypto -lhttp_parser -lsystemd $(SIM_L
 RAFT_LIBS := -lprotobuf-c -lssl -lcrypto -lxxhash -lsodium
 
 objects   = $(patsubst %.c,$(B)/%.o,$(1))
+c_files   = $(wildcard $(addsuffix /*.c,$(1)) $(addsuffix /*/*.c,$(1)))
 
 # All code except the programs' main() is in two archives: the Raft half in libmailraft.a, and the rest in
 # libmailraftd.a. The linker takes an object from an archive only for functions that are still missing. So a program can
 # replace a part of the library by linking its own objects first. For example,
 # test/sim/sim_disk.c has all functions of src/base/disk.h, and src/base/disk.c stays out of the simulator.
 MAINS    := src/mailraftd/main.c src/move/main.c src/relay/main.c
-RAFT_C   := $(wildcard $(patsubst %,src/%/*.c,raft mail storage net base))
+SOURCES  := $(filter-out src/library/examples/%,$(call c_files,src/*))
+RAFT_C   := $(call c_files,$(addprefix src/,raft mail storage net base))
 LIBRARY  := $(B)/libmailraftd.a $(B)/libmailraft.a
 PROTO_O  := $(B)/generated/raft_message.pb-c.o
 LUA_O    := $(B)/generated/lua.o
 LUA_A    := $(shell $(CC) -print-file-name=liblua5.1.a 2>/dev/null)
-SIM_O    := $(call objects,$(filter-out test/sim/main.c,$(wildcard test/sim/*.c)))
+SIM_O    := $(call objects,$(filter-out test/sim/main.c,$(call c_files,test/sim)))
 
-# If x.c has unit tests of its own, they are in x_test.c. Those of raft/, storage/ and the simulator run in the program
-# unit_sim, on the simulator's disk, clock and network. All others use the real ones, in the program unit.
-tests_of  = $(wildcard $(patsubst %,test/unit/%_test.c,$(notdir $(basename $(wildcard $(addsuffix /*.c,$(1)))))))
-UNIT_SIM_TESTS := $(call tests_of,src/raft src/storage test/sim) test/unit/crash_test.c test/unit/interrupted_test.c
-UNIT_TESTS     := $(filter-out $(UNIT_SIM_TESTS),$(wildcard test/unit/*_test.c))
+# The unit tests of raft/, storage/ and the simulator run in the program unit_sim, on the simulator's disk, clock and
+# network. All others use the real ones, in the program unit.
+tests_of  = $(wildcard $(patsubst %,test/unit/%/*_test.c,$(1)))
+UNIT_SIM_TESTS := $(call tests_of,raft storage sim)
+UNIT_TESTS     := $(filter-out $(UNIT_SIM_TESTS),$(call tests_of,*))
 # The thread sanitizer can find no race in a test with one thread. The code in these folders starts no thread, so its
 # tests are left out there, unless they start one themselves.
 ifneq ($(findstring thread,$(SANITIZE)),)
-ONE_THREAD     := $(call tests_of,src/data src/lua src/resp src/store) test/unit/work_table_test.c
+ONE_THREAD     := $(call tests_of,data lua resp store)
 UNIT_TESTS     := $(filter-out $(shell grep -LE 'thread_start|pthread_create|(desk|post|beside_redis)\.h' \
                     $(ONE_THREAD)),$(UNIT_TESTS))
 endif
 SCENARIOS      := $(wildcard test/scenarios/*.c)
 # chaos uses parts of test/cluster and test/sim. They are compiled again for it, because it has its own check_fail().
 CHAOS_O  := $(patsubst %.c,$(B)/chaos_parts/%.o,$(wildcard test/chaos/*.c) \
-              $(addprefix test/,cluster/cluster.c cluster/process.c sim/history.c sim/store_model.c sim/linearizable.c))
-CLUSTER_TESTS  := $(filter-out $(addprefix test/cluster/,preload.c counterd.c wrong_set.c),$(wildcard test/cluster/*.c))
+              $(addprefix test/cluster/lib/,cluster.c process.c) \
+              $(addprefix test/sim/checks/,history.c store_model.c linearizable.c))
+CLUSTER_TESTS  := $(wildcard $(addprefix test/cluster/,*.c lib/*.c others/*.c))
 # The commits that were released, oldest first. Tests run their real programs. release_test.c is left out with
 # sanitizers, because those programs have none.
 RELEASES       := cadd401 3e199b5 c5c7137e
 release_program = .build/releases/$(1)/mailraftd
-CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/release_test.c),$(CLUSTER_TESTS))
+CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/others/release_test.c),$(CLUSTER_TESTS))
 # client_table_test.c tests a text and other people's programs, which one run does well enough.
-CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/client_table_test.c),$(CLUSTER_TESTS))
+CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/others/client_table_test.c),$(CLUSTER_TESTS))
 # installed_test.c builds programs as a user does, without a sanitizer.
-CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/installed_test.c),$(CLUSTER_TESTS))
+CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/others/installed_test.c),$(CLUSTER_TESTS))
 # The recipes and the real clients test texts and other people's programs. They add no race to those of the other tests.
 CLUSTER_TESTS  := $(filter-out $(if $(findstring thread,$(SANITIZE)),%/recipes_test.c %/real_clients_test.c),\
                     $(CLUSTER_TESTS))
@@ -103,7 +106,7 @@ LINT_PACKAGES := clang-format clang-tidy cppcheck shellcheck pyflakes3 eslint no
 BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2-client openssl python3-redis nodejs npm
 
 # make sim SEEDS=n FIRST_SEED=m runs the seeds m to m+n-1. make sim SEED=s runs one seed and prints its trace. WITHOUT
-# leaves out the faults that it lists (test/sim/plan.h). UNTIL ends all faults at that simulated microsecond.
+# leaves out the faults that it lists (test/sim/faults/plan.h). UNTIL ends all faults at that simulated microsecond.
 SEEDS      ?= 1000
 FIRST_SEED ?= 0
 TEST_SEEDS ?= 300
@@ -261,7 +264,7 @@ sim: $(B)/sim
 	    --seeds $(SEEDS) --first-seed $(FIRST_SEED))
 
 $(B)/libmailraft.a: $(call objects,$(RAFT_C)) $(PROTO_O)
-$(B)/libmailraftd.a: $(call objects,$(filter-out $(MAINS) $(RAFT_C),$(wildcard src/*/*.c))) $(LUA_O)
+$(B)/libmailraftd.a: $(call objects,$(filter-out $(MAINS) $(RAFT_C),$(SOURCES))) $(LUA_O)
 $(LIBRARY):
 	@rm -f $@
 	ar qcs $@ $^
@@ -307,17 +310,16 @@ $(B)/mailraft-move: $(B)/src/move/main.o $(LIBRARY)
 $(B)/mailraft-relay: $(B)/src/relay/main.o $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-$(B)/unit: $(call objects,$(UNIT_TESTS) $(addprefix test/unit/,post.c desk.c real_redis.c beside_redis.c bare_store.c) \
-                          test/unit/twin_stores.c test/unit/drawn.c test/counter.c test/transcript.c) \
-           $(LIBRARY) $(CHECK_O)
+$(B)/unit: $(call objects,$(UNIT_TESTS) test/counter.c test/transcript.c \
+             $(filter-out %/stage.c %/counting.c,$(wildcard test/unit/lib/*.c))) $(LIBRARY) $(CHECK_O)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) $(CHECK_L)
 
-$(B)/unit_sim: $(call objects,$(UNIT_SIM_TESTS) test/unit/stage.c test/unit/counting.c test/counter.c) \
+$(B)/unit_sim: $(call objects,$(UNIT_SIM_TESTS) test/unit/lib/stage.c test/unit/lib/counting.c test/counter.c) \
                $(SIM_O) $(LIBRARY) $(CHECK_O)
 	$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS) $(CHECK_L)
 
-# Scenarios run whole clusters on the simulator, or one node whose peers the test plays (test/unit/stage.h).
-$(B)/scenarios: $(call objects,$(SCENARIOS) test/unit/stage.c test/counter.c) $(SIM_O) $(LIBRARY) $(CHECK_O)
+# Scenarios run whole clusters on the simulator, or one node whose peers the test plays (test/unit/lib/stage.h).
+$(B)/scenarios: $(call objects,$(SCENARIOS) test/unit/lib/stage.c test/counter.c) $(SIM_O) $(LIBRARY) $(CHECK_O)
 	$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS) $(CHECK_L)
 
 # Simulated code must not use the real machine. Otherwise two runs of the same seed could differ.
@@ -337,33 +339,33 @@ $(B)/chaos_parts/%.o: %.c $(B)/flags
 	$(CC) $(CPPFLAGS) -DCHECK_PLAIN_RUNNER=1 $(CFLAGS) -Itest -MMD -MP -c -o $@ $<
 
 # A counter that uses the public library, for tests.
-$(B)/counterd: $(call objects,test/cluster/counterd.c test/counter.c) $(LIBRARY)
+$(B)/counterd: $(call objects,test/cluster/programs/counterd.c test/counter.c) $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(PUBLIC_LIBS)
 
 # mailraftd as a version that knows only feature level 1, and one that applies a certain write wrongly.
 $(B)/old/mailraftd: $(B)/src/mailraftd/main.o $(B)/old/config.o $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-$(B)/wrong/mailraftd: $(B)/src/mailraftd/main.o $(B)/test/cluster/wrong_set.o $(B)/wrong/strings.o $(LIBRARY)
+$(B)/wrong/mailraftd: $(B)/src/mailraftd/main.o $(B)/test/cluster/programs/wrong_set.o $(B)/wrong/strings.o $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(B)/old/config.o: src/mailraftd/config.c $(B)/flags
 	@mkdir -p $(@D)
 	$(CC) $(CPPFLAGS) $(CFLAGS) -DFEATURE_HIGHEST=1 -MMD -MP -c -o $@ $<
 
-$(B)/wrong/strings.o: src/store/strings.c $(B)/flags
+$(B)/wrong/strings.o: src/store/types/strings.c $(B)/flags
 	@mkdir -p $(@D)
 	$(CC) $(CPPFLAGS) $(CFLAGS) -Dstore_set=right_set -MMD -MP -c -o $@ $<
 
 # A library that tests preload into mailraftd, to make its disk or name server fail or hang. It is built without a
 # sanitizer, because the program may already have one.
-$(B)/preload.so: test/cluster/preload.c $(B)/flags
+$(B)/preload.so: test/cluster/programs/preload.c $(B)/flags
 $(B)/resolver.so: test/cluster/clients/resolver.c $(B)/flags
 $(B)/slow_disk.so: test/bench/peers/slow_disk.c $(B)/flags
 $(B)/preload.so $(B)/resolver.so $(B)/slow_disk.so:
 	$(CC) -std=c11 -D_GNU_SOURCE $(WARNINGS) -O2 -g -shared -fPIC -o $@ $(filter %.c,$^)
 
-$(B)/bench: $(call objects,$(filter-out test/bench/proposerd.c,$(wildcard test/bench/*.c))) $(LIBRARY)
+$(B)/bench: $(call objects,$(filter-out test/bench/proposerd.c,$(call c_files,test/bench))) $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) -lhiredis
 
 # mailraftd with a service that proposes entries to its own node, for the benchmark.
@@ -378,7 +380,7 @@ FUZZ_TARGETS  := $(patsubst test/fuzz/%_fuzz.c,%,$(wildcard test/fuzz/*_fuzz.c))
 FUZZ_SECONDS   = $(or $(SECONDS),60)
 FUZZ_FLAGS    := -Isrc -Iinclude -Itest -I$(F)/generated -DMAILRAFT_VERSION='"$(VERSION)"' -std=c11 -D_GNU_SOURCE \
                  -pthread -O1 -g1 -fno-omit-frame-pointer -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all
-FUZZ_LIBRARY  := $(filter-out $(MAINS) src/move/%,$(wildcard src/*/*.c))
+FUZZ_LIBRARY  := $(filter-out $(MAINS) src/move/%,$(SOURCES))
 FUZZ_OWN      := $(filter-out %_fuzz.c %/seeds.c,$(wildcard test/fuzz/*.c)) test/transcript.c
 FUZZ_LIBRARY_O := $(patsubst %.c,$(F)/%.o,$(FUZZ_LIBRARY)) $(F)/generated/raft_message.pb-c.o
 FUZZ_OWN_O    := $(patsubst %.c,$(F)/%.o,$(FUZZ_OWN))
@@ -467,7 +469,7 @@ $(LUA_O): $(LUA_A)
 $(B)/src/admin/status_page.o $(F)/src/admin/status_page.o: $(addprefix src/admin/status_page.,html css js)
 $(B)/src/admin/status_page.o: private override CFLAGS += -fno-lto
 
-$(call objects,$(wildcard src/mail/*.c test/unit/*_test.c)): | $(B)/generated/raft_message.pb-c.c
+$(call objects,$(wildcard src/mail/*.c test/unit/*/*_test.c)): | $(B)/generated/raft_message.pb-c.c
 
 # This file changes when the compiler or its flags change. Then everything is built again.
 $(B)/flags: FORCE

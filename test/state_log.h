@@ -1,7 +1,7 @@
 /* state_log.h - the texts by which tests recognize events in a node's state log.
  *
  * Each text is the beginning of a string in src/, without a space at its end. "%d" stands for a number. Where the code
- * has "%s", the text may have any word. test/unit/state_log_test.c compares these texts with the code.
+ * has "%s", the text may have any word. test/unit/project/state_log_test.c compares these texts with the code.
  * conf/manual/log-events.md says when each event is logged. */
 #ifndef TEST_STATE_LOG_H
 #define TEST_STATE_LOG_H

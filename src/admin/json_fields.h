@@ -4,7 +4,7 @@
 
 #include <json-c/json.h>
 
-#include "base/member.h"
+#include "base/cargo/member.h"
 
 static inline void add_number(struct json_object *object, const char *key, uint64_t number)
 {

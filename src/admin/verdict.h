@@ -1,11 +1,11 @@
-/* verdict.h - explains a change of leader from the diaries of several nodes (base/diary.h).
+/* verdict.h - explains a change of leader from the diaries of several nodes (base/cargo/diary.h).
  *
  * A cause is named only if notes show it. A missing note proves nothing, because a node may have forgotten it.
  * Threads:   the functions work on the caller's data only. */
 #ifndef ADMIN_VERDICT_H
 #define ADMIN_VERDICT_H
 
-#include "base/diary.h"
+#include "base/cargo/diary.h"
 
 /* A node's diary, with its times converted to our clock. */
 struct testimony {

@@ -7,7 +7,7 @@
 
 #include <stdatomic.h>
 
-#include "base/message.h"
+#include "base/cargo/message.h"
 #include "base/status.h"
 #include "mailraft/buffer.h"
 

@@ -28,7 +28,7 @@ bool data_id_equal(const struct data_id *left, const struct data_id *right);
 bool cluster_uuid_is_none(const struct cluster_uuid *uuid);
 
 /* Returns whether two nodes may belong to the same cluster: their uuids are equal, or one of them is none. A member has
- * none until it learns that the cluster is born (raft/membership.h). */
+ * none until it learns that the cluster is born (raft/members/membership.h). */
 bool cluster_uuid_fits(const struct cluster_uuid *left, const struct cluster_uuid *right);
 
 #define ID_TEXT_MAX 33 /* bytes, with the final zero */

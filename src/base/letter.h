@@ -9,7 +9,7 @@
  *     log reader   reads old entries from the log's files (storage/log_reader.h)
  *     keeper       writes snapshots, and reads them for other members (storage/snapshot_keeper.h)
  *     archivist    keeps the history small, and measures it (storage/archivist.h)
- *     applier      owns the state machine (raft/applier.h)
+ *     applier      owns the state machine (raft/machine/applier.h)
  *     clients      serves the connections of clients (net/clients.h)
  *     mailbox      several threads that serve the connections to other members (mail/mailbox.h)
  *
@@ -20,9 +20,9 @@
 #define BASE_LETTER_H
 
 #include "base/buffer.h"
-#include "base/entry.h"
-#include "base/member.h"
-#include "base/remnant.h"
+#include "base/cargo/entry.h"
+#include "base/cargo/member.h"
+#include "base/cargo/remnant.h"
 #include "base/stopwatch.h"
 #include "base/status.h"
 
@@ -136,12 +136,12 @@ enum letter_kind {
     /* To the applier, in the inner lane. */
     LETTER_APPLY,         /* apply entries, and answer the proposers that wait for them [entries, waits, wait_count] */
     LETTER_QUERY,         /* answer a query [number, request, proposer, time_us] */
-    LETTER_TRY,           /* run commands in a trial (raft/trials.h) [trial: given, untried; entries] */
+    LETTER_TRY,           /* run commands in a trial (raft/machine/trials.h) [trial: given, untried; entries] */
     LETTER_SAVE_SNAPSHOT, /* begin a snapshot of the state after the entries before this letter [saved] */
     LETTER_LOAD_SNAPSHOT, /* replace the state by a snapshot [saved] */
 
     /* To the applier, the keeper or the log reader, in the lane of their other work. */
-    LETTER_SCRUB, /* look for damage in the next piece of the state, the snapshot or the log (raft/scrub.h) [scrub] */
+    LETTER_SCRUB, /* look for damage in the next piece of the state, the snapshot or the log (raft/repair/scrub.h) [scrub] */
 
     /* To the applier, in the control lane. */
     LETTER_PORTION_SAVED, /* the answer to LETTER_SAVE_PORTION [error: NULL, or why the snapshot was given up] */
@@ -153,7 +153,7 @@ enum letter_kind {
     LETTER_STATUS,  /* the route to the leader has changed, or the watcher has asked [status] */
     LETTER_FETCHED, /* the keeper's answer to LETTER_FETCH [number, fetch] */
     LETTER_NEWS,    /* from the state machine (struct mailraft_entry). Empty: a snapshot has skipped some [news] */
-    /* LETTER_FLOWING: the requests of this node take long, but the work that delays them moves (raft/backlog.h) */
+    /* LETTER_FLOWING: the requests of this node take long, but the work that delays them moves (raft/requests/backlog.h) */
     /* LETTER_MESSAGE: a RESPONSE_DIARY of this node or another one, or a REQUEST_DIARY about clients */
 };
 
@@ -216,7 +216,7 @@ enum step_result {
     STEP_GIVEN_UP /* nothing is known: the applier has given way, or a file could not be read for another reason */
 };
 
-/* A step of the scrub (raft/scrub.h). */
+/* A step of the scrub (raft/repair/scrub.h). */
 struct scrub_step {
     bool is_first;    /* of the state, of the snapshot, or of a file of the log */
     bool is_last;     /* of a file of the log */
@@ -239,7 +239,7 @@ void scrub_step_fail(struct scrub_step *step, const struct mailraft_error *err);
 struct log_standing {
     bool is_aligned;         /* all members know aligned frames, and can heal one another; stays true */
     raft_index commit_index; /* the entries up to here are committed; a later one may be, too */
-    struct entry_id debt;    /* the last entry before the log was damaged (raft/healing.h); zeros: none */
+    struct entry_id debt;    /* the last entry before the log was damaged (raft/repair/healing.h); zeros: none */
     bool has_others;         /* the cluster has other members; the ballot's file holds this instead of the frames */
     bool has_end_mark;       /* all members know storage/end_mark.h; stays true; that file's presence holds this */
 };
@@ -277,7 +277,7 @@ struct storage_opened {
 
 void storage_opened_free(struct storage_opened *opened); /* frees everything in it, too; NULL is fine */
 
-/* A stance tells other clusters with the same name whether a node serves clients (raft/namesakes.h). Hellos
+/* A stance tells other clusters with the same name whether a node serves clients (raft/members/namesakes.h). Hellos
  * carry these numbers. */
 enum stance {
     STANCE_NONE,        /* it is starting, or its program is older */
@@ -292,12 +292,12 @@ struct introduction {
     struct data_id data_id;
     struct cluster_uuid cluster_uuid; /* zeros: none yet */
     bool rejoin_empty;                /* started with --rejoin-empty: others may accept its new data folder */
-    uint32_t feature_allowed;  /* the highest feature level that it lets the cluster use (raft/configuration.h) */
-    uint64_t memory_bytes_max; /* how much memory it has for the state machine's state; 0: no limit */
-    uint32_t version_highest;  /* of the protocol (mail/hello.h) */
-    uint32_t lease_us;         /* the longest lease that it allows (raft/lease.h); 0: none */
-    uint32_t format_allowed;   /* the highest format that it lets the cluster use (raft/configuration.h) */
-    uint32_t stance;           /* enum stance, or a number of a later program */
+    uint32_t feature_allowed;         /* the highest feature level that it lets the cluster use (configuration.h) */
+    uint64_t memory_bytes_max;        /* how much memory it has for the state machine's state; 0: no limit */
+    uint32_t version_highest;         /* of the protocol (mail/hello.h) */
+    uint32_t lease_us;                /* the longest lease that it allows (raft/requests/lease.h); 0: none */
+    uint32_t format_allowed;          /* the highest format that it lets the cluster use (configuration.h) */
+    uint32_t stance;                  /* enum stance, or a number of a later program */
 };
 
 #define VERSION_DIARIES 2 /* this version of the protocol adds REQUEST_DIARY, RESPONSE_DIARY, and laps in replies */
@@ -316,11 +316,11 @@ struct proposer {
     struct stopwatch stopwatch;
     bool is_impatient; /* it has named VIEW_HERE */
     bool is_tagged;    /* that member looks for the command in its own log, by its tag (tag.h) */
-    bool must_log;     /* if the command is forwarded, its trial must leave an entry (raft/tags.h) */
-    bool is_left_out;  /* the command has only read in its last trial, and leaves no entry (raft/trial_log.h) */
+    bool must_log;     /* if the command is forwarded, its trial must leave an entry (raft/requests/tags.h) */
+    bool is_left_out;  /* the command has only read in its last trial, and leaves no entry (raft/machine/trial_log.h) */
 };
 
-/* A view is the number of the present route from this node to the leader (raft/route.h). A new leader, term or
+/* A view is the number of the present route from this node to the leader (raft/requests/route.h). A new leader, term or
  * connection makes a new view. Each request names the view that its writer knows, and is refused if there is a newer
  * one. Otherwise the requests of one client could reach two leaders, and be executed in the wrong order.
  * VIEW_HERE: this node executes the request if it is the leader, and never sends it to another one. Such a proposer
@@ -333,7 +333,7 @@ struct wait {
     raft_index index; /* of the entry */
     struct proposer proposer;
     struct letter *request; /* owned; its memory can be used for the reply. May be NULL */
-    bool is_own;            /* this node has forwarded the command, and the proposer is its server (raft/tags.h) */
+    bool is_own; /* this node has forwarded the command, and the proposer is its server (raft/requests/tags.h) */
     /* Owned. If there are any, the entry is another leader's trial. They go to the proposer only if it holds. */
     struct letter_list replies;
 };
@@ -348,8 +348,8 @@ enum outcome {
     OUTCOME_READ,         /* the answer to a query; bytes: the state machine's answer */
     OUTCOME_COUNTED,      /* the answer to LETTER_REPLICAS; index: the number of members. Also to a REQUEST_FENCE */
     OUTCOME_ADMIN,        /* the answer to LETTER_ADMIN; bytes: see admin.h */
-    OUTCOME_DROPPED,      /* it was not executed, and should not be sent again (raft/trials.h) */
-    OUTCOME_UNLOGGABLE,   /* it was not executed, because its answer is too large for the log (raft/trial_log.h) */
+    OUTCOME_DROPPED,      /* it was not executed, and should not be sent again (raft/machine/trials.h) */
+    OUTCOME_UNLOGGABLE, /* it was not executed, because its answer is too large for the log (raft/machine/trial_log.h) */
     OUTCOME_LAST = OUTCOME_UNLOGGABLE
 };
 
@@ -431,7 +431,7 @@ struct letter {
             unsigned loads;      /* how many snapshots were loaded since then */
             int64_t deadline_us; /* these two: as in struct mailraft_standing (mailraft/machine.h) */
             size_t memory_bytes;
-            struct digest digest; /* the newest that was noted (raft/digest.h) */
+            struct digest digest; /* the newest that was noted (raft/repair/digest.h) */
         } applied;
         struct {
             struct mailraft_buffer request; /* bytes for the state machine */

@@ -3,7 +3,7 @@
 #ifndef BASE_STATUS_H
 #define BASE_STATUS_H
 
-#include "base/member.h"
+#include "base/cargo/member.h"
 
 /* How far a node is with its snapshots. */
 struct snapshot_status {
@@ -44,7 +44,7 @@ struct member_status {
     int64_t round_trip_us;   /* ... this fast ... */
     int64_t silent_us;       /* ... and this long ago */
 
-    channel_set stuck_to, stuck_from; /* the stuck links from this node to the member, and back (raft/links.h) */
+    channel_set stuck_to, stuck_from; /* the stuck links from this node to the member, and back (raft/report/links.h) */
 };
 
 /* Facts about a server for health checks and metrics. */
@@ -63,17 +63,17 @@ struct vitals {
     int64_t letter_wait_us; /* the longest time that a letter has waited for the server, in the last minute or two */
 
     bool is_counted;                  /* the cluster lists our folder, and no damage limits our vote */
-    int64_t caught_up_until_us;       /* see raft/catchup.h */
+    int64_t caught_up_until_us;       /* see raft/report/catchup.h */
     struct cluster_uuid cluster_uuid; /* zeros: not known yet */
-    bool namesake_serves;             /* another cluster with our name serves clients (raft/namesakes.h) ... */
+    bool namesake_serves;             /* another cluster with our name serves clients (raft/members/namesakes.h) ... */
     bool yields_to_namesake;          /* ... and whether such a cluster makes this node unready */
 };
 
 /* How a server is, and whether its clients can reach the leader. */
 struct status {
-    uint64_t view;    /* see VIEW_HERE in letter.h; counts from 1 */
-    bool open;        /* requests can reach the leader: it is this node, or one that this node is connected to */
-    bool has_tags;    /* commands go to another node, and this one finds their outcome in its log (raft/tags.h) */
+    uint64_t view; /* see VIEW_HERE in letter.h; counts from 1 */
+    bool open;     /* requests can reach the leader: it is this node, or one that this node is connected to */
+    bool has_tags; /* commands go to another node, and this one finds their outcome in its log (raft/requests/tags.h) */
     const char *role; /* "FOLLOWER", "CANDIDATE" or "LEADER"; a constant */
     raft_term term;
     raft_id leader_id;   /* NO_ONE: not known */
@@ -81,7 +81,7 @@ struct status {
     raft_index commit_index, applied_index, last_index;
     size_t memory_bytes;       /* how much memory the state machine's state takes ... */
     uint64_t memory_bytes_max; /* ... and may take; UINT64_MAX: no limit */
-    bool parted;               /* this node's data is wrong: its clients must be disconnected (raft/digest.h) */
+    bool parted;               /* this node's data is wrong: its clients must be disconnected (raft/repair/digest.h) */
     uint32_t feature_level;    /* in force; 0: the cluster is not born */
     uint32_t lease_us;         /* the length of leases; 0: there are none */
     bool has_lease;            /* this node leads, and reads without a round trip */
@@ -90,8 +90,8 @@ struct status {
     struct history_status history;
     struct vitals vitals; /* only in a status on the board (board.h) */
     bool excluded;        /* this node is not a member: it was removed, or has not been added yet */
-    bool holds_back;      /* it does not begin to lead, because another cluster has its name (raft/namesakes.h) */
-    raft_id joining_id, leaving_id; /* the change that is under way (raft/configuration.h) */
+    bool holds_back; /* it does not begin to lead, because another cluster has its name (raft/members/namesakes.h) */
+    raft_id joining_id, leaving_id; /* the change that is under way (raft/members/configuration.h) */
     struct members configured;      /* the members of the newest CONFIG entry; count 0: there is none */
     int member_count;
     struct member_status members[MEMBERS_MAX]; /* sorted by id */

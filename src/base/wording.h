@@ -12,7 +12,7 @@ struct wording {              /* no field is NULL; each comment shows a place wh
     const char *members;      /* "node 3 is not ready to lead: see ..." */
     const char *cancel;       /* "wait or send ..." */
     const char *recovery;     /* "if they are gone for good, ..." */
-    const char *trial;        /* "Gave up a large ...": a command that runs in a trial (raft/trials.h) */
+    const char *trial;        /* "Gave up a large ...": a command that runs in a trial (raft/machine/trials.h) */
     const char *old_log;      /* "...knows only the versions 2 and 3; ...": for a log of an older format */
 };
 

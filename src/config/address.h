@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "base/member.h"
+#include "base/cargo/member.h"
 
 /* Returns whether two addresses are the same, although they may be written in different ways: an IPv6 address in long
  * or short form, an IPv4 address as IPv6, a name in capitals. */

@@ -9,7 +9,7 @@
 #define CONFIG_CONFIG_PATH_H
 
 #include "base/disk.h"
-#include "base/member.h"
+#include "base/cargo/member.h"
 
 #define CONFIG_PATH_MAX         (DISK_PATH_MAX - 64) /* leaves room for the names of files in data_dir */
 #define CONFIG_PATH_WARNING_MAX 1024

@@ -1,5 +1,5 @@
 /* fingerprint.h - the formula of the digest, a checksum of all data. The nodes compare their digests to find one whose
- * data differs (raft/digest.h).
+ * data differs (raft/repair/digest.h).
  *
  * The digest is a sum of 64-bit numbers, the fingerprints, modulo 2^64: one for each key, one for each removal that is
  * remembered, one for the versions that belong to no key, and one for the secret (keyspace.h). So the order of the keys

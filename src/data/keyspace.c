@@ -278,7 +278,7 @@ static bool is_ahead(const struct walk *walk, struct cursor walked, size_t datab
 
 /* Returns how much memory it costs to keep a key. A large value shares its pieces with the key that has replaced it,
  * except for the few that were changed. If a command replaces all of them, its size in the log slows the entries down
- * (raft/applier.h). */
+ * (raft/machine/applier.h). */
 static size_t kept_bytes_of(const struct key *key)
 {
     size_t size = key_value_size(key) + key_tree_bytes_for(key_trees(key));

@@ -1,11 +1,11 @@
 /* calls.c - the requests of a user's threads: proposals, queries and changes of the members.
  *
  * Each thread sends its own request, and waits for the reply. The request names the view that it was sent in, so the
- * server forwards it, and finds its outcome in the log if the leader's answer is lost (raft/tags.h). A request is sent
+ * server forwards it, and finds its outcome in the log if the leader's answer is lost (raft/requests/tags.h). A request is sent
  * again only after a reply has said that it was not executed, or if repeating it is harmless. */
 #include <limits.h>
 
-#include "base/admin.h"
+#include "base/cargo/admin.h"
 #include "base/clock.h"
 #include "library/embedded.h"
 #include "raft/node.h"
@@ -43,7 +43,7 @@ void calls_init(struct mailraft_node *node)
     node->patience_us = PATIENCE_MIN_US;
 }
 
-/* Returns whether an answer may come from a state that this node has found to be wrong (raft/digest.h). */
+/* Returns whether an answer may come from a state that this node has found to be wrong (raft/repair/digest.h). */
 static bool may_be_wrong(const struct mailraft_node *node, enum outcome outcome)
 {
     return node->status.parted && (outcome == OUTCOME_APPLIED || outcome == OUTCOME_READ);
@@ -273,7 +273,7 @@ static enum mailraft_outcome conclude_outside(const struct call *call, const str
     return give_up(call, true, err);
 }
 
-/* Asks the leader again and again, until the change is complete or refused (base/admin.h). An obstacle may last for two
+/* Asks the leader again and again, until the change is complete or refused (base/cargo/admin.h). An obstacle may last for two
  * election timeouts, as with mailraftd's commands. */
 static enum mailraft_outcome pursue(struct call *call, struct admin admin, struct mailraft_error *err)
 {

@@ -11,8 +11,8 @@
 #include "base/memory.h"
 #include "config/placeholder.h"
 #include "config/secret_file.h"
-#include "raft/applier.h"
-#include "raft/configuration.h"
+#include "raft/machine/applier.h"
+#include "raft/members/configuration.h"
 
 /* ---- The config ---- */
 

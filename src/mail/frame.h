@@ -10,7 +10,7 @@
 #include <sys/queue.h>
 #include <sys/uio.h>
 
-#include "base/entry.h"
+#include "base/cargo/entry.h"
 #include "mailraft/buffer.h"
 
 #define FRAME_PARTS_MAX 1024 /* pieces of memory in one call of sendmsg(2): the kernel's limit, IOV_MAX */

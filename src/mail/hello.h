@@ -43,9 +43,9 @@ struct hello { /* as its sender wrote it: do not trust a field before hello_chec
     uint32_t feature_highest;  /* the highest feature level that the sender's program understands */
     uint32_t feature_allowed;  /* the highest level that the sender lets the cluster use; at most feature_highest */
     uint32_t feature_level;    /* the level in force, as the sender's log says; 0: it does not know */
-    uint32_t format_allowed;   /* the highest format that the sender lets the cluster use (raft/configuration.h) */
+    uint32_t format_allowed;   /* the highest format that the sender lets the cluster use (configuration.h) */
     uint64_t memory_bytes_max; /* how much memory the sender has for the state machine's state; 0: no limit */
-    uint32_t lease_us;         /* the longest lease that the sender allows (raft/lease.h); 0: none */
+    uint32_t lease_us;         /* the longest lease that the sender allows (raft/requests/lease.h); 0: none */
     uint32_t stance;           /* enum stance */
     struct address peer, client, admin; /* the sender's, as its own config has them */
     bool needs_tls;                     /* the sender refuses plain connections */

@@ -26,7 +26,7 @@
 #define MAIL_MAILBOX_H
 
 #include "base/log.h"
-#include "base/member.h"
+#include "base/cargo/member.h"
 #include "base/pile.h"
 #include "base/secret.h"
 #include "net/tls.h"

@@ -7,7 +7,7 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "base/diary.h"
+#include "base/cargo/diary.h"
 #include "base/memory.h"
 #include "base/random.h"
 #include "raft_message.pb-c.h"

@@ -9,8 +9,8 @@
  *                         cargo: the rest of the frame
  *
  *            The type of the message decides what the cargo is. REQUEST_APPEND_ENTRIES may have log entries
- *            (base/entry.h) on the bulk channel. FORWARD always has requests, and FORWARDED always has replies
- *            (base/requests.h); we call them the body. LINK_PROBE may have padding. Other types have no cargo.
+ *            (base/cargo/entry.h) on the bulk channel. FORWARD always has requests, and FORWARDED always has replies
+ *            (base/cargo/requests.h); we call them the body. LINK_PROBE may have padding. Other types have no cargo.
  *            If the last request or reply of a body is large, its bytes follow the frame. The part of a snapshot that a
  *            REQUEST_INSTALL_SNAPSHOT brings follows the frame, too, and so does the diary of a RESPONSE_DIARY. The
  *            message says how many bytes these are. Only these four types and LINK_PROBE travel on the clients
@@ -23,7 +23,7 @@
 #ifndef MAIL_WIRE_H
 #define MAIL_WIRE_H
 
-#include "base/requests.h"
+#include "base/cargo/requests.h"
 #include "mail/frame.h"
 #include "mail/hello.h"
 

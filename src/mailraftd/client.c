@@ -11,7 +11,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "base/message.h"
+#include "base/cargo/message.h"
 #include "net/resolve.h"
 #include "resp/reply.h"
 

@@ -8,7 +8,7 @@
 
 #include "base/buffer.h"
 #include "base/error.h"
-#include "base/member.h"
+#include "base/cargo/member.h"
 #include "base/secret.h"
 
 #define CLIENT_SYSTEM_AUTHORITIES "" /* in place of a file */

@@ -8,7 +8,7 @@
 #include "data/keyspace.h"
 #include "config/address.h"
 #include "mailraftd/words.h"
-#include "raft/configuration.h"
+#include "raft/members/configuration.h"
 #include "store/feature.h"
 
 #define SCRIPT_TIMEOUT_US   5000000

@@ -9,7 +9,7 @@
 
 #include "base/memory.h"
 #include "mailraftd/verify.h"
-#include "raft/refound.h"
+#include "raft/members/refound.h"
 
 static void print_old_data(const char *path, const struct refound_report *report)
 {

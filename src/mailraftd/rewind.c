@@ -10,7 +10,7 @@
 #include "mailraftd/config.h"
 #include "config/config_path.h"
 #include "mailraftd/draft.h"
-#include "raft/rebuild.h"
+#include "raft/members/rebuild.h"
 #include "resp/number.h"
 #include "storage/archive_reader.h"
 #include "storage/identity.h"

@@ -1,6 +1,6 @@
 /* service.c - the key-value store and its clients. The log drives the store (store.h). Sessions turn what clients ask
  * into proposals (sessions.h). clients.h has the sockets. A node without an address for clients serves nobody. It
- * still runs the clients' thread, because it may lead, and then it must end the leases of others (redis/sweeper.h). */
+ * still runs the clients' thread, because it may lead, and then it must end the leases of others (redis/waiting/sweeper.h). */
 #include "mailraftd/service.h"
 
 #include <sys/resource.h>
@@ -8,10 +8,10 @@
 #include "base/memory.h"
 #include "mail/arrivals.h"
 #include "net/door.h"
-#include "redis/acl_check.h"
-#include "redis/commands.h"
+#include "redis/users/acl_check.h"
+#include "redis/commands/commands.h"
 #include "store/store.h"
-#include "store/known_users.h"
+#include "store/users/known_users.h"
 
 #define LAST_WORDS_US 200000 /* how long the last replies may take, unless clients are still reading */
 

@@ -12,13 +12,13 @@
 #include "base/memory.h"
 #include "data/keyspace.h"
 #include "mailraftd/config.h"
-#include "raft/refound.h"
+#include "raft/members/refound.h"
 #include "storage/ballot.h"
 #include "storage/identity.h"
 #include "storage/recovery.h"
 #include "store/feature.h"
 #include "store/store.h"
-#include "store/user_bulletin.h"
+#include "store/users/user_bulletin.h"
 
 /* ---- A snapshot ---- */
 

@@ -6,7 +6,7 @@
 #include "data/keyspace.h"
 #include "move/choice.h"
 #include "move/holding.h"
-#include "redis/key_specs.h"
+#include "redis/commands/key_specs.h"
 #include "resp/number.h"
 
 /* A command reaches a set of these. With both, it cannot be repeated, and cannot be left out. */

@@ -17,7 +17,7 @@
 #include "move/libraries.h"
 #include "move/portion.h"
 #include "move/report.h"
-#include "redis/commands.h"
+#include "redis/commands/commands.h"
 #include "resp/number.h"
 
 #define PORTION_BYTES (128 * 1024)      /* a portion ends beyond this, but not within a transaction of the source */

@@ -5,7 +5,7 @@
 #include "data/keyspace.h"
 #include "move/fetch.h"
 #include "rdb/format.h"
-#include "redis/commands.h"
+#include "redis/commands/commands.h"
 #include "resp/number.h"
 
 #define HOLD_MS         (INT64_C(1) << 60)

@@ -8,7 +8,7 @@
 #include "rdb/format.h"
 #include "rdb/rdb_reader.h"
 #include "rdb/rdb_writer.h"
-#include "redis/commands.h"
+#include "redis/commands/commands.h"
 #include "resp/number.h"
 #include "resp/reply.h"
 

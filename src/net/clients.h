@@ -35,7 +35,7 @@
 #define NET_CLIENTS_H
 
 #include "base/log.h"
-#include "base/member.h"
+#include "base/cargo/member.h"
 #include "base/pile.h"
 #include "net/tls.h"
 

@@ -15,7 +15,7 @@
 #include <sys/socket.h>
 #include <sys/uio.h>
 
-#include "base/member.h"
+#include "base/cargo/member.h"
 #include "net/bell.h"
 #include "net/tls.h"
 

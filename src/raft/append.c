@@ -1,9 +1,9 @@
 #include "raft/append.h"
 
 #include "raft/commit.h"
-#include "raft/digest.h"
+#include "raft/repair/digest.h"
 #include "raft/entries.h"
-#include "raft/healing.h"
+#include "raft/repair/healing.h"
 
 /* ---- Answers ---- */
 

@@ -2,10 +2,10 @@
  * grants them (Figure 2, "Rules for Servers", Candidates; the pre-vote: dissertation, section 9.6). */
 #include <stdio.h>
 
-#include "raft/healing.h"
+#include "raft/repair/healing.h"
 #include "raft/inbox.h"
-#include "raft/membership.h"
-#include "raft/proposals.h"
+#include "raft/members/membership.h"
+#include "raft/requests/proposals.h"
 #include "raft/quorum.h"
 #include "raft/roles.h"
 #include "raft/timer.h"

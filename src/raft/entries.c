@@ -2,7 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "raft/membership.h"
+#include "raft/members/membership.h"
 
 void entries_put(struct server *server, struct entry *entry)
 {

@@ -3,7 +3,7 @@
 #include <assert.h>
 
 #include "raft/quorum.h"
-#include "raft/route.h"
+#include "raft/requests/route.h"
 
 static void check_role(const struct server *server)
 {

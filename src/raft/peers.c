@@ -1,12 +1,12 @@
 #include "raft/peers.h"
 
-#include "raft/evidence.h"
-#include "raft/forward.h"
-#include "raft/joining.h"
-#include "raft/links.h"
-#include "raft/membership.h"
+#include "raft/report/evidence.h"
+#include "raft/requests/forward.h"
+#include "raft/members/joining.h"
+#include "raft/report/links.h"
+#include "raft/members/membership.h"
 #include "raft/replication.h"
-#include "raft/roster.h"
+#include "raft/members/roster.h"
 #include "raft/timer.h"
 
 /* A member has started anew: the connections of its earlier process are closed, or will be. */

@@ -8,7 +8,7 @@
 #ifndef RAFT_PROGRESS_H
 #define RAFT_PROGRESS_H
 
-#include "base/message.h"
+#include "base/cargo/message.h"
 
 #define PROGRESS_WINDOW_BYTES (1024 * 1024)
 #define PROGRESS_MESSAGES_MAX 64

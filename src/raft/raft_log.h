@@ -3,11 +3,11 @@
  *
  * Window:    memory holds the newest entries, up to cache_bytes, and all that are not durable yet. An entry leaves
  *            memory only when the catalog knows where it lies on disk. The terms of all entries stay known
- *            (base/terms.h).
+ *            (base/cargo/terms.h).
  * Durable:   each request to the scribe has a number, which its answers repeat. If entries are cut off, the durable
  *            index falls to the cut at once. Answers to requests from before the cut do not raise it again, because the
  *            entries that they confirm are gone.
- * Base:      the log may begin behind any committed entry that a snapshot holds, as the terms say (base/terms.h). No
+ * Base:      the log may begin behind any committed entry that a snapshot holds, as the terms say (base/cargo/terms.h). No
  *            function returns an entry from before that.
  * Threads:   the server's thread only. */
 #ifndef RAFT_RAFT_LOG_H
@@ -87,7 +87,7 @@ struct entry *raft_log_at(const struct raft_log *log, raft_index index);
 struct batch *raft_log_slice(const struct raft_log *log, raft_index first, raft_index last, size_t bytes_max);
 
 /* Returns where entries that have left memory are on disk. A part of the range may be elsewhere: the result covers only
- * the entries that are in the same run as the first one (base/catalog.h). */
+ * the entries that are in the same run as the first one (base/cargo/catalog.h). */
 struct run raft_log_place(const struct raft_log *log, raft_index first, raft_index last);
 
 /* Returns the newest CONFIG entry, or NULL if there is none. */

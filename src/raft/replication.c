@@ -7,8 +7,8 @@
 #include "base/clock.h"
 #include "raft/commit.h"
 #include "raft/entries.h"
-#include "raft/install.h"
-#include "raft/joining.h"
+#include "raft/machine/install.h"
+#include "raft/members/joining.h"
 #include "raft/quorum.h"
 
 /* ---- Appending ---- */

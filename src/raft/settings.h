@@ -5,7 +5,7 @@
 
 #include "base/board.h"
 #include "base/disk.h"
-#include "base/member.h"
+#include "base/cargo/member.h"
 #include "mailraft/machine.h"
 #include "net/tls.h"
 
@@ -33,7 +33,7 @@ struct node_settings {
     uint64_t segment_bytes; /* largest size of a log file */
     size_t log_cache_bytes; /* newest entries that stay in memory */
     size_t entry_bytes_max; /* largest entry that this node logs as leader, head included */
-    size_t trial_bytes_max; /* lowers the limit for the effects of a trial (base/tag.h); 0: it stays as it is */
+    size_t trial_bytes_max; /* lowers the limit for the effects of a trial (base/cargo/tag.h); 0: it stays as it is */
 
     uint64_t snapshot_log_bytes; /* write a snapshot when the log has grown by this, and by a quarter of the state */
     uint64_t log_keep_bytes;     /* of the newest log files, which stay although a snapshot holds their entries */

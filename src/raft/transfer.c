@@ -1,6 +1,6 @@
 #include "raft/transfer.h"
 
-#include "raft/evidence.h"
+#include "raft/report/evidence.h"
 #include "raft/quorum.h"
 
 /* A successor must be connected, count, have no stuck link with us, and have answered within the minimum election

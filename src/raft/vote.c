@@ -1,12 +1,12 @@
 #include "raft/vote.h"
 
-#include "raft/evidence.h"
-#include "raft/fitness.h"
-#include "raft/healing.h"
+#include "raft/report/evidence.h"
+#include "raft/report/fitness.h"
+#include "raft/repair/healing.h"
 #include "raft/heartbeat.h"
-#include "raft/lease.h"
-#include "raft/membership.h"
-#include "raft/rescue.h"
+#include "raft/requests/lease.h"
+#include "raft/members/membership.h"
+#include "raft/repair/rescue.h"
 #include "raft/timer.h"
 
 bool vote_leader_lives(const struct server *server)

@@ -5,7 +5,7 @@
 #ifndef REDIS_SESSION_H
 #define REDIS_SESSION_H
 
-#include "redis/session_state.h"
+#include "redis/queue/session_state.h"
 
 /* peer, local: the connection's addresses as text, which are copied. */
 struct session *session_new(struct sessions *sessions, struct connection *connection, const char *peer,

@@ -9,7 +9,7 @@
  * Certainty: a request that was certainly not executed is sent again, over the next route to a leader. If it has no
  *            answer after client_timeout_us, the client gets -CLUSTERDOWN. Queries have no effect, so this is true of
  *            every query. If a command may have been executed, the client gets -UNCERTAIN instead. It gets that earlier
- *            if the server cannot find the outcome in the log (raft/tags.h).
+ *            if the server cannot find the outcome in the log (raft/requests/tags.h).
  * Time:      client_timeout_us counts from the request's arrival, or from the last sign of progress if that is later.
  *            Such a sign is a LETTER_FLOWING, or the first new route since something was executed.
  * Bounds:    the leader is asked for no more answers than a client is likely to read soon, judging by the size of the
@@ -20,7 +20,7 @@
 
 #include "base/log.h"
 #include "net/clients.h"
-#include "redis/settings.h"
+#include "redis/queue/settings.h"
 
 struct sessions;
 

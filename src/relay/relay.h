@@ -10,7 +10,7 @@
 #ifndef RELAY_RELAY_H
 #define RELAY_RELAY_H
 
-#include "base/member.h"
+#include "base/cargo/member.h"
 #include "net/stream.h"
 
 #define RELAY_ANY 0 /* instead of an id: every node */

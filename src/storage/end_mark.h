@@ -16,7 +16,7 @@
  *                 8  16   data id of the folder. A new cluster gets a new one, so the marks of the old log do not count
  *                24  u64  number of the frame
  *                32  u64  number of the segment in which the log went on
- *                40  u64  index of the log's last entry, or of its debt if that is more up to date (raft/healing.h)
+ *                40  u64  index of the log's last entry, or of its debt if that is more up to date (raft/repair/healing.h)
  *                48  u64  term of that entry
  *                56  u64  XXH3-64 of the 56 bytes before it
  *

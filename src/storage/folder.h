@@ -18,7 +18,7 @@
  * Refused:   - a folder that another process uses, or that belongs to another node or cluster;
  *            - a folder without an identity that has other people's files in it, or a used log or ballot;
  *            - a folder with an identity but without a ballot;
- *            - a folder in which the founding of a new cluster was interrupted (raft/refound.h).
+ *            - a folder in which the founding of a new cluster was interrupted (raft/members/refound.h).
  *            Nothing in such a folder is changed, except for the content of `lock`. A missing file is never replaced by
  *            an empty one, because the node would forget what it has promised.
  * Errors:    LOCKED_ERROR if the folder is not ours to use, or if the system does not let us use it (no permission, a

@@ -19,7 +19,7 @@
 #define STORAGE_IDENTITY_H
 
 #include "base/disk.h"
-#include "base/member.h"
+#include "base/cargo/member.h"
 
 struct identity {
     raft_id node_id;

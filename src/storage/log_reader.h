@@ -18,7 +18,7 @@
 #ifndef STORAGE_LOG_READER_H
 #define STORAGE_LOG_READER_H
 
-#include "base/catalog.h"
+#include "base/cargo/catalog.h"
 #include "base/disk.h"
 #include "base/pile.h"
 

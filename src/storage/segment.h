@@ -36,7 +36,7 @@
  * file from a damaged one.
  *
  * A packed frame begins at a multiple of 512 bytes with a head of 72 bytes. The entries follow, byte for byte as the
- * leader encoded them (base/entry.h). The rest of the last sector is zero.
+ * leader encoded them (base/cargo/entry.h). The rest of the last sector is zero.
  *
  *                 0  u32  magic: the bytes "FRME"
  *                 4  u32  length of the entries in bytes; 0: the frame is a witness
@@ -59,7 +59,7 @@
  *                 0  u32  magic: the bytes "FRMA"
  *                 4  60   as in a packed frame; length and checksum of the entries include the marks
  *                64  u64  commit index, as far as the node knew it, and at most that of the frame's last entry
- *                72  u64  index of the debt (raft/healing.h); 0: there is none. 2^63-2: it is not known
+ *                72  u64  index of the debt (raft/repair/healing.h); 0: there is none. 2^63-2: it is not known
  *                80  u64  term of the debt
  *                88  u64  index of the last entry whose term is lower than that at offset 40. If the log has no such
  *                         entry, that of the entry behind which the log begins. So a frame tells the terms of the
@@ -79,10 +79,10 @@
 #ifndef STORAGE_SEGMENT_H
 #define STORAGE_SEGMENT_H
 
-#include "base/catalog.h"
+#include "base/cargo/catalog.h"
 #include "base/disk.h"
-#include "base/entry.h"
-#include "base/terms.h"
+#include "base/cargo/entry.h"
+#include "base/cargo/terms.h"
 
 #define SEGMENT_FIRST_BYTES  (4u * 1024 * 1024)
 #define SEGMENT_HEADER_BYTES 60

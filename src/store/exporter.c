@@ -4,8 +4,8 @@
 #include "base/memory.h"
 #include "data/snapshot_codec.h"
 #include "rdb/rdb_writer.h"
-#include "store/dump.h"
-#include "store/functions.h"
+#include "store/types/dump.h"
+#include "store/scripts/functions.h"
 
 struct exporter {
     struct rdb_sink sink;

@@ -1,5 +1,5 @@
 /* feature.h - the feature levels of the store. One number, in the newest CONFIG entry of the log, says what all members
- * understand (raft/configuration.h).
+ * understand (raft/members/configuration.h).
  *
  * To add something to the log's entries or to the store's commands, give it the next level here, and in the table where
  * it stands. The level in the log decides what an entry does, not the version of the program. */

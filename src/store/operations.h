@@ -8,7 +8,7 @@
 struct store_operation {
     void (*run)(struct store_call *call); /* NULL: no operation has this number */
     const char *name;
-    int arity; /* as in struct command (redis/commands.h) */
+    int arity; /* as in struct command (redis/commands/commands.h) */
 
     /* The feature level that must be in force before the operation can be used (store/feature.h). Never change it. */
     uint32_t feature_level;

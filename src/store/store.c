@@ -12,16 +12,16 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "data/snapshot_codec.h"
-#include "store/channels.h"
+#include "store/waiting/channels.h"
 #include "store/feature.h"
-#include "store/functions.h"
-#include "store/known_users.h"
-#include "store/leases.h"
+#include "store/scripts/functions.h"
+#include "store/users/known_users.h"
+#include "store/waiting/leases.h"
 #include "store/operations.h"
 #include "store/request.h"
-#include "store/scripts.h"
-#include "store/stored_users.h"
-#include "store/waiters.h"
+#include "store/scripts/scripts.h"
+#include "store/users/stored_users.h"
+#include "store/waiting/waiters.h"
 
 struct store {
     size_t memory_bytes_max;     /* as given to store_new() */

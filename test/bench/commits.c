@@ -7,11 +7,11 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/entry.h"
-#include "floor_file.h"
-#include "floor_trio.h"
-#include "log_count.h"
-#include "process.h"
+#include "base/cargo/entry.h"
+#include "bench/lib/floor_file.h"
+#include "bench/lib/floor_trio.h"
+#include "bench/lib/log_count.h"
+#include "bench/lib/process.h"
 
 #define ENTRY_BYTES (ENTRY_HEAD_BYTES + 256) /* of the commands that proposerd makes */
 

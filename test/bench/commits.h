@@ -4,9 +4,9 @@
 #ifndef BENCH_COMMITS_H
 #define BENCH_COMMITS_H
 
-#include "base/message.h"
-#include "figures.h"
-#include "nodes.h"
+#include "base/cargo/message.h"
+#include "bench/lib/figures.h"
+#include "bench/lib/nodes.h"
 
 #define COMMIT_NODES 3
 

@@ -6,8 +6,8 @@
 #ifndef BENCH_FAILOVER_H
 #define BENCH_FAILOVER_H
 
-#include "figures.h"
-#include "nodes.h"
+#include "bench/lib/figures.h"
+#include "bench/lib/nodes.h"
 
 struct failover {
     const struct settings *settings;

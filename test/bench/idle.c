@@ -1,7 +1,7 @@
 #include "idle.h"
 
 #include "base/clock.h"
-#include "process.h"
+#include "bench/lib/process.h"
 
 static void note_memory(struct idle *idle, const struct nodes *nodes)
 {

@@ -2,7 +2,7 @@
 #ifndef BENCH_IDLE_H
 #define BENCH_IDLE_H
 
-#include "nodes.h"
+#include "bench/lib/nodes.h"
 
 struct idle {
     int count;   /* number of nodes */

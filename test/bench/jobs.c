@@ -10,8 +10,8 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
-#include "bench.h"
-#include "load.h"
+#include "bench/lib/bench.h"
+#include "bench/lib/load.h"
 
 #define TEXT_BYTES   1000 /* of a JSON text */
 #define SCRIPT_LINES 120  /* of a loaded script, as large as those of queue libraries */

@@ -9,7 +9,7 @@
 #include "failover.h"
 #include "idle.h"
 #include "log_figures.h"
-#include "machine.h"
+#include "bench/lib/machine.h"
 #include "moves.h"
 #include "released.h"
 #include "service_costs.h"

@@ -6,12 +6,12 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "child.h"
-#include "figures.h"
-#include "load.h"
-#include "nodes.h"
-#include "process.h"
-#include "redis.h"
+#include "bench/lib/child.h"
+#include "bench/lib/figures.h"
+#include "bench/lib/load.h"
+#include "bench/lib/nodes.h"
+#include "bench/lib/process.h"
+#include "bench/lib/redis.h"
 
 #define NODES         3
 #define ELEMENT_BYTES 32 /* so ten million elements alone are more than the mover may take */

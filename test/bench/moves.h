@@ -2,7 +2,7 @@
 #ifndef BENCH_MOVES_H
 #define BENCH_MOVES_H
 
-#include "bench.h"
+#include "bench/lib/bench.h"
 
 /* Measures, and prints the results. */
 void moves_report(bool quick, const struct workplace *workplace);

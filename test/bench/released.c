@@ -3,9 +3,9 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "load.h"
-#include "nodes.h"
-#include "process.h"
+#include "bench/lib/load.h"
+#include "bench/lib/nodes.h"
+#include "bench/lib/process.h"
 #include "service_failover.h"
 
 #define NODES        3

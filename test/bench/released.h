@@ -3,7 +3,7 @@
 #ifndef BENCH_RELEASED_H
 #define BENCH_RELEASED_H
 
-#include "bench.h"
+#include "bench/lib/bench.h"
 
 /* Measures, and prints the results. program: the path of the release's mailraftd. with_loads: false leaves only the
  * failover and the memory. */

@@ -10,8 +10,8 @@
 
 #include "base/clock.h"
 #include "commits.h"
-#include "log_count.h"
-#include "process.h"
+#include "bench/lib/log_count.h"
+#include "bench/lib/process.h"
 
 #define FILES_MAX 100
 

@@ -3,8 +3,8 @@
 #ifndef BENCH_RESTART_H
 #define BENCH_RESTART_H
 
-#include "figures.h"
-#include "nodes.h"
+#include "bench/lib/figures.h"
+#include "bench/lib/nodes.h"
 
 struct reading {
     struct figures our_seconds; /* from the start of the process until it has read the log */

@@ -7,8 +7,8 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "floor_file.h"
-#include "process.h"
+#include "bench/lib/floor_file.h"
+#include "bench/lib/process.h"
 #include "storage/scribe.h"
 
 #define AT_ONCE_MAX 1000

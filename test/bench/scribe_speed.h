@@ -6,8 +6,8 @@
 
 #include <stdbool.h>
 
-#include "bench.h"
-#include "figures.h"
+#include "bench/lib/bench.h"
+#include "bench/lib/figures.h"
 
 #define SCRIBE_PAYLOAD_BYTES 256 /* of an entry, besides its head of ENTRY_HEAD_BYTES */
 

@@ -4,11 +4,11 @@
 #include <sys/resource.h>
 
 #include "base/clock.h"
-#include "figures.h"
+#include "bench/lib/figures.h"
 #include "jobs.h"
-#include "nodes.h"
-#include "process.h"
-#include "redis.h"
+#include "bench/lib/nodes.h"
+#include "bench/lib/process.h"
+#include "bench/lib/redis.h"
 
 #define NODES   3
 #define PAIRS   400    /* of commands in the pipeline */

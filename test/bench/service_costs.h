@@ -3,7 +3,7 @@
 #ifndef BENCH_SERVICE_COSTS_H
 #define BENCH_SERVICE_COSTS_H
 
-#include "bench.h"
+#include "bench/lib/bench.h"
 
 /* Measures, and prints the results. */
 void service_costs_report(bool quick, const struct workplace *workplace);

@@ -5,8 +5,8 @@
 
 #include "base/clock.h"
 #include "base/random.h"
-#include "etcd.h"
-#include "writer.h"
+#include "bench/lib/etcd.h"
+#include "bench/lib/writer.h"
 
 #define NODES          3
 #define WRITES         50 /* before each kill */

@@ -4,9 +4,9 @@
 #ifndef BENCH_SERVICE_FAILOVER_H
 #define BENCH_SERVICE_FAILOVER_H
 
-#include "bench.h"
-#include "figures.h"
-#include "nodes.h"
+#include "bench/lib/bench.h"
+#include "bench/lib/figures.h"
+#include "bench/lib/nodes.h"
 
 struct service_failover {
     int times, etcd_times;

@@ -4,12 +4,12 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/entry.h"
-#include "floor_file.h"
-#include "floor_trio.h"
-#include "nodes.h"
-#include "process.h"
-#include "redis.h"
+#include "base/cargo/entry.h"
+#include "bench/lib/floor_file.h"
+#include "bench/lib/floor_trio.h"
+#include "bench/lib/nodes.h"
+#include "bench/lib/process.h"
+#include "bench/lib/redis.h"
 
 #define NODES           3
 #define TRIES_MAX       3

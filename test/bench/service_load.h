@@ -4,8 +4,8 @@
 #ifndef BENCH_SERVICE_LOAD_H
 #define BENCH_SERVICE_LOAD_H
 
-#include "figures.h"
-#include "load.h"
+#include "bench/lib/figures.h"
+#include "bench/lib/load.h"
 
 #define SERVICE_ROWS 11
 

@@ -4,9 +4,9 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "crowd.h"
-#include "load.h"
-#include "nodes.h"
+#include "bench/lib/crowd.h"
+#include "bench/lib/load.h"
+#include "bench/lib/nodes.h"
 
 #define NODES        3
 #define PAIR_BYTES   (16 + LOAD_VALUE_BYTES) /* a key and its value */

@@ -2,7 +2,7 @@
 #ifndef BENCH_SERVICE_MEMBERS_H
 #define BENCH_SERVICE_MEMBERS_H
 
-#include "bench.h"
+#include "bench/lib/bench.h"
 
 /* Measures, and prints the results. */
 void service_members_report(bool quick, const struct workplace *workplace);

@@ -3,10 +3,10 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "load.h"
-#include "nodes.h"
-#include "process.h"
-#include "redis.h"
+#include "bench/lib/load.h"
+#include "bench/lib/nodes.h"
+#include "bench/lib/process.h"
+#include "bench/lib/redis.h"
 
 #define NODES   3
 #define REST_US 1000000 /* by then, all connections are open, and all entries are applied everywhere */

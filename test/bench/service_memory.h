@@ -3,7 +3,7 @@
 #ifndef BENCH_SERVICE_MEMORY_H
 #define BENCH_SERVICE_MEMORY_H
 
-#include "bench.h"
+#include "bench/lib/bench.h"
 
 struct holding {
     /* VmRSS and RssAnon. Of our nodes, the largest values count. */

@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "crowd.h"
-#include "nodes.h"
-#include "redis.h"
+#include "bench/lib/crowd.h"
+#include "bench/lib/nodes.h"
+#include "bench/lib/redis.h"
 
 #define RELEASE "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end"
 #define COUNT   "local n = redis.call('incr', KEYS[1]) if n == 1 then redis.call('expire', KEYS[1], 3600) end return n"

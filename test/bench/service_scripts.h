@@ -2,7 +2,7 @@
 #ifndef BENCH_SERVICE_SCRIPTS_H
 #define BENCH_SERVICE_SCRIPTS_H
 
-#include "bench.h"
+#include "bench/lib/bench.h"
 
 /* Measures, and prints the results. */
 void service_scripts_report(bool quick, const struct workplace *workplace);

@@ -10,12 +10,12 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "crowd.h"
-#include "load.h"
-#include "nodes.h"
-#include "process.h"
-#include "redis.h"
-#include "writer.h"
+#include "bench/lib/crowd.h"
+#include "bench/lib/load.h"
+#include "bench/lib/nodes.h"
+#include "bench/lib/process.h"
+#include "bench/lib/redis.h"
+#include "bench/lib/writer.h"
 
 #define LEAST_US 3000000 /* how long the clients write without a snapshot, at least */
 #define LOOK_US  20000   /* between two looks whether the snapshot is complete */

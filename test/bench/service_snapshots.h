@@ -3,8 +3,8 @@
 #ifndef BENCH_SERVICE_SNAPSHOTS_H
 #define BENCH_SERVICE_SNAPSHOTS_H
 
-#include "bench.h"
-#include "figures.h"
+#include "bench/lib/bench.h"
+#include "bench/lib/figures.h"
 
 /* One server. Each turn adds a sample to all but `starts`. */
 struct snapshots {

@@ -4,11 +4,11 @@
 #include <stdlib.h>
 
 #include "base/memory.h"
-#include "child.h"
-#include "crowd.h"
-#include "load.h"
-#include "nodes.h"
-#include "redis.h"
+#include "bench/lib/child.h"
+#include "bench/lib/crowd.h"
+#include "bench/lib/load.h"
+#include "bench/lib/nodes.h"
+#include "bench/lib/redis.h"
 #include "service_failover.h"
 
 #define NODES      3

@@ -3,11 +3,11 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "figures.h"
-#include "load.h"
-#include "nodes.h"
-#include "process.h"
-#include "redis.h"
+#include "bench/lib/figures.h"
+#include "bench/lib/load.h"
+#include "bench/lib/nodes.h"
+#include "bench/lib/process.h"
+#include "bench/lib/redis.h"
 
 #define NODES        3
 #define MEMBER_BYTES 20 /* of redis-benchmark's "element:000000000000" */

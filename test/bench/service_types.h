@@ -2,7 +2,7 @@
 #ifndef BENCH_SERVICE_TYPES_H
 #define BENCH_SERVICE_TYPES_H
 
-#include "bench.h"
+#include "bench/lib/bench.h"
 
 /* Measures, and prints the results. */
 void service_types_report(bool quick, const struct workplace *workplace);

@@ -3,8 +3,8 @@
 #ifndef BENCH_START_H
 #define BENCH_START_H
 
-#include "figures.h"
-#include "nodes.h"
+#include "bench/lib/figures.h"
+#include "bench/lib/nodes.h"
 
 /* Adds this many samples, in milliseconds. */
 void start_measure(struct figures *ms, int times, const struct workplace *workplace);

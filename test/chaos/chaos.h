@@ -13,7 +13,7 @@
 #include "chaos/relays.h"
 #include "chaos/sandbox.h"
 #include "chaos/wires.h"
-#include "cluster/cluster.h"
+#include "cluster/lib/cluster.h"
 
 #if defined(__SANITIZE_THREAD__) || defined(__SANITIZE_ADDRESS__)
 #define CHAOS_SANITIZED 1

@@ -17,7 +17,7 @@
 
 #include "chaos/dice.h"
 #include "check.h"
-#include "sim/history.h"
+#include "sim/checks/history.h"
 
 #define CLIENTS         15
 #define GROUPS_MAX      65536

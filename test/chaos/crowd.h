@@ -1,6 +1,6 @@
 /* crowd.h - clients that make all kinds of calls to all nodes during the faults, and check the results.
  *
- * Shared keys: all calls and their results are recorded (sim/history.h), and must be linearizable.
+ * Shared keys: all calls and their results are recorded (sim/checks/history.h), and must be linearizable.
  * Own keys:    each client has a counter and many keys that it sets once. At the end, all acknowledged writes must be
  *              there, and refused ones must not. An uncertain write may have been executed once.
  * Connections: a client has a connection to one node (hiredis), and sends several commands at once. It connects to
@@ -14,7 +14,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#include "cluster/cluster.h"
+#include "cluster/lib/cluster.h"
 
 struct crowd;
 

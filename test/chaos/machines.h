@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "cluster/cluster.h"
+#include "cluster/lib/cluster.h"
 
 struct chaos;
 

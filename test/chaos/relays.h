@@ -7,7 +7,7 @@
 #define CHAOS_RELAYS_H
 
 #include "chaos/sandbox.h"
-#include "cluster/cluster.h"
+#include "cluster/lib/cluster.h"
 
 struct relays;
 

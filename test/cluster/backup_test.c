@@ -5,8 +5,8 @@
 
 #include "base/memory.h"
 #include "check.h"
-#include "cluster/serving.h"
-#include "raft/configuration.h"
+#include "cluster/lib/serving.h"
+#include "raft/members/configuration.h"
 #include "storage/snapshot.h"
 #include "store/feature.h"
 

@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "check.h"
-#include "cluster/serving.h"
+#include "cluster/lib/serving.h"
 
 /* No client is sent away, even if votes are split or a disk is slow. */
 #define PATIENT STEADY ",\"client_timeout_ms\":60000"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "check.h"
-#include "cluster/serving.h"
+#include "cluster/lib/serving.h"
 #include "storage/ballot.h"
 
 /* Makes a stopped node believe that it has been in this term and has not voted. */

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "check.h"
-#include "cluster/serving.h"
+#include "cluster/lib/serving.h"
 #include "store/feature.h"
 
 static void start_clients(struct process *clients, struct cluster *cluster, const char *library)

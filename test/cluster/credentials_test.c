@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "cluster/load.h"
-#include "cluster/serving.h"
+#include "cluster/lib/load.h"
+#include "cluster/lib/serving.h"
 #include "sockets.h"
 
 #define PATIENT       STEADY ",\"client_timeout_ms\":20000,"

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "check.h"
-#include "cluster/serving.h"
+#include "cluster/lib/serving.h"
 
 #define IDLE_COUNT  10000
 #define OTHER_FILES 400 /* files of a test or a node, besides the connections */

@@ -8,9 +8,9 @@
 #include <sys/stat.h>
 
 #include "check.h"
-#include "cluster/bad_machine.h"
-#include "cluster/load.h"
-#include "cluster/serving.h"
+#include "cluster/lib/bad_machine.h"
+#include "cluster/lib/load.h"
+#include "cluster/lib/serving.h"
 
 static struct bad_machine machines[3];
 

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "check.h"
-#include "cluster/cluster.h"
+#include "cluster/lib/cluster.h"
 
 /* Waits until a node that cannot win has failed several times and reports it. */
 static void await_failed_rounds(struct cluster *cluster, int id)

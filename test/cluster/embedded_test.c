@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/thread.h"
-#include "cluster/cluster.h"
+#include "cluster/lib/cluster.h"
 #include "mailraft/node.h"
 
 #define WAIT_MS PROCESS_WAIT_MS

@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/proxy.h"
-#include "cluster/serving.h"
+#include "cluster/lib/proxy.h"
+#include "cluster/lib/serving.h"
 #include "store/feature.h"
 
 /* Elections are fast, and the test does not mind one that it has not caused. Snapshots keep restarts short. The kept

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "check.h"
-#include "cluster/proxy.h"
+#include "cluster/lib/proxy.h"
 
 Test(faults, a_leader_that_is_paused_is_replaced_and_its_return_deposes_nobody)
 {

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/serving.h"
+#include "cluster/lib/serving.h"
 #include "sockets.h"
 
 TestSuite(finding, .timeout = 300);

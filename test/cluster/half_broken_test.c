@@ -1,6 +1,6 @@
 /* Tests real nodes whose large packets are dropped. test/cluster/half_broken.py has the steps. */
 #include "check.h"
-#include "cluster/process.h"
+#include "cluster/lib/process.h"
 
 /* The simulator runs the same code with the sanitizers (scenarios/links.c). */
 #if !defined(CHECK_PLAIN_RUNNER) && !defined(CHECK_LEAKS)

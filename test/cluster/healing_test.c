@@ -1,4 +1,4 @@
-/* Tests of damaged logs and snapshots with real processes (raft/healing.h). Clients append numbered pieces to one text,
+/* Tests of damaged logs and snapshots with real processes (raft/repair/healing.h). Clients append numbered pieces to one text,
  * so its length shows whether a write is lost, and each piece can be found in the files. */
 #include <fcntl.h>
 #include <glob.h>
@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 #include "base/disk.h"
-#include "cluster/bad_machine.h"
-#include "cluster/damage.h"
-#include "cluster/serving.h"
+#include "cluster/lib/bad_machine.h"
+#include "cluster/lib/damage.h"
+#include "cluster/lib/serving.h"
 #include "storage/segment.h"
 
 /* The tests do not depend on who leads, so elections may be quick. With a sanitizer, only some blocks are tried. */

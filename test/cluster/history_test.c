@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "check.h"
-#include "cluster/serving.h"
+#include "cluster/lib/serving.h"
 
 #define SETTINGS                                                                                                       \
     "\"history_ms\":3600000,\"segment_bytes\":65536,\"snapshot_log_bytes\":65536,\"log_keep_bytes\":0,"                \

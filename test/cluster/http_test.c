@@ -5,8 +5,8 @@
 #include <sys/wait.h>
 
 #include "admin/http.h"
-#include "cluster/bad_machine.h"
-#include "cluster/serving.h"
+#include "cluster/lib/bad_machine.h"
+#include "cluster/lib/serving.h"
 #include "sockets.h"
 
 #define TOOLS ".build/tools/" /* see unpack-tools */

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/serving.h"
+#include "cluster/lib/serving.h"
 #include "store/feature.h"
 
 static struct cluster *start(int count, const char *settings)

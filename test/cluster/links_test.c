@@ -6,8 +6,8 @@
 #include <poll.h>
 
 #include "check.h"
-#include "cluster/proxy.h"
-#include "cluster/serving.h"
+#include "cluster/lib/proxy.h"
+#include "cluster/lib/serving.h"
 
 /* Starts nodes that are connected through a relay, and waits until all follow one leader. */
 static struct cluster *start_linked_with(int count, const char *settings, struct proxy **proxy)

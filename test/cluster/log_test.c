@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "check.h"
-#include "cluster/cluster.h"
-#include "cluster/damage.h"
+#include "cluster/lib/cluster.h"
+#include "cluster/lib/damage.h"
 
 /* ---- Requests to nodes ---- */
 

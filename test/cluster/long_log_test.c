@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "check.h"
-#include "cluster/serving.h"
+#include "cluster/lib/serving.h"
 
 #if defined(CHECK_PLAIN_RUNNER) || defined(CHECK_LEAKS)
 #define SANITIZED 1

@@ -6,9 +6,9 @@
 #include <unistd.h>
 
 #include "check.h"
-#include "cluster/bad_machine.h"
-#include "cluster/load.h"
-#include "cluster/serving.h"
+#include "cluster/lib/bad_machine.h"
+#include "cluster/lib/load.h"
+#include "cluster/lib/serving.h"
 
 /* The log is short, so new members often need a snapshot. */
 #define SETTINGS                                                                                                       \

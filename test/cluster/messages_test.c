@@ -1,6 +1,6 @@
 /* Tests of messages with real processes. */
 #include "check.h"
-#include "cluster/serving.h"
+#include "cluster/lib/serving.h"
 
 Test(messages, notifications_go_on_at_every_node_under_a_new_leader)
 {

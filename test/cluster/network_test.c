@@ -10,10 +10,10 @@
 #include <unistd.h>
 
 #include "check.h"
-#include "cluster/bad_machine.h"
-#include "cluster/load.h"
-#include "cluster/proxy.h"
-#include "cluster/serving.h"
+#include "cluster/lib/bad_machine.h"
+#include "cluster/lib/load.h"
+#include "cluster/lib/proxy.h"
+#include "cluster/lib/serving.h"
 
 /* Starts three nodes that are connected through a relay. */
 static struct cluster *start_with_proxy(struct proxy **proxy)

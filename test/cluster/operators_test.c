@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "check.h"
-#include "cluster/cluster.h"
+#include "cluster/lib/cluster.h"
 
 /* Runs a line of shell. $0 is mailraftd, and $1 is `argument`. */
 static void start_shell(struct process *process, const char *line, const char *argument)

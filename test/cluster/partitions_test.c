@@ -1,8 +1,8 @@
 /* Tests with partial partitions: a follower that is cut off, two nodes that do not reach each other but a third one,
  * and leaders with links in only one direction. */
 #include "check.h"
-#include "cluster/proxy.h"
-#include "cluster/serving.h"
+#include "cluster/lib/proxy.h"
+#include "cluster/lib/serving.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -11,7 +11,7 @@
 
 #include "bad_configs.h"
 #include "check.h"
-#include "cluster/bad_machine.h"
+#include "cluster/lib/bad_machine.h"
 
 /* ---- mailraftd: arguments ---- */
 

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "check.h"
-#include "cluster/serving.h"
+#include "cluster/lib/serving.h"
 
 #define FORCE   "--force-new-cluster"
 #define FOUNDED "is now the only member of a new cluster"

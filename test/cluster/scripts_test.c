@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "check.h"
-#include "cluster/serving.h"
+#include "cluster/lib/serving.h"
 #include "store/feature.h"
 
 #define CLIENTS 200

@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cluster/serving.h"
+#include "cluster/lib/serving.h"
 
 #define SETTINGS          STEADY ",\"segment_bytes\":65536,\"scrub_interval_ms\":50"
 #define MAPPING_BYTES_MAX (256 * 1024 * 1024) /* larger mappings belong to a sanitizer */

@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "check.h"
-#include "cluster/load.h"
-#include "cluster/proxy.h"
-#include "cluster/serving.h"
+#include "cluster/lib/load.h"
+#include "cluster/lib/proxy.h"
+#include "cluster/lib/serving.h"
 
 /* Returns a node that does not lead. */
 static int a_follower(struct cluster *cluster)

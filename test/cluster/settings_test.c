@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/serving.h"
+#include "cluster/lib/serving.h"
 #include "store/feature.h"
 
 #define REQUEST_BYTES 56256 /* max_entry_bytes less 1024 */

@@ -2,9 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/bad_machine.h"
-#include "cluster/proxy.h"
-#include "cluster/serving.h"
+#include "cluster/lib/bad_machine.h"
+#include "cluster/lib/proxy.h"
+#include "cluster/lib/serving.h"
 
 #define SETTINGS STEADY ",\"script_timeout_ms\":200"
 

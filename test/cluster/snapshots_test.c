@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "check.h"
-#include "cluster/load.h"
-#include "cluster/serving.h"
+#include "cluster/lib/load.h"
+#include "cluster/lib/serving.h"
 
 #define SMALL_LOG   ",\"segment_bytes\":65536,\"snapshot_log_bytes\":65536,\"log_keep_bytes\":0"
 #define VALUE_BYTES 15000

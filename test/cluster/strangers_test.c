@@ -9,8 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/serving.h"
-#include "store/users_file.h"
+#include "cluster/lib/serving.h"
+#include "store/users/users_file.h"
 
 #define SHORT_LOG "\"segment_bytes\":65536,\"log_keep_bytes\":0"
 #define PATIENT   SHORT_LOG ",\"client_timeout_ms\":120000" /* commands wait until the node knows its users */

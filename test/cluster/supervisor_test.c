@@ -7,8 +7,8 @@
 #include <sys/un.h>
 #include <sys/wait.h>
 
-#include "cluster/bad_machine.h"
-#include "cluster/serving.h"
+#include "cluster/lib/bad_machine.h"
+#include "cluster/lib/serving.h"
 #include "sockets.h"
 
 #define SILENCE_MS 500 /* how long a test listens for a report that must not come; a slow node cannot fail this */

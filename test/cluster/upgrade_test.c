@@ -5,8 +5,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cluster/load.h"
-#include "cluster/serving.h"
+#include "cluster/lib/load.h"
+#include "cluster/lib/serving.h"
 #include "store/feature.h"
 
 #define CLIENTS 3

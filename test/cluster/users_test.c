@@ -7,8 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/bad_machine.h"
-#include "cluster/serving.h"
+#include "cluster/lib/bad_machine.h"
+#include "cluster/lib/serving.h"
 #include "store/feature.h"
 
 #define SETTINGS STEADY ",\"client_timeout_ms\":120000"

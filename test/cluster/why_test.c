@@ -9,9 +9,9 @@
 #include <sys/resource.h>
 
 #include "check.h"
-#include "cluster/bad_machine.h"
-#include "cluster/proxy.h"
-#include "cluster/serving.h"
+#include "cluster/lib/bad_machine.h"
+#include "cluster/lib/proxy.h"
+#include "cluster/lib/serving.h"
 
 #define ATTEMPTS  4
 #define QUESTIONS 10 /* each waits for a second if a node does not answer */

@@ -1,5 +1,5 @@
 /* entry_fuzz.c - reads entries as they come from peers and files, and the contents of each kind of entry. The values
- * must be in the ranges of base/entry.h, and must be encoded to the same bytes again.
+ * must be in the ranges of base/cargo/entry.h, and must be encoded to the same bytes again.
  *
  * Input: u8 flags, u16 the size limit of an entry, entries. */
 #include "fuzz.h"
@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "raft/configuration.h"
+#include "raft/members/configuration.h"
 
 enum { MEND = 1, MEND_LENGTHS = 2 };
 

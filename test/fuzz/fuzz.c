@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "base/entry.h"
+#include "base/cargo/entry.h"
 #include "base/memory.h"
 
 static struct fuzz_mark *marks;

@@ -1,4 +1,4 @@
-/* requests_fuzz.c - reads the bodies of FORWARD and FORWARDED (base/requests.h). Valid bodies must be encoded to the
+/* requests_fuzz.c - reads the bodies of FORWARD and FORWARDED (base/cargo/requests.h). Valid bodies must be encoded to the
  * same bytes again.
  *
  * Input: u8 whether these are replies or requests (bit 0), the body. */
@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "base/requests.h"
+#include "base/cargo/requests.h"
 
 FUZZ_MARK(requested, "valid requests");
 FUZZ_MARK(replied, "valid replies");

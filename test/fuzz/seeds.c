@@ -15,13 +15,13 @@
 #include "mail/wire.h"
 #include "memory_disk.h"
 #include "peer.h"
-#include "raft/configuration.h"
+#include "raft/members/configuration.h"
 #include "storage/ballot.h"
 #include "storage/identity.h"
 #include "store/feature.h"
 #include "store/operations.h"
 #include "store/store.h"
-#include "store/user_bulletin.h"
+#include "store/users/user_bulletin.h"
 
 #define NUMBER_MAX (INT64_MAX - 1) /* the largest term, index or time */
 

@@ -10,22 +10,22 @@
 
 #include <string.h>
 
-#include "base/admin.h"
+#include "base/cargo/admin.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
-#include "redis/accounts.h"
-#include "redis/commands.h"
-#include "redis/session_state.h"
+#include "redis/users/accounts.h"
+#include "redis/commands/commands.h"
+#include "redis/queue/session_state.h"
 #include "redis/sessions.h"
-#include "redis/tracking.h"
+#include "redis/waiting/tracking.h"
 #include "replies.h"
 #include "resp/resp.h"
 #include "store/feature.h"
 #include "store/news.h"
 #include "store/request.h"
 #include "store/store.h"
-#include "store/user_bulletin.h"
+#include "store/users/user_bulletin.h"
 
 #define WITH_PASSWORD 64
 #define PASSWORD      "sesame"

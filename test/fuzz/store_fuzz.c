@@ -20,11 +20,11 @@
 #include "data/snapshot_codec.h"
 #include "replies.h"
 #include "store/feature.h"
-#include "store/known_users.h"
+#include "store/users/known_users.h"
 #include "store/operations.h"
 #include "store/request.h"
 #include "store/store.h"
-#include "store/user_bulletin.h"
+#include "store/users/user_bulletin.h"
 
 #define MEMORY_MAX  (1024 * 1024)
 #define WORDS_MAX   15

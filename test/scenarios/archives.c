@@ -7,7 +7,7 @@
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 #include "sim/cable.h"
-#include "sim/check_archive.h"
+#include "sim/checks/check_archive.h"
 #include "sim/world.h"
 #include "storage/repack.h"
 #include "storage/snapshot.h"

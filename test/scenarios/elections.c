@@ -1,6 +1,6 @@
 /* Scenarios about elections. Most repeat a fault of another server, whose issue number is above the test. */
 #include "scenarios/hands.h"
-#include "unit/stage.h"
+#include "unit/lib/stage.h"
 
 #include <string.h>
 

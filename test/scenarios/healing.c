@@ -1,11 +1,11 @@
-/* Scenarios about bad blocks and files that were cut short: one for each rule of raft/healing.h and raft/rescue.h. */
+/* Scenarios about bad blocks and files that were cut short: one for each rule of raft/repair/healing.h and raft/repair/rescue.h. */
 #include <string.h>
 
-#include "raft/healing.h"
+#include "raft/repair/healing.h"
 #include "scenarios/hands.h"
-#include "sim/check_mark.h"
+#include "sim/checks/check_mark.h"
 #include "sim/platter.h"
-#include "sim/rot.h"
+#include "sim/faults/rot.h"
 #include "sim/world.h"
 #include "storage/snapshot.h"
 

@@ -2,7 +2,7 @@
  * messages. In such loops, a leader often ignores vote requests, a follower restarts its timeout for every request,
  * votes are counted per message, and a message that changes the role is handled in both roles. */
 #include "scenarios/hands.h"
-#include "unit/stage.h"
+#include "unit/lib/stage.h"
 
 #include "sim/world.h"
 #include "state_log.h"

@@ -1,5 +1,5 @@
 /* Scenarios in which a request of a pipeline leaves no entry, later ones do, and the leader's answers are lost. The
- * request must not take effect behind the later ones (redis/pipeline.h). */
+ * request must not take effect behind the later ones (redis/queue/pipeline.h). */
 #include "check.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"

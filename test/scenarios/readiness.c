@@ -2,12 +2,12 @@
 #include "scenarios/hands.h"
 
 #include "base/memory.h"
-#include "raft/healing.h"
-#include "raft/namesakes.h"
+#include "raft/repair/healing.h"
+#include "raft/members/namesakes.h"
 #include "raft/quorum.h"
-#include "raft/refound.h"
-#include "raft/route.h"
-#include "sim/rot.h"
+#include "raft/members/refound.h"
+#include "raft/requests/route.h"
+#include "sim/faults/rot.h"
 #include "sim/world.h"
 
 /* ---- Catching up ---- */

@@ -5,7 +5,7 @@
 #include "base/buffer.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
-#include "unit/stage.h"
+#include "unit/lib/stage.h"
 
 /* ---- Leaders that are cut off ---- */
 

@@ -7,7 +7,7 @@
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 #include "sim/world.h"
-#include "store/users_file.h"
+#include "store/users/users_file.h"
 
 #define SEEDS  10
 #define NO_KEY "-NOPERM No permissions to access a key"

@@ -1,4 +1,4 @@
-/* Scenarios with scripts that are slow, or that change more than an entry holds (raft/trials.h). */
+/* Scenarios with scripts that are slow, or that change more than an entry holds (raft/machine/trials.h). */
 #include <stdlib.h>
 #include <string.h>
 

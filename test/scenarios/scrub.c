@@ -1,7 +1,7 @@
 /* Scenarios about damage that only the scrub finds, because nobody else reads those bytes. */
 #include "scenarios/hands.h"
 
-#include "sim/rot.h"
+#include "sim/faults/rot.h"
 
 static void scrub_often(struct node_settings *settings)
 {

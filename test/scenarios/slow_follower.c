@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "check.h"
-#include "raft/compaction.h"
+#include "raft/machine/compaction.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 #include "sim/world.h"

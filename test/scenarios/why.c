@@ -5,8 +5,8 @@
 
 #include "base/memory.h"
 #include "check.h"
-#include "raft/fitness.h"
-#include "raft/publish.h"
+#include "raft/report/fitness.h"
+#include "raft/report/publish.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"
 

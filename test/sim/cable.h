@@ -54,7 +54,7 @@ void connection_hear(struct connection *connection, const uint8_t *bytes, size_t
 void connection_end(struct connection *connection);  /* the client closed the cable */
 void connection_shut(struct connection *connection); /* the client sends no more */
 
-/* Returns whether the sessions of a node hold back all requests, because their users may be old (redis/acl.h). */
+/* Returns whether the sessions of a node hold back all requests, because their users may be old (redis/users/acl.h). */
 bool clients_await_users(const struct clients *clients);
 
 void cables_fini(struct sim *sim);

@@ -10,7 +10,7 @@
 #include "mailraftd/words.h"
 #include "raft/invariants.h"
 #include "sim/cable.h"
-#include "sim/trap.h"
+#include "sim/faults/trap.h"
 #include "store/feature.h"
 
 struct sim *the_sim;

@@ -25,8 +25,8 @@
 
 #include "base/pile.h"
 #include "sim/attempt.h"
-#include "sim/rot.h"
-#include "sim/shrink.h"
+#include "sim/faults/rot.h"
+#include "sim/faults/shrink.h"
 
 #define JOBS_MAX       64
 #define TRACE_LINES    100 /* of a failed seed */

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/requests.h"
+#include "base/cargo/requests.h"
 #include "sim/world.h"
 
 static struct parcel *parcel_allocate(size_t size)

@@ -6,20 +6,20 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
-#include "sim/queues.h"
-#include "sim/shortage.h"
-#include "sim/twin.h"
-#include "store/leases.h"
+#include "sim/checks/queues.h"
+#include "sim/faults/shortage.h"
+#include "sim/checks/twin.h"
+#include "store/waiting/leases.h"
 #include "sim/world.h"
 #include "store/feature.h"
 #include "store/store.h"
-#include "store/user_bulletin.h"
+#include "store/users/user_bulletin.h"
 
 #define LOOK_EVERY       8    /* entries between two looks at the state */
 #define PORTIONS_SMALLER 300  /* how many times smaller portions of a snapshot are */
 #define SCRIPT_US_MAX    2000 /* how long a command takes in a trial */
 
-/* A command that has only read is not logged if its answer is larger: a sixteenth of an entry (raft/trial_log.h). */
+/* A command that has only read is not logged if its answer is larger: a sixteenth of an entry (raft/machine/trial_log.h). */
 #define LOGGED_BYTES_MAX 256 /* of an answer, if its command only reads or the disks are short of room */
 
 /* ---- The machine ---- */
@@ -76,7 +76,7 @@ static bool machine_prepare(void *context, const struct mailraft_proposal *propo
     return false;
 }
 
-/* Checks that a query which takes the shortcut (raft/shortcut.h) sees all committed entries. A client would notice
+/* Checks that a query which takes the shortcut (raft/requests/shortcut.h) sees all committed entries. A client would notice
  * their lack only in the rare case that an earlier leader has acknowledged them. */
 static void check_shortcut(const struct machine *machine)
 {

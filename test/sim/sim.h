@@ -16,7 +16,7 @@
 #ifndef SIM_SIM_H
 #define SIM_SIM_H
 
-#include "base/admin.h"
+#include "base/cargo/admin.h"
 #include "counter.h"
 #include "raft/node.h"
 #include "raft/server.h"

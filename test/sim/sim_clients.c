@@ -7,7 +7,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
-#include "redis/session_state.h"
+#include "redis/queue/session_state.h"
 #include "sim/cable.h"
 
 #define FULL_BYTES 64                /* a connection that gets more in a round counts as full */

@@ -10,7 +10,7 @@
 
 #include "base/memory.h"
 #include "sim/platter.h"
-#include "sim/trap.h"
+#include "sim/faults/trap.h"
 
 #define CALL_US_MAX 20   /* duration of a call that does not wait for the device */
 #define BLOCK_BYTES 4096 /* files take space in such pieces */

@@ -22,7 +22,7 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
-#include "base/requests.h"
+#include "base/cargo/requests.h"
 #include "base/random.h"
 #include "sim/world.h"
 #include "store/feature.h"

@@ -4,16 +4,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "sim/damage.h"
-#include "sim/deposal.h"
-#include "sim/dilemma.h"
-#include "sim/narrows.h"
-#include "sim/operators.h"
-#include "sim/rot.h"
-#include "sim/check_archive.h"
-#include "sim/survivor.h"
+#include "sim/faults/damage.h"
+#include "sim/faults/deposal.h"
+#include "sim/faults/dilemma.h"
+#include "sim/faults/narrows.h"
+#include "sim/faults/operators.h"
+#include "sim/faults/rot.h"
+#include "sim/checks/check_archive.h"
+#include "sim/faults/survivor.h"
 #include "sim/swarm_draw.h"
-#include "sim/twin.h"
+#include "sim/checks/twin.h"
 #include "store/feature.h"
 
 /* The check for a leader begins this time plus three timeouts after the last fault. By then, connections are open

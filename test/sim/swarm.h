@@ -24,8 +24,8 @@
 
 #include <stdio.h>
 
-#include "sim/plan.h"
-#include "sim/tally.h"
+#include "sim/faults/plan.h"
+#include "sim/faults/tally.h"
 
 struct swarm_result {
     uint64_t elections; /* how many leaders there were */

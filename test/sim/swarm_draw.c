@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "sim/operators.h"
-#include "sim/queues.h"
+#include "sim/faults/operators.h"
+#include "sim/checks/queues.h"
 #include "store/feature.h"
 
 /* The most memory that a node may need with these clients and peers. */

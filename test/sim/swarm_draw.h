@@ -2,17 +2,17 @@
 #ifndef SIM_SWARM_DRAW_H
 #define SIM_SWARM_DRAW_H
 
-#include "sim/ambush.h"
-#include "sim/broadcast.h"
-#include "sim/cachers.h"
-#include "sim/faults.h"
-#include "sim/restorer.h"
-#include "sim/rovers.h"
-#include "sim/squeeze.h"
+#include "sim/faults/ambush.h"
+#include "sim/clients/broadcast.h"
+#include "sim/clients/cachers.h"
+#include "sim/faults/faults.h"
+#include "sim/clients/restorer.h"
+#include "sim/clients/rovers.h"
+#include "sim/faults/squeeze.h"
 #include "sim/swarm.h"
-#include "sim/tenants.h"
-#include "sim/users.h"
-#include "sim/workers.h"
+#include "sim/clients/tenants.h"
+#include "sim/clients/users.h"
+#include "sim/clients/workers.h"
 #include "sim/world.h"
 
 #define LENGTH(array) ((int64_t)(sizeof(array) / sizeof *(array)))

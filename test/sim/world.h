@@ -16,7 +16,7 @@
 #include "mailraftd/service.h"
 #include "sim/coroutine.h"
 #include "sim/sim.h"
-#include "sim/tally.h"
+#include "sim/faults/tally.h"
 
 #define NEVER INT64_MAX
 
@@ -263,7 +263,7 @@ struct ghost {
     struct hurt hurt;
     bool emptied;                  /* the data folder was removed, with all promises in it */
     int64_t emptied_us;            /* when that happened last */
-    int64_t outage_us;             /* when its sessions last had an outage (redis/outage.h) */
+    int64_t outage_us;             /* when its sessions last had an outage (redis/finding/outage.h) */
     bool loaded;                   /* in this life, the server has read its log */
     bool spoiled;                  /* the test has told the server that its data is wrong */
     bool may_refuse;               /* it loads a snapshot from a decayed disk, and may find the snapshot damaged */

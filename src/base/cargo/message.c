@@ -1,0 +1,213 @@
+#include "base/cargo/message.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+static const char *const TYPE_NAMES[MESSAGE_TYPE_LAST + 1] = {
+    [HELLO] = "HELLO",
+    [REQUEST_PRE_VOTE] = "REQUEST_PRE_VOTE",
+    [RESPONSE_PRE_VOTE] = "RESPONSE_PRE_VOTE",
+    [REQUEST_VOTE] = "REQUEST_VOTE",
+    [RESPONSE_VOTE] = "RESPONSE_VOTE",
+    [REQUEST_APPEND_ENTRIES] = "REQUEST_APPEND_ENTRIES",
+    [RESPONSE_APPEND_ENTRIES] = "RESPONSE_APPEND_ENTRIES",
+    [TIMEOUT_NOW] = "TIMEOUT_NOW",
+    [FORWARD] = "FORWARD",
+    [FORWARDED] = "FORWARDED",
+    [REQUEST_INSTALL_SNAPSHOT] = "REQUEST_INSTALL_SNAPSHOT",
+    [RESPONSE_INSTALL_SNAPSHOT] = "RESPONSE_INSTALL_SNAPSHOT",
+    [NOT_A_MEMBER] = "NOT_A_MEMBER",
+    [REQUEST_DIARY] = "REQUEST_DIARY",
+    [RESPONSE_DIARY] = "RESPONSE_DIARY",
+    [REQUEST_ENTRIES] = "REQUEST_ENTRIES",
+    [RESPONSE_ENTRIES] = "RESPONSE_ENTRIES",
+    [LINK_PROBE] = "LINK_PROBE",
+};
+
+static const char *const REFUSAL_NAMES[REFUSAL_LAST + 1] = {
+    [REFUSAL_NONE] = "NONE",
+    [REFUSAL_STALE_TERM] = "STALE_TERM",
+    [REFUSAL_LOG_BEHIND] = "LOG_BEHIND",
+    [REFUSAL_VOTED] = "VOTED",
+    [REFUSAL_LEADER_LIVES] = "LEADER_LIVES",
+    [REFUSAL_LEADING] = "LEADING",
+    [REFUSAL_NEW_FOLDER] = "NEW_FOLDER",
+    [REFUSAL_PROMISED] = "PROMISED",
+};
+
+const char *message_type_name(enum message_type type)
+{
+    return type >= HELLO && type <= MESSAGE_TYPE_LAST ? TYPE_NAMES[type] : "UNKNOWN";
+}
+
+/* ---- Descriptions ---- */
+
+struct description {
+    char *text;
+    size_t size;   /* of text, with the final zero */
+    size_t length; /* so far, without it */
+};
+
+/* Appends a formatted text, and cuts it if it does not fit. */
+__attribute__((format(printf, 2, 3))) static void add(struct description *description, const char *format, ...)
+{
+    size_t room = description->size - description->length;
+    va_list arguments;
+    va_start(arguments, format);
+    int length = vsnprintf(description->text + description->length, room, format, arguments);
+    va_end(arguments);
+    description->length += (size_t)length < room ? (size_t)length : room - 1;
+}
+
+static void add_vote_request(struct description *description, const struct message *message)
+{
+    char id[ID_TEXT_MAX];
+    add(description, " last_log_index=%" PRIu64 " last_log_term=%" PRIu64 " transfer=%d data_id=%s",
+        message->last_log_index, message->last_log_term, message->transfer, id_format(message->data_id.bytes, id));
+    if (message->has_all)
+        add(description, " has_all=1");
+    if (message->has_whole_term)
+        add(description, " has_whole_term=1");
+}
+
+static void add_vote(struct description *description, const struct message *message)
+{
+    add(description, " vote_granted=%d refusal=%s refusal_detail=%" PRId64, message->vote_granted,
+        REFUSAL_NAMES[message->refusal], message->refusal_detail);
+}
+
+static void add_append(struct description *description, const struct message *message)
+{
+    add(description,
+        " prev_index=%" PRIu64 " prev_term=%" PRIu64 " commit_index=%" PRIu64 " entries=%" PRIu32
+        " round_trip_max_us=%" PRIu32 " time_us=%" PRId64,
+        message->prev_index, message->prev_term, message->commit_index, message->entry_count,
+        message->round_trip_max_us, message->time_us);
+}
+
+static void add_append_result(struct description *description, const struct message *message)
+{
+    add(description, " room=%d wants_snapshot=%d entries_appended=%d match_index=%" PRIu64, message->room,
+        message->wants_snapshot, message->entries_appended, message->match_index);
+    if (message->loading)
+        add(description, " loading=1");
+    if (message->is_damaged)
+        add(description, " is_damaged=1");
+    if (!message->entries_appended)
+        add(description, " rejected_index=%" PRIu64 " conflict_term=%" PRIu64 " conflict_index=%" PRIu64,
+            message->rejected_index, message->conflict_term, message->conflict_index);
+}
+
+static void add_request_link(struct description *description, const struct message *message)
+{
+    add(description, " request_incarnation=%016" PRIx64 " request_connection=%" PRIu64 " request_channel=%" PRIu32,
+        message->request_incarnation, message->request_connection, message->request_channel);
+}
+
+static void add_part(struct description *description, const struct message *message)
+{
+    add(description, " prev_index=%" PRIu64 " prev_term=%" PRIu64 " part_offset=%" PRIu64 " file_bytes=%" PRIu64,
+        message->prev_index, message->prev_term, message->part_offset, message->file_bytes);
+}
+
+const char *message_describe(const struct message *message, char *text, size_t size)
+{
+    enum message_type type = message->type_of_message;
+    struct description description = {text, size, 0};
+    add(&description, "type_of_message=%s curr_term=%" PRIu64 " server_id=%" PRId32, message_type_name(type),
+        message->curr_term, message->server_id);
+    switch (type) {
+    case REQUEST_PRE_VOTE:
+    case REQUEST_VOTE:
+        add_vote_request(&description, message);
+        break;
+    case RESPONSE_PRE_VOTE:
+    case RESPONSE_VOTE:
+        add_vote(&description, message);
+        break;
+    case REQUEST_APPEND_ENTRIES:
+    case RESPONSE_ENTRIES:
+        add_append(&description, message);
+        break;
+    case RESPONSE_APPEND_ENTRIES:
+        add_append_result(&description, message);
+        add_request_link(&description, message);
+        break;
+    case NOT_A_MEMBER:
+    case REQUEST_ENTRIES:
+        add(&description, " prev_index=%" PRIu64 " prev_term=%" PRIu64, message->prev_index, message->prev_term);
+        break;
+    case FORWARDED:
+        add_request_link(&description, message);
+        add(&description, " large_bytes=%" PRIu64, message->large_bytes);
+        break;
+    case FORWARD:
+        add(&description, " large_bytes=%" PRIu64 " request_connection=%" PRIu64, message->large_bytes,
+            message->request_connection);
+        break;
+    case RESPONSE_DIARY:
+        add(&description, " large_bytes=%" PRIu64, message->large_bytes);
+        break;
+    case REQUEST_INSTALL_SNAPSHOT:
+        add_part(&description, message);
+        add(&description, " large_bytes=%" PRIu64, message->large_bytes);
+        break;
+    case RESPONSE_INSTALL_SNAPSHOT:
+        add_part(&description, message);
+        add(&description, " match_index=%" PRIu64, message->match_index);
+        add_request_link(&description, message);
+        break;
+    case LINK_PROBE:
+        add(&description,
+            " stuck_channels=%" PRIu32 " still_channels=%" PRIu32 " wants_padding=%d is_padded=%d round=%" PRIu64,
+            message->stuck_channels, message->still_channels, message->wants_padding, message->is_padded,
+            message->round);
+        break;
+    case HELLO:
+    case TIMEOUT_NOW:
+    case REQUEST_DIARY:
+        break;
+    }
+    if (message->about_clients)
+        add(&description, " about_clients=1");
+    if (message->with_figures)
+        add(&description, " with_figures=1");
+    if (message->resignation != RESIGNATION_NONE)
+        add(&description, " resignation=%d", message->resignation);
+    if (type >= REQUEST_PRE_VOTE && type <= RESPONSE_APPEND_ENTRIES) /* these types use it */
+        add(&description, " round=%" PRIu64, message->round);
+    return text;
+}
+
+const char *message_refusal_describe(const struct message *message, char *text, size_t size)
+{
+    int64_t detail = message->refusal_detail;
+    switch (message->refusal) {
+    case REFUSAL_NONE:
+        snprintf(text, size, "no reason given");
+        break;
+    case REFUSAL_STALE_TERM:
+        snprintf(text, size, "already in term %" PRIu64, message->curr_term);
+        break;
+    case REFUSAL_LOG_BEHIND:
+        snprintf(text, size, "the candidate's log is behind");
+        break;
+    case REFUSAL_VOTED:
+        snprintf(text, size, "voted for %" PRId64, detail);
+        break;
+    case REFUSAL_PROMISED:
+        snprintf(text, size, "a lease may hold for %" PRId64 " ms more", detail);
+        break;
+    case REFUSAL_LEADER_LIVES:
+        snprintf(text, size, "heard the leader %" PRId64 " ms ago", detail);
+        break;
+    case REFUSAL_LEADING:
+        snprintf(text, size, "is the leader");
+        break;
+    case REFUSAL_NEW_FOLDER:
+        snprintf(text, size, "the voter's data folder is new to the cluster");
+        break;
+    }
+    return text;
+}

@@ -1,0 +1,194 @@
+/* message.h - a message from one member of the cluster to another. mail/wire.h turns messages into bytes.
+ *
+ * The type of a message decides which of the fields it uses. The others are zero.
+ *
+ * Source:    "the paper" is Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended
+ *            Version)". Fields that its Figure 2 has, too, have the same meaning here. "Dissertation" is Ongaro's
+ *            "Consensus: Bridging Theory and Practice". */
+#ifndef BASE_MESSAGE_H
+#define BASE_MESSAGE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/id.h"
+#include "mailraft/machine.h"
+
+typedef uint64_t raft_term;  /* the first term is 1; 0: none */
+typedef uint64_t raft_index; /* the position of an entry in the log. The first entry has index 1; 0: none */
+typedef int32_t raft_id;     /* of a member: 1 to 2147483647, or NO_ONE */
+
+typedef uint32_t channel_set; /* one bit for each enum channel (letter.h) */
+
+#define NO_ONE                ((raft_id)-1)
+#define MEMBERS_MAX           31
+#define PEERS_MAX             64                /* members, and nodes that are about to be added or were removed */
+#define SNAPSHOT_PART_BYTES   (1024 * 1024)     /* the largest part of a snapshot that one message brings */
+#define CLIENT_LIST_BYTES_MAX (8 * 1024 * 1024) /* of one member */
+#define PROBE_PADDING_BYTES   (16 * 1024)       /* more than a jumbo frame of Ethernet holds */
+
+enum message_type {
+    HELLO = 1,            /* the first message on each connection, in both directions. Never reaches the server */
+    REQUEST_PRE_VOTE = 2, /* asks whether the receiver would vote for the sender (dissertation, section 9.6) */
+    RESPONSE_PRE_VOTE = 3,
+    REQUEST_VOTE = 4, /* asks for a vote */
+    RESPONSE_VOTE = 5,
+    REQUEST_APPEND_ENTRIES = 6, /* from the leader: a heartbeat, or entries for the receiver's log */
+    RESPONSE_APPEND_ENTRIES = 7,
+    TIMEOUT_NOW = 8, /* the leader tells the receiver to stand for election at once (dissertation, section 3.10) */
+    FORWARD = 9,     /* requests of the sender's clients, for the leader. They follow the message (requests.h) */
+    FORWARDED = 10,  /* the replies to such requests. They follow the message, too */
+    /* From the leader: a part of a snapshot's file follows the message (the paper, section 7). */
+    REQUEST_INSTALL_SNAPSHOT = 11,
+    RESPONSE_INSTALL_SNAPSHOT = 12,
+    NOT_A_MEMBER = 13,     /* at the committed entry that prev_index and prev_term name, the receiver is not a member */
+    REQUEST_DIARY = 14,    /* see diary.h. `round` is the time by the sender's clock */
+    RESPONSE_DIARY = 15,   /* large_bytes of a diary (diary.h) follow. time_us is the time by the sender's wall clock */
+    REQUEST_ENTRIES = 16,  /* asks any member for the entries behind prev_index and prev_term (raft/repair/rescue.h) */
+    RESPONSE_ENTRIES = 17, /* brings some of them, like a REQUEST_APPEND_ENTRIES */
+    LINK_PROBE = 18,       /* travels over every channel, and shows which of them work (raft/report/links.h) */
+    MESSAGE_TYPE_LAST = LINK_PROBE
+};
+
+/* Why a voter refuses a vote or a pre-vote. */
+enum refusal {
+    REFUSAL_NONE = 0,
+    REFUSAL_STALE_TERM = 1,   /* the voter is in a higher term, or already in the one that a pre-vote asks about */
+    REFUSAL_LOG_BEHIND = 2,   /* the voter's log is more up to date than the candidate's (the paper, section 5.4.1) */
+    REFUSAL_VOTED = 3,        /* the voter has chosen another candidate in this term; refusal_detail: its id */
+    REFUSAL_LEADER_LIVES = 4, /* the voter has heard from a leader recently; refusal_detail: milliseconds since then */
+    REFUSAL_LEADING = 5,      /* the voter is the leader */
+    REFUSAL_NEW_FOLDER = 6,   /* the voter's data folder is new to the cluster, so it may have forgotten its votes */
+    REFUSAL_PROMISED = 7,     /* a lease may still hold (lease.h); refusal_detail: for how many milliseconds */
+    REFUSAL_LAST = REFUSAL_PROMISED
+};
+
+/* Why a leader gave up the lead, as far as it knows itself. */
+enum resignation {
+    RESIGNATION_NONE = 0,
+    RESIGNATION_UNKNOWN = 1,
+    RESIGNATION_STOP = 2,
+    RESIGNATION_TRANSFER = 3,
+    RESIGNATION_REMOVED = 4,
+    RESIGNATION_WRONG_DATA = 5,
+    RESIGNATION_DISK_FULL = 6,
+    RESIGNATION_DISK = 7,        /* its disk did not answer */
+    RESIGNATION_MACHINE = 8,     /* its state machine did not answer */
+    RESIGNATION_PAUSED = 9,      /* it sent no heartbeats because of a signal ... */
+    RESIGNATION_STARVED = 10,    /* ... because it waited for a processor ... */
+    RESIGNATION_STALLED = 11,    /* ... or for another reason */
+    RESIGNATION_UNANSWERED = 12, /* it sent them in time, but no majority answered */
+    RESIGNATION_LINKS = 13,      /* too many of its links were stuck; diaries have a NOTE_LINKS for this (diary.h) */
+    RESIGNATION_LAST = RESIGNATION_LINKS
+};
+
+/* A checksum of the state machine's state, after the entry at this index (raft/repair/digest.h). Index 0: there is none. */
+struct digest {
+    raft_index index;
+    uint64_t value;
+};
+
+struct message {
+    enum message_type type_of_message;
+    /* The sender's term. In a REQUEST_PRE_VOTE, and in an answer that grants it: the term in which the candidate would
+     * stand. In a FORWARD: the term in which the receiver must be the leader. */
+    raft_term curr_term;
+    raft_id server_id; /* the sender */
+
+    /* REQUEST_PRE_VOTE, REQUEST_VOTE. A heartbeat to a damaged follower has the first two, too, and names that
+     * follower's process in request_incarnation. */
+    raft_index last_log_index;
+    raft_term last_log_term;
+    bool transfer;          /* the leader has told the sender to stand, so a living leader is no reason to refuse */
+    bool has_all;           /* every committed entry is certainly in the sender's log (raft/repair/healing.h) */
+    bool has_whole_term;    /* the sender has led last_log_term, and no node has a later entry of that term */
+    struct data_id data_id; /* the receiver's, as the sender's newest CONFIG entry lists it; zeros: it lists none */
+
+    /* RESPONSE_PRE_VOTE, RESPONSE_VOTE. */
+    bool vote_granted;
+    enum refusal refusal;
+    int64_t refusal_detail; /* see enum refusal */
+
+    /* TIMEOUT_NOW, RESPONSE_PRE_VOTE: why the sender gave up the lead of the term prev_term. */
+    enum resignation resignation;
+
+    /* In heartbeats: the newest digest that a majority shares. In RESPONSE_APPEND_ENTRIES: the sender's newest. */
+    struct digest digest;
+
+    /* REQUEST_APPEND_ENTRIES. The entries follow the message. */
+    raft_index prev_index; /* the entry before the first new one: the receiver must have it, with the term prev_term */
+    raft_term prev_term;
+    raft_index commit_index;
+    uint32_t entry_count;
+    uint32_t round_trip_max_us; /* in a heartbeat: the longest recent round trip between the leader and a follower */
+    int64_t time_us;            /* the cluster's time when the message was sent (raft/requests/cluster_time.h) */
+
+    /* REQUEST_DIARY, RESPONSE_DIARY: a list of the member's clients takes the place of the diary (redis/operating/roll_call.h).
+     * An older member ignores this, and answers with its diary. */
+    bool about_clients;
+    /* REQUEST_DIARY, RESPONSE_DIARY: the member's figures for the status page and a zero byte come before the diary
+     * (struct member_report, board.h). An older member ignores this, too. */
+    bool with_figures;
+
+    /* RESPONSE_APPEND_ENTRIES. A RESPONSE_PRE_VOTE has room, is_damaged and wants_snapshot, too (raft/report/fitness.h). */
+    bool entries_appended;     /* the sender has the entry before the new ones, which prev_index and prev_term named */
+    raft_index match_index;    /* up to here the sender's log is on disk, and proven to be the same as the leader's */
+    raft_index rejected_index; /* if entries_appended is false: prev_index of the request ... */
+    raft_term conflict_term;   /* ... the term that this entry has in the sender's log; 0: there is no such entry ... */
+    raft_index conflict_index; /* ... and the first entry of that term; without such an entry the last index plus 1 */
+    enum mailraft_room room;   /* if entries_appended is true: how much room the sender's disk has for the log */
+    bool loading;              /* the sender's state machine is loading a snapshot */
+    bool is_damaged;           /* the sender has not healed damage to its files yet (raft/repair/healing.h) */
+    bool wants_snapshot;       /* the sender's data is wrong. In a RESPONSE_INSTALL_SNAPSHOT: it needs another one */
+
+    /* REQUEST_INSTALL_SNAPSHOT, RESPONSE_INSTALL_SNAPSHOT: prev_index and prev_term name the snapshot by its last
+     * entry. In a response, match_index is prev_index once the follower has everything up to it; otherwise 0. */
+    uint64_t part_offset; /* where the part lies in the file; in a response: where the next one should begin */
+    uint64_t file_bytes;  /* size of the whole file */
+
+    /* NOT_A_MEMBER. If data_id is set, the receiver's id is that of a member, but the member has this other folder.
+     * After a recovery, a node may be connected to two clusters of the same name. */
+    struct cluster_uuid cluster_uuid;
+
+    /* LINK_PROBE. The sets are about the links from the receiver to the sender. */
+    channel_set stuck_channels, still_channels;
+    bool wants_padding; /* the receiver shall pad its own probes */
+    bool is_padded;     /* PROBE_PADDING_BYTES without a meaning follow the message */
+
+    /* All RESPONSE_ types but the votes, FORWARDED: which connection the request came over (struct link, letter.h). If
+     * the receiver has restarted or reconnected since it sent the request, it ignores the answer.
+     * FORWARD: request_connection is the connection that the message is meant for; 0: any. */
+    uint64_t request_incarnation;
+    uint64_t request_connection;
+    uint32_t request_channel; /* enum channel (letter.h) */
+
+    /* FORWARD, FORWARDED: the size of the large request or reply behind the others (requests.h); 0: there is none.
+     * REQUEST_INSTALL_SNAPSHOT: the size of the part. */
+    uint64_t large_bytes;
+
+    /* All REQUEST_ and RESPONSE_ types: the number of a candidate's round of votes, or of a leader's round of
+     * heartbeats. An answer repeats the number of its request, so that the receiver recognizes late answers.
+     * LINK_PROBE: the number of the sender's round of probes. */
+    uint64_t round;
+};
+
+/* Returns whether a message of this type may be followed by entries. */
+static inline bool message_type_has_entries(enum message_type type)
+{
+    return type == REQUEST_APPEND_ENTRIES || type == RESPONSE_ENTRIES;
+}
+
+/* Returns the name of the constant, such as "REQUEST_VOTE", or "UNKNOWN" for a number that is not a type. */
+const char *message_type_name(enum message_type type);
+
+#define MESSAGE_TEXT_MAX 600 /* bytes, with the final zero: room for any description */
+
+/* Writes the fields that the message's type uses, as "type_of_message=RESPONSE_VOTE curr_term=4 ...". A text that does
+ * not fit into `size` bytes is cut. Returns text. */
+const char *message_describe(const struct message *message, char *text, size_t size);
+
+/* Writes why a vote was refused, for the state log: "voted for 2", "heard the leader 12 ms ago". Returns text. */
+const char *message_refusal_describe(const struct message *message, char *text, size_t size);
+
+#endif

@@ -1,0 +1,942 @@
+#include "raft/machine/applier.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdatomic.h>
+
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "base/credit.h"
+#include "base/memory.h"
+#include "base/cargo/requests.h"
+#include "base/cargo/tag.h"
+#include "base/thread.h"
+#include "raft/members/configuration.h"
+#include "raft/machine/trial_commands.h"
+#include "storage/snapshot.h"
+
+#define GATHER_BYTES        (64 * 1024)        /* answers that leave together; a larger one leaves at once */
+#define GATHER_US           1000               /* answers leave after this time, if more work is left */
+#define UNHANDLED_BYTES_MAX (16 * 1024 * 1024) /* large answers that have left, and that nobody has handled yet */
+#define LARGE_BYTES         1024               /* smaller answers are not counted: the questions are bounded */
+#define PORTION_BYTES       (64 * 1024)        /* of a snapshot */
+#define PORTIONS_AHEAD      64                 /* at most this many portions wait for the keeper: some 4 MiB */
+#define PAUSE_FACTOR        30                 /* a pause lasts this many times as long as the portion before it took */
+#define PAUSE_US_MAX        50000              /* the process may have stood still during that portion */
+#define KEPT_BYTES_LEAST    (1024 * 1024)      /* entries never wait for a snapshot that keeps less than this */
+#define LOG_BYTES_FREE      (64 * 1024 * 1024) /* during a snapshot, the log may grow by this and half of the state */
+#define OWED_BYTES_MAX      (16 * 1024 * 1024) /* entries wait if they are this far ahead of that pace */
+#define MACHINE_BYTES_MAX   4095               /* of struct mailraft_machine; no object has so low an address */
+
+/* A state machine that was built with an earlier machine.h ends before the later functions. */
+#define MACHINE_HAS(machine, function)                                                                                 \
+    ((machine)->size > offsetof(struct mailraft_machine, function) && (machine)->function != NULL)
+
+struct applier {
+    const struct mailraft_machine *machine; /* NULL: none */
+    const char *data_dir;
+    struct snapshot_keeper *keeper;
+    struct pile *pile;
+    struct pile *answers; /* the server's pile */
+    struct pile *watcher; /* NULL: none */
+    struct shortcut *shortcut;
+    struct log *log;
+    struct thread thread;
+
+    _Atomic uint64_t calls;         /* of the state machine: how many have begun and how many have ended, together */
+    _Atomic uint64_t rests;         /* waits for a letter, counted in the same way */
+    _Atomic bool cancelled;         /* the present trial should end; written by the server's thread */
+    _Atomic int64_t trial_began_us; /* CLOCK_NEVER: the last trial that was asked for has not begun */
+
+    /* Only for the applier's thread. */
+    raft_index applied_index;
+    int64_t time_us; /* of that entry, like the next one */
+    int64_t wall_offset_us;
+    uint32_t feature_level; /* as the newest CONFIG entry says */
+    int64_t noted_second;   /* of the cluster's time; at its first entry, the digest was noted */
+    struct digest digest;   /* that note */
+    bool ends;              /* it was told to end */
+    struct mailraft_standing standing;
+    const struct mailraft_entry **entry_list; /* points to them */
+    struct mailraft_entry *entries;           /* the present batch, as the state machine sees it; room for `room` */
+    size_t room;
+    struct mailraft_buffer answer; /* the one that is being written */
+    struct mailraft_buffer news;   /* not sent yet */
+
+    /* The snapshot that is being written. */
+    bool saving;
+    void *saved;               /* the state machine's part of it */
+    struct snapshot *snapshot; /* goes with the first portion; NULL: it has gone */
+    unsigned portions_ahead;   /* portions that wait for the keeper, including those of an abandoned snapshot */
+    int64_t write_due_us;      /* when the pause after the last portion ends */
+    bool applied_since;        /* entries were applied after the last portion */
+    int64_t owed_bytes;        /* bytes of entries applied beyond what pace_bytes() allows; may be negative */
+    unsigned loads;            /* how many snapshots were loaded since the last LETTER_APPLIED */
+
+    bool scrubbing; /* `saved` is the scrub's snapshot; never together with `saving` */
+
+    struct bundle { /* letters that leave for one pile together, so that its owner wakes up once */
+        struct pile *pile;
+        struct letter_list letters;
+    } * bundles;
+    size_t bundle_count;
+    struct credit *credit; /* for large answers */
+    size_t gathered_bytes; /* of all letters in the bundles */
+    int64_t gathered_us;   /* when the first answer in them was ready */
+};
+
+/* Makes a reply in a letter that owns nothing. Takes over the bytes, which may be NULL. */
+static struct letter *reply_in(struct letter *letter, const struct proposer *proposer, enum outcome outcome,
+                               raft_index index, struct mailraft_buffer *bytes)
+{
+    *letter = (struct letter){.kind = LETTER_REPLY,
+                              .number = proposer->number,
+                              .reply = {.outcome = outcome,
+                                        .index = index,
+                                        .leader_id = NO_ONE,
+                                        .is_tagged = proposer->is_tagged,
+                                        .is_left_out = proposer->is_left_out,
+                                        .link = proposer->link,
+                                        .stopwatch = proposer->stopwatch}};
+    if (bytes != NULL) {
+        letter->reply.bytes = *bytes;
+        *bytes = (struct mailraft_buffer){.bytes = NULL};
+    }
+    return letter;
+}
+
+static struct letter *reply_new(const struct proposer *proposer, enum outcome outcome, raft_index index,
+                                struct mailraft_buffer *bytes)
+{
+    return reply_in(letter_new(LETTER_REPLY), proposer, outcome, index, bytes);
+}
+
+void applier_reply(const struct proposer *proposer, enum outcome outcome, raft_index index, raft_id leader_id,
+                   struct mailraft_buffer *bytes)
+{
+    if (proposer->pile == NULL)
+        return;
+    struct letter *letter = reply_new(proposer, outcome, index, bytes);
+    letter->reply.leader_id = leader_id;
+    pile_put(proposer->pile, LANE_INNER, letter);
+}
+
+void applier_reply_tried(struct letter_list *commands, raft_index index)
+{
+    struct letter_list replies = {0};
+    for (struct letter *command; (command = letter_list_take(commands)) != NULL; letter_free(command)) {
+        struct pile *pile = command->proposer.pile;
+        if (pile == NULL)
+            continue;
+        letter_list_add(&replies, reply_new(&command->proposer, OUTCOME_APPLIED, index, &command->answer));
+        if (commands->first == NULL || commands->first->proposer.pile != pile)
+            pile_put_all(pile, LANE_INNER, &replies);
+    }
+}
+
+/* ---- Sending answers ---- */
+
+/* Returns the letters that wait for a pile. There are only a few piles: that of the clients' thread, and the server's
+ * for clients of other members. */
+static struct letter_list *bundle_for(struct applier *applier, struct pile *pile)
+{
+    for (size_t i = 0; i < applier->bundle_count; i++)
+        if (applier->bundles[i].pile == pile)
+            return &applier->bundles[i].letters;
+    applier->bundles = memory_resize(applier->bundles, (applier->bundle_count + 1) * sizeof *applier->bundles);
+    applier->bundles[applier->bundle_count] = (struct bundle){.pile = pile};
+    return &applier->bundles[applier->bundle_count++].letters;
+}
+
+static void send(struct applier *applier, struct pile *pile, struct letter *letter)
+{
+    letter_list_add(bundle_for(applier, pile), letter);
+}
+
+static void send_bundle(struct bundle *bundle)
+{
+    int64_t now_us = bundle->letters.first != NULL ? clock_now_us() : 0;
+    for (struct letter *reply = bundle->letters.first; reply != NULL; reply = reply->next)
+        if (reply->kind == LETTER_REPLY)
+            stopwatch_lap(&reply->reply.stopwatch, LAP_APPLY, now_us);
+    pile_put_all(bundle->pile, LANE_INNER, &bundle->letters);
+}
+
+static void send_off(struct applier *applier)
+{
+    for (size_t i = 0; i < applier->bundle_count; i++)
+        send_bundle(&applier->bundles[i]);
+    applier->gathered_bytes = 0;
+}
+
+static void charge(struct applier *applier, struct letter *letter, size_t size)
+{
+    letter->credit = applier->credit;
+    letter->credit_bytes = size;
+    credit_charge(applier->credit, size);
+}
+
+/* Returns a reply that holds applier->answer. Takes over the request's letter if the answer fits into its buffer. */
+static struct letter *reply_for(struct applier *applier, struct wait *wait, enum outcome outcome)
+{
+    struct letter *letter = wait->request;
+    if (letter == NULL || applier->answer.size > letter->request.room)
+        return reply_new(&wait->proposer, outcome, wait->index, &applier->answer);
+    struct mailraft_buffer bytes = letter->request;
+    buffer_clear(&bytes);
+    mailraft_buffer_put(&bytes, applier->answer.bytes, applier->answer.size);
+    wait->request = NULL;
+    return reply_in(letter, &wait->proposer, outcome, wait->index, &bytes);
+}
+
+/* Adds applier->answer to a LETTER_OWN_ANSWERS. A letter for each answer would cost half as much as applying a small
+ * command, because memory is slow to allocate among the state machine's data. */
+static void pack_answer(struct applier *applier, const struct wait *wait)
+{
+    struct letter_list *letters = bundle_for(applier, wait->proposer.pile);
+    if (letters->first == NULL || letters->last->kind != LETTER_OWN_ANSWERS)
+        letter_list_add(letters, letter_new(LETTER_OWN_ANSWERS));
+    replies_put(&letters->last->body, &(struct reply){.outcome = OUTCOME_APPLIED,
+                                                      .number = wait->proposer.number,
+                                                      .index = wait->index,
+                                                      .leader_id = NO_ONE,
+                                                      .bytes = applier->answer.bytes,
+                                                      .size = applier->answer.size});
+}
+
+/* Sends the answer that was written. Many small questions can have large answers. So after a full bundle the applier
+ * waits until most large answers have been handled. Their receivers never wait for the applier, so this always ends. */
+static void send_reply(struct applier *applier, struct wait *wait, enum outcome outcome)
+{
+    int64_t now_us = clock_now_us();
+    if (applier->gathered_bytes == 0)
+        applier->gathered_us = now_us;
+    applier->gathered_bytes += sizeof(struct letter) + applier->answer.size;
+    if (wait->is_own && applier->answer.size < LARGE_BYTES) {
+        pack_answer(applier, wait);
+    } else if (wait->proposer.pile != NULL) {
+        struct letter *reply = reply_for(applier, wait, outcome);
+        if (reply->reply.bytes.size >= LARGE_BYTES)
+            charge(applier, reply, reply->reply.bytes.size);
+        send(applier, wait->proposer.pile, reply);
+    }
+    buffer_clear(&applier->answer);
+    if (applier->gathered_bytes < GATHER_BYTES && now_us - applier->gathered_us < GATHER_US)
+        return;
+    send_off(applier);
+    credit_await(applier->credit);
+}
+
+/* Sends the answers that another leader's trial has logged, if it holds. Otherwise that leader tries again. */
+static void send_tried(struct applier *applier, struct wait *wait)
+{
+    if (applier->answer.size == 0)
+        letter_list_join(bundle_for(applier, wait->proposer.pile), &wait->replies);
+    buffer_clear(&applier->answer);
+}
+
+static void send_news(struct applier *applier)
+{
+    struct letter *letter = letter_new(LETTER_NEWS);
+    letter->news = applier->news;
+    applier->news = (struct mailraft_buffer){.bytes = NULL};
+    charge(applier, letter, sizeof *letter + letter->news.size);
+    send(applier, applier->watcher, letter);
+    send_off(applier);
+    credit_await(applier->credit);
+}
+
+/* ---- One batch ---- */
+
+static void make_room(struct applier *applier, size_t count)
+{
+    if (count <= applier->room)
+        return;
+    applier->entries = memory_resize(applier->entries, count * sizeof *applier->entries);
+    applier->entry_list = memory_resize(applier->entry_list, count * sizeof *applier->entry_list);
+    for (size_t i = 0; i < count; i++)
+        applier->entry_list[i] = &applier->entries[i];
+    applier->room = count;
+}
+
+static void show(struct applier *applier, const struct entry *entry, struct mailraft_entry *shown)
+{
+    assert(entry->index == applier->applied_index + 1);
+    applier->applied_index = entry->index;
+    applier->time_us = entry->time_us;
+    entry_wall_offset(entry, &applier->wall_offset_us);
+    if (entry->kind == ENTRY_CONFIG)
+        applier->feature_level = configuration_level(entry);
+    *shown = (struct mailraft_entry){.index = entry->index,
+                                     .time_us = entry->time_us,
+                                     .wall_offset_us = applier->wall_offset_us,
+                                     .feature_level = applier->feature_level,
+                                     .news = applier->watcher != NULL ? &applier->news : NULL};
+    shown->command = entry_command(entry, &shown->size);
+    if (log_enabled(applier->log, LOG_TRACE))
+        log_trace(applier->log, "Applied index=%" PRIu64 " term=%" PRIu64 " checksum=%016" PRIx64, entry->index,
+                  entry->term, entry_checksum(entry));
+}
+
+/* Tells the server that the state machine has failed, and ends the thread: to skip an entry would let the state part
+ * from the others'. */
+static void fail(struct applier *applier, struct mailraft_error *err)
+{
+    struct letter *letter = letter_new(LETTER_FAILED);
+    letter->error = memory_new(sizeof *letter->error);
+    *letter->error = *err;
+    applier->ends = true;
+    pile_put(applier->answers, LANE_CONTROL, letter);
+}
+
+/* Applies a run of the batch. False: the state machine does not know one of the entries. */
+static bool run(struct applier *applier, size_t from, size_t to)
+{
+    const struct mailraft_machine *machine = applier->machine;
+    struct mailraft_error err = {.class = &SERVER_ERROR};
+    if (machine == NULL || from == to)
+        return true;
+    applier->calls++;
+    bool applied = machine->apply(machine->context, applier->entry_list + from, to - from, &applier->standing, &err);
+    applier->calls++;
+    if (!applied)
+        fail(applier, &err);
+    return applied;
+}
+
+/* Announces the next entries to the state machine. left: how many the batch has from there on. */
+static void prefetch(const struct applier *applier, size_t from, size_t left)
+{
+    const struct mailraft_machine *machine = applier->machine;
+    if (machine != NULL && MACHINE_HAS(machine, prefetch))
+        machine->prefetch(machine->context, applier->entry_list + from,
+                          left < MAILRAFT_PREFETCH_MAX ? left : MAILRAFT_PREFETCH_MAX);
+}
+
+/* Notes the digest after an entry if it is the first of a second. All nodes do so at the same entries. */
+static void note_digest(struct applier *applier, const struct entry *entry)
+{
+    applier->noted_second = entry->time_us / 1000000;
+    applier->digest = (struct digest){applier->standing.digest != 0 ? entry->index : 0, applier->standing.digest};
+}
+
+/* Applies a batch in runs. A run ends with an entry for which a proposer waits, so that at most one large answer is
+ * written at a time, with one whose effects were joined, or with one at which the digest is noted. The parts of a trial
+ * are left out, because it must hold if only they come between it and its last entry. */
+static void apply(struct applier *applier, struct letter *letter)
+{
+    const struct batch *batch = letter->entries;
+    struct wait *wait = letter->waits, *waits_end = letter->waits + letter->wait_count;
+    struct mailraft_buffer effects = {.bytes = NULL};
+    size_t done = 0;
+    make_room(applier, batch->count);
+    for (size_t i = 0; i < batch->count; i++)
+        show(applier, batch->list[i], &applier->entries[i]);
+    for (size_t i = 0; i < batch->count && !applier->ends; i++) {
+        if (i % MAILRAFT_PREFETCH_MAX == 0)
+            prefetch(applier, i, batch->count - i);
+        bool joined = effects_join(&effects, batch->list[i]);
+        if (entry_is_part(batch->list[i])) {
+            run(applier, done, i);
+            done = i + 1;
+            entry_drop(batch->list[i]); /* the state may need this memory */
+            batch->list[i] = NULL;
+            continue;
+        }
+        if (joined) {
+            applier->entries[i].command = effects.bytes;
+            applier->entries[i].size = effects.size;
+        }
+        bool awaited = wait < waits_end && wait->index == batch->list[i]->index;
+        bool noted = batch->list[i]->time_us / 1000000 > applier->noted_second;
+        if (!awaited && !noted && !joined && i + 1 < batch->count)
+            continue;
+        if (awaited && applier->entries[i].command != NULL)
+            applier->entries[i].reply = &applier->answer;
+        if (!run(applier, done, i + 1))
+            break;
+        done = i + 1;
+        buffer_fini(&effects);
+        if (noted)
+            note_digest(applier, batch->list[i]);
+        if (awaited && wait->replies.first != NULL)
+            send_tried(applier, wait++);
+        else if (awaited)
+            send_reply(applier, wait++, OUTCOME_APPLIED);
+    }
+    buffer_fini(&effects);
+    for (; wait < waits_end; wait++) /* the state machine has failed */
+        applier_reply(&wait->proposer, OUTCOME_UNCERTAIN, wait->index, NO_ONE, NULL);
+    if (applier->news.size > 0)
+        send_news(applier);
+    send_off(applier);
+}
+
+/* ---- Queries ---- */
+
+/* Takes over the letter, and uses it for the reply if it can. */
+static void answer(struct applier *applier, struct letter *query)
+{
+    const struct mailraft_machine *machine = applier->machine;
+    struct wait wait = {.proposer = query->proposer, .request = query};
+    applier->calls++;
+    machine->read(machine->context, query->request.bytes, query->request.size, query->time_us, &applier->answer);
+    applier->calls++;
+    letter_give_credit(query);
+    send_reply(applier, &wait, OUTCOME_READ);
+    letter_free(wait.request);
+}
+
+/* Answers a query, and a few that follow it on the pile. The state machine hears of them all first. */
+static void answer_some(struct applier *applier, struct letter *query)
+{
+    const struct mailraft_machine *machine = applier->machine;
+    const struct mailraft_buffer *requests[MAILRAFT_PREFETCH_MAX];
+    struct letter_list queries = {0};
+    size_t count = 0;
+    do {
+        letter_list_add(&queries, query);
+        requests[count++] = &query->request;
+    } while (count < MAILRAFT_PREFETCH_MAX &&
+             (query = pile_take_another(applier->pile, LANE_INNER, LETTER_QUERY)) != NULL);
+    if (count > 1 && MACHINE_HAS(machine, prefetch_queries))
+        machine->prefetch_queries(machine->context, requests, count);
+    while (queries.first != NULL)
+        answer(applier, letter_list_take(&queries));
+}
+
+/* ---- Trials ---- */
+
+bool applier_can_assume(const struct mailraft_machine *machine)
+{
+    return MACHINE_HAS(machine, trial_assume);
+}
+
+/* Lets the trial begin behind the letter's entry, if there is one. Returns false if the state machine cannot do so. */
+static bool assume_entry(const struct applier *applier, const struct letter *letter)
+{
+    if (letter->entries == NULL)
+        return true;
+    const struct entry *entry = letter->entries->list[0];
+    assert(entry->index == applier->applied_index + 1);
+    struct mailraft_entry shown = {.index = entry->index,
+                                   .time_us = entry->time_us,
+                                   .wall_offset_us = applier->wall_offset_us,
+                                   .feature_level = applier->feature_level};
+    shown.command = entry_command(entry, &shown.size);
+    return applier->machine->trial_assume(applier->machine->context, &shown);
+}
+
+/* Runs the trial of a LETTER_TRY, and takes over the letter. */
+static void run_trial(struct applier *applier, struct letter *letter)
+{
+    const struct mailraft_machine *machine = applier->machine;
+    int64_t began_us = clock_now_us();
+    send_off(applier);
+    applier->trial_began_us = began_us;
+    applier->calls++;
+    machine->trial_begin(machine->context, &letter->trial.given);
+    if (assume_entry(applier, letter))
+        trial_commands_run(machine, letter, began_us);
+    machine->trial_end(machine->context, &letter->trial.effects);
+    applier->calls++;
+    letter->trial.took_us = clock_now_us() - began_us;
+    letter->kind = LETTER_TRIED;
+    pile_put(applier->answers, LANE_INNER, letter);
+}
+
+/* ---- Scrubbing ---- */
+
+static void end_scrubbing(struct applier *applier)
+{
+    if (!applier->scrubbing)
+        return;
+    applier->machine->snapshot_end(applier->machine->context, applier->saved);
+    applier->scrubbing = false;
+    applier->standing.snapshot_bytes = 0;
+}
+
+static void scrub_portion(struct applier *applier, struct scrub_step *step)
+{
+    const struct mailraft_machine *machine = applier->machine;
+    struct mailraft_buffer bytes = {.bytes = NULL};
+    struct mailraft_error err = {.class = &DAMAGED_ERROR};
+    bool more = false;
+    applier->calls++;
+    bool good = machine->snapshot_write(machine->context, applier->saved, PORTION_BYTES, &bytes, &more, &err);
+    applier->calls++;
+    step->bytes = bytes.size;
+    step->result = more ? STEP_MORE : STEP_DONE;
+    buffer_fini(&bytes);
+    if (!good)
+        scrub_step_fail(step, &err);
+    if (step->result != STEP_MORE)
+        end_scrubbing(applier);
+}
+
+/* Does the step of a LETTER_SCRUB, and takes over the letter. */
+static void scrub(struct applier *applier, struct letter *letter)
+{
+    struct scrub_step *step = &letter->scrub;
+    send_off(applier);
+    int64_t began_us = clock_now_us();
+    if (step->is_first && !applier->saving) {
+        assert(!applier->scrubbing);
+        applier->saved = applier->machine->snapshot_begin(applier->machine->context);
+        applier->scrubbing = true;
+    }
+    if (applier->scrubbing)
+        scrub_portion(applier, step);
+    else
+        step->result = STEP_GIVEN_UP;
+    step->took_us = clock_now_us() - began_us;
+    letter->kind = LETTER_SCRUBBED;
+    pile_put(applier->answers, LANE_INNER, letter);
+}
+
+/* ---- Writing a snapshot ---- */
+
+bool applier_has_snapshots(const struct mailraft_machine *machine)
+{
+    return machine != NULL && machine->snapshot_begin != NULL;
+}
+
+static void end_saving(struct applier *applier)
+{
+    if (applier->saving)
+        applier->machine->snapshot_end(applier->machine->context, applier->saved);
+    snapshot_free(applier->snapshot);
+    applier->snapshot = NULL;
+    applier->saving = false;
+    applier->standing.snapshot_bytes = 0;
+}
+
+/* Gives up an incomplete snapshot. */
+static void abandon_saving(struct applier *applier)
+{
+    struct mailraft_buffer none = {.bytes = NULL};
+    struct mailraft_error *failure = memory_new(sizeof *failure);
+    if (!applier->saving) {
+        memory_free(failure);
+        return;
+    }
+    error_raise(failure, &SERVER_ERROR, "the state was replaced by a snapshot of the leader");
+    keeper_write(applier->keeper, applier->pile, applier->snapshot, &none, true, failure);
+    applier->snapshot = NULL;
+    applier->portions_ahead++;
+    end_saving(applier);
+}
+
+/* Takes the description out of the letter. */
+static void begin_saving(struct applier *applier, struct letter *letter)
+{
+    assert(!applier->saving);
+    end_scrubbing(applier);
+    applier->snapshot = letter->saved.snapshot;
+    letter->saved.snapshot = NULL;
+    assert(applier->snapshot->index == applier->applied_index);
+    applier->snapshot->time_us = applier->time_us;
+    applier->snapshot->wall_offset_us = applier->wall_offset_us;
+    applier->saved = applier->machine->snapshot_begin(applier->machine->context);
+    applier->saving = true;
+    applier->write_due_us = clock_now_us();
+    applier->owed_bytes = 0;
+}
+
+/* Returns whether entries must wait for the snapshot. They wait if the log grows too fast, or if the state machine
+ * keeps too much memory for the snapshot. */
+static bool must_wait(const struct applier *applier)
+{
+    size_t kept = applier->standing.snapshot_bytes;
+    bool keeps_much = kept > KEPT_BYTES_LEAST && kept > applier->standing.memory_bytes / 10;
+    return applier->saving && (keeps_much || applier->owed_bytes > OWED_BYTES_MAX);
+}
+
+/* Returns how many bytes of entries may be applied for a portion of this size. */
+static int64_t pace_bytes(const struct applier *applier, uint64_t size)
+{
+    return (int64_t)(size / 2 + size * LOG_BYTES_FREE / (applier->standing.memory_bytes + PORTION_BYTES));
+}
+
+static void write_portion(struct applier *applier)
+{
+    struct mailraft_buffer bytes = {.bytes = NULL};
+    struct mailraft_error *failure = memory_new(sizeof *failure);
+    bool more = false;
+    int64_t began_us = clock_now_us();
+    send_off(applier);
+    applier->calls++;
+    bool good = applier->machine->snapshot_write(applier->machine->context, applier->saved, PORTION_BYTES, &bytes,
+                                                 &more, failure);
+    applier->calls++;
+    if (good) {
+        memory_free(failure);
+        failure = NULL;
+    }
+    applier->owed_bytes -= pace_bytes(applier, bytes.size);
+    size_t *kept = &applier->standing.snapshot_bytes;
+    *kept -= bytes.size < *kept ? bytes.size : *kept; /* what was kept is written first */
+    if (bytes.size > 0 || !more || !good) {
+        keeper_write(applier->keeper, applier->pile, applier->snapshot, &bytes, !more, failure);
+        applier->snapshot = NULL;
+        applier->portions_ahead++;
+    }
+    buffer_fini(&bytes);
+    if (!good || !more)
+        end_saving(applier);
+    int64_t ended_us = clock_now_us();
+    int64_t pause_us = applier->applied_since ? PAUSE_FACTOR * (ended_us - began_us) : 0;
+    applier->write_due_us = ended_us + (pause_us < PAUSE_US_MAX ? pause_us : PAUSE_US_MAX);
+    applier->applied_since = false;
+}
+
+/* Returns when the next portion is due; 0: at once. Clients should notice little of a snapshot, so the applier pauses
+ * between portions, unless the log grows too fast. */
+static int64_t portion_due_us(const struct applier *applier)
+{
+    if (!applier->saving || applier->portions_ahead >= PORTIONS_AHEAD)
+        return CLOCK_NEVER;
+    return applier->owed_bytes > 0 || must_wait(applier) ? 0 : applier->write_due_us;
+}
+
+static void write_if_due(struct applier *applier)
+{
+    if (applier->saving && clock_now_us() >= portion_due_us(applier))
+        write_portion(applier);
+}
+
+static void note_portion(struct applier *applier, const struct letter *letter)
+{
+    applier->portions_ahead--;
+    if (letter->error != NULL) /* the keeper has told the server, too */
+        end_saving(applier);
+}
+
+/* ---- Loading a snapshot ---- */
+
+/* Every snapshot is checked before it is loaded, so this damage is new. The old state is gone, and the node cannot go
+ * on. But its next start heals the damage, so the error must not keep a supervisor from starting it. */
+static bool fail_reading(struct mailraft_error *err)
+{
+    err->class = &SERVER_ERROR;
+    return error_prefix(err, "The snapshot has gone bad since it was checked, so start the node again");
+}
+
+static bool load_portions(struct applier *applier, struct snapshot_reader *reader, struct mailraft_error *err)
+{
+    const struct mailraft_machine *machine = applier->machine;
+    const uint8_t *bytes;
+    size_t size;
+    bool last = false;
+    for (bool first = true; !last; first = false) {
+        if (!snapshot_reader_next(reader, &bytes, &size, &last, err))
+            return fail_reading(err);
+        if (!machine->restore(machine->context, bytes, size, first, last, err))
+            return error_prefix(err, "%s", reader->path);
+    }
+    return true;
+}
+
+static bool load_file(struct applier *applier, struct snapshot *wanted, struct mailraft_error *err)
+{
+    char path[DISK_PATH_MAX];
+    struct snapshot snapshot;
+    struct snapshot_reader *reader = memory_new(sizeof *reader);
+    snapshot_path(applier->data_dir, wanted->index, wanted->term, path);
+    bool good = snapshot_reader_open(reader, wanted->file, path, "", &snapshot, err) || fail_reading(err);
+    wanted->file = NULL;
+    if (good) {
+        snapshot_fini(&snapshot);
+        good = load_portions(applier, reader, err);
+    }
+    snapshot_reader_close(reader);
+    memory_free(reader);
+    return good;
+}
+
+static size_t memory_after_load(const struct mailraft_machine *machine, const struct snapshot *snapshot)
+{
+    if (MACHINE_HAS(machine, memory_bytes))
+        return machine->memory_bytes(machine->context);
+    return snapshot->file_bytes; /* an estimate, until the next entry is applied */
+}
+
+static void load(struct applier *applier, struct snapshot *snapshot)
+{
+    struct mailraft_error err = {.class = &DAMAGED_ERROR}; /* a machine fills in only some of its fields */
+    abandon_saving(applier);
+    end_scrubbing(applier);
+    if (!applier_has_snapshots(applier->machine)) {
+        error_raise(&err, &CONFIG_ERROR, "This program's state machine cannot load the snapshot in the data_dir");
+        fail(applier, &err);
+        return;
+    }
+    if (!load_file(applier, snapshot, &err)) {
+        fail(applier, &err);
+        return;
+    }
+    applier->applied_index = snapshot->index;
+    applier->time_us = snapshot->time_us;
+    applier->wall_offset_us = snapshot->wall_offset_us;
+    applier->feature_level = configuration_level(snapshot->config);
+    applier->noted_second = snapshot->time_us / 1000000;
+    applier->digest = (struct digest){.index = 0};
+    applier->standing.memory_bytes = memory_after_load(applier->machine, snapshot);
+    applier->loads++;
+    if (applier->watcher != NULL)
+        send_news(applier);
+}
+
+/* ---- The thread ---- */
+
+static void say_applied(struct applier *applier, size_t entry_bytes)
+{
+    struct letter *letter = letter_new(LETTER_APPLIED);
+    letter->applied.index = applier->applied_index;
+    letter->applied.entry_bytes = entry_bytes;
+    letter->applied.deadline_us = applier->standing.deadline_us;
+    letter->applied.memory_bytes = applier->standing.memory_bytes;
+    letter->applied.digest = applier->digest;
+    letter->applied.loads = applier->loads;
+    applier->loads = 0;
+    pile_put(applier->answers, LANE_INNER, letter);
+}
+
+/* Returns whether this is a control letter. If so, handles and frees it. */
+static bool take_control(struct applier *applier, struct letter *letter)
+{
+    if (letter->kind == LETTER_NO_MORE)
+        applier->ends = true;
+    else if (letter->kind == LETTER_PORTION_SAVED)
+        note_portion(applier, letter);
+    else
+        return false;
+    letter_free(letter);
+    return true;
+}
+
+/* Returns which letters the applier may handle now. */
+static enum lane lane_upto(const struct applier *applier)
+{
+    return must_wait(applier) ? LANE_CONTROL : LANE_INNER;
+}
+
+/* Returns the next letter with work. NULL: there is none yet, or the applier was told to end. */
+static struct letter *try_next(struct applier *applier)
+{
+    struct letter *letter = NULL;
+    int64_t now_us;
+    while (!applier->ends && (letter = pile_try(applier->pile, lane_upto(applier), &now_us)) != NULL &&
+           take_control(applier, letter))
+        letter = NULL;
+    return letter;
+}
+
+/* Waits for a letter until the next portion of a snapshot is due. Returns the letter if it has work. */
+static struct letter *await_next(struct applier *applier)
+{
+    int64_t now_us, due_us = portion_due_us(applier);
+    if (due_us == 0)
+        return try_next(applier);
+    shortcut_lend(applier->shortcut, applier->applied_index);
+    applier->rests++;
+    struct letter *letter = pile_take(applier->pile, lane_upto(applier), due_us, &now_us);
+    applier->rests++;
+    shortcut_lend(applier->shortcut, 0);
+    return letter == NULL || take_control(applier, letter) ? NULL : letter;
+}
+
+/* Handles a letter, and returns how many bytes of entries it applied. */
+static size_t handle(struct applier *applier, struct letter *letter)
+{
+    size_t entry_bytes = 0;
+    switch (letter->kind) {
+    case LETTER_QUERY:
+        answer_some(applier, letter);
+        return 0;
+    case LETTER_TRY:
+        run_trial(applier, letter);
+        return 0;
+    case LETTER_SCRUB:
+        scrub(applier, letter);
+        return 0;
+    case LETTER_SAVE_SNAPSHOT:
+        begin_saving(applier, letter);
+        break;
+    case LETTER_LOAD_SNAPSHOT:
+        load(applier, letter->saved.snapshot);
+        break;
+    default: /* LETTER_APPLY */
+        apply(applier, letter);
+        entry_bytes = letter->entries->bytes;
+        applier->applied_since = true;
+        applier->owed_bytes += (int64_t)entry_bytes;
+        if (applier->standing.snapshot_bytes >= KEPT_BYTES_LEAST)
+            end_scrubbing(applier);
+    }
+    letter_free(letter);
+    return entry_bytes;
+}
+
+/* Answers the letters that will not be handled. Their entries are committed, so the outcome of a proposal is
+ * uncertain. */
+static void give_up(const struct letter *letter)
+{
+    if (letter->kind == LETTER_QUERY)
+        applier_reply(&letter->proposer, OUTCOME_NOT_EXECUTED, 0, NO_ONE, NULL);
+    for (size_t i = 0; letter->kind == LETTER_APPLY && i < letter->wait_count; i++)
+        applier_reply(&letter->waits[i].proposer, OUTCOME_UNCERTAIN, letter->waits[i].index, NO_ONE, NULL);
+}
+
+static void applier_main(void *context)
+{
+    struct applier *applier = context;
+    struct letter *letter;
+    while (!applier->ends) {
+        size_t entry_bytes = 0;
+        send_off(applier);
+        for (letter = await_next(applier); letter != NULL; letter = try_next(applier)) {
+            entry_bytes += handle(applier, letter);
+            write_if_due(applier);
+        }
+        if (entry_bytes > 0 || applier->loads > 0)
+            say_applied(applier, entry_bytes);
+        if (!applier->ends)
+            write_if_due(applier);
+    }
+    send_off(applier);
+    end_saving(applier);
+    end_scrubbing(applier);
+    int64_t now_us;
+    while ((letter = pile_try(applier->pile, LANE_INNER, &now_us)) != NULL) {
+        give_up(letter);
+        letter_free(letter);
+    }
+    pile_put(applier->answers, LANE_CONTROL, letter_new(LETTER_APPLIER_ENDED));
+}
+
+static void applier_free(struct applier *applier)
+{
+    pile_free(applier->pile);
+    memory_free(applier->entries);
+    memory_free(applier->entry_list);
+    memory_free(applier->bundles);
+    buffer_fini(&applier->answer);
+    buffer_fini(&applier->news); /* a state machine may have taken its news back */
+    credit_abandon(applier->credit);
+    memory_free(applier);
+}
+
+/* The earlier struct began with `context`, so a positional initializer puts an address into `size`. A size of 0 is
+ * valid: the machine has none of the later functions. */
+bool applier_check_machine(const struct mailraft_machine *machine, struct mailraft_error *err)
+{
+    return machine == NULL || machine->size <= MACHINE_BYTES_MAX ||
+           error_raise(err, &CONFIG_ERROR,
+                       "This program's state machine was written for an earlier machine.h: its first field is not "
+                       "sizeof(struct mailraft_machine). src/embedding.md says how to upgrade it");
+}
+
+struct applier *applier_start(const struct node_settings *settings, struct snapshot_keeper *keeper,
+                              struct pile *answers, struct log *log, struct mailraft_error *err)
+{
+    struct applier *applier = memory_new(sizeof *applier);
+    applier->machine = settings->machine;
+    applier->data_dir = settings->data_dir;
+    applier->keeper = keeper;
+    applier->pile = pile_new();
+    applier->credit = credit_new(UNHANDLED_BYTES_MAX);
+    applier->answers = answers;
+    applier->watcher = settings->watcher;
+    applier->shortcut = settings->shortcut;
+    applier->log = log;
+    applier->standing.deadline_us = MAILRAFT_NO_DEADLINE;
+    applier->noted_second = -1;
+    if (thread_start(&applier->thread, "applier", applier_main, applier, err))
+        return applier;
+    applier_free(applier);
+    return NULL;
+}
+
+void applier_apply(struct applier *applier, struct batch *entries, struct wait *waits, size_t wait_count)
+{
+    struct letter *letter = letter_new(LETTER_APPLY);
+    letter->entries = entries;
+    letter->waits = waits;
+    letter->wait_count = wait_count;
+    pile_put(applier->pile, LANE_INNER, letter);
+}
+
+void applier_save(struct applier *applier, struct snapshot *snapshot)
+{
+    struct letter *letter = letter_new(LETTER_SAVE_SNAPSHOT);
+    letter->saved.snapshot = snapshot;
+    pile_put(applier->pile, LANE_INNER, letter);
+}
+
+void applier_scrub(struct applier *applier, struct letter *step)
+{
+    pile_put(applier->pile, LANE_INNER, step);
+}
+
+void applier_load(struct applier *applier, struct snapshot *snapshot)
+{
+    struct letter *letter = letter_new(LETTER_LOAD_SNAPSHOT);
+    letter->saved.snapshot = memory_new(sizeof *snapshot);
+    *letter->saved.snapshot = *snapshot;
+    snapshot->file = NULL;
+    entry_hold(snapshot->config);
+    pile_put(applier->pile, LANE_INNER, letter);
+}
+
+void applier_query(struct applier *applier, struct letter_list *queries)
+{
+    pile_put_all(applier->pile, LANE_INNER, queries);
+}
+
+void applier_try(struct applier *applier, struct letter *trial)
+{
+    applier->cancelled = false;
+    applier->trial_began_us = CLOCK_NEVER;
+    trial->trial.given.cancelled = &applier->cancelled;
+    pile_put(applier->pile, LANE_INNER, trial);
+}
+
+void applier_cancel_trial(struct applier *applier)
+{
+    applier->cancelled = true;
+}
+
+int64_t applier_trial_began_us(const struct applier *applier)
+{
+    return applier->trial_began_us;
+}
+
+uint64_t applier_calls(const struct applier *applier)
+{
+    return applier->calls;
+}
+
+uint64_t applier_rests(const struct applier *applier)
+{
+    return applier->rests;
+}
+
+void applier_close(struct applier *applier)
+{
+    applier_cancel_trial(applier);
+    pile_put(applier->pile, LANE_CONTROL, letter_new(LETTER_NO_MORE));
+    credit_close(applier->credit);
+}
+
+void applier_join(struct applier *applier)
+{
+    thread_join(&applier->thread);
+    applier_free(applier);
+}
+
+void applier_abandon(struct applier *applier)
+{
+    thread_abandon(&applier->thread);
+    /* The struct and its pile are never freed, because the thread may return from the state machine and use them. */
+}

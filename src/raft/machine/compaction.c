@@ -1,0 +1,300 @@
+#include "raft/machine/compaction.h"
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/memory.h"
+#include "raft/repair/digest.h"
+#include "raft/repair/healing.h"
+#include "raft/machine/install.h"
+
+#define RETRY_US 10000000 /* after a failed snapshot, mostly because the disk is full */
+#define HURRY_US 1000000  /* instead of RETRY_US, while the snapshot would replace damage */
+#define CUT_US   1000000  /* between two looks for files of the log that can go */
+#define STALL_US 30000000 /* how long a client's snapshot waits for a node that catches up no further */
+
+/* ---- When ---- */
+
+/* Returns the place of this node in the order in which the members write: the leader is the last one. */
+static int place(const struct server *server)
+{
+    int count = server->configuration.members.count;
+    if (server->role == LEADER)
+        return count - 1;
+    int ours = server->peers[server->self].place;
+    return server->settings.id < server->leader_id ? ours : ours - 1;
+}
+
+static uint64_t waste_bytes_max(const struct server *server)
+{
+    uint64_t least = server->settings.snapshot_log_bytes, quarter = server->machine_bytes / 4;
+    uint64_t bytes = quarter > least ? quarter : least;
+    if (server->room != MAILRAFT_ROOM_ENOUGH && bytes > server->settings.segment_bytes)
+        return server->settings.segment_bytes; /* the log can hardly grow now, so it would never reach the limit */
+    uint64_t members = (uint64_t)server->configuration.members.count;
+    return bytes + bytes / 4 * (uint64_t)(place(server) < 0 ? 0 : place(server)) / members;
+}
+
+uint64_t compaction_bytes_after(const struct server *server, raft_index index)
+{
+    const struct catalog *catalog = &server->raft_log.catalog;
+    uint64_t bytes = 0;
+    for (size_t i = catalog->count; i > 0 && catalog->list[i - 1].last > index; i--)
+        bytes += catalog->list[i - 1].bytes;
+    return bytes;
+}
+
+/* Returns how much of the disk a new snapshot would free: the log since the last one, and data that was deleted. */
+static uint64_t waste_bytes(const struct server *server)
+{
+    const struct compaction *compaction = &server->compaction;
+    bool shrunk = server->machine_bytes < compaction->state_bytes;
+    return compaction->log_bytes + (shrunk ? compaction->state_bytes - server->machine_bytes : 0);
+}
+
+void compaction_begin(struct server *server, const struct snapshot *newest)
+{
+    const struct catalog *catalog = &server->raft_log.catalog;
+    server->compaction = (struct compaction){
+        .status = {.index = newest->index, .saved_us = newest->written_us, .file_bytes = newest->file_bytes},
+        .state_bytes = newest->file_bytes};
+    if (catalog->count > 0)
+        server->compaction.last_file = catalog->list[catalog->count - 1].file;
+    server->compaction.log_bytes = compaction_bytes_after(server, newest->index);
+}
+
+void compaction_logged(struct server *server)
+{
+    const struct run *place_in_log = &server->letter->place;
+    server->compaction.log_bytes += place_in_log->bytes;
+    server->compaction.last_file = place_in_log->file;
+}
+
+/* ---- Writing ---- */
+
+/* Returns the newest CONFIG entry up to this index. */
+static struct entry *config_at(const struct raft_log *log, raft_index index)
+{
+    size_t i = log->config_count;
+    while (i > 0 && log->configs[i - 1]->index > index)
+        i--;
+    return i > 0 ? log->configs[i - 1] : NULL;
+}
+
+/* Notes the end of an attempt to write a snapshot. failure: NULL if it is durable. */
+static void end(struct server *server, const struct mailraft_error *failure)
+{
+    struct snapshot_status *status = &server->compaction.status;
+    status->took_us = status->saving ? server->now_us - status->began_us : 0;
+    status->saving = false;
+    status->asked = server->compaction.asked_us != 0;
+    status->failed = failure != NULL;
+    status->ended++;
+    if (failure == NULL)
+        return;
+    server->compaction.failed_us = server->now_us;
+    log_warn(server->log, "Gave up a snapshot: %s", failure->message);
+    if (error_is(failure, &DAMAGED_ERROR))
+        digest_found_damage(server, failure);
+}
+
+bool compaction_may_retry(const struct server *server)
+{
+    int64_t failed_us = server->compaction.failed_us;
+    return failed_us == 0 || server->now_us >= failed_us + (healing_is_due(server) ? HURRY_US : RETRY_US);
+}
+
+/* Returns why this node cannot write a snapshot now, or NULL. */
+static const char *find_obstacle(const struct server *server, const struct entry *config)
+{
+    if (server->parted)
+        return "our data is wrong";
+    if (server_loads(server))
+        return "the state machine loads a snapshot";
+    if (!applier_has_snapshots(server->settings.machine))
+        return "the state machine cannot write one";
+    if (config == NULL || cluster_uuid_is_none(&server->cluster_uuid))
+        return "nothing is committed yet";
+    return NULL;
+}
+
+/* The snapshot shows the state after the last entry that was handed to the applier. All of them are committed, so the
+ * CONFIG entry is, too. */
+void compaction_save(struct server *server)
+{
+    struct compaction *compaction = &server->compaction;
+    struct entry *config = config_at(&server->raft_log, server->handed_index);
+    if (compaction->status.saving)
+        return;
+    const char *obstacle = find_obstacle(server, config);
+    if (obstacle != NULL) {
+        struct mailraft_error failure;
+        error_raise(&failure, &SERVER_ERROR, "%s", obstacle);
+        end(server, &failure);
+        return;
+    }
+    struct snapshot *snapshot = memory_new(sizeof *snapshot);
+    *snapshot = (struct snapshot){.index = server->handed_index,
+                                  .term = raft_log_term_at(&server->raft_log, server->handed_index),
+                                  .cluster_uuid = server->cluster_uuid,
+                                  .written_us = clock_wall_us(),
+                                  .config = entry_hold(config)};
+    compaction->saving_bytes = server->machine_bytes;
+    compaction->status.saving = true;
+    compaction->status.began_us = server->now_us;
+    log_info(server->log, "Writing a snapshot index=%" PRIu64 " log_bytes=%" PRIu64, snapshot->index,
+             compaction->log_bytes);
+    applier_save(server->applier, snapshot);
+}
+
+void compaction_ask(struct server *server)
+{
+    struct compaction *compaction = &server->compaction;
+    raft_index last = raft_log_last_index(&server->raft_log);
+    compaction->status.asked = true;
+    compaction->asked_index = server->letter->index > last ? server->letter->index : last;
+    if (server->letter->index > compaction->owed_index)
+        compaction->owed_index = server->letter->index;
+    if (compaction->asked_us != 0)
+        return;
+    compaction->asked_us = server->now_us + server->settings.election_timeout_max_us;
+    compaction->advanced_us = server->now_us;
+}
+
+static void note_advance(struct server *server)
+{
+    struct compaction *compaction = &server->compaction;
+    if (server->handed_index != compaction->advanced_index || server->parts_unsaved > 0 || server_loads(server))
+        compaction->advanced_us = server->now_us;
+    compaction->advanced_index = server->handed_index;
+}
+
+/* Returns whether a client's snapshot would lack a committed entry, and we can expect to get that entry. */
+static bool catches_up(const struct server *server)
+{
+    return server->handed_index < server->compaction.owed_index && server->leader_id != NO_ONE &&
+           server->room == MAILRAFT_ROOM_ENOUGH && server->now_us < server->compaction.advanced_us + STALL_US;
+}
+
+static void save_if_asked(struct server *server)
+{
+    struct compaction *compaction = &server->compaction;
+    if (compaction->asked_us == 0)
+        return;
+    note_advance(server);
+    if (catches_up(server))
+        compaction->asked_us = server->now_us + server->settings.election_timeout_max_us;
+    if (compaction->status.saving || server_loads(server) ||
+        (server->handed_index < compaction->asked_index && server->now_us < compaction->asked_us))
+        return;
+    compaction->asked_us = 0;
+    compaction->owed_index = 0;
+    compaction_save(server);
+}
+
+void compaction_saved(struct server *server)
+{
+    const struct letter *letter = server->letter;
+    end(server, letter->saved.failure);
+    if (letter->saved.failure != NULL)
+        return;
+    log_info(server->log, "Wrote a snapshot index=%" PRIu64 " bytes=%" PRIu64 " took_ms=%.1f",
+             letter->saved.snapshot->index, letter->saved.snapshot->file_bytes,
+             (double)server->compaction.status.took_us / 1000);
+    server->compaction.checked_us = server->compaction.status.began_us;
+    compaction_take(server, letter->saved.snapshot, server->compaction.saving_bytes);
+}
+
+/* ---- What goes ---- */
+
+/* Returns whether the entries behind this one are few enough to keep them for a follower. A link that is faster than
+ * the writes carries a snapshot before they have logged as much again. Beyond that, the next snapshot is the shorter
+ * way. The log's padding does not count for this, because it does not travel. A small log is kept in any case. */
+static bool is_worth_holding(const struct server *server, const struct install *install, raft_index index)
+{
+    return server->raft_log.appended_bytes <= install->sent_bytes + 2 * server->machine_bytes ||
+           compaction_bytes_after(server, index) / 8 <= server->settings.snapshot_log_bytes;
+}
+
+/* Returns up to which entry the log may go. That is `index`, or less if later entries are still needed: by our state
+ * machine, or by a follower that catches up with a snapshot. */
+static raft_index unneeded(const struct server *server, raft_index index)
+{
+    if (index > server->handed_index)
+        index = server->handed_index;
+    for (int i = 0; i < server->peer_count && server->room == MAILRAFT_ROOM_ENOUGH; i++) {
+        raft_index held = install_held_index(server, i);
+        if (held > 0 && held >= raft_log_base_index(&server->raft_log) && held < index &&
+            is_worth_holding(server, &server->peers[i].install, held))
+            index = held;
+    }
+    return index;
+}
+
+/* Returns the first file of the log that must stay if the entries up to `index` may go. */
+static uint64_t first_needed_file(const struct server *server, raft_index index)
+{
+    const struct catalog *catalog = &server->raft_log.catalog;
+    const struct run *next = catalog_find(catalog, index + 1);
+    uint64_t file = next != NULL ? next->file : server->compaction.last_file, bytes = 0;
+    uint64_t keep_bytes = server->room == MAILRAFT_ROOM_ENOUGH ? server->settings.log_keep_bytes : 0;
+    for (size_t i = catalog->count; i > 0 && bytes < keep_bytes; i--) {
+        bytes += catalog->list[i - 1].bytes;
+        if (catalog->list[i - 1].file < file)
+            file = catalog->list[i - 1].file;
+    }
+    return file;
+}
+
+static void cut_log(struct server *server)
+{
+    struct compaction *compaction = &server->compaction;
+    raft_index durable_index = server->raft_log.durable_index; /* behind it, the files may hold replaced entries */
+    raft_index index = compaction->status.index < durable_index ? compaction->status.index : durable_index;
+    uint64_t file = first_needed_file(server, unneeded(server, index));
+    bool keeps_remnant = healing_keeps_remnant(server);
+    compaction->cut_us = server->now_us + CUT_US;
+    if (file <= compaction->first_file || keeps_remnant)
+        return;
+    compaction->first_file = file;
+    raft_log_drop(&server->raft_log, file);
+    log_reader_remove(server->log_reader, file);
+}
+
+void compaction_take(struct server *server, const struct snapshot *snapshot, uint64_t state_bytes)
+{
+    struct compaction *compaction = &server->compaction;
+    compaction->status.index = snapshot->index;
+    compaction->status.saved_us = snapshot->written_us;
+    compaction->status.file_bytes = snapshot->file_bytes;
+    compaction->state_bytes = state_bytes;
+    compaction->log_bytes = compaction_bytes_after(server, snapshot->index);
+    compaction->due_index = 0;
+    server->healing.snapshot_index = 0; /* it has replaced all others */
+    cut_log(server);
+}
+
+/* Tells the scribe how large the next snapshot may be, if that has changed by more than a quarter of a log file. */
+static void spare_room(struct server *server)
+{
+    uint64_t *spare = &server->compaction.spare_bytes, step = server->settings.segment_bytes / 4;
+    if (server->machine_bytes <= *spare + step && server->machine_bytes + step >= *spare)
+        return;
+    *spare = server->machine_bytes;
+    scribe_spare(server->scribe, *spare);
+}
+
+void compaction_go_on(struct server *server)
+{
+    struct compaction *compaction = &server->compaction;
+    save_if_asked(server);
+    if (!applier_has_snapshots(server->settings.machine) || server_loads(server) || server->parted)
+        return;
+    spare_room(server);
+    if (compaction->status.index > 0 && server->now_us >= compaction->cut_us)
+        cut_log(server);
+    if (compaction->due_index == 0 && waste_bytes(server) >= waste_bytes_max(server))
+        compaction->due_index = server->raft_log.durable_index;
+    if (compaction->due_index > 0 && server->applied_index >= compaction->due_index &&
+        server->applied_index > compaction->status.index && compaction_may_retry(server))
+        compaction_save(server);
+}

@@ -1,0 +1,66 @@
+#include "raft/machine/trial_commands.h"
+
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "raft/machine/applier.h"
+
+#define TRIAL_US    5000          /* a trial takes no more commands after this time ... */
+#define TRIAL_BYTES (1024 * 1024) /* ... or after this many bytes of answers */
+
+/* Gives up the commands that have waited too long (trials.h). An impatient proposer, or a member that sends no
+ * tags, may not know OUTCOME_DROPPED. With OUTCOME_NOT_EXECUTED it would send the command again. */
+static void drop_backlog(struct letter_list *commands, int64_t time_us)
+{
+    while (commands->first != NULL && commands->first->time_us < time_us) {
+        const struct proposer *proposer = &commands->first->proposer;
+        bool may_be_old = proposer->is_impatient || (proposer->link.peer != 0 && !proposer->is_tagged);
+        applier_reply(proposer, may_be_old ? OUTCOME_UNCERTAIN : OUTCOME_DROPPED, 0, NO_ONE, NULL);
+        letter_free(letter_list_take(commands));
+    }
+}
+
+/* Sends the refusal in a command's answer, and takes over the command. */
+static void refuse(struct letter *command, struct letter_list *tried)
+{
+    struct proposer *proposer = &command->proposer;
+    struct mailraft_buffer copy = {.bytes = NULL};
+    mailraft_buffer_put(&copy, command->answer.bytes, command->answer.size);
+    stopwatch_lap(&proposer->stopwatch, LAP_APPLY, clock_now_us());
+    applier_reply(proposer, OUTCOME_REFUSED, 0, NO_ONE, &copy);
+    buffer_fini(&copy);
+    if (!proposer->is_tagged || !proposer->must_log) {
+        letter_free(command);
+        return;
+    }
+    proposer->pile = NULL; /* the leader does not answer twice */
+    command->is_refused = command->has_only_read = true;
+    letter_list_add(tried, command);
+}
+
+/* Tries the next command. Returns the size of its answer, or TRIAL_BYTES if the trial must end. */
+static size_t try_command(const struct mailraft_machine *machine, struct letter *letter)
+{
+    struct letter *command = letter->trial.untried.first;
+    enum mailraft_verdict verdict = MAILRAFT_ONLY_READ;
+    if (!command->is_refused)
+        verdict = machine->trial_run(machine->context, command->request.bytes, command->request.size, &command->answer);
+    if (verdict == MAILRAFT_POSTPONED)
+        return TRIAL_BYTES;
+    letter_list_take(&letter->trial.untried);
+    if (verdict == MAILRAFT_TRIED || verdict == MAILRAFT_ONLY_READ) {
+        command->has_only_read = verdict == MAILRAFT_ONLY_READ;
+        letter_list_add(&letter->trial.tried, command);
+        return command->answer.size;
+    }
+    refuse(command, &letter->trial.tried);
+    drop_backlog(&letter->trial.untried, letter->trial.given.time_us);
+    return 0;
+}
+
+void trial_commands_run(const struct mailraft_machine *machine, struct letter *trial, int64_t began_us)
+{
+    size_t bytes = 0;
+    do
+        bytes += try_command(machine, trial);
+    while (trial->trial.untried.first != NULL && bytes < TRIAL_BYTES && clock_now_us() < began_us + TRIAL_US);
+}

@@ -1,0 +1,337 @@
+#include "raft/machine/trials.h"
+
+#include "raft/requests/proposals.h"
+#include "raft/requests/reads.h"
+#include "raft/requests/route.h"
+#include "raft/machine/trial_log.h"
+
+#define CONFLICTS_MAX 2
+#define SLOW_US       20000
+
+/* ---- Beginning ---- */
+
+static bool is_next_ready(const struct server *server)
+{
+    const struct letter *next = server->trials.waiting.first;
+    return next != NULL && next->index <= server->handed_index;
+}
+
+/* Returns whether the applier has yet to get the effects of a trial that has ended. */
+static bool is_ahead_of_applier(const struct server *server)
+{
+    return server->trials.certain.term == server->current_term && server->trials.certain.index > server->handed_index;
+}
+
+/* The next trial can assume one entry. If other entries follow that one, the trial waits, because it would miss them. */
+static bool may_overlap(const struct server *server)
+{
+    raft_index index = server->trials.certain.index;
+    return index == server->handed_index + 1 && index == raft_log_last_index(&server->raft_log) &&
+           raft_log_has(&server->raft_log, index) && !server->trials.was_slow &&
+           applier_can_assume(server->settings.machine);
+}
+
+bool trials_are_due(const struct server *server)
+{
+    const struct trials *trials = &server->trials;
+    return trials->term == 0 && is_next_ready(server) && route_may_lead_others(server) &&
+           (!is_ahead_of_applier(server) || may_overlap(server)) &&
+           (!trials->exclusive || server->handed_index == raft_log_last_index(&server->raft_log));
+}
+
+void trials_begin(struct server *server)
+{
+    if (!trials_are_due(server))
+        return;
+    struct letter *letter = letter_new(LETTER_TRY);
+    letter->trial.given = (struct mailraft_trial){.time_us = cluster_time_now(&server->time, server->now_us),
+                                                  .wall_offset_us = server->wall_offset_us,
+                                                  .room = server->clients_room,
+                                                  .effects_bytes_max = trial_log_plan(server)};
+    server->trials.first_number = server->trials.waiting.first->number;
+    while (is_next_ready(server)) {
+        server->trials.waiting.first->proposer.stopwatch.since_us = server->now_us;
+        letter_list_add(&letter->trial.untried, letter_list_take(&server->trials.waiting));
+    }
+    server->trials.term = server->current_term;
+    server->trials.seen_index = server->handed_index;
+    if (is_ahead_of_applier(server)) {
+        raft_index assumed = ++server->trials.seen_index;
+        letter->entries = raft_log_slice(&server->raft_log, assumed, assumed, SIZE_MAX);
+    }
+    server->trials.look_us = server->trials.exclusive ? 0 : server->now_us + SLOW_US;
+    server->trials.was_slow = false;
+    applier_try(server->applier, letter);
+}
+
+/* ---- Slow trials ---- */
+
+/* If the disks are full, nothing can conflict, and a script that reads must not wait for a commit. */
+static bool takes_writes(const struct server *server)
+{
+    return server->clients_room != MAILRAFT_ROOM_LAST;
+}
+
+int64_t trials_next_us(const struct server *server)
+{
+    return server->trials.look_us != 0 ? server->trials.look_us : CLOCK_NEVER;
+}
+
+/* Makes the running trial exclusive if it is slow. If other entries have come first, it is too late for that, and the
+ * trial is cancelled. */
+static void look_at_trial(struct server *server)
+{
+    struct trials *trials = &server->trials;
+    int64_t slow_us = clock_earlier(applier_trial_began_us(server->applier), server->now_us) + SLOW_US;
+    trials->look_us = slow_us > server->now_us ? slow_us : 0;
+    if (trials->look_us != 0 || !takes_writes(server))
+        return;
+    if (raft_log_last_index(&server->raft_log) == trials->seen_index)
+        trials->exclusive = true;
+    else
+        applier_cancel_trial(server->applier);
+}
+
+/* Holding back begins only when the slow trial is settled. In the gap, the leader can log the time, for expiry. */
+static void mind_slow_trials(struct server *server)
+{
+    struct trials *trials = &server->trials;
+    if (server->now_us >= trials_next_us(server))
+        look_at_trial(server);
+    if (trials->was_slow && trials->term == 0 && trials->waiting.first != NULL && takes_writes(server))
+        trials->exclusive = true;
+}
+
+/* ---- Fences ---- */
+
+/* Returns the number of the oldest command that may still be logged; UINT64_MAX: there is none. A held command is never
+ * the oldest, because it is logged before the trial that holds it back ends. */
+static uint64_t oldest_number(const struct trials *trials)
+{
+    if (trials->term != 0)
+        return trials->first_number;
+    return trials->waiting.first != NULL ? trials->waiting.first->number : UINT64_MAX;
+}
+
+static void answer_fences(struct server *server)
+{
+    struct letter_list *fences = &server->trials.fences;
+    while (fences->first != NULL && fences->first->number < oldest_number(&server->trials)) {
+        applier_reply(&fences->first->proposer, OUTCOME_COUNTED, raft_log_last_index(&server->raft_log), NO_ONE, NULL);
+        letter_free(letter_list_take(fences));
+    }
+}
+
+void trials_fence(struct server *server, const struct proposer *proposer)
+{
+    struct letter *fence = letter_new(LETTER_FENCE);
+    fence->number = ++server->trials.last_number;
+    fence->proposer = *proposer;
+    letter_list_add(&server->trials.fences, fence);
+    answer_fences(server);
+}
+
+/* ---- After the trial ---- */
+
+static bool still_leads(const struct server *server)
+{
+    return route_may_lead_others(server) && server->trials.term == server->current_term;
+}
+
+/* Lets commands wait for the next trial, ahead of those that came later. */
+static void put_back(struct trials *trials, struct letter_list *commands)
+{
+    letter_list_join(commands, &trials->waiting);
+    letter_list_join(&trials->waiting, commands);
+}
+
+static void release_held(struct server *server)
+{
+    server->trials.exclusive = false;
+    for (struct letter *held; (held = letter_list_take(&server->trials.held)) != NULL; letter_free(held))
+        if (held->kind == LETTER_PROPOSE)
+            proposals_take_forwarded(server, held->request.bytes, held->request.size, &held->proposer);
+        else
+            reads_take_forwarded(server, held->request.bytes, held->request.size, &held->proposer, true);
+}
+
+static void try_again(struct trials *trials)
+{
+    for (struct letter *command = trials->tried.first; command != NULL; command = command->next)
+        if (!command->is_refused)
+            buffer_fini(&command->answer);
+    put_back(trials, &trials->tried);
+    trials->exclusive |= trials->conflicts >= CONFLICTS_MAX && trials->waiting.first != NULL;
+}
+
+static void end_trial(struct server *server)
+{
+    server->trials.term = 0;
+    answer_fences(server);
+}
+
+/* Ends a trial whose effects will not be logged. Its commands are tried again. */
+static void give_up_trial(struct server *server)
+{
+    release_held(server);
+    try_again(&server->trials);
+    end_trial(server);
+}
+
+/* A trial that was just logged is certain to hold if no entry has come between the state that it saw and its effects. A
+ * slow trial is settled all the same, which leaves a gap for other writes. */
+static bool is_certain(const struct server *server)
+{
+    return raft_log_last_index(&server->raft_log) == server->trials.seen_index + 1 && !server->trials.was_slow;
+}
+
+/* Ends such a trial. Its commands wait only for the commit. */
+static void end_certain_trial(struct server *server)
+{
+    struct trials *trials = &server->trials;
+    trials->certain = (struct entry_id){raft_log_last_index(&server->raft_log), server->current_term};
+    trials->conflicts = 0;
+    proposals_answer_at_commit(server, &trials->tried);
+    release_held(server); /* before the fences are named, because they must lie behind these commands */
+    end_trial(server);
+}
+
+/* Logs the trial, or its next part. Other commands are held back until its last entry. */
+static void log_trial(struct server *server)
+{
+    enum trial_logging logging = trial_log_go_on(server);
+    if (logging == TRIAL_UNFINISHED)
+        server->trials.exclusive = true;
+    else if (logging == TRIAL_GIVEN_UP)
+        give_up_trial(server);
+    else if (is_certain(server))
+        end_certain_trial(server);
+    else
+        release_held(server);
+}
+
+/* Refuses the tried commands whose answers cannot be logged. Returns whether there were any. */
+static bool refuse_unloggable(struct server *server)
+{
+    struct letter_list others = {0};
+    bool has_refused = false;
+    for (struct letter *command; (command = letter_list_take(&server->trials.tried)) != NULL;) {
+        if (!trial_log_refuses(server, command)) {
+            letter_list_add(&others, command);
+            continue;
+        }
+        applier_reply(&command->proposer, OUTCOME_UNLOGGABLE, 0, NO_ONE, NULL);
+        server_discard(server, &command->answer);
+        letter_free(command);
+        has_refused = true;
+    }
+    letter_list_join(&server->trials.tried, &others);
+    return has_refused;
+}
+
+/* Returns whether the state machine has postponed the first command that it was given. */
+static bool is_postponed(const struct letter *letter)
+{
+    const struct letter *tried = letter->trial.tried.first;
+    while (tried != NULL && tried->is_refused)
+        tried = tried->next;
+    return tried == NULL && letter->trial.untried.first != NULL;
+}
+
+void trials_tried(struct server *server)
+{
+    struct letter *letter = server->letter;
+    const struct proposer self = {.pile = server->pile};
+    server->trials.ended++;
+    server->trials.look_us = 0;
+    server->trials.was_slow = letter->trial.took_us >= SLOW_US || is_postponed(letter);
+    if (!still_leads(server)) {
+        route_refuse_all(server, &letter->trial.tried);
+        route_refuse_all(server, &letter->trial.untried);
+        server_discard(server, &letter->trial.effects);
+        end_trial(server);
+        return;
+    }
+    for (struct letter *command = letter->trial.tried.first; command != NULL; command = command->next)
+        stopwatch_lap(&command->proposer.stopwatch, LAP_APPLY, server->now_us);
+    letter_list_join(&server->trials.tried, &letter->trial.tried);
+    put_back(&server->trials, &letter->trial.untried);
+    if (letter->trial.effects.size > 0 && refuse_unloggable(server)) {
+        server_discard(server, &letter->trial.effects);
+        give_up_trial(server);
+    } else if (trial_log_begin(server, &letter->trial.effects)) {
+        log_trial(server);
+    } else {
+        reads_confirm(server, server->trials.seen_index, &self);
+        release_held(server);
+    }
+}
+
+/* ---- Outcomes ---- */
+
+static void tell_uncertain(struct letter_list *commands, raft_index index)
+{
+    for (struct letter *command; (command = letter_list_take(commands)) != NULL; letter_free(command))
+        applier_reply(&command->proposer, OUTCOME_UNCERTAIN, index, NO_ONE, NULL);
+}
+
+void trials_settle(struct server *server)
+{
+    const struct letter *letter = server->letter;
+    struct trials *trials = &server->trials;
+    bool holds = letter->reply.outcome != OUTCOME_NOT_EXECUTED && letter->reply.bytes.size == 0;
+    trials->conflicts = holds ? 0 : trials->conflicts + 1;
+    for (struct letter *command = trials->tried.first; command != NULL; command = command->next)
+        laps_add(&command->proposer.stopwatch.laps, &letter->reply.stopwatch.laps);
+    if (letter->reply.outcome == OUTCOME_UNCERTAIN || server->parted)
+        tell_uncertain(&trials->tried, letter->reply.index);
+    else if (holds)
+        applier_reply_tried(&trials->tried, letter->reply.index);
+    else if (still_leads(server))
+        try_again(trials);
+    else
+        route_refuse_all(server, &trials->tried);
+    end_trial(server);
+}
+
+/* ---- The end of leadership ---- */
+
+static void refuse_waiting(struct server *server)
+{
+    route_refuse_all(server, &server->trials.waiting);
+    route_refuse_all(server, &server->trials.held);
+    route_refuse_all(server, &server->trials.fences);
+    server->trials.exclusive = false;
+    server->trials.look_us = 0;
+}
+
+/* A trial whose last entry is not logged has certainly no effect. */
+static void refuse_unfinished(struct server *server)
+{
+    if (server->trials.log.part_index == 0)
+        return;
+    trial_log_end(server);
+    route_refuse_all(server, &server->trials.tried);
+    server->trials.term = 0;
+}
+
+void trials_check(struct server *server)
+{
+    if (route_may_lead_others(server)) {
+        if (server->trials.log.part_index != 0)
+            log_trial(server);
+        mind_slow_trials(server);
+        return;
+    }
+    refuse_unfinished(server);
+    refuse_waiting(server);
+    if (server->trials.term != 0)
+        applier_cancel_trial(server->applier);
+}
+
+void trials_fini(struct server *server)
+{
+    refuse_unfinished(server);
+    tell_uncertain(&server->trials.tried, 0);
+    refuse_waiting(server);
+}

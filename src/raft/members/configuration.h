@@ -1,0 +1,89 @@
+/* configuration.h - who belongs to the cluster, as a CONFIG entry of the log says it: the cluster's uuid, and each
+ * member's id, vote, addresses, data id and memory. The newest CONFIG entry of a log counts, even before it is
+ * committed (dissertation, section 4.1).
+ *
+ * Payload, with little-endian numbers:
+ *
+ *                 0  16   the cluster's uuid
+ *                16  u32  the feature level in force
+ *                20  u16 length, text: the version of mailraft that knows this level
+ *                    u32  how many members follow, in the order of their ids; for each:
+ *                    u32  id
+ *                    16   data id of its folder; zeros: it has not connected yet, or its folder was taken out
+ *                    u64  how much memory it has for the state machine's state; 0: no limit is known
+ *                    3 x  u16 length, text: its addresses for peers, clients and admins, "host:port"; length 0: none
+ *                         after the last member:
+ *                    u8   for each member: enum suffrage
+ *                    u32  joining_id
+ *                    u32  leaving_id
+ *                    u32  lease_us; 0: no leases. Left out if it and the format are both 0
+ *                    u32  format; left out if it is 0 */
+#ifndef RAFT_CONFIGURATION_H
+#define RAFT_CONFIGURATION_H
+
+#include "base/buffer.h"
+#include "base/cargo/entry.h"
+#include "base/cargo/member.h"
+
+#define CONFIGURATION_VERSION_MAX 32 /* bytes, with the final zero */
+
+/* The feature level says what the state machines of all members understand. So a cluster can be upgraded node by node:
+ * nobody logs what an older member does not know. The state machine gives the levels their meaning. */
+#define FEATURE_LOWEST 1 /* every state machine understands this one */
+
+/* The formats of Raft's own entries, requests and files. They are apart from the feature level, because that one
+ * belongs to the state machine, and may stay at 1 for ever. A format is used only when its CONFIG entry is
+ * committed. */
+#define FORMAT_TAGS    1 /* forwarded commands have tags, and trials may have parts (base/cargo/tag.h) */
+#define FORMAT_HEALING 2 /* frames are aligned (storage/segment.h), and damage is healed (healing.h) */
+#define FORMAT_MARKS   3 /* a node marks where its log ends, far from that end (storage/end_mark.h) */
+#define FORMAT_HIGHEST FORMAT_MARKS
+
+enum suffrage {
+    VOTER = 0,
+    LEARNER = 1, /* gets the log, but does not count for any majority (dissertation, section 4.2.1) */
+    NEWCOMER = 2 /* a learner that was added only to become a voter; it is removed if that change is taken back */
+};
+
+struct configuration {
+    raft_index index; /* of the entry; 0: there is none, because the cluster is not born */
+    raft_term term;   /* of the entry */
+    struct cluster_uuid uuid;
+    uint32_t feature_level;                  /* what all members understand; only grows */
+    uint32_t format;                         /* the highest one that all members know, or 0; only grows */
+    char version[CONFIGURATION_VERSION_MAX]; /* of the program that raised either, for errors of older ones */
+    uint32_t lease_us;                       /* how long a promise lasts (lease.h); 0: there are no leases */
+    struct members members;
+    struct data_id data_ids[MEMBERS_MAX]; /* by position in members, like the next ones */
+    uint64_t memory_bytes_max[MEMBERS_MAX];
+    enum suffrage suffrages[MEMBERS_MAX]; /* at least one is VOTER */
+
+    /* The change that an operator wants. It is in the log so that every later leader goes on with it (joining.h). */
+    raft_id joining_id; /* this learner is to get a vote; 0: none */
+    raft_id leaving_id; /* then this member is to be removed; 0: none */
+};
+
+bool configuration_has(const struct configuration *configuration, raft_id id);
+bool configuration_has_voter(const struct configuration *configuration, raft_id id);
+
+/* Adds a member whose id is not listed yet. There must be room for it. */
+void configuration_add(struct configuration *configuration, const struct member *member, const struct data_id *data_id,
+                       enum suffrage suffrage);
+void configuration_remove(struct configuration *configuration, raft_id id); /* the id must be listed */
+
+void configuration_encode(const struct configuration *configuration, struct mailraft_buffer *payload);
+
+/* Raises PROTOCOL_ERROR if the entry holds no valid configuration. */
+bool configuration_decode(const struct entry *entry, struct configuration *configuration, struct mailraft_error *err);
+
+/* Returns how much memory the state machine's state may take: as much as the member with the least memory has for it,
+ * even if that member is down. UINT64_MAX: no limit is known. */
+uint64_t configuration_memory(const struct configuration *configuration);
+
+/* Returns the format that a CONFIG entry puts in force. The entry must be valid. */
+uint32_t configuration_format(const struct entry *entry);
+
+/* The feature level that a CONFIG entry puts in force; 0: the entry is too short. */
+uint32_t configuration_level(const struct entry *entry);
+
+#endif

@@ -1,0 +1,70 @@
+#include "raft/repair/room.h"
+
+#include <stdio.h>
+
+#include "raft/quorum.h"
+
+/* A member that does not answer has no room for us. */
+static enum mailraft_room room_of(const struct server *server, int position)
+{
+    if (position == server->self)
+        return server->room;
+    return server_is_answered(server, position) ? server->peers[position].room : MAILRAFT_ROOM_LAST;
+}
+
+/* Logs which members are short of room, as "1,3". */
+static void log_decision(const struct server *server)
+{
+    char list[MEMBERS_MAX * 12] = "";
+    size_t length = 0;
+    for (int i = 0; i < server->peer_count; i++)
+        if (quorum_is_voter(server, i) && room_of(server, i) != MAILRAFT_ROOM_ENOUGH)
+            length += (size_t)snprintf(list + length, sizeof list - length, "%s%d", length > 0 ? "," : "",
+                                       server->peers[i].id);
+    if (server->clients_room == MAILRAFT_ROOM_ENOUGH)
+        log_info(server->log, "Clients can write again: enough disks have room");
+    else
+        log_warn(server->log, "Clients can only %s: too few disks have room short=%s",
+                 server->clients_room == MAILRAFT_ROOM_SHORT ? "read and delete" : "read", list);
+}
+
+void room_decide(struct server *server)
+{
+    int64_t room[PEERS_MAX]; /* the more, the higher */
+    for (int i = 0; i < server->peer_count; i++)
+        room[i] = MAILRAFT_ROOM_LAST - (int)room_of(server, i);
+    int64_t reached = quorum_reached(server, room);
+    enum mailraft_room decided = server->room;
+    if (server->room != MAILRAFT_ROOM_LAST && reached != QUORUM_NONE)
+        decided = (enum mailraft_room)(MAILRAFT_ROOM_LAST - reached);
+    if (decided == server->clients_room)
+        return;
+    server->clients_room = decided;
+    server->clients_room_since_us = server->now_us;
+    log_decision(server);
+}
+
+void room_note(struct server *server)
+{
+    const struct letter *letter = server->letter;
+    server->room = letter->room;
+    server->room_since_us = server->now_us;
+    if (letter->error != NULL)
+        log_warn(server->log, "Couldn't make the log's next file ahead: %s", letter->error->message);
+    if (letter->room == MAILRAFT_ROOM_ENOUGH)
+        log_info(server->log, "Made the log's next file: the disk has room again");
+    if (letter->room == MAILRAFT_ROOM_LAST)
+        log_warn(server->log, "The log's last file is nearly full, and there is no room for another");
+    if (server->role == LEADER)
+        room_decide(server);
+}
+
+void room_answered(struct server *server)
+{
+    const struct message *answer = server->message;
+    struct peer *peer = &server->peers[server_find(server, answer->server_id)];
+    if (!answer->entries_appended || answer->room == peer->room)
+        return;
+    peer->room = answer->room;
+    room_decide(server);
+}

@@ -1,0 +1,58 @@
+#include "raft/report/catchup.h"
+
+#include <sys/param.h>
+
+#include "raft/heartbeat.h"
+
+#define PATIENCE_US       5000000
+#define PATIENCE_TIMEOUTS 10
+
+static bool has_goal(const struct server *server)
+{
+    return server->catchup.goal.term != 0 && server->catchup.goal.term == server->current_term;
+}
+
+void catchup_heard(struct server *server)
+{
+    struct catchup *catchup = &server->catchup;
+    int64_t arrived_us = server->letter->put_us;
+    if (!has_goal(server))
+        catchup->goal = (struct catchup_goal){.term = server->current_term, .noted_us = arrived_us};
+    struct catchup_goal *goal = &catchup->goal;
+    if (goal->is_fixed)
+        return;
+    goal->index = MAX(goal->index, server->message->commit_index);
+    goal->is_fixed =
+        arrived_us < catchup->until_us || arrived_us - goal->noted_us >= server->settings.election_timeout_min_us;
+}
+
+static bool has_reached_goal(const struct server *server)
+{
+    const struct catchup_goal *goal = &server->catchup.goal;
+    return has_goal(server) && goal->is_fixed && server->applied_index >= goal->index &&
+           server->raft_log.durable_index >= goal->index &&
+           raft_log_term_at(&server->raft_log, server->applied_index) == goal->term;
+}
+
+/* A leader's own commit index is certain to be the newest only at the time when a majority last followed it. */
+static void note_own_goal(struct server *server)
+{
+    struct catchup *catchup = &server->catchup;
+    if (server->role != LEADER || has_goal(server) || server->now_us < catchup->own_due_us)
+        return;
+    catchup->own_due_us = server->now_us + server->settings.heartbeat_us;
+    catchup->goal =
+        (struct catchup_goal){server->current_term, server->commit_index, heartbeat_quorum_us(server), true};
+}
+
+void catchup_go_on(struct server *server)
+{
+    struct catchup *catchup = &server->catchup;
+    note_own_goal(server);
+    if (!has_reached_goal(server))
+        return;
+    int64_t patience_us = PATIENCE_US + PATIENCE_TIMEOUTS * server->settings.election_timeout_max_us;
+    if (server->now_us < catchup->until_us || server->now_us - catchup->goal.noted_us < patience_us / 4)
+        catchup->until_us = MAX(catchup->until_us, catchup->goal.noted_us + patience_us);
+    catchup->goal.term = 0;
+}

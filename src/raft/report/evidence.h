@@ -1,0 +1,42 @@
+/* evidence.h - notes in the server's diary (base/cargo/diary.h) what may explain a change of leader, and passes diaries on
+ * for operators. No decision of Raft depends on any of this, and no message is sent unless an operator asks.
+ *
+ * A leader knows best why it gives up, but often cannot be asked afterwards: it has stopped, or waits for its disk. So
+ * it names the reason in its TIMEOUT_NOW, and in its answers to pre-votes.
+ *
+ * Threads:   the server's thread. */
+#ifndef RAFT_EVIDENCE_H
+#define RAFT_EVIDENCE_H
+
+#include "raft/server.h"
+
+void evidence_review(struct server *server);  /* before each wait: notes a new leader, and dismisses false alarms */
+void evidence_watch(struct server *server);   /* after each wait, with or without a letter */
+void evidence_message(struct server *server); /* the present message is acceptable */
+void evidence_closed(struct server *server, struct peer *peer);    /* its urgent connection has closed */
+void evidence_restarted(struct server *server, struct peer *peer); /* a new process of it has connected */
+
+/* Notes why we give up the lead. Only the first call in a term counts. */
+void evidence_resign(struct server *server, bool hands_over);
+
+/* Adds that reason to a message, unless we have heard of a successor. */
+void evidence_tell(const struct server *server, struct message *message);
+
+/* Gives our diary to the watcher, and asks the other members for theirs. The letter is a LETTER_DIARIES_WANTED. */
+void evidence_gather(struct server *server);
+
+/* Puts our diary and figures on the board, and asks the other members for theirs. */
+void evidence_gather_reports(struct server *server);
+
+/* Asks the other members for the lists of their clients. The watcher gets an empty list at once for each member that
+ * cannot be asked. The letter is a LETTER_CLIENTS_WANTED. */
+void evidence_gather_clients(struct server *server);
+
+/* Answers a member that has asked for the list of our clients. Moves the bytes out of `list`. */
+void evidence_send_clients(struct server *server, raft_id id, uint64_t round, struct mailraft_buffer *list);
+
+/* Answers a REQUEST_DIARY. Gives one about clients to the watcher. A RESPONSE_DIARY goes to the board if it is a
+ * report, and to the watcher unless it has figures. */
+void evidence_pass_on(struct server *server);
+
+#endif

@@ -1,0 +1,338 @@
+#include "raft/report/links.h"
+
+#include "raft/quorum.h"
+#include "raft/transfer.h"
+
+#define STILL_US     (2 * LINKS_ROUND_US) /* a link is reported as still from then on */
+#define PAD_EVERY_US 1000000
+#define QUIET_ROUNDS 4 /* two followers without a doubt send each other only one round in this many */
+
+/* A look counts at most this many new rounds. It finds two if one came just too late for the look before. More than two
+ * have been held up together, for example by a pause, so the lagging link may be about to deliver them, too. */
+#define ROUNDS_PER_LOOK_MAX 2
+
+/* How often the waits double: before a node stands again, and before one that can commit steps down again. */
+#define STAND_DOUBLINGS_MAX  5
+#define RESIGN_DOUBLINGS_MAX 11
+
+static int64_t patience_us(const struct server *server)
+{
+    int64_t timeouts_us = 2 * server->settings.election_timeout_max_us;
+    return timeouts_us > LINKS_PATIENCE_US ? timeouts_us : LINKS_PATIENCE_US;
+}
+
+bool links_are_stuck(const struct server *server, int position)
+{
+    const struct links *links = &server->peers[position].links;
+    return (links->stuck_from | links->stuck_to) != 0;
+}
+
+/* Sets which links from one node to another are stuck, and logs each change. */
+static void set_stuck(struct server *server, channel_set *stuck, channel_set now, raft_id from, raft_id to)
+{
+    for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++) {
+        if (channels_have(now & ~*stuck, channel))
+            log_warn(server->log,
+                     "A link is stuck, although others between the same nodes work: check the MTU and the firewalls "
+                     "from=%d to=%d channel=%s",
+                     from, to, CHANNEL_NAMES[channel]);
+        if (channels_have(*stuck & ~now, channel))
+            log_info(server->log, "A link works again from=%d to=%d channel=%s", from, to, CHANNEL_NAMES[channel]);
+    }
+    *stuck = now;
+}
+
+static void begin_probing(struct server *server)
+{
+    if (server->probing.due_us == CLOCK_NEVER)
+        server->probing.due_us = server->now_us + LINKS_ROUND_US;
+}
+
+/* ---- Receiving ---- */
+
+void links_take(struct server *server)
+{
+    const struct message *probe = server->message;
+    enum channel channel = server->letter->link.channel;
+    struct peer *peer = &server->peers[server_find(server, probe->server_id)];
+    struct links *links = &peer->links;
+    if (!server_is_present(server) || (peer->place < 0 && peer->id != server->leader_id))
+        return; /* nothing depends on the links of an outsider, and its hellos may be refused on purpose */
+    begin_probing(server);
+    links->from[channel].still_us = 0;
+    links->from[channel].missed_rounds = 0;
+    if (probe->round > links->from[channel].round)
+        links->from[channel].round = probe->round;
+    if (probe->is_padded || channel == CHANNEL_URGENT)
+        set_stuck(server, &links->stuck_from, links->stuck_from & ~channels_of(channel), peer->id, server->settings.id);
+    if (probe->round <= links->heard_round)
+        return;
+    links->heard_round = probe->round;
+    links->heard_us = server->now_us;
+    for (enum channel other = 0; other < CHANNEL_COUNT; other++)
+        if (other != channel && links->from[other].missed_rounds < ROUNDS_PER_LOOK_MAX)
+            links->from[other].missed_rounds++;
+    links->still_to = probe->still_channels;
+    links->wants_padding = probe->wants_padding;
+    set_stuck(server, &links->stuck_to, probe->stuck_channels, server->settings.id, peer->id);
+}
+
+void links_forget(struct server *server, int position)
+{
+    struct links *links = &server->peers[position].links;
+    if (links_are_stuck(server, position))
+        log_info(server->log, "Stuck links are forgotten, because their peer is silent or has restarted peer=%d",
+                 server->peers[position].id);
+    links->stuck_from = links->stuck_to = links->still_to = 0;
+    links->wants_padding = false;
+    links->heard_round = 0;
+    for (int channel = 0; channel < CHANNEL_COUNT; channel++)
+        links->from[channel] = (struct inbound){.round = 0};
+}
+
+/* Returns whether bytes have come over a link since the last call, or wait for its reader. A new connection is no
+ * progress, because it may fail like the last one. */
+static bool has_moved(struct server *server, struct peer *peer, enum channel channel)
+{
+    struct inbound *inbound = &peer->links.from[channel];
+    struct intake intake = mailbox_intake(server->mailbox, peer->id, channel);
+    bool has_grown = intake.connection == inbound->connection && intake.bytes != inbound->bytes;
+    inbound->connection = intake.connection;
+    inbound->bytes = intake.bytes;
+    return has_grown || intake.reader_is_behind;
+}
+
+static void look_at(struct server *server, struct peer *peer)
+{
+    struct links *links = &peer->links;
+    channel_set stuck = links->stuck_from;
+    for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++) {
+        struct inbound *inbound = &links->from[channel];
+        if (inbound->round == links->heard_round || has_moved(server, peer, channel))
+            inbound->still_us = 0;
+        else
+            inbound->still_us += inbound->missed_rounds * (int64_t)LINKS_ROUND_US;
+        inbound->missed_rounds = 0;
+        if (inbound->still_us >= patience_us(server))
+            stuck |= channels_of(channel);
+    }
+    set_stuck(server, &links->stuck_from, stuck, peer->id, server->settings.id);
+}
+
+static channel_set still_from(const struct links *links)
+{
+    channel_set still = 0;
+    for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++)
+        if (links->from[channel].still_us >= STILL_US)
+            still |= channels_of(channel);
+    return still;
+}
+
+/* Returns whether any peer is still heard. A peer that is not heard at all is down, and nothing is known of its
+ * links. */
+static bool look_at_all(struct server *server)
+{
+    bool hears = false, has_stuck = false, has_doubt = false;
+    for (int i = 0; i < server->peer_count; i++) {
+        const struct links *links = &server->peers[i].links;
+        if (links->heard_round > 0 && server->now_us - links->heard_us >= 2 * patience_us(server))
+            links_forget(server, i);
+        look_at(server, &server->peers[i]);
+        hears |= links->heard_round > 0;
+        has_stuck |= links_are_stuck(server, i);
+        has_doubt |= ((still_from(links) & ~links->stuck_from) | (links->still_to & ~links->stuck_to)) != 0;
+    }
+    server->probing.has_doubt = has_doubt;
+    server->probing.has_stuck = has_stuck;
+    if (!has_stuck)
+        server->probing.resignations = 0;
+    return hears;
+}
+
+/* ---- Sending ---- */
+
+/* An older program would close the connection. */
+static bool takes_probes(const struct peer *peer, enum channel channel)
+{
+    return peer->reached[channel] != 0 && peer->links.to[channel].takes_probes;
+}
+
+static void send_probe(struct server *server, const struct peer *peer, enum channel channel, bool pads)
+{
+    struct message probe = {.type_of_message = LINK_PROBE,
+                            .curr_term = server->current_term,
+                            .round = peer->links.sent_round,
+                            .stuck_channels = peer->links.stuck_from,
+                            .still_channels = still_from(&peer->links),
+                            .wants_padding = server->probing.has_doubt,
+                            .is_padded = pads && channel != CHANNEL_URGENT};
+    server_send_over(server, peer->id, channel, &probe, NULL);
+}
+
+void links_reached(struct server *server, int position)
+{
+    struct peer *peer = &server->peers[position];
+    enum channel channel = server->letter->link.channel;
+    peer->links.to[channel] =
+        (struct outbound){server->letter->hello.version_highest >= VERSION_PROBES, server->now_us};
+    if (!takes_probes(peer, channel))
+        return;
+    begin_probing(server);
+    send_probe(server, peer, channel, true);
+}
+
+/* Ends the connections that are stuck and do not move. The next one may take another path through the network, and it
+ * has not lost any bytes. */
+static void reconnect_stuck(struct server *server, struct peer *peer)
+{
+    for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++) {
+        struct outbound *outbound = &peer->links.to[channel];
+        if (!channels_have(peer->links.stuck_to & peer->links.still_to, channel) ||
+            server->now_us - outbound->opened_us < patience_us(server))
+            continue;
+        outbound->opened_us = server->now_us;
+        mailbox_reconnect(server->mailbox, peer->id, channel);
+    }
+}
+
+/* Returns whether the peer takes any probes. */
+static bool send_round(struct server *server, struct peer *peer)
+{
+    struct links *links = &peer->links;
+    bool has_doubt = server->probing.has_doubt || links->wants_padding || links->stuck_to != 0;
+    bool is_quiet = server->role == FOLLOWER && server->leader_id != peer->id && !has_doubt && links->stuck_from == 0;
+    bool is_due = !is_quiet || server->probing.round % QUIET_ROUNDS == 0;
+    bool pads = has_doubt && server->now_us - links->padded_us >= PAD_EVERY_US;
+    bool takes_any = false;
+    if (is_due)
+        links->sent_round = server->probing.round;
+    if (pads)
+        links->padded_us = server->now_us;
+    for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++) {
+        takes_any |= takes_probes(peer, channel);
+        if (is_due && takes_probes(peer, channel))
+            send_probe(server, peer, channel, pads);
+    }
+    return takes_any;
+}
+
+int64_t links_go_on(struct server *server)
+{
+    struct probing *probing = &server->probing;
+    if (server->waiting)
+        return CLOCK_NEVER;
+    if (server->now_us < probing->due_us)
+        return probing->due_us;
+    bool goes_on = look_at_all(server);
+    probing->round++;
+    for (int i = 0; i < server->peer_count; i++) {
+        goes_on |= send_round(server, &server->peers[i]);
+        reconnect_stuck(server, &server->peers[i]);
+    }
+    probing->due_us = goes_on ? server->now_us + LINKS_ROUND_US : CLOCK_NEVER;
+    return probing->due_us;
+}
+
+/* ---- Leading ---- */
+
+/* A prospect says what this node could do as a leader. */
+enum prospect {
+    PROSPECT_LEADS,   /* stuck links do not keep it from a majority, or the others could not do better */
+    PROSPECT_SUSPECT, /* it has a majority, but several voters have stuck links with it, so the fault may be its own */
+    PROSPECT_COMMITS, /* it could commit, but only a minority could serve clients */
+    PROSPECT_STANDSTILL
+};
+
+static bool carries_entries(const struct links *links)
+{
+    return !channels_have(links->stuck_to, CHANNEL_BULK) &&
+           !channels_have(links->stuck_to | links->stuck_from, CHANNEL_URGENT);
+}
+
+static enum prospect prospect_of(const struct server *server)
+{
+    peer_set self = 1ULL << server->self, alive = 0, stuck = 0, without_entries = 0;
+    for (int i = 0; i < server->peer_count; i++) {
+        const struct peer *peer = &server->peers[i];
+        bool answers = peer->connected[CHANNEL_URGENT] && (server->role != LEADER || server_is_answered(server, i));
+        if (!quorum_counts(server, i) || (i != server->self && !answers))
+            continue;
+        alive |= 1ULL << i;
+        stuck |= (peer_set)links_are_stuck(server, i) << i;
+        without_entries |= (peer_set)!carries_entries(&peer->links) << i;
+    }
+    if (stuck == 0 || quorum_has(server, alive & ~stuck))
+        return __builtin_popcountll(stuck) > 1 ? PROSPECT_SUSPECT : PROSPECT_LEADS;
+    if (!quorum_has(server, alive & ~without_entries))
+        return PROSPECT_STANDSTILL;
+    return quorum_has(server, alive & ~self) ? PROSPECT_COMMITS : PROSPECT_LEADS;
+}
+
+static int64_t doubled_wait_us(const struct server *server, unsigned doublings_max)
+{
+    unsigned count = server->probing.resignations;
+    return patience_us(server) << (count < doublings_max ? count : doublings_max);
+}
+
+static void note_resignation(struct server *server)
+{
+    server->probing.resignations++;
+    server->probing.resigned_us = server->now_us;
+    server->probing.resigned_term = server->current_term;
+}
+
+/* Hands over only once, because the fault may lie with those voters after all. */
+static void try_another_leader(struct server *server)
+{
+    raft_id successor_id = transfer_best(server);
+    if (server->probing.resignations > 0 || server->successor_id != 0 || server->stop_phase != RUNNING ||
+        successor_id == 0)
+        return;
+    note_resignation(server);
+    transfer_plan(server, successor_id);
+}
+
+bool links_check(struct server *server)
+{
+    const struct probing *probing = &server->probing;
+    enum prospect prospect = probing->has_stuck ? prospect_of(server) : PROSPECT_LEADS;
+    bool is_too_soon = probing->resignations > 0 &&
+                       server->now_us - probing->resigned_us < doubled_wait_us(server, RESIGN_DOUBLINGS_MAX);
+    if (prospect == PROSPECT_SUSPECT)
+        try_another_leader(server);
+    if (prospect <= PROSPECT_SUSPECT || (prospect == PROSPECT_COMMITS && is_too_soon))
+        return true;
+    note_resignation(server);
+    server_transition(server, FOLLOWER, "too many of our links are stuck");
+    return false;
+}
+
+bool links_forbid_standing(const struct server *server)
+{
+    enum prospect prospect = prospect_of(server);
+    int64_t leaderless_us = server->now_us - (server->led_us > server->heard_us ? server->led_us : server->heard_us);
+    return prospect > PROSPECT_SUSPECT &&
+           leaderless_us < doubled_wait_us(server, prospect == PROSPECT_COMMITS ? 0 : STAND_DOUBLINGS_MAX);
+}
+
+/* ---- For operators ---- */
+
+static void note_stuck(struct diary *diary, struct note note, channel_set stuck, raft_id from, raft_id to)
+{
+    for (enum channel channel = 0; channel < CHANNEL_COUNT; channel++)
+        if (channels_have(stuck, channel))
+            diary_add(diary, note, "finds that the %s link from node %d to node %d is stuck", CHANNEL_NAMES[channel],
+                      from, to);
+}
+
+void links_note(const struct server *server, raft_id peer_id, struct note note, struct diary *diary)
+{
+    for (const struct peer *peer = server->peers; peer < server->peers + server->peer_count; peer++) {
+        if (peer_id != 0 && peer->id != peer_id)
+            continue;
+        if (note.kind == NOTE_STUCK)
+            note.peer = peer->id;
+        note_stuck(diary, note, peer->links.stuck_to, server->settings.id, peer->id);
+        note_stuck(diary, note, peer->links.stuck_from, peer->id, server->settings.id);
+    }
+}

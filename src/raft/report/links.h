@@ -1,0 +1,86 @@
+/* links.h - finds the links that half work. A *link* is one channel from one node to another. If its large packets
+ * vanish, or its connection swallows all bytes, heartbeats still pass on another one, but no work gets through.
+ *
+ * Probes:    a node sends each peer numbered rounds of LINK_PROBE, over all three channels at once. So the receiver
+ *            knows that bytes are missing on a link if that link lags a round behind another one.
+ * Still:     a link is *still* while it lags, no byte arrives, and the reader is not behind. So a slow link is not
+ *            still, nor is one whose receiver has a slow disk. Only new rounds count as time. So a node that is dead,
+ *            paused or cut off has no still links, and neither has an older program, which sends no probes.
+ * Stuck:     a link that stays still for LINKS_PATIENCE_US, or for two election timeouts if they are longer, is
+ *            *stuck*. The receiver decides that, and tells the sender in its own probes. The sender opens the
+ *            connection anew, again and again. The link is stuck until a *padded* probe has passed, which is larger
+ *            than a packet. The urgent channel carries only small messages, so its probes are never padded.
+ * Doubt:     a link that carries only small messages hides its fault. So each connection begins with a padded probe.
+ *            And a node with a still link that is not stuck yet has a *doubt*: the probes on all its links are
+ *            padded, once a second.
+ * Following: a follower with a stuck link to or from its leader has no route (route.h). It cannot take over, either.
+ * Leading:   a node *yields* if it has no majority without the voters with whom it has a stuck link. As a leader, it
+ *            steps down. Its log is probably the longest, so it then stands back, or it would win again. It stands
+ *            again after a wait, because it may be the only node that can win. The wait doubles each time, so that
+ *            terms do not race if all links are bad. A node that can still commit yields only if the others are a
+ *            majority without it, and steps down at most once in such a wait. A leader that keeps its majority, but
+ *            has stuck links with several voters, hands over once (transfer.h).
+ * Threads:   the server's thread. */
+#ifndef RAFT_LINKS_H
+#define RAFT_LINKS_H
+
+#include "base/cargo/diary.h"
+#include "base/letter.h"
+
+#define LINKS_ROUND_US    250000
+#define LINKS_PATIENCE_US 1500000 /* TCP has sent a lost packet three more times by then */
+
+struct server;
+
+/* The links between this node and one peer. */
+struct links {
+    channel_set stuck_from; /* as we have found */
+    channel_set stuck_to;   /* these three: as its newest probe says */
+    channel_set still_to;
+    bool wants_padding;
+
+    uint64_t heard_round; /* its newest probe, over any channel ... */
+    int64_t heard_us;     /* ... and when that came */
+    struct inbound {
+        uint64_t round;             /* of the newest probe that came over this channel */
+        uint64_t connection, bytes; /* as in struct intake (mail/mailbox.h), at the last look at which it lagged */
+        int64_t still_us;           /* for how long it has been still */
+        int missed_rounds;          /* new rounds over other channels, since our last look and its own last probe */
+    } from[CHANNEL_COUNT];
+
+    uint64_t sent_round; /* our newest probe */
+    int64_t padded_us;   /* when a whole round was last padded */
+    struct outbound {
+        bool takes_probes; /* the program at the other end of our connection knows LINK_PROBE */
+        int64_t opened_us; /* when that connection was opened, or we last ended it */
+    } to[CHANNEL_COUNT];
+};
+
+/* This node's own part in it. */
+struct probing {
+    uint64_t round;
+    int64_t due_us; /* of the next round; CLOCK_NEVER: no peer takes or sends probes */
+    bool has_doubt; /* these two: at the last look */
+    bool has_stuck;
+    unsigned resignations;   /* how often we have given up the lead since no link was stuck ... */
+    int64_t resigned_us;     /* ... when we last did ... */
+    raft_term resigned_term; /* ... and in which term; 0: never */
+};
+
+/* Looks at all links and sends a round of probes, if that is due. Called between any two letters. Returns when it is
+ * due next. */
+int64_t links_go_on(struct server *server);
+
+void links_take(struct server *server);                          /* the present message is a LINK_PROBE */
+void links_reached(struct server *server, int position);         /* the present letter is a LETTER_REACHED */
+void links_forget(struct server *server, int position);          /* the peer has a new process */
+bool links_are_stuck(const struct server *server, int position); /* any of the six with this peer */
+
+/* Steps down, and returns false, if this leader must yield. May also plan a hand-over. */
+bool links_check(struct server *server);
+bool links_forbid_standing(const struct server *server);
+
+/* Adds a copy of the note for each stuck link with a peer, with a text that names the link. peer_id 0: with any. */
+void links_note(const struct server *server, raft_id peer_id, struct note note, struct diary *diary);
+
+#endif

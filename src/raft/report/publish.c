@@ -1,0 +1,118 @@
+#include "raft/report/publish.h"
+
+#include <stdatomic.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "raft/machine/compaction.h"
+#include "raft/report/evidence.h"
+#include "raft/repair/healing.h"
+#include "raft/heartbeat.h"
+#include "raft/members/namesakes.h"
+#include "raft/quorum.h"
+#include "raft/requests/route.h"
+
+#define MINUTE_US 60000000
+
+static void forget_old_waits(struct server *server)
+{
+    if (server->now_us / MINUTE_US == server->letter_minute)
+        return;
+    server->letter_minute = server->now_us / MINUTE_US;
+    server->letter_wait_us[1] = server->letter_wait_us[0];
+    server->letter_wait_us[0] = 0;
+}
+
+static struct vitals vitals_of(const struct server *server)
+{
+    const int64_t *waits_us = server->letter_wait_us;
+    int64_t heard_us = server->role == LEADER ? heartbeat_quorum_us(server) : server->heard_us;
+    int64_t asked_us = server->unsaved_since_us;
+    if (server->waiting && server->ballot_asked_us < asked_us)
+        asked_us = server->ballot_asked_us;
+    bool disk_owes = asked_us != CLOCK_NEVER && server->room == MAILRAFT_ROOM_ENOUGH;
+    return (struct vitals){.trusted_until_us = heard_us + server->settings.election_timeout_max_us,
+                           .disk_owes_us = disk_owes ? server->now_us - asked_us : 0,
+                           .machine_hangs = server_machine_hangs(server),
+                           .room = server->room,
+                           .log_bytes = compaction_bytes_after(server, 0),
+                           .digest_mismatches = server->digest_mismatches,
+                           .damage_found = server->healing.found,
+                           .is_damaged = healing_is_due(server),
+                           .scrubs = server->settings.scrub_interval_us > 0,
+                           .scrubbed_us = server->scrub.ended_wall_us,
+                           .scrub_took_us = server->scrub.took_us,
+                           .letter_wait_us = waits_us[0] > waits_us[1] ? waits_us[0] : waits_us[1],
+                           .is_counted = quorum_is_listed(server, server->self) && !healing_has_debt(server),
+                           .caught_up_until_us = server->catchup.until_us,
+                           .cluster_uuid = server->cluster_uuid,
+                           .namesake_serves = server->namesakes.is_alarmed,
+                           .yields_to_namesake = namesakes_forbid_readiness(server)};
+}
+
+static struct status *status_with_vitals(const struct server *server)
+{
+    struct status *status = route_status(server);
+    status->vitals = vitals_of(server);
+    return status;
+}
+
+void publish_figures(const struct server *server, struct mailraft_buffer *text)
+{
+    const struct board *board = server->settings.board;
+    if (board != NULL && board->put_figures != NULL) {
+        struct status *status = status_with_vitals(server);
+        board->put_figures(board->figures_context, status, text);
+        memory_free(status);
+    }
+    if (text->size >= FIGURES_BYTES_MAX)
+        buffer_clear(text);
+    mailraft_buffer_put(text, "", 1);
+}
+
+void publish_report(const struct server *server, const struct letter *response)
+{
+    struct board *board = server->settings.board;
+    raft_id id = response->message.server_id;
+    int slot = id == server->settings.id ? MEMBERS_MAX : members_find(&server->configuration.members, id);
+    /* An older member sends no figures, so only the round tells its report from an answer to RAFT WHY. */
+    bool is_report =
+        response->message.with_figures || response->message.round == (uint64_t)(server->reports_us - REPORT_PERIOD_US);
+    if (board == NULL || server->now_us >= board->reports_wanted_until_us || slot < 0 || !is_report)
+        return;
+    struct member_report *report = memory_new(sizeof *report + response->large.size);
+    report->response = response->message;
+    report->arrived_us = clock_now_us();
+    report->size = response->large.size;
+    if (report->size > 0)
+        memcpy(report->bytes, response->large.bytes, report->size);
+    memory_free(atomic_exchange(&board->reports[slot], report));
+}
+
+int64_t publish_status(struct server *server)
+{
+    struct board *board = server->settings.board;
+    if (board == NULL || board->period_us == 0)
+        return CLOCK_NEVER;
+    if (server->now_us < server->publish_us)
+        return server->publish_us;
+    forget_old_waits(server);
+    memory_free(atomic_exchange(&board->status, status_with_vitals(server)));
+    if (server->now_us < board->reports_wanted_until_us && server->now_us >= server->reports_us) {
+        server->reports_us = server->now_us + REPORT_PERIOD_US;
+        evidence_gather_reports(server);
+    }
+    board->published_us = server->now_us;
+    server->publish_us = server->now_us + board->period_us;
+    return server->publish_us;
+}
+
+void publish_letter(struct server *server)
+{
+    const struct letter *letter = server->letter;
+    if (server->now_us - letter->put_us > server->letter_wait_us[0])
+        server->letter_wait_us[0] = server->now_us - letter->put_us;
+    if (server->settings.board != NULL && (letter->kind == LETTER_ENTRIES_SAVED || letter->kind == LETTER_BALLOT_SAVED))
+        histogram_add(&server->settings.board->syncs, letter->took_us);
+}

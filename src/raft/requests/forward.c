@@ -1,0 +1,271 @@
+#include "raft/requests/forward.h"
+
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "raft/requests/route.h"
+
+/* ---- Requests that wait for an answer ---- */
+
+void forward_settle(struct server *server, uint64_t number, enum outcome outcome, raft_index index, raft_id leader_id,
+                    struct mailraft_buffer *answer)
+{
+    const struct forwarded *forwarded = slots_find(&server->forwarded, number);
+    applier_reply(&forwarded->proposer, outcome, index, leader_id, answer);
+    server->forwarded_bytes -= forwarded->bytes;
+    server->awaiting_log -= forwarded->awaits_log;
+    slots_remove(&server->forwarded, number);
+}
+
+static bool is_command(const struct forwarded *forwarded)
+{
+    return forwarded->kind == REQUEST_COMMAND || forwarded->kind == REQUEST_TAGGED;
+}
+
+/* Answers a proposer although the leader has not answered. */
+static void give_up(struct server *server, uint64_t number)
+{
+    const struct forwarded *forwarded = slots_find(&server->forwarded, number);
+    forward_settle(server, number, is_command(forwarded) ? OUTCOME_UNCERTAIN : OUTCOME_NOT_EXECUTED, 0, NO_ONE, NULL);
+}
+
+/* Stops counting on the leader's answer. A tagged command goes on waiting, because the log will tell its outcome. */
+static void lose_answer(struct server *server, uint64_t number)
+{
+    struct forwarded *forwarded = slots_find(&server->forwarded, number);
+    if (forwarded->kind != REQUEST_TAGGED) {
+        give_up(server, number);
+        return;
+    }
+    if (server->awaiting_log == 0)
+        server->log_moved_us = server->now_us;
+    server->awaiting_log += !forwarded->awaits_log;
+    forwarded->awaits_log = true;
+}
+
+/* ---- Asking ---- */
+
+/* Sends the gathered requests. large: the bytes of the last one if it is large; otherwise empty. */
+static void send_requests(struct server *server, struct mailraft_buffer *large)
+{
+    const struct route *route = &server->forwarding_route;
+    struct message message = {
+        .type_of_message = FORWARD, .curr_term = route->term, .request_connection = route->reached};
+    server_forward(server, route->leader_id, &message, &server->forwarding, large);
+}
+
+void forward_flush(struct server *server)
+{
+    if (server->forwarding.size > 0)
+        send_requests(server, &(struct mailraft_buffer){.bytes = NULL});
+}
+
+/* Adds a request to those that leave over the present route. Takes its bytes if they are many. */
+static void gather(struct server *server, struct request request, struct mailraft_buffer *bytes,
+                   const struct proposer *proposer)
+{
+    bool is_large = bytes->size >= REQUESTS_LARGE_BYTES;
+    if (!route_is_same(&server->route, &server->forwarding_route))
+        forward_flush(server);
+    struct forwarded forwarded = {.kind = request.kind == REQUEST_TAGGED_LOGGED ? REQUEST_TAGGED : request.kind,
+                                  .proposer = *proposer,
+                                  .bytes = REQUEST_HEAD_BYTES + bytes->size,
+                                  .route = server->route,
+                                  .view = server->view};
+    server->forwarded_bytes += forwarded.bytes;
+    request.number = slots_add(&server->forwarded, &forwarded);
+    request.bytes = bytes->bytes;
+    request.size = is_large ? 0 : bytes->size;
+    requests_put(&server->forwarding, &request);
+    server->forwarding_route = server->route;
+    if (is_large)
+        send_requests(server, bytes);
+}
+
+void forward_ask(struct server *server, enum request_kind kind)
+{
+    struct letter *letter = server->letter;
+    if (letter->request.size > server->settings.entry_bytes_max - ENTRY_HEAD_BYTES) {
+        applier_reply(&letter->proposer, OUTCOME_TOO_LARGE, 0, NO_ONE, NULL); /* the leader would drop the message */
+        return;
+    }
+    if (kind == REQUEST_COMMAND)
+        server->patience_us = letter->patience_us;
+    if (kind == REQUEST_COMMAND && server->route.has_tags && !letter->is_once)
+        kind = letter->proposer.must_log ? REQUEST_TAGGED_LOGGED : REQUEST_TAGGED;
+    gather(server, (struct request){.kind = kind, .index = letter->index}, &letter->request, &letter->proposer);
+}
+
+bool forward_has_gathered(const struct server *server)
+{
+    return server->forwarding.size > 0;
+}
+
+bool forward_is_full(const struct server *server)
+{
+    return server->forwarding.size >= REQUESTS_GATHER_BYTES;
+}
+
+/* ---- The leader's answers ---- */
+
+static bool is_of_this_route(const struct server *server, const struct forwarded *forwarded)
+{
+    const struct message *message = server->message;
+    return message->server_id == forwarded->route.leader_id &&
+           server->letter->link.incarnation == forwarded->route.incarnation &&
+           message->request_incarnation == mailbox_incarnation(server->mailbox) &&
+           message->request_connection == forwarded->route.reached;
+}
+
+/* Takes one reply from the leader. large: the bytes of the answer if it is large; otherwise empty. */
+static void take_reply(struct server *server, const struct reply *reply, struct mailraft_buffer *large)
+{
+    struct forwarded *forwarded = slots_find(&server->forwarded, reply->number);
+    if (forwarded == NULL || !is_of_this_route(server, forwarded)) {
+        server_discard(server, large);
+        return;
+    }
+    if (reply->outcome == OUTCOME_UNCERTAIN && forwarded->kind == REQUEST_TAGGED) {
+        lose_answer(server, reply->number);
+        return;
+    }
+    if (reply->outcome == OUTCOME_COUNTED && forwarded->kind == REQUEST_FENCE) {
+        server->fence = (struct fence){forwarded->route.term, forwarded->view, reply->index};
+        server->log_moved_us = server->now_us;
+    }
+    mailraft_buffer_put(large, reply->bytes, reply->size);
+    forwarded->proposer.stopwatch.laps = reply->laps;
+    /* A leader that refuses a request of our present term takes none from us. One that was meant for an earlier term
+     * says nothing about the present route. */
+    if (reply->outcome == OUTCOME_NOT_EXECUTED && reply->index == 0 &&
+        server->message->server_id == server->leader_id && server->message->curr_term == server->current_term &&
+        forwarded->route.term == server->current_term)
+        route_refused(server);
+    forward_settle(server, reply->number, reply->outcome, reply->index, reply->leader_id, large);
+}
+
+void forward_answered(struct server *server)
+{
+    struct letter *letter = server->letter;
+    struct reply reply;
+    size_t at = 0;
+    while (replies_next(&letter->body, &at, &reply)) {
+        struct mailraft_buffer none = {.bytes = NULL};
+        if (reply.number == REPLY_PROGRESS)
+            route_flows(server);
+        else
+            take_reply(server, &reply, at == letter->body.size ? &letter->large : &none);
+    }
+}
+
+/* ---- Routes that have ended ---- */
+
+/* Returns whether the member is still the same process, with the same connections, as when the route was found. */
+static bool is_unbroken(const struct route *route, const struct peer *peer)
+{
+    uint64_t connection = peer->connected[CHANNEL_CLIENTS] ? peer->connection[CHANNEL_CLIENTS] : 0;
+    return route->incarnation == peer->incarnation && route->reached == peer->reached[CHANNEL_CLIENTS] &&
+           route->connection == connection;
+}
+
+/* Refuses the requests that have not left yet, because their route is gone. */
+static void refuse_gathered(struct server *server)
+{
+    struct request request;
+    size_t at = 0;
+    while (requests_next(&server->forwarding, &at, &request))
+        forward_settle(server, request.number, OUTCOME_NOT_EXECUTED, 0, NO_ONE, NULL);
+    buffer_clear(&server->forwarding);
+}
+
+void forward_check(struct server *server, int position)
+{
+    const struct peer *peer = &server->peers[position];
+    if (server->forwarding_route.leader_id == peer->id && !is_unbroken(&server->forwarding_route, peer))
+        refuse_gathered(server);
+    const struct forwarded *forwarded;
+    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarded, &number)) != NULL;)
+        if (forwarded->route.leader_id == peer->id && !is_unbroken(&forwarded->route, peer))
+            lose_answer(server, number);
+}
+
+/* Stops counting on answers to the requests of earlier terms. A command without a tag gets a last span of time, because
+ * a deposed leader may still answer. Returns whether a command of the present term waits for the log. */
+static bool lose_earlier(struct server *server, bool is_time_over)
+{
+    bool awaits_log = false;
+    const struct forwarded *forwarded;
+    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarded, &number)) != NULL;)
+        if (forwarded->route.term == server->route.term)
+            awaits_log |= forwarded->awaits_log;
+        else if (is_time_over || forwarded->kind != REQUEST_COMMAND)
+            lose_answer(server, number);
+    return awaits_log;
+}
+
+void forward_leave_behind(struct server *server)
+{
+    if (server->forwarded_bytes == 0)
+        return;
+    refuse_gathered(server);
+    if (server->route.open)
+        server->log_moved_us = server->now_us;
+    if (lose_earlier(server, false) && server->route.open && server->role != LEADER)
+        gather(server, (struct request){.kind = REQUEST_FENCE}, &(struct mailraft_buffer){.bytes = NULL},
+               &(struct proposer){.pile = NULL});
+    server->forwarded_due_us = server->now_us + server->settings.election_timeout_max_us;
+}
+
+/* Returns whether the leader has yet to name a fence. It may be busy with a long script. */
+static bool awaits_fence(const struct server *server)
+{
+    const struct forwarded *forwarded;
+    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarded, &number)) != NULL;)
+        if (forwarded->kind == REQUEST_FENCE)
+            return true;
+    return false;
+}
+
+/* Gives up the commands that wait for our log if it stands still, for example because our disk is full. Otherwise they
+ * would keep their room for ever, and new commands could not leave. */
+static void expire_awaiting(struct server *server)
+{
+    if (server->awaiting_log == 0 || server->patience_us == 0 ||
+        server->now_us - server->log_moved_us < server->patience_us)
+        return;
+    server->log_moved_us = server->now_us;
+    if (awaits_fence(server))
+        return;
+    const struct forwarded *forwarded;
+    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarded, &number)) != NULL;)
+        if (forwarded->awaits_log)
+            give_up(server, number);
+}
+
+void forward_expire(struct server *server)
+{
+    expire_awaiting(server);
+    if (server->excluded && server->awaiting_log > 0) /* we get no more entries */
+        forward_distrust_log(server);
+    if (server->now_us < server->forwarded_due_us)
+        return;
+    server->forwarded_due_us = CLOCK_NEVER;
+    lose_earlier(server, true);
+}
+
+void forward_distrust_log(struct server *server)
+{
+    struct forwarded *forwarded;
+    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarded, &number)) != NULL;)
+        if (forwarded->awaits_log)
+            give_up(server, number);
+        else if (forwarded->kind == REQUEST_TAGGED)
+            forwarded->kind = REQUEST_COMMAND;
+}
+
+void forward_fini(struct server *server)
+{
+    for (uint64_t number = 0; slots_next(&server->forwarded, &number) != NULL;)
+        give_up(server, number);
+    slots_fini(&server->forwarded);
+    buffer_fini(&server->forwarding);
+}

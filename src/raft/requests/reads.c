@@ -1,0 +1,136 @@
+#include "raft/requests/reads.h"
+
+#include "raft/requests/lease.h"
+#include "raft/quorum.h"
+#include "raft/requests/route.h"
+
+/* ---- Gathering ---- */
+
+raft_index reads_index(const struct server *server)
+{
+    return server->commit_index > server->term_begin_index ? server->commit_index : server->term_begin_index;
+}
+
+struct read_permit reads_permit(const struct server *server)
+{
+    if (server->configuration.lease_us == 0 || !route_may_lead(server) || server->excluded || server_loads(server))
+        return (struct read_permit){0};
+    return (struct read_permit){lease_until_us(server), reads_index(server),
+                                cluster_time_now(&server->time, server->now_us) - server->now_us};
+}
+
+static void gather(struct server *server, struct letter *query, bool behind)
+{
+    query->index = behind ? raft_log_last_index(&server->raft_log) : reads_index(server);
+    letter_list_add(behind && server->trials.exclusive ? &server->trials.held : &server->reads_gathered, query);
+    query->proposer.stopwatch.since_us = server->now_us;
+}
+
+void reads_take(struct server *server)
+{
+    struct letter *query = server->letter;
+    server->letter = NULL;
+    gather(server, query, query->behind);
+}
+
+void reads_take_forwarded(struct server *server, const void *query, size_t size, const struct proposer *proposer,
+                          bool behind)
+{
+    struct letter *letter = letter_new(LETTER_READ);
+    mailraft_buffer_put(&letter->request, query, size);
+    letter->proposer = *proposer;
+    gather(server, letter, behind);
+}
+
+void reads_confirm(struct server *server, raft_index index, const struct proposer *proposer)
+{
+    struct letter *letter = letter_new(LETTER_CONFIRM);
+    letter->index = index;
+    letter->proposer = *proposer;
+    letter->proposer.stopwatch.since_us = server->now_us;
+    letter_list_add(&server->reads_gathered, letter);
+}
+
+/* ---- Rounds ---- */
+
+bool reads_want_round(const struct server *server)
+{
+    return server->reads_gathered.first != NULL && server->reads_confirming.first == NULL;
+}
+
+bool reads_await_round(const struct server *server, uint64_t round)
+{
+    return server->reads_confirming.first != NULL && server->reads_confirming.first->number <= round;
+}
+
+void reads_begin_round(struct server *server)
+{
+    struct letter *query;
+    while ((query = letter_list_take(&server->reads_gathered)) != NULL) {
+        query->number = server->heartbeat_round;
+        letter_list_add(&server->reads_confirming, query);
+    }
+    reads_count(server); /* a lone node is a majority by itself */
+}
+
+static void take_confirmed(struct server *server, struct letter *query)
+{
+    stopwatch_lap(&query->proposer.stopwatch, LAP_MAJORITY, server->now_us);
+    letter_list_add(&server->reads_confirmed, query);
+}
+
+void reads_skip_round(struct server *server)
+{
+    while (server->reads_gathered.first != NULL)
+        take_confirmed(server, letter_list_take(&server->reads_gathered));
+    reads_hand_over(server);
+}
+
+void reads_count(struct server *server)
+{
+    int64_t rounds[PEERS_MAX];
+    if (server->reads_confirming.first == NULL)
+        return;
+    for (int i = 0; i < server->peer_count; i++)
+        rounds[i] = (int64_t)server->peers[i].answered_round;
+    rounds[server->self] = (int64_t)server->heartbeat_round;
+    int64_t answered = quorum_reached(server, rounds);
+    while (server->reads_confirming.first != NULL && (int64_t)server->reads_confirming.first->number <= answered)
+        take_confirmed(server, letter_list_take(&server->reads_confirming));
+    reads_hand_over(server);
+}
+
+/* ---- Handing over ---- */
+
+static void answer_confirmation(struct letter *confirmation)
+{
+    applier_reply(&confirmation->proposer, OUTCOME_READ, 0, NO_ONE, NULL);
+    letter_free(confirmation);
+}
+
+void reads_hand_over(struct server *server)
+{
+    struct letter_list ready = {0}, waiting = {0};
+    struct letter *query;
+    while ((query = letter_list_take(&server->reads_confirmed)) != NULL)
+        if (query->index > server->handed_index)
+            letter_list_add(&waiting, query);
+        else if (query->kind == LETTER_CONFIRM)
+            answer_confirmation(query);
+        else
+            letter_list_add(&ready, query);
+    server->reads_confirmed = waiting;
+    for (query = ready.first; query != NULL; query = query->next) {
+        query->kind = LETTER_QUERY;
+        query->proposer.stopwatch.since_us = server->now_us;
+        query->time_us = cluster_time_now(&server->time, server->now_us);
+    }
+    applier_query(server->applier, &ready);
+}
+
+void reads_abandon(struct server *server)
+{
+    route_refuse_all(server, &server->reads_gathered);
+    route_refuse_all(server, &server->reads_confirming);
+    route_refuse_all(server, &server->reads_confirmed);
+}

@@ -1,0 +1,210 @@
+#include "raft/requests/route.h"
+
+#include "base/memory.h"
+#include "raft/repair/digest.h"
+#include "raft/report/fitness.h"
+#include "raft/repair/healing.h"
+#include "raft/requests/lease.h"
+#include "raft/members/membership.h"
+#include "raft/members/namesakes.h"
+#include "raft/quorum.h"
+
+static bool leads(const struct server *server)
+{
+    return server->role == LEADER && server->stop_phase == RUNNING && !server->parted && server->successor_id == 0 &&
+           server->settings.machine != NULL;
+}
+
+bool route_may_lead(const struct server *server)
+{
+    return leads(server) && membership_is_born(server);
+}
+
+/* If we refused, the sender would avoid us for the whole term, while requests already on their way would still be
+ * accepted. */
+bool route_may_lead_others(const struct server *server)
+{
+    return leads(server) && (membership_is_born(server) || server->term_begin_index > 1);
+}
+
+/* The route is our own log if we lead, and otherwise the connections to the leader that we follow. */
+static struct route look(const struct server *server)
+{
+    struct route route = {.term = server->current_term, .leader_id = server->leader_id};
+    if (server->role == LEADER) {
+        route.open = route_may_lead(server) && !server->excluded;
+        return route;
+    }
+    if (server->role != FOLLOWER || server->leader_id == NO_ONE || server->waiting || server->excluded)
+        return route;
+    int position = server_find(server, server->leader_id);
+    const struct peer *peer = &server->peers[position];
+    route.incarnation = peer->incarnation;
+    route.reached = peer->reached[CHANNEL_CLIENTS];
+    route.connection = peer->connected[CHANNEL_CLIENTS] ? peer->connection[CHANNEL_CLIENTS] : 0;
+    route.has_tags = server->format >= FORMAT_TAGS;
+    route.open = route.reached != 0 && route.connection != 0 && !server->leader_silent &&
+                 server->stop_phase == RUNNING && server->refused_term != server->current_term && !server->parted &&
+                 membership_is_born(server) && !links_are_stuck(server, position);
+    return route;
+}
+
+bool route_is_same(const struct route *left, const struct route *right)
+{
+    return left->open == right->open && left->term == right->term && left->leader_id == right->leader_id &&
+           left->incarnation == right->incarnation && left->reached == right->reached &&
+           left->connection == right->connection && left->has_tags == right->has_tags;
+}
+
+/* Returns the word for a member's state that the list of members shows. */
+static const char *state_of(const struct server *server, int position, bool connected)
+{
+    const struct peer *peer = &server->peers[position];
+    if (server->role != LEADER || namesakes_include(server, position))
+        return fitness_state(server, position);
+    if (links_are_stuck(server, position))
+        return "stuck";
+    if (!connected)
+        return "down";
+    if (position == server->self ? healing_is_due(server) : peer->is_damaged)
+        return "damaged";
+    if (position == server->self)
+        return server->room == MAILRAFT_ROOM_ENOUGH ? "ok" : "disk-full";
+    if (!quorum_is_listed(server, position))
+        return "lost-folder";
+    if (peer->install.sending || peer->loading)
+        return "snapshot";
+    if (peer->parted)
+        return "wrong-data";
+    if (peer->room != MAILRAFT_ROOM_ENOUGH)
+        return "disk-full";
+    return server_keeps_up(server, position) ? "ok" : "behind";
+}
+
+static void describe_member(const struct server *server, int position, struct member_status *member)
+{
+    const struct peer *peer = &server->peers[position];
+    bool we_lead = server->role == LEADER;
+    member->id = peer->id;
+    member->connected = position == server->self ||
+                        (peer->connected[CHANNEL_URGENT] && (!we_lead || server_is_answered(server, position)));
+    member->learner = !quorum_is_voter(server, position);
+    member->state = state_of(server, position, member->connected);
+    member->stuck_to = peer->links.stuck_to;
+    member->stuck_from = peer->links.stuck_from;
+    if (position == server->self) {
+        member->room = server->room;
+        member->has_answered = we_lead;
+    } else if (we_lead) {
+        member->match_index = peer->progress.match_index;
+        member->room = peer->room;
+        member->has_answered = peer->answered_round != server->earlier_rounds;
+        member->round_trip_us = peer->round_trip_us;
+        member->silent_us = server->now_us - peer->answered_sent_us - peer->round_trip_us;
+    }
+}
+
+/* Returns when a leader last answered this node. A planned hand-over is no outage. */
+static int64_t answered_us(const struct server *server)
+{
+    if (server->successor_id != 0)
+        return server->now_us;
+    return server->led_us > server->heard_us ? server->led_us : server->heard_us;
+}
+
+struct status *route_status(const struct server *server)
+{
+    const struct members *members = &server->configuration.members;
+    struct status *status = memory_new(sizeof *status);
+    *status = (struct status){.view = server->view,
+                              .open = server->route.open,
+                              .has_tags = server->route.has_tags,
+                              .role = ROLE_NAMES[server->role],
+                              .term = server->current_term,
+                              .leader_id = server->leader_id,
+                              .answered_us = answered_us(server),
+                              .commit_index = server->commit_index,
+                              .applied_index = server->applied_index,
+                              .last_index = raft_log_last_index(&server->raft_log),
+                              .memory_bytes = server->machine_bytes,
+                              .memory_bytes_max = configuration_memory(&server->configuration),
+                              .parted = server->parted,
+                              .feature_level = server->configuration.feature_level,
+                              .lease_us = server->configuration.lease_us,
+                              .has_lease = lease_holds(server),
+                              .digest = digest_newest(server),
+                              .snapshot = server->compaction.status,
+                              .history = server->history,
+                              .excluded = server->excluded,
+                              .holds_back = server->namesakes.holds_back,
+                              .joining_id = server->configuration.joining_id,
+                              .leaving_id = server->configuration.leaving_id,
+                              .member_count = members->count};
+    status->snapshot.loading = server_loads(server);
+    if (server->configuration.index > 0)
+        status->configured = *members;
+    for (int i = 0; i < members->count; i++)
+        describe_member(server, server_find(server, members->list[i].id), &status->members[i]);
+    return status;
+}
+
+void route_tell(struct server *server)
+{
+    server->members_changed = false;
+    server->publish_us = 0;
+    if (server->settings.watcher == NULL)
+        return;
+    struct letter *letter = letter_new(LETTER_STATUS);
+    letter->status = route_status(server);
+    pile_put(server->settings.watcher, LANE_INNER, letter);
+}
+
+void route_tell_progress(const struct server *server)
+{
+    if (server->settings.watcher != NULL)
+        pile_put(server->settings.watcher, LANE_INNER, letter_new(LETTER_FLOWING));
+}
+
+void route_flows(const struct server *server)
+{
+    if (server->role != LEADER && server->letter->link.peer == server->route.leader_id)
+        route_tell_progress(server);
+}
+
+bool route_update(struct server *server)
+{
+    struct route route = look(server);
+    if (server->view > 0 && route_is_same(&route, &server->route))
+        return false;
+    server->route = route;
+    server->view++;
+    return true;
+}
+
+void route_refused(struct server *server)
+{
+    server->refused_term = server->current_term;
+}
+
+bool route_leads_here(const struct server *server)
+{
+    uint64_t view = server->letter->view;
+    return route_may_lead(server) && (view == VIEW_HERE || view == server->view);
+}
+
+bool route_leads_on(const struct server *server)
+{
+    return server->role != LEADER && server->route.open && server->letter->view == server->view;
+}
+
+void route_refuse(const struct server *server, const struct proposer *proposer)
+{
+    raft_id leader_id = server->leader_id == server->settings.id ? NO_ONE : server->leader_id;
+    applier_reply(proposer, OUTCOME_NOT_EXECUTED, 0, leader_id, NULL);
+}
+
+void route_refuse_all(const struct server *server, struct letter_list *requests)
+{
+    for (struct letter *request; (request = letter_list_take(requests)) != NULL; letter_free(request))
+        route_refuse(server, &request->proposer);
+}

@@ -1,0 +1,131 @@
+#include "redis/finding/outage.h"
+
+#include <inttypes.h>
+
+#include "base/clock.h"
+#include "redis/users/accounts.h"
+#include "redis/queue/queue.h"
+#include "redis/waiting/tracking.h"
+#include "resp/reply.h"
+
+#define NO_LEADER "no leader answers this node"
+
+static void log_begin(const struct sessions *sessions)
+{
+    log_put(sessions->log, sessions->count > 0 ? LOG_WARN : LOG_INFO,
+            "No leader answers: clients must find another node clients=%zu", sessions->count);
+}
+
+static void end(struct sessions *sessions)
+{
+    struct outage *outage = &sessions->outage;
+    outage->lasts = false;
+    log_info(sessions->log, "A leader answers again lasted_ms=%" PRId64 " clients_closed=%zu",
+             (clock_now_us() - outage->began_us) / 1000, outage->closed);
+}
+
+void outage_take_status(struct sessions *sessions, const struct status *status)
+{
+    if (sessions->status.open && !status->open)
+        sessions->outage.answered_us = status->answered_us;
+    if (sessions->outage.lasts && sessions->status.view == 0)
+        log_begin(sessions);
+    if (sessions->outage.lasts && status->open)
+        end(sessions);
+}
+
+static void send_away(struct session *session, const char *reason)
+{
+    if (session->is_operator)
+        return;
+    session->sessions->outage.closed += !session->closing;
+    queue_end(session, reason);
+}
+
+/* Returns why this node cannot serve clients, or NULL if it can. */
+static const char *hindrance_of(const struct sessions *sessions)
+{
+    if (sessions->status.parted)
+        return "this node's data is wrong";
+    if (sessions->status.excluded)
+        return "this node is not a member";
+    if (sessions->status.holds_back)
+        return QUEUE_NAMESAKE;
+    if (!sessions->outage.has_had_leader)
+        return "no leader has answered this node yet";
+    return sessions->outage.lasts ? NO_LEADER : NULL;
+}
+
+void outage_decide_refusal(struct sessions *sessions)
+{
+    struct outage *outage = &sessions->outage;
+    if (!sessions->settings.refuse_without_leader || sessions->status.view == 0)
+        return;
+    outage->has_had_leader |= sessions->status.open;
+    const char *hindrance = hindrance_of(sessions);
+    outage->refuses = hindrance != NULL;
+    if (outage->refuses == outage->has_logged_refusal)
+        return;
+    outage->has_logged_refusal = outage->refuses;
+    if (!outage->refuses) {
+        log_info(sessions->log, "Accepting clients");
+        return;
+    }
+    log_put(sessions->log, outage->has_had_leader ? LOG_WARN : LOG_INFO, "Refusing clients: %s", hindrance);
+    struct session *session;
+    TAILQ_FOREACH (session, &sessions->all, in_all)
+        send_away(session, hindrance);
+}
+
+int64_t outage_due_us(const struct sessions *sessions)
+{
+    const struct outage *outage = &sessions->outage;
+    if (sessions->status.open || sessions->ended || sessions->settings.is_portless)
+        return CLOCK_NEVER;
+    if (sessions->status.excluded && !outage->lasts) /* no leader is going to answer */
+        return outage->answered_us;
+    return outage->lasts ? outage->checked_us + sessions->settings.client_timeout_us
+                         : outage->answered_us + sessions->settings.leader_timeout_us;
+}
+
+static void begin(struct sessions *sessions, int64_t now_us)
+{
+    struct outage *outage = &sessions->outage;
+    outage->lasts = true;
+    outage->began_us = outage->checked_us = now_us;
+    outage->closed = 0;
+    if (sessions->status.view != 0) /* before the first status, the line would show a wrong term */
+        log_begin(sessions);
+    outage_decide_refusal(sessions);
+    tracking_invalidate_all(sessions);
+    accounts_doubt(sessions);
+}
+
+/* Disconnects the clients that have been connected for client_timeout_us. They are the first in the list, because it is
+ * in the order of connecting. */
+static void close_clients(struct sessions *sessions, int64_t now_us)
+{
+    struct outage *outage = &sessions->outage;
+    outage->checked_us = now_us;
+    struct session *session;
+    TAILQ_FOREACH (session, &sessions->all, in_all) {
+        if (session->opened_us + sessions->settings.client_timeout_us > now_us) {
+            outage->checked_us = session->opened_us;
+            return;
+        }
+        send_away(session, NO_LEADER);
+    }
+}
+
+void outage_go_on(struct sessions *sessions, int64_t now_us)
+{
+    if (sessions->outage.lasts)
+        close_clients(sessions, now_us);
+    else
+        begin(sessions, now_us);
+}
+
+void outage_put_error(struct mailraft_buffer *reply)
+{
+    reply_put_error(reply, "MASTERDOWN " NO_LEADER);
+}

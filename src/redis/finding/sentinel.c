@@ -1,0 +1,329 @@
+/* sentinel.c - SENTINEL: tells clients where the leader is, in the words of Redis Sentinel 7.0. To them, this cluster
+ * looks like one watched master with the cluster's name:
+ *
+ *   master:    the leader
+ *   replicas:  the other members that serve clients. Reads from them are not stale, because they ask the leader. They
+ *              are listed because some clients do not read at all without replicas (node-redis with a pool of them).
+ *   sentinels: all members that serve clients, except the one that is asked
+ *
+ * Questions about the master wait for a leader. In an outage (outage.h), there is neither a master nor a replica: the
+ * address is null, both lists are empty, and MASTER is answered with an error. Then redis-py, ioredis, node-redis,
+ * jedis and go-redis ask the next sentinel. If MASTER named a master that is down, node-redis would ask us again. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "redis/commands/local_commands.h"
+#include "redis/finding/outage.h"
+#include "redis/finding/roles.h"
+
+#define FAILOVER_TIMEOUT_MS 180000 /* Sentinel's default, which has no meaning here */
+
+/* ---- Members ---- */
+
+static bool has_master(const struct session *session)
+{
+    return !session->sessions->outage.lasts;
+}
+
+/* Returns the member that is called the master. There must be a route to a leader. */
+static raft_id master_id(const struct sessions *sessions)
+{
+    return sessions->settings.present_as == PRESENT_STANDALONE ? sessions->status.leader_id
+                                                               : roles_of(sessions).master.id;
+}
+
+/* Returns where clients reach the master. If it serves none, they reach it through this node. */
+static const struct address *master_address(const struct session *session)
+{
+    const struct sessions *sessions = session->sessions;
+    const struct address *address = client_address_of(&sessions->settings, master_id(sessions));
+    return address != NULL ? address : &sessions->settings.client;
+}
+
+/* Counts the members that serve clients, without one of them. */
+static int count_others(const struct sessions_settings *settings, raft_id but)
+{
+    int count = 0;
+    for (int i = 0; i < settings->members.count; i++) {
+        raft_id id = settings->members.list[i].id;
+        count += id != but && client_address_of(settings, id) != NULL;
+    }
+    return count;
+}
+
+static int majority_of(const struct sessions *sessions)
+{
+    int voters = sessions->settings.members.count;
+    for (int i = 0; i < sessions->status.member_count; i++)
+        voters -= sessions->status.members[i].learner;
+    return voters / 2 + 1;
+}
+
+/* ---- Facts about one master, replica or sentinel: a map of names and texts ---- */
+
+struct facts {
+    struct mailraft_buffer bytes;
+    size_t count;
+};
+
+static void put_text(struct facts *facts, const char *name, const char *text)
+{
+    reply_put_text(&facts->bytes, name);
+    reply_put_text(&facts->bytes, text);
+    facts->count++;
+}
+
+static void put_number(struct facts *facts, const char *name, int64_t number)
+{
+    char text[32];
+    snprintf(text, sizeof text, "%" PRId64, number);
+    put_text(facts, name, text);
+}
+
+static void put_facts(struct session *session, struct facts *facts)
+{
+    reply_put_map(session_reply(session), facts->count, session_is_resp3(session));
+    mailraft_buffer_put(session_reply(session), facts->bytes.bytes, facts->bytes.size);
+    buffer_fini(&facts->bytes);
+}
+
+/* Puts the facts that all three have. kind: "master", "slave" or "sentinel". */
+static void put_common(struct facts *facts, const struct sessions *sessions, const char *name, raft_id id,
+                       const struct address *address, const char *kind)
+{
+    bool is_down = id != sessions->status.leader_id && !roles_is_connected(sessions, id);
+    char identity[IDENTITY_TEXT_BYTES], flags[64];
+    snprintf(flags, sizeof flags, "%s%s%s", is_down ? "s_down," : "", kind, is_down ? ",disconnected" : "");
+    put_text(facts, "name", name);
+    put_text(facts, "ip", address->host);
+    put_number(facts, "port", address->port);
+    put_text(facts, "runid", identity_of(&sessions->settings, id, identity));
+    put_text(facts, "flags", flags);
+    put_number(facts, "link-pending-commands", 0);
+    put_number(facts, "link-refcount", 1);
+    put_number(facts, "last-ping-sent", 0);
+    put_number(facts, "last-ok-ping-reply", 0);
+    put_number(facts, "last-ping-reply", 0);
+    if (is_down)
+        put_number(facts, "s-down-time", 0);
+    put_number(facts, "down-after-milliseconds", sessions->settings.client_timeout_us / 1000);
+}
+
+static void put_master(struct session *session)
+{
+    const struct sessions *sessions = session->sessions;
+    const struct sessions_settings *settings = &sessions->settings;
+    raft_id leader_id = master_id(sessions);
+    struct facts facts = {.count = 0};
+    put_common(&facts, sessions, settings->cluster_name, leader_id, master_address(session), "master");
+    put_number(&facts, "info-refresh", 0);
+    put_text(&facts, "role-reported", "master");
+    put_number(&facts, "role-reported-time", 0);
+    put_number(&facts, "config-epoch", (int64_t)sessions->status.term);
+    put_number(&facts, "num-slaves", count_others(settings, leader_id));
+    put_number(&facts, "num-other-sentinels", count_others(settings, settings->id));
+    put_number(&facts, "quorum", majority_of(session->sessions));
+    put_number(&facts, "failover-timeout", FAILOVER_TIMEOUT_MS);
+    put_number(&facts, "parallel-syncs", 1);
+    put_facts(session, &facts);
+}
+
+static void put_replica(struct session *session, raft_id id, const struct address *address)
+{
+    const struct sessions *sessions = session->sessions;
+    struct facts facts = {.count = 0};
+    char name[ADDRESS_TEXT_MAX];
+    put_common(&facts, sessions, address_format(address, name, sizeof name), id, address, "slave");
+    put_number(&facts, "info-refresh", 0);
+    put_text(&facts, "role-reported", "slave");
+    put_number(&facts, "role-reported-time", 0);
+    put_number(&facts, "master-link-down-time", 0);
+    put_text(&facts, "master-link-status", roles_is_connected(sessions, id) ? "ok" : "err");
+    put_text(&facts, "master-host", master_address(session)->host);
+    put_number(&facts, "master-port", master_address(session)->port);
+    put_number(&facts, "slave-priority", 100);
+    put_number(&facts, "slave-repl-offset", (int64_t)sessions->status.commit_index);
+    put_number(&facts, "replica-announced", 1);
+    put_facts(session, &facts);
+}
+
+static void put_sentinel(struct session *session, raft_id id, const struct address *address)
+{
+    struct facts facts = {.count = 0};
+    char name[IDENTITY_TEXT_BYTES];
+    identity_of(&session->sessions->settings, id, name);
+    put_common(&facts, session->sessions, name, id, address, "sentinel");
+    put_number(&facts, "last-hello-message", 0);
+    put_text(&facts, "voted-leader", "?");
+    put_number(&facts, "voted-leader-epoch", 0);
+    put_facts(session, &facts);
+}
+
+/* Puts an array of all members that serve clients, without one of them. */
+static void put_others(struct session *session, raft_id but,
+                       void (*put)(struct session *session, raft_id id, const struct address *address))
+{
+    const struct sessions_settings *settings = &session->sessions->settings;
+    reply_put_array(session_reply(session), (size_t)count_others(settings, but));
+    for (int i = 0; i < settings->members.count; i++) {
+        raft_id id = settings->members.list[i].id;
+        const struct address *address = client_address_of(settings, id);
+        if (id != but && address != NULL)
+            put(session, id, address);
+    }
+}
+
+/* ---- The commands ---- */
+
+static bool is_master(const struct session *session, struct text name)
+{
+    return text_equals_string(name, session->sessions->settings.cluster_name);
+}
+
+/* Returns false, with an error in session_reply(), if there is no master with this name. */
+static bool check_master(struct session *session, struct text name)
+{
+    if (is_master(session, name))
+        return true;
+    reply_put_error(session_reply(session), "ERR No such master with that name");
+    return false;
+}
+
+static void finish_masters(struct session *session)
+{
+    reply_put_array(session_reply(session), has_master(session));
+    if (has_master(session))
+        put_master(session);
+}
+
+void run_sentinel_masters(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    session_await_leader(session, finish_masters);
+}
+
+static void finish_master(struct session *session)
+{
+    if (has_master(session))
+        put_master(session);
+    else
+        outage_put_error(session_reply(session));
+}
+
+void run_sentinel_master(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)count;
+    if (check_master(session, arguments[2]))
+        session_await_leader(session, finish_master);
+}
+
+static void put_no_address(struct session *session)
+{
+    reply_put_null_array(session_reply(session), session_is_resp3(session));
+}
+
+static void finish_address(struct session *session)
+{
+    if (!has_master(session)) {
+        put_no_address(session);
+        return;
+    }
+    const struct address *address = master_address(session);
+    char port[8];
+    snprintf(port, sizeof port, "%u", (unsigned)address->port);
+    reply_put_array(session_reply(session), 2);
+    reply_put_text(session_reply(session), address->host);
+    reply_put_text(session_reply(session), port);
+}
+
+void run_sentinel_get_master_addr_by_name(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)count;
+    if (is_master(session, arguments[2]))
+        session_await_leader(session, finish_address);
+    else
+        put_no_address(session);
+}
+
+static void finish_replicas(struct session *session)
+{
+    if (has_master(session))
+        put_others(session, master_id(session->sessions), put_replica);
+    else
+        reply_put_array(session_reply(session), 0);
+}
+
+static void await_leader(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context, (void)bytes, (void)size;
+    session_await_leader(session, finish_replicas);
+}
+
+/* Asks for a new status, to know who is connected. The server sends one by itself only when the route to the leader
+ * changes. */
+void run_sentinel_replicas(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)count;
+    if (check_master(session, arguments[2]))
+        session_ask_status(session, await_leader, NULL, NULL);
+}
+
+static void finish_sentinels(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context, (void)bytes, (void)size;
+    put_others(session, session->sessions->settings.id, put_sentinel);
+}
+
+void run_sentinel_sentinels(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)count;
+    if (check_master(session, arguments[2]))
+        session_ask_status(session, finish_sentinels, NULL, NULL);
+}
+
+/* bytes: how many other members answer the leader; NULL: the leader has not said it, or there is none. */
+static void finish_ckquorum(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context, (void)size;
+    raft_index others = 0;
+    if (bytes != NULL)
+        memcpy(&others, bytes, sizeof others);
+    int usable = 1 + (int)others;
+    char text[128];
+    snprintf(text, sizeof text, "OK %d usable Sentinels. Quorum and failover authorization can be reached", usable);
+    if (usable >= majority_of(session->sessions))
+        reply_put_simple(session_reply(session), text);
+    else
+        reply_put_error(session_reply(session),
+                        "NOQUORUM %d usable Sentinels. Not enough available Sentinels to reach the majority and "
+                        "authorize a failover",
+                        usable);
+}
+
+/* Asks the leader, because it alone knows who answers heartbeats. */
+static void ask_leader(struct session *session)
+{
+    int64_t until_us = clock_now_us() + session->sessions->settings.client_timeout_us;
+    if (has_master(session))
+        session_ask_replicas(session, until_us, finish_ckquorum);
+    else
+        finish_ckquorum(session, NULL, NULL, 0);
+}
+
+void run_sentinel_ckquorum(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)count;
+    if (check_master(session, arguments[2]))
+        session_await_leader(session, ask_leader);
+}
+
+void run_sentinel_myid(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    const struct sessions_settings *settings = &session->sessions->settings;
+    char text[IDENTITY_TEXT_BYTES];
+    reply_put_text(session_reply(session), identity_of(settings, settings->id, text));
+}

@@ -1,0 +1,379 @@
+/* config_commands.c - CONFIG: the node's settings, under Redis's names. Nearly all of them can be changed in the config
+ * file only. Setting one to the value that it has is allowed, because some clients do that. */
+#include <inttypes.h>
+#include <stddef.h>
+#include <stdio.h>
+
+#include "base/buffer.h"
+#include "base/memory.h"
+#include "redis/users/acl_log.h"
+#include "redis/statistics/latency.h"
+#include "redis/commands/local_commands.h"
+#include "redis/queue/queue.h"
+#include "redis/statistics/statistics.h"
+#include "resp/number.h"
+#include "store/waiting/channels.h"
+#include "store/feature.h"
+
+#define VALUE_BYTES_MAX       320 /* the final zero included */
+#define CLIENT_TIMEOUT_MS_MAX (60 * 60 * 1000)
+#define EVENTS                "notify-keyspace-events" /* the only setting of the whole cluster: the store has it */
+
+struct setting {
+    const char *name;
+    /* The first of these that is set gives the value. */
+    const char *fixed;
+    void (*get)(const struct sessions *sessions, char text[VALUE_BYTES_MAX]);
+    size_t size_at; /* where struct sessions_settings has it as a size_t */
+
+    /* Changes the setting, or only checks the value if sessions is NULL. Returns NULL, or why the value is invalid. A
+     * setting without this function or number.set cannot be changed. */
+    const char *(*set)(struct sessions *sessions, struct text value);
+    struct {
+        void (*set)(struct sessions *sessions, int64_t number);
+        int64_t min, max;
+    } number;
+};
+
+/* ---- Settings ---- */
+
+static void get_bind(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%s", sessions->settings.client.host);
+}
+
+static void get_port(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%u", (unsigned)sessions->settings.client.port);
+}
+
+static void get_debug(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%s", sessions->settings.debug_commands ? "yes" : "no");
+}
+
+static void get_cluster(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%s", sessions->settings.present_as == PRESENT_CLUSTER ? "yes" : "no");
+}
+
+static void get_password(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%s", secret_is_set(sessions->settings.password) ? "(hidden)" : "");
+}
+
+static void get_client_timeout(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%" PRId64, sessions->settings.client_timeout_us / 1000);
+}
+
+static void set_client_timeout(struct sessions *sessions, int64_t number)
+{
+    sessions->settings.client_timeout_us = number * 1000;
+}
+
+static void get_slow_us(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%" PRId64, sessions->latency->slow_us);
+}
+
+static void set_slow_us(struct sessions *sessions, int64_t number)
+{
+    sessions->latency->slow_us = number;
+}
+
+static void get_slow_count_max(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%" PRId64, sessions->latency->slow_count_max);
+}
+
+static void set_slow_count_max(struct sessions *sessions, int64_t number)
+{
+    sessions->latency->slow_count_max = number;
+    latency_trim(sessions->latency, number);
+}
+
+static void get_threshold_ms(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%" PRId64, sessions->latency->threshold_ms);
+}
+
+static void set_threshold_ms(struct sessions *sessions, int64_t number)
+{
+    sessions->latency->threshold_ms = number;
+}
+
+static void get_list_all(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%s", sessions->settings.list_all_clients ? "yes" : "no");
+}
+
+static const char *set_list_all(struct sessions *sessions, struct text value)
+{
+    if (!text_is(value, "yes") && !text_is(value, "no"))
+        return "argument must be 'yes' or 'no'";
+    if (sessions != NULL)
+        sessions->settings.list_all_clients = text_is(value, "yes");
+    return NULL;
+}
+
+static void get_log_level(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%s", LOG_LEVEL_NAMES[log_level(sessions->log)]);
+}
+
+static const char *set_log_level(struct sessions *sessions, struct text value)
+{
+    static const struct {
+        const char *name;
+        enum log_level level;
+    } LEVELS[] = {
+        {"error", LOG_ERROR},
+        {"warn", LOG_WARN},
+        {"info", LOG_INFO},
+        {"debug", LOG_DEBUG},
+        {"trace", LOG_TRACE},
+        /* Redis's names: */
+        {"warning", LOG_WARN},
+        {"notice", LOG_INFO},
+        {"verbose", LOG_DEBUG},
+    };
+    for (size_t i = 0; i < sizeof LEVELS / sizeof *LEVELS; i++)
+        if (text_is(value, LEVELS[i].name)) {
+            if (sessions != NULL)
+                log_set_level(sessions->log, LEVELS[i].level);
+            return NULL;
+        }
+    return "argument(s) must be one of the following: error, warn, info, debug, trace";
+}
+
+static const char *check_events(struct sessions *sessions, struct text value)
+{
+    (void)sessions;
+    return channels_are_events(value) ? NULL : "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
+}
+
+/* Returns false if the cluster's feature level is known to be too low for keyspace notifications. */
+static bool may_have_events(const struct sessions *sessions)
+{
+    return !sessions->status.open || sessions->status.feature_level >= FEATURE_TYPES;
+}
+
+static const struct setting SETTINGS[] = {
+    {"appendfsync", .fixed = "always"},
+    {"appendonly", .fixed = "yes"},
+    {"bind", .get = get_bind},
+    {"client-timeout-ms", .get = get_client_timeout, .number = {set_client_timeout, 1, CLIENT_TIMEOUT_MS_MAX}},
+    {"cluster-enabled", .get = get_cluster},
+    {"databases", .fixed = "16"},
+    {"enable-debug-command", .get = get_debug},
+    {"latency-monitor-threshold", .get = get_threshold_ms, .number = {set_threshold_ms, 0, INT64_MAX}},
+    {"list-all-clients", .get = get_list_all, .set = set_list_all},
+    {"loglevel", .get = get_log_level, .set = set_log_level},
+    {"maxclients", .size_at = offsetof(struct sessions_settings, connections_max)},
+    {"maxmemory", .size_at = offsetof(struct sessions_settings, memory_bytes_max)},
+    {"maxmemory-policy", .fixed = "noeviction"},
+    {EVENTS, .fixed = "", .set = check_events},
+    {"port", .get = get_port},
+    {"proto-max-bulk-len", .size_at = offsetof(struct sessions_settings, request_bytes_max)},
+    {"requirepass", .get = get_password},
+    {"save", .fixed = ""},
+    {"slowlog-log-slower-than", .get = get_slow_us, .number = {set_slow_us, -1, INT64_MAX}},
+    {"slowlog-max-len", .get = get_slow_count_max, .number = {set_slow_count_max, 0, 10000}},
+    {"timeout", .fixed = "0"},
+};
+
+_Static_assert(DATABASE_COUNT == 16, "CONFIG GET databases tells the truth");
+
+#define SETTING_COUNT (sizeof SETTINGS / sizeof *SETTINGS)
+
+/* Returns the value, which may be written into text. */
+static const char *value_of(const struct setting *setting, const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    if (setting->fixed != NULL)
+        return setting->fixed;
+    if (setting->get != NULL)
+        setting->get(sessions, text);
+    else
+        snprintf(text, VALUE_BYTES_MAX, "%zu",
+                 *(const size_t *)(const void *)((const char *)&sessions->settings + setting->size_at));
+    return text;
+}
+
+static const struct setting *setting_of(struct text name)
+{
+    for (size_t i = 0; i < SETTING_COUNT; i++)
+        if (text_is(name, SETTINGS[i].name))
+            return &SETTINGS[i];
+    return NULL;
+}
+
+/* ---- GET ---- */
+
+static bool matches_one(const struct setting *setting, const struct text *patterns, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (name_matches(setting->name, patterns[i]))
+            return true;
+    return false;
+}
+
+/* Answers CONFIG GET. context: a bool for each setting, which says whether it is wanted. bytes: the store's value of
+ * EVENTS, or an error if the feature level is too low for it; NULL: the value is not known, and is left out. */
+static void put_settings(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    const bool *is_wanted = context;
+    struct mailraft_buffer found = {.bytes = NULL};
+    size_t found_count = 0;
+    for (size_t i = 0; i < SETTING_COUNT; i++) {
+        char text[VALUE_BYTES_MAX];
+        bool is_stored = SETTINGS[i].set == check_events && may_have_events(session->sessions);
+        if (!is_wanted[i] || (is_stored && size == 0))
+            continue;
+        reply_put_text(&found, SETTINGS[i].name);
+        if (is_stored && bytes[0] == '$')
+            mailraft_buffer_put(&found, bytes, size);
+        else
+            reply_put_text(&found, value_of(&SETTINGS[i], session->sessions, text));
+        found_count++;
+    }
+    reply_put_map(session_reply(session), found_count, session_is_resp3(session));
+    mailraft_buffer_put(session_reply(session), found.bytes, found.size);
+    buffer_fini(&found);
+}
+
+/* Runs CONFIG GET. The command waits for a leader only if the client asks for EVENTS alone, because operators must be
+ * able to inspect a node without a leader. */
+void run_config_get(struct session *session, const struct text *arguments, size_t count)
+{
+    bool *is_wanted = memory_new(SETTING_COUNT * sizeof *is_wanted), needs_store = false;
+    size_t wanted_count = 0;
+    for (size_t i = 0; i < SETTING_COUNT; i++) {
+        is_wanted[i] = matches_one(&SETTINGS[i], arguments + 2, count - 2);
+        wanted_count += is_wanted[i];
+        needs_store |= is_wanted[i] && SETTINGS[i].set == check_events && may_have_events(session->sessions);
+    }
+    if (needs_store && wanted_count == 1) {
+        session_ask_store(session, STORE_GET_EVENTS, NULL, 0, put_settings, memory_free, is_wanted);
+    } else if (needs_store && queue_may_ask(session)) {
+        session_try_store(session, STORE_GET_EVENTS, NULL, 0, put_settings, memory_free, is_wanted);
+    } else {
+        put_settings(session, is_wanted, NULL, 0);
+        memory_free(is_wanted);
+    }
+}
+
+/* ---- SET: all settings that are named, or none ---- */
+
+/* Returns why the setting cannot have this value, or NULL if it can. The reason may be written into text. */
+static const char *refusal_of(const struct setting *setting, const struct sessions *sessions, struct text value,
+                              char text[VALUE_BYTES_MAX])
+{
+    if (setting->set != NULL)
+        return setting->set(NULL, value);
+    if (setting->number.set == NULL)
+        return text_equals_string(value, value_of(setting, sessions, text)) ? NULL : "can't set immutable config";
+    int64_t number, min = setting->number.min, max = setting->number.max;
+    if (!number_read(value, &number))
+        return "argument couldn't be parsed into an integer";
+    snprintf(text, VALUE_BYTES_MAX, "argument must be between %" PRId64 " and %" PRId64 " inclusive", min, max);
+    return number < min || number > max ? text : NULL;
+}
+
+/* pairs: names and values. Returns false, with an error in session_reply(), if one of them is refused. */
+static bool check_pairs(struct session *session, const struct text *pairs, size_t count)
+{
+    struct mailraft_buffer *reply = session_reply(session);
+    bool is_named[SETTING_COUNT] = {false};
+    for (size_t i = 0; i < count; i += 2) {
+        const struct setting *setting = setting_of(pairs[i]);
+        if (setting == NULL) {
+            reply_put_error(reply, "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
+                            (int)pairs[i].size, (const char *)pairs[i].bytes);
+            return false;
+        }
+        char text[VALUE_BYTES_MAX];
+        const char *refusal = is_named[setting - SETTINGS] ? "duplicate parameter"
+                                                           : refusal_of(setting, session->sessions, pairs[i + 1], text);
+        is_named[setting - SETTINGS] = true;
+        if (refusal != NULL) {
+            reply_put_error(reply, "ERR CONFIG SET failed (possibly related to argument '%s') - %s", setting->name,
+                            refusal);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Passes the store's answer on. In a transaction, EXEC goes on only through such a function. */
+static void put_answer(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context;
+    mailraft_buffer_put(session_reply(session), bytes, size);
+}
+
+static bool check_words(struct session *session, const struct text *words, size_t count)
+{
+    if (count % 2 == 0)
+        return check_pairs(session, words + 2, count - 2);
+    reply_put_error(session_reply(session), "ERR syntax error");
+    return false;
+}
+
+/* Returns the value of EVENTS that the store has to keep, or NULL. */
+static const struct text *events_of(const struct sessions *sessions, const struct text *words, size_t count)
+{
+    for (size_t i = 2; i < count; i += 2)
+        if (text_is(words[i], EVENTS) && (words[i + 1].size > 0 || may_have_events(sessions)))
+            return &words[i + 1];
+    return NULL;
+}
+
+void config_set_locally(struct session *session, const struct text *words, size_t count)
+{
+    for (size_t i = 2; i < count; i += 2) {
+        const struct setting *setting = setting_of(words[i]);
+        int64_t number;
+        if (setting->set != NULL && setting->set != check_events)
+            setting->set(session->sessions, words[i + 1]);
+        else if (setting->number.set != NULL && number_read(words[i + 1], &number))
+            setting->number.set(session->sessions, number);
+    }
+}
+
+bool config_set_put_op(struct session *session, const struct text *words, size_t count, struct store_request *request)
+{
+    const struct text *events = check_words(session, words, count) ? events_of(session->sessions, words, count) : NULL;
+    buffer_clear(session_reply(session));
+    if (events != NULL)
+        store_request_op(request, STORE_SET_EVENTS, events, 1);
+    return events != NULL;
+}
+
+void run_config_set(struct session *session, const struct text *arguments, size_t count)
+{
+    if (!check_words(session, arguments, count))
+        return;
+    const struct text *events = events_of(session->sessions, arguments, count);
+    config_set_locally(session, arguments, count);
+    if (events != NULL)
+        session_ask_store(session, STORE_SET_EVENTS, events, 1, put_answer, NULL, NULL);
+    else
+        reply_put_simple(session_reply(session), "OK");
+}
+
+/* ---- RESETSTAT and REWRITE ---- */
+
+void run_config_resetstat(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    statistics_reset(session);
+    acl_log_reset_counts(session->sessions->denials);
+    reply_put_simple(session_reply(session), "OK");
+}
+
+void run_config_rewrite(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    reply_put_error(session_reply(session), "ERR The server is running without a config file");
+}

@@ -1,0 +1,330 @@
+/* saving.c - BGSAVE, SAVE, LASTSAVE, RAFT BACKUP, RAFT FETCH and SYNC: snapshots of this node's data, in snapshot/ of its
+ * data folder.
+ *
+ * A client that wants to know when its BGSAVE is complete looks at LASTSAVE, as with Redis. SAVE waits for it. Nobody
+ * else has to wait.
+ *
+ * A snapshot should hold all writes that were acknowledged before the command. So the session first asks the leader for
+ * a read index (dissertation, section 6.4), and the server begins when it has that entry. Without a leader, SAVE and
+ * BGSAVE save what this node has, and RAFT BACKUP and SYNC fail. */
+#include <inttypes.h>
+
+#include "base/buffer.h"
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/random.h"
+#include "redis/commands/local_commands.h"
+#include "redis/queue/queue.h"
+#include "resp/number.h"
+#include "store/exporter.h"
+
+#define LOOK_EVERY_US  10000 /* while a command waits */
+#define LOOKS_PER_SIGN 500
+#define FETCH_US       60000000 /* how long the keeper may take for a part */
+
+static const struct snapshot_status *newest(const struct session *session)
+{
+    return &session->sessions->status.snapshot;
+}
+
+static bool needs_leader(const struct session *session)
+{
+    return session->save_kind == SAVE_BACKUP || session->save_kind == SAVE_RDB;
+}
+
+static void begin_rdb(struct session *session);
+
+/* ---- Waiting for the snapshot ---- */
+
+static void answer(struct session *session)
+{
+    struct mailraft_buffer *reply = session_reply(session);
+    if (newest(session)->failed)
+        reply_put_error(reply, "ERR the snapshot failed, and this node's log says why");
+    else if (newest(session)->index < session->save_index && (needs_leader(session) || session->sessions->status.open))
+        reply_put_error(reply, "CLUSTERDOWN this node could not catch up with the leader, so its snapshot is old");
+    else if (session->save_kind == SAVE_RDB)
+        begin_rdb(session);
+    else if (session->save_kind == SAVE_BACKUP)
+        reply_put_integer(reply, (int64_t)session->save_index);
+    else
+        reply_put_simple(reply, "OK");
+}
+
+static void look_again(struct session *session);
+
+static void look(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context, (void)bytes, (void)size;
+    if (newest(session)->ended != session->saves_before && !newest(session)->asked) {
+        answer(session);
+        return;
+    }
+    if (session->save_kind == SAVE_RDB && ++session->save_looks % LOOKS_PER_SIGN == 0) {
+        buffer_print(session_reply(session), "\n"); /* a sign of life, as from Redis */
+        queue_send_ahead(session);
+    }
+    session_await_time(session, clock_now_us() + LOOK_EVERY_US, look_again);
+}
+
+static void look_again(struct session *session)
+{
+    session_ask_status(session, look, NULL, NULL);
+}
+
+/* ---- Asking for the snapshot ---- */
+
+static void begin(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context, (void)bytes, (void)size;
+    bool is_background = session->save_kind == SAVE_BACKGROUND;
+    if (is_background && (newest(session)->saving || newest(session)->asked)) {
+        reply_put_error(session_reply(session), "ERR Background save already in progress");
+        return;
+    }
+    struct letter *letter = letter_new(LETTER_SAVE_WANTED);
+    letter->index = session->save_index;
+    letter_list_add(&session->sessions->letters, letter);
+    session->saves_before = newest(session)->ended;
+    if (is_background)
+        reply_put_simple(session_reply(session), "Background saving started");
+    else
+        look_again(session);
+}
+
+/* bytes: the leader's answer to STORE_VERSIONS, which names the last entry that it had applied (keyspace_watched). */
+static void take_read_index(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context;
+    bool has_index = bytes != NULL && size == sizeof(uint64_t);
+    if (!has_index && needs_leader(session)) {
+        reply_put_error(session_reply(session), "CLUSTERDOWN the leader has not named its newest entry");
+        return;
+    }
+    raft_index index = has_index ? bytes_get_u64(bytes) >> 1 : 0;
+    session->save_index = index > session->last_index ? index : session->last_index;
+    session_ask_status(session, begin, NULL, NULL);
+}
+
+static void ask_read_index(struct session *session)
+{
+    const struct text any_key = text_from("save");
+    if (needs_leader(session))
+        session_ask_store(session, STORE_VERSIONS, &any_key, 1, take_read_index, NULL, NULL);
+    else if (queue_may_ask(session))
+        session_try_store(session, STORE_VERSIONS, &any_key, 1, take_read_index, NULL, NULL);
+    else if (session->sessions->status.open)
+        session_await_time(session, clock_now_us() + LOOK_EVERY_US, ask_read_index);
+    else
+        take_read_index(session, NULL, NULL, 0);
+}
+
+static void take_turn_of_bgsave(struct session *session)
+{
+    session->save_kind = SAVE_BACKGROUND;
+    ask_read_index(session);
+}
+
+static void take_turn_of_save(struct session *session)
+{
+    session->save_kind = SAVE_PLAIN;
+    ask_read_index(session);
+}
+
+static void take_turn_of_backup(struct session *session)
+{
+    session->save_kind = SAVE_BACKUP;
+    ask_read_index(session);
+}
+
+/* Accepts SCHEDULE, and ignores it. In Redis, the snapshot then waits until the log has been rewritten, which never
+ * happens here. */
+void run_bgsave(struct session *session, const struct text *arguments, size_t count)
+{
+    if (count > 2 || (count == 2 && !text_is(arguments[1], "schedule")))
+        reply_put_error(session_reply(session), "ERR syntax error");
+    else
+        session_await_turn(session, take_turn_of_bgsave);
+}
+
+void run_save(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    session_await_turn(session, take_turn_of_save);
+}
+
+/* Answers with the read index. So the client can check that the file which it fetches holds that entry. */
+void run_raft_backup(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    session_await_turn(session, take_turn_of_backup);
+}
+
+/* ---- RAFT FETCH transfer offset ---- */
+
+/* bytes: a struct fetch, or NULL if none has come in time. */
+static void put_part(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context, (void)size;
+    const struct fetch *fetch = (const void *)bytes;
+    if (fetch == NULL)
+        reply_put_error(session_reply(session), "ERR this node's disk does not answer");
+    else if (fetch->failure != NULL)
+        reply_put_error(session_reply(session), "ERR %s", fetch->failure->message);
+    else
+        reply_put_bulk(session_reply(session), fetch->bytes.bytes, fetch->bytes.size);
+}
+
+static finish_function put_rdb_part;
+
+/* Asks for a part once the client has read the earlier ones. Otherwise a pipeline would fill the memory with them.
+ * context: a struct fetch. */
+static void ask_keeper(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)bytes, (void)size;
+    session_await_time(session, clock_now_us() + (session->choked ? LOOK_EVERY_US : FETCH_US), NULL);
+    finish_function *put = ((const struct fetch *)context)->converter != NULL ? put_rdb_part : put_part;
+    session->current->then =
+        (struct continuation){.finish = session->choked ? ask_keeper : put, .drop = memory_free, .context = context};
+    if (session->choked)
+        return;
+    struct letter *letter = letter_new(LETTER_FETCH);
+    letter->number = session->current->arrival;
+    letter->fetch = *(const struct fetch *)context;
+    letter->fetch.client = session->id;
+    session->has_fetched = true;
+    letter_list_add(&session->sessions->letters, letter);
+}
+
+void run_raft_fetch(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)count;
+    int64_t transfer, offset;
+    if (!number_read(arguments[2], &transfer) || !number_read(arguments[3], &offset) || offset < 0) {
+        reply_put_error(session_reply(session), "ERR value is not an integer or out of range");
+        return;
+    }
+    if (session->sessions->awaits_users && (session->sessions->status.view == 0 || newest(session)->loading)) {
+        reply_put_error(session_reply(session), "LOADING this node does not know its users yet");
+        return;
+    }
+    struct fetch *fetch = memory_new(sizeof *fetch);
+    *fetch =
+        (struct fetch){.transfer = (uint64_t)transfer, .offset = (uint64_t)offset, .asker = session->sessions->pile};
+    ask_keeper(session, fetch, NULL, 0);
+}
+
+void saving_take_part(struct sessions *sessions, const struct letter *letter)
+{
+    struct exchange *exchange;
+    TAILQ_FOREACH (exchange, &sessions->timers, in_list)
+        if (exchange->arrival == letter->number) {
+            queue_finish(exchange, (const uint8_t *)&letter->fetch, sizeof letter->fetch);
+            return;
+        }
+}
+
+void saving_end(struct session *session)
+{
+    if (!session->has_fetched)
+        return;
+    struct letter *letter = letter_new(LETTER_FETCH);
+    letter->fetch = (struct fetch){.client = session->id, .asker = NULL};
+    letter_list_add(&session->sessions->letters, letter);
+}
+
+/* ---- REPLCONF and SYNC, as redis-cli --rdb sends them ---- */
+
+/* Puts the 40 bytes that stand before and behind a file of unknown size. */
+static void put_mark(struct session *session, const struct fetch *wanted)
+{
+    buffer_print(session_reply(session), "%020" PRIu64 "%020" PRIu64, wanted->transfer, session->sessions->process_id);
+}
+
+/* After the first part, only a closed connection can report a failure. context: the struct fetch that was asked for. */
+static void put_rdb_part(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    struct fetch *wanted = context;
+    const struct fetch *fetch = (const void *)bytes;
+    if (fetch == NULL || fetch->failure != NULL) {
+        if (wanted->offset == 0)
+            put_part(session, context, bytes, size);
+        queue_dismiss(session);
+        return;
+    }
+    if (wanted->offset++ == 0) {
+        buffer_print(session_reply(session), "$EOF:");
+        put_mark(session, wanted);
+        buffer_print(session_reply(session), "\r\n");
+    }
+    mailraft_buffer_put(session_reply(session), fetch->bytes.bytes, fetch->bytes.size);
+    if (fetch->is_last) {
+        put_mark(session, wanted);
+        queue_dismiss(session);
+        return;
+    }
+    queue_send_ahead(session);
+    ask_keeper(session, wanted, NULL, 0);
+}
+
+static void begin_rdb(struct session *session)
+{
+    struct fetch *fetch = memory_new(sizeof *fetch);
+    *fetch = (struct fetch){.asker = session->sessions->pile,
+                            .converter = session->wants_only_functions ? &FUNCTIONS_CONVERTER : &RDB_CONVERTER};
+    random_bytes(&fetch->transfer, sizeof fetch->transfer);
+    ask_keeper(session, fetch, NULL, 0);
+}
+
+static void take_turn_of_sync(struct session *session)
+{
+    session->save_kind = SAVE_RDB;
+    ask_read_index(session);
+}
+
+void run_sync(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    if (session->knows_marks && session->wants_only_rdb)
+        session_await_turn(session, take_turn_of_sync);
+    else
+        reply_put_error(session_reply(session), "ERR mailraft feeds no replicas of Redis. To get an RDB file, use "
+                                                "redis-cli --rdb of version 6.2 or later");
+}
+
+void run_replconf(struct session *session, const struct text *arguments, size_t count)
+{
+    if (count % 2 == 0) {
+        reply_put_error(session_reply(session), "ERR syntax error");
+        return;
+    }
+    for (size_t i = 1; i < count; i += 2) {
+        if (text_is(arguments[i], "capa")) {
+            session->knows_marks |= text_is(arguments[i + 1], "eof");
+        } else if (text_is(arguments[i], "rdb-only")) {
+            session->wants_only_rdb = text_is(arguments[i + 1], "1");
+        } else if (text_is(arguments[i], "rdb-filter-only") && text_is(arguments[i + 1], "functions")) {
+            session->wants_only_functions = true;
+        } else {
+            reply_put_error(session_reply(session),
+                            "ERR REPLCONF knows only the options CAPA, RDB-ONLY and RDB-FILTER-ONLY functions");
+            return;
+        }
+    }
+    reply_put_simple(session_reply(session), "OK");
+}
+
+/* ---- LASTSAVE ---- */
+
+static void put_last_save(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)context, (void)bytes, (void)size;
+    reply_put_integer(session_reply(session), newest(session)->saved_us / 1000000);
+}
+
+void run_lastsave(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    session_ask_status(session, put_last_save, NULL, NULL);
+}

@@ -1,0 +1,174 @@
+#include "redis/queue/pipeline.h"
+
+#include "redis/users/login.h"
+#include "store/feature.h"
+
+#define LOGGED_REACH 16 /* a query is logged if a command follows within this many requests ... */
+#define LOGGED_MAX   64 /* ... and fewer than this many are in flight, because all their answers may be large */
+
+#define JOIN_REACH 32 /* a request joins a trial if a script is at most this many requests before or behind it */
+
+/* ---- When a request may leave ---- */
+
+/* Returns whether there is room for the answer to one more request. Once a command is executed, its answer must be kept
+ * whatever its size, so this is the only place to hold answers back. */
+static bool has_room(const struct session *session, size_t in_flight)
+{
+    size_t expected = session->answer_bytes > session->unproven_bytes ? session->answer_bytes : session->unproven_bytes;
+    size_t needed = in_flight * expected + session->kept_bytes;
+    return needed < ANSWERS_MAX && needed < session->sessions->connection.load(session->connection).room;
+}
+
+bool pipeline_may_send(const struct session *session, enum exchange_needs needs, bool is_tried, uint64_t number)
+{
+    const struct sessions *sessions = session->sessions;
+    size_t in_flight = session->commands_in_flight + session->queries_in_flight;
+    if (!sessions->status.open || sessions->ended || sessions->resume_us != 0 || session->choked ||
+        sessions->awaits_users)
+        return false;
+    if (in_flight == 0) /* the first in the queue needs no room, because all kept answers wait for it */
+        return session->kept_bytes == 0 || STAILQ_FIRST(&session->queue)->number == number || has_room(session, 0);
+    if (!has_room(session, in_flight) || is_tried != session->has_sent_script)
+        return false;
+    if (session->is_script_alone)
+        return false;
+    if (session->flight_view != sessions->status.view || number < session->sent_number)
+        return false;                                                 /* the two rules for routes */
+    return needs != NEEDS_COMMAND || session->queries_in_flight == 0; /* a command must not overtake a query */
+}
+
+bool pipeline_fits_stamp(const struct exchange *exchange)
+{
+    const struct session *session = exchange->session;
+    return session->commands_in_flight + session->queries_in_flight == 0 ||
+           session->flight_stamp == accounts_stamp_id(session->sessions, exchange->login->account);
+}
+
+/* ---- How it travels ---- */
+
+/* Returns whether the next query has to wait for the commands in flight. It also has to if an earlier query does.
+ * Otherwise it could be answered first, from an older state. */
+static bool is_behind(const struct session *session)
+{
+    return session->commands_in_flight > 0 || (session->queries_in_flight > 0 && session->is_query_behind);
+}
+
+static bool travels_as_command(const struct exchange *exchange)
+{
+    return exchange->needs == NEEDS_COMMAND || exchange->is_logged;
+}
+
+static bool command_follows(const struct exchange *exchange)
+{
+    for (int i = 0; i < LOGGED_REACH && exchange != NULL; i++, exchange = STAILQ_NEXT(exchange, in_queue))
+        if (exchange->needs == NEEDS_COMMAND)
+            return !exchange->has_script;
+    return false;
+}
+
+/* Returns whether a query may be logged. It is logged only when it is first sent, because a full disk refuses it. The
+ * latest answers must have been small, because the answer to a logged query must be kept until the client reads it. */
+static bool may_log(const struct exchange *exchange)
+{
+    const struct session *session = exchange->session;
+    return exchange->needs == NEEDS_QUERY && exchange->flight == 0 && exchange->then.finish == NULL &&
+           session->queries_in_flight == 0 && session->commands_in_flight < LOGGED_MAX && session->answer_bytes > 0 &&
+           session->answer_bytes <= ANSWER_SMALL;
+}
+
+static bool script_follows(const struct exchange *exchange)
+{
+    for (int i = 0; i <= JOIN_REACH && exchange != NULL; i++, exchange = STAILQ_NEXT(exchange, in_queue))
+        if (exchange->has_script)
+            return true;
+    return false;
+}
+
+/* Returns whether a request without a script joins a trial. A trial logs its answer, so the request and the
+ * latest answers must be small. */
+static bool joins_trial(const struct exchange *exchange)
+{
+    const struct session *session = exchange->session;
+    bool is_behind_trial = session->commands_in_flight > 0 && session->has_sent_script;
+    if (!exchange->may_join || exchange->was_dropped ||
+        (!is_behind_trial && session->commands_in_flight + session->queries_in_flight > 0))
+        return false;
+    if (session->sessions->status.feature_level < FEATURE_ANSWERS || exchange->bytes.size > ANSWER_SMALL ||
+        session->answer_bytes > ANSWER_SMALL || (exchange->needs != NEEDS_COMMAND && !may_log(exchange)))
+        return false;
+    return (is_behind_trial && exchange->number <= session->script_number + JOIN_REACH) || script_follows(exchange);
+}
+
+bool pipeline_is_tried(const struct exchange *exchange)
+{
+    return exchange->has_script || joins_trial(exchange);
+}
+
+/* Decides whether a query is logged. */
+static void choose_path(struct exchange *exchange, bool is_tried)
+{
+    struct session *session = exchange->session;
+    bool ends_mixture = session->commands_in_flight > 0 && session->logged_number > 0 &&
+                        exchange->number < session->logged_number + LOGGED_REACH;
+    if (may_log(exchange) && command_follows(exchange))
+        session->logged_number = exchange->number;
+    exchange->is_logged = may_log(exchange) && (is_tried || ends_mixture || session->logged_number == exchange->number);
+}
+
+/* Returns whether the trial's request that is sent next belongs to a pipeline of such requests. */
+static bool is_pipelined(const struct session *session)
+{
+    const struct exchange *next = session->unsent;
+    return session->commands_in_flight > 0 || (next != NULL && (next->has_script || next->may_join));
+}
+
+struct departure pipeline_depart(struct exchange *exchange, bool is_tried)
+{
+    struct session *session = exchange->session;
+    const struct status *status = &session->sessions->status;
+    choose_path(exchange, is_tried);
+    bool is_command = travels_as_command(exchange), needs_order = is_tried && status->has_tags;
+    struct departure departure = {.is_command = is_command,
+                                  .is_behind = !is_command && (is_behind(session) || exchange->is_begun),
+                                  .must_log = needs_order && is_pipelined(session)};
+    session->is_script_alone = needs_order && !departure.must_log;
+    session->is_query_behind = departure.is_behind;
+    session->flight_view = status->view;
+    session->flight_stamp = accounts_stamp_id(session->sessions, exchange->login->account);
+    session->sent_number = exchange->number;
+    session->has_sent_script = is_tried;
+    if (exchange->has_script)
+        session->script_number = exchange->number;
+    if (is_command)
+        session->commands_in_flight++;
+    else
+        session->queries_in_flight++;
+    return departure;
+}
+
+void pipeline_land(const struct exchange *exchange)
+{
+    if (travels_as_command(exchange))
+        exchange->session->commands_in_flight--;
+    else
+        exchange->session->queries_in_flight--;
+}
+
+/* ---- Whether it may be sent again ---- */
+
+void pipeline_place(const struct exchange *exchange)
+{
+    if (exchange->number > exchange->session->placed_number)
+        exchange->session->placed_number = exchange->number;
+}
+
+bool pipeline_is_overtaken(const struct exchange *exchange)
+{
+    return exchange->flight != 0 && exchange->number < exchange->session->placed_number;
+}
+
+bool pipeline_has_overtaken(const struct exchange *exchange)
+{
+    const struct exchange *unsent = exchange->session->unsent;
+    return unsent != NULL && unsent->number < exchange->number;
+}

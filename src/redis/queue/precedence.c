@@ -1,0 +1,168 @@
+#include "redis/queue/precedence.h"
+
+#include <Judy.h>
+#include <assert.h>
+#include <string.h>
+
+#include "base/memory.h"
+#include "store/request.h"
+
+#define BUCKET_COUNT 1024 /* channels that share a bucket wait for each other's changes, which only costs time */
+
+struct precedence {
+    /* The newest ticket of each kind of change; 0: none. */
+    uint64_t any, pattern, notification;
+    uint64_t channels[BUCKET_COUNT];
+
+    uint64_t settled; /* nothing waits for tickets up to this one */
+    void *stragglers; /* Judy1 array of their arrivals */
+    bool has_moved;
+};
+
+/* The changes and stragglers that a request could notice. */
+struct dependence {
+    uint64_t ticket;
+    bool on_stragglers;
+};
+
+void precedence_init(struct sessions *sessions)
+{
+    sessions->precedence = memory_new(sizeof *sessions->precedence);
+}
+
+void precedence_fini(struct sessions *sessions)
+{
+    assert(sessions->precedence->stragglers == NULL);
+    memory_free(sessions->precedence);
+}
+
+/* ---- Changes and stragglers ---- */
+
+static size_t bucket_of(struct text channel)
+{
+    static const uint8_t NO_SECRET[KEYSPACE_SECRET_BYTES];
+    return text_hash(channel, NO_SECRET) % BUCKET_COUNT;
+}
+
+/* Returns whether a name may cover the channels of keyspace notifications, which all begin alike. */
+static bool may_hear_notifications(enum subscription_kind kind, struct text name)
+{
+    static const char BEGIN[] = "__key";
+    size_t same = 0;
+    while (same < name.size && same < strlen(BEGIN) && name.bytes[same] == (uint8_t)BEGIN[same])
+        same++;
+    if (same == strlen(BEGIN))
+        return true;
+    return kind == SUBSCRIPTION_PATTERN && same < name.size && strchr("*?[\\", name.bytes[same]) != NULL;
+}
+
+void precedence_note_change(struct sessions *sessions, enum subscription_kind kind, struct text name, uint64_t ticket)
+{
+    struct precedence *precedence = sessions->precedence;
+    precedence->any = ticket;
+    if (kind == SUBSCRIPTION_PATTERN)
+        precedence->pattern = ticket;
+    else
+        precedence->channels[bucket_of(name)] = ticket;
+    if (may_hear_notifications(kind, name))
+        precedence->notification = ticket;
+}
+
+void precedence_settle_changes(struct sessions *sessions, uint64_t ticket)
+{
+    struct precedence *precedence = sessions->precedence;
+    if (ticket <= precedence->settled)
+        return;
+    precedence->settled = ticket;
+    precedence->has_moved = true;
+}
+
+void precedence_add_straggler(const struct exchange *exchange)
+{
+    if (!exchange->session->choked)
+        Judy1Set(&exchange->session->sessions->precedence->stragglers, exchange->arrival, PJE0);
+}
+
+void precedence_remove_straggler(const struct exchange *exchange)
+{
+    struct precedence *precedence = exchange->session->sessions->precedence;
+    precedence->has_moved |= Judy1Unset(&precedence->stragglers, exchange->arrival, PJE0) == 1;
+}
+
+void precedence_note_answer(const struct session *session)
+{
+    struct sessions *sessions = session->sessions;
+    if (session->blocking != NULL && Judy1Test(sessions->precedence->stragglers, session->blocking->arrival, PJE0) == 1)
+        sessions->flowing_us = session->answered_us;
+}
+
+bool precedence_has_moved(struct sessions *sessions)
+{
+    bool has_moved = sessions->precedence->has_moved;
+    sessions->precedence->has_moved = false;
+    return has_moved;
+}
+
+/* ---- Requests ---- */
+
+static uint64_t later(uint64_t ticket, uint64_t other)
+{
+    return ticket > other ? ticket : other;
+}
+
+static uint64_t ticket_for(const struct precedence *precedence, enum store_op op, const struct text *arguments,
+                           size_t count)
+{
+    switch (op) {
+    case STORE_PUBLISH:
+    case STORE_SPUBLISH:
+        return count > 0 ? later(precedence->channels[bucket_of(arguments[0])], precedence->pattern) : 0;
+    case STORE_PUBSUB_CHANNELS:
+    case STORE_PUBSUB_NUMPAT:
+    case STORE_PUBSUB_NUMSUB:
+    case STORE_PUBSUB_SHARDCHANNELS:
+    case STORE_PUBSUB_SHARDNUMSUB:
+        return precedence->any;
+    default:
+        return store_op_is_read(op) ? 0 : precedence->notification;
+    }
+}
+
+static struct dependence dependence_of(const struct exchange *exchange)
+{
+    const struct precedence *precedence = exchange->session->sessions->precedence;
+    struct dependence dependence = {0, false};
+    struct store_contents contents;
+    if (exchange->has_script)
+        return (struct dependence){precedence->any, true};
+    if ((exchange->needs != NEEDS_COMMAND && exchange->needs != NEEDS_QUERY) ||
+        !store_contents_read(&contents, exchange->bytes.bytes, exchange->bytes.size, false))
+        return dependence;
+    struct text *arguments = memory_resize(NULL, (contents.arguments_max + 1) * sizeof *arguments);
+    for (size_t i = 0, count; i < contents.ops; i++) {
+        enum store_op op = store_contents_take_op(&contents, arguments, &count);
+        dependence.ticket = later(dependence.ticket, ticket_for(precedence, op, arguments, count));
+        dependence.on_stragglers |= op == STORE_XADD;
+    }
+    memory_free(arguments);
+    return dependence;
+}
+
+void precedence_stamp(struct exchange *exchange)
+{
+    const struct precedence *precedence = exchange->session->sessions->precedence;
+    exchange->ticket = precedence->any > precedence->settled ? dependence_of(exchange).ticket : 0;
+}
+
+static bool follows_straggler(const struct precedence *precedence, const struct exchange *exchange)
+{
+    Word_t arrival = exchange->arrival;
+    return precedence->stragglers != NULL && Judy1Prev(precedence->stragglers, &arrival, PJE0) == 1;
+}
+
+bool precedence_allows(const struct exchange *exchange)
+{
+    const struct precedence *precedence = exchange->session->sessions->precedence;
+    return exchange->ticket <= precedence->settled &&
+           (!follows_straggler(precedence, exchange) || !dependence_of(exchange).on_stragglers);
+}

@@ -1,0 +1,905 @@
+#include "redis/queue/queue.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "base/memory.h"
+#include "redis/users/acl.h"
+#include "redis/users/acl_log.h"
+#include "redis/queue/convoy.h"
+#include "redis/queue/errand.h"
+#include "redis/statistics/latency.h"
+#include "redis/queue/precedence.h"
+#include "redis/session.h"
+#include "redis/statistics/statistics.h"
+#include "redis/waiting/tracking.h"
+#include "resp/reply.h"
+#include "store/users/user_bulletin.h"
+
+/* A session is not read from while it has more exchanges, or more bytes in them, than the first limit of each pair. It
+ * is read from again when both are below the second. */
+#define EXCHANGES_MAX    1024
+#define EXCHANGES_RESUME 512
+#define COUNTED_MAX      (4 * 1024 * 1024)
+#define COUNTED_RESUME   (2 * 1024 * 1024)
+
+#define ANSWER_SHARE 8 /* each smaller answer lowers the estimates of an answer's size by this part */
+
+/* session->unproven_bytes falls to this size, which lets a session with enough room send all its requests. */
+#define UNPROVEN_LEAST (ANSWERS_MAX / EXCHANGES_MAX)
+
+#define FREE_EXCHANGES_MAX 4096 /* how many are kept to be used again */
+#define FREE_BYTES_MAX     2048 /* a larger buffer is not kept with them */
+
+/* Nothing is sent for this long after the leader refused a request over the present view. This node is about to learn
+ * of a new leader, and repeating requests until then would only keep both busy. */
+#define RESUME_US 10000
+
+/* ---- Exchanges ---- */
+
+void queue_recount(struct exchange *exchange)
+{
+    struct session *session = exchange->session;
+    size_t counted = sizeof *exchange + exchange->bytes.size + exchange->words.size + exchange->claims.size;
+    session->counted += counted - exchange->counted;
+    session->sessions->counted += counted - exchange->counted;
+    exchange->counted = counted;
+}
+
+static struct exchange *new_exchange(struct sessions *sessions)
+{
+    struct exchange *exchange = STAILQ_FIRST(&sessions->free_exchanges);
+    if (exchange == NULL)
+        return memory_new(sizeof *exchange);
+    STAILQ_REMOVE_HEAD(&sessions->free_exchanges, in_queue);
+    sessions->free_count--;
+    return exchange;
+}
+
+static void free_exchange(struct sessions *sessions, struct exchange *exchange)
+{
+    bool is_kept = sessions->free_count < FREE_EXCHANGES_MAX;
+    if (!is_kept || exchange->bytes.room > FREE_BYTES_MAX)
+        buffer_fini(&exchange->bytes);
+    if (!is_kept || exchange->words.room > FREE_BYTES_MAX)
+        buffer_fini(&exchange->words);
+    if (!is_kept || exchange->claims.room > FREE_BYTES_MAX)
+        buffer_fini(&exchange->claims);
+    if (!is_kept) {
+        memory_free(exchange);
+        return;
+    }
+    STAILQ_INSERT_HEAD(&sessions->free_exchanges, exchange, in_queue);
+    sessions->free_count++;
+}
+
+void queue_fini(struct sessions *sessions)
+{
+    while (sessions->free_count > 0) {
+        struct exchange *exchange = new_exchange(sessions);
+        buffer_fini(&exchange->bytes);
+        buffer_fini(&exchange->words);
+        buffer_fini(&exchange->claims);
+        memory_free(exchange);
+    }
+}
+
+struct exchange *queue_put(struct session *session)
+{
+    struct exchange *exchange = new_exchange(session->sessions);
+    struct mailraft_buffer room = exchange->bytes, words = exchange->words, claims = exchange->claims;
+    buffer_clear(&room);
+    buffer_clear(&words);
+    buffer_clear(&claims);
+    session->login->references++;
+    *exchange = (struct exchange){.session = session,
+                                  .number = ++session->last_number,
+                                  .arrival = ++session->sessions->last_arrival,
+                                  .silent = session->reply_mode != REPLY_ON,
+                                  .bytes = room,
+                                  .words = words,
+                                  .login = session->login,
+                                  .revision = session->login->account->revision,
+                                  .claims = claims,
+                                  .arrived_us = session->active_us};
+    STAILQ_INSERT_TAIL(&session->queue, exchange, in_queue);
+    session->exchange_count++;
+    queue_recount(exchange);
+    return exchange;
+}
+
+struct exchange *queue_current(struct session *session)
+{
+    if (session->current == NULL)
+        session->current = queue_put(session);
+    return session->current;
+}
+
+static void pop(struct session *session)
+{
+    struct exchange *exchange = STAILQ_FIRST(&session->queue);
+    STAILQ_REMOVE_HEAD(&session->queue, in_queue);
+    session->exchange_count--;
+    session->counted -= exchange->counted;
+    session->sessions->counted -= exchange->counted;
+    if (exchange->is_kept)
+        session->kept_bytes -= exchange->counted;
+    if (exchange->is_message) {
+        session->message_bytes -= exchange->counted;
+        session->sessions->message_bytes -= exchange->counted;
+    }
+    login_release(exchange->login);
+    free_exchange(session->sessions, exchange);
+}
+
+/* ---- What an exchange needs ---- */
+
+static void set_unsent(struct session *session, struct exchange *unsent)
+{
+    struct session_list *holding = &session->sessions->holding;
+    if (session->unsent == NULL && unsent != NULL)
+        TAILQ_INSERT_TAIL(holding, session, in_holding);
+    else if (session->unsent != NULL && unsent == NULL)
+        TAILQ_REMOVE(holding, session, in_holding);
+    session->unsent = unsent;
+}
+
+static void hold(struct exchange *exchange)
+{
+    struct session *session = exchange->session;
+    exchange->state = EXCHANGE_HELD;
+    if (session->unsent == NULL || exchange->number < session->unsent->number)
+        set_unsent(session, exchange);
+}
+
+/* Moves session->unsent on if it is this exchange, which is about to leave the state HELD. */
+static void release(const struct exchange *exchange)
+{
+    struct session *session = exchange->session;
+    if (session->unsent != exchange)
+        return;
+    struct exchange *next = STAILQ_NEXT(exchange, in_queue);
+    while (next != NULL && next->state != EXCHANGE_HELD)
+        next = STAILQ_NEXT(next, in_queue);
+    set_unsent(session, next);
+}
+
+/* Moves an exchange to another list of struct sessions. list: NULL: to none. */
+static void move_to(struct exchange_list *list, struct exchange *exchange)
+{
+    if (exchange->list != NULL)
+        TAILQ_REMOVE(exchange->list, exchange, in_list);
+    exchange->list = list;
+    if (list != NULL)
+        TAILQ_INSERT_TAIL(list, exchange, in_list);
+}
+
+static void set_needs(struct exchange *exchange, enum exchange_needs needs)
+{
+    size_t *awaited = &exchange->session->sessions->status_awaited;
+    *awaited -= exchange->needs == NEEDS_STATUS || exchange->needs == NEEDS_LEADER;
+    *awaited += needs == NEEDS_STATUS || needs == NEEDS_LEADER;
+    exchange->needs = needs;
+}
+
+void queue_await(struct exchange *exchange, enum exchange_needs needs)
+{
+    struct sessions *sessions = exchange->session->sessions;
+    const struct exchange *blocking = exchange->session->blocking; /* a later one must go on blocking */
+    bool is_timed = needs == NEEDS_TIME || needs == NEEDS_REPLICAS || needs == NEEDS_ADMIN;
+    struct exchange_list *list = is_timed ? &sessions->timers : needs == NEEDS_TURN ? NULL : &sessions->unanswered;
+    assert(exchange->state != EXCHANGE_IN_FLIGHT && needs != NEEDS_NOTHING);
+    if (exchange->list != list) {
+        if (exchange->needs != NEEDS_NOTHING) /* the wait that is over does not count for client_timeout_us */
+            exchange->arrived_us = clock_now_us();
+        move_to(list, exchange);
+    }
+    set_needs(exchange, needs);
+    precedence_stamp(exchange);
+    queue_recount(exchange);
+    exchange->wake_us = CLOCK_NEVER;
+    exchange->state = EXCHANGE_WAITING;
+    if ((is_timed || needs == NEEDS_TURN) && (blocking == NULL || blocking->number < exchange->number))
+        exchange->session->blocking = exchange;
+    if (needs == NEEDS_COMMAND || needs == NEEDS_QUERY || needs == NEEDS_REPLICAS || needs == NEEDS_ADMIN)
+        hold(exchange);
+}
+
+void queue_wake_at(struct exchange *exchange, int64_t wake_us)
+{
+    struct sessions *sessions = exchange->session->sessions;
+    exchange->wake_us = wake_us;
+    if (wake_us < sessions->timers_us)
+        sessions->timers_us = wake_us;
+}
+
+/* ---- Sending ---- */
+
+bool queue_may_ask(const struct session *session)
+{
+    return session->unsent == NULL && pipeline_may_send(session, NEEDS_QUERY, false, UINT64_MAX);
+}
+
+static struct letter *new_request(const struct exchange *exchange, struct departure departure)
+{
+    struct session *session = exchange->session;
+    if (exchange->needs == NEEDS_REPLICAS) {
+        struct letter *letter = letter_new(LETTER_REPLICAS);
+        letter->index = session->last_index;
+        return letter;
+    }
+    if (exchange->needs == NEEDS_ADMIN) {
+        struct letter *letter = letter_new(LETTER_ADMIN);
+        admin_put(&letter->request, &session->admin);
+        return letter;
+    }
+    struct letter *letter =
+        letter_pool_take(&session->sessions->letter_pool, departure.is_command ? LETTER_PROPOSE : LETTER_READ);
+    mailraft_buffer_put(&letter->request, exchange->bytes.bytes, exchange->bytes.size);
+    acl_seal(exchange, &letter->request);
+    letter->behind = departure.is_behind;
+    return letter;
+}
+
+static void send_request(struct exchange *exchange, bool is_tried)
+{
+    struct session *session = exchange->session;
+    struct sessions *sessions = session->sessions;
+    release(exchange);
+    convoy_join(session, exchange->needs == NEEDS_COMMAND);
+    struct departure departure = pipeline_depart(exchange, is_tried);
+    struct letter *letter = new_request(exchange, departure);
+    exchange->state = EXCHANGE_IN_FLIGHT;
+    exchange->flight = slots_add(&sessions->flights, &(struct flight){.exchange = exchange});
+    if (exchange->has_script)
+        session->script_due_us = clock_now_us() + sessions->settings.script_timeout_us;
+    else if (is_tried)
+        store_request_join(&letter->request);
+    letter->view = sessions->status.view;
+    letter->proposer =
+        (struct proposer){.pile = sessions->pile, .number = exchange->flight, .must_log = departure.must_log};
+    letter->is_once = exchange->is_once;
+    letter->patience_us = sessions->settings.client_timeout_us;
+    letter_list_add(&sessions->letters, letter);
+}
+
+static void give_up(struct exchange *exchange, bool is_uncertain, const char *reason);
+
+static const char *why_overtaken(const struct exchange *exchange)
+{
+    if (exchange->was_dropped)
+        return "it could not run among the scripts of its pipeline, and a later command may have been executed";
+    if (exchange->needs == NEEDS_COMMAND)
+        return "the leader's refusal was lost, and a later command may have been executed";
+    return "the answer was lost, and a later command may have been executed";
+}
+
+static bool needs_new_check(const struct exchange *exchange)
+{
+    return !acl_is_checked(exchange) && !exchange->is_inquiry && exchange->needs != NEEDS_REPLICAS &&
+           (exchange->needs != NEEDS_ADMIN || exchange->session->admin.stage == ADMIN_NEW);
+}
+
+/* Checks a request whose user has changed. Returns whether it may still be sent. Otherwise answers it. */
+static bool check_again(struct exchange *exchange)
+{
+    struct mailraft_buffer error = {.bytes = NULL};
+    if (acl_check_again(exchange, &error))
+        return true;
+    if (exchange->has_effect) /* only a deferred command is refused */
+        queue_finish(exchange, error.bytes, error.size);
+    else
+        queue_answer(exchange, &error);
+    buffer_fini(&error);
+    return false;
+}
+
+/* No answer may leave during a step. The session sends again after it. */
+void queue_send(struct session *session)
+{
+    struct exchange *exchange;
+    while ((exchange = session->unsent) != NULL) {
+        if (needs_new_check(exchange) && session->is_acting)
+            return;
+        if (needs_new_check(exchange) && !check_again(exchange))
+            continue;
+        bool is_tried = pipeline_is_tried(exchange);
+        if (!pipeline_may_send(session, exchange->needs, is_tried, exchange->number) ||
+            !pipeline_fits_stamp(exchange) || !precedence_allows(exchange))
+            return;
+        if (!pipeline_is_overtaken(exchange))
+            send_request(exchange, is_tried);
+        else if (!session->is_acting)
+            give_up(exchange, false, why_overtaken(exchange));
+        else
+            return;
+    }
+}
+
+/* ---- Flights ---- */
+
+/* Takes an exchange out of the state IN_FLIGHT. The caller then answers or holds it. */
+static void land(struct exchange *exchange)
+{
+    assert(exchange->state == EXCHANGE_IN_FLIGHT);
+    exchange->state = EXCHANGE_WAITING;
+    pipeline_land(exchange);
+}
+
+/* Notes that the leader may have carried out a request. */
+static void note_effect(struct exchange *exchange)
+{
+    exchange->is_begun = exchange->is_repeatable;
+    if (exchange->needs == NEEDS_COMMAND)
+        pipeline_place(exchange);
+}
+
+/* Lets an exchange in flight go on without the reply. Its request still counts, until the reply comes. */
+static void abandon_flight(struct exchange *exchange)
+{
+    if (exchange->state != EXCHANGE_IN_FLIGHT)
+        return;
+    struct sessions *sessions = exchange->session->sessions;
+    struct flight *flight = slots_find(&sessions->flights, exchange->flight);
+    *flight = (struct flight){.bytes = exchange->bytes.size};
+    sessions->counted += flight->bytes;
+    note_effect(exchange);
+    land(exchange);
+}
+
+/* Removes a flight. Returns the exchange that waits for the reply, or NULL if none does. */
+static struct exchange *end_flight(struct sessions *sessions, uint64_t number)
+{
+    const struct flight *flight = slots_find(&sessions->flights, number);
+    if (flight == NULL)
+        return NULL;
+    struct exchange *exchange = flight->exchange;
+    sessions->counted -= flight->bytes;
+    slots_remove(&sessions->flights, number);
+    if (exchange != NULL)
+        land(exchange);
+    return exchange;
+}
+
+/* ---- Answers ---- */
+
+/* Stops sending requests until the connection has drained. */
+static void choke(struct session *session)
+{
+    session->choked = true;
+    if (session->blocking != NULL)
+        precedence_remove_straggler(session->blocking);
+}
+
+bool queue_admit(struct session *session, size_t answer_bytes)
+{
+    if (answer_bytes <= ANSWER_SMALL)
+        return true;
+    if (!session->choked && !session->sessions->connection.admit(session->connection, answer_bytes))
+        choke(session);
+    return !session->choked;
+}
+
+static void send_answer(struct session *session, bool silent, struct mailraft_buffer *answer)
+{
+    if (silent || answer->size == 0)
+        return;
+    session->sessions->statistics->output_bytes += answer->size;
+    if (!session->sessions->connection.send(session->connection, answer))
+        choke(session);
+}
+
+bool queue_is_full(const struct session *session)
+{
+    return session->blocking != NULL || session->exchange_count >= EXCHANGES_MAX || session->counted >= COUNTED_MAX;
+}
+
+static void read_on(struct session *session)
+{
+    bool waits = session->line != NULL && !session->has_turn;
+    if (!session->paused || waits || session->closing || session->blocking != NULL ||
+        session->exchange_count > EXCHANGES_RESUME || session->counted > COUNTED_RESUME)
+        return;
+    session->paused = false;
+    session->sessions->connection.pause(session->connection, false);
+}
+
+/* Returns whether a command that may block has to be dropped, because nothing may be taken for a client that may be
+ * gone. A client that has only closed its sending side still gets an answer that is there at once, as in Redis. */
+static bool is_forsaken(const struct exchange *exchange)
+{
+    const struct session *session = exchange->session;
+    if (session->has_hung_up)
+        return exchange->has_slept || (exchange->is_repeatable && !session->sessions->status.open);
+    return session->closing && (exchange->has_slept || exchange->is_repeatable);
+}
+
+void queue_flush(struct session *session)
+{
+    struct exchange *first;
+    assert(!session->is_acting);
+    while ((first = STAILQ_FIRST(&session->queue)) != NULL && first->state == EXCHANGE_ANSWERED) {
+        send_answer(session, first->silent, &first->bytes);
+        pop(session);
+    }
+    if (first != NULL && is_forsaken(first)) {
+        session->closing = true; /* Redis sends no reply either */
+        queue_clear(session);
+        first = NULL;
+    }
+    if (first != NULL && first->state == EXCHANGE_WAITING && first->needs == NEEDS_TURN) {
+        queue_finish(first, NULL, 0); /* calls queue_flush() again */
+        return;
+    }
+    if (first == NULL && session->closing)
+        session->sessions->connection.close(session->connection);
+    read_on(session);
+}
+
+void queue_dismiss(struct session *session)
+{
+    session->closing = true;
+    session->sessions->has_dismissed = true;
+}
+
+void queue_flush_dismissed(struct sessions *sessions)
+{
+    while (sessions->has_dismissed) {
+        sessions->has_dismissed = false;
+        struct session *session;
+        TAILQ_FOREACH (session, &sessions->all, in_all) {
+            if (session->is_shut_out)
+                queue_send(session); /* refuses the requests that wait for a route */
+            if (session->closing)
+                queue_flush(session);
+        }
+    }
+}
+
+/* Lets the CLIENT UNBLOCK that waits for an exchange answer. */
+static void wake_unblocker(const struct exchange *exchange, bool has_unblocked)
+{
+    struct session *unblocker = session_find(exchange->session->sessions, (int64_t)exchange->unblocker_id);
+    if (unblocker == NULL || unblocker->unblocks != exchange)
+        return;
+    unblocker->unblocks = NULL;
+    unblocker->has_unblocked = has_unblocked;
+    if (unblocker->blocking != NULL)
+        queue_wake_at(unblocker->blocking, clock_now_us());
+}
+
+/* Ends every wait of an exchange. */
+static void settle(struct exchange *exchange)
+{
+    struct session *session = exchange->session;
+    assert(exchange->state != EXCHANGE_IN_FLIGHT);
+    release(exchange);
+    move_to(NULL, exchange);
+    set_needs(exchange, NEEDS_NOTHING);
+    if (session->blocking == exchange) {
+        session->blocking = NULL;
+        session->admin = (struct admin){.stage = ADMIN_NEW};
+    }
+    if (exchange->then.drop != NULL)
+        exchange->then.drop(exchange->then.context);
+    exchange->then = (struct continuation){.finish = NULL};
+    exchange->state = EXCHANGE_ANSWERED;
+}
+
+/* Completes a CLIENT UNBLOCK. A pop that was served just before keeps its answer, which would be lost otherwise. */
+static void end_unblocked(const struct exchange *exchange, struct mailraft_buffer *answer)
+{
+    struct text text = {answer->bytes, answer->size};
+    bool is_null = text_begins(text, "*-1") || text_begins(text, "_");
+    bool has_unblocked = !exchange->is_repeatable || is_null;
+    wake_unblocker(exchange, has_unblocked);
+    if (!has_unblocked || !exchange->wants_error)
+        return;
+    buffer_clear(answer);
+    reply_put_error(answer, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
+}
+
+void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
+{
+    struct session *session = exchange->session;
+    if (exchange->unblocker_id != 0)
+        end_unblocked(exchange, answer);
+    latency_end(exchange, answer);
+    if (!exchange->is_inquiry || !exchange->silent) /* the request that it was for is answered later */
+        statistics_count_answer(session->sessions, answer);
+    settle(exchange);
+    if (STAILQ_FIRST(&session->queue) == exchange) {
+        send_answer(session, exchange->silent, answer);
+        pop(session);
+        queue_flush(session);
+        return;
+    }
+    struct mailraft_buffer request = exchange->bytes;
+    exchange->bytes = *answer;
+    *answer = request;
+    queue_recount(exchange);
+    exchange->is_kept = true;
+    session->kept_bytes += exchange->counted;
+}
+
+void queue_begin_step(struct session *session, struct exchange *exchange)
+{
+    assert(!session->is_acting);
+    session->is_acting = true;
+    session->current = exchange;
+    session->reply = session->sessions->spare;
+    session->sessions->spare = (struct mailraft_buffer){.bytes = NULL};
+}
+
+void queue_send_ahead(struct session *session)
+{
+    assert(session->current == STAILQ_FIRST(&session->queue));
+    send_answer(session, session->current->silent, &session->reply);
+    buffer_clear(&session->reply);
+}
+
+/* The reply leaves the session first, because an answer may let the next command take a step. */
+void queue_end_step(struct session *session)
+{
+    struct exchange *exchange = session->current;
+    struct mailraft_buffer reply = session->reply;
+    assert(session->is_acting);
+    session->is_acting = false;
+    session->current = NULL;
+    session->reply = (struct mailraft_buffer){.bytes = NULL};
+    if (exchange == NULL && STAILQ_EMPTY(&session->queue)) {
+        statistics_count_answer(session->sessions, &reply);
+        send_answer(session, session->reply_mode != REPLY_ON, &reply);
+    } else if (exchange == NULL) {
+        queue_answer(queue_put(session), &reply);
+    } else if (exchange->state == EXCHANGE_ANSWERED) {
+        queue_answer(exchange, &reply);
+    } else {
+        queue_recount(exchange);
+    }
+    if (session->sessions->spare.bytes != NULL)
+        buffer_fini(&session->sessions->spare);
+    buffer_clear(&reply);
+    session->sessions->spare = reply;
+}
+
+bool queue_may_block(const struct exchange *exchange)
+{
+    return exchange->list == &exchange->session->sessions->timers || exchange->is_repeatable;
+}
+
+bool queue_push(struct session *session, struct mailraft_buffer *message)
+{
+    struct sessions *sessions = session->sessions;
+    const struct exchange *first = STAILQ_FIRST(&session->queue);
+    if (first == NULL || (session->exchange_count == 1 && queue_may_block(first))) {
+        sessions->statistics->output_bytes += message->size;
+        return sessions->connection.push(session->connection, message);
+    }
+    size_t room = sessions->settings.flight_bytes_max;
+    bool has_little = session->message_bytes + message->size <= ANSWER_SMALL; /* so others have filled the room */
+    if (session->message_bytes > room / 4 * 3 || (sessions->message_bytes > 4 * room && !has_little))
+        return false;
+    struct exchange *exchange = queue_put(session);
+    exchange->silent = false;
+    exchange->state = EXCHANGE_ANSWERED;
+    mailraft_buffer_put(&exchange->bytes, message->bytes, message->size);
+    queue_recount(exchange);
+    exchange->is_message = true;
+    session->message_bytes += exchange->counted;
+    sessions->message_bytes += exchange->counted;
+    return true;
+}
+
+void queue_continue(struct session *session, struct continuation then, const uint8_t *bytes, size_t size)
+{
+    struct exchange *exchange = session->current;
+    exchange->then = (struct continuation){.finish = NULL};
+    exchange->state = EXCHANGE_ANSWERED;
+    buffer_clear(&session->reply);
+    if (then.finish != NULL)
+        then.finish(session, then.context, bytes, size);
+    else
+        then.finish_plain(session);
+    if (exchange->state == EXCHANGE_ANSWERED) /* the next command of a transaction may be HELLO */
+        exchange->protocol = 0;
+    if (then.drop != NULL && exchange->then.context != then.context)
+        then.drop(then.context);
+}
+
+void queue_finish(struct exchange *exchange, const uint8_t *bytes, size_t size)
+{
+    struct session *session = exchange->session;
+    abandon_flight(exchange);
+    release(exchange);
+    exchange->is_try = false;
+    if (session->blocking == exchange)
+        session->blocking = NULL;
+    queue_begin_step(session, exchange);
+    queue_continue(session, exchange->then, bytes, size);
+    queue_end_step(session);
+    queue_send(session);
+    queue_flush(session);
+}
+
+void queue_clear(struct session *session)
+{
+    struct exchange *first;
+    while ((first = STAILQ_FIRST(&session->queue)) != NULL) {
+        if (first->unblocker_id != 0)
+            wake_unblocker(first, false);
+        abandon_flight(first);
+        settle(first);
+        pop(session);
+    }
+}
+
+/* ---- The outcome of requests ---- */
+
+/* Asks the leader again, unless the command can do without the answer. */
+static void ask_again(struct exchange *exchange)
+{
+    if (exchange->is_try)
+        queue_finish(exchange, NULL, 0);
+    else
+        hold(exchange);
+}
+
+/* Asks again after the leader has refused a request, or the answer to a query was lost. */
+static void retry(struct exchange *exchange)
+{
+    struct session *session = exchange->session;
+    if (session->flight_view == session->sessions->status.view && !exchange->is_logged)
+        session->sessions->resume_us = clock_now_us() + RESUME_US;
+    exchange->has_slept |= exchange->is_repeatable;
+    ask_again(exchange);
+    if (session->has_hung_up)
+        queue_flush(session);
+}
+
+/* Answers an exchange with an error. is_uncertain: its command may have been executed, or may still be. */
+static void give_up(struct exchange *exchange, bool is_uncertain, const char *reason)
+{
+    struct mailraft_buffer error = {.bytes = NULL};
+    abandon_flight(exchange);
+    if (is_uncertain || exchange->has_effect)
+        reply_put_error(&error, "UNCERTAIN %s: the command may or may not be executed", reason);
+    else
+        reply_put_error(&error, "CLUSTERDOWN %s; not executed", reason);
+    queue_answer(exchange, &error);
+    buffer_fini(&error);
+}
+
+static void refuse_too_large(struct exchange *exchange)
+{
+    struct mailraft_buffer error = {.bytes = NULL};
+    reply_put_error(&error, "ERR the request is too large for an entry of the log; max_request_bytes is %zu",
+                    exchange->session->sessions->settings.request_bytes_max);
+    queue_answer(exchange, &error);
+    buffer_fini(&error);
+}
+
+static void refuse_unloggable(struct exchange *exchange)
+{
+    struct mailraft_buffer error = {.bytes = NULL};
+    reply_put_error(&error, QUEUE_UNLOGGABLE);
+    queue_answer(exchange, &error);
+    buffer_fini(&error);
+}
+
+/* Returns whether a query's answer is large, and there is no room for it now. Asking again later saves memory. */
+static bool is_too_early(const struct exchange *exchange, size_t answer_bytes)
+{
+    return !exchange->is_logged && exchange->then.finish == NULL && !queue_admit(exchange->session, answer_bytes);
+}
+
+/* Hands the leader's answer to the command, or to the client if the command does not want it. */
+static void take_answer(struct exchange *exchange, struct mailraft_buffer *answer)
+{
+    if (exchange->has_script)
+        acl_log_take_notes(exchange, answer);
+    if (exchange->then.finish != NULL)
+        queue_finish(exchange, answer->bytes, answer->size);
+    else
+        queue_answer(exchange, answer);
+}
+
+static void take_read(struct exchange *exchange, struct letter *letter)
+{
+    if (pipeline_has_overtaken(exchange) || is_too_early(exchange, letter->reply.bytes.size)) {
+        ask_again(exchange);
+        return;
+    }
+    if (letter->reply.outcome != OUTCOME_REFUSED)
+        pipeline_place(exchange);
+    take_answer(exchange, &letter->reply.bytes);
+}
+
+/* Returns whether a reply to a logged query is its answer. A refusal is, unless the disks are full. Then the query can
+ * still be answered without the log. */
+static bool answers_logged(const struct letter *letter)
+{
+    struct text answer = {letter->reply.bytes.bytes, letter->reply.bytes.size};
+    return letter->reply.outcome == OUTCOME_APPLIED ||
+           (letter->reply.outcome == OUTCOME_REFUSED && !store_is_disk_refusal(answer));
+}
+
+/* Returns the outcome that a reply reports, or OUTCOME_UNCERTAIN if the reply does not fit the request. Replies may
+ * come from other members, so they are not trusted. */
+static enum outcome outcome_of(const struct exchange *exchange, const struct letter *letter)
+{
+    static const enum exchange_needs NEEDS[OUTCOME_LAST + 1] = {[OUTCOME_APPLIED] = NEEDS_COMMAND,
+                                                                [OUTCOME_REFUSED] = NEEDS_COMMAND,
+                                                                [OUTCOME_READ] = NEEDS_QUERY,
+                                                                [OUTCOME_COUNTED] = NEEDS_REPLICAS,
+                                                                [OUTCOME_ADMIN] = NEEDS_ADMIN};
+    enum outcome outcome = letter->reply.outcome;
+    bool is_empty = letter->reply.bytes.size == 0 && exchange->then.finish == NULL;
+    if (exchange->is_logged)
+        return answers_logged(letter) && !is_empty ? OUTCOME_READ : OUTCOME_NOT_EXECUTED;
+    if (NEEDS[outcome] == NEEDS_NOTHING)
+        return outcome; /* it fits any request */
+    return NEEDS[outcome] == exchange->needs && !is_empty ? outcome : OUTCOME_UNCERTAIN;
+}
+
+static void take_outcome(struct exchange *exchange, struct letter *letter)
+{
+    enum outcome outcome = outcome_of(exchange, letter);
+    bool has_passed = letter->reply.outcome == OUTCOME_APPLIED || letter->reply.outcome == OUTCOME_READ;
+    if (exchange->login->state != LOGIN_CONFIRMED && has_passed && !exchange->is_inquiry)
+        login_confirm(exchange->login);
+    if (outcome == OUTCOME_APPLIED || outcome == OUTCOME_UNCERTAIN)
+        note_effect(exchange);
+    switch (outcome) {
+    case OUTCOME_APPLIED:
+    case OUTCOME_REFUSED:
+        if (letter->reply.index > exchange->session->last_index)
+            exchange->session->last_index = letter->reply.index;
+        if (exchange->session->tracker != NULL && outcome == OUTCOME_APPLIED)
+            tracking_note_entry(exchange->session, letter->reply.index);
+        take_answer(exchange, &letter->reply.bytes);
+        break;
+    case OUTCOME_READ:
+        take_read(exchange, letter);
+        break;
+    case OUTCOME_ADMIN:
+        take_answer(exchange, &letter->reply.bytes);
+        break;
+    case OUTCOME_COUNTED:
+        queue_finish(exchange, (const uint8_t *)&letter->reply.index, sizeof letter->reply.index);
+        break;
+    case OUTCOME_NOT_EXECUTED:
+        retry(exchange);
+        break;
+    case OUTCOME_UNCERTAIN:
+        if (exchange->needs == NEEDS_COMMAND && !exchange->is_repeatable)
+            give_up(exchange, true, "the leader's answer was lost");
+        else
+            retry(exchange);
+        break;
+    case OUTCOME_TOO_LARGE:
+        refuse_too_large(exchange);
+        break;
+    case OUTCOME_DROPPED:
+    case OUTCOME_UNLOGGABLE:
+        exchange->was_dropped = true;
+        if (exchange->may_join) /* it has no script, so it can do without a trial */
+            ask_again(exchange);
+        else if (outcome == OUTCOME_UNLOGGABLE)
+            refuse_unloggable(exchange);
+        else
+            give_up(exchange, false, "the leader has dropped the script, because others took too long");
+        break;
+    }
+}
+
+/* Updates the estimate of how large answers are. */
+static void note_answer(struct session *session, size_t size)
+{
+    if (size == 0)
+        return; /* the request was not carried out */
+    session->answered_us = clock_now_us();
+    precedence_note_answer(session);
+    session->unproven_bytes -= (session->unproven_bytes - UNPROVEN_LEAST + ANSWER_SHARE - 1) / ANSWER_SHARE;
+    session->sessions->has_new_route = false;
+    session->answer_bytes -= session->answer_bytes / ANSWER_SHARE;
+    if (size > session->answer_bytes)
+        session->answer_bytes = size;
+}
+
+/* Takes an answer that says that the request's user has changed. It is no progress, so the request can time out. */
+static void take_stale(struct exchange *exchange, struct text bulletin)
+{
+    struct sessions *sessions = exchange->session->sessions;
+    accounts_take_answer(sessions, bulletin);
+    if (accounts_stamp_id(sessions, exchange->login->account) == exchange->session->flight_stamp) {
+        accounts_ask_soon(sessions); /* the leader could not say what has changed */
+        sessions->resume_us = clock_now_us() + RESUME_US;
+    }
+    hold(exchange);
+    queue_send(exchange->session);
+}
+
+void queue_reply(struct sessions *sessions, struct letter *letter)
+{
+    struct exchange *exchange = end_flight(sessions, letter->number);
+    if (exchange == NULL)
+        return;
+    struct session *session = exchange->session;
+    struct text answer = {letter->reply.bytes.bytes, letter->reply.bytes.size};
+    if (exchange->needs != NEEDS_ADMIN && stale_answer_take(&answer)) {
+        take_stale(exchange, answer);
+        return;
+    }
+    note_answer(session, answer.size);
+    if (letter->reply.outcome == OUTCOME_APPLIED)
+        convoy_answered(session, &letter->reply.stopwatch.laps);
+    laps_add(&exchange->laps, &letter->reply.stopwatch.laps);
+    take_outcome(exchange, letter);
+    queue_send(session);
+}
+
+/* Returns whether this node cannot know if the command of an exchange is executed. */
+static bool is_in_doubt(const struct exchange *exchange)
+{
+    return (exchange->state == EXCHANGE_IN_FLIGHT && exchange->needs == NEEDS_COMMAND) || exchange->is_begun ||
+           exchange->session->admin.stage != ADMIN_NEW;
+}
+
+/* Returns whether a request may wait longer than client_timeout_us. It may if there is a leader, and the request only
+ * waits until the client reads, or until earlier answers have come, as long as they do come. The time that a script of
+ * this session may take does not count, because a leader of an older version reports no progress. */
+static bool may_wait_on(const struct exchange *exchange, int64_t now_us)
+{
+    const struct session *session = exchange->session;
+    const struct sessions *sessions = session->sessions;
+    int64_t since_us = now_us - sessions->settings.client_timeout_us;
+    if (session->has_sent_script && session->commands_in_flight > 0 && sessions->status.open &&
+        session->script_due_us > since_us)
+        return true;
+    if (exchange->state == EXCHANGE_IN_FLIGHT) /* it may have left only a moment ago */
+        return sessions->status.open && session->answered_us > since_us;
+    return exchange->state == EXCHANGE_HELD && sessions->status.open &&
+           (session->choked || session->answered_us > since_us);
+}
+
+void queue_time_out(struct exchange *exchange, int64_t now_us)
+{
+    if (may_wait_on(exchange, now_us)) {
+        exchange->arrived_us = now_us;
+        move_to(exchange->list, exchange);
+        return;
+    }
+    struct session *session = exchange->session;
+    char reason[64];
+    snprintf(reason, sizeof reason, "no answer from a leader within %" PRId64 " ms",
+             session->sessions->settings.client_timeout_us / 1000);
+    if (exchange->is_try)
+        queue_finish(exchange, NULL, 0);
+    else
+        give_up(exchange, is_in_doubt(exchange), session->sessions->status.holds_back ? QUEUE_NAMESAKE : reason);
+    queue_send(session);
+}
+
+void queue_recall(struct sessions *sessions, const struct letter *letter)
+{
+    if (letter->kind == LETTER_FETCH) /* it has no proposer */
+        return;
+    struct exchange *exchange = end_flight(sessions, letter->proposer.number); /* 0 if the letter asks for the status */
+    if (exchange != NULL)
+        hold(exchange);
+}
+
+void queue_end(struct session *session, const char *reason)
+{
+    struct exchange *first;
+    if (session->sessions->status.excluded && session->blocking != NULL && session->admin.stage != ADMIN_NEW)
+        queue_finish(session->blocking, NULL, 0); /* this may be the RAFT REMOVE that has succeeded */
+    while ((first = STAILQ_FIRST(&session->queue)) != NULL)
+        give_up(first, is_in_doubt(first), reason);
+    session->closing = true; /* only now, so that a blocking command gets its error, too */
+    queue_flush(session);
+}

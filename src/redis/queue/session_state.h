@@ -1,0 +1,364 @@
+/* session_state.h - the data structures of src/redis. A session is one client's connection. An exchange is one request
+ * of a client and its answer. `struct sessions` holds what all sessions of this node share.
+ *
+ * Threads:   the clients' thread alone. */
+#ifndef REDIS_SESSION_STATE_H
+#define REDIS_SESSION_STATE_H
+
+#include <sys/queue.h>
+
+#include "admin/verdict.h"
+#include "base/cargo/admin.h"
+#include "base/letter.h"
+#include "base/log.h"
+#include "base/slots.h"
+#include "net/complaints.h"
+#include "redis/queue/settings.h"
+#include "store/store.h"
+
+#define SESSION_ADDRESS_MAX 80 /* bytes of an address as text, the final zero included */
+
+struct accounts;      /* accounts.h */
+struct acl_log;       /* acl_log.c */
+struct command;       /* commands.h */
+struct latency;       /* latency.h */
+struct login;         /* login.h */
+struct resp_reader;   /* resp.h */
+struct session;       /* below */
+struct statistics;    /* statistics.h */
+struct subscriptions; /* subscriptions.c */
+struct tracker;       /* tracking.h */
+struct transaction;   /* transaction.c */
+struct watches;       /* transaction.c */
+
+/* Set by CLIENT REPLY. */
+enum reply_mode {
+    REPLY_ON,
+    REPLY_OFF,
+    REPLY_SKIP_NEXT, /* CLIENT REPLY SKIP is being carried out: it has no reply, ... */
+    REPLY_SKIP       /* ... and the next command has none either */
+};
+
+/* The state of the inquiry for the request that is read next (inquiry.h). */
+enum inquiry_state { INQUIRY_NONE, INQUIRY_UNANSWERED, INQUIRY_ANSWERED };
+
+/* The diagram in queue.h explains these. */
+enum exchange_state { EXCHANGE_HELD, EXCHANGE_IN_FLIGHT, EXCHANGE_WAITING, EXCHANGE_ANSWERED };
+
+/* An exchange waits for one of these. Then it can be answered, or its command can go on. */
+enum exchange_needs {
+    NEEDS_NOTHING,
+    /* From the leader: */
+    NEEDS_COMMAND,  /* to log and apply a command */
+    NEEDS_QUERY,    /* to read from the store */
+    NEEDS_REPLICAS, /* to count the members that have the session's last write on disk */
+    NEEDS_ADMIN,    /* to answer session->admin */
+    /* On this node: */
+    NEEDS_STATUS, /* the server's present status */
+    NEEDS_LEADER, /* a route to the leader, or an outage */
+    NEEDS_TICKET, /* the confirmation of changed subscriptions (census.h) */
+    NEEDS_TIME,   /* the clock to reach wake_us */
+    NEEDS_TURN    /* the answers of all exchanges before it */
+};
+
+/* Receives what a command has asked for. Either puts the command's answer into session_reply(), or asks for more.
+ * bytes: what the leader answered, valid during the call; NULL if nothing came, or nothing was asked of the leader. */
+typedef void finish_function(struct session *session, void *context, const uint8_t *bytes, size_t size);
+
+/* How a command goes on when it has what it asked for. */
+struct continuation {
+    finish_function *finish;
+    void (*finish_plain)(struct session *session); /* instead of `finish`, if it needs neither context nor bytes */
+    void (*drop)(void *context);                   /* frees the context; NULL: it is borrowed */
+    void *context;
+};
+
+struct exchange {
+    STAILQ_ENTRY(exchange) in_queue; /* session->queue, or sessions->free_exchanges */
+    struct session *session;
+    uint64_t number;  /* counts up from 1 in each session */
+    uint64_t arrival; /* likewise, but across all sessions */
+    enum exchange_state state;
+    enum exchange_needs needs;
+    bool silent;                  /* the answer is not sent, because of CLIENT REPLY */
+    uint64_t flight;              /* IN_FLIGHT: number in sessions->flights */
+    struct mailraft_buffer bytes; /* the request as it is sent to the leader; ANSWERED: the answer */
+    size_t counted;               /* its share of session->counted and sessions->counted */
+
+    TAILQ_ENTRY(exchange) in_list;
+    struct exchange_list *list; /* sessions->unanswered, sessions->timers, or NULL */
+    int64_t arrived_us; /* client_timeout_us counts from here: when it came, or after a wait that does not count */
+    int64_t wake_us;    /* in sessions->timers: when `then` is called, whatever has come */
+
+    struct continuation then; /* zeros if the client gets the leader's answer as it is */
+    int protocol;             /* the session's when the wait began, because HELLO may follow; 0: its present one */
+    bool is_try;              /* the query is not sent again; if it fails, `then` gets NULL */
+    bool is_logged;           /* the query was last sent through the log (pipeline.h) */
+    bool is_repeatable;       /* the store executes the command once, however often it is sent (blocked.h) */
+    bool is_begun;            /* such a command may have reached the store */
+    bool has_script;          /* the command needs a trial at the leader */
+    bool may_join;            /* the request may run in a trial, between scripts (pipeline.h) */
+    bool was_dropped;         /* ... but the leader has dropped it there, so it does not join again */
+    bool is_message;          /* it holds a message for a subscriber, and had no request */
+    bool is_kept;             /* it holds an answer that had to wait for earlier ones */
+    uint64_t ticket;          /* of the last change of subscriptions that it must not overtake (precedence.h) */
+    bool has_slept;           /* WAIT or a blocking command has not ended at its first try, so it may wait for ever */
+    uint64_t unblocker_id;    /* the session whose CLIENT UNBLOCK has ended its wait; 0: none ... */
+    bool wants_error;         /* ... and an error takes the place of the answer for a timeout */
+    bool is_once;             /* the command acts without an entry in the log, so it must never be repeated */
+    bool has_effect;          /* its transaction is executed, and its deferred commands run (deferred.h) */
+
+    /* For acl.h. */
+    struct login *login;           /* a reference: the session's when the request was read */
+    uint64_t revision;             /* of that login's account, by which the request was checked */
+    struct mailraft_buffer claims; /* see acl_claim() */
+    bool is_inquiry;               /* the request only asks for the users, so it needs no right */
+
+    /* For latency.h. */
+    const struct command *command; /* NULL: the exchange is neither counted nor timed */
+    uint32_t capitals;             /* bit i: the client has sent letter i of the command's name in upper case */
+    int64_t began_us;              /* when the command came */
+    struct laps laps;              /* from all replies of the leader */
+    struct mailraft_buffer words;  /* for the slow log, unless the command is the store's: then `bytes` has them */
+};
+
+STAILQ_HEAD(exchange_queue, exchange);
+TAILQ_HEAD(exchange_list, exchange);
+TAILQ_HEAD(session_list, session);
+TAILQ_HEAD(login_list, login);
+
+struct session {
+    TAILQ_ENTRY(session) in_all, in_holding, in_line, in_monitors; /* lists of struct sessions */
+    TAILQ_ENTRY(session) in_account;                               /* account->sessions */
+    struct sessions *sessions;
+    struct connection *connection;
+    struct resp_reader *reader;
+    struct login *login; /* a reference */
+    enum inquiry_state inquiry;
+    bool must_log_in;
+    bool is_shut_out;   /* a change of its user has disconnected it (login.h) */
+    bool is_operator;   /* it has connected to the address for operators, so an outage does not end it */
+    int early_requests; /* sent while must_log_in was set; 0 after a login */
+
+    /* The command CLIENT reports and sets these. */
+    uint64_t id;       /* counts up in the order of connecting, from a start that differs between nodes */
+    int protocol;      /* 2 or 3 */
+    unsigned database; /* that SELECT has chosen */
+    char peer[SESSION_ADDRESS_MAX], local[SESSION_ADDRESS_MAX];
+    char *name, *lib_name, *lib_version; /* owned; NULL: not set */
+    bool no_evict;
+    int64_t opened_us, active_us;  /* when the client connected, and when its last bytes came */
+    const struct command *command; /* the last one; NULL: none yet, or an unknown one */
+    enum reply_mode reply_mode;
+
+    /* Its exchanges, in the order of the requests. The first leaves as soon as it is answered. */
+    struct exchange_queue queue;
+    struct exchange *unsent; /* the first that is HELD; NULL: none. Only then is the session not in sessions->holding */
+    uint64_t last_number;    /* of the newest exchange */
+    size_t exchange_count;
+    size_t counted;                               /* bytes of all its exchanges */
+    size_t kept_bytes, message_bytes;             /* the parts of this that are answers and messages */
+    size_t commands_in_flight, queries_in_flight; /* a logged query counts as a command */
+    uint64_t logged_number; /* of the last query that was logged because a command followed; 0: none */
+    uint64_t placed_number; /* of the last request that is placed, so no earlier one is sent again (pipeline.h) */
+    uint64_t script_number; /* of the last exchange with a script that was sent */
+    bool has_sent_script;   /* the exchange that was sent last runs in a trial ... */
+    int64_t script_due_us;  /* ... whose script may run until this time */
+    bool is_script_alone;   /* it may leave no entry, so nothing is sent behind it (pipeline.h) */
+    uint64_t flight_view;   /* over which these were sent; see pipeline.h */
+    uint64_t flight_stamp;  /* the id of their stamp (accounts.h) */
+    uint64_t sent_number;   /* number of the exchange that was sent last */
+    bool took_shortcut;     /* session_read_now() has answered the last command for the store */
+    bool is_query_behind;   /* the last query in flight was sent with letter->behind, so it sees all earlier commands */
+    raft_index last_index;  /* log index of the last command that was answered; 0: none */
+    bool choked;            /* the client does not read its answers, so the leader is asked for nothing until it does */
+    size_t answer_bytes;    /* estimate of the next answer's size: the largest of the latest, which fades */
+    size_t unproven_bytes;  /* the least size to expect, because few answers have come so far; fades, too */
+    int64_t answered_us;    /* when the leader answered last, or the client began to read again */
+    int promptness;         /* see convoy.c */
+    uint64_t awaited_by;    /* the convoy that waits for its next request (convoy.h); 0: none */
+
+    bool is_acting;               /* between queue_begin_step() and queue_end_step(); only then ... */
+    struct mailraft_buffer reply; /* ... is this in use, and has memory: see session_reply() */
+
+    struct exchange *current;  /* of the command that is being carried out; NULL: it has not asked for anything yet */
+    struct exchange *blocking; /* no request behind this one is read until it is answered or goes on; NULL: none */
+    bool closing;              /* nothing is read any more; the connection is closed when the queue is empty */
+    bool has_hung_up;          /* the client sends no more than has come already, and may be gone */
+    bool paused;               /* its connection is not read from */
+    struct session_list *line; /* in which it waits for room: sessions->waiting or ->gathering; or NULL */
+    bool has_turn;             /* it waited for room, and may now read if there still is some */
+
+    /* WAIT. A session carries out one at a time, because WAIT blocks it. */
+    int64_t replicas_wanted, replicas_counted;
+    bool waits_for_disks;           /* the command is WAITAOF */
+    int64_t wait_us, wait_until_us; /* how long it may take from its turn on, and when that is over; or CLOCK_NEVER */
+
+    /* CLIENT UNBLOCK, which blocks the session until the other client's command has ended. */
+    const struct exchange *unblocks; /* that command; NULL: it has ended */
+    bool has_unblocked;              /* it has ended without being served */
+
+    /* SAVE, BGSAVE, RAFT BACKUP and SYNC. A session carries out one at a time, because each waits for its turn. */
+    enum save_kind { SAVE_PLAIN, SAVE_BACKGROUND, SAVE_BACKUP, SAVE_RDB } save_kind;
+    bool knows_marks, wants_only_rdb, wants_only_functions; /* as REPLCONF has said */
+    raft_index save_index;                                  /* the snapshot should hold this entry */
+    uint64_t saves_before;                                  /* how many snapshots had ended when it began */
+    unsigned save_looks; /* how often it has looked whether the snapshot is written */
+    bool has_fetched;    /* it has asked the keeper for a part of a file */
+
+    uint64_t waiter_number; /* by which the store knows its blocking commands (blocked.h); 0: none yet */
+
+    struct admin admin; /* the RAFT command that blocks the session; zeros: none. It uses wait_until_us, too */
+    raft_term why_term; /* the argument of RAFT WHY, which uses wait_until_us, too; 0: none */
+
+    bool is_monitor;
+    size_t monitor_from; /* the bytes of sessions->monitor_lines before this are older than its MONITOR */
+
+    struct transaction *transaction;     /* between MULTI and EXEC; otherwise NULL */
+    struct watches *watches;             /* the keys that WATCH named; NULL: none */
+    struct subscriptions *subscriptions; /* NULL: none */
+    struct tracker *tracker;             /* NULL: tracking is off */
+    struct exchange *subscribing;        /* the newest that needs a ticket; NULL: none */
+};
+
+/* A request that was sent to the leader, and whose reply has not come. */
+struct flight {
+    struct exchange *exchange; /* NULL: the client has its answer, or is gone */
+    size_t bytes;              /* its share of sessions->counted, once there is no exchange */
+};
+
+/* The convoy that has not left yet: see convoy.h. */
+struct convoy {
+    bool waits;          /* convoy_send() has held letters back */
+    uint64_t number;     /* how many have left before it */
+    size_t busy;         /* how many of its sessions are busy */
+    size_t awaited;      /* how many busy sessions of the convoy before have not asked again ... */
+    int64_t due_us;      /* ... and until when it waits for them */
+    int64_t began_us;    /* when the convoy before left */
+    int64_t answered_us; /* when the leader last answered any session ... */
+    int64_t patience_us; /* ... and the patience, as it was then */
+};
+
+/* See outage.h. */
+struct outage {
+    bool lasts;
+    bool refuses;            /* the port for clients takes no connections ... */
+    bool has_logged_refusal; /* ... and the log says so, which it cannot before the first status */
+    bool has_had_leader;     /* since this node started */
+    int64_t answered_us;     /* when a leader last answered, or this node started; out of date while there is a route */
+    int64_t began_us;        /* these three: valid if it lasts */
+    int64_t checked_us;      /* client_timeout_us later, the next client may have stayed long enough */
+    size_t closed;           /* clients that were disconnected */
+};
+
+/* See errand.h. */
+struct errand {
+    /* Adds one operation. If the outcome stays unknown, `put` is called again, so repeating it must do no harm. */
+    void (*put)(struct sessions *sessions, struct store_request *request);
+    void (*put_reminder)(struct sessions *sessions, struct store_request *request); /* NULL: it has no lease */
+    void (*done)(struct sessions *sessions, struct text answer); /* the answer may be an error, or empty */
+    bool is_wanted, is_in_flight;
+    bool is_query;          /* `put` adds a read, which needs no entry; `put` may set this */
+    bool is_for_leader;     /* it is sent only while this node leads */
+    int64_t due_us;         /* valid if it is wanted */
+    int64_t sent_us;        /* when it was last sent, or a reminder */
+    uint64_t view;          /* over which it was last sent */
+    int64_t retry_us;       /* it has failed, and waits until then unless the view changes; 0: it has not failed */
+    uint32_t applied_count; /* calls of errand_note_applied() ... */
+    int64_t answered_us;    /* ... and the first answer to a request that was sent after the last one; 0: none yet */
+};
+
+enum { ERRAND_WAITERS, ERRAND_SUBSCRIPTIONS, ERRAND_USERS, ERRAND_LEASES, ERRAND_COUNT };
+
+struct sessions {
+    struct sessions_settings settings;
+    struct connection_calls connection;
+    struct pile *pile; /* the clients' thread's own */
+    void (*ask)(void *context, struct letter_list *letters);
+    void *ask_context;
+    struct log *log; /* borrowed */
+    struct complaints complaints;
+    struct latency *latency;
+    struct statistics *statistics;
+
+    struct session_list all; /* by id */
+    size_t count;
+    struct tree by_id;      /* their addresses */
+    struct forest forest;   /* its memory */
+    uint64_t last_id;       /* how many there ever were */
+    uint64_t commands;      /* that clients have given, since the start or CONFIG RESETSTAT */
+    uint64_t failed_logins; /* since the start or CONFIG RESETSTAT */
+    int64_t started_us;
+    raft_id told_leader_id; /* the leader that subscribers know of; NO_ONE at first */
+
+    struct status status;    /* the newest from the server; view 0: none has come yet */
+    int64_t status_asked_us; /* when the server was asked for the next one; 0: it was not */
+    struct outage outage;
+    bool removed; /* the node was a member, and is none any more */
+    bool stopped; /* the node has stopped */
+    bool ended;   /* nobody is served: the node has stopped, or its data is wrong */
+
+    bool has_dismissed; /* queue_dismiss() was called in this round */
+
+    uint64_t last_arrival; /* of the newest exchange */
+    uint64_t process_id;   /* random; the store knows this node's waiters and subscribers by it */
+    struct errand errands[ERRAND_COUNT];
+    struct accounts *accounts;
+    struct login_list unconfirmed; /* login.c */
+    struct acl_log *denials;
+    bool awaits_users;               /* they may be old, so no request of a client leaves (accounts.h) */
+    struct blocked_clients *blocked; /* blocked.c */
+    struct audience *audience;       /* subscriptions.c */
+    struct tracking *tracking;       /* tracking.c */
+    struct census *census;           /* census.h */
+    struct sweeper *sweeper;         /* sweeper.c */
+    struct precedence *precedence;   /* precedence.c */
+
+    int64_t flowing_us; /* the last sign of progress, from which client_timeout_us counts (sessions.h); 0: none yet */
+    bool has_new_route; /* a new route was such a sign, and nothing has been executed since */
+
+    /* News wait here if one round has no time for them (sessions.c). */
+    struct letter_list news;
+    size_t news_taken;   /* bytes of the first letter */
+    uint64_t news_steps; /* the work for news in this round */
+    int64_t backlog_us;  /* when a round last left some; 0: never */
+
+    /* For RAFT WHY: the newest diary of each other member, at its place in the settings. This node's is the last. */
+    struct testimony testimonies[MEMBERS_MAX + 1];
+    int64_t diaries_asked_us; /* when the server was last asked for them */
+
+    LIST_HEAD(, roll_call) roll_calls; /* roll_call.c */
+    uint64_t last_roll_call;
+
+    struct session_list monitors;
+    struct mailraft_buffer monitor_lines; /* of this round (monitor.h) */
+
+    struct letter_list letters; /* for the server; they leave together at the end of a round */
+    struct convoy convoy;
+    struct slots flights;     /* of struct flight; a request carries its number, and the reply repeats it */
+    size_t counted;           /* bytes of all exchanges and flights; clients are not read from at flight_bytes_max */
+    size_t message_bytes;     /* the part of this that is messages */
+    size_t gathered;          /* bytes of all transactions that were not sent yet, and of all watched keys */
+    struct session *foremost; /* may gather without room, so that it can complete its transaction; NULL: none */
+    int64_t checked_us;       /* when clients with transactions were last checked for silence */
+
+    /* An exchange that needs something is in one of these two, unless it needs only its turn. */
+    struct exchange_list unanswered; /* by arrived_us; answered with an error after client_timeout_us */
+    struct exchange_list timers;     /* in no order; those have a time limit of their own, or none */
+    size_t status_awaited;           /* how many exchanges need the status or a leader */
+    int64_t timers_us;               /* no timer has an earlier wake_us */
+    int64_t resume_us; /* nothing is sent before, because the leader refused a request; 0: no such pause */
+
+    /* In the order in which sessions entered them. */
+    struct session_list holding;   /* those with an exchange that is HELD */
+    struct session_list waiting;   /* those that are not read from because `counted` is too large */
+    struct session_list gathering; /* those whose next command has to wait because `gathered` is too large */
+
+    struct exchange_queue free_exchanges; /* kept to be used again */
+    size_t free_count;
+    struct letter_pool letter_pool;
+    struct mailraft_buffer spare; /* empty; its memory is lent to the reply of the session that acts */
+    struct mailraft_buffer query; /* for session_read_now() */
+};
+
+#endif

@@ -1,0 +1,25 @@
+#include "redis/queue/settings.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/bytes.h"
+
+const struct address *client_address_of(const struct sessions_settings *settings, raft_id id)
+{
+    int position = members_find(&settings->members, id);
+    if (position < 0 || settings->members.list[position].client.port == 0)
+        return NULL;
+    return &settings->members.list[position].client;
+}
+
+const char *identity_of(const struct sessions_settings *settings, raft_id id, char text[IDENTITY_TEXT_BYTES])
+{
+    char digits[3 * 16 + 1], name[CLUSTER_NAME_MAX + 32];
+    for (int part = 0; part < 3; part++) { /* each hash gives 16 digits */
+        int length = snprintf(name, sizeof name, "%d %" PRId32 " %s", part, id, settings->cluster_name);
+        snprintf(digits + 16 * part, 16 + 1, "%016" PRIx64, bytes_checksum(name, (size_t)length));
+    }
+    snprintf(text, IDENTITY_TEXT_BYTES, "%.40s", digits);
+    return text;
+}

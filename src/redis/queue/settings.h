@@ -1,0 +1,64 @@
+/* settings.h - the settings of the sessions, and the names and addresses under which clients know the members. */
+#ifndef REDIS_SETTINGS_H
+#define REDIS_SETTINGS_H
+
+#include "admin/client_stats.h"
+#include "base/cargo/member.h"
+#include "base/secret.h"
+#include "mailraft/buffer.h"
+#include "net/clients.h"
+
+/* How the cluster presents itself to clients (roles.h). */
+enum presentation { PRESENT_STANDALONE, PRESENT_REPLICAS, PRESENT_CLUSTER };
+
+struct sessions_settings {
+    raft_id id; /* of this node */
+    char cluster_name[CLUSTER_NAME_MAX];
+    struct members members; /* clients are told their addresses; each status brings the present members */
+    struct address client;  /* where this node serves clients */
+    const char *bound;      /* the addresses that are bound for them; read at the first status; NULL: not known */
+    enum presentation present_as;
+    bool is_portless;           /* no client can connect. The sessions log nothing, and only run the sweeper */
+    bool refuse_without_leader; /* see outage.h */
+    bool list_all_clients;      /* see roll_call.h */
+    int64_t client_timeout_us;
+    int64_t script_timeout_us;
+    int64_t leader_timeout_us; /* an outage begins if no leader has answered this node for this long (outage.h) */
+    size_t request_bytes_max;  /* of one request */
+    size_t flight_bytes_max;   /* of the requests of all clients that have no answer yet; beyond it, nothing is read */
+    size_t memory_bytes_max;   /* of the data, on this node: reported by CONFIG */
+    size_t tracking_bytes_max; /* of the keys and prefixes that are tracked for all clients (tracking.h) */
+    size_t connections_max;    /* only reported */
+    size_t connections_wanted; /* by the operator; above connections_max if the process may not open that many files */
+    uint64_t files_max;        /* that this process may open */
+    bool unlocks_default_user; /* the stored rules of the default user do not count at this node */
+    bool debug_commands;       /* whether DEBUG is allowed */
+    int32_t pid;
+    uint64_t (*resident_bytes)(void);            /* returns the memory of the process, or 0; NULL: not known */
+    struct client_stats *stats;                  /* borrowed; NULL: none */
+    struct shortcut *shortcut;                   /* borrowed; NULL: none */
+    struct store *store;                         /* borrowed, only for calls from any thread; NULL: none */
+    struct secret *password;                     /* borrowed; NULL or not set: clients need none */
+    const _Atomic int64_t *certificate_expiry_s; /* only reported; NULL: there is no certificate */
+};
+
+/* The calls by which a session uses its connection. In mailraftd, these are connection_send() and its
+ * neighbours in net/clients.h. Tests bring their own. */
+struct connection_calls {
+    bool (*send)(struct connection *connection, struct mailraft_buffer *bytes);
+    bool (*admit)(struct connection *connection, size_t size);
+    bool (*push)(struct connection *connection, struct mailraft_buffer *message);
+    struct connection_load (*load)(const struct connection *connection);
+    void (*pause)(struct connection *connection, bool paused);
+    void (*close)(struct connection *connection);
+};
+
+/* Returns the address at which a member serves clients, or NULL if it serves none or there is no such member. */
+const struct address *client_address_of(const struct sessions_settings *settings, raft_id id);
+
+/* Writes 40 hex digits that identify a member, and returns them. Redis reports such an id for each process. Ours is a
+ * hash of the cluster's name and the member's id, so it is the same on every node and after a restart. */
+#define IDENTITY_TEXT_BYTES 41 /* the final zero included */
+const char *identity_of(const struct sessions_settings *settings, raft_id id, char text[IDENTITY_TEXT_BYTES]);
+
+#endif

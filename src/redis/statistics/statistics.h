@@ -1,0 +1,61 @@
+/* statistics.h - counts the commands, errors and traffic of this node's clients, for INFO. CONFIG RESETSTAT starts all
+ * counts anew.
+ *
+ * Threads:   the clients' thread. */
+#ifndef REDIS_STATISTICS_H
+#define REDIS_STATISTICS_H
+
+#include "redis/commands/commands.h"
+#include "redis/queue/session_state.h"
+
+#define STATISTICS_COMMANDS_MAX 1024 /* more than there are commands and subcommands */
+#define ERROR_CODES_MAX         128  /* scripts can invent codes, so further ones count only in `errors` */
+#define ERROR_CODE_BYTES_MAX    32   /* the final zero included */
+
+struct command_counts {
+    const struct command *command; /* NULL: this place is free */
+    uint64_t calls, us;
+    uint64_t failed;   /* the calls that were answered with an error */
+    uint64_t rejected; /* this node has refused to begin the command. These are no calls */
+};
+
+/* Other modules count these since the start, and never reset them. */
+struct outer_counts {
+    uint64_t hits, misses, expired, connections, refused, reads, writes;
+};
+
+struct statistics {
+    uint64_t input_bytes, output_bytes; /* of requests, and of answers and messages; without TLS */
+    uint64_t errors;
+    int64_t second;                  /* of the clock, in which the last command came */
+    uint64_t in_second, in_previous; /* the commands of that second, and of the one before */
+    struct outer_counts at_reset;
+    struct command_counts commands[STATISTICS_COMMANDS_MAX]; /* a hash table */
+    struct error_count {
+        char code[ERROR_CODE_BYTES_MAX];
+        uint64_t count;
+    } codes[ERROR_CODES_MAX];
+    size_t code_count;
+};
+
+void statistics_count_request(struct session *session); /* whatever becomes of it */
+
+/* Counts a command that has ended. answer: NULL: not known. */
+void statistics_count_call(struct sessions *sessions, const struct command *command, int64_t took_us,
+                           const struct mailraft_buffer *answer);
+
+void statistics_count_rejection(struct sessions *sessions, const struct command *command);     /* NULL is fine */
+void statistics_count_answer(struct sessions *sessions, const struct mailraft_buffer *answer); /* if it is an error */
+
+uint64_t statistics_rate(const struct sessions *sessions); /* the requests of the last whole second */
+
+struct largest_buffers {
+    size_t input_bytes, output_bytes; /* of any one client, now or in the last PEAK_SECONDS */
+};
+
+/* The next three take any session, because they need a connection to ask. */
+struct outer_counts statistics_outer(const struct session *session); /* since the last reset */
+struct largest_buffers statistics_largest_buffers(const struct session *session);
+void statistics_reset(const struct session *session);
+
+#endif

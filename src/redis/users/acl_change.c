@@ -1,0 +1,246 @@
+/* acl_change.c - ACL SETUSER and ACL DELUSER. This node checks the rules and hashes the passwords, so no password leaves
+ * it, and the store needs no table of commands.
+ *
+ * From FEATURE_USERS on, a change is one operation of the store. Below that level, the change is made here, on the
+ * leader's text of all users, which is stored only if it is still the newest. Otherwise it is made again. */
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/memory.h"
+#include "redis/users/acl_names.h"
+#include "redis/users/inquiry.h"
+#include "redis/commands/local_commands.h"
+#include "redis/users/login.h"
+#include "store/users/user_bulletin.h"
+
+#define TEXT_BYTES_MAX (1024 * 1024) /* of all users, below FEATURE_USERS */
+
+static bool sets(const struct text *words)
+{
+    return text_is(words[1], "setuser");
+}
+
+static bool is_among(struct text name, const struct text *names, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (text_equals(name, names[i]))
+            return true;
+    return false;
+}
+
+/* Returns whether the command changes the user of this name. */
+static bool touches(const struct text *words, size_t count, const char *name)
+{
+    return is_among(text_from(name), words + 2, sets(words) ? 1 : count - 2);
+}
+
+/* Checks all that does not depend on the users. Returns false after putting an error. */
+static bool check_words(const struct session *session, const struct text *words, size_t count,
+                        struct mailraft_buffer *error)
+{
+    const struct account *account = accounts_find(session->sessions, words[2]);
+    struct text line = account != NULL ? (struct text){account->line.bytes, account->line.size} : text_from("");
+    size_t bytes = 0;
+    for (size_t i = 0; i < count; i++)
+        bytes += words[i].size + 1;
+    if (sets(words) && !acl_is_word(words[2]))
+        reply_put_error(error, "ERR Usernames can't contain spaces or null characters");
+    else if (sets(words) && !acl_is_name(words[2]))
+        reply_put_error(error, "ERR a user's name must have 1 to %d bytes", ACL_NAME_BYTES_MAX);
+    else if (!sets(words) && touches(words, count, ACL_DEFAULT_NAME))
+        reply_put_error(error, "ERR The 'default' user cannot be removed");
+    else if (bytes > ACL_RULES_BYTES_MAX)
+        reply_put_error(error, "ERR the arguments may take 32 KiB together");
+    else
+        return !sets(words) || acl_rules_check(line, words + 3, count - 3, acl_resolve, error);
+    return false;
+}
+
+/* ---- Records ---- */
+
+/* Returns the arguments of the operation, with hashes for passwords. The caller frees them. */
+static struct text_list *arguments_of(const struct text *words, size_t count, bool wants_bulletin)
+{
+    struct text *arguments = memory_new((count - 1) * sizeof *arguments);
+    struct mailraft_buffer bytes = {.bytes = NULL};
+    mailraft_buffer_put(&bytes, "b", 1);
+    arguments[0].size = wants_bulletin;
+    for (size_t i = 2; i < count; i++) {
+        size_t began = bytes.size;
+        if (sets(words) && i > 2)
+            acl_rule_hide_password(words[i], &bytes);
+        else
+            mailraft_buffer_put(&bytes, words[i].bytes, words[i].size);
+        arguments[i - 1].size = bytes.size - began;
+    }
+    arguments[0].bytes = bytes.bytes;
+    for (size_t i = 1, at = 1; i < count - 1; at += arguments[i++].size)
+        arguments[i].bytes = bytes.bytes + at;
+    struct text_list *list = text_list_copy(arguments, count - 1);
+    buffer_fini(&bytes);
+    memory_free(arguments);
+    return list;
+}
+
+static enum store_op op_of(const struct text *words)
+{
+    return sets(words) ? STORE_CHANGE_USER : STORE_DELETE_USERS;
+}
+
+void acl_change_put_answer(const struct text *words, size_t count, struct text answer, struct mailraft_buffer *out)
+{
+    static const char HEAD[] = "-ERR Error in ACL SETUSER modifier '";
+    struct mailraft_buffer hidden = {.bytes = NULL};
+    size_t at = sets(words) ? 3 : count;
+    for (; at < count; at++) {
+        buffer_clear(&hidden);
+        mailraft_buffer_put(&hidden, HEAD, strlen(HEAD));
+        acl_rule_hide_password(words[at], &hidden);
+        if (text_begins(words[at], "<") && answer.size > hidden.size + 2 &&
+            memcmp(answer.bytes, hidden.bytes, hidden.size) == 0)
+            break;
+    }
+    if (at < count)
+        reply_put_error(out, "%s%.*s%.*s", HEAD + 1, (int)words[at].size, (const char *)words[at].bytes,
+                        (int)(answer.size - hidden.size - 2), (const char *)answer.bytes + hidden.size);
+    else
+        mailraft_buffer_put(out, answer.bytes, answer.size);
+    buffer_fini(&hidden);
+}
+
+/* context: the words of the command. */
+static void take_bulletin(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    const struct text_list *words = context;
+    struct bulletin bulletin;
+    struct user_record record = {.generation = GENERATION_NONE};
+    int64_t count = 0;
+    if (!bulletin_read(&bulletin, (struct text){bytes, size})) {
+        acl_change_put_answer(words->list, words->count, (struct text){bytes, size}, session_reply(session));
+        return;
+    }
+    accounts_take_answer(session->sessions, (struct text){bytes, size});
+    while (bulletin_take(&bulletin, &record) && record.generation == GENERATION_NONE)
+        count++;
+    if (count == 0)
+        reply_put_simple(session_reply(session), "OK");
+    else
+        reply_put_integer(session_reply(session), count);
+}
+
+/* Later requests of a pipeline need not wait, unless they are checked by the user that changes. */
+static void change_record(struct session *session, const struct text *words, size_t count)
+{
+    struct text_list *arguments = arguments_of(words, count, true);
+    session_ask_store(session, op_of(words), arguments->list, arguments->count, take_bulletin, memory_free,
+                      text_list_copy(words, count));
+    if (touches(words, count, login_user(session)->name) || touches(words, count, ACL_DEFAULT_NAME))
+        session->blocking = session->current;
+    memory_free(arguments);
+}
+
+bool acl_change_put_op(const struct session *session, const struct text *words, size_t count,
+                       struct store_request *request)
+{
+    struct mailraft_buffer ignored = {.bytes = NULL};
+    bool is_valid = session->sessions->accounts->has_records && check_words(session, words, count, &ignored);
+    buffer_fini(&ignored);
+    if (!is_valid)
+        return false;
+    struct text_list *arguments = arguments_of(words, count, false);
+    store_request_op(request, op_of(words), arguments->list, arguments->count);
+    memory_free(arguments);
+    return true;
+}
+
+/* ---- The text ---- */
+
+struct text_change {
+    struct text_list *words;
+    int64_t deleted;
+};
+
+static void free_text_change(void *context)
+{
+    memory_free(((struct text_change *)context)->words);
+    memory_free(context);
+}
+
+/* Writes the new text. Returns false after putting an error. */
+static bool put_text(struct session *session, struct text_change *change, struct mailraft_buffer *text)
+{
+    const struct text *words = change->words->list;
+    size_t count = change->words->count;
+    struct text old_line = text_from("");
+    change->deleted = 0;
+    for (size_t rank = 0; rank < accounts_count(session->sessions); rank++) {
+        const struct account *account = accounts_at(session->sessions, rank);
+        if (touches(words, count, account->user->name)) {
+            old_line = (struct text){account->line.bytes, account->line.size};
+            change->deleted++;
+        } else if (account->line.size > 0) {
+            mailraft_buffer_put(text, account->line.bytes, account->line.size);
+            mailraft_buffer_put(text, "\n", 1);
+        }
+    }
+    if (!sets(words))
+        return true;
+    if (!acl_line_change(words[2], old_line, words + 3, count - 3, text, session_reply(session)))
+        return false;
+    mailraft_buffer_put(text, "\n", 1);
+    if (text->size > TEXT_BYTES_MAX)
+        reply_put_error(session_reply(session), "ERR below feature level 6, the rules of all users may take 1 MiB");
+    return text->size <= TEXT_BYTES_MAX;
+}
+
+static finish_function take_text;
+
+static void change_text(struct session *session, struct text_change *change)
+{
+    const struct text *words = change->words->list;
+    struct mailraft_buffer text = {.bytes = NULL};
+    bool is_valid = put_text(session, change, &text);
+    if (is_valid && !sets(words) && change->deleted == 0) {
+        reply_put_integer(session_reply(session), 0);
+    } else if (is_valid) {
+        const struct text arguments[] = {text_from_u64s(&(uint64_t){session->sessions->accounts->version}, 1),
+                                         {text.bytes, text.size},
+                                         text_from(text_equals_string(words[2], ACL_DEFAULT_NAME) ? "default" : "")};
+        session_ask_store(session, STORE_SET_USERS, arguments, 3, take_text, free_text_change, change);
+        session->blocking = session->current;
+    }
+    buffer_fini(&text);
+}
+
+/* Takes the answer to STORE_GET_USERS or STORE_SET_USERS. */
+static void take_text(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    struct text_change *change = context;
+    if (!accounts_take_answer(session->sessions, (struct text){bytes, size})) {
+        mailraft_buffer_put(session_reply(session), bytes, size);
+    } else if (bytes[0] == BULLETIN_STORED && sets(change->words->list)) {
+        reply_put_simple(session_reply(session), "OK");
+    } else if (bytes[0] == BULLETIN_STORED) {
+        reply_put_integer(session_reply(session), change->deleted);
+    } else if (session->sessions->accounts->has_records) {
+        change_record(session, change->words->list, change->words->count);
+        session->blocking = session->current;
+    } else {
+        change_text(session, change);
+    }
+}
+
+/* ---- The command ---- */
+
+void run_acl_change(struct session *session, const struct text *arguments, size_t count)
+{
+    if (!check_words(session, arguments, count, session_reply(session)))
+        return;
+    if (session->sessions->accounts->has_records) {
+        change_record(session, arguments, count);
+        return;
+    }
+    struct text_change *change = memory_new(sizeof *change);
+    change->words = text_list_copy(arguments, count);
+    inquiry_ask_users(session, text_from(ACL_DEFAULT_NAME), take_text, free_text_change, change);
+}

@@ -1,0 +1,21 @@
+/* acl_log.h - the newest commands and logins that this node has refused, for ACL LOG, and their counts, for INFO.
+ *
+ * Threads:   the clients' thread. */
+#ifndef REDIS_ACL_LOG_H
+#define REDIS_ACL_LOG_H
+
+#include "redis/users/acl_check.h"
+#include "redis/queue/session_state.h"
+
+struct acl_log *acl_log_new(void);
+void acl_log_free(struct acl_log *log);
+
+void acl_log_add(const struct session *session, struct acl_verdict verdict, struct text user);
+
+/* Adds what the leader has denied to the scripts of a request, and removes those notes from its answer. */
+void acl_log_take_notes(const struct exchange *exchange, struct mailraft_buffer *answer);
+
+uint64_t acl_log_count(const struct acl_log *log, enum acl_reason reason); /* since the start, or the next call: */
+void acl_log_reset_counts(struct acl_log *log);
+
+#endif

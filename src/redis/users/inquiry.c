@@ -1,0 +1,158 @@
+#include "redis/users/inquiry.h"
+
+#include "base/buffer.h"
+#include "base/memory.h"
+#include "redis/commands/local_commands.h"
+#include "redis/users/login.h"
+#include "redis/queue/queue.h"
+#include "redis/waiting/subscriptions.h"
+#include "redis/transactions/transaction.h"
+
+/* ---- Which commands wait ---- */
+
+enum demand {
+    DEMAND_NONE,
+    DEMAND_ATTEMPT,    /* the command runs even if no leader answers */
+    DEMAND_ANY_LEADER, /* it needs the answer if there is a leader */
+    DEMAND_LEADER
+};
+
+static enum demand demand_of_login(const struct session *session, struct credentials credentials)
+{
+    const struct sessions *sessions = session->sessions;
+    const struct accounts *accounts = sessions->accounts;
+    bool is_default = text_equals_string(credentials.name, ACL_DEFAULT_NAME);
+    if (!accounts->is_known && is_default && !sessions->settings.unlocks_default_user &&
+        !login_needs_password(sessions, accounts->default_account->user))
+        return DEMAND_LEADER; /* this node only assumes that any password will do */
+    if (credentials.would_succeed)
+        return sessions->status.open && accounts->announced > 0 ? DEMAND_ATTEMPT : DEMAND_NONE;
+    bool can_judge = accounts->is_known || (is_default && secret_is_set(sessions->settings.password));
+    return can_judge ? DEMAND_ANY_LEADER : DEMAND_LEADER;
+}
+
+static bool is_open(const struct command *command, const struct text *words, size_t count)
+{
+    return (command->flags & CMD_ALWAYS_OPEN) != 0 ||
+           (command->run == run_subscription && subscriptions_name_only_sentinel(words, count));
+}
+
+static bool names_users(const struct command *command)
+{
+    return text_begins(text_from(command->name), "acl|") || command->run == run_client_kill || command->run == run_exec;
+}
+
+/* *name: is set to the only user that the command needs, if there is such a one. */
+static enum demand demand_of(const struct session *session, const struct command *command, const struct text *words,
+                             size_t count, struct text *name)
+{
+    const struct sessions *sessions = session->sessions;
+    struct credentials credentials;
+    if (sessions->settings.store == NULL || sessions->ended || transaction_takes(session, words[0]))
+        return DEMAND_NONE;
+    if (credentials_of(session, command, words, count, &credentials)) {
+        *name = credentials.name;
+        return demand_of_login(session, credentials);
+    }
+    if (session->must_log_in)
+        return DEMAND_NONE;
+    if (!names_users(command))
+        *name = text_from(login_user(session)->name);
+    if (login_is_stranger(session) && !is_open(command, words, count))
+        return DEMAND_LEADER;
+    if (login_is_stranger(session) && command->run == run_info && !info_is_open(words, count))
+        return DEMAND_ATTEMPT;
+    bool asks =
+        (command->flags & CMD_ASKS_LEADER) != 0 || (command->run == run_exec && transaction_needs_users(session));
+    return asks ? DEMAND_ANY_LEADER : DEMAND_NONE;
+}
+
+static bool goes_without(const struct sessions *sessions, enum demand demand)
+{
+    return demand == DEMAND_NONE || (demand != DEMAND_LEADER && sessions->outage.lasts);
+}
+
+bool inquiry_allows(struct session *session, const struct command *command, const struct text *words, size_t count)
+{
+    if (session->inquiry != INQUIRY_UNANSWERED)
+        return true;
+    enum demand demand = demand_of(session, command, words, count, &(struct text){NULL, 0});
+    if (demand <= DEMAND_ATTEMPT || (demand == DEMAND_ANY_LEADER && !session->sessions->status.open))
+        return true;
+    reply_put_error(session_reply(session), "CLUSTERDOWN %s; not executed",
+                    session->sessions->accounts->is_known ? "no leader has confirmed this connection's rights"
+                                                          : "this node does not know its users yet");
+    return false;
+}
+
+/* ---- Asking ---- */
+
+struct question {
+    enum demand demand;
+    struct mailraft_buffer name; /* empty: all users */
+};
+
+static void free_question(void *context)
+{
+    buffer_fini(&((struct question *)context)->name);
+    memory_free(context);
+}
+
+void inquiry_ask_users(struct session *session, struct text name, finish_function *finish, void (*drop)(void *context),
+                       void *context)
+{
+    struct mailraft_buffer argument = {.bytes = NULL};
+    accounts_put_question(session->sessions, name, &argument);
+    session_ask_store(session, STORE_GET_USERS, &(struct text){argument.bytes, argument.size}, 1, finish, drop,
+                      context);
+    session->current->is_inquiry = true;
+    session->blocking = session->current;
+    buffer_fini(&argument);
+}
+
+/* An error is an answer, too: the leader's version or the feature level is too old for users. */
+static void take_answer(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    const struct question *question = context;
+    accounts_take_answer(session->sessions, (struct text){bytes, size});
+    session->inquiry = INQUIRY_ANSWERED;
+    struct text name = {question->name.bytes, question->name.size};
+    if ((name.size == 0 || text_equals_string(name, login_user(session)->name)) &&
+        login_holds(session->sessions, session->login))
+        login_confirm(session->login);
+}
+
+static void ask(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)bytes, (void)size;
+    const struct question *question = context;
+    if (!goes_without(session->sessions, question->demand))
+        inquiry_ask_users(session, (struct text){question->name.bytes, question->name.size}, take_answer, free_question,
+                          context);
+}
+
+bool inquiry_begin(struct session *session, const struct command *command, const struct text *words, size_t count)
+{
+    struct sessions *sessions = session->sessions;
+    struct text name = text_from("");
+    enum demand demand = demand_of(session, command, words, count, &name);
+    if (demand != DEMAND_NONE)
+        accounts_take_own(sessions, text_from("")); /* a snapshot may be loaded before the news say so */
+    if (session->inquiry != INQUIRY_NONE || goes_without(sessions, demand))
+        return false;
+    struct question *question = memory_new(sizeof *question);
+    struct exchange *exchange = queue_current(session);
+    question->demand = demand;
+    if (acl_is_name(name))
+        mailraft_buffer_put(&question->name, name.bytes, name.size);
+    session->inquiry = INQUIRY_UNANSWERED;
+    exchange->silent = exchange->is_inquiry = true;
+    if (sessions->status.open || sessions->outage.lasts) {
+        ask(session, question, NULL, 0);
+    } else {
+        exchange->then = (struct continuation){.finish = ask, .drop = free_question, .context = question};
+        queue_await(exchange, NEEDS_LEADER);
+        session->blocking = exchange;
+    }
+    return true;
+}

@@ -1,0 +1,30 @@
+/* inquiry.h - asks the leader for the users before a command that no stamp protects (acl.h).
+ *
+ * The request stays unread meanwhile, and a silent exchange blocks its session. Then the request is read again, and
+ * checked by the users that have come. This is the one place that decides which commands wait:
+ *
+ * Strangers: a node that does not know its users answers a client without a login only CMD_ALWAYS_OPEN. Any other
+ *            command waits for a leader, and is refused after client_timeout_us.
+ * Flagged:   CMD_ASKS_LEADER waits for a leader, too. If none comes, the users that the node knows decide, so that
+ *            operators can still inspect it and save its data. The node has no data that are newer than those users.
+ * Logins:    ask if there is a leader, so that a new password counts at once. One that would be refused waits for one.
+ * Threads:   the clients' thread. */
+#ifndef REDIS_INQUIRY_H
+#define REDIS_INQUIRY_H
+
+#include "redis/commands/commands.h"
+#include "redis/queue/session_state.h"
+
+/* Both are called in the first step of a command that the session carries out by itself. */
+
+/* Begins an inquiry if the command needs one. Returns whether it has. */
+bool inquiry_begin(struct session *session, const struct command *command, const struct text *words, size_t count);
+
+/* Returns whether the command may run without a further inquiry. Otherwise puts an error. */
+bool inquiry_allows(struct session *session, const struct command *command, const struct text *words, size_t count);
+
+/* Asks for a user within a command. name: empty for all. `finish` gets the answer for accounts_take_answer(). */
+void inquiry_ask_users(struct session *session, struct text name, finish_function *finish, void (*drop)(void *context),
+                       void *context);
+
+#endif

@@ -1,0 +1,250 @@
+#include "redis/users/login.h"
+
+#include <sodium.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/memory.h"
+#include "redis/users/acl_log.h"
+#include "redis/waiting/blocked.h"
+#include "redis/queue/continuation.h"
+#include "redis/session.h"
+#include "redis/waiting/subscriptions.h"
+#include "redis/waiting/tracking.h"
+
+/* ---- Passwords ---- */
+
+static bool is_default(const struct acl_user *user)
+{
+    return strcmp(user->name, ACL_DEFAULT_NAME) == 0;
+}
+
+bool login_needs_password(const struct sessions *sessions, const struct acl_user *user)
+{
+    return !user->needs_no_password || (is_default(user) && secret_is_set(sessions->settings.password));
+}
+
+/* password: without bytes if the client has given none. */
+static bool accepts(const struct sessions *sessions, const struct acl_user *user, struct text password)
+{
+    struct secret *secret = sessions->settings.password;
+    if (!user->is_on || !login_needs_password(sessions, user))
+        return user->is_on;
+    return password.bytes != NULL &&
+           (acl_user_has_password(user, password) ||
+            (is_default(user) && secret_is_set(secret) && secret_matches(secret, password.bytes, password.size)));
+}
+
+bool login_is_accepted(const struct sessions *sessions, struct text name, struct text password)
+{
+    const struct account *account = accounts_find(sessions, name);
+    return account != NULL && accepts(sessions, account->user, password);
+}
+
+/* ---- States ---- */
+
+static void settle(struct login *login, enum login_state state)
+{
+    login->state = state;
+    if (login->list == NULL)
+        return;
+    TAILQ_REMOVE(login->list, login, in_unconfirmed);
+    login->list = NULL;
+    if (login->password.size > 0)
+        sodium_memzero(login->password.bytes, login->password.size);
+    buffer_fini(&login->password);
+}
+
+void login_confirm(struct login *login)
+{
+    settle(login, LOGIN_CONFIRMED);
+}
+
+bool login_holds(const struct sessions *sessions, struct login *login)
+{
+    const struct account *account = login->account;
+    if (login->state == LOGIN_UNCONFIRMED && login->revision != account->revision) {
+        struct text password = {login->password.bytes, login->password.size > 0 ? login->password.size - 1 : 0};
+        login->revision = account->revision;
+        if (!accepts(sessions, account->user, password))
+            settle(login, LOGIN_FALLEN);
+    }
+    return login->state != LOGIN_FALLEN && !account->is_deleted;
+}
+
+void logins_note_question(struct sessions *sessions)
+{
+    struct login *login;
+    TAILQ_FOREACH (login, &sessions->unconfirmed, in_unconfirmed)
+        login->is_asked = true;
+}
+
+void logins_confirm_asked(struct sessions *sessions, const struct account *account)
+{
+    for (struct login *login = TAILQ_FIRST(&sessions->unconfirmed), *next; login != NULL; login = next) {
+        next = TAILQ_NEXT(login, in_unconfirmed);
+        if (login->is_asked && (account == NULL || login->account == account) && login_holds(sessions, login))
+            login_confirm(login);
+    }
+}
+
+void login_release(struct login *login)
+{
+    if (--login->references > 0)
+        return;
+    settle(login, LOGIN_FALLEN);
+    account_release(login->account);
+    memory_free(login);
+}
+
+/* ---- Logging in and out ---- */
+
+/* Gives the session a new login. The session keeps its place in the list of an account that stays the same. */
+static struct login *replace_login(struct session *session, struct account *account)
+{
+    struct login *old = session->login, *login = memory_new(sizeof *login);
+    bool moves = old == NULL || old->account != account;
+    *login = (struct login){.account = account, .references = 1, .revision = account->revision};
+    account->references++;
+    session->login = login;
+    if (old != NULL && moves)
+        TAILQ_REMOVE(&old->account->sessions, session, in_account);
+    if (moves)
+        TAILQ_INSERT_TAIL(&account->sessions, session, in_account);
+    if (old != NULL)
+        login_release(old);
+    if (moves && !acl_user_may_do_all(account->user))
+        tracking_invalidate(session);
+    return login;
+}
+
+static void await_confirmation(struct sessions *sessions, struct login *login)
+{
+    login->list = &sessions->unconfirmed;
+    TAILQ_INSERT_TAIL(login->list, login, in_unconfirmed);
+    accounts_ask_soon(sessions);
+}
+
+void login_reset(struct session *session)
+{
+    struct sessions *sessions = session->sessions;
+    struct login *login = replace_login(session, sessions->accounts->default_account);
+    session->must_log_in = !accepts(sessions, login->account->user, (struct text){NULL, 0});
+    if (session->must_log_in)
+        login_confirm(login); /* it gives no right, so it has none to lose */
+    else
+        await_confirmation(sessions, login);
+}
+
+void login_end(struct session *session)
+{
+    TAILQ_REMOVE(&session->login->account->sessions, session, in_account);
+    login_release(session->login);
+    session->login = NULL;
+}
+
+static void refuse(struct session *session, struct text name)
+{
+    struct mailraft_error err;
+    error_raise(&err, &PROTOCOL_ERROR, "wrong user or password");
+    complaints_warn(&session->sessions->complaints, &err, "Refused the login of client %s", session->peer);
+    session->sessions->failed_logins++;
+    acl_log_add(session, (struct acl_verdict){ACL_DENIED_LOGIN, text_from("AUTH")}, name);
+    reply_put_error(session_reply(session), "WRONGPASS invalid username-password pair or user is disabled.");
+}
+
+bool login_begin(struct session *session, struct text name, struct text password)
+{
+    struct sessions *sessions = session->sessions;
+    if (!login_is_accepted(sessions, name, password)) {
+        refuse(session, name);
+        return false;
+    }
+    struct login *login = replace_login(session, accounts_find(sessions, name));
+    login->is_proven = !is_default(login->account->user) || login_needs_password(sessions, login->account->user);
+    session->must_log_in = false;
+    session->early_requests = 0;
+    if (session->inquiry == INQUIRY_ANSWERED) {
+        login_confirm(login);
+        return true;
+    }
+    mailraft_buffer_put(&login->password, password.bytes, password.size);
+    mailraft_buffer_put(&login->password, "", 1); /* so that an empty password has bytes, too */
+    await_confirmation(sessions, login);
+    return true;
+}
+
+bool login_is_stranger(const struct session *session)
+{
+    const struct sessions *sessions = session->sessions;
+    return !sessions->accounts->is_known && !session->login->is_proven && !sessions->settings.unlocks_default_user;
+}
+
+/* ---- Changes of the user ---- */
+
+static bool listens(const struct session *session)
+{
+    return session->subscriptions != NULL || session->tracker != NULL || session->is_monitor;
+}
+
+static void disconnect(struct session *session, const char *reason)
+{
+    if (!session->closing)
+        session_disconnect(session, reason);
+    session->must_log_in = true;
+    session->is_shut_out = true;
+}
+
+void login_review(struct session *session)
+{
+    if (login_holds(session->sessions, session->login))
+        return;
+    if (session->login->is_proven || listens(session))
+        disconnect(session, "its user had changed before this node knew");
+    else
+        login_reset(session);
+}
+
+static bool allows_blocked(const struct session *session, const struct text *words, size_t count)
+{
+    return acl_check(login_user(session), session->command, words, count).reason == ACL_ALLOWED;
+}
+
+static bool allows_monitor(const struct session *session)
+{
+    struct text name = text_from("monitor");
+    return !session->is_monitor || acl_check(login_user(session), command_find(name), &name, 1).reason == ACL_ALLOWED;
+}
+
+static bool allows_subscription(const struct session *session, enum subscription_kind kind, struct text name)
+{
+    return acl_allows_channel(login_user(session), name, kind == SUBSCRIPTION_PATTERN);
+}
+
+static void follow(struct session *session)
+{
+    if (session->login->account->is_deleted) {
+        disconnect(session, "its user was deleted");
+        return;
+    }
+    if (session->must_log_in) {
+        login_reset(session); /* the default user may need no login any more */
+        return;
+    }
+    if (listens(session)) /* others are reviewed later, because a request in flight may confirm their login */
+        login_review(session);
+    if (acl_user_may_do_all(login_user(session)))
+        return;
+    tracking_invalidate(session);
+    if (!allows_monitor(session) || !blocked_is_allowed(session, allows_blocked) ||
+        !subscriptions_are_allowed(session, allows_subscription))
+        disconnect(session, "its user has lost a right that it uses");
+}
+
+void logins_follow(struct account *account)
+{
+    struct session *session;
+    TAILQ_FOREACH (session, &account->sessions, in_account)
+        if (!session->is_shut_out)
+            follow(session);
+}

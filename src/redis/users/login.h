@@ -1,0 +1,78 @@
+/* login.h - a login says as which user a client acts. A new connection is logged in as "default" without a password.
+ *
+ * As in Redis, a login outlasts a change of the password. But this node may have accepted it by a password that was
+ * already revoked. So a login has a state:
+ *
+ *   UNCONFIRMED ───> CONFIRMED     UNCONFIRMED: only the users that this node knew have accepted it.
+ *        │               ^         CONFIRMED:   the leader's users have, at a moment after the client logged in.
+ *        └──> FALLEN ────┘         FALLEN:      newer users refuse it. A request in flight may still confirm it.
+ *
+ * Fallen:    a client without a password must log in. Any other is disconnected, and so is one that listens.
+ * Changes:   a session is disconnected at once if its user is deleted, or may no longer hear one of its channels, or
+ *            give the command in which it is blocked or monitors.
+ * Default:   requirepass is one of the default user's passwords, and takes the place of nopass.
+ * Ownership: a session and each of its exchanges hold a reference, because a pipeline may change the user.
+ * Threads:   the clients' thread. */
+#ifndef REDIS_LOGIN_H
+#define REDIS_LOGIN_H
+
+#include "redis/users/accounts.h"
+
+enum login_state { LOGIN_UNCONFIRMED, LOGIN_CONFIRMED, LOGIN_FALLEN };
+
+struct login {
+    struct account *account; /* a reference */
+    enum login_state state;
+    size_t references;
+    bool is_proven; /* the client has named a user, or has needed a password */
+
+    /* While it is unconfirmed: */
+    TAILQ_ENTRY(login) in_unconfirmed;
+    struct login_list *list;         /* sessions->unconfirmed; NULL in other states */
+    bool is_asked;                   /* a question to the leader has left since it began */
+    uint64_t revision;               /* of the account, which has accepted it last */
+    struct mailraft_buffer password; /* that the client gave */
+};
+
+static inline const struct acl_user *login_user(const struct session *session)
+{
+    return session->login->account->user;
+}
+
+void login_release(struct login *login); /* gives up one reference */
+
+/* ---- Logging in and out ---- */
+
+void login_reset(struct session *session); /* makes it the default user, as for a new connection */
+void login_end(struct session *session);   /* the client is gone */
+
+bool login_needs_password(const struct sessions *sessions, const struct acl_user *user);
+
+/* Returns whether a login would succeed, and changes nothing. */
+bool login_is_accepted(const struct sessions *sessions, struct text name, struct text password);
+
+/* Returns false after putting an error. A client that was logged in then stays so. */
+bool login_begin(struct session *session, struct text name, struct text password);
+
+/* Returns whether this node lacks its users, and the client has shown no right to anything. */
+bool login_is_stranger(const struct session *session);
+
+/* ---- States ---- */
+
+/* Returns whether a login still counts. */
+bool login_holds(const struct sessions *sessions, struct login *login);
+
+/* Ends the session's login if it has fallen. Call it before each command. */
+void login_review(struct session *session);
+
+void login_confirm(struct login *login);
+
+/* ---- For the accounts ---- */
+
+void logins_follow(struct account *account); /* it has a new revision */
+void logins_note_question(struct sessions *sessions);
+
+/* Confirms the logins that hold after that question was answered. account: only those of this one; NULL: all. */
+void logins_confirm_asked(struct sessions *sessions, const struct account *account);
+
+#endif

@@ -1,0 +1,378 @@
+#include "redis/waiting/blocked.h"
+
+#include <Judy.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/memory.h"
+#include "redis/commands/commands.h"
+#include "redis/queue/continuation.h"
+#include "redis/queue/errand.h"
+#include "redis/queue/precedence.h"
+#include "redis/queue/queue.h"
+#include "store/request.h"
+#include "store/waiting/waiters.h"
+
+#define KEPT_MS_LEAST      (10 * 60 * 1000)
+#define HEAD_BYTES         (AWAIT_FIELD_COUNT * sizeof(uint64_t))
+#define RECEIPT_BYTES      (RECEIPT_FIELD_COUNT * sizeof(uint64_t))
+#define RECEIPTS_BYTES_MAX (160 * RECEIPT_BYTES) /* in one errand; this fits into the smallest entry */
+#define LARGE_ANSWER_BYTES (64 * 1024) /* its receipt leaves at once, because the store keeps the answer until then */
+
+struct blocked_clients {
+    void *by_number; /* Judy array: a waiter's number -> struct blocked */
+    uint64_t last_number;
+    struct mailraft_buffer receipts; /* that the store may not have yet ... */
+    size_t sent_bytes;               /* ... and how many of them are in the errand in flight */
+};
+
+/* A blocking command. Its request stays in exchange->bytes. */
+struct blocked {
+    struct exchange *exchange;
+    size_t head_at; /* where enum await_field is in the request */
+    int64_t began_us, until_us;
+    bool is_woken;               /* a wake-up came after the request was last sent */
+    bool is_delivered, is_large; /* the answer */
+    bool needs_start;            /* the command reads a stream from "$" on, and the store has not answered yet */
+    struct mailraft_buffer request, refusal; /* while exchange->bytes holds a request in its place */
+};
+
+/* ---- The errand ---- */
+
+static void put_attend(struct sessions *sessions, struct store_request *request)
+{
+    struct blocked_clients *all = sessions->blocked;
+    uint64_t process = sessions->process_id;
+    all->sent_bytes = all->receipts.size < RECEIPTS_BYTES_MAX ? all->receipts.size : RECEIPTS_BYTES_MAX;
+    const struct text arguments[] = {text_from_u64s(&process, 1), {all->receipts.bytes, all->sent_bytes}};
+    store_request_op(request, STORE_ATTEND, arguments, 2);
+}
+
+static void put_reminder(struct sessions *sessions, struct store_request *request)
+{
+    uint64_t process = sessions->process_id;
+    store_request_op(request, STORE_ATTEND, (struct text[]){text_from_u64s(&process, 1), text_from("")}, 2);
+}
+
+static void want_attend(struct sessions *sessions, bool is_urgent)
+{
+    errand_want(&sessions->errands[ERRAND_WAITERS], is_urgent ? 0 : clock_now_us() + ERRAND_RENEWAL_US);
+}
+
+static void end_attend(struct sessions *sessions, struct text answer)
+{
+    struct blocked_clients *all = sessions->blocked;
+    bool has_sent = text_equals(answer, text_from("+OK\r\n")) && all->sent_bytes > 0;
+    if (has_sent) {
+        all->receipts.size -= all->sent_bytes;
+        memmove(all->receipts.bytes, all->receipts.bytes + all->sent_bytes, all->receipts.size);
+    }
+    if (all->by_number != NULL || all->receipts.size > 0)
+        want_attend(sessions, has_sent && all->sent_bytes == RECEIPTS_BYTES_MAX);
+    all->sent_bytes = 0;
+}
+
+void blocked_init(struct sessions *sessions)
+{
+    sessions->blocked = memory_new(sizeof *sessions->blocked);
+    sessions->errands[ERRAND_WAITERS] =
+        (struct errand){.put = put_attend, .put_reminder = put_reminder, .done = end_attend};
+}
+
+void blocked_fini(struct sessions *sessions)
+{
+    buffer_fini(&sessions->blocked->receipts);
+    memory_free(sessions->blocked);
+}
+
+/* ---- Stragglers ---- */
+
+static bool reads_from_now(enum store_op op, const struct text *arguments, size_t count)
+{
+    for (size_t i = 0; op == STORE_XREAD && i < count; i++)
+        if (store_is_option(arguments[i], "$"))
+            return true;
+    return false;
+}
+
+void blocked_leave_route(struct sessions *sessions)
+{
+    Word_t number = 0;
+    for (void **found; (found = JudyLNext(sessions->blocked->by_number, &number, PJE0)) != NULL;) {
+        const struct blocked *blocked = *found;
+        if (blocked->needs_start)
+            precedence_add_straggler(blocked->exchange);
+    }
+}
+
+static void stop_straggling(struct blocked *blocked)
+{
+    precedence_remove_straggler(blocked->exchange);
+    blocked->needs_start = false;
+}
+
+/* ---- One command ---- */
+
+/* Writes the receipt, no matter how the command ended. If the answer was not delivered, the session takes a new number.
+ * Otherwise its next command could overtake the receipt, and make the store forget what it has to give back. */
+static void end(void *context)
+{
+    struct blocked *blocked = context;
+    struct session *session = blocked->exchange->session;
+    struct blocked_clients *all = session->sessions->blocked;
+    uint64_t receipt[RECEIPT_FIELD_COUNT] = {session->waiter_number, blocked->exchange->number, blocked->is_delivered};
+    if (blocked->exchange->is_begun) {
+        mailraft_buffer_put(&all->receipts, text_from_u64s(receipt, RECEIPT_FIELD_COUNT).bytes, sizeof receipt);
+        want_attend(session->sessions,
+                    !blocked->is_delivered || blocked->is_large || all->receipts.size >= RECEIPTS_BYTES_MAX);
+    }
+    JudyLDel(&all->by_number, session->waiter_number, PJE0);
+    if (!blocked->is_delivered)
+        session->waiter_number = 0;
+    stop_straggling(blocked);
+    buffer_fini(&blocked->request);
+    buffer_fini(&blocked->refusal);
+    memory_free(blocked);
+}
+
+static void await(struct blocked *blocked, enum exchange_needs needs, finish_function *finish)
+{
+    blocked->exchange->then = (struct continuation){.finish = finish, .drop = end, .context = blocked};
+    blocked->exchange->session->blocking = blocked->exchange;
+    queue_await(blocked->exchange, needs);
+}
+
+static finish_function take_answer;
+
+/* Sends the STORE_AWAIT in exchange->bytes. head: where enum await_field is in it. */
+static void send_await(struct blocked *blocked, uint8_t *head, finish_function *finish)
+{
+    bytes_put_u64(head + AWAIT_IS_LAST * sizeof(uint64_t),
+                  blocked->exchange->unblocker_id != 0 || clock_now_us() >= blocked->until_us);
+    blocked->is_woken = false;
+    await(blocked, NEEDS_COMMAND, finish);
+    want_attend(blocked->exchange->session->sessions, false); /* the lease begins with the entry, not with the answer */
+}
+
+static void ask(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)session, (void)bytes, (void)size;
+    struct blocked *blocked = context;
+    send_await(blocked, blocked->exchange->bytes.bytes + blocked->head_at, take_answer);
+}
+
+/* Drops the newest receipt of a waiter, unless it has left. The store has its next command, which says the same. So a
+ * worker that polls needs no entries for receipts. */
+static void drop_receipt(struct blocked_clients *all, uint64_t number)
+{
+    struct mailraft_buffer *receipts = &all->receipts;
+    size_t end = receipts->size;
+    size_t first = end > all->sent_bytes + RECEIPTS_BYTES_MAX ? end - RECEIPTS_BYTES_MAX : all->sent_bytes;
+    while (end > first && bytes_get_u64(receipts->bytes + end - RECEIPT_BYTES) != number)
+        end -= RECEIPT_BYTES;
+    if (end <= first)
+        return;
+    memmove(receipts->bytes + end - RECEIPT_BYTES, receipts->bytes + end, receipts->size - end);
+    receipts->size -= RECEIPT_BYTES;
+}
+
+static void fall_asleep(struct blocked *blocked, uint64_t timeout_ms)
+{
+    const struct session *session = blocked->exchange->session;
+    drop_receipt(session->sessions->blocked, session->waiter_number);
+    if (timeout_ms > 0 && timeout_ms < (uint64_t)(CLOCK_NEVER - blocked->began_us) / 1000)
+        blocked->until_us = blocked->began_us + (int64_t)timeout_ms * 1000;
+    blocked->exchange->has_slept = true;
+    await(blocked, NEEDS_TIME, ask);
+    bool is_due = blocked->is_woken || blocked->exchange->unblocker_id != 0;
+    queue_wake_at(blocked->exchange, is_due ? clock_now_us() : blocked->until_us);
+}
+
+static void deliver(struct blocked *blocked, const uint8_t *answer, size_t size)
+{
+    blocked->is_delivered = true;
+    blocked->is_large = size >= LARGE_ANSWER_BYTES;
+    mailraft_buffer_put(session_reply(blocked->exchange->session), answer, size);
+}
+
+/* Answers with the leader's refusal, and says that the command may have run before. */
+static void put_uncertain(struct session *session, const uint8_t *refusal, size_t size)
+{
+    reply_put_error(session_reply(session), "UNCERTAIN %.*s: the command may or may not be executed",
+                    size > 3 ? (int)size - 3 : 0, size > 3 ? (const char *)refusal + 1 : "");
+}
+
+/* Writes a request into exchange->bytes that has only the head of blocked->request. */
+static void put_head(struct blocked *blocked, enum store_op op)
+{
+    struct text head = {blocked->request.bytes + blocked->head_at, HEAD_BYTES};
+    session_put_request(blocked->exchange->session, op, &head, 1, &blocked->exchange->bytes);
+}
+
+static void restore_request(struct blocked *blocked)
+{
+    buffer_fini(&blocked->exchange->bytes);
+    blocked->exchange->bytes = blocked->request;
+    blocked->request = (struct mailraft_buffer){.bytes = NULL};
+    buffer_fini(&blocked->refusal);
+}
+
+/* Sends the command again after a while, or earlier if the store wakes it. */
+static void ask_later(struct blocked *blocked)
+{
+    restore_request(blocked);
+    await(blocked, NEEDS_TIME, ask);
+    queue_wake_at(blocked->exchange, clock_now_us() + (blocked->is_woken ? 0 : ERRAND_RENEWAL_US));
+}
+
+static void take_brief_answer(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    if (store_is_disk_refusal((struct text){bytes, size})) {
+        ask_later(context);
+        return;
+    }
+    restore_request(context);
+    take_answer(session, context, bytes, size);
+}
+
+/* Repeats the command without its arguments, which the store has. */
+static void ask_briefly(struct blocked *blocked)
+{
+    const struct mailraft_buffer *brief = &blocked->exchange->bytes;
+    put_head(blocked, STORE_AWAIT);
+    send_await(blocked, brief->bytes + brief->size - HEAD_BYTES, take_brief_answer);
+}
+
+static void take_peek(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    struct blocked *blocked = context;
+    if (size > 1 && bytes[0] == 'A')
+        deliver(blocked, bytes + 1, size - 1);
+    else if (size == 1 && bytes[0] == 'W' && blocked->request.size > STORE_SHORT_BYTES_MAX)
+        ask_briefly(blocked);
+    else if (size == 1 && bytes[0] == 'W')
+        ask_later(blocked);
+    else if (size == 1 && bytes[0] == 'N')
+        mailraft_buffer_put(session_reply(session), blocked->refusal.bytes, blocked->refusal.size);
+    else /* the feature level is too low for the query */
+        put_uncertain(session, blocked->refusal.bytes, blocked->refusal.size);
+}
+
+/* Asks the store what has become of a command that the leader refuses to repeat. */
+static void peek(struct blocked *blocked, const uint8_t *refusal, size_t size)
+{
+    struct exchange *exchange = blocked->exchange;
+    mailraft_buffer_put(&blocked->refusal, refusal, size);
+    blocked->request = exchange->bytes;
+    exchange->bytes = (struct mailraft_buffer){.bytes = NULL};
+    put_head(blocked, STORE_PEEK);
+    await(blocked, NEEDS_QUERY, take_peek);
+}
+
+static void take_answer(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    struct blocked *blocked = context;
+    stop_straggling(blocked);
+    if (size > 1 && bytes[0] == 'A')
+        deliver(blocked, bytes + 1, size - 1);
+    else if (size > 1 && bytes[0] == 'W')
+        fall_asleep(blocked, text_u64((struct text){bytes + 1, size - 1}, 0));
+    else if (size > 0 && !blocked->exchange->is_begun)
+        mailraft_buffer_put(session_reply(session), bytes, size);
+    else if (store_is_disk_refusal((struct text){bytes, size}))
+        peek(blocked, bytes, size);
+    else
+        put_uncertain(session, bytes, size);
+}
+
+bool blocked_takes(enum store_op op, const struct text *arguments, size_t count)
+{
+    if (op != STORE_XREAD && op != STORE_XREADGROUP)
+        return store_op_blocks(op);
+    for (size_t i = 0; i < count && !store_is_option(arguments[i], "STREAMS"); i++) {
+        if (store_is_option(arguments[i], "BLOCK"))
+            return true;
+        if (store_is_option(arguments[i], "GROUP")) /* the group and the consumer may have any names */
+            i += 2;
+    }
+    return false;
+}
+
+static void put_request(struct blocked *blocked, enum store_op op, const struct text *arguments, size_t count)
+{
+    struct exchange *exchange = blocked->exchange;
+    const struct session *session = exchange->session;
+    uint64_t kept_ms = KEPT_MS_LEAST + 2 * (uint64_t)session->sessions->settings.client_timeout_us / 1000;
+    uint64_t head[AWAIT_FIELD_COUNT] = {session->sessions->process_id, session->waiter_number, exchange->number, op,
+                                        kept_ms};
+    struct text *all = memory_new((1 + count) * sizeof *all);
+    all[0] = text_from_u64s(head, AWAIT_FIELD_COUNT);
+    memcpy(all + 1, arguments, count * sizeof *all);
+    session_put_request(session, STORE_AWAIT, all, 1 + count, &exchange->bytes);
+    blocked->head_at = exchange->bytes.size - sizeof head;
+    for (size_t i = 0; i < count; i++)
+        blocked->head_at -= sizeof(uint32_t) + arguments[i].size;
+    memory_free(all);
+}
+
+void blocked_begin(struct session *session, enum store_op op, const struct text *arguments, size_t count)
+{
+    struct blocked_clients *all = session->sessions->blocked;
+    struct blocked *blocked = memory_new(sizeof *blocked);
+    *blocked =
+        (struct blocked){.exchange = queue_current(session), .began_us = session->active_us, .until_us = CLOCK_NEVER};
+    blocked->needs_start = reads_from_now(op, arguments, count);
+    if (blocked->needs_start && blocked->exchange != STAILQ_FIRST(&session->queue))
+        precedence_add_straggler(blocked->exchange);
+    if (session->waiter_number == 0)
+        session->waiter_number = ++all->last_number;
+    *JudyLIns(&all->by_number, session->waiter_number, PJE0) = blocked;
+    put_request(blocked, op, arguments, count);
+    blocked->exchange->is_repeatable = true;
+    await(blocked, NEEDS_TURN, ask);
+}
+
+bool blocked_is_allowed(const struct session *session,
+                        bool (*allows)(const struct session *session, const struct text *words, size_t count))
+{
+    void **found = JudyLGet(session->sessions->blocked->by_number, session->waiter_number, PJE0);
+    if (found == NULL)
+        return true;
+    const struct blocked *blocked = *found;
+    const struct mailraft_buffer *request = blocked->request.size > 0 ? &blocked->request : &blocked->exchange->bytes;
+    struct store_contents contents;
+    size_t count;
+    store_contents_read(&contents, request->bytes, request->size, false);
+    struct text *words = memory_new(contents.arguments_max * sizeof *words);
+    store_contents_take_op(&contents, words, &count);
+    words[0] = text_from(session->command->name); /* in the place of the head */
+    bool is_allowed = allows(session, words, count);
+    memory_free(words);
+    return is_allowed;
+}
+
+/* ---- Waking ---- */
+
+/* Wakes a command, and remembers that, because a REPORT_WAKE may arrive before the store's answer "wait". */
+static void wake(struct blocked *blocked)
+{
+    blocked->is_woken = true;
+    if (blocked->exchange->needs == NEEDS_TIME)
+        queue_finish(blocked->exchange, NULL, 0);
+}
+
+void blocked_wake(struct sessions *sessions, struct text id)
+{
+    void **found = JudyLGet(sessions->blocked->by_number, text_u64(id, AWAIT_NUMBER), PJE0);
+    if (found != NULL && text_u64(id, AWAIT_PROCESS) == sessions->process_id)
+        wake(*found);
+}
+
+void blocked_wake_all(struct sessions *sessions)
+{
+    Word_t number = 0;
+    for (void **found; (found = JudyLNext(sessions->blocked->by_number, &number, PJE0)) != NULL;)
+        wake(*found);
+}

@@ -1,0 +1,93 @@
+#include "redis/waiting/monitor.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "redis/commands/local_commands.h"
+#include "redis/queue/queue.h"
+#include "redis/session.h"
+
+/* A line is cut at about this size, because all clients wait while it is written. */
+#define LINE_BYTES_MAX (64 * 1024)
+
+void run_monitor(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    if (session->current != NULL) { /* EXEC's, which carries this out */
+        reply_put_error(session_reply(session), "ERR MONITOR isn't allowed for DENY BLOCKING client");
+        return;
+    }
+    if (!session->is_monitor) {
+        TAILQ_INSERT_TAIL(&session->sessions->monitors, session, in_monitors);
+        session->is_monitor = true;
+        session->monitor_from = session->sessions->monitor_lines.size;
+    }
+    reply_put_simple(session_reply(session), "OK");
+}
+
+void monitor_end(struct session *session)
+{
+    if (session->is_monitor)
+        TAILQ_REMOVE(&session->sessions->monitors, session, in_monitors);
+    session->is_monitor = false;
+}
+
+static void put_byte(struct mailraft_buffer *out, uint8_t byte)
+{
+    static const char SPECIAL[] = "\\\"\n\r\t\a\b", LETTERS[] = "\\\"nrtab", DIGITS[] = "0123456789abcdef";
+    const char *special = memchr(SPECIAL, byte, sizeof SPECIAL - 1);
+    if (special != NULL)
+        mailraft_buffer_put(out, (char[]){'\\', LETTERS[special - SPECIAL]}, 2);
+    else if (byte < ' ' || byte > '~')
+        mailraft_buffer_put(out, (char[]){'\\', 'x', DIGITS[byte / 16], DIGITS[byte % 16]}, 4);
+    else
+        mailraft_buffer_put(out, &byte, 1);
+}
+
+/* Puts a word in quotes, as Redis does. Cuts it when `out` has `end` bytes. */
+static void put_word(struct mailraft_buffer *out, struct text word, size_t end)
+{
+    size_t done = 0;
+    mailraft_buffer_put(out, " \"", 2);
+    while (done < word.size && out->size < end)
+        put_byte(out, word.bytes[done++]);
+    if (done < word.size)
+        buffer_print(out, "... (%zu more bytes)", word.size - done);
+    mailraft_buffer_put(out, "\"", 1);
+}
+
+void monitor_show(const struct session *session, const struct command *command, const struct text *words, size_t count)
+{
+    if ((command->flags & CMD_ADMIN) != 0)
+        return;
+    struct mailraft_buffer *out = &session->sessions->monitor_lines;
+    size_t end = out->size + LINE_BYTES_MAX, done = 0;
+    int64_t wall_us = clock_wall_us();
+    buffer_print(out, "+%" PRId64 ".%06d [%u %s]", wall_us / 1000000, (int)(wall_us % 1000000), session->database,
+                 session->peer);
+    for (; done < count && out->size < end; done++)
+        put_word(out, command_word_is_secret(words, done) ? text_from("(redacted)") : words[done], end);
+    if (done < count)
+        buffer_print(out, " \"... (%zu more arguments)\"", count - done);
+    mailraft_buffer_put(out, "\r\n", 2);
+}
+
+void monitor_send(struct sessions *sessions)
+{
+    struct mailraft_buffer *lines = &sessions->monitor_lines, copy = {.bytes = NULL};
+    if (lines->size == 0)
+        return;
+    struct session *each;
+    TAILQ_FOREACH (each, &sessions->monitors, in_monitors) {
+        buffer_clear(&copy);
+        mailraft_buffer_put(&copy, lines->bytes + each->monitor_from, lines->size - each->monitor_from);
+        each->monitor_from = 0;
+        if (!each->closing && copy.size > 0 && !queue_push(each, &copy))
+            session_disconnect(each, "too many messages wait behind its commands or answers");
+    }
+    buffer_fini(&copy);
+    buffer_fini(lines);
+    *lines = (struct mailraft_buffer){.bytes = NULL};
+}

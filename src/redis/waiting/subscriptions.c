@@ -1,0 +1,518 @@
+#include "redis/waiting/subscriptions.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/memory.h"
+#include "redis/waiting/allowance.h"
+#include "redis/waiting/census.h"
+#include "redis/commands/local_commands.h"
+#include "redis/queue/queue.h"
+#include "redis/session.h"
+#include "redis/waiting/tracking.h"
+
+#define AUDIENCE_BYTES_MAX (256 * 1024 * 1024) /* the memory for all subscriptions of a node */
+#define STEPS_PER_TELL     100                 /* handing a message to a subscriber takes about as long */
+
+static const struct {
+    const char *subscribe, *unsubscribe, *message;
+} WORDS[SUBSCRIPTION_KIND_COUNT] = {{"subscribe", "unsubscribe", "message"},
+                                    {"psubscribe", "punsubscribe", "pmessage"},
+                                    {"ssubscribe", "sunsubscribe", "smessage"}};
+
+/* A channel or pattern that has subscribers at this node. */
+struct topic {
+    LIST_ENTRY(topic) in_all;
+    LIST_HEAD(, subscription) subscriptions;
+    size_t count;
+};
+
+struct subscription {
+    LIST_ENTRY(subscription) in_topic;
+    struct session *session;
+    uint64_t ticket; /* logged messages are delivered once this is confirmed (census.h); 0: never (Sentinel's names) */
+};
+
+/* The trees of the next two structs are sorted by names. Their values are pointers. */
+struct subscriptions {
+    struct tree names[SUBSCRIPTION_KIND_COUNT]; /* of struct subscription */
+    size_t bytes;                               /* an estimate of their memory */
+    struct account account;
+};
+
+struct audience {
+    LIST_HEAD(, topic) all;                      /* for leak checkers, which miss the unaligned pointers in trees */
+    struct tree topics[SUBSCRIPTION_KIND_COUNT]; /* of struct topic */
+    struct forest forest;                        /* also for the trees of the sessions */
+    size_t count;                                /* of all subscriptions */
+    struct node_allowance allowance;
+    struct mailraft_buffer message; /* for tell() */
+    uint64_t told;                  /* how often that was called */
+};
+
+/* ---- Who has subscribed to what ---- */
+
+static void *pointer_of(struct item item)
+{
+    void *pointer;
+    memcpy(&pointer, item.value.bytes, sizeof pointer);
+    return pointer;
+}
+
+static void *find(const struct tree *tree, struct text name)
+{
+    size_t rank;
+    return tree_seek(tree, 0, name, &rank) ? pointer_of(tree_at(tree, rank)) : NULL;
+}
+
+/* Adds a name that is absent, and returns its new struct. */
+static void *insert(struct audience *audience, struct tree *tree, struct text name, size_t size)
+{
+    void *pointer = memory_new(size);
+    tree_put(&audience->forest, tree, (struct item){0, name, {(const uint8_t *)&pointer, sizeof pointer}});
+    return pointer;
+}
+
+static void erase(struct audience *audience, struct tree *tree, struct text name)
+{
+    memory_free(find(tree, name));
+    tree_remove(&audience->forest, tree, 0, name);
+    forest_sweep(&audience->forest, SIZE_MAX);
+}
+
+size_t subscriptions_count(const struct session *session, enum subscription_kind kind)
+{
+    return session->subscriptions != NULL ? session->subscriptions->names[kind].tally.count : 0;
+}
+
+size_t subscriptions_topic_count(const struct sessions *sessions, enum subscription_kind kind)
+{
+    return sessions->audience->topics[kind].tally.count;
+}
+
+/* Returns the number that a confirmation reports. Shard channels are counted apart from the rest. */
+static size_t count_with(const struct session *session, enum subscription_kind kind)
+{
+    if (kind == SUBSCRIPTION_SHARD)
+        return subscriptions_count(session, kind);
+    return subscriptions_count(session, SUBSCRIPTION_CHANNEL) + subscriptions_count(session, SUBSCRIPTION_PATTERN);
+}
+
+static struct subscription *subscription_of(const struct session *session, enum subscription_kind kind,
+                                            struct text name)
+{
+    return session->subscriptions != NULL ? find(&session->subscriptions->names[kind], name) : NULL;
+}
+
+/* Returns whether clients of Sentinel subscribe to this channel or pattern while they look for the leader. */
+static bool is_sentinels(struct text name)
+{
+    static const char *const NAMES[] = {"+switch-master",
+                                        "switch-master",
+                                        "+slave",
+                                        "+sentinel",
+                                        "+sdown",
+                                        "-sdown",
+                                        "[-+]sdown",
+                                        "+odown",
+                                        "-odown",
+                                        "[-+]odown",
+                                        "+slave-reconf-done",
+                                        "+replica-reconf-done"};
+    for (size_t i = 0; i < sizeof NAMES / sizeof *NAMES; i++)
+        if (text_equals_string(name, NAMES[i]))
+            return true;
+    return false;
+}
+
+static size_t bytes_of(struct text name)
+{
+    return sizeof(struct subscription) + sizeof(struct topic) + 3 * name.size; /* session, topic and census */
+}
+
+static void add(struct session *session, enum subscription_kind kind, struct text name)
+{
+    struct audience *audience = session->sessions->audience;
+    struct topic *topic = find(&audience->topics[kind], name);
+    if (topic == NULL) {
+        topic = insert(audience, &audience->topics[kind], name, sizeof *topic);
+        LIST_INSERT_HEAD(&audience->all, topic, in_all);
+    }
+    if (session->subscriptions == NULL)
+        session->subscriptions = memory_new(sizeof *session->subscriptions);
+    struct subscription *added = insert(audience, &session->subscriptions->names[kind], name, sizeof *added);
+    added->session = session;
+    session->subscriptions->bytes += bytes_of(name);
+    if (!is_sentinels(name))
+        added->ticket = census_change(session->sessions, kind, name, topic->count, topic->count + 1);
+    LIST_INSERT_HEAD(&topic->subscriptions, added, in_topic);
+    topic->count++;
+    audience->count++;
+}
+
+/* Ends a subscription if it exists. The name may be borrowed from the session's tree. */
+static void take_out(struct session *session, enum subscription_kind kind, struct text name)
+{
+    struct audience *audience = session->sessions->audience;
+    struct subscription *subscription = subscription_of(session, kind, name);
+    if (subscription == NULL)
+        return;
+    struct topic *topic = find(&audience->topics[kind], name);
+    if (subscription->ticket != 0)
+        census_change(session->sessions, kind, name, topic->count, topic->count - 1);
+    LIST_REMOVE(subscription, in_topic);
+    audience->count--;
+    session->subscriptions->bytes -= bytes_of(name);
+    if (--topic->count == 0) {
+        LIST_REMOVE(topic, in_all);
+        erase(audience, &audience->topics[kind], name);
+    }
+    erase(audience, &session->subscriptions->names[kind], name);
+    if (count_with(session, SUBSCRIPTION_CHANNEL) + count_with(session, SUBSCRIPTION_SHARD) > 0)
+        return;
+    memory_free(session->subscriptions);
+    session->subscriptions = NULL;
+}
+
+void subscriptions_forget(struct session *session)
+{
+    for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
+        while (subscriptions_count(session, kind) > 0)
+            take_out(session, kind, tree_at(&session->subscriptions->names[kind], 0).name);
+}
+
+bool subscriptions_are_allowed(const struct session *session,
+                               bool (*allows)(const struct session *session, enum subscription_kind kind,
+                                              struct text name))
+{
+    for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
+        for (size_t i = 0; i < subscriptions_count(session, kind); i++)
+            if (!allows(session, kind, tree_at(&session->subscriptions->names[kind], i).name))
+                return false;
+    return true;
+}
+
+static void recount(struct sessions *sessions)
+{
+    for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
+        for (size_t i = 0; i < subscriptions_topic_count(sessions, kind); i++) {
+            struct item item = tree_at(&sessions->audience->topics[kind], i);
+            const struct topic *topic = pointer_of(item);
+            if (!is_sentinels(item.name))
+                census_change(sessions, kind, item.name, 0, topic->count);
+        }
+}
+
+void subscriptions_init(struct sessions *sessions)
+{
+    sessions->audience = memory_new(sizeof *sessions->audience);
+    census_init(sessions, recount);
+}
+
+void subscriptions_fini(struct sessions *sessions)
+{
+    census_fini(sessions);
+    forest_fini(&sessions->audience->forest);
+    buffer_fini(&sessions->audience->message);
+    memory_free(sessions->audience);
+}
+
+/* ---- The commands ---- */
+
+/* Puts the head of a message to a subscriber. RESP3 marks it as different from an answer. */
+static void put_head(struct mailraft_buffer *out, const struct session *session, int count, const char *word)
+{
+    const char head[] = {session_is_resp3(session) ? '>' : '*', (char)('0' + count), '\r', '\n'};
+    mailraft_buffer_put(out, head, sizeof head);
+    reply_put_text(out, word);
+}
+
+/* Confirms that a subscription has begun or ended. name: NULL if there was nothing to unsubscribe from. */
+static void confirm(struct session *session, const char *command, const struct text *name, size_t count)
+{
+    struct mailraft_buffer *reply = session_reply(session);
+    put_head(reply, session, 3, command);
+    if (name != NULL)
+        reply_put_bulk(reply, name->bytes, name->size);
+    else
+        reply_put_null(reply, session_is_resp3(session));
+    reply_put_integer(reply, (int64_t)count);
+}
+
+/* Returns what a command subscribes to or unsubscribes from, or SUBSCRIPTION_KIND_COUNT for any other command. */
+static enum subscription_kind kind_of(struct text command)
+{
+    enum subscription_kind kind = 0;
+    while (kind < SUBSCRIPTION_KIND_COUNT && !text_is(command, WORDS[kind].subscribe) &&
+           !text_is(command, WORDS[kind].unsubscribe))
+        kind++;
+    return kind;
+}
+
+/* Returns whether the session may subscribe to these names. It must leave as much memory free as it then has, so that
+ * one client never uses up what the others need. */
+static bool has_room(const struct session *session, enum subscription_kind kind, const struct text *names, size_t count)
+{
+    const struct audience *audience = session->sessions->audience;
+    size_t added = 0, own = session->subscriptions != NULL ? session->subscriptions->bytes : 0;
+    for (size_t i = 0; i < count; i++) {
+        if (names[i].size > census_name_bytes_max(session->sessions))
+            return false;
+        added += subscription_of(session, kind, names[i]) == NULL ? bytes_of(names[i]) : 0;
+    }
+    size_t all = audience->forest.bytes + session->sessions->census->forest.bytes +
+                 audience->count * (sizeof(struct subscription) + sizeof(struct topic));
+    return added == 0 || (all + added) + (own + added) <= AUDIENCE_BYTES_MAX;
+}
+
+static void subscribe(struct session *session, enum subscription_kind kind, const struct text *names, size_t count)
+{
+    if (!has_room(session, kind, names, count)) {
+        reply_put_error(session_reply(session), "ERR too many subscriptions, or the name is too long");
+        return;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (subscription_of(session, kind, names[i]) == NULL)
+            add(session, kind, names[i]);
+        confirm(session, WORDS[kind].subscribe, &names[i], count_with(session, kind));
+    }
+}
+
+static void unsubscribe_all(struct session *session, enum subscription_kind kind)
+{
+    if (subscriptions_count(session, kind) == 0)
+        confirm(session, WORDS[kind].unsubscribe, NULL, count_with(session, kind));
+    while (subscriptions_count(session, kind) > 0) {
+        struct text name = tree_at(&session->subscriptions->names[kind], 0).name;
+        confirm(session, WORDS[kind].unsubscribe, &name, count_with(session, kind) - 1);
+        take_out(session, kind, name);
+    }
+}
+
+static void unsubscribe(struct session *session, enum subscription_kind kind, const struct text *names, size_t count)
+{
+    if (count == 0)
+        unsubscribe_all(session, kind);
+    for (size_t i = 0; i < count; i++) {
+        take_out(session, kind, names[i]);
+        confirm(session, WORDS[kind].unsubscribe, &names[i], count_with(session, kind));
+    }
+}
+
+void run_subscription(struct session *session, const struct text *arguments, size_t count)
+{
+    enum subscription_kind kind = kind_of(arguments[0]);
+    uint64_t issued = session->sessions->census->issued;
+    assert(kind < SUBSCRIPTION_KIND_COUNT);
+    if (text_is(arguments[0], WORDS[kind].subscribe))
+        subscribe(session, kind, arguments + 1, count - 1);
+    else
+        unsubscribe(session, kind, arguments + 1, count - 1);
+    if (session->sessions->census->issued != issued)
+        census_await(session);
+}
+
+bool subscriptions_name_only_sentinel(const struct text *words, size_t count)
+{
+    for (size_t i = 1; i < count; i++)
+        if (!is_sentinels(words[i]))
+            return false;
+    return true;
+}
+
+bool subscriptions_delay(struct session *session, struct text command)
+{
+    bool is_subscription = command.size >= strlen("subscribe") && kind_of(command) < SUBSCRIPTION_KIND_COUNT;
+    if (is_subscription && session->subscribing == NULL)
+        session->blocking = STAILQ_FIRST(&session->queue);
+    else if (!is_subscription)
+        session->blocking = session->subscribing;
+    if (session->blocking == NULL && session->subscriptions != NULL && text_is(command, "reset"))
+        session->blocking = STAILQ_FIRST(&session->queue); /* it ends subscriptions, too */
+    return session->blocking != NULL;
+}
+
+bool subscriptions_allow(struct session *session, const struct command *command)
+{
+    if (session->subscriptions == NULL || session_is_resp3(session) || command->run == run_subscription ||
+        (command->flags & CMD_SUBSCRIBED) != 0)
+        return true;
+    reply_put_error(session_reply(session),
+                    "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
+                    "in this context",
+                    command->name);
+    return false;
+}
+
+/* ---- Gaps ---- */
+
+static bool hears_log(const struct subscription *subscription)
+{
+    return subscription->ticket != 0 && subscription->ticket <= subscription->session->sessions->census->confirmed;
+}
+
+static void disconnect_all(struct sessions *sessions, uint64_t last_ticket, const char *reason)
+{
+    for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
+        for (size_t i = 0; i < subscriptions_topic_count(sessions, kind); i++) {
+            const struct topic *topic = pointer_of(tree_at(&sessions->audience->topics[kind], i));
+            const struct subscription *each;
+            LIST_FOREACH (each, &topic->subscriptions, in_topic)
+                if (each->ticket != 0 && each->ticket <= last_ticket && !each->session->closing)
+                    session_disconnect(each->session, reason);
+        }
+}
+
+int64_t subscriptions_due_us(const struct sessions *sessions)
+{
+    return sessions->census->overdue_us;
+}
+
+void subscriptions_time_out(struct sessions *sessions, int64_t now_us)
+{
+    if (!census_gives_up(sessions, now_us))
+        return;
+    disconnect_all(sessions, sessions->census->confirmed, "it has subscribed, and no messages reach this node");
+    tracking_invalidate_all(sessions);
+}
+
+/* ---- Messages ---- */
+
+struct delivery {
+    struct text channel, body;
+    bool is_logged; /* otherwise this node publishes it, as a Sentinel */
+};
+
+static bool is_for(const struct delivery *delivery, const struct subscription *subscription)
+{
+    return !subscription->session->closing && (!delivery->is_logged || hears_log(subscription));
+}
+
+static void tell(struct session *session, enum subscription_kind kind, struct text name,
+                 const struct delivery *delivery)
+{
+    struct mailraft_buffer *out = &session->sessions->audience->message;
+    session->sessions->audience->told++;
+    buffer_clear(out);
+    put_head(out, session, kind == SUBSCRIPTION_PATTERN ? 4 : 3, WORDS[kind].message);
+    if (kind == SUBSCRIPTION_PATTERN)
+        reply_put_bulk(out, name.bytes, name.size);
+    reply_put_bulk(out, delivery->channel.bytes, delivery->channel.size);
+    reply_put_bulk(out, delivery->body.bytes, delivery->body.size);
+    if (!queue_push(session, out))
+        session_disconnect(session, "too many messages wait behind its commands or answers");
+}
+
+static void tell_all(const struct topic *topic, enum subscription_kind kind, struct text name,
+                     const struct delivery *delivery)
+{
+    const struct subscription *each;
+    LIST_FOREACH (each, &topic->subscriptions, in_topic)
+        if (is_for(delivery, each))
+            tell(each->session, kind, name, delivery);
+}
+
+static void disconnect_costly(struct session *session)
+{
+    if (!session->closing)
+        session_disconnect(session, "its patterns take too long to match");
+}
+
+/* Delivers a message if a pattern matches. The pattern's newest subscriber pays for the match. If it cannot, it is
+ * disconnected, and the next one pays. Returns whether all that were asked could pay. */
+static bool deliver_by_pattern(struct node_allowance *allowance, struct item pattern, const struct delivery *delivery)
+{
+    const struct topic *topic = pointer_of(pattern);
+    const struct subscription *payer = LIST_FIRST(&topic->subscriptions);
+    bool matches = false;
+    for (; payer != NULL; payer = LIST_NEXT(payer, in_topic)) {
+        struct account *account = &payer->session->subscriptions->account;
+        if (allowance_match(allowance, account, pattern.name, delivery->channel, &matches))
+            break;
+        disconnect_costly(payer->session);
+    }
+    if (matches)
+        tell_all(topic, SUBSCRIPTION_PATTERN, pattern.name, delivery);
+    return payer == LIST_FIRST(&topic->subscriptions);
+}
+
+/* Disconnects the session with this account, which may be NULL. Ends the subscriptions of all closing sessions, so that
+ * the next messages do not meet their patterns. */
+static void shed(struct sessions *sessions, const struct account *costliest)
+{
+    struct session *session;
+    TAILQ_FOREACH (session, &sessions->all, in_all) {
+        if (session->subscriptions != NULL && &session->subscriptions->account == costliest)
+            disconnect_costly(session);
+        if (session->closing)
+            subscriptions_forget(session);
+    }
+}
+
+static void deliver(struct sessions *sessions, enum subscription_kind kind, const struct delivery *delivery)
+{
+    const struct topic *topic = find(&sessions->audience->topics[kind], delivery->channel);
+    if (topic != NULL)
+        tell_all(topic, kind, delivery->channel, delivery);
+    const struct tree *patterns = &sessions->audience->topics[SUBSCRIPTION_PATTERN];
+    if (kind == SUBSCRIPTION_SHARD || patterns->tally.count == 0)
+        return;
+    struct tree_reader reader = {.tree = patterns};
+    struct node_allowance *allowance = &sessions->audience->allowance;
+    bool is_paid = true;
+    allowance_begin(allowance, delivery->channel, clock_now_us());
+    for (size_t i = 0; i < patterns->tally.count;) {
+        struct item pattern = tree_read(&reader, i);
+        is_paid &= deliver_by_pattern(allowance, pattern, delivery);
+        i = channels_next_pattern(patterns, i, pattern, delivery->channel);
+    }
+    const struct account *costliest = allowance_end(allowance, clock_now_us());
+    if (!is_paid || costliest != NULL)
+        shed(sessions, costliest);
+}
+
+uint64_t subscriptions_take_report(struct sessions *sessions, const struct report *report)
+{
+    const struct audience *audience = sessions->audience;
+    uint64_t before = audience->allowance.taken + audience->told * STEPS_PER_TELL;
+    struct delivery delivery = {report->subject, report->body, true};
+    if (report->kind == REPORT_MESSAGE)
+        deliver(sessions, SUBSCRIPTION_CHANNEL, &delivery);
+    else if (report->kind == REPORT_SHARD_MESSAGE)
+        deliver(sessions, SUBSCRIPTION_SHARD, &delivery);
+    else if (report->kind == REPORT_SUBSCRIBED)
+        census_take_report(sessions, report->subject);
+    else if (report->kind == REPORT_GAP)
+        disconnect_all(sessions, sessions->census->issued, "it has subscribed, and this node has skipped messages");
+    return audience->allowance.taken + audience->told * STEPS_PER_TELL - before;
+}
+
+/* ---- Sentinel's messages ---- */
+
+static void publish(struct sessions *sessions, const char *channel, const char *news)
+{
+    deliver(sessions, SUBSCRIPTION_CHANNEL, &(struct delivery){text_from(channel), text_from(news), false});
+}
+
+void subscriptions_publish(struct sessions *sessions)
+{
+    const struct sessions_settings *settings = &sessions->settings;
+    raft_id old_id = sessions->told_leader_id, new_id = sessions->status.leader_id;
+    if (new_id == NO_ONE || new_id == old_id || !sessions->status.open)
+        return;
+    sessions->told_leader_id = new_id;
+    const struct address *from = client_address_of(settings, old_id), *to = client_address_of(settings, new_id);
+    if (from == NULL || to == NULL)
+        return;
+    char news[4 * ADDRESS_TEXT_MAX + CLUSTER_NAME_MAX], name[ADDRESS_TEXT_MAX];
+    snprintf(news, sizeof news, "%s %s %u %s %u", settings->cluster_name, from->host, (unsigned)from->port, to->host,
+             (unsigned)to->port);
+    publish(sessions, "+switch-master", news);
+    snprintf(news, sizeof news, "slave %s %s %u @ %s %s %u", address_format(from, name, sizeof name), from->host,
+             (unsigned)from->port, settings->cluster_name, to->host, (unsigned)to->port);
+    publish(sessions, "+slave", news);
+}

@@ -1,0 +1,56 @@
+/* subscriptions.h - SUBSCRIBE and its kin, and the delivery of messages to the subscribers of this node.
+ *
+ * Messages come from the log, as news (store/news.h). A subscription hears them from its registration on (census.h). A
+ * subscriber that may miss a message is disconnected.
+ *
+ * The node also publishes by itself. When another member becomes leader, it tells its subscribers in Sentinel's words,
+ * so that clients look for the leader again. Sentinel's channels are not registered, so they need no leader.
+ *
+ *     +switch-master NAME OLD-IP OLD-PORT NEW-IP NEW-PORT
+ *     +slave slave OLD-IP:OLD-PORT OLD-IP OLD-PORT @ NAME NEW-IP NEW-PORT     (node-redis listens for this one)
+ *
+ * Patterns:  a session pays for the steps of matching its patterns, and is disconnected if they are too many
+ *            (allowance.h). Nobody else loses a message.
+ * Threads:   the clients' thread. */
+#ifndef REDIS_SUBSCRIPTIONS_H
+#define REDIS_SUBSCRIPTIONS_H
+
+#include "redis/commands/commands.h"
+#include "redis/queue/session_state.h"
+#include "store/waiting/channels.h"
+
+void subscriptions_init(struct sessions *sessions);
+void subscriptions_fini(struct sessions *sessions); /* after the last session */
+
+size_t subscriptions_topic_count(const struct sessions *sessions, enum subscription_kind kind); /* distinct names */
+size_t subscriptions_count(const struct session *session, enum subscription_kind kind);
+void subscriptions_forget(struct session *session); /* ends all of a session's subscriptions */
+
+/* Returns whether a command of run_subscription() names only the channels of Sentinel, which carry no data. */
+bool subscriptions_name_only_sentinel(const struct text *words, size_t count);
+
+/* Returns whether `allows` holds for each of the session's subscriptions. */
+bool subscriptions_are_allowed(const struct session *session,
+                               bool (*allows)(const struct session *session, enum subscription_kind kind,
+                                              struct text name));
+
+/* Returns whether the session may give this command. If not, puts Redis's error into session_reply(). A subscriber with
+ * RESP2 may give only few commands, because it could not tell their answers from news. */
+bool subscriptions_allow(struct session *session, const struct command *command);
+
+/* Returns whether the next command has to wait, and blocks the session if so. A session never has changes of its
+ * subscriptions and other commands under way together, because they could overtake each other. */
+bool subscriptions_delay(struct session *session, struct text command);
+
+/* Returns how much work that was, in steps (allowance.h). */
+uint64_t subscriptions_take_report(struct sessions *sessions, const struct report *report);
+
+/* Returns when to call subscriptions_time_out(), which disconnects the subscribers and invalidates all caches
+ * if news has stopped arriving. */
+int64_t subscriptions_due_us(const struct sessions *sessions);
+void subscriptions_time_out(struct sessions *sessions, int64_t now_us);
+
+/* Tells all subscribers if sessions->status names another leader than they know of. */
+void subscriptions_publish(struct sessions *sessions);
+
+#endif

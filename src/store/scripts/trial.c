@@ -1,0 +1,238 @@
+#include "store/scripts/trial.h"
+
+#include <Judy.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "store/feature.h"
+#include "store/waiting/waiters.h"
+
+#define WATCHES_SHARE 16  /* watches may take this part of an entry. If there are more, all keys count as watched */
+#define HEADS_BYTES   128 /* of the effects and of one more watch and operation, rounded up */
+#define JOURNAL_BYTES (16 * 1024 * 1024) /* the journal may hold this, all old data, and a quarter of the limit */
+
+static void add_watch(struct trial *trial, size_t database, struct text name, bool is_there)
+{
+    trial->watches.database = (unsigned)database;
+    store_request_watch(&trial->watches, name, keyspace_watched(trial->tried.moment.index, is_there));
+}
+
+static bool has_room_to_watch(struct trial *trial, struct text name)
+{
+    if (trial->watch_bytes.size + name.size > trial->given.effects_bytes_max / WATCHES_SHARE)
+        trial->tried.watches_all = true;
+    return !trial->tried.watches_all;
+}
+
+/* Watches a key that was looked up. take_step() watches served waiters, so a new waiter causes no conflict. */
+static void watch(void *context, size_t database, struct text name, uint64_t id, bool is_there)
+{
+    struct trial *trial = context;
+    if (database != KEYSPACE_WAITERS && has_room_to_watch(trial, name) && Judy1Set(&trial->watched, id, PJE0) != 0)
+        add_watch(trial, database, name, is_there);
+}
+
+/* A stream counts even if nobody waits, because a reader may come before the effects do. */
+static void see_key(void *context, enum key_event event, size_t database, const struct key *key)
+{
+    struct trial *trial = context;
+    if (event == KEY_CHANGED)
+        return;
+    if (database < DATABASE_COUNT && key != NULL && key_type(key) == TYPE_STREAM)
+        store_wake(&trial->ready, database, key_name(key), TYPE_STREAM);
+    else
+        waiters_see(trial->databases, &trial->ready, event, database, key);
+}
+
+void trial_begin(struct trial *trial, struct databases *databases, const struct mailraft_trial *given)
+{
+    uint64_t index = databases_moment(databases).index;
+    *trial = (struct trial){
+        .given = *given,
+        .databases = databases,
+        .journal = {.looked_up = watch, .context = trial, .observer = {see_key, trial}, .version = index + 1},
+        .ready = databases_collection(databases, TYPE_LIST, NULL),
+        .tried = {.moment = {index, given->time_us}, .wall_offset_us = given->wall_offset_us},
+        .bytes_before = databases_bytes(databases),
+        .tree_bytes_before = databases_tree_bytes(databases)};
+    store_request_begin(&trial->watches, &trial->watch_bytes, STORE_TRANSACTION);
+    store_request_begin(&trial->ops, &trial->op_bytes, STORE_TRANSACTION);
+    store_request_ops(&trial->ops);
+    databases_open_journal(databases, &trial->journal, given->time_us);
+}
+
+void trial_begin_entry(struct trial *trial, uint64_t index, struct observer observer)
+{
+    trial->journal.looked_up = NULL;
+    trial->journal.observer = observer;
+    trial->journal.version = index;
+    databases_set_moment(trial->databases, trial->journal.moment);
+}
+
+void trial_end_entry(struct trial *trial)
+{
+    trial->tried.moment.index = trial->journal.version++;
+    trial->journal.looked_up = watch;
+    trial->journal.observer = (struct observer){see_key, trial};
+    trial->journal.met_expired = false;
+    trial->bytes_before = databases_bytes(trial->databases);
+    trial->tree_bytes_before = databases_tree_bytes(trial->databases);
+    trial->journal_bytes_before = trial->journal.bytes;
+    databases_set_moment(trial->databases, trial->tried.moment);
+}
+
+/* A command with WATCH joins only while the data are unchanged, because a trial does not remember the keys that it
+ * removes. None joins after much work, because every node repeats all effects as one entry. */
+bool trial_join(struct trial *trial, const struct store_contents *command)
+{
+    if ((command->watches > 0 && trial->journal.changes > 0) || trial->worked >= WORK_MAX)
+        return false;
+    trial->commands++;
+    trial->cache_op_count = 0;
+    trial->is_full = trial->is_overworked = false;
+    trial->limit = command->settled.limit;
+    if (trial->commands == 1 && databases_secret(trial->databases) == NULL) {
+        memcpy(trial->secret, command->settled.secret, sizeof trial->secret);
+        databases_lend_secret(trial->databases, trial->secret);
+        trial->tried.watches_all = true; /* another entry could bring another secret, and SPOP depends on it */
+    }
+    return true;
+}
+
+/* Checks that the entry, the journal and the disks have room for an operation. The size of a read is limited, too,
+ * because it cannot be stopped while it hashes its arguments. */
+static bool check_room(struct trial *trial, const struct store_operation *operation, const struct store_call *call)
+{
+    size_t most = trial->given.effects_bytes_max, size = operation->read ? 0 : trial->op_bytes.size;
+    for (size_t i = 0; i < call->count; i++)
+        size += sizeof(uint32_t) + call->arguments[i].size;
+    size_t kept_max = JOURNAL_BYTES + trial->bytes_before + trial->limit / 4;
+    size_t trees_max = trial->tree_bytes_before + databases_bytes(trial->databases) + kept_max;
+    if (size + HEADS_BYTES + most / WATCHES_SHARE <= most &&
+        trial->journal.bytes <= trial->journal_bytes_before + kept_max &&
+        databases_tree_bytes(trial->databases) <= trees_max)
+        return operation->read || store_check_disks(trial->given.room, operation->grows, size, call->out);
+    trial->is_full = true;
+    reply_put_error(call->out, "ERR the script is too large");
+    return false;
+}
+
+static void add_effect(struct trial *trial, enum store_op op, unsigned database, const struct store_call *call)
+{
+    size_t bytes = databases_bytes(trial->databases);
+    if (bytes > trial->bytes_peak)
+        trial->bytes_peak = bytes;
+    trial->ops.database = database;
+    store_request_op(&trial->ops, op, call->arguments, call->count);
+    trial->op_count++;
+}
+
+void trial_run(struct trial *trial, enum store_op op, unsigned database, struct store_call *call)
+{
+    const struct store_operation *operation = &STORE_OPERATIONS[op];
+    uint64_t changes = trial->journal.changes, worked = call->worked;
+    if (!check_room(trial, operation, call))
+        return;
+    trial->tried.watches_all |= operation->all_keys;
+    call->ready = &trial->ready;
+    call->keyspace = databases_at(trial->databases, database);
+    call->index = trial->journal.version;
+    store_run(op, call);
+    if (trial->journal.changes != changes || (operation->publishes && call->out->bytes[call->answer_began] != '-'))
+        add_effect(trial, op, database, call);
+    trial->worked += call->worked - worked;
+    trial->is_overworked |= call->is_overworked;
+}
+
+/* ---- Waiters ---- */
+
+struct serving {
+    struct trial *trial;
+    struct store_call call;
+};
+
+/* Runs one step without a limit, as the effects will. If there is no room for it, the step is undone, and the trial is
+ * full. The end of the entry then serves the remaining waiters, each within its own limit. */
+static void take_step(void *context, enum store_op op, unsigned database, const struct text *arguments, size_t count)
+{
+    struct serving *serving = context;
+    struct trial *trial = serving->trial;
+    struct store_call call = serving->call;
+    trial->is_full |= op == STORE_SERVE && !waiters_have_room(&call);
+    if (trial->is_full)
+        return;
+    struct trial_mark mark = trial_mark(trial);
+    size_t bytes = databases_bytes(trial->databases);
+    call.arguments = arguments;
+    call.count = count;
+    call.limit = UINT64_MAX;
+    trial_run(trial, op, database, &call);
+    size_t bytes_after = databases_bytes(trial->databases);
+    trial->is_full |= call.out->bytes[0] == '-' || (bytes_after > bytes && bytes_after > serving->call.limit);
+    buffer_clear(call.out);
+    if (trial->is_full)
+        trial_undo(trial, mark);
+    else if (op == STORE_SERVE && trial->op_count > mark.op_count && has_room_to_watch(trial, arguments[1]))
+        add_watch(trial, KEYSPACE_WAITERS, arguments[1], true);
+}
+
+void trial_serve(struct trial *trial, struct store_call call)
+{
+    call.ready = &trial->ready;
+    if (trial->op_count > 0 && call.feature_level >= FEATURE_ANSWERS)
+        waiters_plan(&call, (struct waiters_plan){take_step, &(struct serving){trial, call}});
+    collection_clear(&trial->ready);
+    trial->command_version = trial->journal.version + 1;
+}
+
+/* ---- Undoing and ending ---- */
+
+struct trial_mark trial_mark(struct trial *trial)
+{
+    trial->journal.version++;
+    return (struct trial_mark){trial->journal.newest, trial->op_bytes.size, trial->op_count};
+}
+
+void trial_undo(struct trial *trial, struct trial_mark mark)
+{
+    databases_undo(trial->databases, mark.newest);
+    store_request_cut(&trial->ops, mark.op_bytes, mark.op_count);
+    trial->op_count = mark.op_count;
+}
+
+void trial_forget(struct trial *trial, struct trial_mark mark)
+{
+    databases_merge(trial->databases, mark.newest, trial->command_version);
+}
+
+/* Returns how large the data may be if the effects are to fit. They may use the reserve if the trial has done so. */
+static uint64_t limit_before(const struct trial *trial)
+{
+    if (trial->bytes_peak <= trial->bytes_before)
+        return UINT64_MAX;
+    size_t growth = trial->bytes_peak - trial->bytes_before;
+    uint64_t limit = trial->bytes_peak > trial->limit ? store_with_reserve(trial->limit) : trial->limit;
+    return growth < limit ? limit - growth : 0;
+}
+
+static void put_from(struct mailraft_buffer *effects, const struct mailraft_buffer *bytes, size_t offset)
+{
+    mailraft_buffer_put(effects, bytes->bytes + offset, bytes->size - offset);
+}
+
+void trial_end(struct trial *trial, struct mailraft_buffer *effects)
+{
+    trial->journal.looked_up = NULL; /* the keys of an assumed entry need no watch */
+    databases_close_journal(trial->databases);
+    collection_clear(&trial->ready);
+    if (trial->op_count > 0 || trial->journal.met_expired) {
+        struct store_settled settled = {.limit = limit_before(trial), .secret = trial->secret};
+        store_request_tried(&settled, &trial->tried, effects);
+        put_from(effects, &trial->watch_bytes, trial->watches.watches_at);
+        put_from(effects, &trial->op_bytes, trial->ops.ops_at);
+    }
+    Judy1FreeArray(&trial->watched, PJE0);
+    buffer_fini(&trial->watch_bytes);
+    buffer_fini(&trial->op_bytes);
+    trial->databases = NULL;
+}

@@ -1,0 +1,416 @@
+/* keys.c - operations that work on keys with any value: DEL, RENAME, FLUSHALL, OBJECT and their like. The last three
+ * are not for clients: sessions use them for their own work (operations.def says how).
+ *
+ * Reads are not recorded, because a read must not change the store. So OBJECT IDLETIME always returns 0. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "resp/number.h"
+#include "store/feature.h"
+#include "store/types/hashes.h"
+
+#define US_PER_S           1000000
+#define EMBEDDED_BYTES_MAX 44 /* Redis keeps values up to this size beside the object's header ("embstr") */
+
+#define PIECES_PER_WORK 16 /* a copy shares the pieces of a large value, but its first change goes through all */
+
+/* Redis's default limits for its compact encodings. */
+#define COMPACT_COUNT_MAX      512
+#define COMPACT_ZSET_COUNT_MAX 128
+#define COMPACT_TEXT_BYTES_MAX 64
+
+/* ---- Any number of keys ---- */
+
+void store_del(struct store_call *call)
+{
+    int64_t removed = 0;
+    for (size_t i = 0; i < call->count; i++)
+        removed += store_remove(call, call->arguments[i]);
+    reply_put_integer(call->out, removed);
+}
+
+/* Counts the arguments that are names of keys. A name that is given twice counts twice. */
+void store_exists(struct store_call *call)
+{
+    int64_t found = 0;
+    for (size_t i = 0; i < call->count; i++)
+        found += keyspace_find(call->keyspace, call->arguments[i]) != NULL;
+    reply_put_integer(call->out, found);
+}
+
+void store_type(struct store_call *call)
+{
+    const struct key *key = keyspace_find(call->keyspace, call->arguments[0]);
+    reply_put_simple(call->out, key != NULL ? TYPE_NAMES[key_type(key)] : "none");
+}
+
+/* ---- Collections of any type ---- */
+
+/* LLEN, HLEN, SCARD, ZCARD and XLEN. */
+void store_length(struct store_call *call)
+{
+    const struct collection *collection = store_open_typed(call);
+    if (collection != NULL)
+        reply_put_integer(call->out, (int64_t)store_living_count(call, collection));
+}
+
+/* HDEL, SREM and ZREM. */
+void store_remove_members(struct store_call *call)
+{
+    struct collection *members = store_open_typed(call);
+    if (members == NULL)
+        return;
+    int64_t removed = 0;
+    for (size_t i = 1; i < call->count; i++)
+        if (fields_expiring(members) == 0)
+            removed += collection_remove(members, call->arguments[i]);
+        else if (store_find_field(call, members, call->arguments[i], NULL))
+            removed += fields_remove(members, call->arguments[i]);
+    if (removed > 0)
+        store_keep(call, call->arguments[0], members, call->name);
+    reply_put_integer(call->out, removed);
+}
+
+/* ---- From one key to another ---- */
+
+/* Checks that there is room for a key under another name, which may be longer. moves: the old key will be removed. */
+static bool may_copy(struct store_call *call, const struct key *from, struct text name, bool moves)
+{
+    size_t wanted =
+        keyspace_bytes_of(name.size, key_value_size(from), key_expires(from)) + key_tree_bytes_for(key_trees(from));
+    size_t freed = (moves ? key_memory_bytes(from) : 0) + key_memory_bytes(keyspace_find(call->keyspace, name));
+    return wanted <= freed || store_may_grow(call, wanted - freed);
+}
+
+/* Renames a key. *renamed: false if a key of the other name is in the way. Returns false after putting an error. */
+static bool rename_key(struct store_call *call, bool replace, bool *renamed)
+{
+    struct text name = call->arguments[1];
+    const struct key *from = keyspace_find(call->keyspace, call->arguments[0]);
+    if (from == NULL) {
+        reply_put_error(call->out, "ERR no such key");
+        return false;
+    }
+    *renamed = replace || keyspace_find(call->keyspace, name) == NULL;
+    if (!*renamed || text_equals(call->arguments[0], name))
+        return true;
+    if (!may_copy(call, from, name, true))
+        return false;
+    keyspace_rename(call->keyspace, call->arguments[0], call->keyspace, name, call->index);
+    store_notify(call, EVENT_GENERIC, "rename_from", call->arguments[0]);
+    store_notify(call, EVENT_GENERIC, "rename_to", name);
+    return true;
+}
+
+void store_rename(struct store_call *call)
+{
+    bool renamed;
+    if (rename_key(call, true, &renamed))
+        reply_put_simple(call->out, "OK");
+}
+
+void store_renamenx(struct store_call *call)
+{
+    bool renamed;
+    if (rename_key(call, false, &renamed))
+        reply_put_integer(call->out, renamed);
+}
+
+/* ---- From one database to another ---- */
+
+/* Reads the number of a database. Returns NULL after putting an error. */
+static struct keyspace *read_database(struct store_call *call, struct text argument)
+{
+    int64_t number;
+    if (!store_read_between(call, argument, INT32_MIN, INT32_MAX, NULL, &number))
+        return NULL;
+    if (number < 0 || number >= DATABASE_COUNT)
+        reply_put_error(call->out, "ERR DB index is out of range");
+    else if (number > 0 && call->feature_level < FEATURE_DATABASES)
+        store_put_level_error(call->out, FEATURE_DATABASES, call->feature_level);
+    else
+        return databases_at(call->databases, (size_t)number);
+    return NULL;
+}
+
+static void put_same_error(struct store_call *call)
+{
+    reply_put_error(call->out, "ERR source and destination objects are the same");
+}
+
+static bool read_copy_options(struct store_call *call, bool *replace, struct keyspace **keyspace)
+{
+    *replace = false;
+    *keyspace = call->keyspace;
+    for (size_t i = 2; i < call->count; i++) {
+        if (store_is_option(call->arguments[i], "REPLACE")) {
+            *replace = true;
+        } else if (store_is_option(call->arguments[i], "DB") && i + 1 < call->count) {
+            *keyspace = read_database(call, call->arguments[++i]);
+            if (*keyspace == NULL)
+                return false;
+        } else {
+            store_put_syntax_error(call);
+            return false;
+        }
+    }
+    return true;
+}
+
+void store_copy(struct store_call *call)
+{
+    bool replace;
+    struct store_call to = *call; /* the same call in the database that gets the copy */
+    if (!read_copy_options(call, &replace, &to.keyspace))
+        return;
+    struct text name = call->arguments[1];
+    if (to.keyspace == call->keyspace && text_equals(call->arguments[0], name)) {
+        put_same_error(call);
+        return;
+    }
+    const struct key *from = keyspace_find(call->keyspace, call->arguments[0]);
+    bool copied = from != NULL && (replace || keyspace_find(to.keyspace, name) == NULL);
+    if (copied && !may_copy(&to, from, name, false))
+        return;
+    if (copied) {
+        store_count_more(call, key_value_size(from) / PIECE_BYTES / PIECES_PER_WORK);
+        keyspace_copy(from, to.keyspace, name, call->index);
+        store_notify(&to, EVENT_GENERIC, "copy_to", name);
+    }
+    reply_put_integer(call->out, copied);
+}
+
+void store_move(struct store_call *call)
+{
+    struct store_call to = *call; /* the same call in the database that gets the key */
+    if ((to.keyspace = read_database(call, call->arguments[1])) == NULL)
+        return;
+    if (to.keyspace == call->keyspace) {
+        put_same_error(call);
+        return;
+    }
+    struct text name = call->arguments[0];
+    const struct key *from = keyspace_find(call->keyspace, name);
+    bool moved = from != NULL && keyspace_find(to.keyspace, name) == NULL;
+    if (moved) {
+        keyspace_rename(call->keyspace, name, to.keyspace, name, call->index);
+        store_notify(call, EVENT_GENERIC, "move_from", name);
+        store_notify(&to, EVENT_GENERIC, "move_to", name);
+    }
+    reply_put_integer(call->out, moved);
+}
+
+/* ---- All keys ---- */
+
+void store_dbsize(struct store_call *call)
+{
+    reply_put_integer(call->out, (int64_t)keyspace_count(call->keyspace));
+}
+
+/* Reads the option of FLUSHDB and FLUSHALL, which changes nothing: all keys are gone before the answer, and their
+ * memory is freed in portions. */
+static bool check_flush(struct store_call *call)
+{
+    bool valid = call->count == 0 || (call->count == 1 && (store_is_option(call->arguments[0], "ASYNC") ||
+                                                           store_is_option(call->arguments[0], "SYNC")));
+    if (!valid)
+        store_put_syntax_error(call);
+    return valid;
+}
+
+void store_flushdb(struct store_call *call)
+{
+    if (!check_flush(call))
+        return;
+    keyspace_clear(call->keyspace);
+    reply_put_simple(call->out, "OK");
+}
+
+void store_flushall(struct store_call *call)
+{
+    if (!check_flush(call))
+        return;
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        keyspace_clear(databases_at(call->databases, i));
+    reply_put_simple(call->out, "OK");
+}
+
+/* ---- OBJECT ---- */
+
+static bool is_compact(const struct collection *members)
+{
+    struct tree_reader reader = {.tree = &members->items};
+    bool fits = collection_count(members) <= (members->type == TYPE_ZSET ? COMPACT_ZSET_COUNT_MAX : COMPACT_COUNT_MAX);
+    for (size_t i = 0; fits && i < collection_count(members); i++) {
+        struct item member = tree_read(&reader, i);
+        int64_t number;
+        fits = member.name.size <= COMPACT_TEXT_BYTES_MAX && member.value.size <= COMPACT_TEXT_BYTES_MAX &&
+               (members->type != TYPE_SET || number_read(member.name, &number));
+    }
+    return fits;
+}
+
+/* Returns the encoding that Redis would choose for a new key with the same contents. */
+static const char *collection_encoding(struct store_call *call, const struct key *key)
+{
+    enum value_type type = key_type(key);
+    if (type == TYPE_LIST || type == TYPE_STREAM)
+        return type == TYPE_LIST ? "quicklist" : "stream";
+    if (is_compact(store_open(call, key_name(key), type)))
+        return type == TYPE_SET ? "intset" : "listpack";
+    return type == TYPE_ZSET ? "skiplist" : "hashtable";
+}
+
+static void put_encoding(struct store_call *call, const struct key *key)
+{
+    struct text value = key_value(key);
+    int64_t number;
+    if (key_type(key) != TYPE_STRING)
+        reply_put_text(call->out, collection_encoding(call, key));
+    else if (key_is_raw(key))
+        reply_put_text(call->out, "raw");
+    else if (number_read(value, &number))
+        reply_put_text(call->out, "int");
+    else
+        reply_put_text(call->out, value.size <= EMBEDDED_BYTES_MAX ? "embstr" : "raw");
+}
+
+static void put_frequency(struct store_call *call, const struct key *key)
+{
+    (void)key;
+    reply_put_error(call->out,
+                    "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when "
+                    "switching between policies at runtime LRU and LFU data will take some time to adjust.");
+}
+
+static void put_idle_time(struct store_call *call, const struct key *key)
+{
+    (void)key;
+    reply_put_integer(call->out, 0);
+}
+
+static void put_references(struct store_call *call, const struct key *key)
+{
+    (void)key;
+    reply_put_integer(call->out, 1);
+}
+
+static void put_help(struct store_call *call)
+{
+    static const char *const LINES[] = {
+        "OBJECT <subcommand> [<key>]. Subcommands are:",
+        "ENCODING <key>",
+        "    Show how Redis would store the value, such as int, raw, listpack or hashtable.",
+        "FREQ <key>",
+        "    Show how often the key is used. This server does not count that, and returns an error.",
+        "IDLETIME <key>",
+        "    Show for how many seconds the key has not been used. Always 0, because reads are not recorded.",
+        "REFCOUNT <key>",
+        "    Show how many keys share the value. Always 1.",
+        "HELP",
+        "    Show this help.",
+    };
+    reply_put_array(call->out, sizeof LINES / sizeof *LINES);
+    for (size_t i = 0; i < sizeof LINES / sizeof *LINES; i++)
+        reply_put_simple(call->out, LINES[i]);
+}
+
+static const struct object_subcommand {
+    const char *name, *full_name;
+    void (*put)(struct store_call *call, const struct key *key); /* puts the answer about a key; NULL: HELP */
+} SUBCOMMANDS[] = {
+    {"encoding", "object|encoding", put_encoding},
+    {"freq", "object|freq", put_frequency},
+    {"idletime", "object|idletime", put_idle_time},
+    {"refcount", "object|refcount", put_references},
+    {"help", "object|help", NULL},
+};
+
+static const struct object_subcommand *find_subcommand(struct text name)
+{
+    for (size_t i = 0; i < sizeof SUBCOMMANDS / sizeof *SUBCOMMANDS; i++)
+        if (name.size == strlen(SUBCOMMANDS[i].name) && store_is_option(name, SUBCOMMANDS[i].name))
+            return &SUBCOMMANDS[i];
+    return NULL;
+}
+
+void store_object(struct store_call *call)
+{
+    struct text name = call->arguments[0];
+    const struct object_subcommand *subcommand = find_subcommand(name);
+    if (subcommand == NULL) {
+        reply_put_error(call->out, "ERR unknown subcommand '%.*s'. Try OBJECT HELP.",
+                        name.size < 128 ? (int)name.size : 128, (const char *)name.bytes);
+        return;
+    }
+    size_t count = subcommand->put != NULL ? 2 : 1;
+    if (!store_check_count(call, subcommand->full_name, count, count))
+        return;
+    if (subcommand->put == NULL) {
+        put_help(call);
+        return;
+    }
+    const struct key *key = keyspace_find(call->keyspace, call->arguments[1]);
+    if (key == NULL)
+        reply_put_null(call->out, call->resp3);
+    else
+        subcommand->put(call, key);
+}
+
+/* ---- TIME ---- */
+
+static void put_decimal(struct store_call *call, int64_t number)
+{
+    char text[24];
+    snprintf(text, sizeof text, "%" PRId64, number);
+    reply_put_text(call->out, text);
+}
+
+void store_time(struct store_call *call)
+{
+    int64_t wall_us;
+    if (__builtin_add_overflow(call->time_us, call->wall_offset_us, &wall_us) || wall_us < 0)
+        wall_us = 0; /* before 1970: Redis's answer has no sign */
+    reply_put_array(call->out, 2);
+    put_decimal(call, wall_us / US_PER_S);
+    put_decimal(call, wall_us % US_PER_S);
+}
+
+/* ---- For sessions ---- */
+
+void store_literal(struct store_call *call)
+{
+    mailraft_buffer_put(call->out, call->arguments[0].bytes, call->arguments[0].size);
+}
+
+static void put_u64(struct store_call *call, uint64_t number)
+{
+    uint8_t bytes[8];
+    bytes_put_u64(bytes, number);
+    mailraft_buffer_put(call->out, bytes, sizeof bytes);
+}
+
+void store_versions(struct store_call *call)
+{
+    for (size_t i = 0; i < call->count; i++)
+        put_u64(call, keyspace_watch(call->keyspace, call->arguments[i]));
+}
+
+void store_state(struct store_call *call)
+{
+    put_u64(call, databases_bytes(call->databases) + databases_waste(call->databases));
+    for (size_t i = 0; i < DATABASE_COUNT; i++) {
+        put_u64(call, keyspace_count(databases_at(call->databases, i)));
+        put_u64(call, keyspace_expiring(databases_at(call->databases, i)));
+    }
+    if (call->count == 0)
+        return;
+    const struct keyspace *loaded = databases_at(call->databases, KEYSPACE_LOADED),
+                          *evaluated = databases_at(call->databases, KEYSPACE_EVALUATED);
+    put_u64(call, keyspace_count(loaded) + keyspace_count(evaluated));
+    put_u64(call, keyspace_bytes(loaded) + keyspace_bytes(evaluated));
+    for (size_t i = 0; call->count > 1 && i < DATABASE_COUNT; i++)
+        put_u64(call, keyspace_mean_ttl_ms(databases_at(call->databases, i), call->time_us / 1000));
+}

@@ -1,0 +1,318 @@
+/* scan.c - operations that walk over keys or members: KEYS, SCAN, RANDOMKEY, HSCAN, SRANDMEMBER and their like.
+ *
+ * SCAN's cursor is a place in the keyspace (keyspace.h). It is valid on every node and never becomes invalid. SCAN
+ * returns a key exactly once if the key exists during the whole scan. The same holds for members, whose place is the
+ * upper bits of their hash. A collection that is not hashed is returned in one call, as in Redis. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/buffer.h"
+#include "resp/glob.h"
+#include "resp/number.h"
+#include "store/types/hashes.h"
+
+#define SCAN_COUNT_DEFAULT 10 /* keys that SCAN visits if the client does not say how many */
+#define PLACE_SHIFT        (64 - KEYSPACE_PLACE_BITS)
+
+/* No sensible pattern takes more steps for each byte of the names. One that does may take STEPS_MORE beyond that, which
+ * is some 20 ms. */
+#define STEPS_PER_BYTE 8
+#define STEPS_MORE     (16 * 1024 * 1024)
+#define STEPS_PER_WORK 8 /* this many steps count as one more item for store_may_work() */
+
+struct search { /* a walk over keys or members that collects the matching names */
+    struct store_call *call;
+    struct text pattern;
+    const struct text *type; /* the name of the only type that matches; NULL: all do */
+    size_t left;             /* how many more names to visit */
+    size_t steps;            /* how much may be done to match the names (glob.h) */
+    bool omits_values;       /* HSCAN has got NOVALUES */
+    size_t found;
+    struct mailraft_buffer names; /* those found, as bulk strings; a value or a score follows its member */
+};
+
+/* Redis does not match a key with an empty name against "*", but returns every key. */
+static bool is_everything(struct text pattern)
+{
+    return pattern.size == 1 && pattern.bytes[0] == '*';
+}
+
+/* Counts a name as visited, and returns whether it matches the pattern. */
+static bool visit(struct search *search, struct text name)
+{
+    search->left -= search->left > 0;
+    search->steps += STEPS_PER_BYTE * (name.size + 1);
+    size_t before = search->steps;
+    bool matches = is_everything(search->pattern) || glob_match(search->pattern, name, &search->steps);
+    store_count_work(search->call, 1 + (before - search->steps) / STEPS_PER_WORK);
+    return matches;
+}
+
+static void collect(struct search *search, struct text text)
+{
+    if (store_may_put(search->call, search->names.size + text.size))
+        reply_put_bulk(&search->names, text.bytes, text.size);
+    search->found++;
+}
+
+static bool goes_on(const struct search *search)
+{
+    return search->left > 0 && search->steps > 0 && !search->call->too_large && !store_gives_way(search->call, 0);
+}
+
+static bool visit_key(void *context, struct key *key)
+{
+    struct search *search = context;
+    if (visit(search, key_name(key)) && !key_is_gone(search->call->keyspace, key) &&
+        (search->type == NULL || store_is_option(*search->type, TYPE_NAMES[key_type(key)])))
+        collect(search, key_name(key));
+    return goes_on(search);
+}
+
+/* Puts the names that the walk has found. cursor: NULL for KEYS. */
+static void put_found(struct store_call *call, struct search *search, const uint64_t *cursor)
+{
+    if (search->steps == 0) {
+        reply_put_error(call->out, "ERR the pattern takes too long to match");
+    } else {
+        if (cursor != NULL) {
+            char text[24];
+            snprintf(text, sizeof text, "%" PRIu64, *cursor);
+            reply_put_array(call->out, 2);
+            reply_put_text(call->out, text);
+        }
+        reply_put_array(call->out, search->found);
+        mailraft_buffer_put(call->out, search->names.bytes, search->names.size);
+    }
+    buffer_fini(&search->names);
+}
+
+void store_keys(struct store_call *call)
+{
+    struct search search = {call, call->arguments[0], .left = SIZE_MAX, .steps = STEPS_MORE};
+    if (!store_may_work(call, 0))
+        return;
+    keyspace_walk(call->keyspace, 0, visit_key, &search);
+    put_found(call, &search, NULL);
+}
+
+/* ---- SCAN ---- */
+
+/* Reads a cursor as Redis does, with strtoul(3): a sign is allowed, an empty argument is 0, and a zero byte ends the
+ * number. Leading spaces are refused. */
+static bool parse_cursor(struct text argument, uint64_t *cursor)
+{
+    bool sign = argument.size > 0 && (argument.bytes[0] == '-' || argument.bytes[0] == '+');
+    size_t at = sign;
+    *cursor = 0;
+    for (; at < argument.size && argument.bytes[at] != '\0'; at++) {
+        uint8_t digit = argument.bytes[at];
+        if (digit < '0' || digit > '9' || __builtin_mul_overflow(*cursor, 10, cursor) ||
+            __builtin_add_overflow(*cursor, digit - '0', cursor))
+            return false;
+    }
+    if (sign && argument.bytes[0] == '-')
+        *cursor = -*cursor;
+    return !sign || at > 1;
+}
+
+static bool read_cursor(struct store_call *call, struct text argument, uint64_t *cursor)
+{
+    return parse_cursor(argument, cursor) || store_refuse(call, "invalid cursor");
+}
+
+/* Prepares a search with the options from an argument on. Returns false after putting an error. */
+static bool begin_scan(struct store_call *call, size_t i, struct search *search)
+{
+    *search = (struct search){call, text_from("*"), .steps = STEPS_MORE};
+    int64_t count = SCAN_COUNT_DEFAULT;
+    for (; i < call->count && count > 0; i += 2) {
+        if (call->op == STORE_HSCAN && store_is_option(call->arguments[i], "NOVALUES")) {
+            search->omits_values = true;
+            i--; /* it has no argument */
+            continue;
+        }
+        if (i + 1 == call->count)
+            break;
+        if (store_is_option(call->arguments[i], "MATCH"))
+            search->pattern = call->arguments[i + 1];
+        else if (store_is_option(call->arguments[i], "TYPE") && call->op == STORE_SCAN)
+            search->type = &call->arguments[i + 1];
+        else if (!store_is_option(call->arguments[i], "COUNT"))
+            break;
+        else if (!store_read_integer(call, call->arguments[i + 1], &count))
+            return false;
+    }
+    search->left = (size_t)count;
+    return i == call->count && count > 0 ? store_may_work(call, 0) : store_refuse(call, "syntax error");
+}
+
+void store_scan(struct store_call *call)
+{
+    uint64_t cursor;
+    struct search search;
+    if (!read_cursor(call, call->arguments[0], &cursor) || !begin_scan(call, 1, &search))
+        return;
+    cursor = keyspace_walk(call->keyspace, cursor, visit_key, &search);
+    put_found(call, &search, &cursor);
+}
+
+/* ---- HSCAN, SSCAN and ZSCAN ---- */
+
+static void visit_member(struct search *search, const struct collection *members, struct item member)
+{
+    enum value_type type = members->type;
+    if (!visit(search, member.name) || store_field_is_gone(search->call, members, member.name))
+        return;
+    collect(search, member.name);
+    if (type == TYPE_HASH && !search->omits_values)
+        collect(search, member.value);
+    if (type == TYPE_ZSET) {
+        char score[NUMBER_DOUBLE_MAX];
+        collect(search, number_write_double(score, score_of_order(member.order)));
+    }
+}
+
+/* Visits members from a place on, and never stops within a place. Returns the next place, or 0 at the end. */
+static uint64_t walk_hashed(struct search *search, const struct collection *members, uint64_t place)
+{
+    struct tree_reader reader = {.tree = collection_by_hash(members)};
+    size_t rank = SIZE_MAX;
+    if (place >> KEYSPACE_PLACE_BITS == 0)
+        tree_seek(reader.tree, place << PLACE_SHIFT, text_from(""), &rank);
+    for (; rank < reader.tree->tally.count; rank++) {
+        struct item member = tree_read(&reader, rank);
+        if (member.order >> PLACE_SHIFT != place && !goes_on(search))
+            return member.order >> PLACE_SHIFT;
+        place = member.order >> PLACE_SHIFT;
+        member.order = text_u64(member.value, 0); /* the score, if it has one */
+        visit_member(search, members, member);
+    }
+    return 0;
+}
+
+static uint64_t walk_members(struct search *search, const struct collection *members, uint64_t place)
+{
+    if (collection_by_hash(members) != NULL)
+        return walk_hashed(search, members, place);
+    struct tree_reader reader = {.tree = &members->items};
+    for (size_t i = 0; i < collection_count(members) && search->steps > 0; i++)
+        visit_member(search, members, tree_read(&reader, i));
+    return 0;
+}
+
+/* Like Redis, these commands ignore their options if the key is absent. */
+void store_scan_members(struct store_call *call)
+{
+    uint64_t cursor;
+    struct search search;
+    const struct collection *members;
+    if (!read_cursor(call, call->arguments[1], &cursor) || (members = store_open_typed(call)) == NULL ||
+        !begin_scan(call, collection_is_empty(members) ? call->count : 2, &search))
+        return;
+    cursor = walk_members(&search, members, cursor);
+    put_found(call, &search, &cursor);
+}
+
+/* ---- RANDOMKEY ---- */
+
+#define SAMPLE_KEYS 16
+
+/* The keys that follow a random place. One of them is chosen at random. If it were always the first, a key would be
+ * chosen more often the wider the gap before it is. */
+struct sample {
+    struct store_call *call;
+    const struct key *keys[SAMPLE_KEYS];
+    size_t count;
+};
+
+/* Adds a key, unless the sample is full: the walk goes on to the last key of a place (keyspace_walk). */
+static bool take(void *context, struct key *key)
+{
+    struct sample *sample = context;
+    store_count_work(sample->call, 1); /* millions of keys may have expired */
+    if (sample->count < SAMPLE_KEYS && !key_is_gone(sample->call->keyspace, key))
+        sample->keys[sample->count++] = key;
+    return sample->count < SAMPLE_KEYS;
+}
+
+void store_randomkey(struct store_call *call)
+{
+    struct sample sample = {.call = call};
+    if (!store_may_work(call, 0))
+        return;
+    keyspace_walk(call->keyspace, call->random >> PLACE_SHIFT, take, &sample);
+    if (sample.count == 0) /* there is no key after this place: begin again at the first */
+        keyspace_walk(call->keyspace, 0, take, &sample);
+    if (sample.count == 0) {
+        reply_put_null(call->out, call->resp3);
+        return;
+    }
+    store_put_bulk(call, key_name(sample.keys[call->random % sample.count]));
+}
+
+/* ---- HRANDFIELD, SRANDMEMBER and ZRANDMEMBER ---- */
+
+/* Reads the count, and checks the option behind it. */
+static bool read_draw_count(struct store_call *call, int64_t *count)
+{
+    if (call->op == STORE_SRANDMEMBER && call->count > 2)
+        return store_refuse(call, "syntax error");
+    if (!store_read_between(call, call->arguments[1], -INT64_MAX, INT64_MAX, NULL, count))
+        return false;
+    if (call->count == 2)
+        return true;
+    const char *option = call->op == STORE_HRANDFIELD ? "WITHVALUES" : "WITHSCORES";
+    if (call->count > 3 || !store_is_option(call->arguments[2], option))
+        return store_refuse(call, "syntax error");
+    return imaxabs(*count) <= INT64_MAX / 2 || store_refuse(call, "value is out of range");
+}
+
+static void put_drawn(struct store_call *call, struct item member, bool as_pair)
+{
+    if (as_pair && call->resp3)
+        reply_put_array(call->out, 2);
+    store_put_bulk(call, member.name);
+    if (as_pair && call->op == STORE_HRANDFIELD)
+        store_put_bulk(call, member.value);
+    else if (as_pair)
+        store_put_double(call, score_of_order(member.order));
+}
+
+/* Puts an array of random members. Unless they may repeat, it takes each one out of the operation's copy. */
+static void draw_many(struct store_call *call, struct collection *members, size_t count, bool repeats)
+{
+    bool as_pairs = call->count == 3;
+    bool takes_all = collection_count(members) == 0 || (!repeats && count >= collection_count(members));
+    if (takes_all)
+        count = collection_count(members);
+    store_count_work(call, count); /* before the check, because nothing else limits repetitions */
+    if (!store_may_work(call, 0))
+        return;
+    reply_put_array(call->out, as_pairs && !call->resp3 ? 2 * count : count);
+    uint64_t state = call->random;
+    for (size_t i = 0; i < count && call->awaited && !call->too_large; i++) {
+        size_t rank = takes_all ? i : store_next_random(&state) % collection_count(members);
+        put_drawn(call, tree_at(&members->items, rank), as_pairs);
+        if (!takes_all && !repeats)
+            tree_splice(members->forest, &members->items, rank, 1, NULL);
+    }
+}
+
+void store_draw_members(struct store_call *call)
+{
+    int64_t count = 0;
+    struct collection *members;
+    if ((call->count > 1 && !read_draw_count(call, &count)) || (members = store_open_typed(call)) == NULL)
+        return;
+    size_t gone = collection_count(members) - store_living_count(call, members);
+    if (gone > 0 && !store_may_work(call, gone * REMOVAL_WORK))
+        return;
+    fields_remove_first(members, gone);
+    if (call->count > 1)
+        draw_many(call, members, (size_t)imaxabs(count), count < 0);
+    else if (collection_count(members) == 0)
+        reply_put_null(call->out, call->resp3);
+    else
+        store_put_bulk(call, tree_at(&members->items, call->random % collection_count(members)).name);
+}

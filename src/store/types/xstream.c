@@ -1,0 +1,619 @@
+#include "store/types/xstream.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/bytes.h"
+
+#define LONG_FIELD 255
+
+enum { HEAD_ORDER, GROUPS_ORDER };
+enum group_part { CONSUMERS, CONSUMER_NAMES, PENDING, PENDING_BY_CONSUMER, GROUP_PART_COUNT };
+
+/* The order and name of an item, if the name consists of numbers. */
+struct xplace {
+    uint64_t order;
+    size_t count;
+    uint64_t numbers[3]; /* big-endian */
+};
+
+static const struct text NO_TEXT;
+
+/* ---- Ids ---- */
+
+xid xid_of(uint64_t ms, uint64_t sequence)
+{
+    return (xid)ms << 64 | sequence;
+}
+
+static uint64_t ms_of(xid id)
+{
+    return (uint64_t)(id >> 64);
+}
+
+static bool parse_half(const char *digits, uint64_t *number)
+{
+    char *end;
+    errno = 0;
+    *number = strtoull(digits, &end, 10);
+    return errno == 0 && end != digits && *end == '\0' && *digits != '-';
+}
+
+bool xid_parse(struct text text, uint64_t default_sequence, xid *id)
+{
+    char copy[128], *rest = copy;
+    uint64_t ms, sequence = default_sequence;
+    if (text.size == 0 || text.size >= sizeof copy)
+        return false;
+    memcpy(copy, text.bytes, text.size);
+    copy[text.size] = '\0';
+    if (!parse_half(strsep(&rest, "-"), &ms) || (rest != NULL && !parse_half(rest, &sequence)))
+        return false;
+    *id = xid_of(ms, sequence);
+    return true;
+}
+
+static bool read_id(struct store_call *call, struct text text, uint64_t default_sequence, xid *id)
+{
+    return xid_parse(text, default_sequence, id) ||
+           store_refuse(call, "Invalid stream ID specified as stream command argument");
+}
+
+bool xid_read(struct store_call *call, struct text text, xid *id)
+{
+    return read_id(call, text, 0, id);
+}
+
+bool xid_read_bound(struct store_call *call, struct text text, bool is_end, xid *id)
+{
+    uint64_t sequence = is_end ? UINT64_MAX : 0;
+    *id = store_is_option(text, "+") ? XID_MAX : 0;
+    if (text.size == 0 || text.bytes[0] != '(')
+        return *id == XID_MAX || store_is_option(text, "-") || read_id(call, text, sequence, id);
+    if (!read_id(call, (struct text){text.bytes + 1, text.size - 1}, sequence, id))
+        return false;
+    if (*id == (is_end ? 0 : XID_MAX))
+        return store_refuse(call, is_end ? "invalid end ID for the interval" : "invalid start ID for the interval");
+    *id = is_end ? *id - 1 : *id + 1;
+    return true;
+}
+
+/* Writes a number's digits in front of `end`, and returns where they begin. This is much faster than snprintf(3). */
+static char *write_before(char *end, uint64_t number)
+{
+    do {
+        *--end = (char)('0' + number % 10);
+        number /= 10;
+    } while (number > 0);
+    return end;
+}
+
+struct text xid_write(char text[XID_TEXT_MAX], xid id)
+{
+    char *end = text + XID_TEXT_MAX, *dash = write_before(end, (uint64_t)id) - 1,
+         *begin = write_before(dash, ms_of(id));
+    *dash = '-';
+    return (struct text){(const uint8_t *)begin, (size_t)(end - begin)};
+}
+
+void xid_put(struct store_call *call, xid id)
+{
+    char text[XID_TEXT_MAX];
+    if (xreply_is_wanted(call))
+        store_put_bulk(call, xid_write(text, id));
+}
+
+/* ---- Items ---- */
+
+static struct text name_of(const struct xplace *place)
+{
+    return (struct text){(const uint8_t *)place->numbers, place->count * sizeof *place->numbers};
+}
+
+static uint64_t number_in_name(struct item item, size_t i)
+{
+    return __builtin_bswap64(text_u64(item.name, i));
+}
+
+static xid id_in_value(struct text value, size_t i)
+{
+    return xid_of(text_u64(value, i), text_u64(value, i + 1));
+}
+
+struct ranks ranks_limit(struct ranks ranks, int64_t most)
+{
+    return (struct ranks){ranks.first, most > 0 && (size_t)most < ranks.count ? (size_t)most : ranks.count};
+}
+
+static struct ranks ranks_between(const struct tree *tree, struct xplace first, struct xplace last)
+{
+    size_t begin, end;
+    tree_seek(tree, first.order, name_of(&first), &begin);
+    if (tree_seek(tree, last.order, name_of(&last), &end))
+        end++;
+    return (struct ranks){begin, end > begin ? end - begin : 0};
+}
+
+static struct ranks ranks_of_orders(const struct xstream *stream, uint64_t first, uint64_t count)
+{
+    size_t begin, end;
+    tree_seek(&stream->data->side, first, NO_TEXT, &begin);
+    tree_seek(&stream->data->side, first + count, NO_TEXT, &end);
+    return (struct ranks){begin, end > begin ? end - begin : 0};
+}
+
+/* Returns the value of an item. An absent one is empty, so all its numbers are 0. */
+static struct text side_get(const struct xstream *stream, uint64_t order, struct text name)
+{
+    return tree_get(&stream->data->side, order, name);
+}
+
+static void side_put(struct xstream *stream, uint64_t order, struct text name, struct text value)
+{
+    tree_put(stream->data->forest, &stream->data->side, (struct item){order, name, value});
+    stream->changed = true;
+}
+
+static void side_remove(struct xstream *stream, uint64_t order, struct text name)
+{
+    tree_remove(stream->data->forest, &stream->data->side, order, name);
+    stream->changed = true;
+}
+
+/* ---- Streams ---- */
+
+struct xstream xstream_of(struct collection *data)
+{
+    struct text head = tree_get(&data->side, HEAD_ORDER, NO_TEXT);
+    return (struct xstream){.data = data,
+                            .last_id = id_in_value(head, 0),
+                            .deleted_id_max = id_in_value(head, 2),
+                            .added = text_u64(head, 4),
+                            .last_number = text_u64(head, 5),
+                            .exists = !collection_is_empty(data)};
+}
+
+bool xstream_open(struct xstream *stream, struct store_call *call, struct text key)
+{
+    struct collection *data = store_open(call, key, TYPE_STREAM);
+    *stream = data != NULL ? xstream_of(data) : (struct xstream){.data = NULL};
+    stream->call = call;
+    stream->key = key;
+    return data != NULL;
+}
+
+void xstream_write_head(struct xstream *stream)
+{
+    xid last = stream->last_id, gone = stream->deleted_id_max;
+    uint64_t head[] = {ms_of(last), (uint64_t)last, ms_of(gone), (uint64_t)gone, stream->added, stream->last_number};
+    side_put(stream, HEAD_ORDER, NO_TEXT, text_from_u64s(head, 6));
+}
+
+static uint64_t new_number(struct xstream *stream)
+{
+    stream->last_number++;
+    xstream_write_head(stream);
+    return stream->last_number;
+}
+
+void xstream_keep(const struct xstream *stream, const char *event)
+{
+    if (stream->changed)
+        store_keep(stream->call, stream->key, stream->data, stream->has_new_consumer ? "xgroup-createconsumer" : event);
+}
+
+bool xstream_save(const struct xstream *stream, const char *event)
+{
+    if (!store_may_change(stream->call, store_growth(stream->call, stream->key, stream->data)))
+        return false;
+    xstream_keep(stream, event);
+    return true;
+}
+
+void xstream_wake(const struct xstream *stream)
+{
+    store_wake(stream->call->ready, keyspace_number(stream->call->keyspace), stream->key, TYPE_STREAM);
+}
+
+uint64_t xstream_now_ms(const struct xstream *stream)
+{
+    uint64_t now_us = (uint64_t)stream->call->time_us + (uint64_t)stream->call->wall_offset_us;
+    return now_us <= INT64_MAX ? now_us / 1000 : 0;
+}
+
+int64_t xstream_ms_since(const struct xstream *stream, uint64_t then_ms)
+{
+    uint64_t now_ms = xstream_now_ms(stream);
+    return now_ms > then_ms ? (int64_t)(now_ms - then_ms) : 0;
+}
+
+/* ---- Entries ---- */
+
+static struct xplace entry_place(xid id)
+{
+    return (struct xplace){ms_of(id), 1, {htobe64((uint64_t)id)}};
+}
+
+static xid id_of(struct item entry)
+{
+    return xid_of(entry.order, number_in_name(entry, 0));
+}
+
+static void put_field(struct mailraft_buffer *row, struct text field)
+{
+    uint8_t head[5] = {field.size < LONG_FIELD ? (uint8_t)field.size : LONG_FIELD};
+    bytes_put_u32(head + 1, (uint32_t)field.size);
+    mailraft_buffer_put(row, head, field.size < LONG_FIELD ? 1 : sizeof head);
+    mailraft_buffer_put(row, field.bytes, field.size);
+}
+
+static bool take_field(struct text *row, struct text *field)
+{
+    size_t head = row->size > 0 && row->bytes[0] == LONG_FIELD ? 5 : 1;
+    if (row->size < head)
+        return false;
+    *field = (struct text){row->bytes + head, head == 1 ? row->bytes[0] : bytes_get_u32(row->bytes + 1)};
+    if (field->size > row->size - head)
+        return false;
+    *row = (struct text){field->bytes + field->size, row->size - head - field->size};
+    return true;
+}
+
+void xstream_add(struct xstream *stream, xid id, const struct text *fields, size_t count)
+{
+    struct mailraft_buffer row = {.bytes = NULL};
+    struct xplace place = entry_place(id);
+    for (size_t i = 0; i < count; i++)
+        put_field(&row, fields[i]);
+    collection_splice(stream->data, SIZE_MAX, 0, &(struct item){place.order, name_of(&place), {row.bytes, row.size}});
+    buffer_fini(&row);
+    stream->last_id = id;
+    stream->added++;
+    xstream_write_head(stream);
+}
+
+xid xstream_split(struct item entry, struct mailraft_buffer *fields)
+{
+    buffer_clear(fields);
+    for (struct text field; take_field(&entry.value, &field);)
+        mailraft_buffer_put(fields, &field, sizeof field);
+    return id_of(entry);
+}
+
+void xstream_remove(struct xstream *stream, struct ranks entries)
+{
+    if (entries.count == 0)
+        return;
+    collection_splice(stream->data, entries.first, entries.count, NULL);
+    stream->changed = true;
+}
+
+struct ranks xstream_entries(const struct xstream *stream, xid first, xid last)
+{
+    return ranks_between(&stream->data->items, entry_place(first), entry_place(last));
+}
+
+xid xstream_id_at(const struct xstream *stream, size_t rank)
+{
+    return id_of(tree_at(&stream->data->items, rank));
+}
+
+/* ---- Groups ---- */
+
+static uint64_t order_of(const struct xgroup *group, enum group_part part)
+{
+    return group->number * GROUP_PART_COUNT + part;
+}
+
+static struct xgroup group_of(struct xstream *stream, struct text name, struct text value)
+{
+    return (struct xgroup){stream, name, id_in_value(value, 0), text_u64(value, 2), text_u64(value, 3)};
+}
+
+struct ranks xstream_groups(const struct xstream *stream)
+{
+    return ranks_of_orders(stream, GROUPS_ORDER, 1);
+}
+
+struct xgroup xgroup_at(struct xstream *stream, size_t rank)
+{
+    struct item item = tree_at(&stream->data->side, rank);
+    return group_of(stream, item.name, item.value);
+}
+
+struct xgroup xgroup_find(struct xstream *stream, struct text name)
+{
+    return group_of(stream, name, side_get(stream, GROUPS_ORDER, name));
+}
+
+void xgroup_write(struct xgroup *group)
+{
+    if (group->number == 0)
+        group->number = new_number(group->stream);
+    uint64_t value[] = {ms_of(group->last_id), (uint64_t)group->last_id, group->read, group->number};
+    side_put(group->stream, GROUPS_ORDER, group->name, text_from_u64s(value, 4));
+}
+
+void xgroup_remove(const struct xgroup *group)
+{
+    struct ranks parts = ranks_of_orders(group->stream, order_of(group, CONSUMERS), GROUP_PART_COUNT);
+    tree_splice(group->stream->data->forest, &group->stream->data->side, parts.first, parts.count, NULL);
+    side_remove(group->stream, GROUPS_ORDER, group->name);
+}
+
+/* Returns whether XDEL has left a gap behind the first entry, at this id or later. */
+static bool has_gap_from(const struct xstream *stream, xid id)
+{
+    return stream->deleted_id_max >= id && collection_count(stream->data) > 0 &&
+           stream->deleted_id_max >= xstream_id_at(stream, 0);
+}
+
+/* Returns how many entries were ever added up to an id. Like Redis, we know this only at both ends of the stream. */
+static uint64_t added_up_to(const struct xstream *stream, xid id)
+{
+    size_t length = collection_count(stream->data);
+    xid first = xstream_id_at(stream, 0);
+    if (id == stream->last_id || (id < stream->last_id && length == 0))
+        return stream->added;
+    return id > first || has_gap_from(stream, 0) ? XSTREAM_UNKNOWN : stream->added - length + (id == first);
+}
+
+void xgroup_advance(struct xgroup *group, xid id)
+{
+    bool counts_on = group->read != XSTREAM_UNKNOWN && !has_gap_from(group->stream, id);
+    group->read = counts_on ? group->read + 1 : added_up_to(group->stream, id);
+    group->last_id = id;
+}
+
+uint64_t xgroup_read_count(const struct xgroup *group)
+{
+    if (group->stream->added == 0)
+        return 0;
+    bool is_valid = group->read != XSTREAM_UNKNOWN && !has_gap_from(group->stream, group->last_id);
+    return is_valid ? group->read : added_up_to(group->stream, group->last_id);
+}
+
+bool xgroup_check(const struct xgroup *group)
+{
+    struct store_call *call = group->stream->call;
+    if (group->number != 0)
+        return true;
+    if ((call->variant & AS_SUBCOMMAND) != 0) /* of XGROUP or XINFO */
+        reply_put_error(call->out, "NOGROUP No such consumer group '%.*s' for key name '%.*s'", QUOTED(group->name),
+                        QUOTED(group->stream->key));
+    else
+        reply_put_error(call->out, "NOGROUP No such key '%.*s' or consumer group '%.*s'%s", QUOTED(group->stream->key),
+                        QUOTED(group->name), call->op == STORE_XREADGROUP ? " in XREADGROUP with GROUP option" : "");
+    return false;
+}
+
+/* ---- Consumers ---- */
+
+static struct xplace name_place(const struct xgroup *group, uint64_t consumer)
+{
+    return (struct xplace){order_of(group, CONSUMER_NAMES), 1, {htobe64(consumer)}};
+}
+
+struct ranks xgroup_consumers(const struct xgroup *group)
+{
+    return ranks_of_orders(group->stream, order_of(group, CONSUMERS), 1);
+}
+
+struct xconsumer xconsumer_at(const struct xgroup *group, size_t rank)
+{
+    struct item item = tree_at(&group->stream->data->side, rank);
+    return (struct xconsumer){item.name, text_u64(item.value, 0), text_u64(item.value, 1)};
+}
+
+uint64_t xconsumer_find(const struct xgroup *group, struct text name)
+{
+    return text_u64(side_get(group->stream, order_of(group, CONSUMERS), name), 1);
+}
+
+uint64_t xconsumer_see(const struct xgroup *group, struct text name)
+{
+    return xconsumer_see_at(group, name, xstream_now_ms(group->stream));
+}
+
+uint64_t xconsumer_see_at(const struct xgroup *group, struct text name, uint64_t seen_ms)
+{
+    uint64_t consumer = xconsumer_find(group, name);
+    if (consumer == 0) {
+        consumer = new_number(group->stream);
+        struct xplace place = name_place(group, consumer);
+        side_put(group->stream, place.order, name_of(&place), name);
+        group->stream->has_new_consumer = true;
+    }
+    uint64_t value[] = {seen_ms, consumer};
+    side_put(group->stream, order_of(group, CONSUMERS), name, text_from_u64s(value, 2));
+    return consumer;
+}
+
+struct text xconsumer_name(const struct xgroup *group, uint64_t consumer)
+{
+    struct xplace place = name_place(group, consumer);
+    return side_get(group->stream, place.order, name_of(&place));
+}
+
+void xconsumer_remove(const struct xgroup *group, struct text name)
+{
+    uint64_t consumer = xconsumer_find(group, name);
+    struct ranks pending = xgroup_pending(group, consumer, 0, XID_MAX);
+    for (size_t i = 0; i < pending.count; i++) /* each round also removes one item before these ranks */
+        xpending_remove(group, xpending_at(group, pending.first - i).id);
+    struct xplace place = name_place(group, consumer);
+    side_remove(group->stream, place.order, name_of(&place));
+    side_remove(group->stream, order_of(group, CONSUMERS), name);
+}
+
+/* ---- Pending entries ---- */
+
+static struct xplace pending_place(const struct xgroup *group, uint64_t consumer, xid id)
+{
+    uint64_t ms = htobe64(ms_of(id)), sequence = htobe64((uint64_t)id);
+    if (consumer == 0)
+        return (struct xplace){order_of(group, PENDING), 2, {ms, sequence}};
+    return (struct xplace){order_of(group, PENDING_BY_CONSUMER), 3, {htobe64(consumer), ms, sequence}};
+}
+
+static void put_pending(const struct xgroup *group, uint64_t consumer, xid id, struct text value)
+{
+    struct xplace place = pending_place(group, consumer, id);
+    side_put(group->stream, place.order, name_of(&place), value);
+}
+
+static void remove_pending(const struct xgroup *group, uint64_t consumer, xid id)
+{
+    struct xplace place = pending_place(group, consumer, id);
+    side_remove(group->stream, place.order, name_of(&place));
+}
+
+struct ranks xgroup_pending(const struct xgroup *group, uint64_t consumer, xid first, xid last)
+{
+    return ranks_between(&group->stream->data->side, pending_place(group, consumer, first),
+                         pending_place(group, consumer, last));
+}
+
+static struct xpending pending_of(xid id, struct text value)
+{
+    return (struct xpending){id, text_u64(value, 0), text_u64(value, 1), text_u64(value, 2)};
+}
+
+/* Returns the id in either of the two items of a pending entry. */
+static xid pending_id(const struct xgroup *group, struct item item)
+{
+    size_t at = item.order == order_of(group, PENDING) ? 0 : 1;
+    return xid_of(number_in_name(item, at), number_in_name(item, at + 1));
+}
+
+struct xpending xpending_at(const struct xgroup *group, size_t rank)
+{
+    return xpending_find(group, pending_id(group, tree_at(&group->stream->data->side, rank)));
+}
+
+struct xpending_reader xpending_reader_of(const struct xgroup *group)
+{
+    const struct tree *side = &group->stream->data->side;
+    return (struct xpending_reader){group, .listed.tree = side, .found.tree = side};
+}
+
+/* The item of a consumer has only the id. A consumer often takes several entries at once, so the item with the values
+ * may follow the one that was found last. That saves a search. */
+struct xpending xpending_read(struct xpending_reader *reader, size_t rank)
+{
+    const struct xgroup *group = reader->group;
+    struct item item = tree_read(&reader->listed, rank);
+    xid id = pending_id(group, item);
+    if (item.order == order_of(group, PENDING))
+        return pending_of(id, item.value);
+    struct xplace place = pending_place(group, 0, id);
+    item = tree_read(&reader->found, ++reader->found_rank);
+    if ((item.order != place.order || pending_id(group, item) != id) &&
+        !tree_seek(reader->found.tree, place.order, name_of(&place), &reader->found_rank))
+        return pending_of(id, NO_TEXT);
+    return pending_of(id, tree_read(&reader->found, reader->found_rank).value);
+}
+
+struct xpending xpending_find(const struct xgroup *group, xid id)
+{
+    struct xplace place = pending_place(group, 0, id);
+    return pending_of(id, side_get(group->stream, place.order, name_of(&place)));
+}
+
+void xpending_write(const struct xgroup *group, struct xpending pending)
+{
+    uint64_t former = xpending_find(group, pending.id).consumer;
+    uint64_t value[] = {pending.delivered_ms, pending.deliveries, pending.consumer};
+    put_pending(group, 0, pending.id, text_from_u64s(value, 3));
+    if (former == pending.consumer)
+        return;
+    if (former != 0)
+        remove_pending(group, former, pending.id);
+    put_pending(group, pending.consumer, pending.id, NO_TEXT);
+}
+
+bool xpending_remove(const struct xgroup *group, xid id)
+{
+    uint64_t consumer = xpending_find(group, id).consumer;
+    if (consumer == 0)
+        return false;
+    remove_pending(group, consumer, id);
+    remove_pending(group, 0, id);
+    return true;
+}
+
+/* ---- Answers ---- */
+
+bool xreply_is_wanted(const struct store_call *call)
+{
+    return call->awaited && !call->too_large;
+}
+
+static void put_entry(struct store_call *call, xid id, struct text fields)
+{
+    struct text field;
+    size_t count = 0;
+    if (!store_may_put(call, fields.size))
+        return;
+    for (struct text row = fields; take_field(&row, &field);)
+        count++;
+    if (call->is_read) /* a write's work must not depend on whether this node answers it */
+        store_count_work(call, count / 2);
+    reply_put_array(call->out, 2);
+    xid_put(call, id);
+    if (count == 0)
+        reply_put_null_array(call->out, call->resp3);
+    else
+        reply_put_array(call->out, count);
+    while (take_field(&fields, &field))
+        store_put_bulk(call, field);
+}
+
+static struct text fields_of(const struct xstream *stream, xid id)
+{
+    struct ranks entry = xstream_entries(stream, id, id);
+    return entry.count > 0 ? tree_at(&stream->data->items, entry.first).value : NO_TEXT;
+}
+
+void xreply_put_entry(const struct xstream *stream, xid id)
+{
+    if (xreply_is_wanted(stream->call))
+        put_entry(stream->call, id, fields_of(stream, id));
+}
+
+void xreply_put_entries(const struct xstream *stream, struct ranks entries, bool reversed)
+{
+    struct tree_reader reader = {.tree = &stream->data->items};
+    reply_put_array(stream->call->out, entries.count);
+    for (size_t i = 0; i < entries.count && xreply_is_wanted(stream->call); i++) {
+        struct item entry = tree_read(&reader, entries.first + (reversed ? entries.count - 1 - i : i));
+        put_entry(stream->call, id_of(entry), entry.value);
+    }
+}
+
+bool xreply_may_list(const struct xstream *stream, const struct mailraft_buffer *ids, bool just_ids)
+{
+    bool fits = store_may_take_bytes(stream->call, stream->key.size);
+    for (size_t at = 0; fits && at < ids->size; at += sizeof(xid)) {
+        xid id;
+        memcpy(&id, ids->bytes + at, sizeof id);
+        fits = store_may_take_bytes(stream->call, just_ids ? 0 : fields_of(stream, id).size);
+    }
+    return fits;
+}
+
+void xreply_put_listed(const struct xstream *stream, const struct mailraft_buffer *ids, bool just_ids)
+{
+    reply_put_array(stream->call->out, ids->size / sizeof(xid));
+    for (size_t at = 0; at < ids->size; at += sizeof(xid)) {
+        xid id;
+        memcpy(&id, ids->bytes + at, sizeof id);
+        if (just_ids)
+            xid_put(stream->call, id);
+        else
+            xreply_put_entry(stream, id);
+    }
+}

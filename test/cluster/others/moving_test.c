@@ -1,0 +1,142 @@
+/* Tests of mailraft-move, DUMP and RESTORE with real servers. test/cluster/moving.py has a function for each test. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "check.h"
+#include "cluster/lib/serving.h"
+#include "store/feature.h"
+
+/* The mover has one thread, so the thread sanitizer could find no race in it. */
+#ifndef CHECK_PLAIN_RUNNER
+
+#define SPARE_PORTS 6
+
+TestSuite(moving, .timeout = 300);
+
+static void restart(struct cluster *cluster, int id, struct process *script)
+{
+    cluster_kill(cluster, id);
+    cluster_start_node(cluster, id, NULL);
+    cluster_settle(cluster);
+    process_write(script, "done\n");
+}
+
+static void run_script(const char *path, const char *test, int node_count)
+{
+    struct cluster *cluster = serving_start(node_count, STEADY);
+    struct process script = {0};
+    char ports[1 + SPARE_PORTS][8];
+    const char *arguments[7 + SPARE_PORTS] = {"/usr/bin/python3", "-B", path, test, cluster->folder};
+    int holder; /* the ports stay reserved until the test's process ends */
+    for (int i = 0; i <= SPARE_PORTS; i++) {
+        snprintf(ports[i], sizeof ports[i], "%d", i == 0 ? cluster_node(cluster, 1)->client_port : port_hold(&holder));
+        arguments[5 + i] = ports[i];
+    }
+    cluster_settle(cluster);
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
+    process_start(&script, test, arguments, NULL);
+    for (const char *step; strcmp(step = process_expect(&script, "step: "), "step: the end") != 0;)
+        if (strncmp(step, "step: kill ", strlen("step: kill ")) == 0)
+            restart(cluster, strstr(step, "leader") != NULL ? cluster_settle(cluster) : 1, &script);
+    int status = process_await_end(&script);
+    cr_assert_eq(status, 0, "%s%s", script.printed[0].text, status != 0 ? script.printed[1].text : "");
+    process_fini(&script);
+    cluster_free(cluster);
+}
+
+#define SCRIPTED(Name, Nodes, Needs)                                                                                   \
+    Test(moving, Name)                                                                                                 \
+    {                                                                                                                  \
+        Needs;                                                                                                         \
+        run_script("test/cluster/moving.py", #Name, Nodes);                                                            \
+    }
+
+SCRIPTED(data_of_redis_7_goes_there_and_back, 1, )
+SCRIPTED(keys_are_chosen_kept_and_compared, 1, )
+SCRIPTED(a_backup_is_a_source_and_a_damaged_file_is_none, 1, )
+SCRIPTED(libraries_travel_in_every_way, 1, )
+SCRIPTED(libraries_are_followed, 1, )
+SCRIPTED(redis_7_is_followed_through_failures, 3, )
+SCRIPTED(a_command_that_we_lack_stops_the_following, 1, )
+SCRIPTED(chosen_databases_are_followed, 1, )
+SCRIPTED(chosen_keys_are_followed, 1, )
+SCRIPTED(a_replica_is_followed_in_the_selected_database, 1, )
+SCRIPTED(a_flush_in_a_left_out_database_and_a_far_date_arrive, 1, )
+SCRIPTED(a_save_hides_no_write_from_the_switch, 1, )
+SCRIPTED(a_switch_survives_the_loss_of_its_last_answer, 1, )
+SCRIPTED(two_copies_that_overlap_stop_both_movers, 1, )
+
+/* Tests with further programs run once, without a sanitizer. */
+#ifndef CHECK_LEAKS
+
+static void need(const char *variable, const char *rest, const char *lack)
+{
+    char path[CLUSTER_PATH_MAX];
+    snprintf(path, sizeof path, "%s%s", getenv(variable), rest);
+    if (access(path, X_OK) != 0)
+        cr_skip_test("skipped: %s", lack);
+}
+
+static void need_servers(void)
+{
+    need("CLIENTS", "/redis/bin/redis-server", "Redis 8 is not installed (micromamba or its registry was missing)");
+    need("CLIENTS", "/valkey/bin/valkey-server", "Valkey is not installed (micromamba or its registry was missing)");
+}
+
+static void need_bullmq(void)
+{
+    need("CLIENTS", "/node_modules/bullmq", "BullMQ is not installed (Node.js, or the registry of npm, was not there)");
+}
+
+static void need_first_release(void)
+{
+    need("MAILRAFTD_cadd401", "", "the earlier release is not built (make release-program needs the git history)");
+}
+
+SCRIPTED(data_of_redis_8_goes_there_and_back, 1, need_servers())
+SCRIPTED(data_of_valkey_9_goes_there_and_back, 1, need_servers())
+SCRIPTED(newer_commands_answer_as_in_redis_and_valkey, 1, need_servers())
+SCRIPTED(expiring_fields_go_there_and_back, 1, need_servers())
+SCRIPTED(expiring_fields_are_followed, 1, need_servers())
+SCRIPTED(a_restore_of_expiring_fields_is_followed, 1, need_servers())
+SCRIPTED(long_commands_with_counted_words_are_followed, 1, need_servers())
+SCRIPTED(what_we_cannot_hold_is_named_before_anything_is_written, 1, need_servers())
+SCRIPTED(redis_8_is_followed_through_failures, 3, need_servers())
+SCRIPTED(bullmq_is_switched_over_from_redis_7, 1, need_bullmq())
+SCRIPTED(bullmq_is_switched_over_from_redis_8, 1, (need_bullmq(), need_servers()))
+SCRIPTED(the_data_of_cadd401_moves_out_of_its_program, 1, need_first_release())
+
+Test(moving, drawn_commands_on_functions_are_answered_as_by_newer_servers)
+{
+    need_servers();
+    run_script("test/cluster/newer.py", "functions_are_the_same", 1);
+}
+
+Test(moving, memory_usage_unblock_and_monitor_are_as_in_newer_servers)
+{
+    need_servers();
+    run_script("test/cluster/newer.py", "inspection_is_the_same", 1);
+}
+
+Test(moving, drawn_commands_are_measured_unblocked_and_monitored_as_in_newer_servers)
+{
+    need_servers();
+    run_script("test/cluster/newer.py", "drawn_inspection_is_the_same", 1);
+}
+
+Test(moving, drawn_rules_allow_and_refuse_what_they_do_in_newer_servers)
+{
+    need_servers();
+    run_script("test/cluster/newer.py", "rights_are_the_same", 1);
+}
+
+Test(moving, each_command_of_newer_servers_is_known_or_listed_in_the_manual)
+{
+    need_servers();
+    run_script("test/cluster/newer.py", "commands_are_known_or_listed", 1);
+}
+
+#endif
+#endif

@@ -1,0 +1,502 @@
+/* Clusters that change between today's program and the real program of an earlier release, while clients write and
+ * wait. The Makefile builds those programs from the git history. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cluster/lib/damage.h"
+#include "cluster/lib/load.h"
+#include "cluster/lib/serving.h"
+#include "store/feature.h"
+
+#define NEW   "MAILRAFTD"
+#define NODES 3
+
+/* The log is short, so that a node that was away needs a snapshot. No client is sent away during an election. */
+#define SEGMENT_BYTES 65536
+#define SETTINGS                                                                                                       \
+    STEADY ",\"segment_bytes\":65536,\"snapshot_log_bytes\":1000000000,\"log_keep_bytes\":0,\"client_timeout_ms\":"    \
+           "60000"
+
+struct release {
+    const char *program; /* the environment variable with its path */
+    int level;
+    bool is_aligned; /* it writes aligned frames */
+};
+
+static const struct release V0_1 = {"MAILRAFTD_3e199b5", FEATURE_TYPES, false};
+static const struct release V0_2 = {"MAILRAFTD_c5c7137e", FEATURE_ANSWERS, true};
+
+static const struct release *old; /* the one that this test has started */
+
+/* ---- Clients that wait ---- */
+
+/* Each node has a subscriber and a blocked client, which stay until that node is replaced. So they outlast changes of
+ * the leader, of its program, and of the level. */
+static struct waiting {
+    redisContext *subscriber, *worker; /* NULL: the node has none */
+} waiting[NODES + 1];
+
+/* Does nothing for a release in which a failover may cost a blocked client its answer. */
+static void begin_waiting(struct cluster *cluster, int id)
+{
+    if (old->level < FEATURE_ANSWERS)
+        return;
+    waiting[id] = (struct waiting){serving_connect(cluster, id), serving_connect(cluster, id)};
+    redisAppendCommand(waiting[id].worker, "BLPOP jobs%d 0", id);
+    serving_flush(waiting[id].worker);
+    assert_answer(waiting[id].subscriber, "[\"subscribe\", \"news\", 1]", "SUBSCRIBE news");
+}
+
+/* Publishes a message at a node. It must be the next one that each subscriber hears. */
+static void publish(struct cluster *cluster, int at)
+{
+    static int number;
+    char expected[64];
+    snprintf(expected, sizeof expected, "[\"message\", \"news\", \"%d\"]", ++number);
+    cr_assert_neq(serving_ask_node(cluster, at, "PUBLISH news %d", number)[0], '-');
+    for (int id = 1; id <= NODES; id++)
+        if (waiting[id].subscriber != NULL)
+            cr_assert_str_eq(serving_take(waiting[id].subscriber), expected, "at node %d", id);
+}
+
+/* Gives a job to the node's blocked client, which must get it exactly once. */
+static void end_waiting(struct cluster *cluster, int id)
+{
+    char expected[64];
+    if (waiting[id].worker == NULL)
+        return;
+    snprintf(expected, sizeof expected, "[\"jobs%d\", \"job\"]", id);
+    assert_answer_of(cluster, id == 1 ? 2 : 1, "1", "RPUSH jobs%d job", id);
+    cr_assert_str_eq(serving_take(waiting[id].worker), expected, "at node %d", id);
+    assert_answer(waiting[id].worker, "0", "LLEN jobs%d", id);
+    redisFree(waiting[id].worker);
+    redisFree(waiting[id].subscriber);
+    waiting[id] = (struct waiting){NULL, NULL};
+}
+
+static bool counts_living_subscribers(struct cluster *cluster, void *context)
+{
+    (void)context;
+    return strcmp(serving_ask_node(cluster, 1, "PUBSUB NUMSUB news"), "[\"news\", 2]") == 0;
+}
+
+/* Kills the last node, and waits until its lease has ended. The leases of the others must go on. */
+static void outlast_a_lease(struct cluster *cluster)
+{
+    if (waiting[NODES].subscriber == NULL)
+        return;
+    cluster_kill(cluster, NODES);
+    redisFree(waiting[NODES].worker);
+    redisFree(waiting[NODES].subscriber);
+    waiting[NODES] = (struct waiting){NULL, NULL};
+    cluster_settle(cluster);
+    cluster_wait(cluster, "the end of a dead node's lease", counts_living_subscribers, NULL);
+    publish(cluster, 1);
+}
+
+/* ---- Node by node ---- */
+
+/* Returns the path of a release's program. Skips the test if there is none. */
+static const char *find_program(const struct release *release)
+{
+    const char *program = getenv(release->program);
+    if (program == NULL || access(program, X_OK) != 0)
+        cr_skip_test("skipped: the earlier release is not built (make release-program needs the git history)");
+    return program;
+}
+
+static struct cluster *start_old_cluster(const struct release *release)
+{
+    find_program(release);
+    old = release;
+    struct cluster *cluster = serving_new(NODES, SETTINGS);
+    cluster->program = old->program;
+    for (int id = 1; id <= NODES; id++)
+        cluster_start_node(cluster, id, NULL);
+    assert_answer_of(cluster, cluster_settle(cluster), "OK", "SET began 1");
+    cluster_await_birth(cluster);
+    serving_await_feature_level(cluster, old->level);
+    if (old->is_aligned)
+        damage_await_aligned(cluster);
+    return cluster;
+}
+
+/* From its next start on, node 2 keeps the cluster at the old level. */
+static void hold_level(struct cluster *cluster)
+{
+    char settings[sizeof SETTINGS + 32];
+    snprintf(settings, sizeof settings, SETTINGS ",\"feature_level_max\":%d", old->level);
+    cluster_write_config_of(cluster, 2, settings);
+}
+
+static struct load *start_clients(struct cluster *cluster)
+{
+    for (int id = 1; id <= NODES; id++)
+        begin_waiting(cluster, id);
+    return load_start_with_scripts(cluster, NODES);
+}
+
+/* Makes the leader drop the entries that a stopped node would need next. */
+static void shorten_log(struct cluster *cluster)
+{
+    char filler[SEGMENT_BYTES / 4] = "";
+    memset(filler, 'x', sizeof filler - 1);
+    int leader = cluster_settle(cluster);
+    for (int i = 0; i < 12; i++)
+        assert_answer_of(cluster, leader, "OK", "SET filler %s", filler);
+    assert_answer_of(cluster, leader, "OK", "SAVE");
+}
+
+/* Lets each node lead once, with a client at every node. So each program forwards to the other, and follows it. */
+static void let_each_lead(struct cluster *cluster)
+{
+    struct load *load = load_start_with_scripts(cluster, NODES);
+    for (int id = 1; id <= NODES; id++) {
+        assert_answer_of(cluster, id, "OK", "RAFT TRANSFER %d", id);
+        load_await(load, 10);
+        publish(cluster, id % NODES + 1);
+    }
+    load_end(load, 1);
+}
+
+/* Restarts a node with another program. That program must read a snapshot and a log that the former one has written.
+ * Then it gets a snapshot from the leader, and at last it must recover from a crash. */
+static void replace(struct cluster *cluster, struct load *load, int id, const char *program)
+{
+    serving_make_leader(cluster, id % NODES + 1); /* a leader would drop entries that a subscriber's node still needs */
+    assert_answer_of(cluster, id, "OK", "SAVE");
+    serving_await_applied(cluster);
+    let_each_lead(cluster);
+    end_waiting(cluster, id);
+    cluster_stop(cluster, id);
+    shorten_log(cluster);
+    cluster->program = program;
+    cluster_start_node(cluster, id, NULL);
+    cluster_expect(cluster, id, "Got a snapshot of the leader ");
+    cluster_settle(cluster);
+    let_each_lead(cluster);
+
+    assert_answer_of(cluster, id, "OK", "RAFT TRANSFER %d", id);
+    load_await(load, 10);
+    cluster_kill(cluster, id);
+    load_await(load, 10);
+    cluster_start_node(cluster, id, NULL);
+    cluster_settle(cluster);
+    serving_number(cluster, id, "began"); /* returns when the node has caught up */
+    begin_waiting(cluster, id);
+}
+
+/* Ends the test. No node may have found that its data differs from the leader's. */
+static void finish(struct cluster *cluster, struct load *load, int id)
+{
+    outlast_a_lease(cluster);
+    for (int other = 1; other <= NODES; other++)
+        end_waiting(cluster, other);
+    load_end(load, id);
+    for (int other = 1; other <= NODES; other++)
+        cluster_assert_never(cluster, other, "Our data is wrong");
+    cluster_free(cluster);
+}
+
+static void upgrade(const struct release *release)
+{
+    struct cluster *cluster = start_old_cluster(release);
+    struct load *load = start_clients(cluster);
+    for (int id = 1; id <= NODES; id++) {
+        cr_assert_eq(serving_feature_level(cluster, id), old->level);
+        replace(cluster, load, id, NEW);
+    }
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
+    let_each_lead(cluster);
+    finish(cluster, load, 1);
+}
+
+Test(release, v0_1_is_upgraded_node_by_node_and_keeps_every_acknowledged_write)
+{
+    upgrade(&V0_1);
+}
+
+Test(release, v0_2_is_upgraded_node_by_node_and_keeps_every_acknowledged_write_and_waiting_client)
+{
+    upgrade(&V0_2);
+}
+
+static void upgrade_and_go_back(const struct release *release)
+{
+    struct cluster *cluster = start_old_cluster(release);
+    struct load *load = start_clients(cluster);
+    hold_level(cluster);
+    for (int id = 1; id <= NODES; id++)
+        replace(cluster, load, id, NEW);
+    for (int id = 1; id <= NODES; id++) {
+        cr_assert_eq(serving_feature_level(cluster, id), old->level);
+        cr_assert_eq(damage_is_aligned(cluster, id), old->is_aligned);
+        replace(cluster, load, id, old->program);
+    }
+    finish(cluster, load, 1);
+}
+
+Test(release, v0_1_comes_back_node_by_node_while_one_node_holds_its_level)
+{
+    upgrade_and_go_back(&V0_1);
+}
+
+Test(release, v0_2_comes_back_node_by_node_while_one_node_holds_its_level)
+{
+    upgrade_and_go_back(&V0_2);
+}
+
+/* A node sends only a few files at once, so each backup must free its place. */
+Test(release, v0_2_makes_backups_in_a_row_from_a_node_of_today)
+{
+    char config[CLUSTER_PATH_MAX], file[CLUSTER_PATH_MAX];
+    const char *program = find_program(&V0_2);
+    struct cluster *cluster = serving_start(1, STEADY);
+    cluster_path(cluster, "node1.json", config);
+    cluster_path(cluster, "backup.snap", file);
+    for (int i = 0; i < 20; i++)
+        process_run((const char *[]){program, "--backup", file, config, NULL});
+    process_run((const char *[]){getenv(NEW), "--verify", file, NULL});
+    cluster_free(cluster);
+}
+
+/* ---- Formats ---- */
+
+/* Restarts all nodes with another program, one after the other. */
+static void restart_all(struct cluster *cluster, const char *program)
+{
+    cluster->program = program;
+    for (int id = 1; id <= NODES; id++) {
+        cluster_stop(cluster, id);
+        cluster_start_node(cluster, id, NULL);
+        cluster_settle(cluster);
+    }
+}
+
+/* Stops a node whose log has only a few entries, and flips a bit in the first write. Returns the bit's offset. */
+static long stop_and_damage(struct cluster *cluster, int id, char path[CLUSTER_PATH_MAX])
+{
+    cluster_stop(cluster, id);
+    long offset = damage_find(damage_log_path(cluster, id, 1, path), "began");
+    damage_flip_bit(path, offset);
+    return offset;
+}
+
+Test(release, v0_1_keeps_its_format_and_its_refusal_of_damage_while_one_node_holds_its_level)
+{
+    char path[CLUSTER_PATH_MAX];
+    struct cluster *cluster = start_old_cluster(&V0_1);
+    hold_level(cluster);
+    restart_all(cluster, NEW);
+    for (int id = 1; id <= NODES; id++) {
+        assert_answer_of(cluster, id, "OK", "RAFT TRANSFER %d", id);
+        assert_answer_of(cluster, id, "OK", "SET leader %d", id);
+    }
+    for (int id = 1; id <= NODES; id++) {
+        long offset = stop_and_damage(cluster, id, path);
+        cr_assert(!damage_is_aligned(cluster, id));
+        damage_assert_refused(cluster, id, " is damaged at offset ");
+        damage_flip_bit(path, offset);
+        cluster->program = old->program;
+        cluster_start_node(cluster, id, NULL);
+        cluster_settle(cluster);
+        assert_answer_of(cluster, id, "\"3\"", "GET leader");
+        cluster->program = NEW;
+    }
+    cluster_free(cluster);
+}
+
+Test(release, v0_1_has_written_frames_that_are_healed_after_the_upgrade)
+{
+    char path[CLUSTER_PATH_MAX];
+    struct cluster *cluster = start_old_cluster(&V0_1);
+    restart_all(cluster, NEW);
+    damage_await_aligned(cluster);
+    stop_and_damage(cluster, 1, path);
+    cluster_start_node(cluster, 1, NULL);
+    cluster_expect(cluster, 1, EVENT_HEALED);
+    assert_answer_of(cluster, 1, "OK", "RAFT TRANSFER 1");
+    assert_answer_of(cluster, 1, "2", "INCR began");
+    cluster_free(cluster);
+}
+
+/* Tries the old program on a node's folder, and then starts the new one again. */
+static void assert_old_program_refuses(struct cluster *cluster, int id)
+{
+    cluster_stop(cluster, id);
+    cluster->program = old->program;
+    damage_assert_refused(cluster, id, "written by a newer mailraft");
+    cluster->program = NEW;
+    cluster_start_node(cluster, id, NULL);
+    cluster_settle(cluster);
+}
+
+static void refuse_a_higher_level(const struct release *release)
+{
+    struct cluster *cluster = start_old_cluster(release);
+    restart_all(cluster, NEW);
+    damage_await_aligned(cluster);
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
+    struct load *load = load_start_with_scripts(cluster, NODES);
+    let_each_lead(cluster);
+    assert_old_program_refuses(cluster, 1); /* the level is only in the log */
+
+    assert_answer_of(cluster, 2, "OK", "SAVE");
+    assert_old_program_refuses(cluster, 2);
+    finish(cluster, load, 2);
+}
+
+Test(release, v0_1_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
+{
+    refuse_a_higher_level(&V0_1);
+}
+
+Test(release, v0_2_refuses_a_folder_with_a_higher_level_and_changes_nothing_in_it)
+{
+    refuse_a_higher_level(&V0_2);
+}
+
+/* ---- Users ---- */
+
+#define ADMIN_PASSWORD "sesame"
+
+static int user_round; /* how often change_users() has run */
+
+/* Sends a command as a user, over a connection of its own. Returns the answer, or the refusal of the login. */
+static const char *ask_as(struct cluster *cluster, int id, const char *login, const char *command)
+{
+    redisContext *client = serving_connect(cluster, id);
+    cr_assert_gt(dprintf(client->fd, "AUTH %s\n%s\n", login, command), 0);
+    const char *answer = serving_take(client);
+    if (strcmp(answer, "OK") == 0)
+        answer = serving_take(client);
+    redisFree(client);
+    return answer;
+}
+
+/* Copies a text. If it has a #, the number takes its place. */
+static void fill_in(char *out, size_t size, const char *text, int number)
+{
+    const char *mark = strchr(text, '#');
+    if (mark == NULL)
+        snprintf(out, size, "%s", text);
+    else
+        snprintf(out, size, "%.*s%d%s", (int)(mark - text), text, number, mark + 1);
+}
+
+/* Checks the beginning of an answer. The login and the command may each have a # for the number. */
+static void assert_as(struct cluster *cluster, int id, const char *expected, const char *login, const char *command,
+                      int number)
+{
+    char full_login[64], full_command[128];
+    fill_in(full_login, sizeof full_login, login, number);
+    fill_in(full_command, sizeof full_command, command, number);
+    const char *answer = ask_as(cluster, id, full_login, full_command);
+    cr_assert_eq(strncmp(answer, expected, strlen(expected)), 0, "node %d, as %s: %s: %s", id, full_login, full_command,
+                 answer);
+}
+
+/* Checks the users of the old release, and those of the last round. */
+static void assert_users(struct cluster *cluster, int id)
+{
+    static const char SCRIPT[] = "EVAL \"return redis.call('GET', 'began')\" 0";
+    assert_answer_of(cluster, id, "-NOAUTH Authentication required.", "GET began");
+    assert_as(cluster, id, "OK", "shop first", "SET shop:a 1", 0);
+    assert_as(cluster, id, "nil", "shop second", "GET report:a", 0);
+    assert_as(cluster, id, "-NOPERM ", "shop first", "SET report:a 1", 0);
+    assert_as(cluster, id, "-NOPERM ", "shop first", "FLUSHALL", 0);
+    assert_as(cluster, id, "-NOPERM ", "shop first", "PUBLISH news 1", 0);
+    assert_as(cluster, id, "-ERR ACL failure in script", "shop first", SCRIPT, 0);
+    assert_as(cluster, id, "-WRONGPASS ", "former first", "PING", 0);
+
+    assert_as(cluster, id, "OK", "changing password#", "SET key# 1", user_round);
+    assert_as(cluster, id, "-NOPERM ", "changing password#", "SET key0 1", user_round);
+    assert_as(cluster, id, "-WRONGPASS ", "changing password#", "PING", user_round - 1);
+    assert_as(cluster, id, "PONG", "guest# any", "PING", user_round);
+    assert_as(cluster, id, "-WRONGPASS ", "guest# any", "PING", user_round - 1);
+}
+
+/* Makes, changes and deletes a user through each node, and checks the result at the next node. */
+static void change_users(struct cluster *cluster)
+{
+    for (int through = 1; through <= NODES; through++) {
+        int round = ++user_round;
+        assert_as(cluster, through, "OK", ADMIN_PASSWORD, "ACL SETUSER guest# on nopass +ping", round);
+        assert_as(cluster, through, "1", ADMIN_PASSWORD, "ACL DELUSER guest#", round - 1);
+        assert_as(cluster, through, "OK", ADMIN_PASSWORD, "ACL SETUSER changing resetpass >password#", round);
+        assert_as(cluster, through, "OK", ADMIN_PASSWORD, "ACL SETUSER changing resetkeys ~key#", round);
+        assert_users(cluster, through % NODES + 1);
+    }
+}
+
+static bool leads_as_admin(struct cluster *cluster, void *context)
+{
+    char command[32];
+    int id = *(const int *)context;
+    snprintf(command, sizeof command, "RAFT TRANSFER %d", id);
+    return strcmp(ask_as(cluster, id, ADMIN_PASSWORD, command), "OK") == 0 && cluster_settle(cluster) == id;
+}
+
+static bool has_level_as_admin(struct cluster *cluster, void *context)
+{
+    char field[40];
+    snprintf(field, sizeof field, "raft_feature_level:%d\r", *(const int *)context);
+    for (int id = 1; id <= NODES; id++)
+        if (strstr(ask_as(cluster, id, ADMIN_PASSWORD, "INFO raft"), field) == NULL)
+            return false;
+    return true;
+}
+
+/* Restarts each node with a program. Then users are changed under that node as the leader, and under another one. Node 2
+ * starts from a snapshot. */
+static void replace_under_users(struct cluster *cluster, const char *program)
+{
+    cluster->program = program;
+    for (int id = 1; id <= NODES; id++) {
+        if (id == 2)
+            assert_as(cluster, id, "OK", ADMIN_PASSWORD, "SAVE", 0);
+        cluster_stop(cluster, id);
+        cluster_start_node(cluster, id, NULL);
+        cluster_settle(cluster);
+        assert_users(cluster, id);
+        for (int i = 0; i < 2; i++) {
+            int leader = i == 0 ? id : id % NODES + 1;
+            cluster_wait(cluster, "a node to take the lead", leads_as_admin, &leader);
+            change_users(cluster);
+        }
+    }
+}
+
+Test(release, v0_2_has_stored_users_that_survive_the_upgrade_the_way_back_and_the_next_level)
+{
+    struct cluster *cluster = start_old_cluster(&V0_2);
+    assert_answer_of(cluster, 1, "OK", "ACL SETUSER shop on >first >second ~shop:* &shop:* +@all -@dangerous %s",
+                     "(%R~report:* +get)");
+    assert_answer_of(cluster, 2, "OK", "ACL SETUSER former off >first ~* +@all");
+    assert_answer_of(cluster, 3, "OK", "ACL SETUSER changing on +set");
+    assert_answer_of(cluster, 1, "OK", "ACL SETUSER guest0");
+    assert_answer_of(cluster, 1, "OK", "ACL SETUSER default >" ADMIN_PASSWORD);
+    change_users(cluster);
+    char *shop = strdup(ask_as(cluster, 1, ADMIN_PASSWORD, "ACL GETUSER shop"));
+
+    hold_level(cluster);
+    replace_under_users(cluster, NEW);
+    int level = old->level;
+    cr_assert(has_level_as_admin(cluster, &level));
+    cluster_write_config_of(cluster, 2, SETTINGS);
+    replace_under_users(cluster, old->program);
+
+    replace_under_users(cluster, NEW);
+    level = FEATURE_HIGHEST;
+    cluster_wait(cluster, "the highest level", has_level_as_admin, &level);
+    change_users(cluster);
+    replace_under_users(cluster, NEW);
+    for (int id = 1; id <= NODES; id++) {
+        cr_assert_str_eq(ask_as(cluster, id, ADMIN_PASSWORD, "ACL GETUSER shop"), shop);
+        cluster_assert_never(cluster, id, "Our data is wrong");
+    }
+    free(shop);
+    cluster_free(cluster);
+}

@@ -1,0 +1,47 @@
+#include "sim/faults/squeeze.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#define TURN_SHARE     0.12 /* of the calls begin or end a squeeze */
+#define ROOM_BYTES_MIN 100  /* about what the string's key takes */
+#define ROOM_BYTES_MAX 600
+
+static bool fill(struct squeeze *squeeze, const struct server *leader)
+{
+    uint64_t limit = configuration_memory(&leader->configuration);
+    char request[60];
+
+    if (limit > the_sim->memory_bytes_max || leader->machine_bytes + ROOM_BYTES_MAX > limit)
+        return false;
+    int64_t more = (int64_t)(limit - leader->machine_bytes) - sim_draw(the_sim, ROOM_BYTES_MIN, ROOM_BYTES_MAX);
+
+    sim_trace(the_sim, "a squeeze takes %" PRId64 " more bytes", more);
+    snprintf(request, sizeof request, "SETRANGE squeeze %" PRId64 " x\r\n", squeeze->bytes + more);
+    ballast_send(&squeeze->ballast, leader->settings.id, request);
+    return true;
+}
+
+raft_id squeeze_call(struct squeeze *squeeze)
+{
+    struct ballast *ballast = &squeeze->ballast;
+    raft_id leader = sim_leader(the_sim);
+
+    if (leader == NO_ONE || (ballast->awaited > 0 && ballast->node == leader))
+        return NO_ONE;
+    if (ballast->line[0] == ':') /* the answer to DEL is near enough */
+        squeeze->bytes = strtoll(ballast->line + 1, NULL, 10);
+    bool turns = sim_chance(the_sim, TURN_SHARE);
+
+    squeeze->is_on ^= turns;
+    if (squeeze->is_on)
+        return fill(squeeze, sim_server(the_sim, leader)) ? leader : NO_ONE;
+    if (turns || squeeze->bytes > 1)
+        ballast_send(ballast, leader, "DEL squeeze\r\n");
+    return NO_ONE;
+}
+
+void squeeze_end(struct squeeze *squeeze)
+{
+    ballast_hang_up(&squeeze->ballast);
+}

@@ -1,0 +1,167 @@
+/* BGSAVE, SAVE, LASTSAVE, RAFT BACKUP and RAFT FETCH. */
+#include <string.h>
+
+#include "base/bytes.h"
+#include "unit/lib/desk.h"
+
+#define LOOK_US 20000 /* SAVE looks at least this often whether the snapshot is complete */
+
+static struct client *client;
+static struct status status;
+
+static void begin(void)
+{
+    desk_open();
+    client = client_open();
+    status = (struct status){.view = 1, .open = true, .role = "FOLLOWER", .leader_id = 2};
+}
+
+TestSuite(saving, .init = begin, .fini = desk_close);
+
+static void tell(bool saving, uint64_t ended, bool failed)
+{
+    status.snapshot.saving = saving;
+    status.snapshot.ended = ended;
+    status.snapshot.failed = failed;
+    desk_tells(&status);
+}
+
+/* Lets the leader answer a question with its read index. */
+static void name_index(size_t question, raft_index index)
+{
+    uint8_t watched[8];
+    bytes_put_u64(watched, index << 1 | 1);
+    desk_asked();
+    desk_reply_bytes(question, OUTCOME_READ, 0, watched, sizeof watched);
+}
+
+/* Lets a snapshot with this last entry begin and end. Returns the client's answer. */
+static const char *write_snapshot(raft_index index)
+{
+    tell(false, status.snapshot.ended, false);
+    status.snapshot.index = index;
+    tell(false, status.snapshot.ended + 1, false);
+    return client_hears(client);
+}
+
+Test(saving, bgsave_begins_a_snapshot_and_lastsave_tells_when_the_newest_was_begun)
+{
+    client_says(client, "BGSAVE\r\n");
+    name_index(0, 41);
+    cr_assert_str_eq(desk_asked(), "STATUS");
+    tell(false, 0, false);
+    cr_assert_str_eq(client_hears(client), "+Background saving started\r\n");
+    cr_assert_str_eq(desk_asked(), "SAVE 41");
+    client_says(client, "LASTSAVE\r\n");
+    status.snapshot.saved_us = 1800000000999999;
+    tell(false, 1, false);
+    cr_assert_str_eq(client_hears(client), ":1800000000\r\n");
+    client_says(client, "BGSAVE SCHEDULE\r\n");
+    name_index(1, 41);
+    tell(true, 1, false);
+    cr_assert_str_eq(client_hears(client), "-ERR Background save already in progress\r\n");
+    client_says(client, "BGSAVE NOW\r\n");
+    cr_assert_str_eq(client_hears(client), "-ERR syntax error\r\n");
+}
+
+Test(saving, save_waits_until_the_snapshot_is_durable_or_given_up)
+{
+    for (int i = 0; i < 2; i++) {
+        client_says(client, "SAVE\r\n");
+        name_index((size_t)i, 41);
+        tell(false, 7, false);
+        tell(true, 7, false);
+        desk_pass(LOOK_US);
+        tell(true, 7, false);
+        cr_assert_str_eq(client_hears(client), "");
+        desk_pass(LOOK_US);
+        status.snapshot.index = 41;
+        tell(false, 8, i == 1);
+        cr_assert_str_eq(client_hears(client),
+                         i == 0 ? "+OK\r\n" : "-ERR the snapshot failed, and this node's log says why\r\n");
+    }
+}
+
+Test(saving, a_snapshot_without_the_read_index_is_no_success)
+{
+    static const char OLD[] = "-CLUSTERDOWN this node could not catch up with the leader, so its snapshot is old\r\n";
+    client_says(client, "SAVE\r\n");
+    name_index(0, 41);
+    cr_assert_str_eq(write_snapshot(40), OLD);
+    client_says(client, "RAFT BACKUP\r\n");
+    name_index(1, 41);
+    cr_assert_str_eq(write_snapshot(42), ":41\r\n");
+    client_says(client, "RAFT BACKUP\r\n");
+    name_index(2, 50);
+    status.open = false;
+    cr_assert_str_eq(write_snapshot(49), OLD);
+}
+
+Test(saving, without_a_leader_save_takes_what_is_there_and_raft_backup_fails)
+{
+    status.open = false;
+    desk_tells(&status);
+    client_says(client, "SAVE\r\n");
+    cr_assert_str_eq(write_snapshot(3), "+OK\r\n");
+    client_says(client, "RAFT BACKUP\r\n");
+    desk_pass(DESK_TIMEOUT_US + 1);
+    cr_assert_str_eq(client_hears(client), "-CLUSTERDOWN no answer from a leader within 3600000 ms; not executed\r\n");
+}
+
+Test(saving, bgsave_works_in_a_transaction)
+{
+    client_says(client, "MULTI\r\nBGSAVE\r\nEXEC\r\n");
+    cr_assert_str_eq(desk_asked(), "[LITERAL +OK]");
+    desk_reply(0, OUTCOME_APPLIED, 40, "*1\r\n+OK\r\n");
+    name_index(1, 41);
+    tell(false, 0, false);
+    cr_assert_str_eq(desk_asked(), "STATUS; SAVE 41");
+    cr_assert_str_eq(client_hears(client), "+OK\r\n+QUEUED\r\n*1\r\n+Background saving started\r\n");
+}
+
+Test(saving, raft_fetch_waits_until_the_client_has_read_the_last_part)
+{
+    client_reads_nothing(client);
+    client_says(client, "RAFT FETCH 7 0\r\nRAFT FETCH 7 4\r\n");
+    cr_assert_str_eq(desk_asked(), "FETCH 0");
+    struct letter part = {.number = client_session(client)->blocking->arrival,
+                          .fetch.bytes = {(uint8_t *)"SNAP", 4, 4}};
+    saving_take_part(desk_sessions(), &part);
+    desk_pass(LOOK_US);
+    desk_pass(LOOK_US);
+    cr_assert_str_eq(desk_asked(), "");
+    client_reads_on(client);
+    desk_pass(LOOK_US);
+    cr_assert_str_eq(client_hears(client), "$4\r\nSNAP\r\n");
+    cr_assert_str_eq(desk_asked(), "FETCH 4");
+}
+
+Test(saving, the_keeper_learns_that_a_client_has_left_between_two_parts)
+{
+    client_says(client, "RAFT FETCH 7 0\r\n");
+    cr_assert_str_eq(desk_asked(), "FETCH 0");
+    struct letter part = {.number = client_session(client)->blocking->arrival,
+                          .fetch.bytes = {(uint8_t *)"SNAP", 4, 4}};
+    saving_take_part(desk_sessions(), &part);
+    client_close(client);
+    desk_pass(LOOK_US);
+    cr_assert_str_eq(desk_asked(), "END OF FETCH");
+}
+
+Test(saving, the_keeper_learns_that_a_client_has_left_during_sync)
+{
+    client_says(client, "REPLCONF capa eof rdb-only 1\r\nSYNC\r\n");
+    name_index(0, 41);
+    write_snapshot(41);
+    cr_assert_not_null(strstr(desk_asked(), "FETCH 0"));
+    client_close(client);
+    desk_pass(LOOK_US);
+    cr_assert_str_eq(desk_asked(), "END OF FETCH");
+}
+
+Test(saving, save_is_not_allowed_in_a_transaction)
+{
+    client_says(client, "MULTI\r\nSAVE\r\nEXEC\r\n");
+    cr_assert_str_eq(client_hears(client), "+OK\r\n-ERR Command not allowed inside a transaction\r\n"
+                                           "-EXECABORT Transaction discarded because of previous errors.\r\n");
+}

@@ -1,0 +1,83 @@
+#include "store/types/builder.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "check.h"
+#include "unit/lib/bare_store.h"
+
+#define NAMES      3000
+#define NAME_BYTES 700
+
+static uint8_t names[NAMES][NAME_BYTES];
+
+TestSuite(builder, .init = bare_open, .fini = bare_close);
+
+/* The names share long beginnings, and differ in zeros at their ends. Some fill more than a leaf. One is empty. */
+static struct text name_of(size_t number)
+{
+    uint8_t *name = names[number];
+    size_t head = number % 100 == 99 ? NAME_BYTES - 30 : number / 10 % 17;
+    memset(name, 0xf0, head);
+    size_t digits = number >= 10 ? (size_t)sprintf((char *)name + head, "%zu", number / 10) : 0;
+    return (struct text){name, head + digits + number % 10};
+}
+
+static void assert_same_size(const struct tree *built, const struct tree *plain)
+{
+    cr_assert_eq(built->tally.count, plain->tally.count);
+    cr_assert_eq(built->tally.bytes, plain->tally.bytes);
+}
+
+static void compare(enum value_type type, size_t puts, uint64_t scores)
+{
+    struct collection built = databases_collection(bare.databases, type, NULL), plain = built;
+    struct builder builder = {.result = &built};
+    uint64_t random = puts;
+    for (size_t i = 0; i < puts; i++) {
+        struct item member = {.order = order_of_score((double)(store_next_random(&random) % scores) - 1),
+                              .name = name_of(store_next_random(&random) % NAMES)};
+        double score = 0, plain_score = 0;
+        if (type == TYPE_ZSET)
+            cr_assert_eq(builder_find_score(&builder, member.name, &score),
+                         collection_find_score(&plain, member.name, &plain_score));
+        cr_assert_eq(score, plain_score);
+        cr_assert_eq(builder_put(&builder, member), collection_put(&plain, member));
+        assert_same_size(&built.items, &plain.items);
+        assert_same_size(&built.side, &plain.side);
+    }
+    builder_end(&builder);
+    cr_assert_eq(built.items.tally.fingerprint, plain.items.tally.fingerprint, "%zu puts", puts);
+    cr_assert_eq(built.side.tally.fingerprint, plain.side.tally.fingerprint, "%zu puts", puts);
+    collection_clear(&built);
+    collection_clear(&plain);
+}
+
+Test(builder, gives_the_same_items_as_putting_one_member_after_the_other)
+{
+    static const size_t PUTS[] = {0, 1, 100, 128, 135, 400, 6000};
+    for (size_t i = 0; i < sizeof PUTS / sizeof *PUTS; i++) {
+        compare(TYPE_SET, PUTS[i], 1);
+        compare(TYPE_ZSET, PUTS[i], 3);
+        compare(TYPE_ZSET, PUTS[i], 1000000);
+    }
+}
+
+Test(builder, tells_members_with_the_same_hash_apart)
+{
+    bare_hash_mask = UINT64_C(0x0000000f00000006);
+    compare(TYPE_SET, 1000, 1);
+    compare(TYPE_ZSET, 1000, 3);
+}
+
+Test(builder, leaves_nothing_if_it_is_abandoned)
+{
+    struct collection built = databases_collection(bare.databases, TYPE_ZSET, NULL);
+    struct builder builder = {.result = &built};
+    for (size_t i = 0; i < 500; i++)
+        builder_put(&builder, (struct item){.order = order_of_score(1), .name = name_of(i)});
+    builder_abandon(&builder);
+    forest_sweep(built.forest, SIZE_MAX);
+    cr_assert(collection_is_empty(&built));
+    cr_assert_eq(built.forest->bytes, 0);
+}
