@@ -1,0 +1,59 @@
+# install.mk - the part of the Makefile that installs mailraft, and builds its Debian packages.
+
+.PHONY: install install-library deb
+
+DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
+
+TO            = $(DESTDIR)$(PREFIX)
+MAN1_SECTIONS = Copying|Following a live Redis|The options of the mover
+MAN8_SECTIONS = Command line|The service|Stopping and upgrading
+MAN5_SECTIONS = Settings|Passwords|Certificates|Renewing them
+# $(call manual,PAGE,SUMMARY,SOURCES,SECTIONS) makes a man page from these sections of these pages of conf/manual.
+manual = awk -f bin/manual.awk -v page=$(1) -v summary='$(2)' -v sections='$(4)' -v version=$(VERSION) \
+             -v guide='$(PREFIX)/share/doc/mailraft/conf/manual' $(3:%=conf/manual/%.md) >$(B)/$(1)
+
+# The documents keep their folders, because they link to each other.
+DOCUMENTS = README.md LICENSE src/embedding.md src/library/examples/* include/mailraft/*.h test/counter.c \
+            $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|png\|cfg\|ya?ml\|tpl\|txt\)' -print)
+
+install-library: library
+	install -D -m 644 -t "$(TO)/include/mailraft" include/mailraft/*.h
+	install -D -m 644 -t "$(DESTDIR)$(LIBDIR)" $(B)/lib/libmailraft.a $(B)/lib/$(SONAME)
+	ln -sf $(SONAME) "$(DESTDIR)$(LIBDIR)/libmailraft.so"
+	sed 's|@PREFIX@|$(PREFIX)|; s|@LIBDIR@|$(LIBDIR)|; s|@VERSION@|$(VERSION)|; s|@LIBS@|$(PUBLIC_LIBS)|' \
+	    src/library/mailraft.pc.in | install -D -m 644 /dev/stdin "$(DESTDIR)$(LIBDIR)/pkgconfig/mailraft.pc"
+	for file in $(DOCUMENTS); do install -D -m 644 $$file "$(TO)/share/doc/mailraft/$$file" || exit; done
+
+install: programs install-library
+	install -D -m 755 -t "$(TO)/bin" $(PROGRAMS)
+	install -m 755 bin/cluster "$(TO)/bin/mailraft-cluster"
+	install -D -m 644 conf/completion.bash "$(TO)/share/bash-completion/completions/mailraftd"
+	@$(call manual,mailraftd.8,runs one node of a mailraft cluster,command-line install upgrading,$(MAN8_SECTIONS))
+	ln -sf mailraftd "$(TO)/share/bash-completion/completions/mailraft-move"
+	@$(call manual,mailraft-move.1,copies data between Redis and mailraft,moving-data,$(MAN1_SECTIONS))
+	@$(call manual,mailraft.json.5,the config of mailraftd,settings security,$(MAN5_SECTIONS))
+	install -D -m 644 -t "$(TO)/share/man/man1" $(B)/mailraft-move.1
+	install -D -m 644 -t "$(TO)/share/man/man8" $(B)/mailraftd.8
+	install -D -m 644 -t "$(TO)/share/man/man5" $(B)/mailraft.json.5
+	@rm $(B)/mailraft-move.1 $(B)/mailraftd.8 $(B)/mailraft.json.5
+
+# The package is built in a copy of the tree, because Debian's tools need debian/ in the top folder.
+DEB_TREE := .build/deb/mailraft
+
+deb:
+	@bin/install-packages $(DEB_PACKAGES)
+	rm -rf .build/deb
+	mkdir -p $(DEB_TREE)
+	cp -r Makefile README.md LICENSE bin conf conf/debian include src $(DEB_TREE)
+	cp --parents test/counter.c $(DEB_TREE)
+	cat LICENSE $(wildcard $(patsubst %,/usr/share/doc/%/copyright,liblua5.1-0-dev libjudy-dev)) \
+	    >$(DEB_TREE)/debian/copyright
+	sed -i 's/@PACKAGES@/$(addsuffix $(comma),$(RUN_PACKAGES))/' $(DEB_TREE)/debian/control
+	printf 'mailraft ($(VERSION)) unstable; urgency=medium\n\n  * Built from the source.\n\n -- %s  %s\n' \
+	    "$$(sed -n 's/^Maintainer: //p' conf/debian/control)" "$$(date -R)" >$(DEB_TREE)/debian/changelog
+	cd $(DEB_TREE) && MAKEFLAGS= dpkg-buildpackage --build=binary --no-sign
+
+help-install:
+	@echo 'make install PREFIX=dir   install programs, library and manuals (default: $(PREFIX)). DESTDIR=dir works, too.'
+	@echo 'make install-library      install the library, headers and manual. LIBDIR=dir says where the library goes.'
+	@echo 'make deb                  install missing packages, and build the Debian packages in .build/deb'

@@ -1,0 +1,22 @@
+# bench.mk - the part of the Makefile that runs the benchmark.
+
+.PHONY: bench
+
+# The parts of the program bench that were asked for. A quick run of PEERS leaves the committed page alone.
+BENCH_PARTS = $(LOG)$(SERVICE)$(SCRIPTS)$(SNAPSHOTS)$(MEMBERS)$(TLS)$(TYPES)$(COSTS)$(MOVES)$(RELEASED)
+
+bench:
+	@bin/install-packages $(BENCH_PACKAGES)
+ifneq ($(or $(PEERS),$(if $(BENCH_PARTS),,all)),)
+	@$(MAKE_ALL) $(JOBS) programs $(B)/slow_disk.so
+	@test/cluster/clients/install .build/clients
+	/usr/bin/python3 -B test/bench/peers/main.py $(if $(QUICK),--quick) $(B) .build/clients $(if $(QUICK),$(B),test/bench)
+endif
+ifneq ($(or $(BENCH_PARTS),$(if $(PEERS),,all)),)
+	@$(MAKE_ALL) $(JOBS) programs $(B)/bench $(B)/proposerd $(if $(RELEASED),release-program)
+	$(B)/bench $(if $(QUICK),--quick) $(if $(LOG),--log) $(if $(SERVICE),--service) $(if $(SCRIPTS),--scripts) \
+	    $(if $(SNAPSHOTS),--snapshots) $(if $(MEMBERS),--members) $(if $(TLS),--tls) $(if $(TYPES),--types) \
+	    $(if $(COSTS),--costs) $(if $(MOVES),--moves) \
+	    $(if $(RELEASED),--released=$(call release_program,$(lastword $(RELEASES)))) \
+	    $(if $(NO_LOADS),--no-loads) $(B)/mailraftd $(B)/proposerd $(B)
+endif

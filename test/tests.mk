@@ -1,0 +1,305 @@
+# tests.mk - the part of the Makefile that builds and runs the tests. README.md says what each target is for.
+
+.PHONY: tests tests-with-threads packages check test test-threads test-unit test-sim test-cluster test-chaos \
+        test-failovers test-clients test-chart test-package kubernetes-yaml screenshot release-program chaos sim \
+        sim-mutants lint
+
+export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
+
+SIM_O    := $(call objects,$(filter-out test/sim/main.c,$(call c_files,test/sim)))
+
+# The unit tests of raft/, storage/ and the simulator run in the program unit_sim, on the simulator's disk, clock and
+# network. All others use the real ones, in the program unit.
+tests_of  = $(wildcard $(patsubst %,test/unit/%/*_test.c,$(1)))
+UNIT_SIM_TESTS := $(call tests_of,raft storage sim)
+UNIT_TESTS     := $(filter-out $(UNIT_SIM_TESTS),$(call tests_of,*))
+# The thread sanitizer can find no race in a test with one thread. The code in these folders starts no thread, so its
+# tests are left out there, unless they start one themselves.
+ifneq ($(findstring thread,$(SANITIZE)),)
+ONE_THREAD     := $(call tests_of,data lua resp store)
+UNIT_TESTS     := $(filter-out $(shell grep -LE 'thread_start|pthread_create|(desk|post|beside_redis)\.h' \
+                    $(ONE_THREAD)),$(UNIT_TESTS))
+endif
+SCENARIOS      := $(wildcard test/scenarios/*.c)
+# chaos uses parts of test/cluster and test/sim. They are compiled again for it, because it has its own check_fail().
+CHAOS_O  := $(patsubst %.c,$(B)/chaos_parts/%.o,$(wildcard test/chaos/*.c) \
+              $(addprefix test/cluster/lib/,cluster.c process.c) \
+              $(addprefix test/sim/checks/,history.c store_model.c linearizable.c))
+CLUSTER_TESTS  := $(wildcard $(addprefix test/cluster/,*.c lib/*.c others/*.c))
+# The commits that were released, oldest first. Tests run their real programs. release_test.c is left out with
+# sanitizers, because those programs have none.
+RELEASES       := cadd401 3e199b5 c5c7137e
+release_program = .build/releases/$(1)/mailraftd
+CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/others/release_test.c),$(CLUSTER_TESTS))
+# client_table_test.c tests a text and other people's programs, which one run does well enough.
+CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/others/client_table_test.c),$(CLUSTER_TESTS))
+# installed_test.c builds programs as a user does, without a sanitizer.
+CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/others/installed_test.c),$(CLUSTER_TESTS))
+# The recipes and the real clients test texts and other people's programs. They add no race to those of the other tests.
+CLUSTER_TESTS  := $(filter-out $(if $(findstring thread,$(SANITIZE)),%/recipes_test.c %/real_clients_test.c),\
+                    $(CLUSTER_TESTS))
+# With a sanitizer, test/check.h has Criterion's macros with our own runner.
+CHECK_O  := $(if $(SANITIZE),$(B)/test/check.o)
+CHECK_L  := $(if $(SANITIZE),,-lcriterion)
+
+TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm g++ pkgconf \
+                  python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl \
+                  ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-nrk-predis \
+                  python3-yaml
+FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-dev openssl
+LINT_PACKAGES := clang-format clang-tidy cppcheck shellcheck pyflakes3 eslint node-typescript
+BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2-client openssl python3-redis nodejs npm
+
+# make sim SEEDS=n FIRST_SEED=m runs the seeds m to m+n-1. make sim SEED=s runs one seed and prints its trace. WITHOUT
+# leaves out the faults that it lists (test/sim/faults/plan.h). UNTIL ends all faults at that simulated microsecond.
+SEEDS      ?= 1000
+FIRST_SEED ?= 0
+TEST_SEEDS ?= 300
+# make check leaves out the suites of unit tests that take seconds, unless x.c, x.h or x_test.c of suite x has changed.
+CHECK_SEEDS  ?= 30
+SLOW_SUITES  := crash interpreter recovery redis swarm work
+CHANGED       = $(shell test/changed || echo unknown)
+CHECK_LEFT    = $(filter-out $(patsubst %_test,%,$(basename $(notdir $(filter %.c,$(CHANGED))))),$(SLOW_SUITES))
+CHECK_OPTIONS = -j$(shell expr 2 \* $$(nproc)) --filter '!($(subst $() ,|,$(or $(CHECK_LEFT),none)))/*'
+# How many tests with processes run at a time. They wait more than they compute.
+CLUSTER_JOBS ?= 4
+# make chaos SECONDS=n SEED=s
+CHAOS_SECONDS      := $(or $(SECONDS),180)
+TEST_CHAOS_SECONDS ?= 15
+
+# The thread sanitizer can find races only in these programs, because the simulator has a single thread.
+tests-with-threads: programs $(addprefix $(B)/,unit cluster counterd old/mailraftd wrong/mailraftd chaos preload.so)
+
+tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim raft-alone $(if $(SANITIZE),,bench proposerd)) \
+       $(if $(SANITIZE),,library)
+
+# Installs all packages that .ci/run needs. make test leaves Chromium out, because Ubuntu has no such package.
+packages:
+	@bin/install-packages $(sort $(TEST_PACKAGES) $(FUZZ_PACKAGES) $(DEB_PACKAGES) $(LINT_PACKAGES) patch chromium)
+	@test/cluster/unpack-tools .build/tools
+
+test:
+	@bin/install-packages $(TEST_PACKAGES)
+	@$(MAKE_ALL) $(JOBS) tests
+	@$(MAKE_ALL) test-unit
+	@$(MAKE_ALL) test-sim
+	@$(MAKE_ALL) test-cluster
+	@$(MAKE_ALL) test-chaos
+	@$(if $(SANITIZE),,$(MAKE_ALL) test-chart QUICK=1)
+	@$(if $(SANITIZE),echo 'Not built with sanitizers: the tests with the last release or the chart or most libraries')
+	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim scenarios sim cluster chaos $(if $(SANITIZE),,chart))
+
+# Without a git history, the linters get all files. The unit tests wait a lot, so two run per core.
+check:
+	@bin/install-packages $(TEST_PACKAGES)
+	@$(MAKE_ALL) $(JOBS) programs $(addprefix $(B)/,unit unit_sim sim)
+	@$(if $(CHANGED),$(MAKE_ALL) lint FILES='$(filter-out unknown,$(CHANGED))',echo 'No file has changed, so none is linted')
+	@test/run "unit tests" $(B)/unit.log $(B)/unit $(CHECK_OPTIONS)
+	@test/run "unit tests on the simulator" $(B)/unit_sim.log $(B)/unit_sim $(CHECK_OPTIONS)
+	@test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(CHECK_SEEDS) --first-seed $(FIRST_SEED)
+	@echo 'Left to make test: scenarios, tests with processes, and the slow suites [$(CHECK_LEFT)]'
+	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim sim)
+
+test-threads: $(B)/unit
+	@test/run "unit tests" $(B)/unit.log $(B)/unit
+
+test-unit: test-threads $(B)/unit_sim
+	@test/run "unit tests on the simulator" $(B)/unit_sim.log $(B)/unit_sim
+
+test-sim: $(B)/scenarios $(B)/sim
+	@test/run "scenarios" $(B)/scenarios.log $(B)/scenarios
+	@test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(TEST_SEEDS) --first-seed $(FIRST_SEED)
+
+test-cluster: programs $(B)/cluster $(B)/counterd $(B)/old/mailraftd $(B)/wrong/mailraftd $(B)/preload.so
+	@test/cluster/clients/install .build/clients
+	@test/cluster/unpack-tools .build/tools
+	@$(if $(SANITIZE)$(filter-out release/% moving/%,$(FILTER)),,$(MAKE_ALL) release-program)
+	@$(if $(SANITIZE),,rm -rf $(B)/prefix && $(MAKE_ALL) -s install-library DESTDIR= PREFIX="$(CURDIR)/$(B)/prefix" \
+	    LIBDIR="$(CURDIR)/$(B)/prefix/lib")
+	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay COUNTERD=$(B)/counterd \
+	    MAILRAFTD_OLD=$(B)/old/mailraftd MAILRAFTD_WRONG=$(B)/wrong/mailraftd PRELOAD=$(B)/preload.so \
+	    $(foreach commit,$(RELEASES),MAILRAFTD_$(commit)=$(call release_program,$(commit))) \
+	    MAILRAFT_MOVE=$(B)/mailraft-move MAILRAFT_PREFIX=$(B)/prefix \
+	    CLIENTS=.build/clients test/run "tests with processes" $(B)/cluster.log $(B)/cluster -j$(CLUSTER_JOBS) \
+	    $(if $(FILTER),--filter '$(FILTER)')
+
+test-failovers:
+	@bin/install-packages $(TEST_PACKAGES)
+	@$(MAKE_ALL) $(JOBS) programs $(B)/cluster
+	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay KILLS=$(or $(KILLS),1000) \
+	    test/run "failovers" $(B)/failovers.log $(B)/cluster --filter 'failovers/of_every_kind*'
+
+test-clients:
+	@bin/install-packages $(TEST_PACKAGES)
+	@$(MAKE_ALL) $(JOBS) programs $(B)/resolver.so
+	@test/cluster/clients/install .build/clients
+	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay RESOLVER=$(B)/resolver.so CLIENTS=.build/clients \
+	    test/run "client libraries" $(B)/clients.log test/cluster/clients/matrix $(if $(FILTER),'$(FILTER)')
+
+test-chart:
+	@bin/install-packages $(TEST_PACKAGES)
+	@$(MAKE_ALL) $(JOBS) $(B)/mailraftd
+	@test/cluster/clients/install .build/clients
+	@test/cluster/unpack-tools .build/tools
+	@test/run "the Helm chart" $(B)/chart.log test/chart/run $(B)/mailraftd .build/clients/kubernetes/bin .build/tools \
+	    $(if $(QUICK),--quick) $(if $(FILTER),--only '$(FILTER)')
+
+# The comment at the top of the file stays.
+kubernetes-yaml:
+	@test/cluster/clients/install .build/clients
+	{ sed '/^---/,$$d' conf/kubernetes.yaml && .build/clients/kubernetes/bin/helm template mailraft conf/chart; } \
+	    >.build/kubernetes.yaml
+	mv .build/kubernetes.yaml conf/
+
+screenshot:
+	@bin/install-packages $(RUN_PACKAGES) chromium fonts-inter python3-redis python3-pil
+	@$(MAKE_ALL) $(JOBS) programs
+	MAILRAFTD=$(B)/mailraftd /usr/bin/python3 -B test/cluster/status_page.py $(B)/screenshots
+	cp $(B)/screenshots/small.png conf/manual/status-page.png
+
+release-program:
+	@for commit in $(RELEASES); do test/cluster/releases/build $$commit .build/releases/$$commit || exit; done
+
+# TEST_CHAOS_SECONDS limits the time with faults. Start and final checks take some more seconds.
+# TEST_CHAOS_TLS=1 draws only seeds with TLS, and 0 only those without.
+test-chaos: $(B)/chaos $(PROGRAMS) $(B)/preload.so
+	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay PRELOAD=$(B)/preload.so \
+	    test/run "chaos" $(B)/chaos.log $(B)/chaos --seconds $(TEST_CHAOS_SECONDS) --keep $(B)/chaos-kept \
+	    $(addprefix --tls ,$(TEST_CHAOS_TLS))
+
+chaos:
+	@bin/install-packages $(TEST_PACKAGES)
+	@$(MAKE_ALL) $(JOBS) $(B)/chaos $(PROGRAMS) $(B)/preload.so
+	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay PRELOAD=$(B)/preload.so \
+	    FORBID_SKIPS=1 test/run "chaos" $(B)/chaos.log \
+	    $(B)/chaos --seconds $(CHAOS_SECONDS) $(if $(SEED),--seed $(SEED)) --keep $(B)/chaos-kept
+
+# Tests the simulator with planted faults. MUTANTS="name name" selects some of them.
+sim-mutants:
+	@bin/install-packages $(RUN_PACKAGES) patch
+	@$(MAKE_ALL) $(JOBS) $(B)/sim
+	@+B=$(B) test/sim/mutants/run $(MUTANTS)
+
+sim: $(B)/sim
+	@$(B)/sim $(if $(SEED),--seed $(SEED) $(addprefix --without ,$(WITHOUT)) $(addprefix --until ,$(UNTIL)),\
+	    --seeds $(SEEDS) --first-seed $(FIRST_SEED))
+
+# This program does nothing. It links only if no object of the Raft half needs Lua, Judy or the other archive.
+$(B)/raft-alone: $(B)/libmailraft.a
+	echo 'int main(void) { return 0; }' | \
+	    $(CC) $(LDFLAGS) -o $@ -x c - -x none -Wl,--whole-archive $< -Wl,--no-whole-archive $(RAFT_LIBS)
+
+$(B)/unit: $(call objects,$(UNIT_TESTS) test/counter.c test/transcript.c \
+             $(filter-out %/stage.c %/counting.c,$(wildcard test/unit/lib/*.c))) $(LIBRARY) $(CHECK_O)
+	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) $(CHECK_L)
+
+$(B)/unit_sim: $(call objects,$(UNIT_SIM_TESTS) test/unit/lib/stage.c test/unit/lib/counting.c test/counter.c) \
+               $(SIM_O) $(LIBRARY) $(CHECK_O)
+	$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS) $(CHECK_L)
+
+# Scenarios run whole clusters on the simulator, or one node whose peers the test plays (test/unit/lib/stage.h).
+$(B)/scenarios: $(call objects,$(SCENARIOS) test/unit/lib/stage.c test/counter.c) $(SIM_O) $(LIBRARY) $(CHECK_O)
+	$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS) $(CHECK_L)
+
+# Simulated code must not use the real machine. Otherwise two runs of the same seed could differ.
+$(B)/sim: $(call objects,test/sim/main.c test/counter.c) $(SIM_O) $(LIBRARY)
+	$(CC) $(LDFLAGS) -o $@ $^ $(SIM_LIBS)
+	@! nm -u $@ | grep -wE 'socket|openat|fdatasync|getrandom|pthread_create' || \
+	    { echo "$@ calls the functions above, which the simulator must replace" >&2; exit 1; }
+
+$(B)/cluster: $(call objects,$(CLUSTER_TESTS)) $(LIBRARY) $(CHECK_O)
+	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) $(CHECK_L) -lhiredis
+
+$(B)/chaos: $(CHAOS_O)
+	$(CC) $(LDFLAGS) -o $@ $^ -lxxhash -lhiredis -lssl -lcrypto
+
+$(B)/chaos_parts/%.o: %.c $(B)/flags
+	@mkdir -p $(@D)
+	$(CC) $(CPPFLAGS) -DCHECK_PLAIN_RUNNER=1 $(CFLAGS) -Itest -MMD -MP -c -o $@ $<
+
+# A counter that uses the public library, for tests.
+$(B)/counterd: $(call objects,test/cluster/programs/counterd.c test/counter.c) $(LIBRARY)
+	$(CC) $(LDFLAGS) -o $@ $^ $(PUBLIC_LIBS)
+
+# mailraftd as a version that knows only feature level 1, and one that applies a certain write wrongly.
+$(B)/old/mailraftd: $(B)/src/mailraftd/main.o $(B)/old/config.o $(LIBRARY)
+	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+
+$(B)/wrong/mailraftd: $(B)/src/mailraftd/main.o $(B)/test/cluster/programs/wrong_set.o $(B)/wrong/strings.o $(LIBRARY)
+	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+
+$(B)/old/config.o: src/mailraftd/config.c $(B)/flags
+	@mkdir -p $(@D)
+	$(CC) $(CPPFLAGS) $(CFLAGS) -DFEATURE_HIGHEST=1 -MMD -MP -c -o $@ $<
+
+$(B)/wrong/strings.o: src/store/types/strings.c $(B)/flags
+	@mkdir -p $(@D)
+	$(CC) $(CPPFLAGS) $(CFLAGS) -Dstore_set=right_set -MMD -MP -c -o $@ $<
+
+# A library that tests preload into mailraftd, to make its disk or name server fail or hang. It is built without a
+# sanitizer, because the program may already have one.
+$(B)/preload.so: test/cluster/programs/preload.c $(B)/flags
+$(B)/resolver.so: test/cluster/clients/resolver.c $(B)/flags
+$(B)/slow_disk.so: test/bench/peers/slow_disk.c $(B)/flags
+$(B)/preload.so $(B)/resolver.so $(B)/slow_disk.so:
+	$(CC) -std=c11 -D_GNU_SOURCE $(WARNINGS) -O2 -g -shared -fPIC -o $@ $(filter %.c,$^)
+
+$(B)/bench: $(call objects,$(filter-out test/bench/proposerd.c,$(call c_files,test/bench))) $(LIBRARY)
+	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) -lhiredis
+
+# mailraftd with a service that proposes entries to its own node, for the benchmark.
+$(B)/proposerd: $(call objects,src/mailraftd/main.c test/bench/proposerd.c) $(LIBRARY)
+	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+
+# FILES="path path" checks only these files.
+lint: $(B)/generated/raft_message.pb-c.c
+	@CPPFLAGS='$(subst ',,$(CPPFLAGS))' test/lint $(FILES)
+
+# With a sanitizer, a higher level would cost the tests' own code more time in the compiler than it saves.
+$(B)/test/unit/%.o $(B)/test/scenarios/%.o $(B)/test/cluster/%.o: private override CFLAGS += $(if $(SANITIZE),-Og)
+
+test-package: deb
+	@bin/install-packages debootstrap
+	test/package .build/deb/mailraft_*.deb
+
+$(call objects,$(call tests_of,*)): | $(B)/generated/raft_message.pb-c.c
+
+help-tests:
+	@echo
+	@echo 'make check                lint what has changed, run the quick unit tests and $(CHECK_SEEDS) seeds'
+	@echo 'make test                 install missing packages, build, and run these four, and test-chart QUICK=1:'
+	@echo 'make test-unit            run the unit tests'
+	@echo 'make test-sim             run the scenarios and simulate TEST_SEEDS=n clusters (default: $(TEST_SEEDS))'
+	@echo 'make test-cluster         run the tests with real processes. FILTER="elections/*" selects some.'
+	@echo 'make test-chaos           break real nodes for TEST_CHAOS_SECONDS=n (default: $(TEST_CHAOS_SECONDS))'
+	@echo
+	@echo 'make sim SEEDS=n          simulate n clusters, from FIRST_SEED=m on (default: $(FIRST_SEED))'
+	@echo 'make sim SEED=s           simulate one cluster and print its trace. WITHOUT=kill,loss,7-20 leaves out these'
+	@echo '                          kinds and numbers of faults. UNTIL=us ends all faults at that simulated microsecond.'
+	@echo 'make sim-mutants          plant faults into copies of the source, and show how soon the simulator finds each.'
+	@echo '                          MUTANTS="name name" selects some.'
+	@echo 'make chaos SECONDS=n      break real nodes and their network for n seconds (default: $(CHAOS_SECONDS)).'
+	@echo '                          SEED=s repeats the faults of an earlier run.'
+	@echo 'make test-failovers       kill KILLS=n leaders (default: 1000), with pauses, partitions and broken connections'
+	@echo '                          in between. The clients of a living node must get every answer.'
+	@echo 'make test-clients         run each client library of the manual while its node is killed, silent or cut off.'
+	@echo '                          FILTER="ioredis/Sentinel/*" selects some.'
+	@echo 'make test-chart           test the Helm chart against a real control plane. Needs root. QUICK=1: a part.'
+	@echo '                          FILTER=word selects the tests with this word in their names.'
+	@echo 'make kubernetes-yaml      render conf/kubernetes.yaml from the chart'
+	@echo 'make fuzz SECONDS=n       fuzz each target for n seconds (default: $(FUZZ_SECONDS)). TARGET=x selects one of:'
+	@echo '                          $(FUZZ_TARGETS)'
+	@echo 'make fuzz-corpus          fuzz each target for 3 seconds'
+	@echo 'make fuzz-seeds           write the initial inputs of all fuzz targets again'
+	@echo 'make test-package         install, upgrade and purge the Debian package in a fresh system. Needs root.'
+	@echo 'make screenshot           take the picture of the status page again, and others in $(B)/screenshots'
+	@echo 'make lint                 check the format, and run the linters of C and of scripts. FILES="a b" selects some.'
+	@echo 'make bench                run the benchmark. QUICK=1: fewer samples. LOG=1: only the replicated log.'
+	@echo '                          SERVICE=1: only the key-value service, compared with redis-server and etcd.'
+	@echo '                          SNAPSHOTS=1: only snapshots. MEMBERS=1: only changes of the leader and the members.'
+	@echo '                          SCRIPTS=1: only scripts. TLS=1: only what TLS costs. TYPES=1: only collections.'
+	@echo '                          COSTS=1: only large jobs. RELEASED=1: only a comparison with the last release.'
+	@echo '                          NO_LOADS=1 with RELEASED=1: only failover and memory.'
+	@echo '                          MOVES=1: only mailraft-move. PEERS=1: only test/bench/peers.md, which it writes.'
+
+-include test/fuzz/fuzz.mk test/bench/bench.mk
