@@ -9,6 +9,9 @@
 
 #include "base/buffer.h"
 #include "check.h"
+#include "raft/requests/shortcut.h"
+#include "redis/users/accounts.h"
+#include "unit/lib/desk.h"
 #include "store/feature.h"
 #include "store/users/known_users.h"
 #include "store/users/users_file.h"
@@ -167,6 +170,28 @@ Test(stored_users, the_text_becomes_records_when_the_level_rises)
     feature_level = FEATURE_USERS;
     cr_assert_str_eq(increment_as("bob", 0), "R 1: 1@1 bob on ~a;");
     cr_assert_str_eq(increment_as("bob", 1), ":2\r\n");
+}
+
+Test(stored_users, a_read_by_lease_takes_the_usual_path_if_the_sessions_have_missed_a_change)
+{
+    struct mailraft_machine machine = store_machine(store);
+    struct shortcut *shortcut = shortcut_new(&machine);
+    desk_open();
+    desk_sessions()->settings.shortcut = shortcut;
+    shortcut_permit(shortcut, (struct read_permit){.until_us = INT64_MAX, .index = 1});
+    change(STORE_CHANGE_USER, "bob", "on");
+    run_op(NULL, STORE_GET_USERS, (struct text[]){text_from_u64s(&(uint64_t){0}, 1)}, 1);
+    cr_assert(accounts_take_answer(desk_sessions(), (struct text){reply.bytes, reply.size}));
+    shortcut_lend(shortcut, last_index);
+    struct client *client = client_open();
+    client_says(client, "GET n\r\n");
+    cr_assert_str_eq(client_hears(client), "$-1\r\n");
+    change(STORE_CHANGE_USER, "default", "off");
+    client_says(client, "GET n\r\n");
+    cr_assert_str_eq(client_hears(client), "");
+    cr_assert_str_eq(desk_asked(), "get n");
+    desk_close();
+    shortcut_free(shortcut);
 }
 
 /* ---- The file ---- */
