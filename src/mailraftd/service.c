@@ -8,7 +8,7 @@
 #include "base/memory.h"
 #include "mail/arrivals.h"
 #include "net/door.h"
-#include "redis/users/acl_check.h"
+#include "redis/commands/acl_check.h"
 #include "redis/commands/commands.h"
 #include "store/store.h"
 #include "store/users/known_users.h"

@@ -7,7 +7,7 @@
 #include "redis/users/acl.h"
 #include "redis/waiting/blocked.h"
 #include "redis/queue/continuation.h"
-#include "redis/users/inquiry.h"
+#include "redis/inquiry.h"
 #include "redis/statistics/latency.h"
 #include "redis/commands/local_commands.h"
 #include "redis/waiting/monitor.h"

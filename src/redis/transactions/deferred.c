@@ -3,7 +3,7 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "redis/users/acl.h"
-#include "redis/users/inquiry.h"
+#include "redis/inquiry.h"
 #include "redis/commands/local_commands.h"
 #include "redis/queue/queue.h"
 #include "redis/waiting/tracking.h"

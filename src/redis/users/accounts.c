@@ -5,7 +5,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
-#include "redis/users/acl_check.h"
+#include "redis/commands/acl_check.h"
 #include "redis/queue/errand.h"
 #include "redis/users/login.h"
 #include "store/feature.h"

@@ -13,7 +13,7 @@
 #ifndef REDIS_ACL_H
 #define REDIS_ACL_H
 
-#include "redis/users/acl_check.h"
+#include "redis/commands/acl_check.h"
 #include "redis/users/login.h"
 
 /* Returns whether the session's user may give a command. Otherwise puts an error, and notes it for ACL LOG. */

@@ -7,8 +7,8 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
-#include "redis/users/acl_names.h"
-#include "redis/users/inquiry.h"
+#include "redis/commands/acl_names.h"
+#include "redis/inquiry.h"
 #include "redis/commands/local_commands.h"
 #include "redis/users/login.h"
 #include "store/users/user_bulletin.h"

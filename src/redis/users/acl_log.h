@@ -4,7 +4,7 @@
 #ifndef REDIS_ACL_LOG_H
 #define REDIS_ACL_LOG_H
 
-#include "redis/users/acl_check.h"
+#include "redis/commands/acl_check.h"
 #include "redis/queue/session_state.h"
 
 struct acl_log *acl_log_new(void);

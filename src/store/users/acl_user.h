@@ -1,4 +1,4 @@
-/* acl_user.h - one user of ACL: its rules, and how ACL SETUSER changes them. redis/users/acl_check.h says what they allow.
+/* acl_user.h - one user of ACL: its rules, and how ACL SETUSER changes them. redis/commands/acl_check.h says what they allow.
  *
  * Rules:     those of Redis 7.0 (https://redis.io/docs/latest/operate/oss_and_stack/management/security/acl). The
  *            rules about commands are kept in their order, and the last one that fits decides. So a category also

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "redis/users/acl_check.h"
+#include "redis/commands/acl_check.h"
 #include "store/call.h"
 #include "unit/lib/beside_redis.h"
 

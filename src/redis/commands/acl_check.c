@@ -1,4 +1,4 @@
-#include "redis/users/acl_check.h"
+#include "redis/commands/acl_check.h"
 
 #include <string.h>
 

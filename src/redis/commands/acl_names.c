@@ -1,4 +1,4 @@
-#include "redis/users/acl_names.h"
+#include "redis/commands/acl_names.h"
 
 #include <string.h>
 

@@ -5,7 +5,7 @@
 #ifndef REDIS_ACL_CHECK_H
 #define REDIS_ACL_CHECK_H
 
-#include "redis/users/acl_names.h"
+#include "redis/commands/acl_names.h"
 
 /* If several selectors refuse a request, the reason that comes last here is reported. */
 enum acl_reason { ACL_ALLOWED, ACL_DENIED_COMMAND, ACL_DENIED_KEY, ACL_DENIED_CHANNEL, ACL_DENIED_LOGIN };

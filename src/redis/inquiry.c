@@ -1,4 +1,4 @@
-#include "redis/users/inquiry.h"
+#include "redis/inquiry.h"
 
 #include "base/buffer.h"
 #include "base/memory.h"
