@@ -1,10 +1,10 @@
 #include "redis/queue/precedence.h"
 
-#include <Judy.h>
 #include <assert.h>
 #include <string.h>
 
 #include "base/memory.h"
+#include "data/tree.h"
 #include "store/request.h"
 
 #define BUCKET_COUNT 1024 /* channels that share a bucket wait for each other's changes, which only costs time */
@@ -14,8 +14,9 @@ struct precedence {
     uint64_t any, pattern, notification;
     uint64_t channels[BUCKET_COUNT];
 
-    uint64_t settled; /* nothing waits for tickets up to this one */
-    void *stragglers; /* Judy1 array of their arrivals */
+    uint64_t settled;       /* nothing waits for tickets up to this one */
+    struct tree stragglers; /* the order of each item is an arrival */
+    struct forest forest;
     bool has_moved;
 };
 
@@ -32,7 +33,8 @@ void precedence_init(struct sessions *sessions)
 
 void precedence_fini(struct sessions *sessions)
 {
-    assert(sessions->precedence->stragglers == NULL);
+    assert(sessions->precedence->stragglers.tally.count == 0);
+    forest_fini(&sessions->precedence->forest);
     memory_free(sessions->precedence);
 }
 
@@ -77,22 +79,35 @@ void precedence_settle_changes(struct sessions *sessions, uint64_t ticket)
     precedence->has_moved = true;
 }
 
+static bool is_straggler(const struct precedence *precedence, const struct exchange *exchange)
+{
+    size_t rank;
+    return precedence->stragglers.tally.count > 0 &&
+           tree_seek(&precedence->stragglers, exchange->arrival, text_from(""), &rank);
+}
+
 void precedence_add_straggler(const struct exchange *exchange)
 {
+    struct precedence *precedence = exchange->session->sessions->precedence;
     if (!exchange->session->choked)
-        Judy1Set(&exchange->session->sessions->precedence->stragglers, exchange->arrival, PJE0);
+        tree_put(&precedence->forest, &precedence->stragglers,
+                 (struct item){exchange->arrival, text_from(""), text_from("")});
 }
 
 void precedence_remove_straggler(const struct exchange *exchange)
 {
     struct precedence *precedence = exchange->session->sessions->precedence;
-    precedence->has_moved |= Judy1Unset(&precedence->stragglers, exchange->arrival, PJE0) == 1;
+    if (!is_straggler(precedence, exchange))
+        return;
+    tree_remove(&precedence->forest, &precedence->stragglers, exchange->arrival, text_from(""));
+    forest_sweep(&precedence->forest, SIZE_MAX);
+    precedence->has_moved = true;
 }
 
 void precedence_note_answer(const struct session *session)
 {
     struct sessions *sessions = session->sessions;
-    if (session->blocking != NULL && Judy1Test(sessions->precedence->stragglers, session->blocking->arrival, PJE0) == 1)
+    if (session->blocking != NULL && is_straggler(sessions->precedence, session->blocking))
         sessions->flowing_us = session->answered_us;
 }
 
@@ -156,8 +171,7 @@ void precedence_stamp(struct exchange *exchange)
 
 static bool follows_straggler(const struct precedence *precedence, const struct exchange *exchange)
 {
-    Word_t arrival = exchange->arrival;
-    return precedence->stragglers != NULL && Judy1Prev(precedence->stragglers, &arrival, PJE0) == 1;
+    return precedence->stragglers.tally.count > 0 && tree_at(&precedence->stragglers, 0).order < exchange->arrival;
 }
 
 bool precedence_allows(const struct exchange *exchange)

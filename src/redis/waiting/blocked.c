@@ -1,12 +1,12 @@
 #include "redis/waiting/blocked.h"
 
-#include <Judy.h>
 #include <string.h>
 
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "data/tree.h"
 #include "redis/commands/commands.h"
 #include "redis/queue/continuation.h"
 #include "redis/queue/errand.h"
@@ -22,7 +22,8 @@
 #define LARGE_ANSWER_BYTES (64 * 1024) /* its receipt leaves at once, because the store keeps the answer until then */
 
 struct blocked_clients {
-    void *by_number; /* Judy array: a waiter's number -> struct blocked */
+    struct tree by_number; /* a waiter's number -> the address of its struct blocked */
+    struct forest forest;
     uint64_t last_number;
     struct mailraft_buffer receipts; /* that the store may not have yet ... */
     size_t sent_bytes;               /* ... and how many of them are in the errand in flight */
@@ -69,7 +70,7 @@ static void end_attend(struct sessions *sessions, struct text answer)
         all->receipts.size -= all->sent_bytes;
         memmove(all->receipts.bytes, all->receipts.bytes + all->sent_bytes, all->receipts.size);
     }
-    if (all->by_number != NULL || all->receipts.size > 0)
+    if (all->by_number.tally.count > 0 || all->receipts.size > 0)
         want_attend(sessions, has_sent && all->sent_bytes == RECEIPTS_BYTES_MAX);
     all->sent_bytes = 0;
 }
@@ -84,7 +85,20 @@ void blocked_init(struct sessions *sessions)
 void blocked_fini(struct sessions *sessions)
 {
     buffer_fini(&sessions->blocked->receipts);
+    forest_fini(&sessions->blocked->forest);
     memory_free(sessions->blocked);
+}
+
+/* Returns the command of the first waiter behind *number, and sets *number to that waiter's. NULL: there is none.
+ * Commands may begin and end between two calls. */
+static struct blocked *next_blocked(const struct blocked_clients *all, uint64_t *number)
+{
+    size_t rank;
+    tree_seek(&all->by_number, *number + 1, text_from(""), &rank);
+    if (rank == all->by_number.tally.count)
+        return NULL;
+    *number = tree_at(&all->by_number, rank).order;
+    return tree_get_address(&all->by_number, *number);
 }
 
 /* ---- Stragglers ---- */
@@ -99,12 +113,10 @@ static bool reads_from_now(enum store_op op, const struct text *arguments, size_
 
 void blocked_leave_route(struct sessions *sessions)
 {
-    Word_t number = 0;
-    for (void **found; (found = JudyLNext(sessions->blocked->by_number, &number, PJE0)) != NULL;) {
-        const struct blocked *blocked = *found;
+    uint64_t number = 0;
+    for (const struct blocked *blocked; (blocked = next_blocked(sessions->blocked, &number)) != NULL;)
         if (blocked->needs_start)
             precedence_add_straggler(blocked->exchange);
-    }
 }
 
 static void stop_straggling(struct blocked *blocked)
@@ -128,7 +140,8 @@ static void end(void *context)
         want_attend(session->sessions,
                     !blocked->is_delivered || blocked->is_large || all->receipts.size >= RECEIPTS_BYTES_MAX);
     }
-    JudyLDel(&all->by_number, session->waiter_number, PJE0);
+    tree_remove(&all->forest, &all->by_number, session->waiter_number, text_from(""));
+    forest_sweep(&all->forest, SIZE_MAX);
     if (!blocked->is_delivered)
         session->waiter_number = 0;
     stop_straggling(blocked);
@@ -328,7 +341,7 @@ void blocked_begin(struct session *session, enum store_op op, const struct text 
         precedence_add_straggler(blocked->exchange);
     if (session->waiter_number == 0)
         session->waiter_number = ++all->last_number;
-    *JudyLIns(&all->by_number, session->waiter_number, PJE0) = blocked;
+    tree_put_address(&all->forest, &all->by_number, session->waiter_number, blocked);
     put_request(blocked, op, arguments, count);
     blocked->exchange->is_repeatable = true;
     await(blocked, NEEDS_TURN, ask);
@@ -337,10 +350,9 @@ void blocked_begin(struct session *session, enum store_op op, const struct text 
 bool blocked_is_allowed(const struct session *session,
                         bool (*allows)(const struct session *session, const struct text *words, size_t count))
 {
-    void **found = JudyLGet(session->sessions->blocked->by_number, session->waiter_number, PJE0);
-    if (found == NULL)
+    const struct blocked *blocked = tree_get_address(&session->sessions->blocked->by_number, session->waiter_number);
+    if (blocked == NULL)
         return true;
-    const struct blocked *blocked = *found;
     const struct mailraft_buffer *request = blocked->request.size > 0 ? &blocked->request : &blocked->exchange->bytes;
     struct store_contents contents;
     size_t count;
@@ -365,14 +377,14 @@ static void wake(struct blocked *blocked)
 
 void blocked_wake(struct sessions *sessions, struct text id)
 {
-    void **found = JudyLGet(sessions->blocked->by_number, text_u64(id, AWAIT_NUMBER), PJE0);
-    if (found != NULL && text_u64(id, AWAIT_PROCESS) == sessions->process_id)
-        wake(*found);
+    struct blocked *blocked = tree_get_address(&sessions->blocked->by_number, text_u64(id, AWAIT_NUMBER));
+    if (blocked != NULL && text_u64(id, AWAIT_PROCESS) == sessions->process_id)
+        wake(blocked);
 }
 
 void blocked_wake_all(struct sessions *sessions)
 {
-    Word_t number = 0;
-    for (void **found; (found = JudyLNext(sessions->blocked->by_number, &number, PJE0)) != NULL;)
-        wake(*found);
+    uint64_t number = 0;
+    for (struct blocked *blocked; (blocked = next_blocked(sessions->blocked, &number)) != NULL;)
+        wake(blocked);
 }
