@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/queue/outcomes.h"
 #include "redis/users/acl.h"
 #include "redis/waiting/blocked.h"
 #include "redis/queue/continuation.h"
@@ -132,7 +133,7 @@ static bool may_pass_on(struct session *session)
     if (session->sessions->removed)
         reply_put_error(session_reply(session), "CLUSTERDOWN this node is not a member; not executed");
     else if (session->sessions->status.holds_back)
-        reply_put_error(session_reply(session), "CLUSTERDOWN " QUEUE_NAMESAKE "; not executed");
+        reply_put_error(session_reply(session), "CLUSTERDOWN " OUTCOMES_NAMESAKE "; not executed");
     else
         return true;
     return false;

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "redis/queue/outcomes.h"
 #include "redis/users/accounts.h"
 #include "redis/users/acl_log.h"
 #include "redis/waiting/blocked.h"
@@ -253,12 +254,12 @@ static void disconnect_all(struct sessions *sessions, const char *reason)
 {
     sessions->ended = true;
     for (struct letter *letter; (letter = letter_list_take(&sessions->letters)) != NULL;) {
-        queue_recall(sessions, letter);
+        outcomes_recall(sessions, letter);
         letter_free(letter);
     }
     struct session *session;
     TAILQ_FOREACH (session, &sessions->all, in_all)
-        queue_end(session, reason);
+        outcomes_end(session, reason);
 }
 
 /* Counts a new route as progress. A second one does not count until something was executed. Otherwise clients would
@@ -358,7 +359,7 @@ static void take_letter(void *context, struct letter *letter)
     if (letter->kind == LETTER_STATUS)
         take_status(sessions, letter->status);
     else if (letter->kind == LETTER_REPLY && !errands_take_reply(sessions, letter))
-        queue_reply(sessions, letter);
+        outcomes_take_reply(sessions, letter);
     else if (letter->kind == LETTER_MESSAGE)
         take_message(sessions, letter);
     else if (letter->kind == LETTER_FETCHED)
@@ -463,7 +464,7 @@ static void due(void *context, int64_t now_us)
 {
     struct sessions *sessions = context;
     while (time_out_us(sessions) <= now_us)
-        queue_time_out(TAILQ_FIRST(&sessions->unanswered), now_us);
+        outcomes_time_out(TAILQ_FIRST(&sessions->unanswered), now_us);
     wake_timers(sessions, now_us);
     if (sessions->status_asked_us != 0 && sessions->status_asked_us + STATUS_WAIT_US <= now_us) {
         sessions->status_asked_us = 0;

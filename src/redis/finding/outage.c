@@ -3,8 +3,8 @@
 #include <inttypes.h>
 
 #include "base/clock.h"
+#include "redis/queue/outcomes.h"
 #include "redis/users/accounts.h"
-#include "redis/queue/queue.h"
 #include "redis/waiting/tracking.h"
 #include "resp/reply.h"
 
@@ -39,7 +39,7 @@ static void send_away(struct session *session, const char *reason)
     if (session->is_operator)
         return;
     session->sessions->outage.closed += !session->closing;
-    queue_end(session, reason);
+    outcomes_end(session, reason);
 }
 
 /* Returns why this node cannot serve clients, or NULL if it can. */
@@ -50,7 +50,7 @@ static const char *hindrance_of(const struct sessions *sessions)
     if (sessions->status.excluded)
         return "this node is not a member";
     if (sessions->status.holds_back)
-        return QUEUE_NAMESAKE;
+        return OUTCOMES_NAMESAKE;
     if (!sessions->outage.has_had_leader)
         return "no leader has answered this node yet";
     return sessions->outage.lasts ? NO_LEADER : NULL;

@@ -1,5 +1,5 @@
 /* queue.h - the queue of a session: one exchange for each request that has no answer yet, or whose answer has to wait
- * for the answers before it. The order and certainty that sessions.h promises are kept here.
+ * for the answers before it. The order that sessions.h promises is kept here. outcomes.h takes the leader's replies.
  *
  *              ┌─────── not executed ───────┐
  *              v                            │
@@ -28,6 +28,8 @@
 
 #include "redis/queue/pipeline.h"
 #include "redis/queue/session_state.h"
+
+#define EXCHANGES_MAX 1024 /* a session with this many is not read from */
 
 /* A new session expects answers of this size, so it has at most 16 requests in flight. */
 #define UNPROVEN_FIRST (ANSWERS_MAX / 16)
@@ -101,23 +103,19 @@ void queue_clear(struct session *session);
 /* Returns whether the session has to wait before it reads another request. */
 bool queue_is_full(const struct session *session);
 
-/* ---- The outcome of requests ---- */
-
-#define QUEUE_NAMESAKE "another cluster has the same name" /* why requests fail while status.holds_back is set */
-
-#define QUEUE_UNLOGGABLE                                                                                               \
-    "ERR the script's answer is too large for the log, so the script was undone. The leader can run it for its own "   \
-    "clients"
-
-void queue_reply(struct sessions *sessions, struct letter *letter); /* LETTER_REPLY */
-void queue_time_out(struct exchange *exchange, int64_t now_us);     /* client_timeout_us have passed */
-
-/* Takes back a request that has not left, so that its exchange is certainly not executed. */
-void queue_recall(struct sessions *sessions, const struct letter *letter);
-
-/* Answers every request of a session by what is known of it, and closes the connection. reason: for the errors. */
-void queue_end(struct session *session, const char *reason);
-
 void queue_fini(struct sessions *sessions); /* frees the exchanges that were kept to be used again */
+
+/* ---- For outcomes.c ---- */
+
+/* Removes a flight. Returns the exchange that waits for the reply, or NULL if none does. The caller then answers or
+ * holds that exchange. */
+struct exchange *queue_end_flight(struct sessions *sessions, uint64_t number);
+
+void queue_note_effect(struct exchange *exchange);             /* the leader may have carried out its request */
+void queue_hold(struct exchange *exchange);                    /* its request is to be sent again */
+void queue_wait_on(struct exchange *exchange, int64_t now_us); /* client_timeout_us counts anew */
+
+/* Answers an exchange with an error. is_uncertain: its command may have been executed, or may still be. */
+void queue_give_up(struct exchange *exchange, bool is_uncertain, const char *reason);
 
 #endif

@@ -1,3 +1,4 @@
+#include "redis/queue/outcomes.h"
 #include "sim/checks/twin.h"
 
 #include <assert.h>
@@ -9,7 +10,6 @@
 #include "base/bytes.h"
 #include "redis/commands/commands.h"
 #include "sim/cable.h"
-#include "redis/queue/queue.h"
 #include "store/feature.h"
 #include "store/operations.h"
 #include "store/request.h"
@@ -226,7 +226,7 @@ void twin_note_unloggable(struct twin *twin, struct text command)
 {
     struct mailraft_buffer error = {.bytes = NULL};
 
-    reply_put_error(&error, QUEUE_UNLOGGABLE);
+    reply_put_error(&error, OUTCOMES_UNLOGGABLE);
     add_act(twin, (struct act){.is_refused = true}, command, &error);
     buffer_fini(&error);
 }
