@@ -99,10 +99,13 @@ local_command run_sentinel_ckquorum, run_sentinel_get_master_addr_by_name, run_s
 local_command run_subscription;
 
 /* transaction.c */
-local_command run_multi, run_exec, run_discard, run_watch, run_unwatch;
+local_command run_multi, run_exec, run_discard;
 
 /* wait.c */
 local_command run_wait, run_waitaof;
+
+/* watches.c */
+local_command run_watch, run_unwatch;
 
 void client_describe(const struct session *session, struct mailraft_buffer *out); /* its line of CLIENT LIST */
 

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "redis/commands/local_commands.h"
+#include "redis/transactions/watches.h"
 #include "redis/users/login.h"
 #include "redis/queue/queue.h"
 #include "redis/operating/roll_call.h"
@@ -146,7 +147,7 @@ static void put_client(struct mailraft_buffer *out, const struct session *sessio
         (now_us - session->active_us) / 1000000, flags_of(session, flags), session->database,
         subscriptions_count(session, SUBSCRIPTION_CHANNEL), subscriptions_count(session, SUBSCRIPTION_PATTERN),
         subscriptions_count(session, SUBSCRIPTION_SHARD), transaction_queue_count(session),
-        transaction_watch_count(session), output, session->counted + output,
+        watches_count(session->watches), output, session->counted + output,
         session->command != NULL ? session->command->name : "NULL", login_user(session)->name,
         tracking_redirect_of(session), session->protocol, or_empty(session->lib_name), or_empty(session->lib_version));
     mailraft_buffer_put(out, line, (size_t)size);

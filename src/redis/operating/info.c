@@ -11,6 +11,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/transactions/watches.h"
 #include "redis/users/acl_log.h"
 #include "redis/commands/local_commands.h"
 #include "redis/users/login.h"
@@ -19,7 +20,6 @@
 #include "redis/statistics/statistics.h"
 #include "redis/waiting/subscriptions.h"
 #include "redis/waiting/tracking.h"
-#include "redis/transactions/transaction.h"
 
 struct info_report {
     const struct sessions *sessions;
@@ -93,7 +93,7 @@ static void put_clients(struct info_report *report)
         timed += each->blocking != NULL && each->blocking->has_slept && each->blocking->wake_us != CLOCK_NEVER &&
                  each->blocking->is_repeatable;
         subscribers += each->subscriptions != NULL;
-        watchers += transaction_watch_count(each) > 0;
+        watchers += watches_count(each->watches) > 0;
     }
     put(report, "connected_clients:%zu", report->sessions->count);
     put(report, "cluster_connections:0");

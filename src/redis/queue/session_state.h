@@ -29,7 +29,7 @@ struct statistics;    /* statistics.h */
 struct subscriptions; /* subscriptions.c */
 struct tracker;       /* tracking.h */
 struct transaction;   /* transaction.c */
-struct watches;       /* transaction.c */
+struct watches;       /* watches.c */
 
 /* Set by CLIENT REPLY. */
 enum reply_mode {

@@ -6,6 +6,8 @@
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/memory.h"
+#include "redis/transactions/gathering.h"
+#include "redis/transactions/watches.h"
 #include "redis/users/acl.h"
 #include "redis/transactions/deferred.h"
 #include "redis/commands/local_commands.h"
@@ -13,8 +15,6 @@
 #include "redis/queue/queue.h"
 #include "redis/statistics/statistics.h"
 #include "redis/waiting/tracking.h"
-
-#define WATCHED_LATELY 256 /* keys among which WATCH looks for one that is watched already */
 
 struct queued_command {
     const struct command *command;
@@ -42,40 +42,7 @@ struct transaction {
     struct continuation inner; /* of the command list[done], if it waits for something; otherwise zeros */
 };
 
-struct watched_key {
-    uint64_t hash;
-    size_t at, size; /* in watches->keys */
-    unsigned database;
-    uint64_t version; /* when it was watched */
-    bool is_known;    /* the version has come */
-};
-
-struct watches {
-    size_t references; /* of the session or its transaction, and of each WATCH that waits for versions */
-    struct session *session;
-    bool is_broken; /* a WATCH had no answer, so a key may have changed since */
-    struct watched_key *list;
-    size_t count, room;
-    struct mailraft_buffer keys;
-};
-
 /* ---- Bounds ---- */
-
-/* Returns whether `more` bytes are allowed. The commands of a transaction may take as much as a request, and so may the
- * keys that a session watches. */
-static bool is_allowed(const struct session *session, size_t gathered, size_t more)
-{
-    return gathered + more <= session->sessions->settings.request_bytes_max;
-}
-
-/* Gives back room that the session has used. */
-static void give_back(const struct session *session, size_t bytes)
-{
-    struct sessions *sessions = session->sessions;
-    sessions->gathered -= bytes;
-    if (sessions->foremost == session)
-        sessions->foremost = NULL;
-}
 
 bool transaction_has_room(struct session *session, struct text name)
 {
@@ -95,171 +62,16 @@ static size_t bytes_of(const struct transaction *transaction)
     return transaction->bytes.size + transaction->count * sizeof *transaction->list;
 }
 
-static size_t watches_bytes(const struct watches *watches)
-{
-    return watches->keys.size + watches->count * sizeof *watches->list;
-}
-
-/* ---- WATCH ---- */
-
-static struct watches *watches_of(struct session *session)
-{
-    if (session->watches == NULL) {
-        session->watches = memory_new(sizeof *session->watches);
-        session->watches->references = 1;
-        session->watches->session = session;
-    }
-    return session->watches;
-}
-
-static void drop_watches(struct watches *watches)
-{
-    if (watches == NULL || --watches->references > 0)
-        return;
-    give_back(watches->session, watches_bytes(watches));
-    buffer_fini(&watches->keys);
-    memory_free(watches->list);
-    memory_free(watches);
-}
-
-static struct text key_of(const struct watches *watches, const struct watched_key *key)
-{
-    return (struct text){watches->keys.bytes + key->at, key->size};
-}
-
-/* Returns whether a key is one of the last that were watched. To look at all of them could take many seconds. A key
- * that is listed twice does no harm. */
-static bool is_watched(const struct watches *watches, struct text key, uint64_t hash)
-{
-    for (size_t i = watches->count > WATCHED_LATELY ? watches->count - WATCHED_LATELY : 0; i < watches->count; i++) {
-        const struct watched_key *watched = &watches->list[i];
-        if (watched->hash == hash && watched->database == watches->session->database &&
-            text_equals(key_of(watches, watched), key))
-            return true;
-    }
-    return false;
-}
-
-/* Adds a key, unless it is watched already. Returns false if there is no room for it. */
-static bool add_key(struct watches *watches, struct text key)
-{
-    uint64_t hash = bytes_checksum(key.bytes, key.size);
-    size_t bytes = key.size + sizeof(struct watched_key);
-    if (is_watched(watches, key, hash))
-        return true;
-    if (!is_allowed(watches->session, watches_bytes(watches), bytes))
-        return false;
-    if (watches->count == watches->room) {
-        watches->room = watches->room == 0 ? 4 : 2 * watches->room;
-        watches->list = memory_resize(watches->list, watches->room * sizeof *watches->list);
-    }
-    watches->list[watches->count++] = (struct watched_key){
-        .hash = hash, .at = watches->keys.size, .size = key.size, .database = watches->session->database};
-    mailraft_buffer_put(&watches->keys, key.bytes, key.size);
-    watches->session->sessions->gathered += bytes;
-    return true;
-}
-
-/* A WATCH that waits for the versions of its keys. */
-struct versions_wanted {
-    struct watches *watches; /* a reference */
-    size_t first, count;     /* in watches->list */
-    bool is_answered;
-};
-
-static void take_versions(struct session *session, void *context, const uint8_t *bytes, size_t size)
-{
-    struct versions_wanted *wanted = context;
-    if (size > 0 && bytes[size - 1] == '\n') { /* an error of the store: no version is so high that it ends like this */
-        mailraft_buffer_put(session_reply(session), bytes, size);
-        return;
-    }
-    if (size != wanted->count * sizeof(uint64_t)) {
-        reply_put_error(session_reply(session), "ERR the keys cannot be watched");
-        return;
-    }
-    for (size_t i = 0; i < wanted->count; i++) {
-        struct watched_key *key = &wanted->watches->list[wanted->first + i];
-        key->version = bytes_get_u64(bytes + i * sizeof(uint64_t));
-        key->is_known = true;
-    }
-    wanted->is_answered = true;
-    reply_put_simple(session_reply(session), "OK");
-}
-
-static void drop_versions(void *context)
-{
-    struct versions_wanted *wanted = context;
-    if (!wanted->is_answered)
-        wanted->watches->is_broken = true;
-    drop_watches(wanted->watches);
-    memory_free(wanted);
-}
-
-/* Asks for the versions of all keys from `first` on. */
-static void ask_versions(struct session *session, struct watches *watches, size_t first)
-{
-    size_t count = watches->count - first;
-    struct versions_wanted *wanted = memory_new(sizeof *wanted);
-    *wanted = (struct versions_wanted){.watches = watches, .first = first, .count = count};
-    watches->references++;
-    struct text *keys = memory_new(count * sizeof *keys);
-    for (size_t i = 0; i < count; i++)
-        keys[i] = key_of(watches, &watches->list[first + i]);
-    session_ask_store(session, STORE_VERSIONS, keys, count, take_versions, drop_versions, wanted);
-    memory_free(keys);
-}
-
-void run_watch(struct session *session, const struct text *arguments, size_t count)
-{
-    if (session->transaction != NULL) {
-        reply_put_error(session_reply(session), "ERR WATCH inside MULTI is not allowed");
-        return;
-    }
-    struct watches *watches = watches_of(session);
-    size_t first = watches->count;
-    bool has_room = true;
-    for (size_t i = 1; i < count && has_room; i++)
-        has_room = add_key(watches, arguments[i]);
-    if (!has_room) {
-        watches->is_broken = true;
-        reply_put_error(session_reply(session), "ERR too many bytes of keys are watched");
-    } else if (watches->count > first) {
-        ask_versions(session, watches, first);
-    } else {
-        reply_put_simple(session_reply(session), "OK");
-    }
-}
-
-static void unwatch(struct session *session)
-{
-    drop_watches(session->watches);
-    session->watches = NULL;
-}
-
-void run_unwatch(struct session *session, const struct text *arguments, size_t count)
-{
-    (void)arguments, (void)count;
-    unwatch(session);
-    reply_put_simple(session_reply(session), "OK");
-}
-
 size_t transaction_bytes(const struct session *session)
 {
-    return (session->transaction != NULL ? bytes_of(session->transaction) : 0) +
-           (session->watches != NULL ? watches_bytes(session->watches) : 0);
-}
-
-size_t transaction_watch_count(const struct session *session)
-{
-    return session->watches == NULL ? 0 : session->watches->count;
+    return (session->transaction != NULL ? bytes_of(session->transaction) : 0) + watches_bytes(session->watches);
 }
 
 /* ---- From MULTI to EXEC ---- */
 
 static void forget_commands(struct transaction *transaction)
 {
-    give_back(transaction->session, bytes_of(transaction));
+    gathering_give_back(transaction->session, bytes_of(transaction));
     buffer_fini(&transaction->bytes);
     memory_free(transaction->list);
     transaction->list = NULL;
@@ -275,7 +87,7 @@ static void free_transaction(void *context)
         transaction->inner.drop(transaction->inner.context);
     transaction->session->database = transaction->database;
     forget_commands(transaction);
-    drop_watches(transaction->watches);
+    watches_release(transaction->watches);
     deferred_free(transaction->deferred);
     if (transaction->has_listened)
         queue_dismiss(transaction->session);
@@ -286,7 +98,7 @@ void transaction_forget(struct session *session)
 {
     free_transaction(session->transaction);
     session->transaction = NULL;
-    unwatch(session);
+    watches_forget(session);
 }
 
 int transaction_queue_count(const struct session *session)
@@ -360,12 +172,9 @@ void transaction_spoil(struct session *session)
 
 void transaction_give_way(struct session *session)
 {
-    give_back(session, 0);
+    gathering_give_back(session, 0);
     refuse(session->transaction, "to make room for others, because no command came for too long");
-    if (session->watches == NULL)
-        return;
-    unwatch(session);
-    watches_of(session)->is_broken = true;
+    watches_give_way(session);
 }
 
 void transaction_abort(struct session *session)
@@ -408,7 +217,7 @@ void transaction_queue(struct session *session, const struct command *command, c
         reply_put_simple(session_reply(session), "QUEUED");
         return;
     }
-    if (!is_allowed(session, transaction->bytes.size, bytes)) {
+    if (!gathering_allows(session, transaction->bytes.size, bytes)) {
         reply_put_error(session_reply(session), "ERR the transaction is too large; max_request_bytes is %zu",
                         session->sessions->settings.request_bytes_max);
         transaction_spoil(session);
@@ -446,7 +255,7 @@ static bool set_literal(struct transaction *transaction, struct queued_command *
     struct text literal = {(const uint8_t *)"+OK\r\n", 5};
     if (answer->size > 0)
         literal = (struct text){answer->bytes, answer->size};
-    if (!is_allowed(session, transaction->bytes.size, 4 + literal.size) ||
+    if (!gathering_allows(session, transaction->bytes.size, 4 + literal.size) ||
         session->sessions->gathered + literal.size > 2 * session->sessions->settings.flight_bytes_max)
         return false;
     queued->is_literal = true;
@@ -455,14 +264,6 @@ static bool set_literal(struct transaction *transaction, struct queued_command *
     put_argument(transaction, literal);
     session->sessions->gathered += 4 + literal.size;
     return true;
-}
-
-static void put_watches(struct store_request *request, const struct watches *watches)
-{
-    for (size_t i = 0; watches != NULL && i < watches->count; i++) {
-        request->database = watches->list[i].database;
-        store_request_watch(request, key_of(watches, &watches->list[i]), watches->list[i].version);
-    }
 }
 
 static void put_command(struct store_request *request, struct transaction *transaction, size_t position)
@@ -535,7 +336,7 @@ static void propose(struct transaction *transaction)
     struct store_request request;
     buffer_clear(&exchange->bytes);
     store_request_begin(&request, &exchange->bytes, STORE_TRANSACTION | (wants_resp3(transaction) ? STORE_RESP3 : 0u));
-    put_watches(&request, transaction->watches);
+    watches_put(&request, transaction->watches);
     store_request_ops(&request);
     for (size_t i = 0; i < transaction->count; i++)
         put_command(&request, transaction, i);
@@ -545,14 +346,6 @@ static void propose(struct transaction *transaction)
         return;
     exchange->then = (struct continuation){.finish = take_result, .drop = free_transaction, .context = transaction};
     session->blocking = exchange;
-}
-
-static bool has_unknown_version(const struct watches *watches)
-{
-    for (size_t i = 0; watches != NULL && i < watches->count; i++)
-        if (!watches->list[i].is_known)
-            return true;
-    return false;
 }
 
 static void go_on(struct session *session, void *context, const uint8_t *bytes, size_t size);
@@ -663,9 +456,9 @@ static void go_on(struct session *session, void *context, const uint8_t *bytes, 
     if (!carry_out(transaction))
         return;
     buffer_clear(session_reply(session));
-    if (transaction->watches != NULL && transaction->watches->is_broken) {
+    if (watches_are_broken(transaction->watches)) {
         reply_put_null_array(session_reply(session), session_is_resp3(session)); /* as if a key had changed */
-    } else if (has_unknown_version(transaction->watches)) {
+    } else if (watches_lack_version(transaction->watches)) {
         set_continuation(transaction); /* a WATCH before EXEC is not answered yet */
         queue_await(session->current, NEEDS_TURN);
     } else {

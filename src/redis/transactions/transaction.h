@@ -1,5 +1,5 @@
-/* transaction.h - MULTI, EXEC, DISCARD, WATCH and UNWATCH. A session gathers the commands between MULTI and EXEC. EXEC
- * makes them one request, and so one entry of the log.
+/* transaction.h - MULTI, EXEC and DISCARD. A session gathers the commands between MULTI and EXEC. EXEC makes them one
+ * request, and so one entry of the log. That request also names the watched keys (watches.h).
  *
  * Own commands:  commands that the session carries out by itself, such as PING, are carried out when EXEC comes. Their
  *                answers become part of the request, as literals. Those with an effect are deferred (deferred.h).
@@ -7,8 +7,6 @@
  *                so that the client misses no message. If such a transaction fails, the client is disconnected.
  * SELECT:        is never deferred. If EXEC executes nothing, the session goes back to the database that it had before.
  *                Until that is known, nothing else of the client is read.
- * Watched keys:  WATCH asks the store for the version of each key. EXEC's request names keys and versions, and the
- *                store executes nothing if one has changed. So a watch survives a change of leader.
  * Room:          what all sessions have gathered may take as much as all requests in flight. Beyond that, commands wait
  *                until other transactions are complete. One session, the foremost, does not have to wait: otherwise all
  *                could wait for each other. Clients that stop sending have to give way to those that wait.
@@ -49,7 +47,6 @@ void transaction_abort(struct session *session);
 void transaction_forget(struct session *session);
 
 size_t transaction_bytes(const struct session *session);       /* how many it has gathered */
-size_t transaction_watch_count(const struct session *session); /* how many keys the session watches */
 int transaction_queue_count(const struct session *session);    /* how many commands are queued; -1: no MULTI */
 
 #endif

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "redis/transactions/watches.h"
 #include "unit/lib/desk.h"
 
 static struct client *client;
@@ -69,7 +70,7 @@ Test(transaction, unwatch_and_discard_forget_a_watch_that_has_no_versions_yet)
     tells_version(1, 7);
     cr_assert_str_eq(client_hears(client), OK OK OK OK OK OK QUEUED);
     cr_assert_str_eq(desk_asked(), "VERSIONS a; VERSIONS b; [set c 1]");
-    cr_assert_eq(transaction_watch_count(client_session(client)), 0);
+    cr_assert_eq(watches_count(client_session(client)->watches), 0);
 }
 
 Test(transaction, exec_waits_for_the_versions_of_a_watch_on_its_way)
