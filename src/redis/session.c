@@ -27,19 +27,6 @@
 #define ID_RANGE  UINT64_C(1000000000000)
 #define ID_RANGES 8192
 
-struct session *session_find(const struct sessions *sessions, int64_t id)
-{
-    return tree_get_address(&sessions->by_id, (uint64_t)id);
-}
-
-void session_disconnect(struct session *session, const char *reason)
-{
-    struct mailraft_error err;
-    error_raise(&err, &SERVER_ERROR, "%s", reason);
-    complaints_warn(&session->sessions->complaints, &err, "Closed the connection of client %s", session->peer);
-    queue_dismiss(session);
-}
-
 struct session *session_new(struct sessions *sessions, struct connection *connection, const char *peer,
                             const char *local)
 {
@@ -144,7 +131,8 @@ static void begin(struct session *session, const struct command *command, const 
     if (blocked_takes(command->op, arguments + 1, count - 1)) {
         blocked_begin(session, command->op, arguments + 1, count - 1);
     } else if (command->op != 0) {
-        session->took_shortcut = session_read_now(session, command, arguments + 1, count - 1);
+        bool is_fast_query = command->flags == (CMD_READONLY | CMD_FAST);
+        session->took_shortcut = is_fast_query && session_read_now(session, command->op, arguments + 1, count - 1);
         if (!session->took_shortcut)
             session_ask_store(session, command->op, arguments + 1, count - 1, NULL, NULL, NULL);
         if (session->tracker != NULL)

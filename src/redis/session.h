@@ -15,9 +15,4 @@ void session_free(struct session *session);
 /* Takes as many whole requests as the session may read now, and returns their size. This is clients_calls.bytes. */
 size_t session_bytes(void *session, const uint8_t *bytes, size_t size, size_t *wanted);
 
-struct session *session_find(const struct sessions *sessions, int64_t id); /* NULL: this node has no such client */
-
-/* Closes the connection from outside of its session (queue_dismiss), and logs why. */
-void session_disconnect(struct session *session, const char *reason);
-
 #endif

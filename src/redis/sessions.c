@@ -7,8 +7,10 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "redis/queue/hooks.h"
 #include "redis/queue/outcomes.h"
 #include "redis/users/accounts.h"
+#include "redis/users/acl.h"
 #include "redis/users/acl_log.h"
 #include "redis/waiting/blocked.h"
 #include "redis/queue/convoy.h"
@@ -37,6 +39,18 @@
  * Otherwise a flood would keep this node from answering its clients, and from renewing its leases. */
 #define NEWS_STEPS_MAX 4000000
 
+static const struct queue_hooks HOOKS = {.check_again = acl_check_again,
+                                         .seal = acl_seal,
+                                         .stamp = accounts_stamp,
+                                         .take_stale = acl_take_stale,
+                                         .take_notes = acl_log_take_notes,
+                                         .confirm_login = login_confirm,
+                                         .free_login = login_free,
+                                         .end_command = latency_end,
+                                         .count_error = statistics_count_answer,
+                                         .note_entry = tracking_note_entry,
+                                         .end_unblocked = client_end_unblocked};
+
 struct sessions *sessions_new(const struct sessions_settings *settings, const struct connection_calls *connection,
                               struct pile *pile, void (*ask)(void *context, struct letter_list *letters), void *context,
                               struct log *log)
@@ -44,6 +58,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     struct sessions *sessions = memory_new(sizeof *sessions);
     sessions->settings = *settings;
     sessions->connection = *connection;
+    sessions->hooks = &HOOKS;
     sessions->pile = pile;
     sessions->ask = ask;
     sessions->ask_context = context;

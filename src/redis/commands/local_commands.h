@@ -107,6 +107,7 @@ local_command run_wait, run_waitaof;
 /* watches.c */
 local_command run_watch, run_unwatch;
 
+void client_end_unblocked(const struct exchange *exchange, struct mailraft_buffer *answer);
 void client_describe(const struct session *session, struct mailraft_buffer *out); /* its line of CLIENT LIST */
 
 const char *client_text_fault(struct text text); /* what a client's name must not do; NULL: this one is fine */

@@ -11,7 +11,6 @@
 #include "redis/users/login.h"
 #include "redis/queue/queue.h"
 #include "redis/operating/roll_call.h"
-#include "redis/session.h"
 #include "redis/waiting/subscriptions.h"
 #include "redis/waiting/tracking.h"
 #include "redis/transactions/transaction.h"
@@ -392,6 +391,35 @@ static void await_unblocked(struct session *session, const struct exchange *exch
 {
     session->unblocks = exchange;
     session_await_time(session, clock_now_us() + 2 * session->sessions->settings.client_timeout_us, answer_unblock);
+}
+
+/* Lets the CLIENT UNBLOCK that waits for an exchange answer. */
+static void wake_unblocker(const struct exchange *exchange, bool has_unblocked)
+{
+    struct session *unblocker = session_find(exchange->session->sessions, (int64_t)exchange->unblocker_id);
+    if (unblocker == NULL || unblocker->unblocks != exchange)
+        return;
+    unblocker->unblocks = NULL;
+    unblocker->has_unblocked = has_unblocked;
+    if (unblocker->blocking != NULL)
+        queue_wake_at(unblocker->blocking, clock_now_us());
+}
+
+/* A pop that was served just before keeps its answer, which would be lost otherwise. */
+void client_end_unblocked(const struct exchange *exchange, struct mailraft_buffer *answer)
+{
+    if (answer == NULL) {
+        wake_unblocker(exchange, false);
+        return;
+    }
+    struct text text = {answer->bytes, answer->size};
+    bool is_null = text_begins(text, "*-1") || text_begins(text, "_");
+    bool has_unblocked = !exchange->is_repeatable || is_null;
+    wake_unblocker(exchange, has_unblocked);
+    if (!has_unblocked || !exchange->wants_error)
+        return;
+    buffer_clear(answer);
+    reply_put_error(answer, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
 }
 
 void run_client_unblock(struct session *session, const struct text *arguments, size_t count)

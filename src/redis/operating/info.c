@@ -211,7 +211,7 @@ static void put_stats(struct info_report *report)
     put(report, "total_commands_processed:%" PRIu64, report->sessions->commands);
     put(report, "instantaneous_ops_per_sec:%" PRIu64, statistics_rate(report->sessions));
     put(report, "total_net_input_bytes:%" PRIu64, statistics->input_bytes);
-    put(report, "total_net_output_bytes:%" PRIu64, statistics->output_bytes);
+    put(report, "total_net_output_bytes:%" PRIu64, report->sessions->output_bytes);
     put(report, "rejected_connections:%" PRIu64, outer.refused);
     put(report, "expired_keys:%" PRIu64, outer.expired);
     put(report, "evicted_keys:0");

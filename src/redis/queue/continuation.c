@@ -5,9 +5,9 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "raft/requests/shortcut.h"
-#include "redis/commands/commands.h"
-#include "redis/users/login.h"
+#include "redis/queue/hooks.h"
 #include "redis/queue/queue.h"
+#include "resp/resp.h"
 #include "store/users/user_bulletin.h"
 
 struct mailraft_buffer *session_reply(struct session *session)
@@ -46,17 +46,17 @@ void session_put_request(const struct session *session, enum store_op op, const 
     store_request_op(&request, op, arguments, count);
 }
 
-bool session_read_now(struct session *session, const struct command *command, const struct text *arguments,
-                      size_t count)
+bool session_read_now(struct session *session, enum store_op op, const struct text *arguments, size_t count)
 {
     struct sessions *sessions = session->sessions;
     bool is_next = STAILQ_EMPTY(&session->queue) && queue_may_ask(session);
-    if (sessions->settings.shortcut == NULL || !is_next || command->flags != (CMD_READONLY | CMD_FAST))
+    if (sessions->settings.shortcut == NULL || !is_next)
         return false;
     if (session->answer_bytes > ANSWER_SMALL)
         return false;
-    session_put_request(session, command->op, arguments, count, &sessions->query);
-    accounts_stamp(sessions, session->login->account, &sessions->query);
+    session_put_request(session, op, arguments, count, &sessions->query);
+    if (sessions->is_stamping)
+        sessions->hooks->stamp(sessions, session->login->account, &sessions->query);
     if (!shortcut_read(sessions->settings.shortcut, &sessions->query, &session->reply))
         return false;
     if (session->reply.size > ANSWER_SMALL)

@@ -28,10 +28,9 @@ void session_put_request(const struct session *session, enum store_op op, const 
 void session_ask_store(struct session *session, enum store_op op, const struct text *arguments, size_t count,
                        finish_function *finish, void (*drop)(void *context), void *context);
 
-/* Answers a query at once, if that is possible (raft/requests/shortcut.h). Otherwise returns false. Only "fast" commands are
- * answered so, and only while answers are small, because this thread serves nobody else meanwhile. */
-bool session_read_now(struct session *session, const struct command *command, const struct text *arguments,
-                      size_t count);
+/* Answers a query at once, if that is possible (raft/requests/shortcut.h). Otherwise returns false. This thread serves
+ * nobody else meanwhile, so the command must be a "fast" one, and it is answered only while answers are small. */
+bool session_read_now(struct session *session, enum store_op op, const struct text *arguments, size_t count);
 
 /* Loads the keys of the next requests into the processor's cache, so that session_read_now() is faster for a pipeline.
  * bytes: they begin with a request. Returns how many of them need no further call. */

@@ -6,11 +6,9 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "redis/queue/convoy.h"
+#include "redis/queue/hooks.h"
 #include "redis/queue/precedence.h"
 #include "redis/queue/queue.h"
-#include "redis/users/acl_log.h"
-#include "redis/users/login.h"
-#include "redis/waiting/tracking.h"
 #include "resp/reply.h"
 #include "store/users/user_bulletin.h"
 
@@ -73,7 +71,7 @@ static bool is_too_early(const struct exchange *exchange, size_t answer_bytes)
 static void take_answer(struct exchange *exchange, struct mailraft_buffer *answer)
 {
     if (exchange->has_script)
-        acl_log_take_notes(exchange, answer);
+        exchange->session->sessions->hooks->take_notes(exchange, answer);
     if (exchange->then.finish != NULL)
         queue_finish(exchange, answer->bytes, answer->size);
     else
@@ -123,7 +121,7 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
     enum outcome outcome = outcome_of(exchange, letter);
     bool has_passed = letter->reply.outcome == OUTCOME_APPLIED || letter->reply.outcome == OUTCOME_READ;
     if (exchange->login->state != LOGIN_CONFIRMED && has_passed && !exchange->is_inquiry)
-        login_confirm(exchange->login);
+        exchange->session->sessions->hooks->confirm_login(exchange->login);
     if (outcome == OUTCOME_APPLIED || outcome == OUTCOME_UNCERTAIN)
         queue_note_effect(exchange);
     switch (outcome) {
@@ -132,7 +130,7 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
         if (letter->reply.index > exchange->session->last_index)
             exchange->session->last_index = letter->reply.index;
         if (exchange->session->tracker != NULL && outcome == OUTCOME_APPLIED)
-            tracking_note_entry(exchange->session, letter->reply.index);
+            exchange->session->sessions->hooks->note_entry(exchange->session, letter->reply.index);
         take_answer(exchange, &letter->reply.bytes);
         break;
     case OUTCOME_READ:
@@ -187,11 +185,8 @@ static void note_answer(struct session *session, size_t size)
 static void take_stale(struct exchange *exchange, struct text bulletin)
 {
     struct sessions *sessions = exchange->session->sessions;
-    accounts_take_answer(sessions, bulletin);
-    if (accounts_stamp_id(sessions, exchange->login->account) == exchange->session->flight_stamp) {
-        accounts_ask_soon(sessions); /* the leader could not say what has changed */
+    if (!sessions->hooks->take_stale(exchange, bulletin))
         sessions->resume_us = clock_now_us() + RESUME_US;
-    }
     queue_hold(exchange);
     queue_send(exchange->session);
 }

@@ -1,6 +1,6 @@
 #include "redis/queue/pipeline.h"
 
-#include "redis/users/login.h"
+#include "redis/queue/identity.h"
 #include "store/feature.h"
 
 #define LOGGED_REACH 16 /* a query is logged if a command follows within this many requests ... */
@@ -41,7 +41,7 @@ bool pipeline_fits_stamp(const struct exchange *exchange)
 {
     const struct session *session = exchange->session;
     return session->commands_in_flight + session->queries_in_flight == 0 ||
-           session->flight_stamp == accounts_stamp_id(session->sessions, exchange->login->account);
+           session->flight_stamp == identity_stamp_id(exchange);
 }
 
 /* ---- How it travels ---- */
@@ -134,7 +134,7 @@ struct departure pipeline_depart(struct exchange *exchange, bool is_tried)
     session->is_script_alone = needs_order && !departure.must_log;
     session->is_query_behind = departure.is_behind;
     session->flight_view = status->view;
-    session->flight_stamp = accounts_stamp_id(session->sessions, exchange->login->account);
+    session->flight_stamp = identity_stamp_id(exchange);
     session->sent_number = exchange->number;
     session->has_sent_script = is_tried;
     if (exchange->has_script)

@@ -5,12 +5,9 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
-#include "redis/users/acl.h"
+#include "redis/queue/hooks.h"
 #include "redis/queue/convoy.h"
-#include "redis/statistics/latency.h"
 #include "redis/queue/precedence.h"
-#include "redis/session.h"
-#include "redis/statistics/statistics.h"
 #include "resp/reply.h"
 
 /* A session is not read from while it has more exchanges than EXCHANGES_MAX, or more bytes in them than COUNTED_MAX. It
@@ -115,7 +112,8 @@ static void pop(struct session *session)
         session->message_bytes -= exchange->counted;
         session->sessions->message_bytes -= exchange->counted;
     }
-    login_release(exchange->login);
+    if (--exchange->login->references == 0)
+        session->sessions->hooks->free_login(exchange->login);
     free_exchange(session->sessions, exchange);
 }
 
@@ -229,7 +227,8 @@ static struct letter *new_request(const struct exchange *exchange, struct depart
     struct letter *letter =
         letter_pool_take(&session->sessions->letter_pool, departure.is_command ? LETTER_PROPOSE : LETTER_READ);
     mailraft_buffer_put(&letter->request, exchange->bytes.bytes, exchange->bytes.size);
-    acl_seal(exchange, &letter->request);
+    if (exchange->has_script || session->sessions->is_stamping)
+        session->sessions->hooks->seal(exchange, &letter->request);
     letter->behind = departure.is_behind;
     return letter;
 }
@@ -267,7 +266,7 @@ static const char *why_overtaken(const struct exchange *exchange)
 
 static bool needs_new_check(const struct exchange *exchange)
 {
-    return !acl_is_checked(exchange) && !exchange->is_inquiry && exchange->needs != NEEDS_REPLICAS &&
+    return !identity_is_checked(exchange) && !exchange->is_inquiry && exchange->needs != NEEDS_REPLICAS &&
            (exchange->needs != NEEDS_ADMIN || exchange->session->admin.stage == ADMIN_NEW);
 }
 
@@ -275,7 +274,7 @@ static bool needs_new_check(const struct exchange *exchange)
 static bool check_again(struct exchange *exchange)
 {
     struct mailraft_buffer error = {.bytes = NULL};
-    if (acl_check_again(exchange, &error))
+    if (exchange->session->sessions->hooks->check_again(exchange, &error))
         return true;
     if (exchange->has_effect) /* only a deferred command is refused */
         queue_finish(exchange, error.bytes, error.size);
@@ -373,7 +372,7 @@ static void send_answer(struct session *session, bool silent, struct mailraft_bu
 {
     if (silent || answer->size == 0)
         return;
-    session->sessions->statistics->output_bytes += answer->size;
+    session->sessions->output_bytes += answer->size;
     if (!session->sessions->connection.send(session->connection, answer))
         choke(session);
 }
@@ -445,18 +444,6 @@ void queue_flush_dismissed(struct sessions *sessions)
     }
 }
 
-/* Lets the CLIENT UNBLOCK that waits for an exchange answer. */
-static void wake_unblocker(const struct exchange *exchange, bool has_unblocked)
-{
-    struct session *unblocker = session_find(exchange->session->sessions, (int64_t)exchange->unblocker_id);
-    if (unblocker == NULL || unblocker->unblocks != exchange)
-        return;
-    unblocker->unblocks = NULL;
-    unblocker->has_unblocked = has_unblocked;
-    if (unblocker->blocking != NULL)
-        queue_wake_at(unblocker->blocking, clock_now_us());
-}
-
 /* Ends every wait of an exchange. */
 static void settle(struct exchange *exchange)
 {
@@ -475,27 +462,20 @@ static void settle(struct exchange *exchange)
     exchange->state = EXCHANGE_ANSWERED;
 }
 
-/* Completes a CLIENT UNBLOCK. A pop that was served just before keeps its answer, which would be lost otherwise. */
-static void end_unblocked(const struct exchange *exchange, struct mailraft_buffer *answer)
+static void count_error(struct sessions *sessions, const struct mailraft_buffer *answer)
 {
-    struct text text = {answer->bytes, answer->size};
-    bool is_null = text_begins(text, "*-1") || text_begins(text, "_");
-    bool has_unblocked = !exchange->is_repeatable || is_null;
-    wake_unblocker(exchange, has_unblocked);
-    if (!has_unblocked || !exchange->wants_error)
-        return;
-    buffer_clear(answer);
-    reply_put_error(answer, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
+    if (answer->size > 0 && answer->bytes[0] == '-')
+        sessions->hooks->count_error(sessions, answer);
 }
 
 void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
 {
     struct session *session = exchange->session;
     if (exchange->unblocker_id != 0)
-        end_unblocked(exchange, answer);
-    latency_end(exchange, answer);
+        session->sessions->hooks->end_unblocked(exchange, answer);
+    session->sessions->hooks->end_command(exchange, answer);
     if (!exchange->is_inquiry || !exchange->silent) /* the request that it was for is answered later */
-        statistics_count_answer(session->sessions, answer);
+        count_error(session->sessions, answer);
     settle(exchange);
     if (STAILQ_FIRST(&session->queue) == exchange) {
         send_answer(session, exchange->silent, answer);
@@ -549,7 +529,7 @@ void queue_end_step(struct session *session)
     session->current = NULL;
     session->reply = (struct mailraft_buffer){.bytes = NULL};
     if (exchange == NULL && STAILQ_EMPTY(&session->queue)) {
-        statistics_count_answer(session->sessions, &reply);
+        count_error(session->sessions, &reply);
         send_answer(session, session->reply_mode != REPLY_ON, &reply);
     } else if (exchange == NULL) {
         queue_answer(queue_put(session), &reply);
@@ -574,7 +554,7 @@ bool queue_push(struct session *session, struct mailraft_buffer *message)
     struct sessions *sessions = session->sessions;
     const struct exchange *first = STAILQ_FIRST(&session->queue);
     if (first == NULL || (session->exchange_count == 1 && queue_may_block(first))) {
-        sessions->statistics->output_bytes += message->size;
+        sessions->output_bytes += message->size;
         return sessions->connection.push(session->connection, message);
     }
     size_t room = sessions->settings.flight_bytes_max;
@@ -628,9 +608,24 @@ void queue_clear(struct session *session)
     struct exchange *first;
     while ((first = STAILQ_FIRST(&session->queue)) != NULL) {
         if (first->unblocker_id != 0)
-            wake_unblocker(first, false);
+            session->sessions->hooks->end_unblocked(first, NULL);
         abandon_flight(first);
         settle(first);
         pop(session);
     }
+}
+
+/* ---- Other sessions ---- */
+
+struct session *session_find(const struct sessions *sessions, int64_t id)
+{
+    return tree_get_address(&sessions->by_id, (uint64_t)id);
+}
+
+void session_disconnect(struct session *session, const char *reason)
+{
+    struct mailraft_error err;
+    error_raise(&err, &SERVER_ERROR, "%s", reason);
+    complaints_warn(&session->sessions->complaints, &err, "Closed the connection of client %s", session->peer);
+    queue_dismiss(session);
 }

@@ -105,6 +105,13 @@ bool queue_is_full(const struct session *session);
 
 void queue_fini(struct sessions *sessions); /* frees the exchanges that were kept to be used again */
 
+/* ---- Other sessions ---- */
+
+struct session *session_find(const struct sessions *sessions, int64_t id); /* NULL: this node has no such client */
+
+/* Closes the connection from outside of its session (queue_dismiss), and logs why. */
+void session_disconnect(struct session *session, const char *reason);
+
 /* ---- For outcomes.c ---- */
 
 /* Removes a flight. Returns the exchange that waits for the reply, or NULL if none does. The caller then answers or

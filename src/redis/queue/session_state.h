@@ -22,7 +22,8 @@ struct accounts;      /* accounts.h */
 struct acl_log;       /* acl_log.c */
 struct command;       /* commands.h */
 struct latency;       /* latency.h */
-struct login;         /* login.h */
+struct login;         /* identity.h */
+struct queue_hooks;   /* hooks.h */
 struct resp_reader;   /* resp.h */
 struct session;       /* below */
 struct statistics;    /* statistics.h */
@@ -273,6 +274,7 @@ enum { ERRAND_WAITERS, ERRAND_SUBSCRIPTIONS, ERRAND_USERS, ERRAND_LEASES, ERRAND
 struct sessions {
     struct sessions_settings settings;
     struct connection_calls connection;
+    const struct queue_hooks *hooks;
     struct pile *pile; /* the clients' thread's own */
     void (*ask)(void *context, struct letter_list *letters);
     void *ask_context;
@@ -288,6 +290,7 @@ struct sessions {
     uint64_t last_id;       /* how many there ever were */
     uint64_t commands;      /* that clients have given, since the start or CONFIG RESETSTAT */
     uint64_t failed_logins; /* since the start or CONFIG RESETSTAT */
+    uint64_t output_bytes;  /* of answers and messages, without TLS; likewise */
     int64_t started_us;
     raft_id told_leader_id; /* the leader that subscribers know of; NO_ONE at first */
 
@@ -306,6 +309,7 @@ struct sessions {
     struct accounts *accounts;
     struct login_list unconfirmed; /* login.c */
     struct acl_log *denials;
+    bool is_stamping;                /* the cluster has reached FEATURE_USERS, and it has had a user */
     bool awaits_users;               /* they may be old, so no request of a client leaves (accounts.h) */
     struct blocked_clients *blocked; /* blocked.c */
     struct audience *audience;       /* subscriptions.c */

@@ -148,4 +148,5 @@ void statistics_reset(const struct session *session)
     statistics->at_reset = statistics_outer(session);
     session->sessions->commands = 0;
     session->sessions->failed_logins = 0;
+    session->sessions->output_bytes = 0;
 }

@@ -25,7 +25,7 @@ struct outer_counts {
 };
 
 struct statistics {
-    uint64_t input_bytes, output_bytes; /* of requests, and of answers and messages; without TLS */
+    uint64_t input_bytes; /* of requests, without TLS. The queue counts sessions->output_bytes */
     uint64_t errors;
     int64_t second;                  /* of the clock, in which the last command came */
     uint64_t in_second, in_previous; /* the commands of that second, and of the one before */

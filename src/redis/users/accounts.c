@@ -144,7 +144,7 @@ static void take_bulletin(struct sessions *sessions, struct bulletin bulletin, b
     if (is_forced || bulletin.version > accounts->announced)
         accounts->announced = bulletin.version;
     accounts->has_records = !bulletin_is_text(&bulletin) || (accounts->has_records && !is_forced);
-    accounts->is_stamping = accounts->has_records && accounts->announced > 0;
+    sessions->is_stamping = accounts->has_records && accounts->announced > 0;
 }
 
 static bool may_ask(const struct sessions *sessions)
@@ -270,7 +270,7 @@ void accounts_doubt(struct sessions *sessions)
 void accounts_stamp(const struct sessions *sessions, const struct account *account, struct mailraft_buffer *request)
 {
     const struct accounts *accounts = sessions->accounts;
-    if (!accounts->is_stamping)
+    if (!sessions->is_stamping)
         return;
     uint64_t version = account->version > accounts->version ? account->version : accounts->version;
     store_request_stamp(request, (struct user_stamp){text_from(account->user->name),

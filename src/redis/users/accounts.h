@@ -14,21 +14,7 @@
 #ifndef REDIS_ACCOUNTS_H
 #define REDIS_ACCOUNTS_H
 
-#include "redis/queue/session_state.h"
-#include "store/users/acl_user.h"
-
-struct account {
-    struct acl_user *user;         /* replaced at each revision */
-    struct mailraft_buffer line;   /* as the store has it; empty: it has none */
-    struct mailraft_buffer rights; /* for requests with scripts; empty: the user may do everything */
-    uint64_t generation, version;  /* of the newest record */
-    uint64_t revision;             /* changes with the line, and when the user is deleted */
-    uint64_t stamp_id;             /* changes with the version, and differs between accounts */
-    uint64_t listed_in;            /* the last bulletin with all users that had this one */
-    bool is_deleted;
-    size_t references;            /* of the table and of logins */
-    struct session_list sessions; /* whose present login is to this account */
-};
+#include "redis/queue/identity.h"
 
 struct accounts {
     struct tree by_name; /* their addresses */
@@ -45,7 +31,6 @@ struct accounts {
     bool has_asked;    /* since the last doubt. The answer to an earlier question may be from before an outage */
     bool is_from_file; /* the leader may have a lower version then, if the cluster was founded anew */
     bool has_records;  /* the cluster has reached FEATURE_USERS */
-    bool is_stamping;  /* ... and it has had a user */
 };
 
 void accounts_init(struct sessions *sessions);
@@ -74,11 +59,5 @@ void accounts_doubt(struct sessions *sessions);    /* this node may have missed 
 
 /* Appends the stamp to a complete request of an account, if it needs one. */
 void accounts_stamp(const struct sessions *sessions, const struct account *account, struct mailraft_buffer *request);
-
-/* Returns a number for that stamp. If a request is stale, so is each later one with the same number. */
-static inline uint64_t accounts_stamp_id(const struct sessions *sessions, const struct account *account)
-{
-    return sessions->accounts->is_stamping ? account->stamp_id : 0;
-}
 
 #endif

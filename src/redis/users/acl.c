@@ -153,3 +153,13 @@ void acl_seal(const struct exchange *exchange, struct mailraft_buffer *request)
     if (!exchange->is_inquiry)
         accounts_stamp(exchange->session->sessions, account, request);
 }
+
+bool acl_take_stale(const struct exchange *exchange, struct text bulletin)
+{
+    struct sessions *sessions = exchange->session->sessions;
+    accounts_take_answer(sessions, bulletin);
+    if (identity_stamp_id(exchange) != exchange->session->flight_stamp)
+        return true;
+    accounts_ask_soon(sessions); /* the leader could not say what has changed */
+    return false;
+}

@@ -27,16 +27,13 @@ bool acl_permits_deferred(struct session *session, const struct command *command
  * of the store are in the request. */
 void acl_claim(struct exchange *exchange, const struct text *words, size_t count);
 
-/* Returns whether the login of an exchange is as it was when the exchange was last checked. */
-static inline bool acl_is_checked(const struct exchange *exchange)
-{
-    return exchange->revision == exchange->login->account->revision && exchange->login->state != LOGIN_FALLEN;
-}
-
 /* Checks an exchange that has a request for the leader. Returns false after putting an error. */
 bool acl_check_again(struct exchange *exchange, struct mailraft_buffer *error);
 
 /* Adds the rights and the stamp to the copy of an exchange's request that is sent. */
 void acl_seal(const struct exchange *exchange, struct mailraft_buffer *request);
+
+/* Takes the bulletin of a stale answer. Returns false if the request would have the same stamp again. */
+bool acl_take_stale(const struct exchange *exchange, struct text bulletin);
 
 #endif

@@ -5,10 +5,10 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
+#include "redis/queue/queue.h"
 #include "redis/users/acl_log.h"
 #include "redis/waiting/blocked.h"
 #include "redis/queue/continuation.h"
-#include "redis/session.h"
 #include "redis/waiting/subscriptions.h"
 #include "redis/waiting/tracking.h"
 
@@ -88,13 +88,17 @@ void logins_confirm_asked(struct sessions *sessions, const struct account *accou
     }
 }
 
-void login_release(struct login *login)
+void login_free(struct login *login)
 {
-    if (--login->references > 0)
-        return;
     settle(login, LOGIN_FALLEN);
     account_release(login->account);
     memory_free(login);
+}
+
+static void login_release(struct login *login)
+{
+    if (--login->references == 0)
+        login_free(login);
 }
 
 /* ---- Logging in and out ---- */

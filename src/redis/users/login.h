@@ -18,28 +18,7 @@
 
 #include "redis/users/accounts.h"
 
-enum login_state { LOGIN_UNCONFIRMED, LOGIN_CONFIRMED, LOGIN_FALLEN };
-
-struct login {
-    struct account *account; /* a reference */
-    enum login_state state;
-    size_t references;
-    bool is_proven; /* the client has named a user, or has needed a password */
-
-    /* While it is unconfirmed: */
-    TAILQ_ENTRY(login) in_unconfirmed;
-    struct login_list *list;         /* sessions->unconfirmed; NULL in other states */
-    bool is_asked;                   /* a question to the leader has left since it began */
-    uint64_t revision;               /* of the account, which has accepted it last */
-    struct mailraft_buffer password; /* that the client gave */
-};
-
-static inline const struct acl_user *login_user(const struct session *session)
-{
-    return session->login->account->user;
-}
-
-void login_release(struct login *login); /* gives up one reference */
+void login_free(struct login *login); /* after its last reference is gone */
 
 /* ---- Logging in and out ---- */
 

@@ -7,7 +7,6 @@
 #include "base/clock.h"
 #include "redis/commands/local_commands.h"
 #include "redis/queue/queue.h"
-#include "redis/session.h"
 
 /* A line is cut at about this size, because all clients wait while it is written. */
 #define LINE_BYTES_MAX (64 * 1024)

@@ -12,7 +12,6 @@
 #include "redis/waiting/census.h"
 #include "redis/commands/local_commands.h"
 #include "redis/queue/queue.h"
-#include "redis/session.h"
 #include "redis/waiting/tracking.h"
 
 #define AUDIENCE_BYTES_MAX (256 * 1024 * 1024) /* the memory for all subscriptions of a node */

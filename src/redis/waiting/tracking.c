@@ -9,7 +9,6 @@
 #include "redis/waiting/census.h"
 #include "redis/commands/key_specs.h"
 #include "redis/queue/queue.h"
-#include "redis/session.h"
 #include "store/call.h"
 
 #define DUE_BYTES_MAX    (1024 * 1024) /* if more invalidations wait for a tracker, one for all keys replaces them */

@@ -1,6 +1,6 @@
 /* tracking_commands.c - CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO (tracking.h). */
 #include "redis/commands/local_commands.h"
-#include "redis/session.h"
+#include "redis/queue/queue.h"
 #include "redis/waiting/tracking.h"
 #include "resp/number.h"
 
