@@ -3,6 +3,8 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "redis/commands/local_commands.h"
+#include "redis/operating/info.h"
+#include "redis/session_commands.h"
 #include "redis/users/login.h"
 #include "redis/queue/queue.h"
 #include "redis/waiting/subscriptions.h"
@@ -98,18 +100,6 @@ static void free_question(void *context)
     memory_free(context);
 }
 
-void inquiry_ask_users(struct session *session, struct text name, finish_function *finish, void (*drop)(void *context),
-                       void *context)
-{
-    struct mailraft_buffer argument = {.bytes = NULL};
-    accounts_put_question(session->sessions, name, &argument);
-    session_ask_store(session, STORE_GET_USERS, &(struct text){argument.bytes, argument.size}, 1, finish, drop,
-                      context);
-    session->current->is_inquiry = true;
-    session->blocking = session->current;
-    buffer_fini(&argument);
-}
-
 /* An error is an answer, too: the leader's version or the feature level is too old for users. */
 static void take_answer(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
@@ -127,8 +117,8 @@ static void ask(struct session *session, void *context, const uint8_t *bytes, si
     (void)bytes, (void)size;
     const struct question *question = context;
     if (!goes_without(session->sessions, question->demand))
-        inquiry_ask_users(session, (struct text){question->name.bytes, question->name.size}, take_answer, free_question,
-                          context);
+        accounts_ask_now(session, (struct text){question->name.bytes, question->name.size}, take_answer, free_question,
+                         context);
 }
 
 bool inquiry_begin(struct session *session, const struct command *command, const struct text *words, size_t count)

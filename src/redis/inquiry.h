@@ -23,8 +23,4 @@ bool inquiry_begin(struct session *session, const struct command *command, const
 /* Returns whether the command may run without a further inquiry. Otherwise puts an error. */
 bool inquiry_allows(struct session *session, const struct command *command, const struct text *words, size_t count);
 
-/* Asks for a user within a command. name: empty for all. `finish` gets the answer for accounts_take_answer(). */
-void inquiry_ask_users(struct session *session, struct text name, finish_function *finish, void (*drop)(void *context),
-                       void *context);
-
 #endif

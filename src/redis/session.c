@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/operating/saving.h"
 #include "redis/queue/outcomes.h"
 #include "redis/users/acl.h"
 #include "redis/waiting/blocked.h"

@@ -1,7 +1,10 @@
 /* session_commands.c - commands about the connection itself: PING, ECHO, SELECT, QUIT, RESET, AUTH, HELLO, DEBUG. */
 
+#include "redis/session_commands.h"
+
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/operating/client_commands.h"
 #include "redis/waiting/census.h"
 #include "redis/commands/local_commands.h"
 #include "redis/users/login.h"
@@ -144,7 +147,7 @@ static bool take_name(struct session *session, struct text name)
 }
 
 /* Obeys the options one by one, so those before a wrong one have their effect, as in Redis. Returns false, with an
- * error in session_reply(), if one is wrong. */
+ * error in session_reply(), if one is wrong. hello_protocol() in transaction.c must foresee the result. */
 static bool take_options(struct session *session, const struct text *options, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
@@ -199,20 +202,6 @@ void run_hello(struct session *session, const struct text *arguments, size_t cou
     put_fact(reply, "role", roles_of(session->sessions).is_master ? "master" : "replica");
     reply_put_text(reply, "modules");
     reply_put_array(reply, 0);
-}
-
-int hello_protocol(const struct session *session, const struct text *words, size_t count)
-{
-    size_t at = 2;
-    while (at < count)
-        if (at + 2 < count && text_is(words[at], "auth") &&
-            login_is_accepted(session->sessions, words[at + 1], words[at + 2]))
-            at += 3;
-        else if (at + 1 < count && text_is(words[at], "setname") && client_text_fault(words[at + 1]) == NULL)
-            at += 2;
-        else
-            return 0;
-    return count < 2 ? 0 : text_is(words[1], "2") ? 2 : text_is(words[1], "3") ? 3 : 0;
 }
 
 /* ---- DEBUG ---- */

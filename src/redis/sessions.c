@@ -7,6 +7,9 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "redis/operating/client_commands.h"
+#include "redis/operating/raft_commands.h"
+#include "redis/operating/saving.h"
 #include "redis/queue/hooks.h"
 #include "redis/queue/outcomes.h"
 #include "redis/users/accounts.h"
@@ -16,7 +19,6 @@
 #include "redis/queue/convoy.h"
 #include "redis/queue/errand.h"
 #include "redis/statistics/latency.h"
-#include "redis/commands/local_commands.h"
 #include "redis/waiting/monitor.h"
 #include "redis/finding/outage.h"
 #include "redis/queue/precedence.h"
@@ -64,7 +66,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     sessions->ask_context = context;
     sessions->log = log;
     sessions->latency = latency_new();
-    sessions->denials = acl_log_new();
+    sessions->denials = acl_log_new(client_describe);
     sessions->statistics = memory_new(sizeof *sessions->statistics);
     complaints_init(&sessions->complaints, log);
     sessions->started_us = clock_now_us();

@@ -13,6 +13,8 @@
 
 #define NAME_BYTES_MAX 32 /* of a command, the final zero included; no name is longer */
 
+#define CLIENT_TEXT_MAX 512 /* bytes of a client's name, or of its library's name or version */
+
 /* Redis repeats at most this many bytes of an unknown command, and of its arguments. */
 #define UNKNOWN_BYTES_MAX 128
 
@@ -26,6 +28,15 @@ bool name_matches(const char *name, struct text pattern)
     for (size_t i = 0; i < pattern.size && i < sizeof lower; i++)
         lower[i] = (uint8_t)tolower(pattern.bytes[i]);
     return glob_match_name((struct text){lower, pattern.size}, name);
+}
+
+const char *client_text_fault(struct text text)
+{
+    const char *reason = text.size > CLIENT_TEXT_MAX ? "be longer than 512 bytes" : NULL;
+    for (size_t i = 0; i < text.size && reason == NULL; i++)
+        if (text.bytes[i] < '!' || text.bytes[i] > '~')
+            reason = "contain spaces, newlines or special characters";
+    return reason;
 }
 
 /* ---- Finding ---- */

@@ -109,6 +109,8 @@ const struct command *command_named(const struct text *words, size_t count);
 
 bool command_word_is_secret(const struct text *words, size_t i); /* words[i] may be a password */
 
+const char *client_text_fault(struct text text); /* what a client's name must not do; NULL: this one is fine */
+
 /* Finds the operation of a command that a script calls: `resolve` of struct script_settings. */
 enum store_op command_for_script(const struct text *words, size_t count, unsigned *database,
                                  struct mailraft_buffer *out);

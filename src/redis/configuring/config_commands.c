@@ -1,5 +1,7 @@
 /* config_commands.c - CONFIG: the node's settings, under Redis's names. Nearly all of them can be changed in the config
  * file only. Setting one to the value that it has is allowed, because some clients do that. */
+#include "redis/configuring/config_commands.h"
+
 #include <inttypes.h>
 #include <stddef.h>
 #include <stdio.h>

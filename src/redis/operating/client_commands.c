@@ -1,4 +1,6 @@
 /* client_commands.c - CLIENT: reports connections, names them, and closes them. */
+#include "redis/operating/client_commands.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,7 +18,6 @@
 #include "redis/transactions/transaction.h"
 #include "resp/number.h"
 
-#define CLIENT_TEXT_MAX 512  /* bytes of a client's name, or of its library's name or version */
 #define LIST_IDS_MAX    4096 /* in one CLIENT LIST */
 #define LINE_BYTES_MAX  2816 /* of a client in CLIENT LIST: three such texts, a user, two addresses and the rest */
 
@@ -26,15 +27,6 @@ static void put_syntax_error(struct session *session)
 }
 
 /* ---- Names ---- */
-
-const char *client_text_fault(struct text text)
-{
-    const char *reason = text.size > CLIENT_TEXT_MAX ? "be longer than 512 bytes" : NULL;
-    for (size_t i = 0; i < text.size && reason == NULL; i++)
-        if (text.bytes[i] < '!' || text.bytes[i] > '~')
-            reason = "contain spaces, newlines or special characters";
-    return reason;
-}
 
 /* Sets a text of the session, or removes it if the new one is empty. Refuses a text that is long or would make CLIENT
  * LIST unreadable: then returns false, with an error about `what` in session_reply(). */

@@ -2,6 +2,8 @@
  *
  * INFO first asks the server for its status. If the section Keyspace or Memory is wanted, it then asks the leader about
  * keys and scripts. Without a leader it does not wait, but leaves those figures out. */
+#include "redis/operating/info.h"
+
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

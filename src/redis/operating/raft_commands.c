@@ -2,6 +2,8 @@
  *
  * A command begins when all earlier requests are answered. It asks the leader every ASK_AGAIN_US, until the change is
  * complete or refused (base/cargo/admin.h). There is no time limit as long as a leader answers. RAFT WHY needs no leader. */
+#include "redis/operating/raft_commands.h"
+
 #include <ctype.h>
 
 #include "base/clock.h"

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "redis/commands/local_commands.h"
+#include "redis/operating/client_commands.h"
 #include "redis/queue/queue.h"
 
 #define ANSWER_WAIT_US 1000000

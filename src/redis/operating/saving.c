@@ -7,6 +7,8 @@
  * A snapshot should hold all writes that were acknowledged before the command. So the session first asks the leader for
  * a read index (dissertation, section 6.4), and the server begins when it has that entry. Without a leader, SAVE and
  * BGSAVE save what this node has, and RAFT BACKUP and SYNC fail. */
+#include "redis/operating/saving.h"
+
 #include <inttypes.h>
 
 #include "base/buffer.h"

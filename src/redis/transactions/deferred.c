@@ -2,10 +2,11 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
+#include "redis/configuring/config_commands.h"
 #include "redis/users/acl.h"
-#include "redis/inquiry.h"
 #include "redis/commands/local_commands.h"
 #include "redis/queue/queue.h"
+#include "redis/users/acl_change.h"
 #include "redis/waiting/tracking.h"
 
 #define NO_ANSWER "+OK\r\n" /* CLIENT REPLY may have none, but the array needs one */
@@ -147,7 +148,7 @@ static void go_on(struct session *session, void *context, const uint8_t *bytes, 
     if (deferred->changes_users) {
         deferred->changes_users = false;
         struct text name = text_from(deferred->needs_all_users ? "" : login_user(session)->name);
-        inquiry_ask_users(session, name, take_users, deferred_free, deferred);
+        accounts_ask_now(session, name, take_users, deferred_free, deferred);
         session->current->is_try = true;
         return;
     }

@@ -305,6 +305,21 @@ static void take_result(struct session *session, void *context, const uint8_t *b
     }
 }
 
+/* Returns the protocol that a HELLO would choose, or 0 if it would choose none. */
+static int hello_protocol(const struct session *session, const struct text *words, size_t count)
+{
+    size_t at = 2;
+    while (at < count)
+        if (at + 2 < count && text_is(words[at], "auth") &&
+            login_is_accepted(session->sessions, words[at + 1], words[at + 2]))
+            at += 3;
+        else if (at + 1 < count && text_is(words[at], "setname") && client_text_fault(words[at + 1]) == NULL)
+            at += 2;
+        else
+            return 0;
+    return count < 2 ? 0 : text_is(words[1], "2") ? 2 : text_is(words[1], "3") ? 3 : 0;
+}
+
 /* Returns whether the store answers in RESP3. The last HELLO decides that for the whole transaction. */
 static bool wants_resp3(const struct transaction *transaction)
 {

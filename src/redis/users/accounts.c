@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "redis/commands/acl_check.h"
+#include "redis/queue/continuation.h"
 #include "redis/queue/errand.h"
 #include "redis/users/login.h"
 #include "store/feature.h"
@@ -263,6 +264,18 @@ void accounts_doubt(struct sessions *sessions)
     sessions->awaits_users = may_ask(sessions);
     sessions->accounts->has_asked = false;
     accounts_ask_soon(sessions);
+}
+
+void accounts_ask_now(struct session *session, struct text name, finish_function *finish, void (*drop)(void *context),
+                      void *context)
+{
+    struct mailraft_buffer argument = {.bytes = NULL};
+    accounts_put_question(session->sessions, name, &argument);
+    session_ask_store(session, STORE_GET_USERS, &(struct text){argument.bytes, argument.size}, 1, finish, drop,
+                      context);
+    session->current->is_inquiry = true;
+    session->blocking = session->current;
+    buffer_fini(&argument);
 }
 
 /* ---- Stamps ---- */

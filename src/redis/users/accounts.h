@@ -52,6 +52,10 @@ void accounts_take_own(struct sessions *sessions, struct text bulletin);
 /* Writes the argument of a STORE_GET_USERS. name: empty for all users. */
 void accounts_put_question(const struct sessions *sessions, struct text name, struct mailraft_buffer *question);
 
+/* Asks for a user within a command. name: empty for all. `finish` gets the answer for accounts_take_answer(). */
+void accounts_ask_now(struct session *session, struct text name, finish_function *finish, void (*drop)(void *context),
+                      void *context);
+
 void accounts_ask_soon(struct sessions *sessions); /* lets the errand leave in this round */
 void accounts_doubt(struct sessions *sessions);    /* this node may have missed changes */
 

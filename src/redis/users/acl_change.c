@@ -3,12 +3,13 @@
  *
  * From FEATURE_USERS on, a change is one operation of the store. Below that level, the change is made here, on the
  * leader's text of all users, which is stored only if it is still the newest. Otherwise it is made again. */
+#include "redis/users/acl_change.h"
+
 #include <string.h>
 
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "redis/commands/acl_names.h"
-#include "redis/inquiry.h"
 #include "redis/commands/local_commands.h"
 #include "redis/users/login.h"
 #include "store/users/user_bulletin.h"
@@ -242,5 +243,5 @@ void run_acl_change(struct session *session, const struct text *arguments, size_
     }
     struct text_change *change = memory_new(sizeof *change);
     change->words = text_list_copy(arguments, count);
-    inquiry_ask_users(session, text_from(ACL_DEFAULT_NAME), take_text, free_text_change, change);
+    accounts_ask_now(session, text_from(ACL_DEFAULT_NAME), take_text, free_text_change, change);
 }

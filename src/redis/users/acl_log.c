@@ -28,6 +28,7 @@ struct acl_log {
     size_t size;
     int64_t next_id;
     uint64_t counts[ACL_DENIED_LOGIN + 1];
+    describe_function *describe;
 };
 
 static void trim(struct acl_log *log, size_t size)
@@ -42,10 +43,11 @@ static void trim(struct acl_log *log, size_t size)
     }
 }
 
-struct acl_log *acl_log_new(void)
+struct acl_log *acl_log_new(describe_function *describe)
 {
     struct acl_log *log = memory_new(sizeof *log);
     TAILQ_INIT(&log->denials);
+    log->describe = describe;
     return log;
 }
 
@@ -101,7 +103,7 @@ static void add(const struct session *session, struct acl_verdict verdict, struc
     denial->count++;
     denial->last_us = now_us;
     buffer_clear(&denial->client);
-    client_describe(session, &denial->client);
+    session->sessions->denials->describe(session, &denial->client);
     log->counts[verdict.reason]++;
     trim(log, DENIALS_MAX);
 }

@@ -7,7 +7,10 @@
 #include "redis/commands/acl_check.h"
 #include "redis/queue/session_state.h"
 
-struct acl_log *acl_log_new(void);
+/* Appends a client's line of CLIENT LIST. That line shows features that lie above the users. */
+typedef void describe_function(const struct session *session, struct mailraft_buffer *out);
+
+struct acl_log *acl_log_new(describe_function *describe);
 void acl_log_free(struct acl_log *log);
 
 void acl_log_add(const struct session *session, struct acl_verdict verdict, struct text user);

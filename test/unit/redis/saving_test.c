@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "redis/operating/saving.h"
 #include "unit/lib/desk.h"
 
 #define LOOK_US 20000 /* SAVE looks at least this often whether the snapshot is complete */
