@@ -39,12 +39,12 @@ struct session *session_new(struct sessions *sessions, struct connection *connec
     tree_put_address(&sessions->forest, &sessions->by_id, session->id, session);
     login_reset(session);
     session->protocol = 2;
-    session->unproven_bytes = UNPROVEN_FIRST;
+    session->outcomes.unproven_bytes = UNPROVEN_FIRST;
     snprintf(session->peer, sizeof session->peer, "%s", peer);
     snprintf(session->local, sizeof session->local, "%s", local);
     session->opened_us = clock_now_us();
     session->active_us = session->opened_us;
-    STAILQ_INIT(&session->queue);
+    STAILQ_INIT(&session->queue.exchanges);
     TAILQ_INSERT_TAIL(&sessions->all, session, in_all);
     sessions->count++;
     return session;
@@ -78,8 +78,8 @@ void session_free(struct session *session)
     login_end(session);
     resp_reader_free(session->reader);
     memory_free(session->name);
-    memory_free(session->lib_name);
-    memory_free(session->lib_version);
+    memory_free(session->client.lib_name);
+    memory_free(session->client.lib_version);
     memory_free(session);
 }
 

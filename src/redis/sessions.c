@@ -204,7 +204,7 @@ static void drained(void *context)
 {
     struct session *session = context;
     session->choked = false;
-    session->answered_us = clock_now_us(); /* the time of the requests that leave now counts from here */
+    session->outcomes.answered_us = clock_now_us(); /* the time of the requests that leave now counts from here */
     queue_send(session);
 }
 

@@ -431,7 +431,7 @@ static long count_owed(const struct session *session)
     const struct exchange *exchange;
     long count = 0;
 
-    STAILQ_FOREACH (exchange, &session->queue, in_queue)
+    STAILQ_FOREACH (exchange, &session->queue.exchanges, in_queue)
         count += !exchange->is_message && !(exchange->is_inquiry && exchange->silent);
     return count;
 }

@@ -71,8 +71,8 @@ void run_client_setinfo(struct session *session, const struct text *arguments, s
 {
     (void)count;
     struct text attribute = arguments[2];
-    char **slot = text_is(attribute, "lib-name")  ? &session->lib_name
-                  : text_is(attribute, "lib-ver") ? &session->lib_version
+    char **slot = text_is(attribute, "lib-name")  ? &session->client.lib_name
+                  : text_is(attribute, "lib-ver") ? &session->client.lib_version
                                                   : NULL;
     if (slot == NULL)
         reply_put_error(session_reply(session), "ERR Unrecognized option '%.*s'", (int)attribute.size,
@@ -93,7 +93,7 @@ void run_client_id(struct session *session, const struct text *arguments, size_t
 static const char *flags_of(const struct session *session, char text[12])
 {
     size_t size = 0;
-    if (session->is_monitor)
+    if (session->monitor.is_on)
         text[size++] = 'O';
     if (session->subscriptions != NULL)
         text[size++] = 'P';
@@ -109,7 +109,7 @@ static const char *flags_of(const struct session *session, char text[12])
         text[size++] = 'R';
     if (session->tracker != NULL && session->tracker->options.is_broadcast)
         text[size++] = 'B';
-    if (session->no_evict)
+    if (session->client.no_evict)
         text[size++] = 'e';
     if (size == 0)
         text[size++] = 'N';
@@ -128,19 +128,20 @@ static void put_client(struct mailraft_buffer *out, const struct session *sessio
 {
     char line[LINE_BYTES_MAX], flags[12];
     size_t output = session->sessions->connection.load(session->connection).output_bytes;
-    int size = snprintf(
-        line, sizeof line,
-        "id=%" PRIu64 " addr=%s laddr=%s fd=-1 name=%s age=%" PRId64 " idle=%" PRId64
-        " flags=%s db=%u sub=%zu psub=%zu ssub=%zu multi=%d watch=%zu qbuf=0 qbuf-free=0 argv-mem=0 "
-        "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%zu tot-mem=%zu events=r cmd=%s user=%s redir=%" PRId64 " "
-        "resp=%d lib-name=%s lib-ver=%s\n",
-        session->id, session->peer, session->local, or_empty(session->name), (now_us - session->opened_us) / 1000000,
-        (now_us - session->active_us) / 1000000, flags_of(session, flags), session->database,
-        subscriptions_count(session, SUBSCRIPTION_CHANNEL), subscriptions_count(session, SUBSCRIPTION_PATTERN),
-        subscriptions_count(session, SUBSCRIPTION_SHARD), transaction_queue_count(session),
-        watches_count(session->watches), output, session->counted + output,
-        session->command != NULL ? session->command->name : "NULL", login_user(session)->name,
-        tracking_redirect_of(session), session->protocol, or_empty(session->lib_name), or_empty(session->lib_version));
+    int size =
+        snprintf(line, sizeof line,
+                 "id=%" PRIu64 " addr=%s laddr=%s fd=-1 name=%s age=%" PRId64 " idle=%" PRId64
+                 " flags=%s db=%u sub=%zu psub=%zu ssub=%zu multi=%d watch=%zu qbuf=0 qbuf-free=0 argv-mem=0 "
+                 "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%zu tot-mem=%zu events=r cmd=%s user=%s redir=%" PRId64 " "
+                 "resp=%d lib-name=%s lib-ver=%s\n",
+                 session->id, session->peer, session->local, or_empty(session->name),
+                 (now_us - session->opened_us) / 1000000, (now_us - session->active_us) / 1000000,
+                 flags_of(session, flags), session->database, subscriptions_count(session, SUBSCRIPTION_CHANNEL),
+                 subscriptions_count(session, SUBSCRIPTION_PATTERN), subscriptions_count(session, SUBSCRIPTION_SHARD),
+                 transaction_queue_count(session), watches_count(session->watches), output,
+                 session->queue.counted + output, session->command != NULL ? session->command->name : "NULL",
+                 login_user(session)->name, tracking_redirect_of(session), session->protocol,
+                 or_empty(session->client.lib_name), or_empty(session->client.lib_version));
     mailraft_buffer_put(out, line, (size_t)size);
 }
 
@@ -360,7 +361,7 @@ static bool unblock(struct session *session, uint64_t unblocker_id, bool wants_e
     exchange->unblocker_id = unblocker_id;
     exchange->wants_error = wants_error;
     if (is_wait) {
-        session->wait_us = 0;
+        session->wait.wait_us = 0;
         session->wait_until_us = clock_now_us();
     }
     if (exchange->list == &session->sessions->timers)
@@ -370,18 +371,18 @@ static bool unblock(struct session *session, uint64_t unblocker_id, bool wants_e
 
 static void answer_unblock(struct session *session)
 {
-    if (session->unblocks != NULL)
+    if (session->client.unblocks != NULL)
         reply_put_error(session_reply(session), "UNCERTAIN the client's command has not ended yet");
     else
-        reply_put_integer(session_reply(session), session->has_unblocked);
-    session->unblocks = NULL;
+        reply_put_integer(session_reply(session), session->client.has_unblocked);
+    session->client.unblocks = NULL;
 }
 
 /* Waits until a blocking command has ended, because only the leader knows whether it was served before. Without a
  * leader, that command times out first. */
 static void await_unblocked(struct session *session, const struct exchange *exchange)
 {
-    session->unblocks = exchange;
+    session->client.unblocks = exchange;
     session_await_time(session, clock_now_us() + 2 * session->sessions->settings.client_timeout_us, answer_unblock);
 }
 
@@ -389,10 +390,10 @@ static void await_unblocked(struct session *session, const struct exchange *exch
 static void wake_unblocker(const struct exchange *exchange, bool has_unblocked)
 {
     struct session *unblocker = session_find(exchange->session->sessions, (int64_t)exchange->unblocker_id);
-    if (unblocker == NULL || unblocker->unblocks != exchange)
+    if (unblocker == NULL || unblocker->client.unblocks != exchange)
         return;
-    unblocker->unblocks = NULL;
-    unblocker->has_unblocked = has_unblocked;
+    unblocker->client.unblocks = NULL;
+    unblocker->client.has_unblocked = has_unblocked;
     if (unblocker->blocking != NULL)
         queue_wake_at(unblocker->blocking, clock_now_us());
 }
@@ -446,7 +447,7 @@ void run_client_no_evict(struct session *session, const struct text *arguments, 
         put_syntax_error(session);
         return;
     }
-    session->no_evict = on;
+    session->client.no_evict = on;
     reply_put_simple(session_reply(session), "OK");
 }
 

@@ -489,7 +489,7 @@ static void ask_keys(struct session *session, void *context, const uint8_t *byte
     if (needs_store(context) && queue_may_ask(session)) {
         session_try_store(session, STORE_STATE, (struct text[]){text_from("scripts"), text_from("ttls")}, 2,
                           wanted->finish, memory_free, context);
-    } else if (needs_store(context) && exchange != STAILQ_FIRST(&session->queue)) {
+    } else if (needs_store(context) && exchange != STAILQ_FIRST(&session->queue.exchanges)) {
         exchange->then = (struct continuation){.finish = ask_keys, .drop = memory_free, .context = context};
         queue_await(exchange, NEEDS_TURN); /* earlier requests of the client are not sent yet */
     } else {

@@ -17,12 +17,12 @@ struct roll_call {
     raft_id missing[MEMBERS_MAX]; /* the members that have not answered */
     int missing_count;
     struct mailraft_buffer lines;
-    size_t counted; /* their share of session->counted and sessions->counted */
+    size_t counted; /* their share of session->queue.counted and sessions->counted */
 };
 
 static void recount(struct roll_call *call, size_t bytes)
 {
-    call->session->counted += bytes - call->counted;
+    call->session->queue.counted += bytes - call->counted;
     call->session->sessions->counted += bytes - call->counted;
     call->counted = bytes;
 }

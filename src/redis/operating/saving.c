@@ -32,7 +32,7 @@ static const struct snapshot_status *newest(const struct session *session)
 
 static bool needs_leader(const struct session *session)
 {
-    return session->save_kind == SAVE_BACKUP || session->save_kind == SAVE_RDB;
+    return session->saving.kind == SAVE_BACKUP || session->saving.kind == SAVE_RDB;
 }
 
 static void begin_rdb(struct session *session);
@@ -44,12 +44,13 @@ static void answer(struct session *session)
     struct mailraft_buffer *reply = session_reply(session);
     if (newest(session)->failed)
         reply_put_error(reply, "ERR the snapshot failed, and this node's log says why");
-    else if (newest(session)->index < session->save_index && (needs_leader(session) || session->sessions->status.open))
+    else if (newest(session)->index < session->saving.index &&
+             (needs_leader(session) || session->sessions->status.open))
         reply_put_error(reply, "CLUSTERDOWN this node could not catch up with the leader, so its snapshot is old");
-    else if (session->save_kind == SAVE_RDB)
+    else if (session->saving.kind == SAVE_RDB)
         begin_rdb(session);
-    else if (session->save_kind == SAVE_BACKUP)
-        reply_put_integer(reply, (int64_t)session->save_index);
+    else if (session->saving.kind == SAVE_BACKUP)
+        reply_put_integer(reply, (int64_t)session->saving.index);
     else
         reply_put_simple(reply, "OK");
 }
@@ -59,11 +60,11 @@ static void look_again(struct session *session);
 static void look(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)bytes, (void)size;
-    if (newest(session)->ended != session->saves_before && !newest(session)->asked) {
+    if (newest(session)->ended != session->saving.saves_before && !newest(session)->asked) {
         answer(session);
         return;
     }
-    if (session->save_kind == SAVE_RDB && ++session->save_looks % LOOKS_PER_SIGN == 0) {
+    if (session->saving.kind == SAVE_RDB && ++session->saving.looks % LOOKS_PER_SIGN == 0) {
         buffer_print(session_reply(session), "\n"); /* a sign of life, as from Redis */
         queue_send_ahead(session);
     }
@@ -80,15 +81,15 @@ static void look_again(struct session *session)
 static void begin(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)bytes, (void)size;
-    bool is_background = session->save_kind == SAVE_BACKGROUND;
+    bool is_background = session->saving.kind == SAVE_BACKGROUND;
     if (is_background && (newest(session)->saving || newest(session)->asked)) {
         reply_put_error(session_reply(session), "ERR Background save already in progress");
         return;
     }
     struct letter *letter = letter_new(LETTER_SAVE_WANTED);
-    letter->index = session->save_index;
+    letter->index = session->saving.index;
     letter_list_add(&session->sessions->letters, letter);
-    session->saves_before = newest(session)->ended;
+    session->saving.saves_before = newest(session)->ended;
     if (is_background)
         reply_put_simple(session_reply(session), "Background saving started");
     else
@@ -105,7 +106,7 @@ static void take_read_index(struct session *session, void *context, const uint8_
         return;
     }
     raft_index index = has_index ? bytes_get_u64(bytes) >> 1 : 0;
-    session->save_index = index > session->last_index ? index : session->last_index;
+    session->saving.index = index > session->outcomes.last_index ? index : session->outcomes.last_index;
     session_ask_status(session, begin, NULL, NULL);
 }
 
@@ -124,19 +125,19 @@ static void ask_read_index(struct session *session)
 
 static void take_turn_of_bgsave(struct session *session)
 {
-    session->save_kind = SAVE_BACKGROUND;
+    session->saving.kind = SAVE_BACKGROUND;
     ask_read_index(session);
 }
 
 static void take_turn_of_save(struct session *session)
 {
-    session->save_kind = SAVE_PLAIN;
+    session->saving.kind = SAVE_PLAIN;
     ask_read_index(session);
 }
 
 static void take_turn_of_backup(struct session *session)
 {
-    session->save_kind = SAVE_BACKUP;
+    session->saving.kind = SAVE_BACKUP;
     ask_read_index(session);
 }
 
@@ -195,7 +196,7 @@ static void ask_keeper(struct session *session, void *context, const uint8_t *by
     letter->number = session->current->arrival;
     letter->fetch = *(const struct fetch *)context;
     letter->fetch.client = session->id;
-    session->has_fetched = true;
+    session->saving.has_fetched = true;
     letter_list_add(&session->sessions->letters, letter);
 }
 
@@ -229,7 +230,7 @@ void saving_take_part(struct sessions *sessions, const struct letter *letter)
 
 void saving_end(struct session *session)
 {
-    if (!session->has_fetched)
+    if (!session->saving.has_fetched)
         return;
     struct letter *letter = letter_new(LETTER_FETCH);
     letter->fetch = (struct fetch){.client = session->id, .asker = NULL};
@@ -274,21 +275,21 @@ static void begin_rdb(struct session *session)
 {
     struct fetch *fetch = memory_new(sizeof *fetch);
     *fetch = (struct fetch){.asker = session->sessions->pile,
-                            .converter = session->wants_only_functions ? &FUNCTIONS_CONVERTER : &RDB_CONVERTER};
+                            .converter = session->saving.wants_only_functions ? &FUNCTIONS_CONVERTER : &RDB_CONVERTER};
     random_bytes(&fetch->transfer, sizeof fetch->transfer);
     ask_keeper(session, fetch, NULL, 0);
 }
 
 static void take_turn_of_sync(struct session *session)
 {
-    session->save_kind = SAVE_RDB;
+    session->saving.kind = SAVE_RDB;
     ask_read_index(session);
 }
 
 void run_sync(struct session *session, const struct text *arguments, size_t count)
 {
     (void)arguments, (void)count;
-    if (session->knows_marks && session->wants_only_rdb)
+    if (session->saving.knows_marks && session->saving.wants_only_rdb)
         session_await_turn(session, take_turn_of_sync);
     else
         reply_put_error(session_reply(session), "ERR mailraft feeds no replicas of Redis. To get an RDB file, use "
@@ -303,11 +304,11 @@ void run_replconf(struct session *session, const struct text *arguments, size_t 
     }
     for (size_t i = 1; i < count; i += 2) {
         if (text_is(arguments[i], "capa")) {
-            session->knows_marks |= text_is(arguments[i + 1], "eof");
+            session->saving.knows_marks |= text_is(arguments[i + 1], "eof");
         } else if (text_is(arguments[i], "rdb-only")) {
-            session->wants_only_rdb = text_is(arguments[i + 1], "1");
+            session->saving.wants_only_rdb = text_is(arguments[i + 1], "1");
         } else if (text_is(arguments[i], "rdb-filter-only") && text_is(arguments[i + 1], "functions")) {
-            session->wants_only_functions = true;
+            session->saving.wants_only_functions = true;
         } else {
             reply_put_error(session_reply(session),
                             "ERR REPLCONF knows only the options CAPA, RDB-ONLY and RDB-FILTER-ONLY functions");

@@ -49,10 +49,10 @@ void session_put_request(const struct session *session, enum store_op op, const 
 bool session_read_now(struct session *session, enum store_op op, const struct text *arguments, size_t count)
 {
     struct sessions *sessions = session->sessions;
-    bool is_next = STAILQ_EMPTY(&session->queue) && queue_may_ask(session);
+    bool is_next = STAILQ_EMPTY(&session->queue.exchanges) && queue_may_ask(session);
     if (sessions->settings.shortcut == NULL || !is_next)
         return false;
-    if (session->answer_bytes > ANSWER_SMALL)
+    if (session->outcomes.answer_bytes > ANSWER_SMALL)
         return false;
     session_put_request(session, op, arguments, count, &sessions->query);
     if (sessions->is_stamping)
@@ -60,7 +60,7 @@ bool session_read_now(struct session *session, enum store_op op, const struct te
     if (!shortcut_read(sessions->settings.shortcut, &sessions->query, &session->reply))
         return false;
     if (session->reply.size > ANSWER_SMALL)
-        session->answer_bytes = session->reply.size;
+        session->outcomes.answer_bytes = session->reply.size;
     if (!stale_answer_take(&(struct text){session->reply.bytes, session->reply.size}) &&
         queue_admit(session, session->reply.size))
         return true;

@@ -10,31 +10,32 @@
 
 static bool is_awaited(const struct session *session)
 {
-    return session->awaited_by != 0 && session->awaited_by == session->sessions->convoy.number;
+    return session->convoy.awaited_by != 0 && session->convoy.awaited_by == session->sessions->convoy.number;
 }
 
 void convoy_join(struct session *session, bool is_command)
 {
     struct convoy *convoy = &session->sessions->convoy;
-    if (session->awaited_by == convoy->number + 1)
+    if (session->convoy.awaited_by == convoy->number + 1)
         return; /* it has joined already */
-    bool is_prompt = is_command && session->commands_in_flight == 0 && session->active_us >= session->answered_us &&
-                     session->active_us - session->answered_us < convoy->patience_us;
+    bool is_prompt = is_command && session->pipeline.commands_in_flight == 0 &&
+                     session->active_us >= session->outcomes.answered_us &&
+                     session->active_us - session->outcomes.answered_us < convoy->patience_us;
     if (!is_prompt)
-        session->promptness /= 2;
-    else if (session->promptness < PROMPTNESS_MAX)
-        session->promptness++;
-    bool is_busy = is_command && session->promptness >= PROMPTNESS_BUSY;
+        session->convoy.promptness /= 2;
+    else if (session->convoy.promptness < PROMPTNESS_MAX)
+        session->convoy.promptness++;
+    bool is_busy = is_command && session->convoy.promptness >= PROMPTNESS_BUSY;
     convoy->awaited -= is_awaited(session);
     convoy->busy += is_busy;
-    session->awaited_by = is_busy ? convoy->number + 1 : 0;
+    session->convoy.awaited_by = is_busy ? convoy->number + 1 : 0;
 }
 
 void convoy_leave(const struct session *session)
 {
     struct convoy *convoy = &session->sessions->convoy;
     convoy->awaited -= is_awaited(session);
-    convoy->busy -= session->awaited_by == convoy->number + 1;
+    convoy->busy -= session->convoy.awaited_by == convoy->number + 1;
     if (convoy->awaited == 0)
         convoy->due_us = 0;
 }
@@ -46,9 +47,9 @@ void convoy_answered(struct session *session, const struct laps *laps)
 {
     struct convoy *convoy = &session->sessions->convoy;
     int64_t commit_us = (int64_t)laps->us[LAP_DISK] + laps->us[LAP_MAJORITY] + laps->us[LAP_APPLY];
-    int64_t rest_us = convoy->answered_us + convoy->patience_us - session->answered_us;
+    int64_t rest_us = convoy->answered_us + convoy->patience_us - session->outcomes.answered_us;
     convoy->patience_us = clock_earlier((rest_us > commit_us / 4 ? rest_us : commit_us / 4) + TURN_US, 2 * commit_us);
-    convoy->answered_us = session->answered_us;
+    convoy->answered_us = session->outcomes.answered_us;
     if (is_awaited(session))
         convoy->due_us = clock_earlier(convoy->answered_us + convoy->patience_us, convoy->began_us + CONVOY_WAIT_US);
 }

@@ -14,7 +14,7 @@
 
 #define ANSWER_SHARE 8 /* each smaller answer lowers the estimates of an answer's size by this part */
 
-/* session->unproven_bytes falls to this size, which lets a session with enough room send all its requests. */
+/* session->outcomes.unproven_bytes falls to this size, which lets a session with enough room send all its requests. */
 #define UNPROVEN_LEAST (ANSWERS_MAX / EXCHANGES_MAX)
 
 /* Nothing is sent for this long after the leader refused a request over the present view. This node is about to learn
@@ -36,7 +36,7 @@ static void ask_again(struct exchange *exchange)
 static void retry(struct exchange *exchange)
 {
     struct session *session = exchange->session;
-    if (session->flight_view == session->sessions->status.view && !exchange->is_logged)
+    if (session->pipeline.flight_view == session->sessions->status.view && !exchange->is_logged)
         session->sessions->resume_us = clock_now_us() + RESUME_US;
     exchange->has_slept |= exchange->is_repeatable;
     ask_again(exchange);
@@ -127,8 +127,8 @@ static void take_outcome(struct exchange *exchange, struct letter *letter)
     switch (outcome) {
     case OUTCOME_APPLIED:
     case OUTCOME_REFUSED:
-        if (letter->reply.index > exchange->session->last_index)
-            exchange->session->last_index = letter->reply.index;
+        if (letter->reply.index > exchange->session->outcomes.last_index)
+            exchange->session->outcomes.last_index = letter->reply.index;
         if (exchange->session->tracker != NULL && outcome == OUTCOME_APPLIED)
             exchange->session->sessions->hooks->note_entry(exchange->session, letter->reply.index);
         take_answer(exchange, &letter->reply.bytes);
@@ -172,13 +172,14 @@ static void note_answer(struct session *session, size_t size)
 {
     if (size == 0)
         return; /* the request was not carried out */
-    session->answered_us = clock_now_us();
+    session->outcomes.answered_us = clock_now_us();
     precedence_note_answer(session);
-    session->unproven_bytes -= (session->unproven_bytes - UNPROVEN_LEAST + ANSWER_SHARE - 1) / ANSWER_SHARE;
+    session->outcomes.unproven_bytes -=
+        (session->outcomes.unproven_bytes - UNPROVEN_LEAST + ANSWER_SHARE - 1) / ANSWER_SHARE;
     session->sessions->has_new_route = false;
-    session->answer_bytes -= session->answer_bytes / ANSWER_SHARE;
-    if (size > session->answer_bytes)
-        session->answer_bytes = size;
+    session->outcomes.answer_bytes -= session->outcomes.answer_bytes / ANSWER_SHARE;
+    if (size > session->outcomes.answer_bytes)
+        session->outcomes.answer_bytes = size;
 }
 
 /* Takes an answer that says that the request's user has changed. It is no progress, so the request can time out. */
@@ -227,13 +228,13 @@ static bool may_wait_on(const struct exchange *exchange, int64_t now_us)
     const struct session *session = exchange->session;
     const struct sessions *sessions = session->sessions;
     int64_t since_us = now_us - sessions->settings.client_timeout_us;
-    if (session->has_sent_script && session->commands_in_flight > 0 && sessions->status.open &&
-        session->script_due_us > since_us)
+    if (session->pipeline.has_sent_script && session->pipeline.commands_in_flight > 0 && sessions->status.open &&
+        session->queue.script_due_us > since_us)
         return true;
     if (exchange->state == EXCHANGE_IN_FLIGHT) /* it may have left only a moment ago */
-        return sessions->status.open && session->answered_us > since_us;
+        return sessions->status.open && session->outcomes.answered_us > since_us;
     return exchange->state == EXCHANGE_HELD && sessions->status.open &&
-           (session->choked || session->answered_us > since_us);
+           (session->choked || session->outcomes.answered_us > since_us);
 }
 
 void outcomes_time_out(struct exchange *exchange, int64_t now_us)
@@ -269,7 +270,7 @@ void outcomes_end(struct session *session, const char *reason)
     struct exchange *first;
     if (session->sessions->status.excluded && session->blocking != NULL && session->admin.stage != ADMIN_NEW)
         queue_finish(session->blocking, NULL, 0); /* this may be the RAFT REMOVE that has succeeded */
-    while ((first = STAILQ_FIRST(&session->queue)) != NULL)
+    while ((first = STAILQ_FIRST(&session->queue.exchanges)) != NULL)
         queue_give_up(first, is_in_doubt(first), reason);
     session->closing = true; /* only now, so that a blocking command gets its error, too */
     queue_flush(session);

@@ -14,34 +14,37 @@
  * whatever its size, so this is the only place to hold answers back. */
 static bool has_room(const struct session *session, size_t in_flight)
 {
-    size_t expected = session->answer_bytes > session->unproven_bytes ? session->answer_bytes : session->unproven_bytes;
-    size_t needed = in_flight * expected + session->kept_bytes;
+    size_t expected = session->outcomes.answer_bytes > session->outcomes.unproven_bytes
+                          ? session->outcomes.answer_bytes
+                          : session->outcomes.unproven_bytes;
+    size_t needed = in_flight * expected + session->queue.kept_bytes;
     return needed < ANSWERS_MAX && needed < session->sessions->connection.load(session->connection).room;
 }
 
 bool pipeline_may_send(const struct session *session, enum exchange_needs needs, bool is_tried, uint64_t number)
 {
     const struct sessions *sessions = session->sessions;
-    size_t in_flight = session->commands_in_flight + session->queries_in_flight;
+    size_t in_flight = session->pipeline.commands_in_flight + session->pipeline.queries_in_flight;
     if (!sessions->status.open || sessions->ended || sessions->resume_us != 0 || session->choked ||
         sessions->awaits_users)
         return false;
     if (in_flight == 0) /* the first in the queue needs no room, because all kept answers wait for it */
-        return session->kept_bytes == 0 || STAILQ_FIRST(&session->queue)->number == number || has_room(session, 0);
-    if (!has_room(session, in_flight) || is_tried != session->has_sent_script)
+        return session->queue.kept_bytes == 0 || STAILQ_FIRST(&session->queue.exchanges)->number == number ||
+               has_room(session, 0);
+    if (!has_room(session, in_flight) || is_tried != session->pipeline.has_sent_script)
         return false;
-    if (session->is_script_alone)
+    if (session->pipeline.is_script_alone)
         return false;
-    if (session->flight_view != sessions->status.view || number < session->sent_number)
+    if (session->pipeline.flight_view != sessions->status.view || number < session->pipeline.sent_number)
         return false;                                                 /* the two rules for routes */
-    return needs != NEEDS_COMMAND || session->queries_in_flight == 0; /* a command must not overtake a query */
+    return needs != NEEDS_COMMAND || session->pipeline.queries_in_flight == 0; /* a command must not overtake a query */
 }
 
 bool pipeline_fits_stamp(const struct exchange *exchange)
 {
     const struct session *session = exchange->session;
-    return session->commands_in_flight + session->queries_in_flight == 0 ||
-           session->flight_stamp == identity_stamp_id(exchange);
+    return session->pipeline.commands_in_flight + session->pipeline.queries_in_flight == 0 ||
+           session->pipeline.flight_stamp == identity_stamp_id(exchange);
 }
 
 /* ---- How it travels ---- */
@@ -50,7 +53,8 @@ bool pipeline_fits_stamp(const struct exchange *exchange)
  * Otherwise it could be answered first, from an older state. */
 static bool is_behind(const struct session *session)
 {
-    return session->commands_in_flight > 0 || (session->queries_in_flight > 0 && session->is_query_behind);
+    return session->pipeline.commands_in_flight > 0 ||
+           (session->pipeline.queries_in_flight > 0 && session->pipeline.is_query_behind);
 }
 
 static bool travels_as_command(const struct exchange *exchange)
@@ -72,8 +76,8 @@ static bool may_log(const struct exchange *exchange)
 {
     const struct session *session = exchange->session;
     return exchange->needs == NEEDS_QUERY && exchange->flight == 0 && exchange->then.finish == NULL &&
-           session->queries_in_flight == 0 && session->commands_in_flight < LOGGED_MAX && session->answer_bytes > 0 &&
-           session->answer_bytes <= ANSWER_SMALL;
+           session->pipeline.queries_in_flight == 0 && session->pipeline.commands_in_flight < LOGGED_MAX &&
+           session->outcomes.answer_bytes > 0 && session->outcomes.answer_bytes <= ANSWER_SMALL;
 }
 
 static bool script_follows(const struct exchange *exchange)
@@ -89,14 +93,15 @@ static bool script_follows(const struct exchange *exchange)
 static bool joins_trial(const struct exchange *exchange)
 {
     const struct session *session = exchange->session;
-    bool is_behind_trial = session->commands_in_flight > 0 && session->has_sent_script;
+    bool is_behind_trial = session->pipeline.commands_in_flight > 0 && session->pipeline.has_sent_script;
     if (!exchange->may_join || exchange->was_dropped ||
-        (!is_behind_trial && session->commands_in_flight + session->queries_in_flight > 0))
+        (!is_behind_trial && session->pipeline.commands_in_flight + session->pipeline.queries_in_flight > 0))
         return false;
     if (session->sessions->status.feature_level < FEATURE_ANSWERS || exchange->bytes.size > ANSWER_SMALL ||
-        session->answer_bytes > ANSWER_SMALL || (exchange->needs != NEEDS_COMMAND && !may_log(exchange)))
+        session->outcomes.answer_bytes > ANSWER_SMALL || (exchange->needs != NEEDS_COMMAND && !may_log(exchange)))
         return false;
-    return (is_behind_trial && exchange->number <= session->script_number + JOIN_REACH) || script_follows(exchange);
+    return (is_behind_trial && exchange->number <= session->pipeline.script_number + JOIN_REACH) ||
+           script_follows(exchange);
 }
 
 bool pipeline_is_tried(const struct exchange *exchange)
@@ -108,18 +113,19 @@ bool pipeline_is_tried(const struct exchange *exchange)
 static void choose_path(struct exchange *exchange, bool is_tried)
 {
     struct session *session = exchange->session;
-    bool ends_mixture = session->commands_in_flight > 0 && session->logged_number > 0 &&
-                        exchange->number < session->logged_number + LOGGED_REACH;
+    bool ends_mixture = session->pipeline.commands_in_flight > 0 && session->pipeline.logged_number > 0 &&
+                        exchange->number < session->pipeline.logged_number + LOGGED_REACH;
     if (may_log(exchange) && command_follows(exchange))
-        session->logged_number = exchange->number;
-    exchange->is_logged = may_log(exchange) && (is_tried || ends_mixture || session->logged_number == exchange->number);
+        session->pipeline.logged_number = exchange->number;
+    exchange->is_logged =
+        may_log(exchange) && (is_tried || ends_mixture || session->pipeline.logged_number == exchange->number);
 }
 
 /* Returns whether the trial's request that is sent next belongs to a pipeline of such requests. */
 static bool is_pipelined(const struct session *session)
 {
-    const struct exchange *next = session->unsent;
-    return session->commands_in_flight > 0 || (next != NULL && (next->has_script || next->may_join));
+    const struct exchange *next = session->queue.unsent;
+    return session->pipeline.commands_in_flight > 0 || (next != NULL && (next->has_script || next->may_join));
 }
 
 struct departure pipeline_depart(struct exchange *exchange, bool is_tried)
@@ -131,44 +137,44 @@ struct departure pipeline_depart(struct exchange *exchange, bool is_tried)
     struct departure departure = {.is_command = is_command,
                                   .is_behind = !is_command && (is_behind(session) || exchange->is_begun),
                                   .must_log = needs_order && is_pipelined(session)};
-    session->is_script_alone = needs_order && !departure.must_log;
-    session->is_query_behind = departure.is_behind;
-    session->flight_view = status->view;
-    session->flight_stamp = identity_stamp_id(exchange);
-    session->sent_number = exchange->number;
-    session->has_sent_script = is_tried;
+    session->pipeline.is_script_alone = needs_order && !departure.must_log;
+    session->pipeline.is_query_behind = departure.is_behind;
+    session->pipeline.flight_view = status->view;
+    session->pipeline.flight_stamp = identity_stamp_id(exchange);
+    session->pipeline.sent_number = exchange->number;
+    session->pipeline.has_sent_script = is_tried;
     if (exchange->has_script)
-        session->script_number = exchange->number;
+        session->pipeline.script_number = exchange->number;
     if (is_command)
-        session->commands_in_flight++;
+        session->pipeline.commands_in_flight++;
     else
-        session->queries_in_flight++;
+        session->pipeline.queries_in_flight++;
     return departure;
 }
 
 void pipeline_land(const struct exchange *exchange)
 {
     if (travels_as_command(exchange))
-        exchange->session->commands_in_flight--;
+        exchange->session->pipeline.commands_in_flight--;
     else
-        exchange->session->queries_in_flight--;
+        exchange->session->pipeline.queries_in_flight--;
 }
 
 /* ---- Whether it may be sent again ---- */
 
 void pipeline_place(const struct exchange *exchange)
 {
-    if (exchange->number > exchange->session->placed_number)
-        exchange->session->placed_number = exchange->number;
+    if (exchange->number > exchange->session->pipeline.placed_number)
+        exchange->session->pipeline.placed_number = exchange->number;
 }
 
 bool pipeline_is_overtaken(const struct exchange *exchange)
 {
-    return exchange->flight != 0 && exchange->number < exchange->session->placed_number;
+    return exchange->flight != 0 && exchange->number < exchange->session->pipeline.placed_number;
 }
 
 bool pipeline_has_overtaken(const struct exchange *exchange)
 {
-    const struct exchange *unsent = exchange->session->unsent;
+    const struct exchange *unsent = exchange->session->queue.unsent;
     return unsent != NULL && unsent->number < exchange->number;
 }

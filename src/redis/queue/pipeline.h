@@ -50,7 +50,7 @@ bool pipeline_may_send(const struct session *session, enum exchange_needs needs,
 /* Returns whether the request's stamp is that of the requests in flight. */
 bool pipeline_fits_stamp(const struct exchange *exchange);
 
-/* Decides how a request travels, and counts it as in flight. session->unsent must have moved past it. */
+/* Decides how a request travels, and counts it as in flight. session->queue.unsent must have moved past it. */
 struct departure pipeline_depart(struct exchange *exchange, bool is_tried);
 
 /* Counts a request as no longer in flight. */

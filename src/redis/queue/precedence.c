@@ -108,7 +108,7 @@ void precedence_note_answer(const struct session *session)
 {
     struct sessions *sessions = session->sessions;
     if (session->blocking != NULL && is_straggler(sessions->precedence, session->blocking))
-        sessions->flowing_us = session->answered_us;
+        sessions->flowing_us = session->outcomes.answered_us;
 }
 
 bool precedence_has_moved(struct sessions *sessions)

@@ -25,7 +25,7 @@ void queue_recount(struct exchange *exchange)
 {
     struct session *session = exchange->session;
     size_t counted = sizeof *exchange + exchange->bytes.size + exchange->words.size + exchange->claims.size;
-    session->counted += counted - exchange->counted;
+    session->queue.counted += counted - exchange->counted;
     session->sessions->counted += counted - exchange->counted;
     exchange->counted = counted;
 }
@@ -77,7 +77,7 @@ struct exchange *queue_put(struct session *session)
     buffer_clear(&claims);
     session->login->references++;
     *exchange = (struct exchange){.session = session,
-                                  .number = ++session->last_number,
+                                  .number = ++session->queue.last_number,
                                   .arrival = ++session->sessions->last_arrival,
                                   .silent = session->reply_mode != REPLY_ON,
                                   .bytes = room,
@@ -86,8 +86,8 @@ struct exchange *queue_put(struct session *session)
                                   .revision = session->login->account->revision,
                                   .claims = claims,
                                   .arrived_us = session->active_us};
-    STAILQ_INSERT_TAIL(&session->queue, exchange, in_queue);
-    session->exchange_count++;
+    STAILQ_INSERT_TAIL(&session->queue.exchanges, exchange, in_queue);
+    session->queue.exchange_count++;
     queue_recount(exchange);
     return exchange;
 }
@@ -101,15 +101,15 @@ struct exchange *queue_current(struct session *session)
 
 static void pop(struct session *session)
 {
-    struct exchange *exchange = STAILQ_FIRST(&session->queue);
-    STAILQ_REMOVE_HEAD(&session->queue, in_queue);
-    session->exchange_count--;
-    session->counted -= exchange->counted;
+    struct exchange *exchange = STAILQ_FIRST(&session->queue.exchanges);
+    STAILQ_REMOVE_HEAD(&session->queue.exchanges, in_queue);
+    session->queue.exchange_count--;
+    session->queue.counted -= exchange->counted;
     session->sessions->counted -= exchange->counted;
     if (exchange->is_kept)
-        session->kept_bytes -= exchange->counted;
+        session->queue.kept_bytes -= exchange->counted;
     if (exchange->is_message) {
-        session->message_bytes -= exchange->counted;
+        session->queue.message_bytes -= exchange->counted;
         session->sessions->message_bytes -= exchange->counted;
     }
     if (--exchange->login->references == 0)
@@ -122,26 +122,26 @@ static void pop(struct session *session)
 static void set_unsent(struct session *session, struct exchange *unsent)
 {
     struct session_list *holding = &session->sessions->holding;
-    if (session->unsent == NULL && unsent != NULL)
+    if (session->queue.unsent == NULL && unsent != NULL)
         TAILQ_INSERT_TAIL(holding, session, in_holding);
-    else if (session->unsent != NULL && unsent == NULL)
+    else if (session->queue.unsent != NULL && unsent == NULL)
         TAILQ_REMOVE(holding, session, in_holding);
-    session->unsent = unsent;
+    session->queue.unsent = unsent;
 }
 
 void queue_hold(struct exchange *exchange)
 {
     struct session *session = exchange->session;
     exchange->state = EXCHANGE_HELD;
-    if (session->unsent == NULL || exchange->number < session->unsent->number)
+    if (session->queue.unsent == NULL || exchange->number < session->queue.unsent->number)
         set_unsent(session, exchange);
 }
 
-/* Moves session->unsent on if it is this exchange, which is about to leave the state HELD. */
+/* Moves session->queue.unsent on if it is this exchange, which is about to leave the state HELD. */
 static void release(const struct exchange *exchange)
 {
     struct session *session = exchange->session;
-    if (session->unsent != exchange)
+    if (session->queue.unsent != exchange)
         return;
     struct exchange *next = STAILQ_NEXT(exchange, in_queue);
     while (next != NULL && next->state != EXCHANGE_HELD)
@@ -208,7 +208,7 @@ void queue_wake_at(struct exchange *exchange, int64_t wake_us)
 
 bool queue_may_ask(const struct session *session)
 {
-    return session->unsent == NULL && pipeline_may_send(session, NEEDS_QUERY, false, UINT64_MAX);
+    return session->queue.unsent == NULL && pipeline_may_send(session, NEEDS_QUERY, false, UINT64_MAX);
 }
 
 static struct letter *new_request(const struct exchange *exchange, struct departure departure)
@@ -216,7 +216,7 @@ static struct letter *new_request(const struct exchange *exchange, struct depart
     struct session *session = exchange->session;
     if (exchange->needs == NEEDS_REPLICAS) {
         struct letter *letter = letter_new(LETTER_REPLICAS);
-        letter->index = session->last_index;
+        letter->index = session->outcomes.last_index;
         return letter;
     }
     if (exchange->needs == NEEDS_ADMIN) {
@@ -244,7 +244,7 @@ static void send_request(struct exchange *exchange, bool is_tried)
     exchange->state = EXCHANGE_IN_FLIGHT;
     exchange->flight = slots_add(&sessions->flights, &(struct flight){.exchange = exchange});
     if (exchange->has_script)
-        session->script_due_us = clock_now_us() + sessions->settings.script_timeout_us;
+        session->queue.script_due_us = clock_now_us() + sessions->settings.script_timeout_us;
     else if (is_tried)
         store_request_join(&letter->request);
     letter->view = sessions->status.view;
@@ -288,7 +288,7 @@ static bool check_again(struct exchange *exchange)
 void queue_send(struct session *session)
 {
     struct exchange *exchange;
-    while ((exchange = session->unsent) != NULL) {
+    while ((exchange = session->queue.unsent) != NULL) {
         if (needs_new_check(exchange) && session->is_acting)
             return;
         if (needs_new_check(exchange) && !check_again(exchange))
@@ -379,14 +379,15 @@ static void send_answer(struct session *session, bool silent, struct mailraft_bu
 
 bool queue_is_full(const struct session *session)
 {
-    return session->blocking != NULL || session->exchange_count >= EXCHANGES_MAX || session->counted >= COUNTED_MAX;
+    return session->blocking != NULL || session->queue.exchange_count >= EXCHANGES_MAX ||
+           session->queue.counted >= COUNTED_MAX;
 }
 
 static void read_on(struct session *session)
 {
     bool waits = session->line != NULL && !session->has_turn;
     if (!session->paused || waits || session->closing || session->blocking != NULL ||
-        session->exchange_count > EXCHANGES_RESUME || session->counted > COUNTED_RESUME)
+        session->queue.exchange_count > EXCHANGES_RESUME || session->queue.counted > COUNTED_RESUME)
         return;
     session->paused = false;
     session->sessions->connection.pause(session->connection, false);
@@ -406,7 +407,7 @@ void queue_flush(struct session *session)
 {
     struct exchange *first;
     assert(!session->is_acting);
-    while ((first = STAILQ_FIRST(&session->queue)) != NULL && first->state == EXCHANGE_ANSWERED) {
+    while ((first = STAILQ_FIRST(&session->queue.exchanges)) != NULL && first->state == EXCHANGE_ANSWERED) {
         send_answer(session, first->silent, &first->bytes);
         pop(session);
     }
@@ -477,7 +478,7 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
     if (!exchange->is_inquiry || !exchange->silent) /* the request that it was for is answered later */
         count_error(session->sessions, answer);
     settle(exchange);
-    if (STAILQ_FIRST(&session->queue) == exchange) {
+    if (STAILQ_FIRST(&session->queue.exchanges) == exchange) {
         send_answer(session, exchange->silent, answer);
         pop(session);
         queue_flush(session);
@@ -488,7 +489,7 @@ void queue_answer(struct exchange *exchange, struct mailraft_buffer *answer)
     *answer = request;
     queue_recount(exchange);
     exchange->is_kept = true;
-    session->kept_bytes += exchange->counted;
+    session->queue.kept_bytes += exchange->counted;
 }
 
 void queue_give_up(struct exchange *exchange, bool is_uncertain, const char *reason)
@@ -514,7 +515,7 @@ void queue_begin_step(struct session *session, struct exchange *exchange)
 
 void queue_send_ahead(struct session *session)
 {
-    assert(session->current == STAILQ_FIRST(&session->queue));
+    assert(session->current == STAILQ_FIRST(&session->queue.exchanges));
     send_answer(session, session->current->silent, &session->reply);
     buffer_clear(&session->reply);
 }
@@ -528,7 +529,7 @@ void queue_end_step(struct session *session)
     session->is_acting = false;
     session->current = NULL;
     session->reply = (struct mailraft_buffer){.bytes = NULL};
-    if (exchange == NULL && STAILQ_EMPTY(&session->queue)) {
+    if (exchange == NULL && STAILQ_EMPTY(&session->queue.exchanges)) {
         count_error(session->sessions, &reply);
         send_answer(session, session->reply_mode != REPLY_ON, &reply);
     } else if (exchange == NULL) {
@@ -552,14 +553,14 @@ bool queue_may_block(const struct exchange *exchange)
 bool queue_push(struct session *session, struct mailraft_buffer *message)
 {
     struct sessions *sessions = session->sessions;
-    const struct exchange *first = STAILQ_FIRST(&session->queue);
-    if (first == NULL || (session->exchange_count == 1 && queue_may_block(first))) {
+    const struct exchange *first = STAILQ_FIRST(&session->queue.exchanges);
+    if (first == NULL || (session->queue.exchange_count == 1 && queue_may_block(first))) {
         sessions->output_bytes += message->size;
         return sessions->connection.push(session->connection, message);
     }
     size_t room = sessions->settings.flight_bytes_max;
-    bool has_little = session->message_bytes + message->size <= ANSWER_SMALL; /* so others have filled the room */
-    if (session->message_bytes > room / 4 * 3 || (sessions->message_bytes > 4 * room && !has_little))
+    bool has_little = session->queue.message_bytes + message->size <= ANSWER_SMALL; /* so others have filled the room */
+    if (session->queue.message_bytes > room / 4 * 3 || (sessions->message_bytes > 4 * room && !has_little))
         return false;
     struct exchange *exchange = queue_put(session);
     exchange->silent = false;
@@ -567,7 +568,7 @@ bool queue_push(struct session *session, struct mailraft_buffer *message)
     mailraft_buffer_put(&exchange->bytes, message->bytes, message->size);
     queue_recount(exchange);
     exchange->is_message = true;
-    session->message_bytes += exchange->counted;
+    session->queue.message_bytes += exchange->counted;
     sessions->message_bytes += exchange->counted;
     return true;
 }
@@ -606,7 +607,7 @@ void queue_finish(struct exchange *exchange, const uint8_t *bytes, size_t size)
 void queue_clear(struct session *session)
 {
     struct exchange *first;
-    while ((first = STAILQ_FIRST(&session->queue)) != NULL) {
+    while ((first = STAILQ_FIRST(&session->queue.exchanges)) != NULL) {
         if (first->unblocker_id != 0)
             session->sessions->hooks->end_unblocked(first, NULL);
         abandon_flight(first);

@@ -12,7 +12,7 @@
  *    │         │ queue_finish
  *    └───> WAITING
  *
- * HELD:      needs an answer from the leader, but its request is not on its way. session->unsent is the first of these.
+ * HELD:      needs an answer from the leader, but its request is not on its way. queue.unsent is the first of these.
  * IN_FLIGHT: its request was sent to the leader. A flight refers to it.
  * WAITING:   needs something else: a status, a leader, a ticket, the clock, or its turn.
  * ANSWERED:  needs nothing. Its bytes are the answer. (While queue_finish() lets a command go on, its exchange is in

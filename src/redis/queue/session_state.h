@@ -75,7 +75,7 @@ struct continuation {
 };
 
 struct exchange {
-    STAILQ_ENTRY(exchange) in_queue; /* session->queue, or sessions->free_exchanges */
+    STAILQ_ENTRY(exchange) in_queue; /* session->queue.exchanges, or sessions->free_exchanges */
     struct session *session;
     uint64_t number;  /* counts up from 1 in each session */
     uint64_t arrival; /* likewise, but across all sessions */
@@ -84,7 +84,7 @@ struct exchange {
     bool silent;                  /* the answer is not sent, because of CLIENT REPLY */
     uint64_t flight;              /* IN_FLIGHT: number in sessions->flights */
     struct mailraft_buffer bytes; /* the request as it is sent to the leader; ANSWERED: the answer */
-    size_t counted;               /* its share of session->counted and sessions->counted */
+    size_t counted;               /* its share of session->queue.counted and sessions->counted */
 
     TAILQ_ENTRY(exchange) in_list;
     struct exchange_list *list; /* sessions->unanswered, sessions->timers, or NULL */
@@ -128,6 +128,82 @@ TAILQ_HEAD(exchange_list, exchange);
 TAILQ_HEAD(session_list, session);
 TAILQ_HEAD(login_list, login);
 
+/* ---- The parts of a session. Each belongs to the file that its comment names. ---- */
+
+/* queue.c */
+struct queue_state {
+    struct exchange_queue exchanges; /* in the order of the requests. The first leaves as soon as it is answered */
+    struct exchange *unsent; /* the first that is HELD; NULL: none. Only then is the session not in sessions->holding */
+    uint64_t last_number;    /* of the newest exchange */
+    size_t exchange_count;
+    size_t counted;                   /* bytes of all its exchanges */
+    size_t kept_bytes, message_bytes; /* the parts of this that are answers and messages */
+    int64_t script_due_us;            /* the script that was sent last may run until this time */
+};
+
+/* pipeline.c */
+struct pipeline_state {
+    size_t commands_in_flight, queries_in_flight; /* a logged query counts as a command */
+    uint64_t flight_view;                         /* over which these were sent */
+    uint64_t flight_stamp;                        /* the id of their stamp (identity.h) */
+    uint64_t sent_number;                         /* number of the exchange that was sent last */
+    uint64_t logged_number; /* of the last query that was logged because a command followed; 0: none */
+    uint64_t placed_number; /* of the last request that is placed, so no earlier one is sent again */
+    uint64_t script_number; /* of the last exchange with a script that was sent */
+    bool has_sent_script;   /* the exchange that was sent last runs in a trial */
+    bool is_script_alone;   /* it may leave no entry, so nothing is sent behind it */
+    bool is_query_behind;   /* the last query in flight was sent with letter->behind, so it sees all earlier commands */
+};
+
+/* outcomes.c */
+struct outcomes_state {
+    raft_index last_index; /* log index of the last command that was answered; 0: none */
+    size_t answer_bytes;   /* estimate of the next answer's size: the largest of the latest, which fades */
+    size_t unproven_bytes; /* the least size to expect, because few answers have come so far; fades, too */
+    int64_t answered_us;   /* when the leader answered last, or the client began to read again */
+};
+
+/* convoy.c */
+struct convoy_state {
+    int promptness;
+    uint64_t awaited_by; /* the convoy that waits for its next request; 0: none */
+};
+
+/* wait.c. A session carries out one WAIT at a time, because WAIT blocks it. */
+struct wait_state {
+    int64_t replicas_wanted, replicas_counted;
+    bool waits_for_disks; /* the command is WAITAOF */
+    int64_t wait_us;      /* how long it may take from its turn on; or CLOCK_NEVER */
+};
+
+/* client_commands.c */
+struct client_state {
+    char *lib_name, *lib_version; /* owned; NULL: not set */
+    bool no_evict;
+
+    /* CLIENT UNBLOCK, which blocks the session until the other client's command has ended. */
+    const struct exchange *unblocks; /* that command; NULL: it has ended */
+    bool has_unblocked;              /* it has ended without being served */
+};
+
+/* saving.c. A session carries out one SAVE, BGSAVE, RAFT BACKUP or SYNC at a time, because each waits for its turn. */
+struct saving_state {
+    enum save_kind { SAVE_PLAIN, SAVE_BACKGROUND, SAVE_BACKUP, SAVE_RDB } kind;
+    bool knows_marks, wants_only_rdb, wants_only_functions; /* as REPLCONF has said */
+    raft_index index;                                       /* the snapshot should hold this entry */
+    uint64_t saves_before;                                  /* how many snapshots had ended when it began */
+    unsigned looks;   /* how often it has looked whether the snapshot is written */
+    bool has_fetched; /* it has asked the keeper for a part of a file */
+};
+
+/* monitor.c */
+struct monitor_state {
+    bool is_on;
+    size_t from; /* the bytes of sessions->monitor_lines before this are older than its MONITOR */
+};
+
+/* ---- A session ---- */
+
 struct session {
     TAILQ_ENTRY(session) in_all, in_holding, in_line, in_monitors; /* lists of struct sessions */
     TAILQ_ENTRY(session) in_account;                               /* account->sessions */
@@ -146,38 +222,17 @@ struct session {
     int protocol;      /* 2 or 3 */
     unsigned database; /* that SELECT has chosen */
     char peer[SESSION_ADDRESS_MAX], local[SESSION_ADDRESS_MAX];
-    char *name, *lib_name, *lib_version; /* owned; NULL: not set */
-    bool no_evict;
+    char *name;                    /* owned; NULL: not set */
     int64_t opened_us, active_us;  /* when the client connected, and when its last bytes came */
     const struct command *command; /* the last one; NULL: none yet, or an unknown one */
     enum reply_mode reply_mode;
 
-    /* Its exchanges, in the order of the requests. The first leaves as soon as it is answered. */
-    struct exchange_queue queue;
-    struct exchange *unsent; /* the first that is HELD; NULL: none. Only then is the session not in sessions->holding */
-    uint64_t last_number;    /* of the newest exchange */
-    size_t exchange_count;
-    size_t counted;                               /* bytes of all its exchanges */
-    size_t kept_bytes, message_bytes;             /* the parts of this that are answers and messages */
-    size_t commands_in_flight, queries_in_flight; /* a logged query counts as a command */
-    uint64_t logged_number; /* of the last query that was logged because a command followed; 0: none */
-    uint64_t placed_number; /* of the last request that is placed, so no earlier one is sent again (pipeline.h) */
-    uint64_t script_number; /* of the last exchange with a script that was sent */
-    bool has_sent_script;   /* the exchange that was sent last runs in a trial ... */
-    int64_t script_due_us;  /* ... whose script may run until this time */
-    bool is_script_alone;   /* it may leave no entry, so nothing is sent behind it (pipeline.h) */
-    uint64_t flight_view;   /* over which these were sent; see pipeline.h */
-    uint64_t flight_stamp;  /* the id of their stamp (accounts.h) */
-    uint64_t sent_number;   /* number of the exchange that was sent last */
-    bool took_shortcut;     /* session_read_now() has answered the last command for the store */
-    bool is_query_behind;   /* the last query in flight was sent with letter->behind, so it sees all earlier commands */
-    raft_index last_index;  /* log index of the last command that was answered; 0: none */
-    bool choked;            /* the client does not read its answers, so the leader is asked for nothing until it does */
-    size_t answer_bytes;    /* estimate of the next answer's size: the largest of the latest, which fades */
-    size_t unproven_bytes;  /* the least size to expect, because few answers have come so far; fades, too */
-    int64_t answered_us;    /* when the leader answered last, or the client began to read again */
-    int promptness;         /* see convoy.c */
-    uint64_t awaited_by;    /* the convoy that waits for its next request (convoy.h); 0: none */
+    struct queue_state queue;
+    struct pipeline_state pipeline;
+    struct outcomes_state outcomes;
+    struct convoy_state convoy;
+    bool took_shortcut; /* session_read_now() has answered the last command for the store */
+    bool choked;        /* the client does not read its answers, so the leader is asked for nothing until it does */
 
     bool is_acting;               /* between queue_begin_step() and queue_end_step(); only then ... */
     struct mailraft_buffer reply; /* ... is this in use, and has memory: see session_reply() */
@@ -190,37 +245,23 @@ struct session {
     struct session_list *line; /* in which it waits for room: sessions->waiting or ->gathering; or NULL */
     bool has_turn;             /* it waited for room, and may now read if there still is some */
 
-    /* WAIT. A session carries out one at a time, because WAIT blocks it. */
-    int64_t replicas_wanted, replicas_counted;
-    bool waits_for_disks;           /* the command is WAITAOF */
-    int64_t wait_us, wait_until_us; /* how long it may take from its turn on, and when that is over; or CLOCK_NEVER */
-
-    /* CLIENT UNBLOCK, which blocks the session until the other client's command has ended. */
-    const struct exchange *unblocks; /* that command; NULL: it has ended */
-    bool has_unblocked;              /* it has ended without being served */
-
-    /* SAVE, BGSAVE, RAFT BACKUP and SYNC. A session carries out one at a time, because each waits for its turn. */
-    enum save_kind { SAVE_PLAIN, SAVE_BACKGROUND, SAVE_BACKUP, SAVE_RDB } save_kind;
-    bool knows_marks, wants_only_rdb, wants_only_functions; /* as REPLCONF has said */
-    raft_index save_index;                                  /* the snapshot should hold this entry */
-    uint64_t saves_before;                                  /* how many snapshots had ended when it began */
-    unsigned save_looks; /* how often it has looked whether the snapshot is written */
-    bool has_fetched;    /* it has asked the keeper for a part of a file */
-
+    int64_t wait_until_us;  /* when the time of WAIT or of a RAFT command is over; or CLOCK_NEVER */
+    struct admin admin;     /* the RAFT command that blocks the session; zeros: none */
+    raft_term why_term;     /* the argument of RAFT WHY; 0: none */
     uint64_t waiter_number; /* by which the store knows its blocking commands (blocked.h); 0: none yet */
 
-    struct admin admin; /* the RAFT command that blocks the session; zeros: none. It uses wait_until_us, too */
-    raft_term why_term; /* the argument of RAFT WHY, which uses wait_until_us, too; 0: none */
-
-    bool is_monitor;
-    size_t monitor_from; /* the bytes of sessions->monitor_lines before this are older than its MONITOR */
-
+    struct wait_state wait;
+    struct client_state client;
+    struct saving_state saving;
+    struct monitor_state monitor;
     struct transaction *transaction;     /* between MULTI and EXEC; otherwise NULL */
     struct watches *watches;             /* the keys that WATCH named; NULL: none */
     struct subscriptions *subscriptions; /* NULL: none */
     struct tracker *tracker;             /* NULL: tracking is off */
     struct exchange *subscribing;        /* the newest that needs a ticket; NULL: none */
 };
+
+/* ---- All sessions ---- */
 
 /* A request that was sent to the leader, and whose reply has not come. */
 struct flight {

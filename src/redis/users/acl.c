@@ -158,7 +158,7 @@ bool acl_take_stale(const struct exchange *exchange, struct text bulletin)
 {
     struct sessions *sessions = exchange->session->sessions;
     accounts_take_answer(sessions, bulletin);
-    if (identity_stamp_id(exchange) != exchange->session->flight_stamp)
+    if (identity_stamp_id(exchange) != exchange->session->pipeline.flight_stamp)
         return true;
     accounts_ask_soon(sessions); /* the leader could not say what has changed */
     return false;

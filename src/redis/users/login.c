@@ -188,7 +188,7 @@ bool login_is_stranger(const struct session *session)
 
 static bool listens(const struct session *session)
 {
-    return session->subscriptions != NULL || session->tracker != NULL || session->is_monitor;
+    return session->subscriptions != NULL || session->tracker != NULL || session->monitor.is_on;
 }
 
 static void disconnect(struct session *session, const char *reason)
@@ -217,7 +217,8 @@ static bool allows_blocked(const struct session *session, const struct text *wor
 static bool allows_monitor(const struct session *session)
 {
     struct text name = text_from("monitor");
-    return !session->is_monitor || acl_check(login_user(session), command_find(name), &name, 1).reason == ACL_ALLOWED;
+    return !session->monitor.is_on ||
+           acl_check(login_user(session), command_find(name), &name, 1).reason == ACL_ALLOWED;
 }
 
 static bool allows_subscription(const struct session *session, enum subscription_kind kind, struct text name)

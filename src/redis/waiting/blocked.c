@@ -337,7 +337,7 @@ void blocked_begin(struct session *session, enum store_op op, const struct text 
     *blocked =
         (struct blocked){.exchange = queue_current(session), .began_us = session->active_us, .until_us = CLOCK_NEVER};
     blocked->needs_start = reads_from_now(op, arguments, count);
-    if (blocked->needs_start && blocked->exchange != STAILQ_FIRST(&session->queue))
+    if (blocked->needs_start && blocked->exchange != STAILQ_FIRST(&session->queue.exchanges))
         precedence_add_straggler(blocked->exchange);
     if (session->waiter_number == 0)
         session->waiter_number = ++all->last_number;

@@ -18,19 +18,19 @@ void run_monitor(struct session *session, const struct text *arguments, size_t c
         reply_put_error(session_reply(session), "ERR MONITOR isn't allowed for DENY BLOCKING client");
         return;
     }
-    if (!session->is_monitor) {
+    if (!session->monitor.is_on) {
         TAILQ_INSERT_TAIL(&session->sessions->monitors, session, in_monitors);
-        session->is_monitor = true;
-        session->monitor_from = session->sessions->monitor_lines.size;
+        session->monitor.is_on = true;
+        session->monitor.from = session->sessions->monitor_lines.size;
     }
     reply_put_simple(session_reply(session), "OK");
 }
 
 void monitor_end(struct session *session)
 {
-    if (session->is_monitor)
+    if (session->monitor.is_on)
         TAILQ_REMOVE(&session->sessions->monitors, session, in_monitors);
-    session->is_monitor = false;
+    session->monitor.is_on = false;
 }
 
 static void put_byte(struct mailraft_buffer *out, uint8_t byte)
@@ -81,8 +81,8 @@ void monitor_send(struct sessions *sessions)
     struct session *each;
     TAILQ_FOREACH (each, &sessions->monitors, in_monitors) {
         buffer_clear(&copy);
-        mailraft_buffer_put(&copy, lines->bytes + each->monitor_from, lines->size - each->monitor_from);
-        each->monitor_from = 0;
+        mailraft_buffer_put(&copy, lines->bytes + each->monitor.from, lines->size - each->monitor.from);
+        each->monitor.from = 0;
         if (!each->closing && copy.size > 0 && !queue_push(each, &copy))
             session_disconnect(each, "too many messages wait behind its commands or answers");
     }

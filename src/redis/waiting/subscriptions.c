@@ -327,11 +327,11 @@ bool subscriptions_delay(struct session *session, struct text command)
 {
     bool is_subscription = command.size >= strlen("subscribe") && kind_of(command) < SUBSCRIPTION_KIND_COUNT;
     if (is_subscription && session->subscribing == NULL)
-        session->blocking = STAILQ_FIRST(&session->queue);
+        session->blocking = STAILQ_FIRST(&session->queue.exchanges);
     else if (!is_subscription)
         session->blocking = session->subscribing;
     if (session->blocking == NULL && session->subscriptions != NULL && text_is(command, "reset"))
-        session->blocking = STAILQ_FIRST(&session->queue); /* it ends subscriptions, too */
+        session->blocking = STAILQ_FIRST(&session->queue.exchanges); /* it ends subscriptions, too */
     return session->blocking != NULL;
 }
 

@@ -134,7 +134,7 @@ static void keep_first_flush(struct tracker *tracker)
         return;
     struct invalidation first = {due_at(tracker, 0, &name).behind, 0, SIZE_MAX};
     buffer_clear(&tracker->due);
-    if (first.behind != tracker->session->last_number)
+    if (first.behind != tracker->session->queue.last_number)
         mailraft_buffer_put(&tracker->due, &first, sizeof first);
 }
 
@@ -151,7 +151,7 @@ static void add_due(struct tracker *tracker, struct invalidation head, struct te
 
 static void invalidate_cache(struct tracker *tracker)
 {
-    struct invalidation head = {tracker->session->last_number, 0, SIZE_MAX};
+    struct invalidation head = {tracker->session->queue.last_number, 0, SIZE_MAX};
     struct text none = text_from("");
     if (!tracker->options.is_broadcast)
         take_new_number(tracker->session->sessions->tracking, tracker);
@@ -161,7 +161,7 @@ static void invalidate_cache(struct tracker *tracker)
 
 static void invalidate_key(struct tracker *tracker, struct text name, raft_index index)
 {
-    struct invalidation head = {tracker->session->last_number, tracker->options.skips_own ? index : 0, name.size};
+    struct invalidation head = {tracker->session->queue.last_number, tracker->options.skips_own ? index : 0, name.size};
     if (tracker->due.size + name.size > DUE_BYTES_MAX)
         invalidate_cache(tracker);
     else if (!is_repeated(tracker, head, name))
@@ -258,7 +258,7 @@ static void note_read(void *context, struct text name, unsigned flags)
     tracking->name_count += !has_name(&tracking->keys, rank, name);
     tree_put(&tracking->forest, &tracking->keys,
              (struct item){name.size, pair_of(tracking, name, session->tracker->number),
-                           text_from_u64s(&(uint64_t){session->last_number}, 1)});
+                           text_from_u64s(&(uint64_t){session->queue.last_number}, 1)});
     size_t most = session->sessions->settings.tracking_bytes_max;
     while (tracking->keys.tally.count > 0 && tracking->keys.tally.bytes + tracking->prefixes.tally.bytes > most)
         invalidate_pair(tracking, (size_t)(store_next_random(&tracking->random) % tracking->keys.tally.count), 0);
@@ -328,7 +328,7 @@ static bool settle_change(struct tracker *tracker, struct invalidation head, str
 
 static bool has_turn(const struct session *session, struct invalidation head)
 {
-    const struct exchange *first = STAILQ_FIRST(&session->queue);
+    const struct exchange *first = STAILQ_FIRST(&session->queue.exchanges);
     return first == NULL || first->number > head.behind || queue_may_block(first);
 }
 
@@ -429,7 +429,7 @@ void tracking_invalidate_all(struct sessions *sessions)
     struct tracker *tracker;
     invalidate_caches(sessions);
     LIST_FOREACH (tracker, &sessions->tracking->all, in_all)
-        if (!has_turn(tracker->session, (struct invalidation){.behind = tracker->session->last_number}))
+        if (!has_turn(tracker->session, (struct invalidation){.behind = tracker->session->queue.last_number}))
             send_message(tracker, NULL, 0);
 }
 

@@ -34,11 +34,11 @@ static bool read_timeout(struct session *session, struct text text, int64_t *wai
 
 static void answer(struct session *session)
 {
-    if (session->waits_for_disks) {
+    if (session->wait.waits_for_disks) {
         reply_put_array(session_reply(session), 2);
         reply_put_integer(session_reply(session), 1);
     }
-    reply_put_integer(session_reply(session), session->replicas_counted);
+    reply_put_integer(session_reply(session), session->wait.replicas_counted);
 }
 
 static void ask(struct session *session);
@@ -48,8 +48,8 @@ static void take_count(struct session *session, void *context, const uint8_t *by
     (void)context, (void)size;
     int64_t again_us = clock_now_us() + ASK_AGAIN_US;
     if (bytes != NULL)
-        memcpy(&session->replicas_counted, bytes, sizeof session->replicas_counted);
-    if (bytes == NULL || session->replicas_counted >= session->replicas_wanted) {
+        memcpy(&session->wait.replicas_counted, bytes, sizeof session->wait.replicas_counted);
+    if (bytes == NULL || session->wait.replicas_counted >= session->wait.replicas_wanted) {
         answer(session);
         return;
     }
@@ -67,7 +67,8 @@ static void ask(struct session *session)
 
 static void begin(struct session *session)
 {
-    session->wait_until_us = session->wait_us == CLOCK_NEVER ? CLOCK_NEVER : clock_now_us() + session->wait_us;
+    session->wait_until_us =
+        session->wait.wait_us == CLOCK_NEVER ? CLOCK_NEVER : clock_now_us() + session->wait.wait_us;
     ask(session);
 }
 
@@ -78,14 +79,14 @@ void run_wait(struct session *session, const struct text *arguments, size_t coun
         reply_put_error(session_reply(session), "ERR value is not an integer or out of range");
         return;
     }
-    if (!read_timeout(session, arguments[count - 1], &session->wait_us))
+    if (!read_timeout(session, arguments[count - 1], &session->wait.wait_us))
         return;
     bool is_in_transaction = session->current != NULL; /* EXEC's, which carries this out */
     if (is_in_transaction)
-        session->wait_us = session->sessions->settings.client_timeout_us;
-    session->replicas_wanted = is_in_transaction ? 0 : wanted;
-    session->replicas_counted = 0;
-    session->waits_for_disks = count == 4;
+        session->wait.wait_us = session->sessions->settings.client_timeout_us;
+    session->wait.replicas_wanted = is_in_transaction ? 0 : wanted;
+    session->wait.replicas_counted = 0;
+    session->wait.waits_for_disks = count == 4;
     session_await_turn(session, begin);
 }
 

@@ -205,7 +205,7 @@ static void answer_stale(size_t question, uint64_t version, uint64_t generation,
 static const char *seal_of(const struct client *client)
 {
     static char text[200];
-    const struct exchange *exchange = STAILQ_FIRST(&client_session(client)->queue);
+    const struct exchange *exchange = STAILQ_FIRST(&client_session(client)->queue.exchanges);
     struct mailraft_buffer request = {.bytes = NULL};
     struct store_contents contents;
     mailraft_buffer_put(&request, exchange->bytes.bytes, exchange->bytes.size);
@@ -371,7 +371,7 @@ Test(acl, a_transaction_changes_its_session_and_its_node_only_if_it_is_executed)
         cr_assert_eq(session->protocol, is_executed ? 3 : 2);
         cr_assert_str_eq(login_user(session)->name, is_executed ? "bob" : "default");
         cr_assert_eq(session->name != NULL, is_executed);
-        cr_assert_eq(session->no_evict, is_executed);
+        cr_assert_eq(session->client.no_evict, is_executed);
         cr_assert_eq(session->tracker != NULL, is_executed);
         cr_assert_eq(session->subscriptions != NULL, is_executed);
         cr_assert_eq(desk_sessions()->latency->slow_count_max == 7, is_executed);

@@ -174,9 +174,9 @@ Test(client_commands, the_queue_of_a_killed_client_is_not_touched_before_the_end
     struct client *self = client_open(), *blocked = open_blocked("BLPOP q 0\r\n");
     size_t wanted;
     sessions_calls(desk_sessions()).bytes(client_session(self), (const uint8_t *)KILL, strlen(KILL), &wanted);
-    cr_assert_eq(client_session(blocked)->exchange_count, 1u);
+    cr_assert_eq(client_session(blocked)->queue.exchange_count, 1u);
     cr_assert_str_eq(client_hears(self), ":1\r\n");
-    cr_assert_eq(client_session(blocked)->exchange_count, 0u);
+    cr_assert_eq(client_session(blocked)->queue.exchange_count, 0u);
 }
 
 /* The status lets EXEC and the last ROLE go on. The blocked client's exchange is between theirs in the list. */

@@ -77,7 +77,7 @@ Test(latency, a_full_history_drops_its_oldest_sample)
     struct latency_history *disk = &desk_sessions()->latency->histories[LATENCY_LAPS + LAP_DISK];
     *disk = (struct latency_history){.samples = {{1, 1}, {2, 2}}, .count = LATENCY_SAMPLES_MAX};
     client_says(client, "CONFIG SET latency-monitor-threshold 100000\r\nSET a 1\r\n");
-    struct exchange *exchange = STAILQ_FIRST(&client_session(client)->queue);
+    struct exchange *exchange = STAILQ_FIRST(&client_session(client)->queue.exchanges);
     exchange->began_us -= 200000000;
     exchange->laps.us[LAP_DISK] = 200000000;
     desk_applies(0, "+OK\r\n");

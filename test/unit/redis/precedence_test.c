@@ -244,5 +244,5 @@ Test(precedence, an_xadd_does_not_time_out_while_the_pipeline_before_the_reader_
     says("XADD s 1 f v\r\n");
     desk_sessions()->flowing_us = 0;
     desk_applies(0, "+OK\r\n");
-    cr_assert_eq(desk_sessions()->flowing_us, client_session(reader)->answered_us);
+    cr_assert_eq(desk_sessions()->flowing_us, client_session(reader)->outcomes.answered_us);
 }

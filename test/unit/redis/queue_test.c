@@ -110,7 +110,7 @@ Test(queue, only_few_logged_queries_are_in_flight_because_their_answers_cannot_b
     send_mixed_pipeline();
     for (int i = 0; i < 50; i++)
         client_says(client, "GET a\r\nINCR a\r\n");
-    cr_assert_leq(client_session(client)->commands_in_flight, 65u);
+    cr_assert_leq(client_session(client)->pipeline.commands_in_flight, 65u);
 }
 
 Test(queue, a_logged_query_is_still_answered_if_the_disks_are_full)
@@ -467,23 +467,23 @@ static void say_pops(int count)
 Test(queue, a_new_session_has_few_requests_in_flight_and_more_after_small_answers)
 {
     say_pops(1000);
-    cr_assert_eq(client_session(client)->commands_in_flight, 16u);
+    cr_assert_eq(client_session(client)->pipeline.commands_in_flight, 16u);
     desk_applies(0, "$-1\r\n");
-    cr_assert_lt(client_session(client)->commands_in_flight, 32u);
+    cr_assert_lt(client_session(client)->pipeline.commands_in_flight, 32u);
     for (size_t i = 1; i < 64; i++)
         desk_applies(i, "$-1\r\n");
-    cr_assert_eq(client_session(client)->commands_in_flight, 1000u - 64);
+    cr_assert_eq(client_session(client)->pipeline.commands_in_flight, 1000u - 64);
 }
 
 Test(queue, fewer_requests_are_in_flight_if_there_is_little_room_for_output)
 {
     client_has_room(client, 3 * UNPROVEN_FIRST);
     say_pops(10);
-    cr_assert_eq(client_session(client)->commands_in_flight, 3u);
+    cr_assert_eq(client_session(client)->pipeline.commands_in_flight, 3u);
     client_has_room(client, 0);
     for (size_t i = 0; i < 5; i++)
         desk_applies(i, "$-1\r\n");
-    cr_assert_eq(client_session(client)->commands_in_flight, 1u);
+    cr_assert_eq(client_session(client)->pipeline.commands_in_flight, 1u);
 }
 
 Test(queue, answers_that_wait_in_the_queue_hold_back_further_commands)
