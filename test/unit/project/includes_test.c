@@ -1,6 +1,7 @@
 /* Checks the includes of src/ against the list of folders. Must run in the top folder, as with `make test`. */
 #include "check.h"
 
+#include <ctype.h>
 #include <glob.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -11,32 +12,45 @@
 #define FOLDERS_MAX  32
 #define NAME_BYTES   32
 
-static char folders[FOLDERS_MAX][NAME_BYTES]; /* from the top down */
-static int folder_count;
+/* The rows of a table of folders, from the top down. */
+struct order {
+    char folders[FOLDERS_MAX][NAME_BYTES];
+    int count;
+};
 
-static void read_folders(void)
+static struct order top_folders, redis_layers;
+
+/* Reads the table below a heading. prefix: what comes before the folder's name in a row. */
+static void read_order(struct order *order, const char *heading, const char *prefix)
 {
     FILE *page = fopen(FOLDERS_PAGE, "r");
     cr_assert_not_null(page, "tests run from the top folder");
     char line[1024], slash;
     bool is_inside = false;
+    order->count = 0;
     while (fgets(line, sizeof line, page) != NULL) {
         if (line[0] == '#')
-            is_inside = strcmp(line, "## Folders\n") == 0;
-        cr_assert_lt(folder_count, FOLDERS_MAX);
-        if (is_inside && sscanf(line, "| `%31[a-z_]%c", folders[folder_count], &slash) == 2 && slash == '/')
-            folder_count++;
+            is_inside = strcmp(line, heading) == 0;
+        cr_assert_lt(order->count, FOLDERS_MAX);
+        if (is_inside && strncmp(line, prefix, strlen(prefix)) == 0 &&
+            sscanf(line + strlen(prefix), "%31[a-z_]%c", order->folders[order->count], &slash) == 2 && slash == '/')
+            order->count++;
     }
     fclose(page);
 }
 
 /* Returns a folder's row in the list, or -1. */
-static int row_of(const char *folder)
+static int row_in(const struct order *order, const char *folder)
 {
-    for (int row = 0; row < folder_count; row++)
-        if (strcmp(folders[row], folder) == 0)
+    for (int row = 0; row < order->count; row++)
+        if (strcmp(order->folders[row], folder) == 0)
             return row;
     return -1;
+}
+
+static int row_of(const char *folder)
+{
+    return row_in(&top_folders, folder);
 }
 
 static bool is_of_raft_half(const char *folder)
@@ -97,7 +111,7 @@ Test(includes, point_down_the_list_of_folders_and_never_out_of_the_raft_half)
 {
     static const char *const PATTERNS[] = {"src/*/*.[ch]", "src/{base,raft,redis,store}/*/*.[ch]", "src/{*,*/*}/*.def",
                                            "include/mailraft/*.h"};
-    read_folders();
+    read_order(&top_folders, "## Folders\n", "| `");
     int count = 0;
     for (size_t i = 0; i < sizeof PATTERNS / sizeof PATTERNS[0]; i++) {
         glob_t files;
@@ -107,4 +121,59 @@ Test(includes, point_down_the_list_of_folders_and_never_out_of_the_raft_half)
         globfree(&files);
     }
     cr_assert_geq(count, 1000, "only %d includes were found", count);
+}
+
+/* ---- The layers of redis/ ---- */
+
+/* Returns the row of the layer that has a file, or -1 for the top. path: it begins behind "redis/". */
+static int layer_of(const char *path)
+{
+    char folder[NAME_BYTES], slash;
+    if (sscanf(path, "%31[a-z_]%c", folder, &slash) != 2 || slash != '/')
+        return -1;
+    int row = row_in(&redis_layers, folder);
+    cr_assert_geq(row, 0, FOLDERS_PAGE " does not list redis/%s/", folder);
+    return row;
+}
+
+/* Returns how many includes it has checked. */
+static int check_layer(const char *path)
+{
+    char line[1024], included[256];
+    int layer = layer_of(path + strlen("src/redis/")), count = 0;
+    FILE *file = fopen(path, "r");
+    cr_assert_not_null(file, "%s", path);
+    while (fgets(line, sizeof line, file) != NULL) {
+        if (sscanf(line, " # include %*[\"<]redis/%255[^\">]", included) != 1)
+            continue;
+        cr_assert_geq(layer_of(included), layer, "%s must not include redis/%s: see " FOLDERS_PAGE, path, included);
+        count++;
+    }
+    fclose(file);
+    return count;
+}
+
+Test(includes, point_down_the_layers_of_redis_to_the_queue)
+{
+    read_order(&redis_layers, "## The layers of redis/\n", "| `redis/");
+    cr_assert_eq(layer_of("queue/queue.h"), redis_layers.count - 1, "the queue must be the lowest layer");
+    glob_t files;
+    cr_assert_eq(glob("src/redis/{*,*/*}.{c,h,def}", GLOB_BRACE, NULL, &files), 0);
+    int count = 0;
+    for (size_t i = 0; i < files.gl_pathc; i++)
+        count += check_layer(files.gl_pathv[i]);
+    globfree(&files);
+    cr_assert_geq(count, 200, "only %d includes were found", count);
+}
+
+/* Any layer may include this header, so another function in it could be called from below. */
+Test(includes, of_local_commands_bring_in_nothing_but_commands)
+{
+    char line[1024];
+    FILE *file = fopen("src/redis/commands/local_commands.h", "r");
+    cr_assert_not_null(file);
+    while (fgets(line, sizeof line, file) != NULL)
+        if (islower((unsigned char)line[0]))
+            cr_assert(strstr(line, "local_command") != NULL, "this belongs into its module's own header: %s", line);
+    fclose(file);
 }
