@@ -18,8 +18,8 @@
 #include "redis/transactions/transaction.h"
 #include "resp/number.h"
 
-#define LIST_IDS_MAX    4096 /* in one CLIENT LIST */
-#define LINE_BYTES_MAX  2816 /* of a client in CLIENT LIST: three such texts, a user, two addresses and the rest */
+#define LIST_IDS_MAX   4096 /* in one CLIENT LIST */
+#define LINE_BYTES_MAX 2816 /* of a client in CLIENT LIST: three such texts, a user, two addresses and the rest */
 
 static void put_syntax_error(struct session *session)
 {

@@ -36,7 +36,7 @@ bool pipeline_may_send(const struct session *session, enum exchange_needs needs,
     if (session->pipeline.is_script_alone)
         return false;
     if (session->pipeline.flight_view != sessions->status.view || number < session->pipeline.sent_number)
-        return false;                                                 /* the two rules for routes */
+        return false;                                                          /* the two rules for routes */
     return needs != NEEDS_COMMAND || session->pipeline.queries_in_flight == 0; /* a command must not overtake a query */
 }
 

@@ -46,7 +46,7 @@ void transaction_abort(struct session *session);
 /* Forgets MULTI and WATCH. */
 void transaction_forget(struct session *session);
 
-size_t transaction_bytes(const struct session *session);       /* how many it has gathered */
-int transaction_queue_count(const struct session *session);    /* how many commands are queued; -1: no MULTI */
+size_t transaction_bytes(const struct session *session);    /* how many it has gathered */
+int transaction_queue_count(const struct session *session); /* how many commands are queued; -1: no MULTI */
 
 #endif
