@@ -11,7 +11,17 @@
 #ifndef RAFT_HEARTBEAT_H
 #define RAFT_HEARTBEAT_H
 
-#include "raft/server.h"
+#include "base/cargo/message.h"
+
+struct server;
+
+#define ROUNDS_KEPT      1024 /* rounds of heartbeats whose start is known exactly */
+#define ROUND_MARK_COUNT 64   /* marks of older rounds; together they reach back two election timeouts */
+
+struct round_mark {
+    uint64_t round;
+    int64_t sent_us;
+};
 
 /* Begins a new leader's term: no round has been answered yet, and the first heartbeats are due at once. */
 void heartbeat_begin(struct server *server);

@@ -1,5 +1,7 @@
 #include "raft/quorum.h"
 
+#include "raft/server.h"
+
 struct data_id quorum_data_id(const struct server *server, int position)
 {
     int place = server->peers[position].place;

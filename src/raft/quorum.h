@@ -7,7 +7,11 @@
 #ifndef RAFT_QUORUM_H
 #define RAFT_QUORUM_H
 
-#include "raft/server.h"
+#include "base/cargo/message.h"
+
+struct server;
+
+typedef uint64_t peer_set; /* one bit for each position in server->peers */
 
 /* These three take a position in server->peers, which may be ours. */
 bool quorum_is_voter(const struct server *server, int position);

@@ -3,7 +3,16 @@
 #ifndef RAFT_ROLES_H
 #define RAFT_ROLES_H
 
-#include "raft/server.h"
+#include "base/cargo/message.h"
+
+struct server;
+
+enum campaign_phase {
+    ENTERING,   /* nothing has been asked yet in this round */
+    PRE_VOTING, /* asking whether we could win, in the old term (dissertation, section 9.6) */
+    STANDING,   /* the raised term and our own vote are on their way to the disk */
+    VOTING      /* asking for votes */
+};
 
 void follow(struct server *server);   /* follower.c */
 void campaign(struct server *server); /* candidate.c */

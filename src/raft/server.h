@@ -42,25 +42,38 @@
 #include "base/slots.h"
 #include "mail/mailbox.h"
 #include "raft/machine/applier.h"
+#include "raft/requests/backlog.h"
+#include "raft/report/catchup.h"
 #include "raft/requests/cluster_time.h"
+#include "raft/machine/compaction.h"
 #include "raft/members/configuration.h"
+#include "raft/repair/digest.h"
+#include "raft/report/evidence.h"
+#include "raft/report/fitness.h"
+#include "raft/requests/forward.h"
+#include "raft/repair/healing.h"
+#include "raft/heartbeat.h"
+#include "raft/machine/install.h"
 #include "raft/report/links.h"
+#include "raft/members/membership.h"
+#include "raft/members/namesakes.h"
+#include "raft/peers.h"
 #include "raft/progress.h"
+#include "raft/requests/proposals.h"
+#include "raft/quorum.h"
 #include "raft/raft_log.h"
+#include "raft/roles.h"
+#include "raft/requests/route.h"
+#include "raft/repair/scrub.h"
 #include "raft/settings.h"
+#include "raft/requests/tags.h"
+#include "raft/machine/trials.h"
 #include "storage/log_reader.h"
 #include "storage/scribe.h"
 #include "storage/snapshot_keeper.h"
 
 enum role { FOLLOWER, CANDIDATE, LEADER };
 extern const char *const ROLE_NAMES[3];
-
-enum campaign_phase {
-    ENTERING,   /* nothing has been asked yet in this round */
-    PRE_VOTING, /* asking whether we could win, in the old term (dissertation, section 9.6) */
-    STANDING,   /* the raised term and our own vote are on their way to the disk */
-    VOTING      /* asking for votes */
-};
 
 /* How far this node has come in stopping. The phase only moves down this list. */
 enum stop_phase {
@@ -73,284 +86,8 @@ enum stop_phase {
 
 #define SERVER_STOP_WAIT_US 500000 /* longest time from HANDING_OVER or FINISHING to STOPPED */
 
-/* A snapshot on its way to a follower whose next entries are gone from the log (install.h). */
-struct install {
-    bool sending;         /* the follower has not confirmed all of it */
-    struct part part;     /* index and term of the snapshot, and the offset of the part being sent; index 0: not
-                           * known yet */
-    uint64_t read_number; /* request to the keeper for this part; 0: none */
-    int64_t sent_us;      /* when a part was last sent or asked for */
-    int64_t moved_us;     /* when the follower last confirmed a further part or entry, or the transfer began */
-    int64_t part_us;      /* how long it took for the last part that it confirmed; 0: there was none */
-    int64_t silent_us;    /* when the follower was last found to answer no heartbeats */
-    bool complete;        /* the follower has all parts, and reads the whole file */
-    /* If the follower's data is wrong, or the file was damaged, the newest snapshot will not do. It needs one ... */
-    raft_index needed_index; /* ... that holds this entry ... (0: any will do) */
-    uint64_t needed_after;   /* ... and is written later: snapshot_status.ended must exceed this */
-    bool holds_log;          /* the log behind the snapshot stays until the follower has caught up */
-    uint64_t sent_bytes; /* raft_log.appended_bytes when the transfer began, plus the entries that were sent since */
-};
-
-typedef uint64_t peer_set; /* one bit for each position in server->peers */
-
-/* Whether a member can help to elect a leader (fitness.h). */
-enum fitness {
-    FITNESS_FIT, /* as far as we know */
-    FITNESS_DOWN,
-    FITNESS_OTHER_CLUSTER,
-    FITNESS_LOST_FOLDER,
-    FITNESS_DAMAGED,
-    FITNESS_WRONG_DATA,
-    FITNESS_DISK_FULL
-};
-
-/* Another node, as this server knows it. Most peers are members (roster.h). */
-struct peer {
-    raft_id id;                         /* 0: this position is free */
-    int place;                          /* in the members of server->configuration; -1: it is not a member */
-    bool was_member;                    /* in the CONFIG entry before that one */
-    bool called;                        /* the mailbox keeps connections to it */
-    struct member said;                 /* the addresses in its last hello; id 0: it has named none */
-    uint64_t incarnation;               /* its present process; 0: it has never connected to us */
-    uint64_t connection[CHANNEL_COUNT]; /* number of the newest connection that this process opened to us ... */
-    bool connected[CHANNEL_COUNT];      /* ... and whether it is still open */
-    uint64_t reached[CHANNEL_COUNT];    /* number of our own connection to it; 0: it has none */
-    struct introduction hello;          /* what it said of itself when it last connected; data_id zeros: never */
-    struct data_id reached_folder;      /* the folder of the process that we last reached */
-    bool reached_born;                  /* it knew the cluster's uuid when we last reached it */
-    uint64_t warned_incarnation;        /* the process about whose empty data folder we logged a warning */
-    uint64_t told_incarnation;          /* the process that we have told that it is not a member ... */
-    int64_t tell_us;                    /* ... and when to tell it again */
-    int64_t spoke_us;                   /* when its last message arrived ... */
-    raft_term spoke_term;               /* ... and evidence.term then, if it or we led that term; otherwise 0 */
-    int64_t closed_us;                  /* when its urgent connection last closed right after a message; 0: never */
-
-    struct links links; /* whether work gets through these connections */
-
-    int64_t namesake_until_us; /* until then, a node with its id is known to be in another cluster (namesakes.h) */
-
-    /* From its answers to our candidacy (fitness.h). */
-    int64_t fitness_us;           /* when the last one arrived */
-    uint64_t fitness_incarnation; /* the process that last answered a pre-vote ... */
-    enum fitness fitness;         /* ... what it said of itself ... */
-    bool is_ahead;                /* ... and whether it refused because our log is behind */
-
-    uint64_t rescue_read_number; /* request to the log reader for entries that it lacks (rescue.h); 0: none */
-
-    /* Only for a leader. */
-    bool has_answered;        /* its present process has answered us in this term (joining.h, "Return") */
-    unsigned late_rounds;     /* its latest answers that came too late to confirm queries, since the last heartbeat */
-    uint64_t answered_round;  /* newest round of heartbeats that it answered; earlier_rounds: none in this term */
-    int64_t answered_sent_us; /* when that round left us; none answered: when we began to lead */
-    int64_t round_trip_us;    /* how long that answer took; 0: none yet */
-    int64_t bound_us;         /* until when we count on its promise, by the boot clock (lease.h) */
-    struct progress progress; /* how far its log is */
-    struct install install;
-    raft_index goal_index;   /* the entry that it should reach next. It was our last one ... */
-    int64_t goal_us;         /* ... at this time */
-    int64_t keeps_up_us;     /* until when it counts as one that has caught up (server_keeps_up) */
-    bool loading;            /* it loads a snapshot, as it said when it last answered */
-    bool is_damaged;         /* it has not healed damage to its files yet, as it said when it last answered */
-    enum mailraft_room room; /* of its disk, as it said when it last answered */
-    struct digest digest;    /* the newest that it has reported */
-    bool parted;             /* the last one that could be compared differed from that of the majority */
-
-    /* About the requests that it has forwarded over one connection (dispatch.h). */
-    struct link answers_link;
-    size_t owed;                /* how many have no answer yet */
-    struct letter_list answers; /* they leave with the next dispatch_flush() */
-    size_t answers_bytes;
-};
-
-/* A proposal that was logged, and whose proposer waits for the outcome. */
-struct pending {
-    raft_index index;
-    raft_term term; /* of the entry; if another term's entry is committed there, this one was never executed */
-    size_t bytes;   /* what it takes of memory and log */
-    struct proposer proposer;
-    struct letter *request;   /* as in struct wait */
-    struct letter_list tried; /* the commands of a trial that is certain to hold, with their answers (trials.h) */
-};
-
-/* The route from this node's clients to the leader (route.h). */
-struct route {
-    bool open;     /* clients may use it */
-    bool has_tags; /* another node leads, and logs our commands with tags (tags.h) */
-    raft_term term;
-    raft_id leader_id; /* ours if we lead; NO_ONE: no leader is known */
-    /* If another node leads: its process, our clients connection to it, and its own to us. 0: there is none. */
-    uint64_t incarnation;
-    uint64_t reached;
-    uint64_t connection;
-};
-
-/* A request of one of our clients that went on to the leader, and waits for the answer (forward.h). */
-struct forwarded {
-    enum request_kind kind; /* REQUEST_TAGGED also stands for REQUEST_TAGGED_LOGGED */
-    bool awaits_log;        /* it is tagged, and the leader's answer will probably not come */
-    struct proposer proposer;
-    size_t bytes;
-    struct route route; /* over which it left ... */
-    uint64_t view;      /* ... and the number of that route */
-};
-
-/* A leader's promise that requests of its term, which left us before this view, are logged up to this index or never
- * (tags.h). */
-struct fence {
-    raft_term term;
-    uint64_t view;
-    raft_index index; /* 0: there is no promise, or it has been used */
-};
-
-/* The state of this node's work at the last look (backlog.h). */
-struct backlog {
-    int64_t due_us;   /* of the next look */
-    int64_t moved_us; /* the last look at which entries had been applied, or none waited for their commit */
-    raft_index applied_index;
-    uint64_t rests, trials, parts;
-};
-
-enum outsider_kind { OUTSIDER_NOT, OUTSIDER_NEW, OUTSIDER_LOST };
-
 /* No election leads to a term so far above ours. If we adopted it, hardly any terms would be left to stand in. */
 #define TERM_LEAP_MAX (1ULL << 32)
-
-#define ROUNDS_KEPT      1024 /* rounds of heartbeats whose start is known exactly */
-#define ROUND_MARK_COUNT 64   /* marks of older rounds; together they reach back two election timeouts */
-
-#define DIGESTS_KEPT 16 /* some seconds of them */
-
-struct round_mark {
-    uint64_t round;
-    int64_t sent_us;
-};
-
-/* When to write a snapshot, and which part of the log goes afterwards (compaction.h). */
-struct compaction {
-    struct snapshot_status status; /* about the newest durable snapshot, and the one that is being written */
-    uint64_t log_bytes;            /* written to the log since that snapshot */
-    uint64_t state_bytes;          /* how large the state in that snapshot is ... */
-    uint64_t saving_bytes;         /* ... and in the one that is being written */
-    raft_index due_index;          /* a snapshot is due once this entry is applied; 0: it would free too little */
-    raft_index asked_index;        /* a client wants a snapshot with this entry ... */
-    int64_t asked_us;              /* ... and we wait for the entry until this time; 0: no request waits */
-    raft_index owed_index;         /* that time moves on while we catch up with this entry, which is committed */
-    raft_index advanced_index;     /* while a request waits: handed_index at the last look ... */
-    int64_t advanced_us;           /* ... and when it last grew, or the leader's snapshot was being taken in */
-    int64_t checked_us;            /* when the last snapshot began that this node has completed; 0: none */
-    int64_t failed_us;             /* when a snapshot was last given up; 0: never */
-    uint64_t spare_bytes;          /* how much of the disk the scribe leaves to the next snapshot */
-    int64_t cut_us;                /* when to look again for files of the log that can go */
-    uint64_t first_file;           /* all files of the log before this one were removed */
-    uint64_t last_file;            /* the file with the newest frame; 0: not known */
-};
-
-/* Damage to this node's files, and how far it is healed (healing.h). */
-struct healing {
-    struct log_standing standing; /* as the scribe was last told, or has found it */
-    int64_t noted_us;             /* when it was last told of a commit */
-    struct remnant remnant;       /* only with a debt */
-    raft_id source_id;    /* the member whose entries we took last, and ask again when they are durable; 0: none */
-    raft_index log_index; /* the files have damage up to this entry, which a snapshot will replace; 0: none */
-    raft_index unreadable_index; /* entries up to here may be lost to it, but are applied; 0: none */
-    raft_index snapshot_index;   /* the snapshot with this last entry is damaged; 0: none */
-    int64_t since_us;            /* when the present damage was found; 0: there is none */
-    struct entry_id led;         /* the last entry of the last term that this process has led; zeros: not known */
-    uint64_t found;              /* how often damage was found since the start */
-};
-
-enum scrub_stage { SCRUB_RESTING, SCRUB_MEMORY, SCRUB_SNAPSHOT, SCRUB_LOG };
-
-/* The search for damage in the background (scrub.h). */
-struct scrub {
-    enum scrub_stage stage;
-    int64_t due_us;        /* of the next step; CLOCK_NEVER: a step is under way, or the scrub is off */
-    bool has_stepped;      /* the present attempt at this stage has begun */
-    unsigned given_up;     /* how many attempts at this stage were given up */
-    raft_index next_index; /* the log is read from this entry on ... */
-    raft_index last_index; /* ... up to this one, which was its last when the stage began */
-    uint64_t file;         /* of the log, in which the last step was */
-    int64_t began_us;      /* the present pass */
-    uint64_t bytes;        /* how many it has checked */
-    int64_t ended_wall_us; /* when the last pass ended, by the wall clock; 0: none has */
-    int64_t took_us;       /* how long that one took */
-};
-
-/* How the present trial is logged (trial_log.h). */
-struct trial_log {
-    bool has_parts;                 /* it is logged in parts if it is large */
-    size_t bytes_max;               /* of its effects */
-    raft_index part_index;          /* of its newest part, while more have to follow; otherwise 0 */
-    struct mailraft_buffer effects; /* until their last part is logged ... */
-    size_t effects_done;            /* ... and how many of these bytes are */
-    const struct letter *command;   /* the one in trials.tried whose answer comes next; NULL: none ... */
-    size_t answer_done;             /* ... and how many bytes of that answer are logged */
-};
-
-/* Commands that need a trial (trials.h). The lists hold a LETTER_PROPOSE for each, in the order of arrival. */
-struct trials {
-    struct letter_list waiting; /* for the next trial */
-    struct letter_list tried;   /* they have answers, and wait to learn whether their trial holds */
-    raft_term term;             /* in which the present trial began; 0: there is none */
-    int conflicts;              /* how many trials in a row did not hold */
-    raft_index seen_index;      /* the present trial runs on the state after this entry */
-    struct entry_id certain;    /* the effects of the newest trial that was certain to hold when it was logged */
-    int64_t look_us;            /* when to look whether it is slow; 0: there is no need */
-    bool was_slow;              /* the last trial was, and no other has begun since */
-    bool exclusive;             /* no other command is logged until the running trial, or else the next, has run */
-    struct letter_list held;    /* these other commands, and the queries behind them */
-    struct letter_list fences;  /* a LETTER_FENCE for each member that waits until earlier commands are settled */
-    uint64_t last_number;       /* of the newest letter in `waiting` or `fences` */
-    uint64_t first_number;      /* of the first command of the present trial */
-    uint64_t ended;             /* how many trials the applier has run */
-    struct trial_log log;
-};
-
-/* This node's observations since the last known leader began (evidence.h). */
-struct evidence {
-    raft_term term; /* of that leader; 0: we have known none */
-    raft_id leader_id;
-    int64_t heartbeat_time_us; /* the cluster's time in its last message */
-    int64_t irregular_us;      /* when one of its messages last came late */
-
-    int64_t awake_us;       /* when our last wait ended; 0: none has */
-    struct holdups holdups; /* as they were while we were punctual ... */
-    int64_t holdups_us;     /* ... at this time; 0: never */
-
-    /* If we are that leader. */
-    int64_t review_us;      /* when to look for false alarms again */
-    enum resignation stall; /* why our heartbeats were last overdue; RESIGNATION_NONE: they never were */
-    int64_t stall_began_us, stall_ended_us;
-};
-
-/* How far this node is behind its cluster (catchup.h). */
-struct catchup {
-    struct catchup_goal {
-        raft_term term;   /* in which it was noted; 0: there is no goal */
-        raft_index index; /* the leader had committed no later entry ... */
-        int64_t noted_us; /* ... at this time */
-        bool is_fixed;    /* later messages do not raise it */
-    } goal;
-    int64_t own_due_us; /* leader: when to note the next goal */
-    int64_t until_us;   /* until when the node counts as one that has caught up; 0: it never has */
-};
-
-/* An unbroken series of hellos from nodes of other clusters with our name. */
-struct sighting {
-    raft_id id;               /* of the node that sent the last one; 0: there was none */
-    struct cluster_uuid uuid; /* of its cluster */
-    int64_t first_us, last_us;
-};
-
-/* Other clusters with our name (namesakes.h). */
-struct namesakes {
-    enum stance stance;       /* ours, as the mailbox was last told */
-    int64_t listens_until_us; /* a founder does not stand before this time */
-    struct sighting majority; /* STANCE_SERVES */
-    struct sighting serving;  /* that, or STANCE_SERVES_ALONE */
-    struct sighting ahead;    /* one of those, or STANCE_FOUNDS of a node that goes first */
-    bool holds_back, is_alarmed;
-};
 
 struct server {
     /* Fixed while the server runs. */

@@ -6,6 +6,7 @@
 #include "raft/repair/digest.h"
 #include "raft/repair/healing.h"
 #include "raft/machine/install.h"
+#include "raft/server.h"
 
 #define RETRY_US 10000000 /* after a failed snapshot, mostly because the disk is full */
 #define HURRY_US 1000000  /* instead of RETRY_US, while the snapshot would replace damage */

@@ -17,7 +17,29 @@
 #ifndef RAFT_COMPACTION_H
 #define RAFT_COMPACTION_H
 
-#include "raft/server.h"
+#include "base/letter.h"
+
+struct server;
+
+/* When to write a snapshot, and which part of the log goes afterwards. */
+struct compaction {
+    struct snapshot_status status; /* about the newest durable snapshot, and the one that is being written */
+    uint64_t log_bytes;            /* written to the log since that snapshot */
+    uint64_t state_bytes;          /* how large the state in that snapshot is ... */
+    uint64_t saving_bytes;         /* ... and in the one that is being written */
+    raft_index due_index;          /* a snapshot is due once this entry is applied; 0: it would free too little */
+    raft_index asked_index;        /* a client wants a snapshot with this entry ... */
+    int64_t asked_us;              /* ... and we wait for the entry until this time; 0: no request waits */
+    raft_index owed_index;         /* that time moves on while we catch up with this entry, which is committed */
+    raft_index advanced_index;     /* while a request waits: handed_index at the last look ... */
+    int64_t advanced_us;           /* ... and when it last grew, or the leader's snapshot was being taken in */
+    int64_t checked_us;            /* when the last snapshot began that this node has completed; 0: none */
+    int64_t failed_us;             /* when a snapshot was last given up; 0: never */
+    uint64_t spare_bytes;          /* how much of the disk the scribe leaves to the next snapshot */
+    int64_t cut_us;                /* when to look again for files of the log that can go */
+    uint64_t first_file;           /* all files of the log before this one were removed */
+    uint64_t last_file;            /* the file with the newest frame; 0: not known */
+};
 
 /* Prepares the struct at the start of the node. newest: the snapshot in the data folder; index 0: none. */
 void compaction_begin(struct server *server, const struct snapshot *newest);

@@ -19,7 +19,27 @@
 #ifndef RAFT_INSTALL_H
 #define RAFT_INSTALL_H
 
-#include "raft/server.h"
+#include "base/letter.h"
+
+struct server;
+
+/* A snapshot on its way to a follower whose next entries are gone from the log. */
+struct install {
+    bool sending;         /* the follower has not confirmed all of it */
+    struct part part;     /* index and term of the snapshot, and the offset of the part being sent; index 0: not
+                           * known yet */
+    uint64_t read_number; /* request to the keeper for this part; 0: none */
+    int64_t sent_us;      /* when a part was last sent or asked for */
+    int64_t moved_us;     /* when the follower last confirmed a further part or entry, or the transfer began */
+    int64_t part_us;      /* how long it took for the last part that it confirmed; 0: there was none */
+    int64_t silent_us;    /* when the follower was last found to answer no heartbeats */
+    bool complete;        /* the follower has all parts, and reads the whole file */
+    /* If the follower's data is wrong, or the file was damaged, the newest snapshot will not do. It needs one ... */
+    raft_index needed_index; /* ... that holds this entry ... (0: any will do) */
+    uint64_t needed_after;   /* ... and is written later: snapshot_status.ended must exceed this */
+    bool holds_log;          /* the log behind the snapshot stays until the follower has caught up */
+    uint64_t sent_bytes; /* raft_log.appended_bytes when the transfer began, plus the entries that were sent since */
+};
 
 /* ---- Leader ---- */
 

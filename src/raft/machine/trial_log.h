@@ -17,7 +17,20 @@
 #ifndef RAFT_TRIAL_LOG_H
 #define RAFT_TRIAL_LOG_H
 
-#include "raft/server.h"
+#include "base/letter.h"
+
+struct server;
+
+/* How the present trial is logged. */
+struct trial_log {
+    bool has_parts;                 /* it is logged in parts if it is large */
+    size_t bytes_max;               /* of its effects */
+    raft_index part_index;          /* of its newest part, while more have to follow; otherwise 0 */
+    struct mailraft_buffer effects; /* until their last part is logged ... */
+    size_t effects_done;            /* ... and how many of these bytes are */
+    const struct letter *command;   /* the one in trials.tried whose answer comes next; NULL: none ... */
+    size_t answer_done;             /* ... and how many bytes of that answer are logged */
+};
 
 enum trial_logging {
     TRIAL_UNFINISHED, /* more parts follow. No other entry should be logged meanwhile */

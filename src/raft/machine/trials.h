@@ -29,7 +29,29 @@
 #ifndef RAFT_TRIALS_H
 #define RAFT_TRIALS_H
 
-#include "raft/server.h"
+#include "base/letter.h"
+#include "raft/machine/trial_log.h"
+
+struct server;
+
+/* Commands that need a trial. The lists hold a LETTER_PROPOSE for each, in the order of arrival. */
+struct trials {
+    struct letter_list waiting; /* for the next trial */
+    struct letter_list tried;   /* they have answers, and wait to learn whether their trial holds */
+    raft_term term;             /* in which the present trial began; 0: there is none */
+    int conflicts;              /* how many trials in a row did not hold */
+    raft_index seen_index;      /* the present trial runs on the state after this entry */
+    struct entry_id certain;    /* the effects of the newest trial that was certain to hold when it was logged */
+    int64_t look_us;            /* when to look whether it is slow; 0: there is no need */
+    bool was_slow;              /* the last trial was, and no other has begun since */
+    bool exclusive;             /* no other command is logged until the running trial, or else the next, has run */
+    struct letter_list held;    /* these other commands, and the queries behind them */
+    struct letter_list fences;  /* a LETTER_FENCE for each member that waits until earlier commands are settled */
+    uint64_t last_number;       /* of the newest letter in `waiting` or `fences` */
+    uint64_t first_number;      /* of the first command of the present trial */
+    uint64_t ended;             /* how many trials the applier has run */
+    struct trial_log log;
+};
 
 /* Returns whether trials_begin() would begin a trial. */
 bool trials_are_due(const struct server *server);

@@ -20,7 +20,11 @@
 #ifndef RAFT_MEMBERSHIP_H
 #define RAFT_MEMBERSHIP_H
 
-#include "raft/server.h"
+#include "base/letter.h"
+
+struct server;
+
+enum outsider_kind { OUTSIDER_NOT, OUTSIDER_NEW, OUTSIDER_LOST };
 
 /* Returns whether this node knows that the cluster is born, from this life or an earlier one. */
 bool membership_is_born(const struct server *server);

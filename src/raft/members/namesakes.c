@@ -5,6 +5,7 @@
 #include "raft/quorum.h"
 #include "raft/members/refound.h"
 #include "base/wording.h"
+#include "raft/server.h"
 
 /* ---- This node ---- */
 

@@ -15,7 +15,26 @@
 #ifndef RAFT_NAMESAKES_H
 #define RAFT_NAMESAKES_H
 
-#include "raft/server.h"
+#include "base/letter.h"
+
+struct server;
+
+/* An unbroken series of hellos from nodes of other clusters with our name. */
+struct sighting {
+    raft_id id;               /* of the node that sent the last one; 0: there was none */
+    struct cluster_uuid uuid; /* of its cluster */
+    int64_t first_us, last_us;
+};
+
+/* Other clusters with our name. */
+struct namesakes {
+    enum stance stance;       /* ours, as the mailbox was last told */
+    int64_t listens_until_us; /* a founder does not stand before this time */
+    struct sighting majority; /* STANCE_SERVES */
+    struct sighting serving;  /* that, or STANCE_SERVES_ALONE */
+    struct sighting ahead;    /* one of those, or STANCE_FOUNDS of a node that goes first */
+    bool holds_back, is_alarmed;
+};
 
 #define NAMESAKES_LISTEN_US 1000000
 #define NAMESAKES_MEMORY_US 5000000 /* the mailbox calls again within a second */

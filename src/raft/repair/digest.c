@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "raft/quorum.h"
+#include "raft/server.h"
 
 /* This node's digest at an entry; index 0: it is not known (any more, or yet). */
 static struct digest own_digest(const struct server *server, raft_index index)

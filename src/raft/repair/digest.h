@@ -13,7 +13,11 @@
 #ifndef RAFT_DIGEST_H
 #define RAFT_DIGEST_H
 
-#include "raft/server.h"
+#include "base/cargo/message.h"
+
+struct server;
+
+#define DIGESTS_KEPT 16 /* some seconds of them */
 
 /* Notes the digest of the present LETTER_APPLIED. */
 void digest_applied(struct server *server);

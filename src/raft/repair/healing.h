@@ -21,7 +21,23 @@
 #ifndef RAFT_HEALING_H
 #define RAFT_HEALING_H
 
-#include "raft/server.h"
+#include "base/letter.h"
+
+struct server;
+
+/* Damage to this node's files, and how far it is healed. */
+struct healing {
+    struct log_standing standing; /* as the scribe was last told, or has found it */
+    int64_t noted_us;             /* when it was last told of a commit */
+    struct remnant remnant;       /* only with a debt */
+    raft_id source_id;    /* the member whose entries we took last, and ask again when they are durable; 0: none */
+    raft_index log_index; /* the files have damage up to this entry, which a snapshot will replace; 0: none */
+    raft_index unreadable_index; /* entries up to here may be lost to it, but are applied; 0: none */
+    raft_index snapshot_index;   /* the snapshot with this last entry is damaged; 0: none */
+    int64_t since_us;            /* when the present damage was found; 0: there is none */
+    struct entry_id led;         /* the last entry of the last term that this process has led; zeros: not known */
+    uint64_t found;              /* how often damage was found since the start */
+};
 
 /* Takes over the damage that was found at the start. */
 void healing_begin(struct server *server, struct storage_opened *opened);

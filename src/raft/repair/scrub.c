@@ -2,6 +2,7 @@
 
 #include "raft/repair/digest.h"
 #include "raft/repair/healing.h"
+#include "raft/server.h"
 
 #define FIRST_PASS_US 60000000 /* after the start, unless the interval is shorter */
 #define RETRY_US      5000000  /* after a stage was given up, unless the interval is shorter */

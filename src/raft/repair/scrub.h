@@ -15,7 +15,26 @@
 #ifndef RAFT_SCRUB_H
 #define RAFT_SCRUB_H
 
-#include "raft/server.h"
+#include "base/cargo/message.h"
+
+struct server;
+
+enum scrub_stage { SCRUB_RESTING, SCRUB_MEMORY, SCRUB_SNAPSHOT, SCRUB_LOG };
+
+/* The search for damage in the background. */
+struct scrub {
+    enum scrub_stage stage;
+    int64_t due_us;        /* of the next step; CLOCK_NEVER: a step is under way, or the scrub is off */
+    bool has_stepped;      /* the present attempt at this stage has begun */
+    unsigned given_up;     /* how many attempts at this stage were given up */
+    raft_index next_index; /* the log is read from this entry on ... */
+    raft_index last_index; /* ... up to this one, which was its last when the stage began */
+    uint64_t file;         /* of the log, in which the last step was */
+    int64_t began_us;      /* the present pass */
+    uint64_t bytes;        /* how many it has checked */
+    int64_t ended_wall_us; /* when the last pass ended, by the wall clock; 0: none has */
+    int64_t took_us;       /* how long that one took */
+};
 
 void scrub_begin(struct server *server); /* plans the first pass, at the start of the node */
 

@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "raft/heartbeat.h"
+#include "raft/server.h"
 
 #define PATIENCE_US       5000000
 #define PATIENCE_TIMEOUTS 10

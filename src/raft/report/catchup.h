@@ -11,7 +11,21 @@
 #ifndef RAFT_CATCHUP_H
 #define RAFT_CATCHUP_H
 
-#include "raft/server.h"
+#include "base/cargo/message.h"
+
+struct server;
+
+/* How far this node is behind its cluster. */
+struct catchup {
+    struct catchup_goal {
+        raft_term term;   /* in which it was noted; 0: there is no goal */
+        raft_index index; /* the leader had committed no later entry ... */
+        int64_t noted_us; /* ... at this time */
+        bool is_fixed;    /* later messages do not raise it */
+    } goal;
+    int64_t own_due_us; /* leader: when to note the next goal */
+    int64_t until_us;   /* until when the node counts as one that has caught up; 0: it never has */
+};
 
 void catchup_heard(struct server *server); /* the message is a REQUEST_APPEND_ENTRIES of our leader */
 

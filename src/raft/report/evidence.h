@@ -8,7 +8,28 @@
 #ifndef RAFT_EVIDENCE_H
 #define RAFT_EVIDENCE_H
 
-#include "raft/server.h"
+#include "base/clock.h"
+#include "base/cargo/message.h"
+
+struct peer;
+struct server;
+
+/* This node's observations since the last known leader began. */
+struct evidence {
+    raft_term term; /* of that leader; 0: we have known none */
+    raft_id leader_id;
+    int64_t heartbeat_time_us; /* the cluster's time in its last message */
+    int64_t irregular_us;      /* when one of its messages last came late */
+
+    int64_t awake_us;       /* when our last wait ended; 0: none has */
+    struct holdups holdups; /* as they were while we were punctual ... */
+    int64_t holdups_us;     /* ... at this time; 0: never */
+
+    /* If we are that leader. */
+    int64_t review_us;      /* when to look for false alarms again */
+    enum resignation stall; /* why our heartbeats were last overdue; RESIGNATION_NONE: they never were */
+    int64_t stall_began_us, stall_ended_us;
+};
 
 void evidence_review(struct server *server);  /* before each wait: notes a new leader, and dismisses false alarms */
 void evidence_watch(struct server *server);   /* after each wait, with or without a letter */

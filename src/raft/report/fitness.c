@@ -7,6 +7,7 @@
 #include "raft/members/namesakes.h"
 #include "raft/quorum.h"
 #include "base/wording.h"
+#include "raft/server.h"
 
 static const struct {
     const char *state;

@@ -8,7 +8,21 @@
 #ifndef RAFT_FITNESS_H
 #define RAFT_FITNESS_H
 
-#include "raft/server.h"
+#include "base/cargo/diary.h"
+
+struct peer;
+struct server;
+
+/* Whether a member can help to elect a leader. */
+enum fitness {
+    FITNESS_FIT, /* as far as we know */
+    FITNESS_DOWN,
+    FITNESS_OTHER_CLUSTER,
+    FITNESS_LOST_FOLDER,
+    FITNESS_DAMAGED,
+    FITNESS_WRONG_DATA,
+    FITNESS_DISK_FULL
+};
 
 /* Returns a member's state as a word for operators. The position may be ours. This node must not be the leader. */
 const char *fitness_state(const struct server *server, int position);

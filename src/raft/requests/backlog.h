@@ -8,7 +8,17 @@
 #ifndef RAFT_BACKLOG_H
 #define RAFT_BACKLOG_H
 
-#include "raft/server.h"
+#include "base/cargo/message.h"
+
+struct server;
+
+/* The state of this node's work at the last look. */
+struct backlog {
+    int64_t due_us;   /* of the next look */
+    int64_t moved_us; /* the last look at which entries had been applied, or none waited for their commit */
+    raft_index applied_index;
+    uint64_t rests, trials, parts;
+};
 
 /* Reports progress, if there was any. Looks at most twice for each heartbeat. */
 void backlog_report(struct server *server);

@@ -12,7 +12,20 @@
 #ifndef RAFT_FORWARD_H
 #define RAFT_FORWARD_H
 
-#include "raft/server.h"
+#include "base/cargo/requests.h"
+#include "raft/requests/route.h"
+
+struct server;
+
+/* A request of one of our clients that went on to the leader, and waits for the answer. */
+struct forwarded {
+    enum request_kind kind; /* REQUEST_TAGGED also stands for REQUEST_TAGGED_LOGGED */
+    bool awaits_log;        /* it is tagged, and the leader's answer will probably not come */
+    struct proposer proposer;
+    size_t bytes;
+    struct route route; /* over which it left ... */
+    uint64_t view;      /* ... and the number of that route */
+};
 
 #define FORWARD_WINDOW_BYTES (4 * 1024 * 1024)
 

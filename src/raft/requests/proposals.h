@@ -8,7 +8,19 @@
 #ifndef RAFT_PROPOSALS_H
 #define RAFT_PROPOSALS_H
 
-#include "raft/server.h"
+#include "base/letter.h"
+
+struct server;
+
+/* A proposal that was logged, and whose proposer waits for the outcome. */
+struct pending {
+    raft_index index;
+    raft_term term; /* of the entry; if another term's entry is committed there, this one was never executed */
+    size_t bytes;   /* what it takes of memory and log */
+    struct proposer proposer;
+    struct letter *request;   /* as in struct wait */
+    struct letter_list tried; /* the commands of a trial that is certain to hold, with their answers (trials.h) */
+};
 
 /* Prepares and logs the command of a LETTER_PROPOSE, or answers why not. Some commands wait for a trial (trials.h). */
 void proposals_take(struct server *server);

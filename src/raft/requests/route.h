@@ -8,7 +8,21 @@
 #ifndef RAFT_ROUTE_H
 #define RAFT_ROUTE_H
 
-#include "raft/server.h"
+#include "base/letter.h"
+
+struct server;
+
+/* The route from this node's clients to the leader. */
+struct route {
+    bool open;     /* clients may use it */
+    bool has_tags; /* another node leads, and logs our commands with tags (tags.h) */
+    raft_term term;
+    raft_id leader_id; /* ours if we lead; NO_ONE: no leader is known */
+    /* If another node leads: its process, our clients connection to it, and its own to us. 0: there is none. */
+    uint64_t incarnation;
+    uint64_t reached;
+    uint64_t connection;
+};
 
 /* Finds the present route. Returns whether it has changed. Then it has the next view. */
 bool route_update(struct server *server);

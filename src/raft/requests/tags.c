@@ -2,6 +2,7 @@
 
 #include "base/cargo/tag.h"
 #include "raft/requests/forward.h"
+#include "raft/server.h"
 
 /* ---- Answers ---- */
 

@@ -20,7 +20,16 @@
 #ifndef RAFT_TAGS_H
 #define RAFT_TAGS_H
 
-#include "raft/server.h"
+#include "base/cargo/requests.h"
+
+struct server;
+
+/* A leader's promise that requests of its term, which left us before this view, are logged up to this index or never. */
+struct fence {
+    raft_term term;
+    uint64_t view;
+    raft_index index; /* 0: there is no promise, or it has been used */
+};
 
 /* Takes the next committed entry. Returns whether commands wait for it, and then fills in *wait. */
 bool tags_find(struct server *server, const struct entry *entry, struct wait *wait);
