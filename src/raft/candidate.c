@@ -17,7 +17,7 @@
 
 static bool is_logged(const struct server *server)
 {
-    return server->rounds_failed < ROUNDS_LOGGED;
+    return server->campaign.rounds_failed < ROUNDS_LOGGED;
 }
 
 /* ---- Begin and end ---- */
@@ -26,8 +26,8 @@ static void begin(struct server *server)
 {
     proposals_release_impatient(server);
     server->phase = ENTERING;
-    server->campaign_began_us = server->now_us;
-    server->rounds_failed = 0;
+    server->campaign.began_us = server->now_us;
+    server->campaign.rounds_failed = 0;
     server->granted = 0;
     server->refused = 0;
 }
@@ -45,8 +45,8 @@ static void begin_round(struct server *server, enum campaign_phase phase)
     server->campaign_round++;
     server->granted = quorum_counts(server, server->self) ? 1ULL << server->self : 0;
     server->refused = 0;
-    server->round_lost = false;
-    server->false_alarm = false;
+    server->campaign.round_lost = false;
+    server->campaign.false_alarm = false;
     timer_start_round(server);
 }
 
@@ -139,8 +139,8 @@ static void note_answer(struct server *server, const char *what)
         server->granted |= voter;
     else
         server->refused |= voter;
-    if (!server->round_lost && is_lost(server)) {
-        server->round_lost = true;
+    if (!server->campaign.round_lost && is_lost(server)) {
+        server->campaign.round_lost = true;
         timer_round_lost(server);
     }
 }
@@ -151,7 +151,7 @@ static void note_answer(struct server *server, const char *what)
 static bool is_false_alarm(const struct server *server)
 {
     enum refusal refusal = server->message->refusal;
-    return refusal == REFUSAL_LEADING || (refusal == REFUSAL_LEADER_LIVES && server->round_lost);
+    return refusal == REFUSAL_LEADING || (refusal == REFUSAL_LEADER_LIVES && server->campaign.round_lost);
 }
 
 static void handle_pre_vote(struct server *server)
@@ -244,16 +244,16 @@ static void handle_message(struct server *server)
 
 static void log_summary(struct server *server)
 {
-    if (server->now_us < server->summary_due_us)
+    if (server->now_us < server->campaign.summary_due_us)
         return;
-    server->summary_due_us = server->now_us + SUMMARY_EVERY_US;
+    server->campaign.summary_due_us = server->now_us + SUMMARY_EVERY_US;
     char missing[MEMBERS_MAX * 12] = "";
     size_t used = 0;
     for (int i = 0; i < server->peer_count; i++)
         if (quorum_is_voter(server, i) && ((server->granted | server->refused) >> i & 1U) == 0)
             used += (size_t)snprintf(missing + used, sizeof missing - used, "%s%d", used > 0 ? "," : "",
                                      server->peers[i].id);
-    log_info(server->log, "Still no leader rounds=%d not_reached=%s", server->rounds_failed,
+    log_info(server->log, "Still no leader rounds=%d not_reached=%s", server->campaign.rounds_failed,
              used > 0 ? missing : "none");
 }
 
@@ -267,10 +267,10 @@ static void start_over(struct server *server)
         timer_restart(server);
         return;
     }
-    server->rounds_failed++;
+    server->campaign.rounds_failed++;
     if (is_logged(server))
         log_info(server->log, "Pre-vote! cause=\"%s, %s granted %d/%d\" term_wanted=%" PRIu64,
-                 server->round_lost && server->hint_span_us > 0 ? "round lost" : "election timeout",
+                 server->campaign.round_lost && server->hint_span_us > 0 ? "round lost" : "election timeout",
                  server->phase == VOTING ? "votes" : "pre-votes", __builtin_popcountll(server->granted),
                  quorum_voters(server), server->current_term + 1);
     else

@@ -32,10 +32,10 @@ static void hand_over(struct server *server, struct batch *entries)
     size_t wait_count;
     assert(entries->list[0]->index == server->handed_index + 1);
     server->handed_index = entries->list[entries->count - 1]->index;
-    server->applying_bytes += entries->bytes;
+    server->handing.applying_bytes += entries->bytes;
     struct wait *waits = find_waits(server, entries, &wait_count);
     if (wait_count > 0)
-        server->awaited_index = waits[wait_count - 1].index;
+        server->handing.awaited_index = waits[wait_count - 1].index;
     applier_apply(server->applier, entries, waits, wait_count);
 }
 
@@ -45,17 +45,17 @@ static void take(struct server *server, struct batch *entries)
     size_t ready = entries->count;
     while (ready > 0 && entries->list[ready - 1]->kind == ENTRY_EFFECTS)
         ready--;
-    if (server->parts == NULL && ready == entries->count) {
+    if (server->handing.parts == NULL && ready == entries->count) {
         hand_over(server, entries);
         return;
     }
     for (size_t i = 0; i < entries->count; i++) {
-        if (server->parts == NULL)
-            server->parts = batch_new();
-        batch_add(server->parts, entry_hold(entries->list[i]));
+        if (server->handing.parts == NULL)
+            server->handing.parts = batch_new();
+        batch_add(server->handing.parts, entry_hold(entries->list[i]));
         if (i + 1 == ready) {
-            hand_over(server, server->parts);
-            server->parts = NULL;
+            hand_over(server, server->handing.parts);
+            server->handing.parts = NULL;
         }
     }
     batch_free(entries);
@@ -64,21 +64,21 @@ static void take(struct server *server, struct batch *entries)
 /* Returns the first entry that has not been taken. */
 static raft_index next_index(const struct server *server)
 {
-    return server->handed_index + (server->parts != NULL ? server->parts->count : 0) + 1;
+    return server->handed_index + (server->handing.parts != NULL ? server->handing.parts->count : 0) + 1;
 }
 
 static void read_old(struct server *server)
 {
     struct run place = raft_log_place(&server->raft_log, next_index(server), server->commit_index);
-    server->apply_read_number = server_read_entries(server, &place, COMMIT_BATCH_BYTES);
+    server->handing.read_number = server_read_entries(server, &place, COMMIT_BATCH_BYTES);
 }
 
 static void hand_over_all(struct server *server)
 {
     struct raft_log *log = &server->raft_log;
     raft_index handed_index = server->handed_index;
-    while (next_index(server) <= server->commit_index && server->apply_read_number == 0 &&
-           server->applying_bytes < COMMIT_AHEAD_BYTES) {
+    while (next_index(server) <= server->commit_index && server->handing.read_number == 0 &&
+           server->handing.applying_bytes < COMMIT_AHEAD_BYTES) {
         raft_index next = next_index(server);
         if (raft_log_has(log, next))
             take(server, raft_log_slice(log, next, server->commit_index, COMMIT_BATCH_BYTES));
@@ -120,9 +120,9 @@ void commit_advance(struct server *server, raft_index index)
 
 void commit_read(struct server *server)
 {
-    if (server->apply_read_number == 0 || server->letter->number != server->apply_read_number)
+    if (server->handing.read_number == 0 || server->letter->number != server->handing.read_number)
         return;
-    server->apply_read_number = 0;
+    server->handing.read_number = 0;
     struct batch *entries = server->letter->entries;
     server->letter->entries = NULL;
     if (entries != NULL) {
@@ -141,7 +141,7 @@ void commit_load(struct server *server, struct snapshot *snapshot)
     note_format(server);
     server->handed_index = snapshot->index;
     server->applied_index = 0;
-    server->apply_read_number = 0;
+    server->handing.read_number = 0;
     server->wall_offset_us = snapshot->wall_offset_us;
     server->loads++;
     server_drop_parts(server);
@@ -151,7 +151,7 @@ void commit_load(struct server *server, struct snapshot *snapshot)
 void commit_applied(struct server *server)
 {
     const struct letter *letter = server->letter;
-    server->applying_bytes -= letter->applied.entry_bytes;
+    server->handing.applying_bytes -= letter->applied.entry_bytes;
     server->loads -= letter->applied.loads;
     if (server->loads > 0) /* what was applied until now will be replaced by a snapshot */
         return;

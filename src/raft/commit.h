@@ -9,7 +9,17 @@
 #ifndef RAFT_COMMIT_H
 #define RAFT_COMMIT_H
 
-#include "raft/server.h"
+#include "base/letter.h"
+
+struct server;
+
+/* Committed entries on their way to the state machine. */
+struct handing {
+    struct batch *parts;      /* the ENTRY_EFFECTS behind handed_index, which wait for the rest; NULL: none */
+    raft_index awaited_index; /* last entry given to the applier for which a proposer waits */
+    size_t applying_bytes;    /* of the entries between applied_index and handed_index */
+    uint64_t read_number;     /* request to the log reader for entries to apply; 0: none */
+};
 
 #define COMMIT_AHEAD_BYTES (1024 * 1024)
 #define COMMIT_BATCH_BYTES (256 * 1024)

@@ -18,13 +18,13 @@
 
 void heartbeat_begin(struct server *server)
 {
-    server->earlier_rounds = server->heartbeat_round;
-    server->round_marks_set = 0;
+    server->heartbeats.earlier_rounds = server->heartbeats.round;
+    server->heartbeats.round_marks_set = 0;
     server->clients_room = MAILRAFT_ROOM_ENOUGH;
-    server->heartbeat_due_us = server->now_us;
+    server->heartbeats.due_us = server->now_us;
     for (int i = 0; i < server->peer_count; i++) {
         server->peers[i].has_answered = false;
-        server->peers[i].answered_round = server->earlier_rounds;
+        server->peers[i].answered_round = server->heartbeats.earlier_rounds;
         server->peers[i].answered_sent_us = server->now_us;
         server->peers[i].round_trip_us = 0;
         server->peers[i].room = server->room; /* until it answers */
@@ -35,18 +35,19 @@ void heartbeat_begin(struct server *server)
  * older rounds are marked, evenly over two election timeouts. */
 static void mark_round(struct server *server)
 {
-    size_t count = server->round_marks_set;
+    size_t count = server->heartbeats.round_marks_set;
     int64_t least_us = server->settings.election_timeout_max_us / (ROUND_MARK_COUNT / 2);
-    if (count > 0 && server->now_us - server->round_marks[(count - 1) % ROUND_MARK_COUNT].sent_us < least_us)
+    if (count > 0 && server->now_us - server->heartbeats.round_marks[(count - 1) % ROUND_MARK_COUNT].sent_us < least_us)
         return;
-    server->round_marks[count % ROUND_MARK_COUNT] = (struct round_mark){server->heartbeat_round, server->now_us};
-    server->round_marks_set++;
+    server->heartbeats.round_marks[count % ROUND_MARK_COUNT] =
+        (struct round_mark){server->heartbeats.round, server->now_us};
+    server->heartbeats.round_marks_set++;
 }
 
 static void begin_round(struct server *server)
 {
-    server->heartbeat_round++;
-    server->round_sent_us[server->heartbeat_round % ROUNDS_KEPT] = server->now_us;
+    server->heartbeats.round++;
+    server->heartbeats.round_sent_us[server->heartbeats.round % ROUNDS_KEPT] = server->now_us;
     mark_round(server);
     lease_begin_round(server);
 }
@@ -55,12 +56,12 @@ static void begin_round(struct server *server)
  * false if the round left so long ago that an answer to it proves nothing. */
 static bool find_round(const struct server *server, uint64_t round, int64_t *sent_us)
 {
-    size_t count = server->round_marks_set;
-    *sent_us = server->round_sent_us[round % ROUNDS_KEPT];
-    if (server->heartbeat_round - round < ROUNDS_KEPT)
+    size_t count = server->heartbeats.round_marks_set;
+    *sent_us = server->heartbeats.round_sent_us[round % ROUNDS_KEPT];
+    if (server->heartbeats.round - round < ROUNDS_KEPT)
         return true;
     for (size_t i = count; i > 0 && i + ROUND_MARK_COUNT > count; i--) {
-        const struct round_mark *mark = &server->round_marks[(i - 1) % ROUND_MARK_COUNT];
+        const struct round_mark *mark = &server->heartbeats.round_marks[(i - 1) % ROUND_MARK_COUNT];
         *sent_us = mark->sent_us;
         if (mark->round <= round)
             return true;
@@ -73,8 +74,8 @@ static bool find_round(const struct server *server, uint64_t round, int64_t *sen
 static void number_round(struct server *server)
 {
     int64_t least_us = server->settings.election_timeout_max_us / (ROUNDS_KEPT / 2);
-    int64_t began_us = server->round_sent_us[server->heartbeat_round % ROUNDS_KEPT];
-    if (server->heartbeat_round == server->earlier_rounds || server->now_us - began_us >= least_us)
+    int64_t began_us = server->heartbeats.round_sent_us[server->heartbeats.round % ROUNDS_KEPT];
+    if (server->heartbeats.round == server->heartbeats.earlier_rounds || server->now_us - began_us >= least_us)
         begin_round(server);
 }
 
@@ -109,16 +110,16 @@ static void send_heartbeat(struct server *server, int position)
                               .commit_index = server->commit_index,
                               .round_trip_max_us = round_trip_max_us(server),
                               .time_us = cluster_time_now(&server->time, server->now_us),
-                              .round = server->heartbeat_round,
-                              .digest = server->agreed_digest};
+                              .round = server->heartbeats.round,
+                              .digest = server->digests.agreed};
     healing_bound_debt(server, position, &request);
     server_send(server, server->peers[position].id, &request);
 }
 
 static void send_round(struct server *server)
 {
-    server->heartbeat_due_us = server->now_us + server->settings.heartbeat_us;
-    server->thrifty_due_us = CLOCK_NEVER;
+    server->heartbeats.due_us = server->now_us + server->settings.heartbeat_us;
+    server->heartbeats.thrifty_due_us = CLOCK_NEVER;
     for (int i = 0; i < server->peer_count; i++)
         if (server_has_follower(server, i))
             send_heartbeat(server, i);
@@ -141,7 +142,7 @@ static bool any_rests(const struct server *server)
 /* Sends a round for queries to the followers that do not rest. It takes the place of no regular heartbeat. */
 static void send_thrifty_round(struct server *server)
 {
-    server->thrifty_due_us = server->now_us + REPLICATION_REST_US;
+    server->heartbeats.thrifty_due_us = server->now_us + REPLICATION_REST_US;
     for (int i = 0; i < server->peer_count; i++)
         if (server_has_follower(server, i) && !rests(server, i))
             send_heartbeat(server, i);
@@ -150,21 +151,22 @@ static void send_thrifty_round(struct server *server)
 /* Returns when resting followers must be asked, too. A round that is wanted begins before the server waits again. */
 static int64_t rest_ends_us(const struct server *server)
 {
-    if (server->reads_confirming.first != NULL)
-        return server->thrifty_due_us;
+    if (server->reads.confirming.first != NULL)
+        return server->heartbeats.thrifty_due_us;
     return reads_want_round(server) && any_rests(server) ? server->now_us + REPLICATION_REST_US : CLOCK_NEVER;
 }
 
 /* The first commit of a term is announced at once, because the followers' clients wait for it (tags.h). */
 int64_t heartbeat_next_us(const struct server *server)
 {
-    int64_t due_us = clock_earlier(server->heartbeat_due_us, rest_ends_us(server));
-    int64_t wait_us = server->committed_count < (ANNOUNCE_US_MAX - ANNOUNCE_US) / ANNOUNCE_ENTRY_US
-                          ? ANNOUNCE_US + ANNOUNCE_ENTRY_US * (int64_t)server->committed_count
+    int64_t due_us = clock_earlier(server->heartbeats.due_us, rest_ends_us(server));
+    int64_t wait_us = server->heartbeats.committed_count < (ANNOUNCE_US_MAX - ANNOUNCE_US) / ANNOUNCE_ENTRY_US
+                          ? ANNOUNCE_US + ANNOUNCE_ENTRY_US * (int64_t)server->heartbeats.committed_count
                           : ANNOUNCE_US_MAX;
     for (int i = 0; i < server->peer_count; i++) {
         const struct progress *progress = &server->peers[i].progress;
-        int64_t quiet_us = progress->moved_us > server->committed_us ? progress->moved_us : server->committed_us;
+        int64_t quiet_us =
+            progress->moved_us > server->heartbeats.committed_us ? progress->moved_us : server->heartbeats.committed_us;
         bool is_unaware = progress->told_index < server->commit_index && progress->told_index < progress->match_index;
         bool awaits_fence = progress->told_index < server->term_begin_index && server->format >= FORMAT_TAGS;
         if (is_unaware && progress->count == 0 && server_has_follower(server, i))
@@ -204,7 +206,7 @@ void heartbeat_answered(struct server *server)
     const struct message *answer = server->message;
     struct peer *peer = &server->peers[server_find(server, answer->server_id)];
     int64_t sent_us;
-    if (answer->round <= peer->answered_round || answer->round > server->heartbeat_round ||
+    if (answer->round <= peer->answered_round || answer->round > server->heartbeats.round ||
         !find_round(server, answer->round, &sent_us))
         return; /* already answered or of an earlier term; never sent; too old */
     peer->answered_round = answer->round;

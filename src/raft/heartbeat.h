@@ -23,6 +23,21 @@ struct round_mark {
     int64_t sent_us;
 };
 
+/* A leader's rounds of heartbeats. */
+struct heartbeats {
+    int64_t due_us;           /* of the next round */
+    int64_t thrifty_due_us;   /* when resting followers get the round that queries wait for; CLOCK_NEVER: none rests */
+    int64_t committed_us;     /* when this node, as the leader, last raised commit_index ... */
+    uint64_t committed_count; /* ... and by how many entries */
+    /* Numbers the rounds. It goes on over all terms that we lead: a member that reads an old round late echoes it in a
+     * refusal of the present term. */
+    uint64_t round;
+    uint64_t earlier_rounds;                         /* last round before this term */
+    int64_t round_sent_us[ROUNDS_KEPT];              /* when the last rounds left, by number modulo ROUNDS_KEPT */
+    struct round_mark round_marks[ROUND_MARK_COUNT]; /* some older rounds; a ring */
+    size_t round_marks_set;                          /* how many marks were ever set in this term */
+};
+
 /* Begins a new leader's term: no round has been answered yet, and the first heartbeats are due at once. */
 void heartbeat_begin(struct server *server);
 

@@ -274,7 +274,7 @@ static enum mail open_letter(struct server *server)
         break;
     case LETTER_FLOWING:
         if (letter->link.peer == server->leader_id) /* large entries may be arriving */
-            server->log_moved_us = server->now_us;
+            server->forwarding.log_moved_us = server->now_us;
         route_flows(server);
         dispatch_flows(server);
         break;
@@ -381,9 +381,10 @@ static enum lane lanes_open(const struct server *server)
     const struct raft_log *log = &server->raft_log;
     if (server->waiting)
         return LANE_CONTROL;
-    bool full = server->pending_bytes > AHEAD_BYTES_MAX || log->window_bytes > log->cache_bytes + AHEAD_BYTES_MAX;
+    bool full =
+        server->proposals.pending_bytes > AHEAD_BYTES_MAX || log->window_bytes > log->cache_bytes + AHEAD_BYTES_MAX;
     if (server->role != LEADER)
-        full = server->route.open && server->forwarded_bytes > FORWARD_WINDOW_BYTES;
+        full = server->route.open && server->forwarding.bytes > FORWARD_WINDOW_BYTES;
     return full ? LANE_INNER : LANE_CLIENTS;
 }
 
@@ -458,8 +459,8 @@ static bool has_finished(const struct server *server)
 {
     if (server->stop_phase != FINISHING || server->role == CANDIDATE)
         return server->stop_phase == FINISHING;
-    bool answered = server->forwarded_bytes == 0 && server->pending_count == 0 && server->trials.term == 0 &&
-                    server->applied_index >= server->awaited_index;
+    bool answered = server->forwarding.bytes == 0 && server->proposals.pending_count == 0 && server->trials.term == 0 &&
+                    server->applied_index >= server->handing.awaited_index;
     return answered && server->now_us >= server->finish_us;
 }
 

@@ -30,9 +30,9 @@ static void check_log(const struct server *server)
     assert(server->handed_index <= server->commit_index);
     assert(server->applied_index <= server->handed_index);
     assert(server->configuration.index <= raft_log_last_index(&server->raft_log));
-    assert(server->pending_count <= server->pending_room);
-    if (server->pending_count > 0) /* once an entry is handed over, the applier answers its proposer */
-        assert(server->pending[server->pending_first].index > server->handed_index);
+    assert(server->proposals.pending_count <= server->proposals.pending_room);
+    if (server->proposals.pending_count > 0) /* once an entry is handed over, the applier answers its proposer */
+        assert(server->proposals.pending[server->proposals.pending_first].index > server->handed_index);
 }
 
 static void check_trials(const struct server *server)

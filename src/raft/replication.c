@@ -192,8 +192,8 @@ void replication_count(struct server *server)
     int64_t reached = quorum_reached(server, match);
     if (reached > (int64_t)server->commit_index &&
         raft_log_term_at(&server->raft_log, (raft_index)reached) == server->current_term) {
-        server->committed_us = server->now_us;
-        server->committed_count = (raft_index)reached - server->commit_index;
+        server->heartbeats.committed_us = server->now_us;
+        server->heartbeats.committed_count = (raft_index)reached - server->commit_index;
         commit_advance(server, (raft_index)reached);
     }
 }

@@ -14,6 +14,15 @@ enum campaign_phase {
     VOTING      /* asking for votes */
 };
 
+/* How the rounds of a candidate have gone, for its timer and its log lines. */
+struct campaign {
+    int64_t began_us;       /* when we stopped being a follower */
+    bool false_alarm;       /* a refusal in this round has ended the hint (timer.h) */
+    bool round_lost;        /* this round cannot be won any more */
+    int rounds_failed;      /* in a row, since we became a candidate */
+    int64_t summary_due_us; /* when the next line about failed rounds may be logged */
+};
+
 void follow(struct server *server);   /* follower.c */
 void campaign(struct server *server); /* candidate.c */
 void lead(struct server *server);     /* leader.c */

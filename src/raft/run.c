@@ -94,11 +94,11 @@ bool server_init(struct server *server, const struct node_settings *settings, co
     server->leader_id = NO_ONE;
     server->machine_deadline_us = MAILRAFT_NO_DEADLINE;
     server->unsaved_since_us = CLOCK_NEVER;
-    server->forwarded_due_us = CLOCK_NEVER;
+    server->forwarding.due_us = CLOCK_NEVER;
     server->campaign_round = (uint64_t)random_between(1, INT64_MAX / 2);
     server->now_us = clock_now_us();
     roster_begin(server);
-    slots_init(&server->forwarded, sizeof(struct forwarded));
+    slots_init(&server->forwarding.requests, sizeof(struct forwarded));
     raft_log_init(&server->raft_log, opened, settings->log_cache_bytes);
     if (!read_log(server, &opened->snapshot, err)) {
         raft_log_fini(&server->raft_log);
@@ -140,8 +140,8 @@ void server_fini(struct server *server)
     dispatch_fini(server);
     tags_fini(server);
     refuse_mail(server);
-    memory_free(server->pending);
-    buffer_fini(&server->command);
+    memory_free(server->proposals.pending);
+    buffer_fini(&server->proposals.command);
     entry_block_drop(server->entry_block);
     diary_fini(&server->diary);
     remnant_fini(&server->healing.remnant);

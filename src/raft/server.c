@@ -21,7 +21,7 @@ static void log_transition(const struct server *server, enum role from, const ch
         break;
     case LEADER:
         log_info(server->log, "Leader! STATE: %s -> LEADER cause=\"%s\" took_ms=%.1f", ROLE_NAMES[from], cause,
-                 (double)(server->now_us - server->campaign_began_us) / 1000);
+                 (double)(server->now_us - server->campaign.began_us) / 1000);
         break;
     }
 }
@@ -41,7 +41,7 @@ void server_transition(struct server *server, enum role role, const char *cause,
     va_end(arguments);
     enum role from = server->role;
     server->role = role;
-    server->publish_us = 0;
+    server->publishing.due_us = 0;
     log_set_state(server->log, server->current_term, ROLE_NAMES[role]);
     log_transition(server, from, text);
     diary_add(&server->diary, server_note(server, NOTE_STEP, 0, 0), "%s: %s",
@@ -212,8 +212,8 @@ void server_discard(const struct server *server, struct mailraft_buffer *bytes)
 
 void server_drop_parts(struct server *server)
 {
-    batch_free(server->parts);
-    server->parts = NULL;
+    batch_free(server->handing.parts);
+    server->handing.parts = NULL;
 }
 
 void server_answer(struct server *server, struct message *answer)

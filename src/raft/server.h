@@ -36,38 +36,41 @@
 
 #include <inttypes.h>
 
-#include "base/clock.h"
 #include "base/cargo/diary.h"
 #include "base/cargo/requests.h"
-#include "base/slots.h"
+#include "base/clock.h"
 #include "mail/mailbox.h"
-#include "raft/machine/applier.h"
-#include "raft/requests/backlog.h"
-#include "raft/report/catchup.h"
-#include "raft/requests/cluster_time.h"
-#include "raft/machine/compaction.h"
-#include "raft/members/configuration.h"
-#include "raft/repair/digest.h"
-#include "raft/report/evidence.h"
-#include "raft/report/fitness.h"
-#include "raft/requests/forward.h"
-#include "raft/repair/healing.h"
+#include "raft/commit.h"
 #include "raft/heartbeat.h"
+#include "raft/machine/applier.h"
+#include "raft/machine/compaction.h"
 #include "raft/machine/install.h"
-#include "raft/report/links.h"
+#include "raft/machine/trials.h"
+#include "raft/members/configuration.h"
 #include "raft/members/membership.h"
 #include "raft/members/namesakes.h"
 #include "raft/peers.h"
 #include "raft/progress.h"
-#include "raft/requests/proposals.h"
 #include "raft/quorum.h"
 #include "raft/raft_log.h"
-#include "raft/roles.h"
-#include "raft/requests/route.h"
+#include "raft/repair/digest.h"
+#include "raft/repair/healing.h"
 #include "raft/repair/scrub.h"
-#include "raft/settings.h"
+#include "raft/report/catchup.h"
+#include "raft/report/evidence.h"
+#include "raft/report/fitness.h"
+#include "raft/report/links.h"
+#include "raft/report/publish.h"
+#include "raft/requests/backlog.h"
+#include "raft/requests/cluster_time.h"
+#include "raft/requests/forward.h"
+#include "raft/requests/lease.h"
+#include "raft/requests/proposals.h"
+#include "raft/requests/reads.h"
+#include "raft/requests/route.h"
 #include "raft/requests/tags.h"
-#include "raft/machine/trials.h"
+#include "raft/roles.h"
+#include "raft/settings.h"
 #include "storage/log_reader.h"
 #include "storage/scribe.h"
 #include "storage/snapshot_keeper.h"
@@ -90,37 +93,36 @@ enum stop_phase {
 #define TERM_LEAP_MAX (1ULL << 32)
 
 struct server {
-    /* Fixed while the server runs. */
-    struct node_settings settings;
-    int self; /* our position in `peers` */
-    struct pile *pile;
-    struct log *log;
-    struct scribe *scribe;
-    struct log_reader *log_reader;
-    struct snapshot_keeper *keeper;
-    struct applier *applier;
-    struct mailbox *mailbox;
-    struct data_id data_id; /* of our data folder */
+    /* ---- The state of Figure 2 ---- */
 
-    /* Persistent state (Figure 2). It always equals what is on disk, because only the scribe's letters change it. */
-    raft_term current_term;           /* latest term this server has seen; only grows */
-    raft_id voted_for;                /* our choice in current_term; NO_ONE: none yet */
-    struct raft_log raft_log;         /* log[]; it knows itself how much of it is durable */
-    struct cluster_uuid cluster_uuid; /* written down when entry 1 is committed; zeros: not yet */
-    bool uuid_asked;                  /* the scribe is writing it down */
+    /* Persistent state. It always equals what is on disk, because only the scribe's letters change it. */
+    raft_term current_term;   /* latest term this server has seen; only grows */
+    raft_id voted_for;        /* our choice in current_term; NO_ONE: none yet */
+    struct raft_log raft_log; /* log[]; it knows itself how much of it is durable */
 
-    /* The newest CONFIG entry of the log (configuration.h). It counts as soon as it is appended. Until there is one,
-     * the members are those of the settings. */
-    struct configuration configuration;
-    raft_index voter_index; /* the newest known CONFIG entry that lists our folder as a voter's; 0: none */
-    bool was_voter;         /* the CONFIG entry before the newest one lists our folder as a voter's */
-    uint32_t format;        /* of the newest CONFIG entry that is known to be committed */
+    /* Volatile state. */
+    raft_index commit_index;  /* highest entry known to be on a majority; only grows; lost at restart */
+    raft_index applied_index; /* lastApplied: last entry that the applier has applied */
 
-    /* Whether this node belongs to the cluster (membership.h). */
-    raft_index excluded_index; /* the newest committed entry at which we are known not to be a member; 0: none */
-    raft_term excluded_term;   /* of that entry */
-    struct cluster_uuid excluded_from; /* the cluster whose entry that is */
-    bool excluded;                     /* no later entry of our log has added us */
+    /* Volatile state on leaders: nextIndex[] and matchIndex[] are in the `progress` of each peer. */
+    struct peer peers[PEERS_MAX]; /* each keeps its position; of our own, only `id`, `place` and `was_member` count */
+    int peer_count;               /* all later positions are free */
+    int self;                     /* our position; fixed while the server runs */
+
+    /* ---- What the paper's rules need beside it ---- */
+
+    /* Every role. */
+    enum role role;
+    raft_id leader_id;            /* leader of current_term; NO_ONE: not known */
+    raft_index handed_index;      /* last entry given to the applier */
+    int64_t now_us;               /* when the last letter was taken; only leases need a fresher time */
+    int64_t heard_us;             /* when leader_id last spoke to us */
+    int64_t led_us;               /* when we last led: until when a majority followed us */
+    int64_t election_deadline_us; /* follower, candidate: when to stand (again) */
+
+    /* The message that the role handles. */
+    struct letter *letter; /* freed by the next inbox_take() unless server_keep_mail() put it back */
+    const struct message *message;
 
     /* A term and vote on their way to the disk. */
     bool waiting;
@@ -131,83 +133,16 @@ struct server {
     int64_t ballot_due_us;   /* waiting: when the disk counts as hanging, so that clients must not rely on the route */
     int64_t ballot_sync_us;  /* how long the last ballot took to become durable */
 
-    /* Volatile state of every role. */
-    enum role role;
-    raft_id leader_id;            /* leader of current_term; NO_ONE: not known */
-    raft_index commit_index;      /* highest entry known to be on a majority; only grows; lost at restart */
-    int64_t now_us;               /* when the last letter was taken; only leases need a fresher time */
-    int64_t heard_us;             /* when leader_id last spoke to us */
-    int64_t promised_us;          /* until when we neither stand nor vote (lease.h) */
-    int64_t led_us;               /* when we last led: until when a majority followed us */
-    int64_t election_deadline_us; /* follower, candidate: when to stand (again) */
-    struct peer peers[PEERS_MAX]; /* each keeps its position; of our own, only `id`, `place` and `was_member` count */
-    int peer_count;               /* all later positions are free */
-    int64_t sweep_us;             /* when to look again for peers that can be forgotten */
-
-    /* Committed entries on their way to the state machine (commit.h). */
-    raft_index handed_index;     /* last entry given to the applier */
-    struct batch *parts;         /* the ENTRY_EFFECTS behind that one, which wait for the rest; NULL: none */
-    raft_index applied_index;    /* last entry that the applier has applied */
-    raft_index awaited_index;    /* last entry given to it for which a proposer waits */
-    size_t applying_bytes;       /* of the entries between applied_index and handed_index */
-    uint64_t apply_read_number;  /* request to the log reader for entries to apply; 0: none */
-    uint64_t read_number;        /* of the last request to the log reader or to the keeper */
-    uint64_t machine_calls;      /* applier_calls() */
-    int64_t machine_call_us;     /* when that number was seen first */
-    int64_t machine_deadline_us; /* cluster time at which the state machine wants an entry */
-    size_t machine_bytes;        /* memory of the state machine's state */
-
-    struct compaction compaction;
-    struct history_status history; /* as the archivist has reported it last */
-    struct healing healing;
-    struct scrub scrub;
-    struct catchup catchup;
-    struct namesakes namesakes;
-    struct probing probing;
-    unsigned loads; /* how many snapshots the applier must still load. Meanwhile applied_index does not move */
-
-    /* Digests of the state machine's state (digest.h). */
-    struct digest digests[DIGESTS_KEPT]; /* our own: a ring */
-    uint64_t digest_count;               /* how many there have been */
-    struct digest agreed_digest;         /* the newest that a majority shares */
-    struct digest expected_digest;       /* such a one, with which ours is compared when we have it */
-    raft_index disagreed_index; /* leader: the entry at which no majority agreed; logged once until one agrees again */
-    bool parted;                /* our data differs from that of the majority, and we wait for the leader's */
-
-    struct cluster_time time;
-    int64_t wall_offset_us;   /* wall clock minus cluster time, as the newest no-op or TIME entry says */
+    /* Entries on their way to the disk, and to the state machine. */
     int64_t unsaved_since_us; /* since when the scribe owes an answer about entries; CLOCK_NEVER: it owes none */
     int64_t frame_sync_us;    /* how long the scribe took to write and sync the last frame */
-    enum mailraft_room room;  /* of our own disk (room.h) ... */
-    int64_t room_since_us;    /* ... and since when */
-
-    /* Proposals that wait for their outcome (proposals.h). */
-    struct pending *pending; /* a ring, by term and then by index */
-    size_t pending_first, pending_count, pending_room;
-    size_t pending_bytes; /* what they take of memory and log */
-    uint8_t random[4096]; /* drawn ahead, for commands; the first random_left bytes are unused */
-    size_t random_left;
-    struct mailraft_buffer command;  /* room for preparing a command */
-    struct entry_block *entry_block; /* for the next entries that we propose; NULL: none yet */
-    struct trials trials;
+    uint64_t read_number;     /* of the last request to the log reader or to the keeper */
+    struct handing handing;   /* commit.h */
 
     /* Follower. */
-    raft_index proven_index;            /* last entry that leader_id has proven to match its log; 0 with each term */
-    bool answer_owed;                   /* entries came that are not acknowledged yet ... */
-    struct link append_link;            /* ... over this connection */
-    unsigned parts_unsaved;             /* parts of a snapshot that wait for the keeper */
-    struct link install_link;           /* the leader's last part of a snapshot came over this connection */
-    enum outsider_kind outsider_logged; /* what we have logged about our data folder */
-    peer_set founders_missing;          /* those for whom we last waited (membership_obstacle) */
-
-    /* The message that the role handles. */
-    struct letter *letter; /* freed by the next inbox_take() unless server_keep_mail() put it back */
-    const struct message *message;
-
-    /* When the next warning of each kind may be logged (server_may_warn). */
-    int64_t stranger_due_us; /* mail of a node that is no member */
-    int64_t leap_due_us;     /* a term that is out of reach */
-    int64_t nonsense_due_us; /* what no correct member says */
+    raft_index proven_index; /* last entry that leader_id has proven to match its log; 0 with each term */
+    bool answer_owed;        /* entries came that are not acknowledged yet ... */
+    struct link append_link; /* ... over this connection */
 
     /* The hint of a closed connection (timer.h). */
     bool leader_silent;           /* the leader's connection closed or its time ran out, and it has not spoken since */
@@ -220,80 +155,98 @@ struct server {
     uint64_t campaign_round;   /* numbers each round of pre-votes or votes; answers echo it. It starts at random, so
                                 * that an answer to an earlier process of ours never fits */
     peer_set granted, refused; /* members that have answered in this round */
-    int64_t campaign_began_us; /* when we stopped being a follower */
-    bool false_alarm;          /* a refusal in this round has ended the hint (timer.h) */
-    bool round_lost;           /* this round cannot be won any more */
-    int rounds_failed;         /* in a row, since we became a candidate */
-    int64_t summary_due_us;    /* when the next line about failed rounds may be logged */
+    struct campaign campaign;  /* roles.h */
 
-    /* Leader: heartbeats (heartbeat.h). */
-    int64_t heartbeat_due_us;
-    int64_t thrifty_due_us;   /* when resting followers get the round that queries wait for; CLOCK_NEVER: none rests */
-    int64_t committed_us;     /* when this node, as the leader, last raised commit_index ... */
-    uint64_t committed_count; /* ... and by how many entries */
-    uint64_t heartbeat_round; /* numbers the rounds. It goes on over all terms that we lead: a member that reads an old
-                               * round late echoes it in a refusal of the present term */
-    uint64_t earlier_rounds;  /* last round before this term */
-    int64_t round_sent_us[ROUNDS_KEPT];              /* when the last rounds left, by number modulo ROUNDS_KEPT */
-    int64_t round_boot_us[ROUNDS_KEPT];              /* these times by the boot clock (lease.h) */
-    struct round_mark round_marks[ROUND_MARK_COUNT]; /* some older rounds; a ring */
-    size_t round_marks_set;                          /* how many marks were ever set in this term */
-    raft_index term_begin_index;                     /* first entry of our term */
-    enum mailraft_room clients_room;                 /* what clients may write (room.h) ... */
-    int64_t clients_room_since_us;                   /* ... and when that last changed; 0: never */
+    /* Leader. */
+    struct heartbeats heartbeats;    /* heartbeat.h */
+    raft_index term_begin_index;     /* first entry of our term */
+    struct entry_block *entry_block; /* for the next entries that we propose; NULL: none yet */
+    raft_id successor_id;            /* of a planned hand-over (transfer.h); 0: none is planned */
+    int64_t successor_due_us;        /* when we stop waiting for it */
 
-    /* Leader: a planned hand-over (transfer.h). */
-    raft_id successor_id;     /* 0: none is planned */
-    int64_t successor_due_us; /* when we stop waiting for it */
+    /* ---- The node around the server ---- */
 
-    /* Leader: queries (reads.h), in the order of their stages. */
-    struct letter_list reads_gathered;   /* they came after the last round for queries began */
-    struct letter_list reads_confirming; /* they wait for answers to the round in their `number` */
-    struct letter_list reads_confirmed;  /* they wait for an entry to be handed to the applier */
+    /* Fixed while the server runs. */
+    struct node_settings settings;
+    struct pile *pile;
+    struct log *log;
+    struct scribe *scribe;
+    struct log_reader *log_reader;
+    struct snapshot_keeper *keeper;
+    struct applier *applier;
+    struct mailbox *mailbox;
+    struct data_id data_id; /* of our data folder */
 
-    /* The route of this node's clients to the leader (route.h), and what went over it (forward.h). */
-    struct route route;
-    uint64_t view;            /* number of the route; 0: none yet */
-    bool members_changed;     /* since the watcher was last told */
-    raft_term refused_term;   /* the leader of this term has refused what came over the route */
-    struct slots forwarded;   /* requests that wait for an answer (struct forwarded) */
-    size_t forwarded_bytes;   /* of all of them */
-    int64_t forwarded_due_us; /* when requests over earlier routes are given up; CLOCK_NEVER: there are none */
-    size_t awaiting_log;      /* how many of them have awaits_log */
-    int64_t log_moved_us;     /* the last sign of progress for those */
-    int64_t patience_us;      /* how long they wait for the next sign, as the latest command says; 0: for ever */
-    struct mailraft_buffer forwarding; /* requests that leave with the next forward_flush() ... */
-    struct route forwarding_route;     /* ... over this route */
-    struct mailraft_buffer answering;  /* empty: memory for the body of a FORWARDED */
-
-    struct backlog backlog;
-
-    /* What our log says about these requests (tags.h). */
-    raft_term applied_term; /* of the entry at applied_index */
-    struct fence fence;
-    struct letter_list tried_replies; /* from the ENTRY_ANSWERS that were handed to the applier last */
-
-    /* For the board (publish.h). */
-    int64_t reports_us;         /* when the members may next be asked for their reports */
-    int64_t publish_us;         /* when the next status is due */
-    uint64_t digest_mismatches; /* how often our data was wrong, or no majority agreed */
-    int64_t letter_minute;      /* the present minute by our clock ... */
-    int64_t letter_wait_us[2];  /* ... and the longest wait of a letter in it, and in the one before */
-
-    /* For the diary (evidence.h). */
-    struct diary diary;
-    struct evidence evidence;
-
-    /* Lost data folders (fitness.h). */
-    bool known_by_other_folder; /* the last candidate that named a folder for us named another one */
-    int64_t fitness_due_us;     /* when to look for them again; 0: we have a leader */
-    peer_set lost_logged;       /* those that we found at the last look */
+    /* When the next warning of each kind may be logged (server_may_warn). */
+    int64_t stranger_due_us; /* mail of a node that is no member */
+    int64_t leap_due_us;     /* a term that is out of reach */
+    int64_t nonsense_due_us; /* what no correct member says */
 
     /* Stopping. */
     enum stop_phase stop_phase;
     int64_t finish_us;             /* earliest end of FINISHING: other members may ask until they know a new leader */
     int64_t stop_deadline_us;      /* latest end */
     struct mailraft_error failure; /* why the server stopped without being told to; class NULL: it was told to */
+
+    /* ---- members/: who belongs to the cluster ---- */
+
+    /* The newest CONFIG entry of the log (configuration.h). It counts as soon as it is appended. Until there is one,
+     * the members are those of the settings. */
+    struct configuration configuration;
+    uint32_t format;                  /* of the newest CONFIG entry that is known to be committed */
+    struct cluster_uuid cluster_uuid; /* as on disk, where it is written when entry 1 is committed; zeros: not yet */
+    bool excluded;                    /* no entry of our log after membership.excluded_index has added us */
+    int64_t sweep_us;                 /* when to look again for peers that can be forgotten (roster.h) */
+    struct membership membership;
+    struct namesakes namesakes;
+
+    /* ---- requests/: what clients ask ---- */
+
+    struct route route;               /* of this node's clients to the leader */
+    uint64_t view;                    /* number of the route; 0: none yet */
+    bool members_changed;             /* since the watcher was last told */
+    raft_term refused_term;           /* the leader of this term has refused what came over the route */
+    struct mailraft_buffer answering; /* empty: memory for the body of a FORWARDED (dispatch.h) */
+    struct cluster_time time;
+    int64_t wall_offset_us; /* wall clock minus cluster time, as the newest no-op or TIME entry says */
+    struct proposals proposals;
+    struct reads reads;
+    struct read_lease lease;
+    struct forwarding forwarding;
+    struct tags tags;
+    struct backlog backlog;
+
+    /* ---- machine/: the state machine and its snapshots ---- */
+
+    uint64_t machine_calls;        /* applier_calls() */
+    int64_t machine_call_us;       /* when that number was seen first */
+    int64_t machine_deadline_us;   /* cluster time at which the state machine wants an entry */
+    size_t machine_bytes;          /* memory of the state machine's state */
+    unsigned loads;                /* how many snapshots the applier must still load; applied_index waits for them */
+    struct history_status history; /* as the archivist has reported it last */
+    struct trials trials;
+    struct compaction compaction;
+    struct installing installing;
+
+    /* ---- repair/: damage, wrong data and full disks ---- */
+
+    bool parted;                     /* our data differs from that of the majority, and we wait for the leader's */
+    enum mailraft_room room;         /* of our own disk (room.h) ... */
+    int64_t room_since_us;           /* ... and since when */
+    enum mailraft_room clients_room; /* leader: what clients may write ... */
+    int64_t clients_room_since_us;   /* ... and when that last changed; 0: never */
+    struct healing healing;
+    struct scrub scrub;
+    struct digests digests;
+
+    /* ---- report/: what operators are told ---- */
+
+    struct diary diary;
+    struct evidence evidence;
+    struct lost_folders lost_folders; /* fitness.h */
+    struct probing probing;           /* links.h */
+    struct catchup catchup;
+    struct publishing publishing;
 };
 
 /* Changes the role; nothing else does. Logs one line: "Follower! STATE: LEADER -> FOLLOWER cause=\"...\"". The loop of

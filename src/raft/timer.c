@@ -86,8 +86,8 @@ void timer_await_promise(struct server *server, int64_t left_us)
 
 void timer_voter_promised(struct server *server, int64_t left_ms)
 {
-    int64_t most_us =
-        server->round_lost ? server->settings.election_timeout_max_us : server->election_deadline_us - server->now_us;
+    int64_t most_us = server->campaign.round_lost ? server->settings.election_timeout_max_us
+                                                  : server->election_deadline_us - server->now_us;
     if (left_ms > 0 && left_ms < most_us / 1000)
         timer_await_promise(server, left_ms * 1000);
 }
@@ -106,15 +106,15 @@ void timer_false_alarm(struct server *server)
     if (server->hint_span_us == 0)
         return;
     server->hint_span_us = 0;
-    server->false_alarm = true;
+    server->campaign.false_alarm = true;
     timer_restart(server);
 }
 
 void timer_rival_is_behind(struct server *server)
 {
-    if (server->role != CANDIDATE || !server->false_alarm)
+    if (server->role != CANDIDATE || !server->campaign.false_alarm)
         return;
-    server->false_alarm = false;
+    server->campaign.false_alarm = false;
     server->hint_span_us = first_span(server);
     set_deadline(server, random_between(0, server->hint_span_us));
 }

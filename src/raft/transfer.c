@@ -9,7 +9,7 @@ static bool may_take_over(const struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
     return position != server->self && peer->connected[CHANNEL_URGENT] && quorum_counts(server, position) &&
-           !links_are_stuck(server, position) && peer->answered_round != server->earlier_rounds &&
+           !links_are_stuck(server, position) && peer->answered_round != server->heartbeats.earlier_rounds &&
            server->now_us - peer->answered_sent_us < server->settings.election_timeout_min_us;
 }
 
@@ -72,7 +72,7 @@ void transfer_plan(struct server *server, raft_id successor_id)
 {
     server->successor_id = successor_id;
     server->successor_due_us = server->now_us + server->settings.election_timeout_max_us;
-    server->heartbeat_due_us = server->now_us; /* even in an idle cluster, an answer then lets us go on */
+    server->heartbeats.due_us = server->now_us; /* even in an idle cluster, an answer then lets us go on */
 }
 
 /* Returns whether our own removal is committed, or is the next step. */

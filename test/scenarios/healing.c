@@ -383,7 +383,7 @@ Test(healing, a_damaged_node_promises_the_longest_lease_when_it_starts)
     sim_restart(trio.sim, trio.second);
     sim_settle(trio.sim);
     const struct server *server = sim_server(trio.sim, trio.second);
-    cr_assert_gt(server->promised_us - server->now_us, 120 * US);
+    cr_assert_gt(server->lease.promised_us - server->now_us, 120 * US);
     hands_close(trio.sim);
 }
 

@@ -84,7 +84,7 @@ Test(leases, delay_a_failover_only_until_the_last_promise_ends)
         }
         cr_assert_not(elects_within(sim, 30 * MS));
         int64_t left_us =
-            life_moment_us(sim_machine(sim, other)->life, sim_server(sim, other)->promised_us) - sim->now_us;
+            life_moment_us(sim_machine(sim, other)->life, sim_server(sim, other)->lease.promised_us) - sim->now_us;
         cr_assert(elects_within(sim, left_us + ELECTION_US), "seed %d", (int)seed);
         sim_free(sim);
     }

@@ -46,7 +46,7 @@ Test(lockout, the_store_refuses_a_stranger_whose_node_has_never_heard_of_users)
 
 static bool has_asked(struct sim *sim, void *node)
 {
-    return sim_server(sim, *(const raft_id *)node)->forwarded_bytes > 0;
+    return sim_server(sim, *(const raft_id *)node)->forwarding.bytes > 0;
 }
 
 /* The node is cut off just when it asks for the users. So it gets an answer from before the lock when it comes back. */

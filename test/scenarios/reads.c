@@ -232,7 +232,7 @@ Test(reads, a_late_answer_to_a_heartbeat_of_an_earlier_term_confirms_no_read)
     stage_leader(sim);
     sim_run_us(sim, 120 * MS);
     stage_ask_query(sim, 1, "get", false);
-    uint64_t rounds = stage_server(sim)->heartbeat_round;
+    uint64_t rounds = stage_server(sim)->heartbeats.round;
     stage_append(sim, (struct message){.server_id = 2, .curr_term = 2, .prev_index = 1, .prev_term = 1},
                  stage_terms(2, "2"));
     cr_assert_str_eq(stage_reply(sim), "1 NOT_EXECUTED 0 leader=-1");
@@ -248,7 +248,7 @@ Test(reads, a_late_answer_to_a_heartbeat_of_an_earlier_term_confirms_no_read)
     }
     cr_assert_str_eq(stage_reply(sim), "");
     struct message answer = stage_acknowledgement(sim, 3, CHANNEL_URGENT, 4);
-    answer.round = stage_server(sim)->heartbeat_round;
+    answer.round = stage_server(sim)->heartbeats.round;
     sim_deliver(sim, 1, &answer);
     cr_assert_str_eq(stage_reply(sim), "3 READ 0 5");
     stage_close(sim);

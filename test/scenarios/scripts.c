@@ -171,7 +171,7 @@ static struct sim *open_cluster(uint64_t seed, uint64_t segment_bytes)
 
 static bool has_parts(struct sim *sim, void *context)
 {
-    const struct batch *parts = sim_server(sim, *(raft_id *)context)->parts;
+    const struct batch *parts = sim_server(sim, *(raft_id *)context)->handing.parts;
     return parts != NULL && parts->count >= 3;
 }
 

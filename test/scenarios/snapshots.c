@@ -164,7 +164,7 @@ Test(snapshots, parts_do_not_pile_up_at_a_follower_whose_disk_hangs)
     sim_heal(sim);
     sim_break_connection(sim, leader, behind);
     sim_run_us(sim, 10 * SECOND);
-    cr_assert_gt(sim_server(sim, behind)->parts_unsaved, 0, "%s", sim_log_text(sim, leader));
+    cr_assert_gt(sim_server(sim, behind)->installing.parts_unsaved, 0, "%s", sim_log_text(sim, leader));
     size_t blocks = memory_count(sim_machine(sim, behind)->life);
     sim_run_us(sim, 30 * SECOND);
     cr_assert_leq(memory_count(sim_machine(sim, behind)->life), blocks + 10);

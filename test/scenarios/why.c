@@ -476,7 +476,7 @@ Test(why, a_node_gathers_reports_only_while_they_are_wanted)
     struct server *server = sim_server(sim, home);
     struct letter older = {.message = {.type_of_message = RESPONSE_DIARY,
                                        .server_id = third,
-                                       .round = (uint64_t)(server->reports_us - REPORT_PERIOD_US)}};
+                                       .round = (uint64_t)(server->publishing.reports_us - REPORT_PERIOD_US)}};
     diary_write(&sim_server(sim, third)->diary, sim_server(sim, third)->now_us, &older.large);
     publish_report(server, &older);
     buffer_fini(&older.large);

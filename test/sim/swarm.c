@@ -418,9 +418,9 @@ static bool owes_nothing(struct sim *sim, const struct machine *machine)
 {
     const struct server *server = sim_server(sim, machine->id);
 
-    return server != NULL && server->pending_count == 0 && server->forwarded_bytes == 0 &&
-           server->reads_gathered.first == NULL && server->reads_confirming.first == NULL &&
-           server->reads_confirmed.first == NULL && server->trials.term == 0 && server->trials.waiting.first == NULL &&
+    return server != NULL && server->proposals.pending_count == 0 && server->forwarding.bytes == 0 &&
+           server->reads.gathered.first == NULL && server->reads.confirming.first == NULL &&
+           server->reads.confirmed.first == NULL && server->trials.term == 0 && server->trials.waiting.first == NULL &&
            machine->life->not_answered == 0;
 }
 

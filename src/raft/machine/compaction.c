@@ -164,7 +164,8 @@ void compaction_ask(struct server *server)
 static void note_advance(struct server *server)
 {
     struct compaction *compaction = &server->compaction;
-    if (server->handed_index != compaction->advanced_index || server->parts_unsaved > 0 || server_loads(server))
+    if (server->handed_index != compaction->advanced_index || server->installing.parts_unsaved > 0 ||
+        server_loads(server))
         compaction->advanced_us = server->now_us;
     compaction->advanced_index = server->handed_index;
 }

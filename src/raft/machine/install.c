@@ -240,9 +240,9 @@ static void answer(struct server *server, const struct part *part, raft_index ma
                               .file_bytes = part->file_bytes,
                               .match_index = match_index,
                               .wants_snapshot = useless,
-                              .request_incarnation = server->install_link.incarnation,
-                              .request_connection = server->install_link.connection,
-                              .request_channel = (uint32_t)server->install_link.channel};
+                              .request_incarnation = server->installing.link.incarnation,
+                              .request_connection = server->installing.link.connection,
+                              .request_channel = (uint32_t)server->installing.link.channel};
     if (server->role == FOLLOWER && server->leader_id != NO_ONE)
         server_send(server, server->leader_id, &message);
 }
@@ -261,7 +261,7 @@ void install_take(struct server *server)
                         server->letter->large};
     if (part.file_bytes == 0) /* no snapshot is empty */
         return;
-    server->install_link = server->letter->link;
+    server->installing.link = server->letter->link;
     raft_index newest = server->compaction.status.index;
     if (!server->parted && (part.index <= newest ||
                             (part.index <= server->commit_index && part.index <= server->raft_log.durable_index))) {
@@ -273,16 +273,17 @@ void install_take(struct server *server)
         answer(server, &part, 0, true);
         return;
     }
-    if (server->parts_unsaved >= PARTS_UNSAVED_MAX) /* our disk hangs, and the leader sends the part again and again */
+    if (server->installing.parts_unsaved >=
+        PARTS_UNSAVED_MAX) /* our disk hangs, and the leader sends the part again and again */
         return;
-    server->parts_unsaved++;
+    server->installing.parts_unsaved++;
     server->letter->large = (struct mailraft_buffer){.bytes = NULL};
     keeper_save_part(server->keeper, &part);
 }
 
 void install_saved_part(struct server *server)
 {
-    server->parts_unsaved--;
+    server->installing.parts_unsaved--;
     answer(server, &server->letter->part, 0, false);
 }
 
@@ -320,7 +321,7 @@ void install_saved(struct server *server)
     struct snapshot *snapshot = letter->saved.snapshot;
     struct part part = {snapshot->index, snapshot->term, snapshot->file_bytes, snapshot->file_bytes, {.bytes = NULL}};
     if (snapshot->file_bytes == 0) /* this letter comes in place of a LETTER_PART_SAVED */
-        server->parts_unsaved--;
+        server->installing.parts_unsaved--;
     if (letter->saved.failure != NULL) {
         log_warn(server->log, "Gave up a snapshot of the leader: %s", letter->saved.failure->message);
         if (letter->saved.failure->os_errno == 0) /* our disk is not to blame */

@@ -41,6 +41,12 @@ struct install {
     uint64_t sent_bytes; /* raft_log.appended_bytes when the transfer began, plus the entries that were sent since */
 };
 
+/* The leader's snapshot on its way to this follower. */
+struct installing {
+    unsigned parts_unsaved; /* parts that wait for the keeper */
+    struct link link;       /* the last part came over this connection */
+};
+
 /* ---- Leader ---- */
 
 void install_forget(struct server *server, int position); /* forgets which parts the follower has */

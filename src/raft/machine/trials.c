@@ -3,6 +3,7 @@
 #include "raft/requests/proposals.h"
 #include "raft/requests/reads.h"
 #include "raft/requests/route.h"
+#include "raft/server.h"
 #include "raft/machine/trial_log.h"
 
 #define CONFLICTS_MAX 2

@@ -24,7 +24,7 @@ static bool is_connected_to_born(const struct server *server)
 /* Returns whether our removal may still be undone, as far as we know. */
 static bool is_being_removed(const struct server *server)
 {
-    return server->was_voter && server->peers[server->self].place < 0 && !server_is_settled(server);
+    return server->membership.was_voter && server->peers[server->self].place < 0 && !server_is_settled(server);
 }
 
 static bool lists_us(const struct server *server)
@@ -73,7 +73,7 @@ static void log_missing(const struct server *server)
     size_t used = 0;
     for (int i = 0; i < server->settings.members.count && used < sizeof list; i++) {
         const struct member *member = &server->settings.members.list[i];
-        if ((server->founders_missing >> server_find(server, member->id) & 1U) != 0)
+        if ((server->membership.founders_missing >> server_find(server, member->id) & 1U) != 0)
             used += (size_t)snprintf(list + used, sizeof list - used, "%s%d at %s", used > 0 ? ", " : "", member->id,
                                      address_format(&member->peer, address, sizeof address));
     }
@@ -87,8 +87,8 @@ const char *membership_obstacle(struct server *server)
     if (membership_is_outsider(server))
         return "our data folder is new to the cluster";
     peer_set missing = missing_founders(server);
-    bool news = missing != server->founders_missing;
-    server->founders_missing = missing;
+    bool news = missing != server->membership.founders_missing;
+    server->membership.founders_missing = missing;
     if (missing == 0)
         return NULL;
     if (news)
@@ -107,16 +107,16 @@ static bool is_after(raft_index index, raft_term term, raft_index other_index, r
 /* Forgets where we were excluded if that was another cluster, because its entries cannot be compared with these. */
 static void turn_to(struct server *server, const struct cluster_uuid *uuid)
 {
-    if (!cluster_uuid_fits(&server->excluded_from, uuid))
-        server->excluded_index = server->excluded_term = 0;
-    server->excluded_from = *uuid;
+    if (!cluster_uuid_fits(&server->membership.excluded_from, uuid))
+        server->membership.excluded_index = server->membership.excluded_term = 0;
+    server->membership.excluded_from = *uuid;
 }
 
 /* Notes that we are not a member at a committed entry, unless we know of something later. */
 static void exclude(struct server *server, raft_index index, raft_term term)
 {
     if (is_after(server->configuration.index, server->configuration.term, index, term) ||
-        !is_after(index, term, server->excluded_index, server->excluded_term))
+        !is_after(index, term, server->membership.excluded_index, server->membership.excluded_term))
         return;
     if (!server->excluded && membership_is_born(server))
         log_warn(server->log, "This node was removed from the cluster: it serves no clients, and can be stopped");
@@ -125,16 +125,16 @@ static void exclude(struct server *server, raft_index index, raft_term term)
                  wording_get()->add_in_shell, server->settings.id);
     server->members_changed |= !server->excluded;
     server->excluded = true;
-    server->excluded_index = index;
-    server->excluded_term = term;
+    server->membership.excluded_index = index;
+    server->membership.excluded_term = term;
 }
 
 static void note_added(struct server *server)
 {
     turn_to(server, &server->configuration.uuid);
     if (!server->excluded || server->peers[server->self].place < 0 ||
-        !is_after(server->configuration.index, server->configuration.term, server->excluded_index,
-                  server->excluded_term))
+        !is_after(server->configuration.index, server->configuration.term, server->membership.excluded_index,
+                  server->membership.excluded_term))
         return;
     server->excluded = false;
     log_info(server->log, "This node is a member now");
@@ -143,7 +143,7 @@ static void note_added(struct server *server)
 void membership_settled(struct server *server)
 {
     note_added(server); /* another cluster may have excluded us before we knew that ours is born */
-    if (server->was_voter && server->peers[server->self].place < 0)
+    if (server->membership.was_voter && server->peers[server->self].place < 0)
         exclude(server, server->configuration.index, server->configuration.term);
     if (server->role == LEADER)
         membership_tell_others(server);
@@ -152,8 +152,8 @@ void membership_settled(struct server *server)
 static void end_if_replaced(struct server *server)
 {
     struct mailraft_error err;
-    if (server->voter_index == 0 || server->voter_index >= server->message->prev_index || !membership_is_born(server) ||
-        data_id_equal(&server->message->data_id, &server->data_id))
+    if (server->membership.voter_index == 0 || server->membership.voter_index >= server->message->prev_index ||
+        !membership_is_born(server) || data_id_equal(&server->message->data_id, &server->data_id))
         return;
     error_raise(
         &err, &LOCKED_ERROR,
@@ -244,9 +244,9 @@ void membership_warn(struct server *server)
     struct data_id listed = quorum_data_id(server, server->self);
     enum outsider_kind news = data_id_is_none(&listed) ? OUTSIDER_NEW : OUTSIDER_LOST;
     if (server->excluded || server->peers[server->self].place < 0 || !membership_is_outsider(server) ||
-        news <= server->outsider_logged || server->healing.standing.debt.index > 0)
+        news <= server->membership.outsider_logged || server->healing.standing.debt.index > 0)
         return;
-    server->outsider_logged = news;
+    server->membership.outsider_logged = news;
     char ours[ID_TEXT_MAX], known[ID_TEXT_MAX];
     id_format(server->data_id.bytes, ours);
     id_format(listed.bytes, known);
@@ -258,9 +258,9 @@ void membership_warn(struct server *server)
 
 static void log_listed(struct server *server)
 {
-    if (server->outsider_logged == OUTSIDER_NOT || !quorum_counts(server, server->self))
+    if (server->membership.outsider_logged == OUTSIDER_NOT || !quorum_counts(server, server->self))
         return;
-    server->outsider_logged = OUTSIDER_NOT;
+    server->membership.outsider_logged = OUTSIDER_NOT;
     char ours[ID_TEXT_MAX];
     log_info(server->log, "The cluster lists our data folder: our votes and acknowledgements count data_id=%s",
              id_format(server->data_id.bytes, ours));
@@ -325,7 +325,7 @@ static void note_vote(struct server *server, size_t count, struct configuration 
     struct mailraft_error ignored;
     while (count-- > 0)
         if (decode(&server->raft_log, count, each, &ignored) && gives_us_a_vote(server, each))
-            server->voter_index = each->index;
+            server->membership.voter_index = each->index;
 }
 
 bool membership_read(struct server *server, struct mailraft_error *err)
@@ -335,7 +335,7 @@ bool membership_read(struct server *server, struct mailraft_error *err)
     bool valid = decode(&server->raft_log, 0, &server->configuration, err) && decode(&server->raft_log, 1, former, err);
     if (server->configuration.index == 0)
         server->configuration.members = server->settings.members;
-    server->was_voter = gives_us_a_vote(server, former);
+    server->membership.was_voter = gives_us_a_vote(server, former);
     roster_adopt(server, &former->members);
     memory_free(former);
     return valid;
@@ -364,9 +364,9 @@ void membership_adopt(struct server *server)
 
 void membership_take_uuid(struct server *server, const struct cluster_uuid *uuid)
 {
-    if (server->uuid_asked || !cluster_uuid_is_none(&server->cluster_uuid))
+    if (server->membership.uuid_asked || !cluster_uuid_is_none(&server->cluster_uuid))
         return;
-    server->uuid_asked = true;
+    server->membership.uuid_asked = true;
     mailbox_set_uuid(server->mailbox, uuid); /* at once, because a full disk delays the write */
     scribe_save_uuid(server->scribe, uuid);
 }
@@ -375,7 +375,7 @@ void membership_take_uuid(struct server *server, const struct cluster_uuid *uuid
 void membership_save_uuid(struct server *server)
 {
     const struct raft_log *log = &server->raft_log;
-    if (server->uuid_asked || !cluster_uuid_is_none(&server->cluster_uuid) || log->config_count == 0)
+    if (server->membership.uuid_asked || !cluster_uuid_is_none(&server->cluster_uuid) || log->config_count == 0)
         return;
     struct mailraft_error err;
     struct configuration *first = memory_new(sizeof *first);

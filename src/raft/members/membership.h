@@ -21,10 +21,23 @@
 #define RAFT_MEMBERSHIP_H
 
 #include "base/letter.h"
+#include "raft/quorum.h"
 
 struct server;
 
 enum outsider_kind { OUTSIDER_NOT, OUTSIDER_NEW, OUTSIDER_LOST };
+
+/* Whether this node belongs to the cluster. */
+struct membership {
+    bool uuid_asked;           /* the scribe is writing server->cluster_uuid down */
+    raft_index voter_index;    /* the newest known CONFIG entry that lists our folder as a voter's; 0: none */
+    bool was_voter;            /* the CONFIG entry before the newest one lists our folder as a voter's */
+    raft_index excluded_index; /* the newest committed entry at which we are known not to be a member; 0: none */
+    raft_term excluded_term;   /* of that entry */
+    struct cluster_uuid excluded_from;  /* the cluster whose entry that is */
+    enum outsider_kind outsider_logged; /* what we have logged about our data folder */
+    peer_set founders_missing;          /* those for whom we last waited (membership_obstacle) */
+};
 
 /* Returns whether this node knows that the cluster is born, from this life or an earlier one. */
 bool membership_is_born(const struct server *server);

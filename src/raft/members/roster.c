@@ -111,7 +111,7 @@ static void begin_follower(const struct server *server, struct peer *peer)
 {
     progress_begin(&peer->progress, server->configuration.index - 1, server->now_us);
     peer->install = (struct install){.sending = false};
-    peer->answered_round = server->earlier_rounds;
+    peer->answered_round = server->heartbeats.earlier_rounds;
     peer->answered_sent_us = server->now_us;
     peer->goal_index = 0;
     peer->keeps_up_us = 0;

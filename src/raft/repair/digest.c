@@ -9,14 +9,14 @@
 static struct digest own_digest(const struct server *server, raft_index index)
 {
     for (int i = 0; i < DIGESTS_KEPT; i++)
-        if (server->digests[i].index == index)
-            return server->digests[i];
+        if (server->digests.own[i].index == index)
+            return server->digests.own[i];
     return (struct digest){.index = 0};
 }
 
 struct digest digest_newest(const struct server *server)
 {
-    return server->digests[(server->digest_count + DIGESTS_KEPT - 1) % DIGESTS_KEPT];
+    return server->digests.own[(server->digests.count + DIGESTS_KEPT - 1) % DIGESTS_KEPT];
 }
 
 static void compare_with(struct server *server, struct digest right)
@@ -25,7 +25,7 @@ static void compare_with(struct server *server, struct digest right)
     if (server->parted || ours.index == 0 || ours.value == right.value)
         return;
     server->parted = true;
-    server->digest_mismatches++;
+    server->digests.mismatches++;
     log_error(
         server->log,
         "Our data is wrong: it differs from that of the majority, so this node serves no clients until it has the "
@@ -37,11 +37,11 @@ static void compare_with(struct server *server, struct digest right)
  * node that is always late would never be compared. */
 static void compare(struct server *server)
 {
-    compare_with(server, server->expected_digest);
-    if (server->expected_digest.index > digest_newest(server).index)
+    compare_with(server, server->digests.expected);
+    if (server->digests.expected.index > digest_newest(server).index)
         return;
-    server->expected_digest = server->agreed_digest;
-    compare_with(server, server->expected_digest);
+    server->digests.expected = server->digests.agreed;
+    compare_with(server, server->digests.expected);
 }
 
 /* Which members, one bit for each position, have reported a digest at an entry; `same`: those with this value. */
@@ -63,16 +63,16 @@ static peer_set reporters(const struct server *server, struct digest digest, pee
 /* Looks whether a majority shares a digest that a member has just reported. */
 static void look_for_agreement(struct server *server, struct digest digest)
 {
-    if (digest.index <= server->agreed_digest.index)
+    if (digest.index <= server->digests.agreed.index)
         return;
     peer_set same, all = reporters(server, digest, &same);
     if (quorum_has(server, same)) {
-        server->agreed_digest = digest;
+        server->digests.agreed = digest;
         compare(server);
     } else if (__builtin_popcountll(all) == quorum_voters(server) &&
-               server->disagreed_index <= server->agreed_digest.index) {
-        server->disagreed_index = digest.index;
-        server->digest_mismatches++;
+               server->digests.disagreed_index <= server->digests.agreed.index) {
+        server->digests.disagreed_index = digest.index;
+        server->digests.mismatches++;
         log_error(
             server->log,
             "The nodes hold different data, and no majority agrees: nobody can tell which is right index=%" PRIu64,
@@ -85,8 +85,8 @@ static void compare_peers(struct server *server)
 {
     for (int i = 0; i < server->peer_count; i++) {
         struct peer *peer = &server->peers[i];
-        if (peer->digest.index != 0 && peer->digest.index == server->agreed_digest.index)
-            peer->parted = peer->digest.value != server->agreed_digest.value;
+        if (peer->digest.index != 0 && peer->digest.index == server->digests.agreed.index)
+            peer->parted = peer->digest.value != server->digests.agreed.value;
     }
 }
 
@@ -95,7 +95,7 @@ void digest_found_damage(struct server *server, const struct mailraft_error *dam
     if (server->parted)
         return;
     server->parted = true;
-    server->digest_mismatches++;
+    server->digests.mismatches++;
     if (quorum_voters(server) > 1 || !quorum_counts(server, server->self)) {
         log_error(server->log, "Our data is wrong: this node serves no clients until it has the leader's cause=\"%s\"",
                   damage->message);
@@ -109,9 +109,9 @@ void digest_found_damage(struct server *server, const struct mailraft_error *dam
 
 void digest_forget(struct server *server)
 {
-    memset(server->digests, 0, sizeof server->digests);
-    server->digest_count = 0;
-    server->expected_digest = (struct digest){.index = 0};
+    memset(server->digests.own, 0, sizeof server->digests.own);
+    server->digests.count = 0;
+    server->digests.expected = (struct digest){.index = 0};
     server->parted = false;
 }
 
@@ -120,7 +120,7 @@ void digest_applied(struct server *server)
     struct digest digest = server->letter->applied.digest;
     if (digest.index == 0 || digest.index == digest_newest(server).index)
         return;
-    server->digests[server->digest_count++ % DIGESTS_KEPT] = digest;
+    server->digests.own[server->digests.count++ % DIGESTS_KEPT] = digest;
     if (server->role == LEADER) {
         look_for_agreement(server, digest);
         compare_peers(server);
@@ -142,8 +142,8 @@ void digest_reported(struct server *server)
 
 void digest_heard(struct server *server)
 {
-    if (server->message->digest.index <= server->agreed_digest.index)
+    if (server->message->digest.index <= server->digests.agreed.index)
         return;
-    server->agreed_digest = server->message->digest;
+    server->digests.agreed = server->message->digest;
     compare(server);
 }

@@ -19,6 +19,16 @@ struct server;
 
 #define DIGESTS_KEPT 16 /* some seconds of them */
 
+/* Digests of the state machine's state. */
+struct digests {
+    struct digest own[DIGESTS_KEPT]; /* a ring */
+    uint64_t count;                  /* how many there have been */
+    struct digest agreed;            /* the newest that a majority shares */
+    struct digest expected;          /* such a one, with which ours is compared when we have it */
+    raft_index disagreed_index; /* leader: the entry at which no majority agreed; logged once until one agrees again */
+    uint64_t mismatches;        /* how often our data was wrong, or no majority agreed */
+};
+
 /* Notes the digest of the present LETTER_APPLIED. */
 void digest_applied(struct server *server);
 

@@ -48,7 +48,7 @@ static void note_found(struct server *server, const struct mailraft_error *damag
     if (healing->since_us == 0)
         healing->since_us = server->now_us;
     healing->found++;
-    server->publish_us = 0;
+    server->publishing.due_us = 0;
     log_error(server->log, "Found damage on the disk, and will heal it: %.*s", segment_finding_length(damage),
               damage->message);
 }
@@ -130,7 +130,7 @@ static void cut_log(struct server *server, raft_index lost_index)
     raft_log_cut(log, last);
     for (size_t i = 0; i < sizeof beyond / sizeof *beyond; i++)
         *beyond[i] = *beyond[i] < last ? *beyond[i] : last;
-    server->apply_read_number = 0;
+    server->handing.read_number = 0;
     server_drop_parts(server);
     server->unsaved_since_us = CLOCK_NEVER;
     server->answer_owed = false;
@@ -267,7 +267,7 @@ void healing_go_on(struct server *server)
         return;
     log_info(server->log, "Healed the damage took_ms=%.1f", (double)(server->now_us - healing->since_us) / 1000);
     healing->since_us = 0;
-    server->publish_us = 0;
+    server->publishing.due_us = 0;
 }
 
 /* ---- Elections ---- */

@@ -49,7 +49,7 @@ static void end_pass(struct server *server)
     scrub->ended_wall_us = clock_wall_us();
     scrub->took_us = server->now_us - scrub->began_us;
     scrub->due_us = server->now_us + server->settings.scrub_interval_us;
-    server->publish_us = 0;
+    server->publishing.due_us = 0;
     log_debug(server->log, "Scrubbed bytes=%" PRIu64 " took_ms=%.1f", scrub->bytes, (double)scrub->took_us / 1000);
     enter(server, SCRUB_RESTING);
 }

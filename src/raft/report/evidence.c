@@ -4,6 +4,7 @@
 #include "raft/heartbeat.h"
 #include "raft/report/publish.h"
 #include "raft/quorum.h"
+#include "raft/server.h"
 
 /* Returns the shortest pause between heartbeats that counts as unusual. */
 static int64_t unusual_us(const struct server *server)
@@ -84,7 +85,7 @@ static void measure_holdups(struct server *server)
 static void watch_heartbeats(struct server *server)
 {
     struct evidence *evidence = &server->evidence;
-    int64_t sent_us = server->heartbeat_due_us - server->settings.heartbeat_us;
+    int64_t sent_us = server->heartbeats.due_us - server->settings.heartbeat_us;
     if (server->now_us - sent_us >= unusual_us(server)) {
         if (server->now_us - evidence->stall_ended_us >= PILE_STALL_US) /* not for each letter that has piled up */
             note_stall(server, sent_us);
@@ -270,7 +271,7 @@ static void note_departure(struct server *server, const struct peer *peer, int64
 {
     struct note closed = server_note(server, NOTE_CLOSED, peer->id, 0);
     closed.at_us = peer->closed_us;
-    bool never_came = peer->answered_round == server->earlier_rounds && !peer->connected[CHANNEL_URGENT];
+    bool never_came = peer->answered_round == server->heartbeats.earlier_rounds && !peer->connected[CHANNEL_URGENT];
     if (peer->closed_us >= peer->answered_sent_us)
         diary_add(&server->diary, closed, "sees the connection of node %d close", peer->id);
     else if (peer->answered_sent_us < followed_us - server->settings.election_timeout_min_us ||

@@ -49,7 +49,7 @@ static enum fitness fitness_from(bool is_damaged, bool parted, enum mailraft_roo
 static bool have_lost_folder(const struct server *server)
 {
     struct data_id listed = quorum_data_id(server, server->self);
-    return (server->known_by_other_folder || !data_id_is_none(&listed)) && !server->excluded &&
+    return (server->lost_folders.known_by_other_folder || !data_id_is_none(&listed)) && !server->excluded &&
            membership_is_outsider(server);
 }
 
@@ -69,7 +69,7 @@ static bool has_lost_folder(const struct server *server, int position)
 static bool ignores_us(const struct server *server, int position)
 {
     int64_t since_us = server->now_us - patience_us(server);
-    return server->role == CANDIDATE && quorum_is_voter(server, position) && server->campaign_began_us < since_us &&
+    return server->role == CANDIDATE && quorum_is_voter(server, position) && server->campaign.began_us < since_us &&
            server->peers[position].fitness_us < since_us;
 }
 
@@ -127,7 +127,7 @@ void fitness_hear(struct server *server, struct peer *peer)
 {
     const struct message *message = server->message;
     if (message->type_of_message == REQUEST_PRE_VOTE && !data_id_is_none(&message->data_id))
-        server->known_by_other_folder = !data_id_equal(&message->data_id, &server->data_id);
+        server->lost_folders.known_by_other_folder = !data_id_equal(&message->data_id, &server->data_id);
     if (message->type_of_message != RESPONSE_PRE_VOTE && message->type_of_message != RESPONSE_VOTE)
         return;
     peer->fitness_us = server->now_us;
@@ -159,16 +159,16 @@ static void log_lost(const struct server *server, peer_set lost)
 void fitness_review(struct server *server)
 {
     if (!is_leaderless(server)) {
-        server->fitness_due_us = 0;
-        server->lost_logged = 0;
-    } else if (server->fitness_due_us == 0) {
-        server->fitness_due_us = server->now_us + patience_us(server);
-    } else if (server->now_us >= server->fitness_due_us) {
-        server->fitness_due_us = server->now_us + server->settings.heartbeat_us;
+        server->lost_folders.due_us = 0;
+        server->lost_folders.logged = 0;
+    } else if (server->lost_folders.due_us == 0) {
+        server->lost_folders.due_us = server->now_us + patience_us(server);
+    } else if (server->now_us >= server->lost_folders.due_us) {
+        server->lost_folders.due_us = server->now_us + server->settings.heartbeat_us;
         peer_set lost = lost_voters(server);
-        if ((lost & ~server->lost_logged) != 0)
+        if ((lost & ~server->lost_folders.logged) != 0)
             log_lost(server, lost);
-        server->lost_logged = lost;
+        server->lost_folders.logged = lost;
     }
 }
 

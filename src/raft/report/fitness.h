@@ -9,6 +9,7 @@
 #define RAFT_FITNESS_H
 
 #include "base/cargo/diary.h"
+#include "raft/quorum.h"
 
 struct peer;
 struct server;
@@ -22,6 +23,13 @@ enum fitness {
     FITNESS_DAMAGED,
     FITNESS_WRONG_DATA,
     FITNESS_DISK_FULL
+};
+
+/* The search for members that have lost their data folders. */
+struct lost_folders {
+    bool known_by_other_folder; /* the last candidate that named a folder for us named another one */
+    int64_t due_us;             /* when to look for them again; 0: we have a leader */
+    peer_set logged;            /* those that we found at the last look */
 };
 
 /* Returns a member's state as a word for operators. The position may be ours. This node must not be the leader. */

@@ -12,21 +12,22 @@
 #include "raft/members/namesakes.h"
 #include "raft/quorum.h"
 #include "raft/requests/route.h"
+#include "raft/server.h"
 
 #define MINUTE_US 60000000
 
 static void forget_old_waits(struct server *server)
 {
-    if (server->now_us / MINUTE_US == server->letter_minute)
+    if (server->now_us / MINUTE_US == server->publishing.letter_minute)
         return;
-    server->letter_minute = server->now_us / MINUTE_US;
-    server->letter_wait_us[1] = server->letter_wait_us[0];
-    server->letter_wait_us[0] = 0;
+    server->publishing.letter_minute = server->now_us / MINUTE_US;
+    server->publishing.letter_wait_us[1] = server->publishing.letter_wait_us[0];
+    server->publishing.letter_wait_us[0] = 0;
 }
 
 static struct vitals vitals_of(const struct server *server)
 {
-    const int64_t *waits_us = server->letter_wait_us;
+    const int64_t *waits_us = server->publishing.letter_wait_us;
     int64_t heard_us = server->role == LEADER ? heartbeat_quorum_us(server) : server->heard_us;
     int64_t asked_us = server->unsaved_since_us;
     if (server->waiting && server->ballot_asked_us < asked_us)
@@ -37,7 +38,7 @@ static struct vitals vitals_of(const struct server *server)
                            .machine_hangs = server_machine_hangs(server),
                            .room = server->room,
                            .log_bytes = compaction_bytes_after(server, 0),
-                           .digest_mismatches = server->digest_mismatches,
+                           .digest_mismatches = server->digests.mismatches,
                            .damage_found = server->healing.found,
                            .is_damaged = healing_is_due(server),
                            .scrubs = server->settings.scrub_interval_us > 0,
@@ -77,8 +78,8 @@ void publish_report(const struct server *server, const struct letter *response)
     raft_id id = response->message.server_id;
     int slot = id == server->settings.id ? MEMBERS_MAX : members_find(&server->configuration.members, id);
     /* An older member sends no figures, so only the round tells its report from an answer to RAFT WHY. */
-    bool is_report =
-        response->message.with_figures || response->message.round == (uint64_t)(server->reports_us - REPORT_PERIOD_US);
+    bool is_report = response->message.with_figures ||
+                     response->message.round == (uint64_t)(server->publishing.reports_us - REPORT_PERIOD_US);
     if (board == NULL || server->now_us >= board->reports_wanted_until_us || slot < 0 || !is_report)
         return;
     struct member_report *report = memory_new(sizeof *report + response->large.size);
@@ -95,24 +96,24 @@ int64_t publish_status(struct server *server)
     struct board *board = server->settings.board;
     if (board == NULL || board->period_us == 0)
         return CLOCK_NEVER;
-    if (server->now_us < server->publish_us)
-        return server->publish_us;
+    if (server->now_us < server->publishing.due_us)
+        return server->publishing.due_us;
     forget_old_waits(server);
     memory_free(atomic_exchange(&board->status, status_with_vitals(server)));
-    if (server->now_us < board->reports_wanted_until_us && server->now_us >= server->reports_us) {
-        server->reports_us = server->now_us + REPORT_PERIOD_US;
+    if (server->now_us < board->reports_wanted_until_us && server->now_us >= server->publishing.reports_us) {
+        server->publishing.reports_us = server->now_us + REPORT_PERIOD_US;
         evidence_gather_reports(server);
     }
     board->published_us = server->now_us;
-    server->publish_us = server->now_us + board->period_us;
-    return server->publish_us;
+    server->publishing.due_us = server->now_us + board->period_us;
+    return server->publishing.due_us;
 }
 
 void publish_letter(struct server *server)
 {
     const struct letter *letter = server->letter;
-    if (server->now_us - letter->put_us > server->letter_wait_us[0])
-        server->letter_wait_us[0] = server->now_us - letter->put_us;
+    if (server->now_us - letter->put_us > server->publishing.letter_wait_us[0])
+        server->publishing.letter_wait_us[0] = server->now_us - letter->put_us;
     if (server->settings.board != NULL && (letter->kind == LETTER_ENTRIES_SAVED || letter->kind == LETTER_BALLOT_SAVED))
         histogram_add(&server->settings.board->syncs, letter->took_us);
 }

@@ -2,7 +2,17 @@
 #ifndef RAFT_PUBLISH_H
 #define RAFT_PUBLISH_H
 
-#include "raft/server.h"
+#include "base/letter.h"
+
+struct server;
+
+/* What the server keeps for the board. */
+struct publishing {
+    int64_t reports_us;        /* when the members may next be asked for their reports */
+    int64_t due_us;            /* of the next status */
+    int64_t letter_minute;     /* the present minute by our clock ... */
+    int64_t letter_wait_us[2]; /* ... and the longest wait of a letter in it, and in the one before */
+};
 
 /* Publishes a copy of the status if that is due. Returns when the next one is due, or CLOCK_NEVER. */
 int64_t publish_status(struct server *server);

@@ -14,14 +14,16 @@ static bool is_applier_busy(const struct server *server, const struct backlog *b
  * ends. They get a microsecond for each byte. */
 static bool is_committing(const struct server *server)
 {
-    return server->role == LEADER && server->now_us - server->backlog.moved_us < (int64_t)server->pending_bytes;
+    return server->role == LEADER &&
+           server->now_us - server->backlog.moved_us < (int64_t)server->proposals.pending_bytes;
 }
 
 static bool do_own_clients_wait(const struct server *server, bool is_busy)
 {
     if (server->role != LEADER)
-        return server->route.open && (server->awaiting_log > 0 || server->applied_index < server->awaited_index);
-    return is_busy || server->pending_count > 0 || server->applied_index < server->awaited_index ||
+        return server->route.open &&
+               (server->forwarding.awaiting_log > 0 || server->applied_index < server->handing.awaited_index);
+    return is_busy || server->proposals.pending_count > 0 || server->applied_index < server->handing.awaited_index ||
            server->trials.term != 0 || server->trials.waiting.first != NULL;
 }
 
@@ -34,13 +36,13 @@ void backlog_report(struct server *server)
                                        .applied_index = server->applied_index,
                                        .rests = applier_rests(server->applier),
                                        .trials = server->trials.ended,
-                                       .parts = server->parts != NULL ? server->parts->count : 0};
+                                       .parts = server->handing.parts != NULL ? server->handing.parts->count : 0};
     bool is_busy = is_applier_busy(server, &before);
     bool has_applied = before.applied_index != server->applied_index || before.parts != server->backlog.parts;
-    server->backlog.moved_us = has_applied || server->pending_count == 0 ? server->now_us : before.moved_us;
+    server->backlog.moved_us = has_applied || server->proposals.pending_count == 0 ? server->now_us : before.moved_us;
     if (!is_busy && !has_applied && before.trials == server->trials.ended && !is_committing(server))
         return;
-    server->log_moved_us = server->now_us;
+    server->forwarding.log_moved_us = server->now_us;
     if (do_own_clients_wait(server, is_busy))
         route_tell_progress(server);
     if (server->role == LEADER)

@@ -10,11 +10,11 @@
 void forward_settle(struct server *server, uint64_t number, enum outcome outcome, raft_index index, raft_id leader_id,
                     struct mailraft_buffer *answer)
 {
-    const struct forwarded *forwarded = slots_find(&server->forwarded, number);
+    const struct forwarded *forwarded = slots_find(&server->forwarding.requests, number);
     applier_reply(&forwarded->proposer, outcome, index, leader_id, answer);
-    server->forwarded_bytes -= forwarded->bytes;
-    server->awaiting_log -= forwarded->awaits_log;
-    slots_remove(&server->forwarded, number);
+    server->forwarding.bytes -= forwarded->bytes;
+    server->forwarding.awaiting_log -= forwarded->awaits_log;
+    slots_remove(&server->forwarding.requests, number);
 }
 
 static bool is_command(const struct forwarded *forwarded)
@@ -25,21 +25,21 @@ static bool is_command(const struct forwarded *forwarded)
 /* Answers a proposer although the leader has not answered. */
 static void give_up(struct server *server, uint64_t number)
 {
-    const struct forwarded *forwarded = slots_find(&server->forwarded, number);
+    const struct forwarded *forwarded = slots_find(&server->forwarding.requests, number);
     forward_settle(server, number, is_command(forwarded) ? OUTCOME_UNCERTAIN : OUTCOME_NOT_EXECUTED, 0, NO_ONE, NULL);
 }
 
 /* Stops counting on the leader's answer. A tagged command goes on waiting, because the log will tell its outcome. */
 static void lose_answer(struct server *server, uint64_t number)
 {
-    struct forwarded *forwarded = slots_find(&server->forwarded, number);
+    struct forwarded *forwarded = slots_find(&server->forwarding.requests, number);
     if (forwarded->kind != REQUEST_TAGGED) {
         give_up(server, number);
         return;
     }
-    if (server->awaiting_log == 0)
-        server->log_moved_us = server->now_us;
-    server->awaiting_log += !forwarded->awaits_log;
+    if (server->forwarding.awaiting_log == 0)
+        server->forwarding.log_moved_us = server->now_us;
+    server->forwarding.awaiting_log += !forwarded->awaits_log;
     forwarded->awaits_log = true;
 }
 
@@ -48,15 +48,15 @@ static void lose_answer(struct server *server, uint64_t number)
 /* Sends the gathered requests. large: the bytes of the last one if it is large; otherwise empty. */
 static void send_requests(struct server *server, struct mailraft_buffer *large)
 {
-    const struct route *route = &server->forwarding_route;
+    const struct route *route = &server->forwarding.gathered_route;
     struct message message = {
         .type_of_message = FORWARD, .curr_term = route->term, .request_connection = route->reached};
-    server_forward(server, route->leader_id, &message, &server->forwarding, large);
+    server_forward(server, route->leader_id, &message, &server->forwarding.gathered, large);
 }
 
 void forward_flush(struct server *server)
 {
-    if (server->forwarding.size > 0)
+    if (server->forwarding.gathered.size > 0)
         send_requests(server, &(struct mailraft_buffer){.bytes = NULL});
 }
 
@@ -65,19 +65,19 @@ static void gather(struct server *server, struct request request, struct mailraf
                    const struct proposer *proposer)
 {
     bool is_large = bytes->size >= REQUESTS_LARGE_BYTES;
-    if (!route_is_same(&server->route, &server->forwarding_route))
+    if (!route_is_same(&server->route, &server->forwarding.gathered_route))
         forward_flush(server);
     struct forwarded forwarded = {.kind = request.kind == REQUEST_TAGGED_LOGGED ? REQUEST_TAGGED : request.kind,
                                   .proposer = *proposer,
                                   .bytes = REQUEST_HEAD_BYTES + bytes->size,
                                   .route = server->route,
                                   .view = server->view};
-    server->forwarded_bytes += forwarded.bytes;
-    request.number = slots_add(&server->forwarded, &forwarded);
+    server->forwarding.bytes += forwarded.bytes;
+    request.number = slots_add(&server->forwarding.requests, &forwarded);
     request.bytes = bytes->bytes;
     request.size = is_large ? 0 : bytes->size;
-    requests_put(&server->forwarding, &request);
-    server->forwarding_route = server->route;
+    requests_put(&server->forwarding.gathered, &request);
+    server->forwarding.gathered_route = server->route;
     if (is_large)
         send_requests(server, bytes);
 }
@@ -90,7 +90,7 @@ void forward_ask(struct server *server, enum request_kind kind)
         return;
     }
     if (kind == REQUEST_COMMAND)
-        server->patience_us = letter->patience_us;
+        server->forwarding.patience_us = letter->patience_us;
     if (kind == REQUEST_COMMAND && server->route.has_tags && !letter->is_once)
         kind = letter->proposer.must_log ? REQUEST_TAGGED_LOGGED : REQUEST_TAGGED;
     gather(server, (struct request){.kind = kind, .index = letter->index}, &letter->request, &letter->proposer);
@@ -98,12 +98,12 @@ void forward_ask(struct server *server, enum request_kind kind)
 
 bool forward_has_gathered(const struct server *server)
 {
-    return server->forwarding.size > 0;
+    return server->forwarding.gathered.size > 0;
 }
 
 bool forward_is_full(const struct server *server)
 {
-    return server->forwarding.size >= REQUESTS_GATHER_BYTES;
+    return server->forwarding.gathered.size >= REQUESTS_GATHER_BYTES;
 }
 
 /* ---- The leader's answers ---- */
@@ -120,7 +120,7 @@ static bool is_of_this_route(const struct server *server, const struct forwarded
 /* Takes one reply from the leader. large: the bytes of the answer if it is large; otherwise empty. */
 static void take_reply(struct server *server, const struct reply *reply, struct mailraft_buffer *large)
 {
-    struct forwarded *forwarded = slots_find(&server->forwarded, reply->number);
+    struct forwarded *forwarded = slots_find(&server->forwarding.requests, reply->number);
     if (forwarded == NULL || !is_of_this_route(server, forwarded)) {
         server_discard(server, large);
         return;
@@ -130,8 +130,8 @@ static void take_reply(struct server *server, const struct reply *reply, struct 
         return;
     }
     if (reply->outcome == OUTCOME_COUNTED && forwarded->kind == REQUEST_FENCE) {
-        server->fence = (struct fence){forwarded->route.term, forwarded->view, reply->index};
-        server->log_moved_us = server->now_us;
+        server->tags.fence = (struct fence){forwarded->route.term, forwarded->view, reply->index};
+        server->forwarding.log_moved_us = server->now_us;
     }
     mailraft_buffer_put(large, reply->bytes, reply->size);
     forwarded->proposer.stopwatch.laps = reply->laps;
@@ -173,18 +173,19 @@ static void refuse_gathered(struct server *server)
 {
     struct request request;
     size_t at = 0;
-    while (requests_next(&server->forwarding, &at, &request))
+    while (requests_next(&server->forwarding.gathered, &at, &request))
         forward_settle(server, request.number, OUTCOME_NOT_EXECUTED, 0, NO_ONE, NULL);
-    buffer_clear(&server->forwarding);
+    buffer_clear(&server->forwarding.gathered);
 }
 
 void forward_check(struct server *server, int position)
 {
     const struct peer *peer = &server->peers[position];
-    if (server->forwarding_route.leader_id == peer->id && !is_unbroken(&server->forwarding_route, peer))
+    if (server->forwarding.gathered_route.leader_id == peer->id &&
+        !is_unbroken(&server->forwarding.gathered_route, peer))
         refuse_gathered(server);
     const struct forwarded *forwarded;
-    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarded, &number)) != NULL;)
+    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarding.requests, &number)) != NULL;)
         if (forwarded->route.leader_id == peer->id && !is_unbroken(&forwarded->route, peer))
             lose_answer(server, number);
 }
@@ -195,7 +196,7 @@ static bool lose_earlier(struct server *server, bool is_time_over)
 {
     bool awaits_log = false;
     const struct forwarded *forwarded;
-    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarded, &number)) != NULL;)
+    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarding.requests, &number)) != NULL;)
         if (forwarded->route.term == server->route.term)
             awaits_log |= forwarded->awaits_log;
         else if (is_time_over || forwarded->kind != REQUEST_COMMAND)
@@ -205,22 +206,22 @@ static bool lose_earlier(struct server *server, bool is_time_over)
 
 void forward_leave_behind(struct server *server)
 {
-    if (server->forwarded_bytes == 0)
+    if (server->forwarding.bytes == 0)
         return;
     refuse_gathered(server);
     if (server->route.open)
-        server->log_moved_us = server->now_us;
+        server->forwarding.log_moved_us = server->now_us;
     if (lose_earlier(server, false) && server->route.open && server->role != LEADER)
         gather(server, (struct request){.kind = REQUEST_FENCE}, &(struct mailraft_buffer){.bytes = NULL},
                &(struct proposer){.pile = NULL});
-    server->forwarded_due_us = server->now_us + server->settings.election_timeout_max_us;
+    server->forwarding.due_us = server->now_us + server->settings.election_timeout_max_us;
 }
 
 /* Returns whether the leader has yet to name a fence. It may be busy with a long script. */
 static bool awaits_fence(const struct server *server)
 {
     const struct forwarded *forwarded;
-    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarded, &number)) != NULL;)
+    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarding.requests, &number)) != NULL;)
         if (forwarded->kind == REQUEST_FENCE)
             return true;
     return false;
@@ -230,14 +231,14 @@ static bool awaits_fence(const struct server *server)
  * would keep their room for ever, and new commands could not leave. */
 static void expire_awaiting(struct server *server)
 {
-    if (server->awaiting_log == 0 || server->patience_us == 0 ||
-        server->now_us - server->log_moved_us < server->patience_us)
+    if (server->forwarding.awaiting_log == 0 || server->forwarding.patience_us == 0 ||
+        server->now_us - server->forwarding.log_moved_us < server->forwarding.patience_us)
         return;
-    server->log_moved_us = server->now_us;
+    server->forwarding.log_moved_us = server->now_us;
     if (awaits_fence(server))
         return;
     const struct forwarded *forwarded;
-    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarded, &number)) != NULL;)
+    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarding.requests, &number)) != NULL;)
         if (forwarded->awaits_log)
             give_up(server, number);
 }
@@ -245,18 +246,18 @@ static void expire_awaiting(struct server *server)
 void forward_expire(struct server *server)
 {
     expire_awaiting(server);
-    if (server->excluded && server->awaiting_log > 0) /* we get no more entries */
+    if (server->excluded && server->forwarding.awaiting_log > 0) /* we get no more entries */
         forward_distrust_log(server);
-    if (server->now_us < server->forwarded_due_us)
+    if (server->now_us < server->forwarding.due_us)
         return;
-    server->forwarded_due_us = CLOCK_NEVER;
+    server->forwarding.due_us = CLOCK_NEVER;
     lose_earlier(server, true);
 }
 
 void forward_distrust_log(struct server *server)
 {
     struct forwarded *forwarded;
-    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarded, &number)) != NULL;)
+    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarding.requests, &number)) != NULL;)
         if (forwarded->awaits_log)
             give_up(server, number);
         else if (forwarded->kind == REQUEST_TAGGED)
@@ -265,8 +266,8 @@ void forward_distrust_log(struct server *server)
 
 void forward_fini(struct server *server)
 {
-    for (uint64_t number = 0; slots_next(&server->forwarded, &number) != NULL;)
+    for (uint64_t number = 0; slots_next(&server->forwarding.requests, &number) != NULL;)
         give_up(server, number);
-    slots_fini(&server->forwarded);
-    buffer_fini(&server->forwarding);
+    slots_fini(&server->forwarding.requests);
+    buffer_fini(&server->forwarding.gathered);
 }

@@ -13,6 +13,7 @@
 #define RAFT_FORWARD_H
 
 #include "base/cargo/requests.h"
+#include "base/slots.h"
 #include "raft/requests/route.h"
 
 struct server;
@@ -28,6 +29,18 @@ struct forwarded {
 };
 
 #define FORWARD_WINDOW_BYTES (4 * 1024 * 1024)
+
+/* What went over the route, or is about to. */
+struct forwarding {
+    struct slots requests;           /* that wait for an answer (struct forwarded) */
+    size_t bytes;                    /* of all of them */
+    int64_t due_us;                  /* when requests over earlier routes are given up; CLOCK_NEVER: there are none */
+    size_t awaiting_log;             /* how many of them have awaits_log */
+    int64_t log_moved_us;            /* the last sign of progress for those */
+    int64_t patience_us;             /* how long they wait for the next sign, as the latest command says; 0: for ever */
+    struct mailraft_buffer gathered; /* requests that leave with the next forward_flush() ... */
+    struct route gathered_route;     /* ... over this route */
+};
 
 /* Answers the proposer of a waiting request, and forgets the request. Takes the bytes of the answer; NULL: none. */
 void forward_settle(struct server *server, uint64_t number, enum outcome outcome, raft_index index, raft_id leader_id,

@@ -1,6 +1,7 @@
 #include "raft/requests/lease.h"
 
 #include "raft/quorum.h"
+#include "raft/server.h"
 
 #define DRIFT_PERCENT 10 /* by how much the leader's clock may be slower than a follower's */
 
@@ -12,28 +13,28 @@ void lease_promise(struct server *server)
     if (server->configuration.lease_us == 0)
         return;
     int64_t until_us = clock_now_us() + server->configuration.lease_us;
-    if (until_us > server->promised_us)
-        server->promised_us = until_us;
+    if (until_us > server->lease.promised_us)
+        server->lease.promised_us = until_us;
 }
 
 /* No config allows a lease that is longer than its shortest election timeout. */
 void lease_promise_longest(struct server *server)
 {
     int64_t until_us = clock_now_us() + server->settings.election_timeout_min_us;
-    if (until_us > server->promised_us)
-        server->promised_us = until_us;
+    if (until_us > server->lease.promised_us)
+        server->lease.promised_us = until_us;
 }
 
 int64_t lease_promise_left_us(const struct server *server)
 {
-    return server->promised_us > server->now_us ? server->promised_us - server->now_us : 0;
+    return server->lease.promised_us > server->now_us ? server->lease.promised_us - server->now_us : 0;
 }
 
 /* ---- The leader's lease ---- */
 
 void lease_begin_round(struct server *server)
 {
-    server->round_boot_us[server->heartbeat_round % ROUNDS_KEPT] = clock_boot_us();
+    server->lease.round_boot_us[server->heartbeats.round % ROUNDS_KEPT] = clock_boot_us();
 }
 
 /* Until a follower has an entry of our term, its log may end with a CONFIG entry that ours does not have. */
@@ -45,11 +46,11 @@ static bool shares_configuration(const struct server *server, const struct messa
 void lease_answered(struct server *server)
 {
     const struct message *answer = server->message;
-    bool is_kept = answer->round > server->earlier_rounds && answer->round <= server->heartbeat_round &&
-                   server->heartbeat_round - answer->round < ROUNDS_KEPT;
+    bool is_kept = answer->round > server->heartbeats.earlier_rounds && answer->round <= server->heartbeats.round &&
+                   server->heartbeats.round - answer->round < ROUNDS_KEPT;
     if (!is_kept || !shares_configuration(server, answer))
         return;
-    int64_t sent_us = server->round_boot_us[answer->round % ROUNDS_KEPT];
+    int64_t sent_us = server->lease.round_boot_us[answer->round % ROUNDS_KEPT];
     int64_t length_us = (int64_t)server->configuration.lease_us * (100 - DRIFT_PERCENT) / 100;
     server->peers[server_find(server, answer->server_id)].bound_us = sent_us + length_us;
 }

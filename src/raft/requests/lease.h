@@ -16,7 +16,15 @@
 #ifndef RAFT_LEASE_H
 #define RAFT_LEASE_H
 
-#include "raft/server.h"
+#include "raft/heartbeat.h"
+
+struct server;
+
+/* This node's promise, and what a leader needs to count on the promises of others. */
+struct read_lease {
+    int64_t promised_us;                /* until when we neither stand nor vote */
+    int64_t round_boot_us[ROUNDS_KEPT]; /* as round_sent_us in struct heartbeats, but by the boot clock */
+};
 
 /* Promises to elect nobody for the length of a lease, from now on. */
 void lease_promise(struct server *server);

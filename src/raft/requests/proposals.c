@@ -17,40 +17,41 @@
 
 static struct pending *pending_at(const struct server *server, size_t place)
 {
-    return &server->pending[(server->pending_first + place) & (server->pending_room - 1)];
+    return &server->proposals.pending[(server->proposals.pending_first + place) & (server->proposals.pending_room - 1)];
 }
 
 static void grow(struct server *server)
 {
-    size_t room = server->pending_room == 0 ? 64 : 2 * server->pending_room;
+    size_t room = server->proposals.pending_room == 0 ? 64 : 2 * server->proposals.pending_room;
     struct pending *larger = memory_new(room * sizeof *larger);
-    for (size_t i = 0; i < server->pending_count; i++)
+    for (size_t i = 0; i < server->proposals.pending_count; i++)
         larger[i] = *pending_at(server, i);
-    memory_free(server->pending);
-    server->pending = larger;
-    server->pending_room = room;
-    server->pending_first = 0;
+    memory_free(server->proposals.pending);
+    server->proposals.pending = larger;
+    server->proposals.pending_room = room;
+    server->proposals.pending_first = 0;
 }
 
 static void await_outcome(struct server *server, raft_index index, size_t size, const struct proposer *proposer)
 {
     size_t bytes = ENTRY_HEAD_BYTES + size + sizeof(struct pending);
-    const struct pending *last = server->pending_count > 0 ? pending_at(server, server->pending_count - 1) : NULL;
+    const struct pending *last =
+        server->proposals.pending_count > 0 ? pending_at(server, server->proposals.pending_count - 1) : NULL;
     assert(last == NULL || last->term < server->current_term || last->index < index);
-    if (server->pending_count == server->pending_room)
+    if (server->proposals.pending_count == server->proposals.pending_room)
         grow(server);
-    struct pending *pending = pending_at(server, server->pending_count++);
+    struct pending *pending = pending_at(server, server->proposals.pending_count++);
     *pending = (struct pending){.index = index, .term = server->current_term, .bytes = bytes, .proposer = *proposer};
     pending->proposer.stopwatch.since_us = server->now_us;
-    server->pending_bytes += bytes;
+    server->proposals.pending_bytes += bytes;
 }
 
 static struct pending pending_take(struct server *server)
 {
     struct pending first = *pending_at(server, 0);
-    server->pending_first = (server->pending_first + 1) & (server->pending_room - 1);
-    server->pending_count--;
-    server->pending_bytes -= first.bytes;
+    server->proposals.pending_first = (server->proposals.pending_first + 1) & (server->proposals.pending_room - 1);
+    server->proposals.pending_count--;
+    server->proposals.pending_bytes -= first.bytes;
     bool is_durable = first.index <= server->raft_log.durable_index;
     stopwatch_lap(&first.proposer.stopwatch, is_durable ? LAP_MAJORITY : LAP_DISK, server->now_us);
     return first;
@@ -59,7 +60,7 @@ static struct pending pending_take(struct server *server)
 void proposals_time_disk(struct server *server)
 {
     raft_index durable_index = server->raft_log.durable_index;
-    for (size_t i = server->pending_count; i > 0 && pending_at(server, i - 1)->index > durable_index; i--)
+    for (size_t i = server->proposals.pending_count; i > 0 && pending_at(server, i - 1)->index > durable_index; i--)
         stopwatch_lap(&pending_at(server, i - 1)->proposer.stopwatch, LAP_DISK, server->now_us);
 }
 
@@ -68,12 +69,12 @@ void proposals_time_disk(struct server *server)
 /* Random bytes are drawn ahead, because each draw from the kernel costs as much as logging a small command. */
 static void draw_random(struct server *server, uint8_t random[MAILRAFT_RANDOM_BYTES])
 {
-    if (server->random_left < MAILRAFT_RANDOM_BYTES) {
-        random_bytes(server->random, sizeof server->random);
-        server->random_left = sizeof server->random;
+    if (server->proposals.random_left < MAILRAFT_RANDOM_BYTES) {
+        random_bytes(server->proposals.random, sizeof server->proposals.random);
+        server->proposals.random_left = sizeof server->proposals.random;
     }
-    server->random_left -= MAILRAFT_RANDOM_BYTES;
-    memcpy(random, server->random + server->random_left, MAILRAFT_RANDOM_BYTES);
+    server->proposals.random_left -= MAILRAFT_RANDOM_BYTES;
+    memcpy(random, server->proposals.random + server->proposals.random_left, MAILRAFT_RANDOM_BYTES);
 }
 
 static bool prepare(struct server *server, const void *request, size_t size, struct mailraft_buffer *command)
@@ -85,7 +86,7 @@ static bool prepare(struct server *server, const void *request, size_t size, str
                                          .wall_offset_us = server->wall_offset_us,
                                          .feature_level = server->configuration.feature_level,
                                          .room = server->clients_room,
-                                         .memory_bytes = server->machine_bytes + server->pending_bytes,
+                                         .memory_bytes = server->machine_bytes + server->proposals.pending_bytes,
                                          .memory_bytes_max = configuration_memory(&server->configuration)};
     draw_random(server, proposal.random);
     return machine->prepare(machine->context, &proposal, command);
@@ -100,7 +101,7 @@ void proposals_log(struct server *server, enum entry_kind kind, const struct mai
 
 void proposals_answer_at_commit(struct server *server, struct letter_list *tried)
 {
-    struct pending *pending = pending_at(server, server->pending_count - 1);
+    struct pending *pending = pending_at(server, server->proposals.pending_count - 1);
     pending->proposer.pile = NULL;
     letter_list_join(&pending->tried, tried);
 }
@@ -120,7 +121,7 @@ static void log_command(struct server *server, struct mailraft_buffer *command, 
         tag_put(command, (struct tag){proposer->link.incarnation, proposer->number});
     proposals_log(server, proposer->is_tagged ? ENTRY_TAGGED : ENTRY_COMMAND, command, proposer);
     if (proposer->link.peer != 0)
-        pending_at(server, server->pending_count - 1)->request = spare_letter();
+        pending_at(server, server->proposals.pending_count - 1)->request = spare_letter();
 }
 
 static bool needs_trial(const struct server *server, const struct mailraft_buffer *command)
@@ -145,7 +146,7 @@ static void keep(struct server *server, struct letter_list *list, const void *by
 
 void proposals_take_forwarded(struct server *server, const void *request, size_t size, const struct proposer *proposer)
 {
-    struct mailraft_buffer command = server->command;
+    struct mailraft_buffer command = server->proposals.command;
     buffer_clear(&command);
     if (!prepare(server, request, size, &command))
         applier_reply(proposer, OUTCOME_REFUSED, 0, NO_ONE, &command);
@@ -159,7 +160,7 @@ void proposals_take_forwarded(struct server *server, const void *request, size_t
         log_command(server, &command, proposer);
     if (command.room > REUSED_BYTES_MAX)
         buffer_fini(&command);
-    server->command = command;
+    server->proposals.command = command;
 }
 
 /* Keeps the letter of a small request, so that the applier can use it for the reply. Otherwise the applier would
@@ -167,10 +168,10 @@ void proposals_take_forwarded(struct server *server, const void *request, size_t
 void proposals_take(struct server *server)
 {
     struct letter *letter = server->letter;
-    size_t place = server->pending_count;
+    size_t place = server->proposals.pending_count;
     letter->proposer.is_impatient = letter->view == VIEW_HERE;
     proposals_take_forwarded(server, letter->request.bytes, letter->request.size, &letter->proposer);
-    if (server->pending_count == place || letter->request.room > REUSED_BYTES_MAX)
+    if (server->proposals.pending_count == place || letter->request.room > REUSED_BYTES_MAX)
         return;
     letter_give_credit(letter);
     pending_at(server, place)->request = letter;
@@ -218,11 +219,11 @@ static bool is_cut_off(const struct pending *pending, const struct entry *commit
 
 bool proposals_settle(struct server *server, const struct entry *entry, struct wait *wait)
 {
-    while (server->pending_count > 0 && is_cut_off(pending_at(server, 0), entry)) {
+    while (server->proposals.pending_count > 0 && is_cut_off(pending_at(server, 0), entry)) {
         struct pending pending = pending_take(server);
         give_up(&pending, OUTCOME_NOT_EXECUTED, server->leader_id);
     }
-    if (server->pending_count == 0 || pending_at(server, 0)->index != entry->index)
+    if (server->proposals.pending_count == 0 || pending_at(server, 0)->index != entry->index)
         return false;
     struct pending pending = pending_take(server);
     if (pending.tried.first != NULL) {
@@ -249,7 +250,7 @@ static void release_all_impatient(const struct letter_list *commands)
 
 void proposals_release_impatient(struct server *server)
 {
-    for (size_t i = 0; i < server->pending_count; i++) {
+    for (size_t i = 0; i < server->proposals.pending_count; i++) {
         release_if_impatient(&pending_at(server, i)->proposer, pending_at(server, i)->index);
         release_all_impatient(&pending_at(server, i)->tried);
     }
@@ -258,7 +259,7 @@ void proposals_release_impatient(struct server *server)
 
 void proposals_abandon(struct server *server)
 {
-    while (server->pending_count > 0) {
+    while (server->proposals.pending_count > 0) {
         struct pending pending = pending_take(server);
         give_up(&pending, OUTCOME_UNCERTAIN, NO_ONE);
     }

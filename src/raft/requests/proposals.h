@@ -22,6 +22,16 @@ struct pending {
     struct letter_list tried; /* the commands of a trial that is certain to hold, with their answers (trials.h) */
 };
 
+/* Proposals that wait for their outcome, and what new ones are made with. */
+struct proposals {
+    struct pending *pending; /* a ring, by term and then by index */
+    size_t pending_first, pending_count, pending_room;
+    size_t pending_bytes; /* what they take of memory and log */
+    uint8_t random[4096]; /* drawn ahead, for commands; the first random_left bytes are unused */
+    size_t random_left;
+    struct mailraft_buffer command; /* room for preparing a command */
+};
+
 /* Prepares and logs the command of a LETTER_PROPOSE, or answers why not. Some commands wait for a trial (trials.h). */
 void proposals_take(struct server *server);
 

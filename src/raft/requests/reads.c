@@ -3,6 +3,7 @@
 #include "raft/requests/lease.h"
 #include "raft/quorum.h"
 #include "raft/requests/route.h"
+#include "raft/server.h"
 
 /* ---- Gathering ---- */
 
@@ -22,7 +23,7 @@ struct read_permit reads_permit(const struct server *server)
 static void gather(struct server *server, struct letter *query, bool behind)
 {
     query->index = behind ? raft_log_last_index(&server->raft_log) : reads_index(server);
-    letter_list_add(behind && server->trials.exclusive ? &server->trials.held : &server->reads_gathered, query);
+    letter_list_add(behind && server->trials.exclusive ? &server->trials.held : &server->reads.gathered, query);
     query->proposer.stopwatch.since_us = server->now_us;
 }
 
@@ -48,27 +49,27 @@ void reads_confirm(struct server *server, raft_index index, const struct propose
     letter->index = index;
     letter->proposer = *proposer;
     letter->proposer.stopwatch.since_us = server->now_us;
-    letter_list_add(&server->reads_gathered, letter);
+    letter_list_add(&server->reads.gathered, letter);
 }
 
 /* ---- Rounds ---- */
 
 bool reads_want_round(const struct server *server)
 {
-    return server->reads_gathered.first != NULL && server->reads_confirming.first == NULL;
+    return server->reads.gathered.first != NULL && server->reads.confirming.first == NULL;
 }
 
 bool reads_await_round(const struct server *server, uint64_t round)
 {
-    return server->reads_confirming.first != NULL && server->reads_confirming.first->number <= round;
+    return server->reads.confirming.first != NULL && server->reads.confirming.first->number <= round;
 }
 
 void reads_begin_round(struct server *server)
 {
     struct letter *query;
-    while ((query = letter_list_take(&server->reads_gathered)) != NULL) {
-        query->number = server->heartbeat_round;
-        letter_list_add(&server->reads_confirming, query);
+    while ((query = letter_list_take(&server->reads.gathered)) != NULL) {
+        query->number = server->heartbeats.round;
+        letter_list_add(&server->reads.confirming, query);
     }
     reads_count(server); /* a lone node is a majority by itself */
 }
@@ -76,27 +77,27 @@ void reads_begin_round(struct server *server)
 static void take_confirmed(struct server *server, struct letter *query)
 {
     stopwatch_lap(&query->proposer.stopwatch, LAP_MAJORITY, server->now_us);
-    letter_list_add(&server->reads_confirmed, query);
+    letter_list_add(&server->reads.confirmed, query);
 }
 
 void reads_skip_round(struct server *server)
 {
-    while (server->reads_gathered.first != NULL)
-        take_confirmed(server, letter_list_take(&server->reads_gathered));
+    while (server->reads.gathered.first != NULL)
+        take_confirmed(server, letter_list_take(&server->reads.gathered));
     reads_hand_over(server);
 }
 
 void reads_count(struct server *server)
 {
     int64_t rounds[PEERS_MAX];
-    if (server->reads_confirming.first == NULL)
+    if (server->reads.confirming.first == NULL)
         return;
     for (int i = 0; i < server->peer_count; i++)
         rounds[i] = (int64_t)server->peers[i].answered_round;
-    rounds[server->self] = (int64_t)server->heartbeat_round;
+    rounds[server->self] = (int64_t)server->heartbeats.round;
     int64_t answered = quorum_reached(server, rounds);
-    while (server->reads_confirming.first != NULL && (int64_t)server->reads_confirming.first->number <= answered)
-        take_confirmed(server, letter_list_take(&server->reads_confirming));
+    while (server->reads.confirming.first != NULL && (int64_t)server->reads.confirming.first->number <= answered)
+        take_confirmed(server, letter_list_take(&server->reads.confirming));
     reads_hand_over(server);
 }
 
@@ -112,14 +113,14 @@ void reads_hand_over(struct server *server)
 {
     struct letter_list ready = {0}, waiting = {0};
     struct letter *query;
-    while ((query = letter_list_take(&server->reads_confirmed)) != NULL)
+    while ((query = letter_list_take(&server->reads.confirmed)) != NULL)
         if (query->index > server->handed_index)
             letter_list_add(&waiting, query);
         else if (query->kind == LETTER_CONFIRM)
             answer_confirmation(query);
         else
             letter_list_add(&ready, query);
-    server->reads_confirmed = waiting;
+    server->reads.confirmed = waiting;
     for (query = ready.first; query != NULL; query = query->next) {
         query->kind = LETTER_QUERY;
         query->proposer.stopwatch.since_us = server->now_us;
@@ -130,7 +131,7 @@ void reads_hand_over(struct server *server)
 
 void reads_abandon(struct server *server)
 {
-    route_refuse_all(server, &server->reads_gathered);
-    route_refuse_all(server, &server->reads_confirming);
-    route_refuse_all(server, &server->reads_confirmed);
+    route_refuse_all(server, &server->reads.gathered);
+    route_refuse_all(server, &server->reads.confirming);
+    route_refuse_all(server, &server->reads.confirmed);
 }

@@ -12,7 +12,17 @@
 #ifndef RAFT_READS_H
 #define RAFT_READS_H
 
-#include "raft/server.h"
+#include "base/letter.h"
+#include "raft/requests/shortcut.h"
+
+struct server;
+
+/* A leader's queries, in the order of their stages. */
+struct reads {
+    struct letter_list gathered;   /* they came after the last round for queries began */
+    struct letter_list confirming; /* they wait for answers to the round in their `number` */
+    struct letter_list confirmed;  /* they wait for an entry to be handed to the applier */
+};
 
 /* Returns the entry that must be applied before a query that arrives now. */
 raft_index reads_index(const struct server *server);

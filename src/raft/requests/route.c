@@ -8,6 +8,7 @@
 #include "raft/members/membership.h"
 #include "raft/members/namesakes.h"
 #include "raft/quorum.h"
+#include "raft/server.h"
 
 static bool leads(const struct server *server)
 {
@@ -98,7 +99,7 @@ static void describe_member(const struct server *server, int position, struct me
     } else if (we_lead) {
         member->match_index = peer->progress.match_index;
         member->room = peer->room;
-        member->has_answered = peer->answered_round != server->earlier_rounds;
+        member->has_answered = peer->answered_round != server->heartbeats.earlier_rounds;
         member->round_trip_us = peer->round_trip_us;
         member->silent_us = server->now_us - peer->answered_sent_us - peer->round_trip_us;
     }
@@ -151,7 +152,7 @@ struct status *route_status(const struct server *server)
 void route_tell(struct server *server)
 {
     server->members_changed = false;
-    server->publish_us = 0;
+    server->publishing.due_us = 0;
     if (server->settings.watcher == NULL)
         return;
     struct letter *letter = letter_new(LETTER_STATUS);

@@ -8,7 +8,7 @@
 
 static bool is_waiting(const struct server *server, struct tag tag)
 {
-    const struct forwarded *forwarded = slots_find(&server->forwarded, tag.number);
+    const struct forwarded *forwarded = slots_find(&server->forwarding.requests, tag.number);
     return forwarded != NULL && forwarded->kind == REQUEST_TAGGED &&
            tag.incarnation == mailbox_incarnation(server->mailbox);
 }
@@ -28,10 +28,10 @@ static struct letter *reply_for(struct letter_list *replies, uint64_t number)
 static void collect_answers(struct server *server, const struct entry *entry)
 {
     struct tagged_answer part;
-    for (size_t at = 0; server->forwarded.count > 0 && tagged_answer_next(entry, &at, &part);) {
+    for (size_t at = 0; server->forwarding.requests.count > 0 && tagged_answer_next(entry, &at, &part);) {
         if (!is_waiting(server, part.tag))
             continue;
-        struct letter *reply = reply_for(&server->tried_replies, part.tag.number);
+        struct letter *reply = reply_for(&server->tags.tried_replies, part.tag.number);
         mailraft_buffer_put(&reply->reply.bytes, part.bytes, part.size);
     }
 }
@@ -39,12 +39,12 @@ static void collect_answers(struct server *server, const struct entry *entry)
 static bool find_tried(struct server *server, const struct entry *entry, struct wait *wait)
 {
     collect_answers(server, entry);
-    if (server->tried_replies.first == NULL)
+    if (server->tags.tried_replies.first == NULL)
         return false;
-    for (struct letter *reply = server->tried_replies.first; reply != NULL; reply = reply->next)
+    for (struct letter *reply = server->tags.tried_replies.first; reply != NULL; reply = reply->next)
         reply->reply.index = entry->index;
     *wait = (struct wait){.index = entry->index, .proposer = {.pile = server->pile}};
-    letter_list_join(&wait->replies, &server->tried_replies);
+    letter_list_join(&wait->replies, &server->tags.tried_replies);
     return true;
 }
 
@@ -56,7 +56,7 @@ bool tags_find(struct server *server, const struct entry *entry, struct wait *wa
         collect_answers(server, entry);
         return false;
     }
-    letter_list_free(&server->tried_replies); /* their leader was deposed before its ENTRY_TRIAL was committed */
+    letter_list_free(&server->tags.tried_replies); /* their leader was deposed before its ENTRY_TRIAL was committed */
     if (entry->kind != ENTRY_TAGGED || !is_waiting(server, tag_of(entry)))
         return false;
     *wait = (struct wait){.index = entry->index, .proposer = {.pile = server->pile, .number = tag_of(entry).number}};
@@ -69,7 +69,7 @@ static bool own_answer_counts(struct server *server, uint64_t number)
 {
     if (server->parted)
         forward_distrust_log(server);
-    return !server->parted && slots_find(&server->forwarded, number) != NULL;
+    return !server->parted && slots_find(&server->forwarding.requests, number) != NULL;
 }
 
 void tags_answered(struct server *server)
@@ -100,37 +100,37 @@ void tags_answered_many(struct server *server)
  * applied. */
 static bool is_fenced(const struct server *server, const struct forwarded *forwarded, const struct fence *named)
 {
-    return forwarded->route.term < server->applied_term ||
+    return forwarded->route.term < server->tags.applied_term ||
            (forwarded->route.term == named->term && forwarded->view < named->view);
 }
 
 void tags_fence(struct server *server)
 {
     struct fence named = {.term = 0};
-    if (server->fence.index != 0 && server->fence.index <= server->applied_index) {
-        named = server->fence;
-        server->fence.index = 0;
+    if (server->tags.fence.index != 0 && server->tags.fence.index <= server->applied_index) {
+        named = server->tags.fence;
+        server->tags.fence.index = 0;
     }
     raft_term term = raft_log_term_at(&server->raft_log, server->applied_index);
-    if (term > server->applied_term)
-        server->applied_term = term;
+    if (term > server->tags.applied_term)
+        server->tags.applied_term = term;
     else if (named.term == 0)
         return;
     if (server->parted) /* we may have misjudged whether a trial holds */
         forward_distrust_log(server);
     const struct forwarded *forwarded;
-    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarded, &number)) != NULL;)
+    for (uint64_t number = 0; (forwarded = slots_next(&server->forwarding.requests, &number)) != NULL;)
         if (forwarded->kind == REQUEST_TAGGED && is_fenced(server, forwarded, &named))
             forward_settle(server, number, OUTCOME_NOT_EXECUTED, 0, server->leader_id, NULL);
 }
 
 void tags_skip(struct server *server)
 {
-    letter_list_free(&server->tried_replies);
+    letter_list_free(&server->tags.tried_replies);
     forward_distrust_log(server);
 }
 
 void tags_fini(struct server *server)
 {
-    letter_list_free(&server->tried_replies);
+    letter_list_free(&server->tags.tried_replies);
 }

@@ -31,6 +31,13 @@ struct fence {
     raft_index index; /* 0: there is no promise, or it has been used */
 };
 
+/* What our log says about the requests that we have forwarded. */
+struct tags {
+    raft_term applied_term; /* of the entry at applied_index */
+    struct fence fence;
+    struct letter_list tried_replies; /* from the ENTRY_ANSWERS that were handed to the applier last */
+};
+
 /* Takes the next committed entry. Returns whether commands wait for it, and then fills in *wait. */
 bool tags_find(struct server *server, const struct entry *entry, struct wait *wait);
 

@@ -21,7 +21,7 @@ static bool has_stalled(struct ghost *ghost, const struct server *server)
 {
     bool is_late = ghost->awaiting_us != 0 && has_timed_out(ghost->awaiting_us);
 
-    if (server->awaiting_log == 0)
+    if (server->forwarding.awaiting_log == 0)
         ghost->awaiting_us = 0;
     else if (ghost->awaiting_us == 0 || ghost->awaiting_index != server->applied_index)
         ghost->awaiting_us = the_sim->now_us;
@@ -35,12 +35,13 @@ void check_answers_step(struct machine *machine, const struct server *server)
     bool is_excused = server->stop_phase != RUNNING || server->loads > 0 || server->parted || server->excluded ||
                       server->format < FORMAT_TAGS;
     /* A node may be removed and added again between two steps. Then only this index shows it. */
-    bool was_excluded = server->excluded_index != 0 && server->excluded_index != ghost->excluded_index;
+    bool was_excluded =
+        server->membership.excluded_index != 0 && server->membership.excluded_index != ghost->excluded_index;
 
     if (has_stalled(ghost, server) || is_excused || ghost->is_excused || was_excluded)
         ghost->excused_us = the_sim->now_us;
     ghost->is_excused = is_excused;
-    ghost->excluded_index = server->excluded_index;
+    ghost->excluded_index = server->membership.excluded_index;
     if (server->format > the_sim->lineup.format && !the_sim->scripted && !the_sim->refounded)
         sim_fail("node %d uses format %u, but no such CONFIG entry is committed", machine->id, server->format);
 }

@@ -60,7 +60,7 @@ static void check_promises(const struct machine *leader, const struct server *ho
 
         if (voter == NULL)
             continue;
-        int64_t free_us = life_moment_us(machine->life, voter->promised_us + machine->life->slept_us);
+        int64_t free_us = life_moment_us(machine->life, voter->lease.promised_us + machine->life->slept_us);
         if (the_sim->now_us + counted_us(leader, holder, voter) > free_us)
             sim_fail("node %d counts on node %d for longer than that one has promised", leader->id, machine->id);
         int64_t anew_us = life_clock_us(machine->life, the_sim->now_us) + promised_at_start_us(voter);
@@ -73,9 +73,9 @@ void check_lease_step(struct machine *machine, const struct server *server)
 {
     const struct sim *sim = the_sim;
 
-    if (server->promised_us < machine->life->promised_us)
+    if (server->lease.promised_us < machine->life->promised_us)
         sim_fail("node %d takes a promise back", machine->id);
-    machine->life->promised_us = server->promised_us;
+    machine->life->promised_us = server->lease.promised_us;
     for (int i = 0; i < sim->machine_count; i++) {
         const struct server *holder = holder_on(sim->machines[i]);
 
@@ -91,7 +91,8 @@ void check_lease_step(struct machine *machine, const struct server *server)
 void check_free_to_elect(const struct machine *machine, const struct message *message)
 {
     /* A later round may follow a hand-over, which has released the candidate. */
-    bool stands = message->type_of_message == REQUEST_PRE_VOTE && sim_server(the_sim, machine->id)->rounds_failed == 0;
+    bool stands =
+        message->type_of_message == REQUEST_PRE_VOTE && sim_server(the_sim, machine->id)->campaign.rounds_failed == 0;
 
     if ((stands || message->type_of_message == RESPONSE_PRE_VOTE) && clock_now_us() < machine->life->promised_us)
         sim_fail("node %d sends %s in spite of its promise", machine->id, message_type_name(message->type_of_message));

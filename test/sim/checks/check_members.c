@@ -138,13 +138,13 @@ static void check_newest(const struct machine *machine, const struct server *ser
 
 static void check_excluded(struct machine *machine, const struct server *server)
 {
-    const struct chosen *chosen = check_chosen(the_sim, server->excluded_index);
+    const struct chosen *chosen = check_chosen(the_sim, server->membership.excluded_index);
     const struct lineup *own = &machine->ghost.lineup;
 
     if (chosen == NULL || ids_have(lineup_at(chosen->entry).members, machine->id) ||
         (ids_have(own->members, machine->id) && own->index > chosen->entry->index && own->term >= chosen->entry->term))
         sim_fail("node %d takes itself for excluded by entry %" PRIu64 ", but is a member", machine->id,
-                 server->excluded_index);
+                 server->membership.excluded_index);
 }
 
 void check_members_step(struct machine *machine, const struct server *server)

@@ -297,7 +297,7 @@ static bool is_a_disk_full(struct sim *sim)
  * answers its own query for them only when a majority has confirmed its lead, and those messages may be late. */
 static bool confirms_users(const struct life *life, const struct server *server)
 {
-    return life->clients != NULL && clients_await_users(life->clients) && server->reads_confirming.first != NULL;
+    return life->clients != NULL && clients_await_users(life->clients) && server->reads.confirming.first != NULL;
 }
 
 /* Returns whether the node knows that a call is woken, and has a route to the leader, but asks for nothing. */
@@ -315,9 +315,10 @@ static bool oversleeps(const struct worker *worker)
         return false;
     return server != NULL && machine->life->number == cable_life(worker->cable) && !machine->life->paused &&
            machine->ghost.applied_index >= index && server->route.open && !server->waiting &&
-           server->forwarded_bytes == 0 && server->pending_count == 0 && server->trials.held.first == NULL &&
+           server->forwarding.bytes == 0 && server->proposals.pending_count == 0 && server->trials.held.first == NULL &&
            !confirms_users(machine->life, server) &&
-           machine->ghost.applied_index >= server->awaited_index; /* its request may wait behind a slow script */
+           machine->ghost.applied_index >=
+               server->handing.awaited_index; /* its request may wait behind a slow script */
 }
 
 static void look_fire(struct event *event)

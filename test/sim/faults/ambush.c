@@ -56,7 +56,7 @@ static void strike_fire(struct event *event)
         raft_id id = sim->machines[i]->id;
         const struct server *server = sim_server(sim, id);
 
-        if (server == NULL || server->role != FOLLOWER || !server->route.open || server->forwarded_bytes == 0)
+        if (server == NULL || server->role != FOLLOWER || !server->route.open || server->forwarding.bytes == 0)
             continue;
         int64_t ways = sim_draw(sim, 1, 4);
 

@@ -297,7 +297,7 @@ Test(candidate, waits_for_its_timeout_even_if_all_have_refused)
         struct message vote = stage_vote(sim, RESPONSE_PRE_VOTE, peer, 0, false);
         sim_deliver(sim, 1, &vote);
     }
-    cr_assert(stage_server(sim)->round_lost);
+    cr_assert(stage_server(sim)->campaign.round_lost);
     cr_assert_eq(sim_log_count(sim, 1, "Pre-vote!"), 1);
     sim_run_us(sim, 300 * US);
     cr_assert(sim_log_has(sim, 1, "Pre-vote! cause=\"election timeout, pre-votes granted 1/3\" term_wanted=1"));

@@ -73,7 +73,7 @@ Test(commit, applies_committed_entries_in_order)
     commit(sim, 5);
     expect_applied(5);
     cr_assert_eq(stage_server(sim)->applied_index, 5);
-    cr_assert_eq(stage_server(sim)->applying_bytes, 0);
+    cr_assert_eq(stage_server(sim)->handing.applying_bytes, 0);
     stage_close(sim);
 }
 
@@ -95,7 +95,7 @@ Test(commit, reads_entries_that_have_left_memory)
     cr_assert_not(raft_log_has(&stage_server(sim)->raft_log, 38));
     commit(sim, 40);
     expect_applied(40);
-    cr_assert_eq(stage_server(sim)->apply_read_number, 0);
+    cr_assert_eq(stage_server(sim)->handing.read_number, 0);
     stage_close(sim);
 }
 
@@ -122,7 +122,7 @@ Test(commit, keeps_the_order_while_old_entries_are_read)
     commit(sim, 30);
     commit(sim, 40);
     expect_applied(0);
-    cr_assert_neq(stage_server(sim)->apply_read_number, 0);
+    cr_assert_neq(stage_server(sim)->handing.read_number, 0);
     sim_disk_hang(sim, 1, false);
     sim_run_us(sim, 10 * US);
     expect_applied(40);
@@ -135,7 +135,7 @@ static size_t ahead_bytes_max; /* most bytes that the applier had and had not ap
 static bool apply_and_look(void *context, const struct mailraft_entry *const *entries, size_t count,
                            struct mailraft_standing *standing, struct mailraft_error *err)
 {
-    size_t ahead = stage_server(the_stage)->applying_bytes;
+    size_t ahead = stage_server(the_stage)->handing.applying_bytes;
     if (ahead > ahead_bytes_max)
         ahead_bytes_max = ahead;
     apply(context, entries, count, standing, err);

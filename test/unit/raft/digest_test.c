@@ -74,7 +74,7 @@ static void peer_reports(struct sim *sim, raft_id peer, struct digest digest)
 {
     struct message answer = stage_acknowledgement(sim, peer, CHANNEL_URGENT, digest.index);
     answer.digest = digest;
-    answer.round = stage_server(sim)->heartbeat_round;
+    answer.round = stage_server(sim)->heartbeats.round;
     sim_deliver(sim, 1, &answer);
 }
 
@@ -95,7 +95,7 @@ Test(digest, that_a_majority_shares_is_sent_to_all)
     struct digest wrong = {digest.index, digest.value + 1};
     peer_reports(sim, 2, digest);
     peer_reports(sim, 3, wrong);
-    cr_assert_eq(stage_server(sim)->agreed_digest.index, 0, "two of five are no majority");
+    cr_assert_eq(stage_server(sim)->digests.agreed.index, 0, "two of five are no majority");
     peer_reports(sim, 4, digest);
     sim_forget_sent(sim, 1);
     sim_run_us(sim, 50 * US);

@@ -285,7 +285,7 @@ Test(dispatch, asks_the_machine_nothing_for_a_member_for_which_too_many_bytes_wa
     put_reply(sim, 7, DISPATCH_WAITING_MAX + 1);
     forward(sim, 3, 1, REQUEST_QUERY, 8, "get");
     cr_assert_eq(last_outcome(sim, 3, 8), OUTCOME_UNCERTAIN);
-    cr_assert_null(stage_server(sim)->reads_confirming.first);
+    cr_assert_null(stage_server(sim)->reads.confirming.first);
     stage_close(sim);
 }
 

@@ -20,7 +20,7 @@ Test(forward, sends_requests_to_the_leader_and_returns_the_answers)
     answer(sim, 2, 1, first, OUTCOME_READ, 0, "5");
     cr_assert_str_eq(stage_reply(sim), "3 READ 0 6");
     cr_assert_str_eq(stage_reply(sim), "2 READ 0 5");
-    cr_assert_eq(stage_server(sim)->forwarded_bytes, 0);
+    cr_assert_eq(stage_server(sim)->forwarding.bytes, 0);
     stage_close(sim);
 }
 
@@ -53,11 +53,11 @@ Test(forward, refuses_a_request_that_no_entry_can_hold)
     memset(large, 'x', most + 1);
     stage_ask_command(sim, 1, large);
     cr_assert_str_eq(stage_reply(sim), "1 TOO_LARGE 0");
-    cr_assert_eq(stage_server(sim)->forwarded_bytes, 0);
+    cr_assert_eq(stage_server(sim)->forwarding.bytes, 0);
     large[most] = '\0';
     stage_ask_command(sim, 2, large);
     cr_assert_str_eq(stage_reply(sim), "");
-    cr_assert_gt(stage_server(sim)->forwarded_bytes, most);
+    cr_assert_gt(stage_server(sim)->forwarding.bytes, most);
     memory_free(large);
     stage_close(sim);
 }
@@ -87,12 +87,12 @@ Test(forward, bounds_the_requests_that_are_on_their_way)
     stage_server(sim)->settings.entry_bytes_max = 2 * sizeof large;
     for (uint64_t number = 1; number <= 8; number++)
         stage_ask_command(sim, number, large);
-    cr_assert_gt(stage_server(sim)->forwarded_bytes, FORWARD_WINDOW_BYTES);
-    cr_assert_lt(stage_server(sim)->forwarded_bytes, FORWARD_WINDOW_BYTES + 2 * sizeof large);
+    cr_assert_gt(stage_server(sim)->forwarding.bytes, FORWARD_WINDOW_BYTES);
+    cr_assert_lt(stage_server(sim)->forwarding.bytes, FORWARD_WINDOW_BYTES + 2 * sizeof large);
     sim_lose_peer(sim, 1, 2, CHANNEL_CLIENTS);
     for (uint64_t number = 1; number <= 8; number++)
         cr_assert_str_neq(stage_reply(sim), "");
-    cr_assert_eq(stage_server(sim)->forwarded_bytes, 0);
+    cr_assert_eq(stage_server(sim)->forwarding.bytes, 0);
     stage_close(sim);
 }
 

@@ -173,11 +173,11 @@ Test(heartbeat, can_be_answered_when_many_others_have_left)
     peer_grants(sim, 2, RESPONSE_PRE_VOTE);
     peer_grants(sim, 2, RESPONSE_VOTE);
     cr_assert_eq(stage_server(sim)->role, LEADER);
-    uint64_t round = stage_server(sim)->heartbeat_round;
+    uint64_t round = stage_server(sim)->heartbeats.round;
     sim_run_us(sim, 300 * US);
     peer_answers_round(sim, 2, round);
     cr_assert_eq(stage_server(sim)->peers[1].answered_round, round);
-    cr_assert_gt(stage_server(sim)->heartbeat_round, round);
+    cr_assert_gt(stage_server(sim)->heartbeats.round, round);
     stage_close(sim);
 }
 
@@ -190,9 +190,9 @@ Test(heartbeat, keeps_its_age_over_thousands_of_rounds)
         if (number % 16 == 0)
             sim_run_us(sim, US / 2);
         stage_ask_query(sim, number, "get", false);
-        peer_answers_round(sim, 2, stage_server(sim)->heartbeat_round);
+        peer_answers_round(sim, 2, stage_server(sim)->heartbeats.round);
         if (number > 2 * ROUNDS_KEPT && number % 100 == 0)
-            peer_answers_round(sim, 3, stage_server(sim)->heartbeat_round - 2 * ROUNDS_KEPT); /* it left 64 ms ago */
+            peer_answers_round(sim, 3, stage_server(sim)->heartbeats.round - 2 * ROUNDS_KEPT); /* it left 64 ms ago */
         sim_forget_sent(sim, 1);
     }
     const struct server *server = stage_server(sim);

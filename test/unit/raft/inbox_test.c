@@ -311,7 +311,7 @@ static void acknowledge_all(struct sim *sim)
     for (raft_id peer = 2; peer <= 3; peer++) {
         struct message answer =
             stage_acknowledgement(sim, peer, CHANNEL_URGENT, raft_log_last_index(&stage_server(sim)->raft_log));
-        answer.round = stage_server(sim)->heartbeat_round;
+        answer.round = stage_server(sim)->heartbeats.round;
         sim_deliver(sim, 1, &answer);
     }
 }
@@ -329,7 +329,7 @@ Test(inbox, lets_clients_wait_if_the_disk_of_their_leader_is_slow)
         stage_propose(sim, number, COMMAND, sizeof COMMAND);
         acknowledge_all(sim);
     }
-    cr_assert_eq(server->pending_count, 0);
+    cr_assert_eq(server->proposals.pending_count, 0);
     cr_assert(server->raft_log.window_bytes > 8 * MIB && server->raft_log.window_bytes < 10 * MIB, "%d bytes",
               (int)server->raft_log.window_bytes);
     sim_disk_hang(sim, 1, false);

@@ -116,7 +116,7 @@ Test(leader, reads_waiting_answers_before_it_steps_down)
 static void answer_all(struct sim *sim)
 {
     for (raft_id peer = 2; peer <= stage_server(sim)->settings.members.count; peer++)
-        peer_answers_round(sim, peer, stage_server(sim)->heartbeat_round);
+        peer_answers_round(sim, peer, stage_server(sim)->heartbeats.round);
 }
 
 Test(leader, steps_down_when_its_disk_hangs)

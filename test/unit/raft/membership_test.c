@@ -140,7 +140,7 @@ Test(membership, writes_the_uuid_down_when_the_birth_is_committed)
     struct sim *sim = stage_open(3);
     leader_lists(sim, 1, 3);
     cr_assert(cluster_uuid_is_none(&stage_server(sim)->cluster_uuid));
-    cr_assert_not(stage_server(sim)->uuid_asked);
+    cr_assert_not(stage_server(sim)->membership.uuid_asked);
     sim_disk_hang(sim, 1, true);
     leader_commits(sim, 1);
     cr_assert(cluster_uuid_is_none(&stage_server(sim)->cluster_uuid), "the uuid is not durable yet");
@@ -179,7 +179,7 @@ Test(membership, knows_the_uuid_after_a_restart)
     cr_assert_eq(stage_server(sim)->cluster_uuid.bytes[0], 0xc1);
     expect_listed(sim, 1, true);
     leader_commits(sim, 1);
-    cr_assert_not(stage_server(sim)->uuid_asked);
+    cr_assert_not(stage_server(sim)->membership.uuid_asked);
     cr_assert_eq(sim_log_count(sim, 1, "The cluster is born"), 1);
     stage_close(sim);
 }

@@ -91,14 +91,14 @@ Test(proposals, are_counted_with_all_the_memory_that_they_take)
     stage_leader(sim);
     const struct server *server = stage_server(sim);
     stage_propose(sim, 1, "", 0);
-    size_t least = server->pending_bytes;
+    size_t least = server->proposals.pending_bytes;
     cr_assert_geq(least, ENTRY_HEAD_BYTES + sizeof(struct pending));
     stage_propose(sim, 2, "12345", 5);
-    cr_assert_eq(server->pending_bytes, 2 * least + 5);
+    cr_assert_eq(server->proposals.pending_bytes, 2 * least + 5);
     stage_acknowledge(sim, 2, 1, 2);
-    cr_assert_eq(server->pending_bytes, least + 5);
+    cr_assert_eq(server->proposals.pending_bytes, least + 5);
     stage_acknowledge(sim, 2, 1, 3);
-    cr_assert_eq(server->pending_bytes, 0);
+    cr_assert_eq(server->proposals.pending_bytes, 0);
     stage_close(sim);
 }
 
@@ -124,7 +124,7 @@ Test(proposals, are_not_counted_on_members_that_do_not_answer)
     cr_assert_str_eq(stage_reply(sim), "1 APPLIED 2 5");
     for (int i = 0; i < 7; i++) { /* 350 ms, and the longest election timeout is 300 */
         sim_run_us(sim, 50 * US);
-        peer_answers_round(sim, 2, stage_server(sim)->heartbeat_round);
+        peer_answers_round(sim, 2, stage_server(sim)->heartbeats.round);
     }
     stage_ask_count(sim, 2, 2);
     cr_assert_str_eq(stage_reply(sim), "2 COUNTED 1");
@@ -293,7 +293,7 @@ Test(proposals, are_uncertain_when_they_are_abandoned)
     cr_assert_str_eq(stage_reply(sim), "1 UNCERTAIN 2");
     cr_assert_str_eq(stage_reply(sim), "2 UNCERTAIN 3");
     cr_assert_str_eq(stage_reply(sim), "");
-    cr_assert_eq(server->pending_count, 0);
-    cr_assert_eq(server->pending_bytes, 0);
+    cr_assert_eq(server->proposals.pending_count, 0);
+    cr_assert_eq(server->proposals.pending_bytes, 0);
     stage_close(sim);
 }

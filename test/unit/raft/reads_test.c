@@ -127,14 +127,14 @@ Test(reads, share_the_next_round_if_they_come_during_one)
 {
     struct sim *sim = open_leader();
     stage_ask_query(sim, 1, "get", false);
-    uint64_t round = stage_server(sim)->heartbeat_round;
+    uint64_t round = stage_server(sim)->heartbeats.round;
     stage_ask_query(sim, 2, "get", false);
     stage_ask_query(sim, 3, "get", false);
-    cr_assert_eq(stage_server(sim)->heartbeat_round, round);
+    cr_assert_eq(stage_server(sim)->heartbeats.round, round);
     answer_round(sim, 2);
     cr_assert_str_eq(stage_reply(sim), "1 READ 0 0");
     cr_assert_str_eq(stage_reply(sim), "", "the others came after the round had begun");
-    cr_assert_eq(stage_server(sim)->heartbeat_round, round + 1);
+    cr_assert_eq(stage_server(sim)->heartbeats.round, round + 1);
     answer_round(sim, 2);
     cr_assert_str_eq(stage_reply(sim), "2 READ 0 0");
     cr_assert_str_eq(stage_reply(sim), "3 READ 0 0");

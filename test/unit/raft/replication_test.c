@@ -661,7 +661,7 @@ Test(replication, starts_anew_with_a_follower_that_has_lost_entries)
 static void answer_heartbeats(struct sim *sim)
 {
     for (raft_id peer = 2; peer <= 3; peer++)
-        peer_answers_round(sim, peer, stage_server(sim)->heartbeat_round);
+        peer_answers_round(sim, peer, stage_server(sim)->heartbeats.round);
 }
 
 Test(replication, sends_again_what_nobody_acknowledges)

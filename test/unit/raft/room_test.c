@@ -8,7 +8,7 @@ static void peer_has(struct sim *sim, raft_id peer, enum mailraft_room room)
     const struct server *server = stage_server(sim);
     struct message answer =
         stage_acknowledgement(sim, peer, CHANNEL_URGENT, server->peers[peer - 1].progress.match_index);
-    answer.round = server->heartbeat_round;
+    answer.round = server->heartbeats.round;
     answer.room = room;
     sim_deliver(sim, 1, &answer);
 }

@@ -206,7 +206,7 @@ Test(scrub, lets_a_follower_with_wrong_data_ask_for_a_snapshot)
     sim_forget_sent(sim, 1);
     leader_commits(sim, 1);
     cr_assert(stage_expect(sim, 2, RESPONSE_APPEND_ENTRIES).wants_snapshot);
-    cr_assert_eq(stage_server(sim)->digest_mismatches, 1);
+    cr_assert_eq(stage_server(sim)->digests.mismatches, 1);
     stage_close(sim);
 }
 

@@ -120,7 +120,7 @@ Test(tags, a_command_waits_for_the_log_if_the_leader_is_uncertain)
     cr_assert_str_eq(stage_reply(sim), "");
     commit_command(sim, "add 5", tag);
     cr_assert_str_eq(stage_reply(sim), "1 APPLIED 1 5");
-    cr_assert_eq(stage_server(sim)->awaiting_log, 0);
+    cr_assert_eq(stage_server(sim)->forwarding.awaiting_log, 0);
     stage_close(sim);
 }
 
@@ -164,7 +164,7 @@ Test(tags, a_command_was_not_executed_if_a_later_term_is_applied_without_it)
     cr_assert_str_eq(stage_reply(sim), "", "the new leader may still have it");
     commit_time(sim, 2);
     cr_assert_str_eq(stage_reply(sim), "1 NOT_EXECUTED 0 leader=3");
-    cr_assert_null(stage_server(sim)->tried_replies.first);
+    cr_assert_null(stage_server(sim)->tags.tried_replies.first);
     stage_close(sim);
 }
 
@@ -205,7 +205,7 @@ Test(tags, a_command_is_given_up_if_our_log_stands_still_for_as_long_as_its_prop
 {
     struct tag tag;
     struct sim *sim = open_waiting(&tag);
-    stage_server(sim)->patience_us = 200000;
+    stage_server(sim)->forwarding.patience_us = 200000;
     answer(sim, 2, 1, tag.number, OUTCOME_UNCERTAIN, 9, "");
     for (int i = 0; i < 8; i++) {
         cr_assert_str_eq(stage_reply(sim), "", "after %d heartbeats", i);
@@ -217,7 +217,7 @@ Test(tags, a_command_is_given_up_if_our_log_stands_still_for_as_long_as_its_prop
     sim_run_us(sim, 60000);
     stage_deliver(sim, REQUEST_APPEND_ENTRIES, 2, 1);
     cr_assert_str_eq(stage_reply(sim), "1 UNCERTAIN 0");
-    cr_assert_eq(stage_server(sim)->forwarded_bytes, 0);
+    cr_assert_eq(stage_server(sim)->forwarding.bytes, 0);
     stage_close(sim);
 }
 

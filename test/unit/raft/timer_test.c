@@ -157,8 +157,8 @@ Test(timer, doubles_the_early_wait_with_each_lost_round)
     int64_t spans_us[] = {4 * US, 8 * US, 16 * US, 32 * US, 64 * US, 128 * US, 0};
     for (size_t i = 0; i < sizeof spans_us / sizeof *spans_us; i++) {
         cr_assert_eq(stage_server(sim)->hint_span_us, spans_us[i]);
-        int failed = stage_server(sim)->rounds_failed;
-        for (int ms = 0; ms < 600 && stage_server(sim)->rounds_failed == failed; ms++)
+        int failed = stage_server(sim)->campaign.rounds_failed;
+        for (int ms = 0; ms < 600 && stage_server(sim)->campaign.rounds_failed == failed; ms++)
             sim_run_us(sim, US);
     }
     cr_assert_geq(wait_us(sim), 140 * US);

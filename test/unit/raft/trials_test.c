@@ -104,7 +104,7 @@ static struct sim *open_leader(void)
 static void answer_round(struct sim *sim)
 {
     struct message answer = stage_acknowledgement(sim, 2, CHANNEL_URGENT, stage_server(sim)->commit_index);
-    answer.round = stage_server(sim)->heartbeat_round;
+    answer.round = stage_server(sim)->heartbeats.round;
     sim_deliver(sim, 1, &answer);
 }
 
