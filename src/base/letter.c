@@ -1,13 +1,8 @@
 #include "base/letter.h"
 
-#include <errno.h>
-
 #include "base/buffer.h"
 #include "base/credit.h"
-#include "base/disk.h"
 #include "base/memory.h"
-
-const char *const CHANNEL_NAMES[CHANNEL_COUNT] = {"urgent", "bulk", "clients"};
 
 void letter_list_add(struct letter_list *list, struct letter *letter)
 {
@@ -52,41 +47,6 @@ struct letter *letter_new(enum letter_kind kind)
     struct letter *letter = memory_new(sizeof *letter);
     letter->kind = kind;
     return letter;
-}
-
-void snapshot_fini(struct snapshot *snapshot)
-{
-    entry_drop(snapshot->config);
-    disk_close(snapshot->file);
-}
-
-void storage_opened_free(struct storage_opened *opened)
-{
-    if (opened == NULL)
-        return;
-    terms_fini(&opened->terms);
-    catalog_fini(&opened->catalog);
-    remnant_fini(&opened->remnant);
-    batch_free(opened->tail);
-    for (size_t i = 0; i < opened->config_count; i++)
-        entry_drop(opened->configs[i]);
-    memory_free(opened->configs);
-    snapshot_fini(&opened->snapshot);
-    memory_free(opened);
-}
-
-void snapshot_free(struct snapshot *snapshot)
-{
-    if (snapshot != NULL)
-        snapshot_fini(snapshot);
-    memory_free(snapshot);
-}
-
-void scrub_step_fail(struct scrub_step *step, const struct mailraft_error *err)
-{
-    step->result = error_is(err, &DAMAGED_ERROR) || err->os_errno == EIO ? STEP_DAMAGED : STEP_GIVEN_UP;
-    step->error = memory_new(sizeof *err);
-    *step->error = *err;
 }
 
 static void free_trial(struct letter *letter)

@@ -21,41 +21,16 @@
 
 #include "base/buffer.h"
 #include "base/cargo/entry.h"
+#include "base/cargo/link.h"
 #include "base/cargo/member.h"
-#include "base/cargo/remnant.h"
-#include "base/stopwatch.h"
+#include "base/cargo/opened.h"
+#include "base/cargo/proposer.h"
+#include "base/cargo/scrub_step.h"
+#include "base/cargo/snapshots.h"
 #include "base/status.h"
 
 struct credit;
 struct pile;
-
-/* Each member opens three connections to each other member. So entries never delay a heartbeat, and what clients write
- * and read delays neither. */
-enum channel {
-    CHANNEL_URGENT = 0, /* elections, heartbeats and answers */
-    CHANNEL_BULK = 1,   /* entries */
-    CHANNEL_CLIENTS = 2 /* the requests of clients, and the replies */
-};
-#define CHANNEL_COUNT 3
-extern const char *const CHANNEL_NAMES[CHANNEL_COUNT];
-
-static inline channel_set channels_of(enum channel channel)
-{
-    return 1U << channel;
-}
-
-static inline bool channels_have(channel_set channels, enum channel channel)
-{
-    return (channels & channels_of(channel)) != 0;
-}
-
-/* A connection to another member. */
-struct link {
-    raft_id peer; /* the other member */
-    enum channel channel;
-    uint64_t incarnation; /* of the process that opened the connection: it draws a random number when it starts */
-    uint64_t connection;  /* the number that this process has given to the connection; later ones get higher numbers */
-};
 
 enum letter_kind {
     /* To the server, in the control lane. */
@@ -157,176 +132,10 @@ enum letter_kind {
     /* LETTER_MESSAGE: a RESPONSE_DIARY of this node or another one, or a REQUEST_DIARY about clients */
 };
 
-struct ballot {
-    raft_term term;
-    raft_id voted_for; /* NO_ONE: no vote in this term yet */
-};
-
-/* The description of a snapshot, which its file begins with (storage/snapshot.h). */
-struct snapshot {
-    raft_index index; /* of the last entry that it holds; 0: there is no snapshot */
-    raft_term term;   /* of that entry */
-    struct cluster_uuid cluster_uuid;
-    int64_t time_us;        /* the cluster's time of that entry */
-    int64_t wall_offset_us; /* how far the wall clock was ahead of that */
-    int64_t written_us;     /* when it was begun, by the wall clock of the node that wrote it */
-    uint64_t file_bytes;    /* the size of its file; 0: it is not written yet */
-    struct entry *config;   /* the newest CONFIG entry up to that one */
-    struct disk_file *file; /* open, so that it can be read even if a newer one replaces it; NULL: it is not open */
-};
-
-void snapshot_fini(struct snapshot *snapshot);
-void snapshot_free(struct snapshot *snapshot); /* NULL is fine */
-
-/* A part of a snapshot's file, on its way from one member to another. */
-struct part {
-    raft_index index; /* these two name the snapshot */
-    raft_term term;
-    uint64_t offset;     /* in the file */
-    uint64_t file_bytes; /* size of the whole file */
-    struct mailraft_buffer bytes;
-};
-
-/* Turns the portions of a snapshot into another format, on the keeper's thread. `convert` fills `out`, which is empty. */
-struct snapshot_converter {
-    void *(*begin)(void);
-    bool (*convert)(void *state, const uint8_t *bytes, size_t size, bool last, struct mailraft_buffer *out,
-                    struct mailraft_error *err);
-    void (*end)(void *state);
-};
-
-/* A part of a snapshot's file, on its way to a client. */
-struct fetch {
-    uint64_t transfer;  /* chosen by the client; all parts of one transfer come from the same file */
-    uint64_t offset;    /* in the file; 0: the transfer begins, with the newest snapshot */
-    struct pile *asker; /* where the answer goes; must not be freed before the node */
-    const struct snapshot_converter *converter; /* NULL: none. With one, any offset but 0 means the next part */
-    uint64_t client;                            /* the id of the session that asks; never 0 */
-
-    /* The answer. */
-    bool is_last;                   /* with a converter, only this ends the transfer */
-    struct mailraft_buffer bytes;   /* empty: the file ends at the offset, and so does the transfer */
-    struct mailraft_error *failure; /* NULL: none */
-};
-
-enum step_result {
-    STEP_MORE,    /* this piece is good, and others may follow */
-    STEP_DONE,    /* nothing is left to check in the state or the snapshot */
-    STEP_DAMAGED, /* the error describes the damage */
-    STEP_GIVEN_UP /* nothing is known: the applier has given way, or a file could not be read for another reason */
-};
-
-/* A step of the scrub (raft/repair/scrub.h). */
-struct scrub_step {
-    bool is_first;    /* of the state, of the snapshot, or of a file of the log */
-    bool is_last;     /* of a file of the log */
-    struct run place; /* in the log */
-
-    /* The answer. */
-    enum step_result result;
-    uint64_t bytes;               /* how many were checked */
-    int64_t took_us;              /* only from the applier */
-    struct mailraft_error *error; /* NULL: none */
-};
-
-/* Copies an error into the answer. DAMAGED_ERROR and EIO are damage, and other errors give the step up. */
-void scrub_step_fail(struct scrub_step *step, const struct mailraft_error *err);
-
-/* The debt of a node that does not know how long its log was: it may have had any entry of the debt's term. */
-#define DEBT_UNBOUNDED ((raft_index)INT64_MAX - 1)
-
-/* Facts about the whole log, which each aligned frame repeats (storage/segment.h). */
-struct log_standing {
-    bool is_aligned;         /* all members know aligned frames, and can heal one another; stays true */
-    raft_index commit_index; /* the entries up to here are committed; a later one may be, too */
-    struct entry_id debt;    /* the last entry before the log was damaged (raft/repair/healing.h); zeros: none */
-    bool has_others;         /* the cluster has other members; the ballot's file holds this instead of the frames */
-    bool has_end_mark;       /* all members know storage/end_mark.h; stays true; that file's presence holds this */
-};
-
-/* The contents of the data folder, as the scribe has found them. */
-struct storage_opened {
-    struct ballot ballot;
-    struct data_id data_id;
-    struct cluster_uuid cluster_uuid; /* zeros: none yet */
-    int64_t sync_us;                  /* how long it took to make the ballot durable */
-    bool made;                        /* the scribe has just made the folder, so this node has no past */
-    int damaged;                      /* which of the ballot's two slots was damaged, 0 or 1; -1: neither */
-
-    /* The log. */
-    struct terms terms;
-    struct catalog catalog;
-    struct batch *tail; /* the newest entries, up to the size of the cache, but at least one; NULL: the log is empty */
-    size_t config_count;
-    struct entry **configs;   /* all entries of kind ENTRY_CONFIG, in order, and the newest one before the log begins */
-    struct snapshot snapshot; /* the newest one; the log reaches back to it */
-
-    struct log_standing standing;
-
-    /* Damage that the node can heal. */
-    struct mailraft_error damage;      /* the first that was found; class NULL: none */
-    struct remnant remnant;            /* only with a debt */
-    raft_index damaged_snapshot_index; /* the newest snapshot was left out, because it is damaged; 0: it was not */
-
-    /* How the log was read, for the state log. */
-    uint64_t frames, files;
-    uint64_t bytes_read;
-    uint64_t bytes_cut; /* removed from the end, because their write was never completed */
-    int64_t read_us;    /* how long it took */
-};
-
-void storage_opened_free(struct storage_opened *opened); /* frees everything in it, too; NULL is fine */
-
-/* A stance tells other clusters with the same name whether a node serves clients (raft/members/namesakes.h). Hellos
- * carry these numbers. */
-enum stance {
-    STANCE_NONE,        /* it is starting, or its program is older */
-    STANCE_IDLE,        /* it has no leader */
-    STANCE_FOUNDS,      /* it has founded a cluster on old data, and waits to lead it for the first time */
-    STANCE_SERVES,      /* its cluster has several voters, and a leader */
-    STANCE_SERVES_ALONE /* its cluster has one voter, which leads or is about to */
-};
-
-/* The facts that another member tells about itself on a new connection. */
-struct introduction {
-    struct data_id data_id;
-    struct cluster_uuid cluster_uuid; /* zeros: none yet */
-    bool rejoin_empty;                /* started with --rejoin-empty: others may accept its new data folder */
-    uint32_t feature_allowed;         /* the highest feature level that it lets the cluster use (configuration.h) */
-    uint64_t memory_bytes_max;        /* how much memory it has for the state machine's state; 0: no limit */
-    uint32_t version_highest;         /* of the protocol (mail/hello.h) */
-    uint32_t lease_us;                /* the longest lease that it allows (raft/requests/lease.h); 0: none */
-    uint32_t format_allowed;          /* the highest format that it lets the cluster use (configuration.h) */
-    uint32_t stance;                  /* enum stance, or a number of a later program */
-};
-
-#define VERSION_DIARIES 2 /* this version of the protocol adds REQUEST_DIARY, RESPONSE_DIARY, and laps in replies */
-#define VERSION_PROBES  3 /* this one adds LINK_PROBE */
-
 /* Letters that go to the same pile, the oldest first. All zeros: an empty list. */
 struct letter_list {
     struct letter *first, *last; /* last is valid only if first is not NULL */
 };
-
-/* Who made a request, and gets the LETTER_REPLY. */
-struct proposer {
-    struct pile *pile; /* where the reply goes; must not be freed before the node. NULL: nobody wants a reply */
-    uint64_t number;   /* chosen by the proposer; the reply repeats it */
-    struct link link;  /* if another member has forwarded the request: over which connection. Otherwise peer is 0 */
-    struct stopwatch stopwatch;
-    bool is_impatient; /* it has named VIEW_HERE */
-    bool is_tagged;    /* that member looks for the command in its own log, by its tag (tag.h) */
-    bool must_log;     /* if the command is forwarded, its trial must leave an entry (raft/requests/tags.h) */
-    bool is_left_out;  /* the command has only read in its last trial, and leaves no entry (raft/machine/trial_log.h) */
-};
-
-/* A view is the number of the present route from this node to the leader (raft/requests/route.h). A new leader, term or
- * connection makes a new view. Each request names the view that its writer knows, and is refused if there is a newer
- * one. Otherwise the requests of one client could reach two leaders, and be executed in the wrong order.
- * VIEW_HERE: this node executes the request if it is the leader, and never sends it to another one. Such a proposer
- * does not watch the route, so it is *impatient*: its outcome is uncertain as soon as this node is left without a
- * leader. */
-#define VIEW_HERE 0
 
 /* A request that was logged, and whose answer a proposer waits for. */
 struct wait {
@@ -336,21 +145,6 @@ struct wait {
     bool is_own; /* this node has forwarded the command, and the proposer is its server (raft/requests/tags.h) */
     /* Owned. If there are any, the entry is another leader's trial. They go to the proposer only if it holds. */
     struct letter_list replies;
-};
-
-/* The outcome of a request. */
-enum outcome {
-    OUTCOME_APPLIED,      /* its effects are on disk on a majority, and applied; bytes: the state machine's answer */
-    OUTCOME_REFUSED,      /* the state machine has refused it; bytes: its answer */
-    OUTCOME_NOT_EXECUTED, /* it never was and never will be executed: it did not get into the log, or not for good */
-    OUTCOME_UNCERTAIN,    /* it may have been logged, and this node cannot find out what became of it */
-    OUTCOME_TOO_LARGE,    /* it does not fit into an entry, and was not executed */
-    OUTCOME_READ,         /* the answer to a query; bytes: the state machine's answer */
-    OUTCOME_COUNTED,      /* the answer to LETTER_REPLICAS; index: the number of members. Also to a REQUEST_FENCE */
-    OUTCOME_ADMIN,        /* the answer to LETTER_ADMIN; bytes: see admin.h */
-    OUTCOME_DROPPED,      /* it was not executed, and should not be sent again (raft/machine/trials.h) */
-    OUTCOME_UNLOGGABLE, /* it was not executed, because its answer is too large for the log (raft/machine/trial_log.h) */
-    OUTCOME_LAST = OUTCOME_UNLOGGABLE
 };
 
 struct letter {

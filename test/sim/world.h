@@ -308,7 +308,7 @@ struct chosen {
 struct proposal {
     raft_index index; /* the committed entry with this proposal; 0: none yet */
     int64_t made_us;
-    bool names_route; /* otherwise it is impatient (base/letter.h), and may be answered as uncertain */
+    bool names_route; /* otherwise it is impatient (base/cargo/proposer.h), and may be answered as uncertain */
     bool answered;
     enum outcome outcome; /* valid if answered */
 };

@@ -4,6 +4,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+const char *const CHANNEL_NAMES[CHANNEL_COUNT] = {"urgent", "bulk", "clients"};
+
 static const char *const TYPE_NAMES[MESSAGE_TYPE_LAST + 1] = {
     [HELLO] = "HELLO",
     [REQUEST_PRE_VOTE] = "REQUEST_PRE_VOTE",

@@ -19,7 +19,7 @@ typedef uint64_t raft_term;  /* the first term is 1; 0: none */
 typedef uint64_t raft_index; /* the position of an entry in the log. The first entry has index 1; 0: none */
 typedef int32_t raft_id;     /* of a member: 1 to 2147483647, or NO_ONE */
 
-typedef uint32_t channel_set; /* one bit for each enum channel (letter.h) */
+typedef uint32_t channel_set; /* one bit for each enum channel */
 
 #define NO_ONE                ((raft_id)-1)
 #define MEMBERS_MAX           31
@@ -27,6 +27,29 @@ typedef uint32_t channel_set; /* one bit for each enum channel (letter.h) */
 #define SNAPSHOT_PART_BYTES   (1024 * 1024)     /* the largest part of a snapshot that one message brings */
 #define CLIENT_LIST_BYTES_MAX (8 * 1024 * 1024) /* of one member */
 #define PROBE_PADDING_BYTES   (16 * 1024)       /* more than a jumbo frame of Ethernet holds */
+
+/* Each member opens three connections to each other member. So entries never delay a heartbeat, and what clients write
+ * and read delays neither. */
+enum channel {
+    CHANNEL_URGENT = 0, /* elections, heartbeats and answers */
+    CHANNEL_BULK = 1,   /* entries */
+    CHANNEL_CLIENTS = 2 /* the requests of clients, and the replies */
+};
+#define CHANNEL_COUNT 3
+extern const char *const CHANNEL_NAMES[CHANNEL_COUNT];
+
+static inline channel_set channels_of(enum channel channel)
+{
+    return 1U << channel;
+}
+
+static inline bool channels_have(channel_set channels, enum channel channel)
+{
+    return (channels & channels_of(channel)) != 0;
+}
+
+#define VERSION_DIARIES 2 /* this version of the protocol adds REQUEST_DIARY, RESPONSE_DIARY, and laps in replies */
+#define VERSION_PROBES  3 /* this one adds LINK_PROBE */
 
 enum message_type {
     HELLO = 1,            /* the first message on each connection, in both directions. Never reaches the server */
@@ -156,12 +179,12 @@ struct message {
     bool wants_padding; /* the receiver shall pad its own probes */
     bool is_padded;     /* PROBE_PADDING_BYTES without a meaning follow the message */
 
-    /* All RESPONSE_ types but the votes, FORWARDED: which connection the request came over (struct link, letter.h). If
+    /* All RESPONSE_ types but the votes, FORWARDED: which connection the request came over (struct link, link.h). If
      * the receiver has restarted or reconnected since it sent the request, it ignores the answer.
      * FORWARD: request_connection is the connection that the message is meant for; 0: any. */
     uint64_t request_incarnation;
     uint64_t request_connection;
-    uint32_t request_channel; /* enum channel (letter.h) */
+    uint32_t request_channel; /* enum channel */
 
     /* FORWARD, FORWARDED: the size of the large request or reply behind the others (requests.h); 0: there is none.
      * REQUEST_INSTALL_SNAPSHOT: the size of the part. */

@@ -9,7 +9,7 @@
  *                16  u64  REQUEST_REPLICAS: index of the entry; otherwise 0
  *                24       the command or query
  *
- *     Reply       0  u32  outcome (letter.h)
+ *     Reply       0  u32  outcome (proposer.h)
  *                 4  u32  size of the answer in bytes
  *                 8  u64  number of the request
  *                16  u64  index       } as in the reply

@@ -3,7 +3,7 @@
  *
  * Format:    numbers are little-endian.
  *
- *                tag              u64  incarnation of the member's process (struct link, letter.h)
+ *                tag              u64  incarnation of the member's process (struct link, link.h)
  *                                 u64  number of the request, which that process never uses twice (requests.h)
  *                answer           a tag, u32 size, and this many bytes. A large answer has several such parts in a row
  *

@@ -1,7 +1,7 @@
 /* namesakes.h - keeps two clusters with one name from both serving clients, and raises an alarm if they do. A namesake
  * is a node with our cluster's name and another uuid. Each --restore and --force-new-cluster makes one (refound.h).
  *
- * News:      each hello has its sender's stance (base/letter.h). A namesake is refused, but the mailbox reports its
+ * News:      each hello has its sender's stance (base/cargo/link.h). A namesake is refused, but the mailbox reports its
  *            stance each time that one of the two calls the other. A stance counts for NAMESAKES_MEMORY_US.
  * Holding:   a founder that has never led listens for NAMESAKES_LISTEN_US. Then it does not stand while a namesake
  *            serves, or while a founder with a lower id waits, too. A founder may begin to lead just as one with a

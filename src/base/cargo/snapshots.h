@@ -1,0 +1,59 @@
+/* snapshots.h - the description of a snapshot, and the parts of its file on their way to a member or a client. Letters
+ * carry them (letter.h). storage/snapshot.h describes the file itself. */
+#ifndef BASE_SNAPSHOTS_H
+#define BASE_SNAPSHOTS_H
+
+#include "base/buffer.h"
+#include "base/cargo/entry.h"
+
+struct disk_file;
+struct pile;
+
+/* The description of a snapshot, which its file begins with (storage/snapshot.h). */
+struct snapshot {
+    raft_index index; /* of the last entry that it holds; 0: there is no snapshot */
+    raft_term term;   /* of that entry */
+    struct cluster_uuid cluster_uuid;
+    int64_t time_us;        /* the cluster's time of that entry */
+    int64_t wall_offset_us; /* how far the wall clock was ahead of that */
+    int64_t written_us;     /* when it was begun, by the wall clock of the node that wrote it */
+    uint64_t file_bytes;    /* the size of its file; 0: it is not written yet */
+    struct entry *config;   /* the newest CONFIG entry up to that one */
+    struct disk_file *file; /* open, so that it can be read even if a newer one replaces it; NULL: it is not open */
+};
+
+void snapshot_fini(struct snapshot *snapshot);
+void snapshot_free(struct snapshot *snapshot); /* NULL is fine */
+
+/* A part of a snapshot's file, on its way from one member to another. */
+struct part {
+    raft_index index; /* these two name the snapshot */
+    raft_term term;
+    uint64_t offset;     /* in the file */
+    uint64_t file_bytes; /* size of the whole file */
+    struct mailraft_buffer bytes;
+};
+
+/* Turns the portions of a snapshot into another format, on the keeper's thread. `convert` fills `out`, which is empty. */
+struct snapshot_converter {
+    void *(*begin)(void);
+    bool (*convert)(void *state, const uint8_t *bytes, size_t size, bool last, struct mailraft_buffer *out,
+                    struct mailraft_error *err);
+    void (*end)(void *state);
+};
+
+/* A part of a snapshot's file, on its way to a client. */
+struct fetch {
+    uint64_t transfer;  /* chosen by the client; all parts of one transfer come from the same file */
+    uint64_t offset;    /* in the file; 0: the transfer begins, with the newest snapshot */
+    struct pile *asker; /* where the answer goes; must not be freed before the node */
+    const struct snapshot_converter *converter; /* NULL: none. With one, any offset but 0 means the next part */
+    uint64_t client;                            /* the id of the session that asks; never 0 */
+
+    /* The answer. */
+    bool is_last;                   /* with a converter, only this ends the transfer */
+    struct mailraft_buffer bytes;   /* empty: the file ends at the offset, and so does the transfer */
+    struct mailraft_error *failure; /* NULL: none */
+};
+
+#endif
