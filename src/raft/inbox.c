@@ -24,6 +24,7 @@
 #include "raft/report/publish.h"
 #include "raft/requests/reads.h"
 #include "raft/replication.h"
+#include "raft/report/reports.h"
 #include "raft/repair/rescue.h"
 #include "raft/repair/room.h"
 #include "raft/members/roster.h"
@@ -164,7 +165,7 @@ static enum mail open_message(struct server *server)
     }
     evidence_message(server);
     if (message->type_of_message == REQUEST_DIARY || message->type_of_message == RESPONSE_DIARY) { /* in any term */
-        evidence_pass_on(server);
+        reports_pass_on(server);
         return MAIL_CHANGED;
     }
     if (message->type_of_message == REQUEST_PRE_VOTE) { /* names a term that no member has yet, so nobody adopts it */
@@ -342,13 +343,13 @@ static enum mail open_letter(struct server *server)
         keeper_fetch(server->keeper, letter->number, &letter->fetch);
         break;
     case LETTER_DIARIES_WANTED:
-        evidence_gather(server);
+        reports_gather_diaries(server);
         break;
     case LETTER_CLIENTS_WANTED:
-        evidence_gather_clients(server);
+        reports_gather_clients(server);
         break;
     case LETTER_CLIENTS_LISTED:
-        evidence_send_clients(server, letter->link.peer, letter->number, &server->letter->large);
+        reports_send_clients(server, letter->link.peer, letter->number, &server->letter->large);
         break;
     case LETTER_HISTORY:
         server->history = letter->history;

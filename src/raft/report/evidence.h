@@ -1,5 +1,5 @@
-/* evidence.h - notes in the server's diary (base/cargo/diary.h) what may explain a change of leader, and passes diaries on
- * for operators. No decision of Raft depends on any of this, and no message is sent unless an operator asks.
+/* evidence.h - notes in the server's diary (base/cargo/diary.h) what may explain a change of leader. No decision of
+ * Raft depends on any of this. reports.h passes the diary on to operators.
  *
  * A leader knows best why it gives up, but often cannot be asked afterwards: it has stopped, or waits for its disk. So
  * it names the reason in its TIMEOUT_NOW, and in its answers to pre-votes.
@@ -42,22 +42,5 @@ void evidence_resign(struct server *server, bool hands_over);
 
 /* Adds that reason to a message, unless we have heard of a successor. */
 void evidence_tell(const struct server *server, struct message *message);
-
-/* Gives our diary to the watcher, and asks the other members for theirs. The letter is a LETTER_DIARIES_WANTED. */
-void evidence_gather(struct server *server);
-
-/* Puts our diary and figures on the board, and asks the other members for theirs. */
-void evidence_gather_reports(struct server *server);
-
-/* Asks the other members for the lists of their clients. The watcher gets an empty list at once for each member that
- * cannot be asked. The letter is a LETTER_CLIENTS_WANTED. */
-void evidence_gather_clients(struct server *server);
-
-/* Answers a member that has asked for the list of our clients. Moves the bytes out of `list`. */
-void evidence_send_clients(struct server *server, raft_id id, uint64_t round, struct mailraft_buffer *list);
-
-/* Answers a REQUEST_DIARY. Gives one about clients to the watcher. A RESPONSE_DIARY goes to the board if it is a
- * report, and to the watcher unless it has figures. */
-void evidence_pass_on(struct server *server);
 
 #endif

@@ -6,11 +6,11 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "raft/machine/compaction.h"
-#include "raft/report/evidence.h"
 #include "raft/repair/healing.h"
 #include "raft/heartbeat.h"
 #include "raft/members/namesakes.h"
 #include "raft/quorum.h"
+#include "raft/report/reports.h"
 #include "raft/requests/route.h"
 #include "raft/server.h"
 
@@ -102,7 +102,7 @@ int64_t publish_status(struct server *server)
     memory_free(atomic_exchange(&board->status, status_with_vitals(server)));
     if (server->now_us < board->reports_wanted_until_us && server->now_us >= server->publishing.reports_us) {
         server->publishing.reports_us = server->now_us + REPORT_PERIOD_US;
-        evidence_gather_reports(server);
+        reports_gather(server);
     }
     board->published_us = server->now_us;
     server->publishing.due_us = server->now_us + board->period_us;

@@ -1,0 +1,28 @@
+/* reports.h - passes reports between members, for operators: diaries (evidence.h), the figures of the status page, and
+ * lists of clients. All of them travel in REQUEST_DIARY and RESPONSE_DIARY. No decision of Raft depends on them, and no
+ * message is sent unless an operator asks.
+ *
+ * Threads:   the server's thread. */
+#ifndef RAFT_REPORTS_H
+#define RAFT_REPORTS_H
+
+#include "raft/server.h"
+
+/* Gives our diary to the watcher, and asks the other members for theirs. The letter is a LETTER_DIARIES_WANTED. */
+void reports_gather_diaries(struct server *server);
+
+/* Puts our diary and figures on the board, and asks the other members for theirs. */
+void reports_gather(struct server *server);
+
+/* Asks the other members for the lists of their clients. The watcher gets an empty list at once for each member that
+ * cannot be asked. The letter is a LETTER_CLIENTS_WANTED. */
+void reports_gather_clients(struct server *server);
+
+/* Answers a member that has asked for the list of our clients. Moves the bytes out of `list`. */
+void reports_send_clients(struct server *server, raft_id id, uint64_t round, struct mailraft_buffer *list);
+
+/* Answers a REQUEST_DIARY. Gives one about clients to the watcher. A RESPONSE_DIARY goes to the board if it is a
+ * report, and to the watcher unless it has figures. */
+void reports_pass_on(struct server *server);
+
+#endif
