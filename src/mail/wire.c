@@ -135,20 +135,14 @@ static struct frame *write_packet(const struct message *message, size_t body_siz
 /* Returns whether the cargo of this type is a body of requests or replies. */
 static bool has_body(enum message_type type)
 {
-    return type == FORWARD || type == FORWARDED;
-}
-
-/* Returns whether messages of this type travel on the clients channel. */
-static bool is_for_clients(enum message_type type)
-{
-    return has_body(type) || type == REQUEST_INSTALL_SNAPSHOT || type == RESPONSE_DIARY;
+    return MESSAGE_TYPES[type].cargo == CARGO_BODY;
 }
 
 struct frame *wire_write_message(const struct message *message, const struct batch *entries, bool droppable)
 {
     assert(message->type_of_message > HELLO && message->type_of_message <= MESSAGE_TYPE_LAST);
-    assert(!is_for_clients(message->type_of_message));
-    assert(!message->is_padded || message->type_of_message == LINK_PROBE);
+    assert(!message_type_is_for_clients(message->type_of_message));
+    assert(!message->is_padded || MESSAGE_TYPES[message->type_of_message].cargo == CARGO_PADDING);
     assert_entries_fit(message, entries);
     size_t padding_size = message->is_padded ? PROBE_PADDING_BYTES : 0;
     struct frame *frame = write_packet(message, padding_size, entries, droppable);
@@ -159,7 +153,7 @@ struct frame *wire_write_message(const struct message *message, const struct bat
 
 struct frame *wire_write_body(const struct message *message, const uint8_t *body, size_t size)
 {
-    assert(is_for_clients(message->type_of_message));
+    assert(message_type_is_for_clients(message->type_of_message));
     assert((size > 0) == has_body(message->type_of_message));
     assert_entries_fit(message, NULL);
     struct frame *frame = write_packet(message, size, NULL, false);
@@ -304,13 +298,21 @@ static uint64_t large_bytes_max(const Mailraft__RaftMessage *packet, const struc
     return type == REQUEST_INSTALL_SNAPSHOT ? SNAPSHOT_PART_BYTES : 0;
 }
 
+/* Returns whether a type is accepted on a channel. The urgent and the bulk channel accept each other's types. */
+static bool may_arrive(enum message_type type, enum channel channel)
+{
+    if (channel == CHANNEL_CLIENTS)
+        return channels_have(MESSAGE_TYPES[type].channels, channel);
+    return !message_type_is_for_clients(type);
+}
+
 static bool check_message(const Mailraft__RaftMessage *packet, const struct wire_rules *rules,
                           struct mailraft_error *err)
 {
     uint32_t type = packet->type_of_message;
     if (type <= HELLO || type > MESSAGE_TYPE_LAST)
         return error_raise(err, &UNEXPECTED_MESSAGE_ERROR, "Unexpected message type: %" PRIu32, type);
-    if (type != LINK_PROBE && is_for_clients(type) != (rules->channel == CHANNEL_CLIENTS))
+    if (!may_arrive(type, rules->channel))
         return error_raise(err, &UNEXPECTED_MESSAGE_ERROR, "Unexpected message type: %" PRIu32 " on the %s channel",
                            type, CHANNEL_NAMES[rules->channel]);
     if (packet->server_id != rules->sender)
@@ -434,7 +436,7 @@ bool wire_read_message(const uint8_t *rest, const struct wire_sizes *sizes, cons
     copy_message(message, packet);
     if (has_body(message->type_of_message) && message->entry_count == 0)
         return read_body(cargo, sizes->cargo, message->type_of_message, body, err);
-    if (message->type_of_message == LINK_PROBE && message->entry_count == 0) {
+    if (MESSAGE_TYPES[message->type_of_message].cargo == CARGO_PADDING && message->entry_count == 0) {
         message->is_padded = sizes->cargo >= PROBE_PADDING_BYTES;
         return true;
     }

@@ -82,8 +82,7 @@ static void mend(uint8_t *bytes, size_t size, bool lengths)
 static struct frame *write_frame(const struct message *message, const struct batch *entries,
                                  const struct mailraft_buffer *body)
 {
-    if (body->size > 0 || message->type_of_message == REQUEST_INSTALL_SNAPSHOT ||
-        message->type_of_message == RESPONSE_DIARY)
+    if (message_type_is_for_clients(message->type_of_message))
         return wire_write_body(message, body->bytes, body->size);
     return wire_write_message(message, entries, false);
 }
@@ -145,8 +144,7 @@ static void check_cargo(const struct letter *letter)
     assert(channel == CHANNEL_BULK || entries == NULL);
     assert(!message->is_padded || (message->type_of_message == LINK_PROBE && channel != CHANNEL_URGENT));
     assert((channel == CHANNEL_CLIENTS && message->type_of_message != LINK_PROBE) ==
-           (letter->body.size > 0 || message->type_of_message == REQUEST_INSTALL_SNAPSHOT ||
-            message->type_of_message == RESPONSE_DIARY));
+           (letter->body.size > 0 || MESSAGE_TYPES[message->type_of_message].cargo == CARGO_LARGE));
     assert(letter->large.size == message->large_bytes);
     assert(letter->large.size == 0 || channel == CHANNEL_CLIENTS);
     assert((entries != NULL ? entries->count : 0) == message->entry_count);

@@ -42,9 +42,7 @@ struct parcel *parcel_new_body(const struct message *message, const uint8_t *bod
 
 bool parcel_is_forward(const struct parcel *parcel)
 {
-    enum message_type type = parcel->message.type_of_message;
-
-    return type == FORWARD || type == FORWARDED || type == REQUEST_INSTALL_SNAPSHOT || type == RESPONSE_DIARY;
+    return message_type_is_for_clients(parcel->message.type_of_message);
 }
 
 struct parcel *parcel_copy(const struct parcel *parcel)

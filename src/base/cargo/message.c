@@ -6,25 +6,14 @@
 
 const char *const CHANNEL_NAMES[CHANNEL_COUNT] = {"urgent", "bulk", "clients"};
 
-static const char *const TYPE_NAMES[MESSAGE_TYPE_LAST + 1] = {
-    [HELLO] = "HELLO",
-    [REQUEST_PRE_VOTE] = "REQUEST_PRE_VOTE",
-    [RESPONSE_PRE_VOTE] = "RESPONSE_PRE_VOTE",
-    [REQUEST_VOTE] = "REQUEST_VOTE",
-    [RESPONSE_VOTE] = "RESPONSE_VOTE",
-    [REQUEST_APPEND_ENTRIES] = "REQUEST_APPEND_ENTRIES",
-    [RESPONSE_APPEND_ENTRIES] = "RESPONSE_APPEND_ENTRIES",
-    [TIMEOUT_NOW] = "TIMEOUT_NOW",
-    [FORWARD] = "FORWARD",
-    [FORWARDED] = "FORWARDED",
-    [REQUEST_INSTALL_SNAPSHOT] = "REQUEST_INSTALL_SNAPSHOT",
-    [RESPONSE_INSTALL_SNAPSHOT] = "RESPONSE_INSTALL_SNAPSHOT",
-    [NOT_A_MEMBER] = "NOT_A_MEMBER",
-    [REQUEST_DIARY] = "REQUEST_DIARY",
-    [RESPONSE_DIARY] = "RESPONSE_DIARY",
-    [REQUEST_ENTRIES] = "REQUEST_ENTRIES",
-    [RESPONSE_ENTRIES] = "RESPONSE_ENTRIES",
-    [LINK_PROBE] = "LINK_PROBE",
+#define URGENT  (1U << CHANNEL_URGENT)
+#define BULK    (1U << CHANNEL_BULK)
+#define CLIENTS (1U << CHANNEL_CLIENTS)
+
+const struct message_row MESSAGE_TYPES[MESSAGE_TYPE_LAST + 1] = {
+#define MESSAGE_TYPE(name, number, channels, cargo, version) [name] = {#name, channels, cargo, version},
+#include "base/cargo/message_types.def"
+#undef MESSAGE_TYPE
 };
 
 static const char *const REFUSAL_NAMES[REFUSAL_LAST + 1] = {
@@ -40,7 +29,7 @@ static const char *const REFUSAL_NAMES[REFUSAL_LAST + 1] = {
 
 const char *message_type_name(enum message_type type)
 {
-    return type >= HELLO && type <= MESSAGE_TYPE_LAST ? TYPE_NAMES[type] : "UNKNOWN";
+    return type >= HELLO && type <= MESSAGE_TYPE_LAST ? MESSAGE_TYPES[type].name : "UNKNOWN";
 }
 
 /* ---- Descriptions ---- */

@@ -1,6 +1,6 @@
 /* message.h - a message from one member of the cluster to another. mail/wire.h turns messages into bytes.
  *
- * The type of a message decides which of the fields it uses. The others are zero.
+ * message_types.def lists the types. The type of a message decides which of the fields it uses. The others are zero.
  *
  * Source:    "the paper" is Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended
  *            Version)". Fields that its Figure 2 has, too, have the same meaning here. "Dissertation" is Ongaro's
@@ -52,27 +52,29 @@ static inline bool channels_have(channel_set channels, enum channel channel)
 #define VERSION_PROBES  3 /* this one adds LINK_PROBE */
 
 enum message_type {
-    HELLO = 1,            /* the first message on each connection, in both directions. Never reaches the server */
-    REQUEST_PRE_VOTE = 2, /* asks whether the receiver would vote for the sender (dissertation, section 9.6) */
-    RESPONSE_PRE_VOTE = 3,
-    REQUEST_VOTE = 4, /* asks for a vote */
-    RESPONSE_VOTE = 5,
-    REQUEST_APPEND_ENTRIES = 6, /* from the leader: a heartbeat, or entries for the receiver's log */
-    RESPONSE_APPEND_ENTRIES = 7,
-    TIMEOUT_NOW = 8, /* the leader tells the receiver to stand for election at once (dissertation, section 3.10) */
-    FORWARD = 9,     /* requests of the sender's clients, for the leader. They follow the message (requests.h) */
-    FORWARDED = 10,  /* the replies to such requests. They follow the message, too */
-    /* From the leader: a part of a snapshot's file follows the message (the paper, section 7). */
-    REQUEST_INSTALL_SNAPSHOT = 11,
-    RESPONSE_INSTALL_SNAPSHOT = 12,
-    NOT_A_MEMBER = 13,     /* at the committed entry that prev_index and prev_term name, the receiver is not a member */
-    REQUEST_DIARY = 14,    /* see diary.h. `round` is the time by the sender's clock */
-    RESPONSE_DIARY = 15,   /* large_bytes of a diary (diary.h) follow. time_us is the time by the sender's wall clock */
-    REQUEST_ENTRIES = 16,  /* asks any member for the entries behind prev_index and prev_term (raft/repair/rescue.h) */
-    RESPONSE_ENTRIES = 17, /* brings some of them, like a REQUEST_APPEND_ENTRIES */
-    LINK_PROBE = 18,       /* travels over every channel, and shows which of them work (raft/report/links.h) */
+#define MESSAGE_TYPE(name, number, channels, cargo, version) name = (number),
+#include "base/cargo/message_types.def"
+#undef MESSAGE_TYPE
     MESSAGE_TYPE_LAST = LINK_PROBE
 };
+
+/* What may follow a message. */
+enum cargo {
+    CARGO_NONE,
+    CARGO_ENTRIES, /* entry_count entries */
+    CARGO_BODY,    /* requests or replies (requests.h), and large_bytes more for the last one */
+    CARGO_LARGE,   /* large_bytes bytes */
+    CARGO_PADDING  /* PROBE_PADDING_BYTES bytes, if is_padded is set */
+};
+
+/* A row of message_types.def. */
+struct message_row {
+    const char *name;
+    channel_set channels;
+    enum cargo cargo;
+    uint32_t first_version;
+};
+extern const struct message_row MESSAGE_TYPES[MESSAGE_TYPE_LAST + 1]; /* by type; there is no type 0 */
 
 /* Why a voter refuses a vote or a pre-vote. */
 enum refusal {
@@ -199,7 +201,19 @@ struct message {
 /* Returns whether a message of this type may be followed by entries. */
 static inline bool message_type_has_entries(enum message_type type)
 {
-    return type == REQUEST_APPEND_ENTRIES || type == RESPONSE_ENTRIES;
+    return MESSAGE_TYPES[type].cargo == CARGO_ENTRIES;
+}
+
+/* Returns whether messages of this type travel only on the clients channel. */
+static inline bool message_type_is_for_clients(enum message_type type)
+{
+    return MESSAGE_TYPES[type].channels == channels_of(CHANNEL_CLIENTS);
+}
+
+/* Returns whether a program that speaks this version of the protocol is certain to know the type. */
+static inline bool message_type_is_known(enum message_type type, uint32_t version)
+{
+    return version >= MESSAGE_TYPES[type].first_version;
 }
 
 /* Returns the name of the constant, such as "REQUEST_VOTE", or "UNKNOWN" for a number that is not a type. */

@@ -174,7 +174,7 @@ void links_reached(struct server *server, int position)
     struct peer *peer = &server->peers[position];
     enum channel channel = server->letter->link.channel;
     peer->links.to[channel] =
-        (struct outbound){server->letter->hello.version_highest >= VERSION_PROBES, server->now_us};
+        (struct outbound){message_type_is_known(LINK_PROBE, server->letter->hello.version_highest), server->now_us};
     if (!takes_probes(peer, channel))
         return;
     begin_probing(server);

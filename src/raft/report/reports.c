@@ -29,7 +29,7 @@ static struct letter *write_diary(const struct server *server, const struct mess
 static bool can_answer(const struct peer *peer)
 {
     return peer->place >= 0 && peer->reached[CHANNEL_URGENT] != 0 && peer->connected[CHANNEL_CLIENTS] &&
-           peer->hello.version_highest >= VERSION_DIARIES;
+           message_type_is_known(REQUEST_DIARY, peer->hello.version_highest);
 }
 
 static void ask_members(struct server *server, struct message *request)
