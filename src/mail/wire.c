@@ -84,51 +84,16 @@ static struct frame *write_packet(const struct message *message, size_t body_siz
     struct data_id data_id = message->data_id; /* a copy, because protobuf-c wants pointers that are not const */
     struct cluster_uuid uuid = message->cluster_uuid;
     Mailraft__RaftMessage packet = MAILRAFT__RAFT_MESSAGE__INIT;
-    packet.type_of_message = message->type_of_message;
-    packet.curr_term = message->curr_term;
-    packet.server_id = message->server_id;
-    packet.vote_granted = message->vote_granted;
-    packet.entries_appended = message->entries_appended;
-    packet.prev_index = message->prev_index;
-    packet.prev_term = message->prev_term;
-    packet.last_log_index = message->last_log_index;
-    packet.last_log_term = message->last_log_term;
-    packet.commit_index = message->commit_index;
-    packet.round = message->round;
-    packet.transfer = message->transfer;
-    packet.refusal = message->refusal;
-    packet.refusal_detail = message->refusal_detail;
-    packet.round_trip_max_us = message->round_trip_max_us;
+#define PLAIN(name)           packet.name = message->name;
+#define BOUNDED(name, member) packet.name = (uint64_t)message->member;
+#include "base/cargo/message.def"
+#undef PLAIN
+#undef BOUNDED
+    packet.digest = message->digest.value;
     if (!data_id_is_none(&data_id))
         packet.data_id = (ProtobufCBinaryData){DATA_ID_SIZE, data_id.bytes};
     if (!cluster_uuid_is_none(&uuid))
         packet.cluster_uuid = (ProtobufCBinaryData){CLUSTER_UUID_SIZE, uuid.bytes};
-    packet.entry_count = message->entry_count;
-    packet.time_us = (uint64_t)message->time_us;
-    packet.match_index = message->match_index;
-    packet.rejected_index = message->rejected_index;
-    packet.conflict_term = message->conflict_term;
-    packet.conflict_index = message->conflict_index;
-    packet.request_incarnation = message->request_incarnation;
-    packet.request_connection = message->request_connection;
-    packet.request_channel = message->request_channel;
-    packet.digest_index = message->digest.index;
-    packet.digest = message->digest.value;
-    packet.room = message->room;
-    packet.large_bytes = message->large_bytes;
-    packet.part_offset = message->part_offset;
-    packet.file_bytes = message->file_bytes;
-    packet.wants_snapshot = message->wants_snapshot;
-    packet.loading = message->loading;
-    packet.is_damaged = message->is_damaged;
-    packet.has_all = message->has_all;
-    packet.has_whole_term = message->has_whole_term;
-    packet.about_clients = message->about_clients;
-    packet.with_figures = message->with_figures;
-    packet.resignation = message->resignation;
-    packet.stuck_channels = message->stuck_channels;
-    packet.still_channels = message->still_channels;
-    packet.wants_padding = message->wants_padding;
     return frame_pack(&packet, body_size, entries, droppable);
 }
 
@@ -248,22 +213,11 @@ static bool check_numbers(const Mailraft__RaftMessage *packet, struct mailraft_e
         const char *name;
         uint64_t value;
     } numbers[] = {
-        {"curr_term", packet->curr_term},
-        {"prev_index", packet->prev_index},
-        {"prev_term", packet->prev_term},
-        {"last_log_index", packet->last_log_index},
-        {"last_log_term", packet->last_log_term},
-        {"commit_index", packet->commit_index},
-        {"round", packet->round},
-        {"time_us", packet->time_us},
-        {"match_index", packet->match_index},
-        {"rejected_index", packet->rejected_index},
-        {"conflict_term", packet->conflict_term},
-        {"conflict_index", packet->conflict_index},
-        {"digest_index", packet->digest_index},
-        {"large_bytes", packet->large_bytes},
-        {"part_offset", packet->part_offset},
-        {"file_bytes", packet->file_bytes},
+#define PLAIN(name)
+#define BOUNDED(name, member) {#name, packet->name},
+#include "base/cargo/message.def"
+#undef PLAIN
+#undef BOUNDED
     };
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
         if (numbers[i].value >= INT64_MAX)
@@ -325,50 +279,16 @@ static bool check_message(const Mailraft__RaftMessage *packet, const struct wire
 
 static void copy_message(struct message *message, const Mailraft__RaftMessage *packet)
 {
-    *message = (struct message){
-        .type_of_message = packet->type_of_message,
-        .curr_term = packet->curr_term,
-        .server_id = packet->server_id,
-        .last_log_index = packet->last_log_index,
-        .last_log_term = packet->last_log_term,
-        .transfer = packet->transfer,
-        .vote_granted = packet->vote_granted,
-        .refusal = packet->refusal,
-        .refusal_detail = packet->refusal_detail,
-        .prev_index = packet->prev_index,
-        .prev_term = packet->prev_term,
-        .commit_index = packet->commit_index,
-        .entry_count = packet->entry_count,
-        .round_trip_max_us = packet->round_trip_max_us,
-        .time_us = (int64_t)packet->time_us,
-        .entries_appended = packet->entries_appended,
-        .match_index = packet->match_index,
-        .rejected_index = packet->rejected_index,
-        .conflict_term = packet->conflict_term,
-        .conflict_index = packet->conflict_index,
-        .digest = {packet->digest_index, packet->digest},
-        .room = packet->room,
-        /* A later version may know more reasons. */
-        .resignation = packet->resignation <= RESIGNATION_LAST ? packet->resignation : RESIGNATION_UNKNOWN,
-        .request_incarnation = packet->request_incarnation,
-        .request_connection = packet->request_connection,
-        .request_channel = packet->request_channel,
-        .round = packet->round,
-        .large_bytes = packet->large_bytes,
-        .part_offset = packet->part_offset,
-        .file_bytes = packet->file_bytes,
-        .wants_snapshot = packet->wants_snapshot,
-        .is_damaged = packet->is_damaged,
-        .has_all = packet->has_all,
-        .has_whole_term = packet->has_whole_term,
-        .about_clients = packet->about_clients,
-        .with_figures = packet->with_figures,
-        .loading = packet->loading,
-        /* A later version may have more channels. */
-        .stuck_channels = packet->stuck_channels % (1U << CHANNEL_COUNT),
-        .still_channels = packet->still_channels % (1U << CHANNEL_COUNT),
-        .wants_padding = packet->wants_padding,
-    };
+    *message = (struct message){.digest.value = packet->digest};
+#define PLAIN(name)           message->name = packet->name;
+#define BOUNDED(name, member) message->member = (__typeof__(message->member))packet->name;
+#include "base/cargo/message.def"
+#undef PLAIN
+#undef BOUNDED
+    if (packet->resignation > RESIGNATION_LAST) /* a later version may know more reasons */
+        message->resignation = RESIGNATION_UNKNOWN;
+    message->stuck_channels %= 1U << CHANNEL_COUNT; /* a later version may have more channels */
+    message->still_channels %= 1U << CHANNEL_COUNT;
     if (packet->data_id.len == DATA_ID_SIZE)
         memcpy(message->data_id.bytes, packet->data_id.data, DATA_ID_SIZE);
     if (packet->cluster_uuid.len == CLUSTER_UUID_SIZE)
