@@ -226,16 +226,7 @@ static void handle_message(struct server *server)
     case RESPONSE_APPEND_ENTRIES: /* late */
     case RESPONSE_INSTALL_SNAPSHOT:
     case REQUEST_INSTALL_SNAPSHOT:
-    case HELLO: /* the mailbox handles it, and inbox_take() the rest */
-    case REQUEST_PRE_VOTE:
-    case FORWARD:
-    case FORWARDED:
-    case NOT_A_MEMBER:
-    case REQUEST_DIARY:
-    case RESPONSE_DIARY:
-    case REQUEST_ENTRIES:
-    case RESPONSE_ENTRIES:
-    case LINK_PROBE:
+    default: /* inbox_take() handles the other types */
         break;
     }
 }

@@ -130,6 +130,44 @@ static enum mail sort_by_term(struct server *server)
 
 /* ---- Messages of other members ---- */
 
+/* In which terms a type of message is handled. */
+enum term_rule {
+    IN_OUR_TERM,    /* Figure 2: a lower term is refused, and a higher one is adopted first */
+    UP_TO_OUR_TERM, /* a lower term is accepted, and a higher one is adopted first */
+    IN_ANY_TERM,    /* its term is neither compared nor adopted */
+    WITHOUT_TERM    /* as IN_ANY_TERM, and it does not count as hearing from its sender (evidence.h) */
+};
+
+static void take_forwarded(struct server *server)
+{
+    forward_answered(server);
+    tags_fence(server);
+}
+
+/* The types that no role sees. A type without a row goes to the role, in our term only. */
+static const struct handler {
+    void (*take)(struct server *server);
+    enum term_rule rule;
+} HANDLERS[MESSAGE_TYPE_LAST + 1] = {
+    [REQUEST_PRE_VOTE] = {vote_answer_pre_vote, IN_ANY_TERM}, /* names a term that no member has yet */
+    [FORWARD] = {dispatch_take, IN_OUR_TERM},
+    [FORWARDED] = {take_forwarded, UP_TO_OUR_TERM},  /* a deposed leader still knows what became of its requests */
+    [NOT_A_MEMBER] = {membership_told, IN_ANY_TERM}, /* is about a committed entry */
+    [REQUEST_DIARY] = {reports_pass_on, IN_ANY_TERM},
+    [RESPONSE_DIARY] = {reports_pass_on, IN_ANY_TERM},
+    [REQUEST_ENTRIES] = {rescue_take, UP_TO_OUR_TERM}, /* an entry is the same in every term */
+    [RESPONSE_ENTRIES] = {rescue_take, UP_TO_OUR_TERM},
+    [LINK_PROBE] = {links_take, WITHOUT_TERM}, /* says nothing about terms and leaders */
+};
+
+/* Returns whether a rule lets the present message pass without sort_by_term(). */
+static bool is_exempt(const struct server *server, enum term_rule rule)
+{
+    if (rule == UP_TO_OUR_TERM)
+        return server->message->curr_term <= server->current_term;
+    return rule != IN_OUR_TERM;
+}
+
 /* Returns whether a correct member of our cluster can have sent a message. Otherwise logs a warning. */
 static bool is_acceptable(struct server *server, const struct message *message)
 {
@@ -159,37 +197,13 @@ static enum mail open_message(struct server *server)
     if (!is_acceptable(server, message))
         return MAIL_CHANGED;
     server->message = message;
-    if (message->type_of_message == LINK_PROBE) { /* says nothing about terms and leaders */
-        links_take(server);
-        return MAIL_CHANGED;
-    }
-    evidence_message(server);
-    if (message->type_of_message == REQUEST_DIARY || message->type_of_message == RESPONSE_DIARY) { /* in any term */
-        reports_pass_on(server);
-        return MAIL_CHANGED;
-    }
-    if (message->type_of_message == REQUEST_PRE_VOTE) { /* names a term that no member has yet, so nobody adopts it */
-        vote_answer_pre_vote(server);
-        return MAIL_CHANGED;
-    }
-    if (message->type_of_message == NOT_A_MEMBER) { /* is about a committed entry, and so holds in every term */
-        membership_told(server);
-        return MAIL_CHANGED;
-    }
-    if (message->type_of_message == FORWARDED && message->curr_term <= server->current_term) {
-        forward_answered(server); /* a deposed leader still knows what became of the requests that it took */
-        tags_fence(server);
-        return MAIL_CHANGED;
-    }
-    bool rescues = message->type_of_message == REQUEST_ENTRIES || message->type_of_message == RESPONSE_ENTRIES;
-    if (rescues && message->curr_term <= server->current_term) { /* an entry is the same in every term */
-        rescue_take(server);
-        return MAIL_CHANGED;
-    }
-    enum mail mail = sort_by_term(server);
-    if (mail != MAIL_MESSAGE || message->type_of_message != FORWARD)
-        return mail;
-    dispatch_take(server);
+    const struct handler *handler = &HANDLERS[message->type_of_message];
+    if (handler->rule != WITHOUT_TERM)
+        evidence_message(server);
+    if (handler->take == NULL)
+        return sort_by_term(server);
+    if (is_exempt(server, handler->rule) || sort_by_term(server) == MAIL_MESSAGE)
+        handler->take(server);
     return MAIL_CHANGED;
 }
 
