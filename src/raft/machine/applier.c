@@ -12,20 +12,13 @@
 #include "base/cargo/tag.h"
 #include "base/thread.h"
 #include "raft/members/configuration.h"
+#include "raft/machine/snapshotter.h"
 #include "raft/machine/trial_commands.h"
-#include "storage/snapshot.h"
 
 #define GATHER_BYTES        (64 * 1024)        /* answers that leave together; a larger one leaves at once */
 #define GATHER_US           1000               /* answers leave after this time, if more work is left */
 #define UNHANDLED_BYTES_MAX (16 * 1024 * 1024) /* large answers that have left, and that nobody has handled yet */
 #define LARGE_BYTES         1024               /* smaller answers are not counted: the questions are bounded */
-#define PORTION_BYTES       (64 * 1024)        /* of a snapshot */
-#define PORTIONS_AHEAD      64                 /* at most this many portions wait for the keeper: some 4 MiB */
-#define PAUSE_FACTOR        30                 /* a pause lasts this many times as long as the portion before it took */
-#define PAUSE_US_MAX        50000              /* the process may have stood still during that portion */
-#define KEPT_BYTES_LEAST    (1024 * 1024)      /* entries never wait for a snapshot that keeps less than this */
-#define LOG_BYTES_FREE      (64 * 1024 * 1024) /* during a snapshot, the log may grow by this and half of the state */
-#define OWED_BYTES_MAX      (16 * 1024 * 1024) /* entries wait if they are this far ahead of that pace */
 #define MACHINE_BYTES_MAX   4095               /* of struct mailraft_machine; no object has so low an address */
 
 /* A state machine that was built with an earlier machine.h ends before the later functions. */
@@ -34,8 +27,6 @@
 
 struct applier {
     const struct mailraft_machine *machine; /* NULL: none */
-    const char *data_dir;
-    struct snapshot_keeper *keeper;
     struct pile *pile;
     struct pile *answers; /* the server's pile */
     struct pile *watcher; /* NULL: none */
@@ -56,24 +47,14 @@ struct applier {
     int64_t noted_second;   /* of the cluster's time; at its first entry, the digest was noted */
     struct digest digest;   /* that note */
     bool ends;              /* it was told to end */
+    unsigned loads;         /* how many snapshots were loaded since the last LETTER_APPLIED */
+    struct snapshotter *snapshotter;
     struct mailraft_standing standing;
     const struct mailraft_entry **entry_list; /* points to them */
     struct mailraft_entry *entries;           /* the present batch, as the state machine sees it; room for `room` */
     size_t room;
     struct mailraft_buffer answer; /* the one that is being written */
     struct mailraft_buffer news;   /* not sent yet */
-
-    /* The snapshot that is being written. */
-    bool saving;
-    void *saved;               /* the state machine's part of it */
-    struct snapshot *snapshot; /* goes with the first portion; NULL: it has gone */
-    unsigned portions_ahead;   /* portions that wait for the keeper, including those of an abandoned snapshot */
-    int64_t write_due_us;      /* when the pause after the last portion ends */
-    bool applied_since;        /* entries were applied after the last portion */
-    int64_t owed_bytes;        /* bytes of entries applied beyond what pace_bytes() allows; may be negative */
-    unsigned loads;            /* how many snapshots were loaded since the last LETTER_APPLIED */
-
-    bool scrubbing; /* `saved` is the scrub's snapshot; never together with `saving` */
 
     struct bundle { /* letters that leave for one pile together, so that its owner wakes up once */
         struct pile *pile;
@@ -445,33 +426,11 @@ static void run_trial(struct applier *applier, struct letter *letter)
     pile_put(applier->answers, LANE_INNER, letter);
 }
 
-/* ---- Scrubbing ---- */
+/* ---- Snapshots ---- */
 
-static void end_scrubbing(struct applier *applier)
+bool applier_has_snapshots(const struct mailraft_machine *machine)
 {
-    if (!applier->scrubbing)
-        return;
-    applier->machine->snapshot_end(applier->machine->context, applier->saved);
-    applier->scrubbing = false;
-    applier->standing.snapshot_bytes = 0;
-}
-
-static void scrub_portion(struct applier *applier, struct scrub_step *step)
-{
-    const struct mailraft_machine *machine = applier->machine;
-    struct mailraft_buffer bytes = {.bytes = NULL};
-    struct mailraft_error err = {.class = &DAMAGED_ERROR};
-    bool more = false;
-    applier->calls++;
-    bool good = machine->snapshot_write(machine->context, applier->saved, PORTION_BYTES, &bytes, &more, &err);
-    applier->calls++;
-    step->bytes = bytes.size;
-    step->result = more ? STEP_MORE : STEP_DONE;
-    buffer_fini(&bytes);
-    if (!good)
-        scrub_step_fail(step, &err);
-    if (step->result != STEP_MORE)
-        end_scrubbing(applier);
+    return machine != NULL && machine->snapshot_begin != NULL;
 }
 
 /* Does the step of a LETTER_SCRUB, and takes over the letter. */
@@ -480,178 +439,30 @@ static void scrub(struct applier *applier, struct letter *letter)
     struct scrub_step *step = &letter->scrub;
     send_off(applier);
     int64_t began_us = clock_now_us();
-    if (step->is_first && !applier->saving) {
-        assert(!applier->scrubbing);
-        applier->saved = applier->machine->snapshot_begin(applier->machine->context);
-        applier->scrubbing = true;
-    }
-    if (applier->scrubbing)
-        scrub_portion(applier, step);
-    else
-        step->result = STEP_GIVEN_UP;
+    snapshotter_scrub(applier->snapshotter, step);
     step->took_us = clock_now_us() - began_us;
     letter->kind = LETTER_SCRUBBED;
     pile_put(applier->answers, LANE_INNER, letter);
 }
 
-/* ---- Writing a snapshot ---- */
-
-bool applier_has_snapshots(const struct mailraft_machine *machine)
-{
-    return machine != NULL && machine->snapshot_begin != NULL;
-}
-
-static void end_saving(struct applier *applier)
-{
-    if (applier->saving)
-        applier->machine->snapshot_end(applier->machine->context, applier->saved);
-    snapshot_free(applier->snapshot);
-    applier->snapshot = NULL;
-    applier->saving = false;
-    applier->standing.snapshot_bytes = 0;
-}
-
-/* Gives up an incomplete snapshot. */
-static void abandon_saving(struct applier *applier)
-{
-    struct mailraft_buffer none = {.bytes = NULL};
-    struct mailraft_error *failure = memory_new(sizeof *failure);
-    if (!applier->saving) {
-        memory_free(failure);
-        return;
-    }
-    error_raise(failure, &SERVER_ERROR, "the state was replaced by a snapshot of the leader");
-    keeper_write(applier->keeper, applier->pile, applier->snapshot, &none, true, failure);
-    applier->snapshot = NULL;
-    applier->portions_ahead++;
-    end_saving(applier);
-}
-
 /* Takes the description out of the letter. */
 static void begin_saving(struct applier *applier, struct letter *letter)
 {
-    assert(!applier->saving);
-    end_scrubbing(applier);
-    applier->snapshot = letter->saved.snapshot;
+    struct snapshot *snapshot = letter->saved.snapshot;
     letter->saved.snapshot = NULL;
-    assert(applier->snapshot->index == applier->applied_index);
-    applier->snapshot->time_us = applier->time_us;
-    applier->snapshot->wall_offset_us = applier->wall_offset_us;
-    applier->saved = applier->machine->snapshot_begin(applier->machine->context);
-    applier->saving = true;
-    applier->write_due_us = clock_now_us();
-    applier->owed_bytes = 0;
-}
-
-/* Returns whether entries must wait for the snapshot. They wait if the log grows too fast, or if the state machine
- * keeps too much memory for the snapshot. */
-static bool must_wait(const struct applier *applier)
-{
-    size_t kept = applier->standing.snapshot_bytes;
-    bool keeps_much = kept > KEPT_BYTES_LEAST && kept > applier->standing.memory_bytes / 10;
-    return applier->saving && (keeps_much || applier->owed_bytes > OWED_BYTES_MAX);
-}
-
-/* Returns how many bytes of entries may be applied for a portion of this size. */
-static int64_t pace_bytes(const struct applier *applier, uint64_t size)
-{
-    return (int64_t)(size / 2 + size * LOG_BYTES_FREE / (applier->standing.memory_bytes + PORTION_BYTES));
-}
-
-static void write_portion(struct applier *applier)
-{
-    struct mailraft_buffer bytes = {.bytes = NULL};
-    struct mailraft_error *failure = memory_new(sizeof *failure);
-    bool more = false;
-    int64_t began_us = clock_now_us();
-    send_off(applier);
-    applier->calls++;
-    bool good = applier->machine->snapshot_write(applier->machine->context, applier->saved, PORTION_BYTES, &bytes,
-                                                 &more, failure);
-    applier->calls++;
-    if (good) {
-        memory_free(failure);
-        failure = NULL;
-    }
-    applier->owed_bytes -= pace_bytes(applier, bytes.size);
-    size_t *kept = &applier->standing.snapshot_bytes;
-    *kept -= bytes.size < *kept ? bytes.size : *kept; /* what was kept is written first */
-    if (bytes.size > 0 || !more || !good) {
-        keeper_write(applier->keeper, applier->pile, applier->snapshot, &bytes, !more, failure);
-        applier->snapshot = NULL;
-        applier->portions_ahead++;
-    }
-    buffer_fini(&bytes);
-    if (!good || !more)
-        end_saving(applier);
-    int64_t ended_us = clock_now_us();
-    int64_t pause_us = applier->applied_since ? PAUSE_FACTOR * (ended_us - began_us) : 0;
-    applier->write_due_us = ended_us + (pause_us < PAUSE_US_MAX ? pause_us : PAUSE_US_MAX);
-    applier->applied_since = false;
-}
-
-/* Returns when the next portion is due; 0: at once. Clients should notice little of a snapshot, so the applier pauses
- * between portions, unless the log grows too fast. */
-static int64_t portion_due_us(const struct applier *applier)
-{
-    if (!applier->saving || applier->portions_ahead >= PORTIONS_AHEAD)
-        return CLOCK_NEVER;
-    return applier->owed_bytes > 0 || must_wait(applier) ? 0 : applier->write_due_us;
+    assert(snapshot->index == applier->applied_index);
+    snapshot->time_us = applier->time_us;
+    snapshot->wall_offset_us = applier->wall_offset_us;
+    snapshotter_begin(applier->snapshotter, snapshot);
 }
 
 static void write_if_due(struct applier *applier)
 {
-    if (applier->saving && clock_now_us() >= portion_due_us(applier))
-        write_portion(applier);
-}
-
-static void note_portion(struct applier *applier, const struct letter *letter)
-{
-    applier->portions_ahead--;
-    if (letter->error != NULL) /* the keeper has told the server, too */
-        end_saving(applier);
-}
-
-/* ---- Loading a snapshot ---- */
-
-/* Every snapshot is checked before it is loaded, so this damage is new. The old state is gone, and the node cannot go
- * on. But its next start heals the damage, so the error must not keep a supervisor from starting it. */
-static bool fail_reading(struct mailraft_error *err)
-{
-    err->class = &SERVER_ERROR;
-    return error_prefix(err, "The snapshot has gone bad since it was checked, so start the node again");
-}
-
-static bool load_portions(struct applier *applier, struct snapshot_reader *reader, struct mailraft_error *err)
-{
-    const struct mailraft_machine *machine = applier->machine;
-    const uint8_t *bytes;
-    size_t size;
-    bool last = false;
-    for (bool first = true; !last; first = false) {
-        if (!snapshot_reader_next(reader, &bytes, &size, &last, err))
-            return fail_reading(err);
-        if (!machine->restore(machine->context, bytes, size, first, last, err))
-            return error_prefix(err, "%s", reader->path);
-    }
-    return true;
-}
-
-static bool load_file(struct applier *applier, struct snapshot *wanted, struct mailraft_error *err)
-{
-    char path[DISK_PATH_MAX];
-    struct snapshot snapshot;
-    struct snapshot_reader *reader = memory_new(sizeof *reader);
-    snapshot_path(applier->data_dir, wanted->index, wanted->term, path);
-    bool good = snapshot_reader_open(reader, wanted->file, path, "", &snapshot, err) || fail_reading(err);
-    wanted->file = NULL;
-    if (good) {
-        snapshot_fini(&snapshot);
-        good = load_portions(applier, reader, err);
-    }
-    snapshot_reader_close(reader);
-    memory_free(reader);
-    return good;
+    if (!snapshotter_is_due(applier->snapshotter))
+        return;
+    int64_t began_us = clock_now_us();
+    send_off(applier);
+    snapshotter_write(applier->snapshotter, began_us);
 }
 
 static size_t memory_after_load(const struct mailraft_machine *machine, const struct snapshot *snapshot)
@@ -664,14 +475,12 @@ static size_t memory_after_load(const struct mailraft_machine *machine, const st
 static void load(struct applier *applier, struct snapshot *snapshot)
 {
     struct mailraft_error err = {.class = &DAMAGED_ERROR}; /* a machine fills in only some of its fields */
-    abandon_saving(applier);
-    end_scrubbing(applier);
     if (!applier_has_snapshots(applier->machine)) {
         error_raise(&err, &CONFIG_ERROR, "This program's state machine cannot load the snapshot in the data_dir");
         fail(applier, &err);
         return;
     }
-    if (!load_file(applier, snapshot, &err)) {
+    if (!snapshotter_load(applier->snapshotter, snapshot, &err)) {
         fail(applier, &err);
         return;
     }
@@ -708,7 +517,7 @@ static bool take_control(struct applier *applier, struct letter *letter)
     if (letter->kind == LETTER_NO_MORE)
         applier->ends = true;
     else if (letter->kind == LETTER_PORTION_SAVED)
-        note_portion(applier, letter);
+        snapshotter_portion_saved(applier->snapshotter, letter);
     else
         return false;
     letter_free(letter);
@@ -718,7 +527,7 @@ static bool take_control(struct applier *applier, struct letter *letter)
 /* Returns which letters the applier may handle now. */
 static enum lane lane_upto(const struct applier *applier)
 {
-    return must_wait(applier) ? LANE_CONTROL : LANE_INNER;
+    return snapshotter_holds_entries(applier->snapshotter) ? LANE_CONTROL : LANE_INNER;
 }
 
 /* Returns the next letter with work. NULL: there is none yet, or the applier was told to end. */
@@ -735,7 +544,7 @@ static struct letter *try_next(struct applier *applier)
 /* Waits for a letter until the next portion of a snapshot is due. Returns the letter if it has work. */
 static struct letter *await_next(struct applier *applier)
 {
-    int64_t now_us, due_us = portion_due_us(applier);
+    int64_t now_us, due_us = snapshotter_due_us(applier->snapshotter);
     if (due_us == 0)
         return try_next(applier);
     shortcut_lend(applier->shortcut, applier->applied_index);
@@ -769,10 +578,7 @@ static size_t handle(struct applier *applier, struct letter *letter)
     default: /* LETTER_APPLY */
         apply(applier, letter);
         entry_bytes = letter->entries->bytes;
-        applier->applied_since = true;
-        applier->owed_bytes += (int64_t)entry_bytes;
-        if (applier->standing.snapshot_bytes >= KEPT_BYTES_LEAST)
-            end_scrubbing(applier);
+        snapshotter_applied(applier->snapshotter, entry_bytes);
     }
     letter_free(letter);
     return entry_bytes;
@@ -805,8 +611,7 @@ static void applier_main(void *context)
             write_if_due(applier);
     }
     send_off(applier);
-    end_saving(applier);
-    end_scrubbing(applier);
+    snapshotter_end(applier->snapshotter);
     int64_t now_us;
     while ((letter = pile_try(applier->pile, LANE_INNER, &now_us)) != NULL) {
         give_up(letter);
@@ -817,6 +622,7 @@ static void applier_main(void *context)
 
 static void applier_free(struct applier *applier)
 {
+    snapshotter_free(applier->snapshotter);
     pile_free(applier->pile);
     memory_free(applier->entries);
     memory_free(applier->entry_list);
@@ -842,9 +648,8 @@ struct applier *applier_start(const struct node_settings *settings, struct snaps
 {
     struct applier *applier = memory_new(sizeof *applier);
     applier->machine = settings->machine;
-    applier->data_dir = settings->data_dir;
-    applier->keeper = keeper;
     applier->pile = pile_new();
+    applier->snapshotter = snapshotter_new(settings, keeper, applier->pile, &applier->standing, &applier->calls);
     applier->credit = credit_new(UNHANDLED_BYTES_MAX);
     applier->answers = answers;
     applier->watcher = settings->watcher;

@@ -10,6 +10,7 @@
  *            to apply. The portions go to the keeper (storage/snapshot_keeper.h), which tells the server when the
  *            snapshot is durable. If the disk is slow, so that the state machine has to keep too much for the snapshot,
  *            entries wait. They also wait if they come so fast that the log would outgrow its bound (compaction.h).
+ *            snapshotter.h does this work, and that of the scrub.
  * Scrub:     a snapshot whose portions are thrown away, one for each LETTER_SCRUB (scrub.h). Entries never wait for it.
  *            The applier gives it up for a real snapshot, and if the state machine keeps 1 MiB for it.
  * Bounds:    about 16 MiB of large answers and news may be unhandled. Above that, the applier waits. The receivers
