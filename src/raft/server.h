@@ -69,7 +69,6 @@
 #include "raft/requests/reads.h"
 #include "raft/requests/route.h"
 #include "raft/requests/tags.h"
-#include "raft/roles.h"
 #include "raft/settings.h"
 #include "storage/log_reader.h"
 #include "storage/scribe.h"
@@ -77,6 +76,22 @@
 
 enum role { FOLLOWER, CANDIDATE, LEADER };
 extern const char *const ROLE_NAMES[3];
+
+enum campaign_phase {
+    ENTERING,   /* nothing has been asked yet in this round */
+    PRE_VOTING, /* asking whether we could win, in the old term (dissertation, section 9.6) */
+    STANDING,   /* the raised term and our own vote are on their way to the disk */
+    VOTING      /* asking for votes */
+};
+
+/* How the rounds of a candidate have gone, for its timer and its log lines. */
+struct campaign {
+    int64_t began_us;       /* when we stopped being a follower */
+    bool false_alarm;       /* a refusal in this round has ended the hint (timer.h) */
+    bool round_lost;        /* this round cannot be won any more */
+    int rounds_failed;      /* in a row, since we became a candidate */
+    int64_t summary_due_us; /* when the next line about failed rounds may be logged */
+};
 
 /* How far this node has come in stopping. The phase only moves down this list. */
 enum stop_phase {
@@ -155,7 +170,7 @@ struct server {
     uint64_t campaign_round;   /* numbers each round of pre-votes or votes; answers echo it. It starts at random, so
                                 * that an answer to an earlier process of ours never fits */
     peer_set granted, refused; /* members that have answered in this round */
-    struct campaign campaign;  /* roles.h */
+    struct campaign campaign;
 
     /* Leader. */
     struct heartbeats heartbeats;    /* heartbeat.h */

@@ -56,7 +56,8 @@ void proposals_count(struct server *server, raft_index index, const struct propo
  * proposer waits for this entry, and then fills in *wait. */
 bool proposals_settle(struct server *server, const struct entry *entry, struct wait *wait);
 
-/* Tells the impatient proposers (base/cargo/proposer.h) that their outcome is uncertain, because it may stay so for long. */
+/* Tells the impatient proposers (base/cargo/proposer.h) that their outcome is uncertain, because it may stay so for
+ * long. */
 void proposals_release_impatient(struct server *server);
 
 /* Tells all proposers that their outcome is uncertain. */

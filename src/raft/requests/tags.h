@@ -24,7 +24,8 @@
 
 struct server;
 
-/* A leader's promise that requests of its term, which left us before this view, are logged up to this index or never. */
+/* A leader's promise that requests of its term, which left us before this view, are logged up to this index or
+ * never. */
 struct fence {
     raft_term term;
     uint64_t view;
