@@ -6,7 +6,7 @@
 #ifndef MOVE_HOLDING_H
 #define MOVE_HOLDING_H
 
-#include "move/remote.h"
+#include "client/remote.h"
 #include "rdb/input.h"
 
 int64_t holding_date(int64_t date_ms);

@@ -4,7 +4,7 @@
 #ifndef MOVE_LIBRARIES_H
 #define MOVE_LIBRARIES_H
 
-#include "move/remote.h"
+#include "client/remote.h"
 #include "rdb/sink.h"
 
 bool libraries_exist(struct remote *remote); /* false if the server does not show them */

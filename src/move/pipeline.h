@@ -4,7 +4,7 @@
 #ifndef MOVE_PIPELINE_H
 #define MOVE_PIPELINE_H
 
-#include "move/remote.h"
+#include "client/remote.h"
 #include "rdb/sink.h"
 
 /* The meanings that the answer to a command can have. */

@@ -6,7 +6,7 @@
 #ifndef MOVE_PORTION_H
 #define MOVE_PORTION_H
 
-#include "move/remote.h"
+#include "client/remote.h"
 
 #define BOOKMARK_KEY "mailraft-move:bookmark"
 

@@ -5,7 +5,7 @@
 #define MOVE_SPOOL_H
 
 #include "move/choice.h"
-#include "move/remote.h"
+#include "client/remote.h"
 #include "rdb/rdb_writer.h"
 
 struct spool {

@@ -2,10 +2,10 @@
  *
  * Errors:    the first one stays in `err`, and sets `failed`. From then on nothing is sent, and all replies are empty.
  *            NETWORK_ERROR means that another attempt may succeed. SERVER_ERROR is a refusal that stays. */
-#ifndef MOVE_REMOTE_H
-#define MOVE_REMOTE_H
+#ifndef CLIENT_REMOTE_H
+#define CLIENT_REMOTE_H
 
-#include "mailraftd/client.h"
+#include "client/client.h"
 #include "resp/text.h"
 
 struct remote {

@@ -1,4 +1,4 @@
-#include "mailraftd/client.h"
+#include "client/client.h"
 
 #include <errno.h>
 #include <openssl/err.h>

@@ -1,4 +1,4 @@
-#include "move/remote.h"
+#include "client/remote.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,8 +3,8 @@
  * Errors:    CONFIG_ERROR for the files of TLS. NETWORK_ERROR, or a class below it, for all else. An error that the
  *            node answers with is a result, and not an error of the call.
  * Threads:   one. It waits for the node, and the process must ignore SIGPIPE. */
-#ifndef MAILRAFTD_CLIENT_H
-#define MAILRAFTD_CLIENT_H
+#ifndef CLIENT_CLIENT_H
+#define CLIENT_CLIENT_H
 
 #include "base/buffer.h"
 #include "base/error.h"
