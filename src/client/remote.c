@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/cargo/message.h"
 #include "resp/number.h"
 #include "resp/reply.h"
 
@@ -11,21 +12,6 @@
 #define LINE_BYTES_MAX 65536
 
 static const struct answer NO_ANSWER;
-
-void remote_open(struct remote *remote, const struct client_settings *settings, struct mailraft_error *err)
-{
-    *remote = (struct remote){.client = client_new(settings, err), .err = err};
-    address_format(&settings->address, remote->name, sizeof remote->name);
-    remote->failed = remote->client == NULL || !client_connect(remote->client, err);
-}
-
-void remote_close(struct remote *remote)
-{
-    client_free(remote->client);
-    remote->client = NULL;
-    buffer_fini(&remote->out);
-    buffer_fini(&remote->in);
-}
 
 /* ---- Requests ---- */
 
@@ -52,7 +38,8 @@ void remote_say(struct remote *remote, const char *format, ...)
 
 void remote_flush(struct remote *remote)
 {
-    remote->failed = remote->failed || !client_write(remote->client, remote->out.bytes, remote->out.size, remote->err);
+    remote->failed =
+        remote->failed || !transport_write(remote->transport, remote->out.bytes, remote->out.size, remote->err);
     buffer_clear(&remote->out);
 }
 
@@ -69,7 +56,7 @@ struct text remote_peek(struct remote *remote, size_t least)
         remote->at = 0;
     }
     for (size_t got; in->size - remote->at < least && !remote->failed;) {
-        remote->failed = !client_read(remote->client, step, sizeof step, &got, remote->err);
+        remote->failed = !transport_read(remote->transport, step, sizeof step, &got, remote->err);
         mailraft_buffer_put(in, step, got);
     }
     return remote->failed ? (struct text){NULL, 0} : (struct text){in->bytes + remote->at, in->size - remote->at};
@@ -84,7 +71,7 @@ void remote_pass(struct remote *remote, size_t size)
 bool remote_has_input(struct remote *remote, int wait_ms)
 {
     remote_flush(remote);
-    return !remote->failed && (remote->at < remote->in.size || client_has_input(remote->client, wait_ms));
+    return !remote->failed && (remote->at < remote->in.size || transport_has_input(remote->transport, wait_ms));
 }
 
 static void refuse_protocol(struct remote *remote)
@@ -111,7 +98,8 @@ struct text remote_take_line(struct remote *remote)
 
 /* ---- Replies ---- */
 
-struct answer remote_take(struct remote *remote)
+/* Takes the first line of a reply. */
+static struct answer take_head(struct remote *remote)
 {
     struct text line = remote_take_line(remote);
     if (remote->failed)
@@ -121,12 +109,50 @@ struct answer remote_take(struct remote *remote)
         return answer;
     if ((answer.type != ':' && answer.type != '$' && answer.type != '*') || !number_read(answer.text, &answer.number))
         refuse_protocol(remote);
+    return remote->failed ? NO_ANSWER : answer;
+}
+
+/* Replaces the text of a first line by the bytes of the bulk that follows it, if there is one. */
+static struct answer take_body(struct remote *remote, struct answer answer)
+{
     answer.text.size = 0;
     if (answer.type == '$' && answer.number >= 0) {
         answer.text = (struct text){remote_peek(remote, (size_t)answer.number + 2).bytes, (size_t)answer.number};
         remote_pass(remote, answer.text.size + 2);
     }
     return remote->failed ? NO_ANSWER : answer;
+}
+
+struct answer remote_take(struct remote *remote)
+{
+    struct answer head = take_head(remote);
+    return head.type == '+' || head.type == '-' ? head : take_body(remote, head);
+}
+
+static struct answer refuse_reply(struct remote *remote, const char *reason)
+{
+    remote->failed = remote->failed || !error_raise(remote->err, &PROTOCOL_ERROR, "%s %s", remote->name, reason);
+    return NO_ANSWER;
+}
+
+struct answer remote_ask(struct remote *remote, const char *const *words)
+{
+    size_t count = 0;
+    while (words[count] != NULL)
+        count++;
+    reply_put_array(&remote->out, count);
+    for (size_t i = 0; i < count; i++)
+        reply_put_text(&remote->out, words[i]);
+
+    struct text first = remote_peek(remote, 1); /* another protocol may never end a line */
+    if (first.size == 0 || first.bytes[0] == '\0' || strchr("+-:$", first.bytes[0]) == NULL)
+        return refuse_reply(remote, "is not a port for clients of mailraft");
+    struct answer head = take_head(remote);
+    if (head.type != '$')
+        return head;
+    if ((uint64_t)head.number > SNAPSHOT_PART_BYTES)
+        return refuse_reply(remote, "has sent a reply that is too long");
+    return take_body(remote, head);
 }
 
 void remote_refuse(struct remote *remote, const char *about, struct text error)
@@ -176,4 +202,59 @@ int64_t remote_info(struct remote *remote, const char *section, const char *name
     struct text info = remote_expect(remote).text;
     const char *found = info.size > 0 ? memmem(info.bytes, info.size, name, strlen(name)) : NULL;
     return found != NULL ? strtoll(found + strlen(name), NULL, 10) : -1; /* a line end follows the bulk */
+}
+
+/* ---- Connecting ---- */
+
+static void log_in(struct remote *remote, const struct client_settings *settings)
+{
+    struct answer answer = NO_ANSWER;
+    const char *user = settings->user;
+    for (const char *const *next = settings->passwords; !remote->failed && *next != NULL && answer.type != '+'; next++)
+        answer = remote_ask(remote,
+                            (const char *[]){"AUTH", user != NULL ? user : *next, user != NULL ? *next : NULL, NULL});
+    if (!remote->failed && answer.type != '+')
+        remote->failed =
+            !error_raise(remote->err, &NETWORK_ERROR, "%s refused the login: %.*s", remote->name,
+                         answer.text.size < 200 ? (int)answer.text.size : 200, (const char *)answer.text.bytes);
+}
+
+void remote_init(struct remote *remote, const struct client_settings *settings, struct mailraft_error *err)
+{
+    *remote = (struct remote){.transport = transport_new(settings, err), .err = err};
+    address_format(&settings->address, remote->name, sizeof remote->name);
+    remote->failed = remote->transport == NULL;
+}
+
+void remote_connect(struct remote *remote, const struct client_settings *settings)
+{
+    remote->failed = remote->failed || !transport_open(remote->transport, remote->err);
+    if (settings->passwords[0] != NULL)
+        log_in(remote, settings);
+    if (!remote->failed)
+        transport_be_patient(remote->transport);
+    remote->taken = 0;
+}
+
+void remote_open(struct remote *remote, const struct client_settings *settings, struct mailraft_error *err)
+{
+    remote_init(remote, settings, err);
+    remote_connect(remote, settings);
+}
+
+void remote_disconnect(struct remote *remote)
+{
+    transport_close(remote->transport);
+    buffer_clear(&remote->out);
+    buffer_clear(&remote->in);
+    remote->at = 0;
+    remote->failed = false;
+}
+
+void remote_close(struct remote *remote)
+{
+    transport_free(remote->transport);
+    remote->transport = NULL;
+    buffer_fini(&remote->out);
+    buffer_fini(&remote->in);
 }

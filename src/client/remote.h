@@ -5,16 +5,17 @@
 #ifndef CLIENT_REMOTE_H
 #define CLIENT_REMOTE_H
 
-#include "client/client.h"
+#include "base/buffer.h"
+#include "client/transport.h"
 #include "resp/text.h"
 
 struct remote {
-    struct node_client *client;
+    struct transport *transport;
     char name[ADDRESS_TEXT_MAX];
     struct mailraft_buffer out; /* requests that remote_flush() will send */
     struct mailraft_buffer in;
     size_t at;      /* the bytes of `in` before this are used */
-    uint64_t taken; /* all bytes that were ever used */
+    uint64_t taken; /* all bytes that were used since the login */
     struct mailraft_error *err;
     bool failed;
 };
@@ -36,6 +37,11 @@ struct words {
 void remote_open(struct remote *remote, const struct client_settings *settings, struct mailraft_error *err);
 void remote_close(struct remote *remote); /* harmless if it is closed, or all zeros */
 
+/* remote_open() is remote_init() and remote_connect(). A caller that connects more than once calls them itself. */
+void remote_init(struct remote *remote, const struct client_settings *settings, struct mailraft_error *err);
+void remote_connect(struct remote *remote, const struct client_settings *settings); /* and logs in */
+void remote_disconnect(struct remote *remote); /* forgets the error, and all bytes that are not sent or used */
+
 /* Both add a request to `out`. The format of the second yields words with single spaces between them. */
 void remote_put(struct remote *remote, const struct text *words, size_t count);
 void remote_say(struct remote *remote, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -47,6 +53,10 @@ struct answer remote_expect(struct remote *remote);           /* a reply that is
 struct text remote_take_line(struct remote *remote);          /* without its end; passes over empty ones */
 struct text remote_peek(struct remote *remote, size_t least); /* returns all bytes that have come, but at least these */
 bool remote_has_input(struct remote *remote, int wait_ms);
+
+/* Sends a command, whose words end with NULL, and takes its reply. The reply must be a status, an error, an integer, or
+ * a bulk of at most SNAPSHOT_PART_BYTES. Otherwise the remote fails with PROTOCOL_ERROR. An integer has a text, too. */
+struct answer remote_ask(struct remote *remote, const char *const *words);
 
 void remote_take_words(struct remote *remote, struct words *words); /* after an error, there are none */
 void words_fini(struct words *words);

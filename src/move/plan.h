@@ -2,7 +2,7 @@
 #ifndef MOVE_PLAN_H
 #define MOVE_PLAN_H
 
-#include "client/client.h"
+#include "client/transport.h"
 #include "config/node_config.h"
 #include "config/secret_file.h"
 #include "rdb/rdb_writer.h"
