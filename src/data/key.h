@@ -15,7 +15,7 @@
 #define KEY_STAYS     INT64_MAX /* in place of an expiry: the key does not expire */
 #define KEY_SIZE_BITS 30        /* every size of a name or a value fits */
 
-/* Only key.c and keyspace.c use the fields. */
+/* Only key.c and the files that share keyspace_state.h use the fields. */
 struct key {
     void *next;       /* the keyspace's: the next struct key in the same list, or NULL */
     uint64_t version; /* the keyspace's: the log entry that changed the key last */

@@ -9,29 +9,14 @@
 #include "data/dues.h"
 #include "data/fields.h"
 #include "data/fingerprint.h"
-#include "data/table.h"
+#include "data/keyspace_state.h"
 
 #define PLACE_SHIFT (64 - KEYSPACE_PLACE_BITS)
-#define US_PER_MS   1000
 
-/* Freeing cleared keyspaces pauses while this many bytes of keys are kept for the walk. Otherwise all their keys would
- * pile up among the kept ones. */
-#define WALK_BYTES_AHEAD (1024 * 1024)
-
-#define KEY_PREFETCH_BYTES  384 /* a guess, because the size is in the key itself */
 #define PREFETCH_NAME_BYTES 256 /* hashing a longer name once more would cost more than prefetching saves */
-
-#define WALK_STEPS_MAX 4096 /* keys that a walk looks at in one go, even if all of them are too new for it */
 
 /* databases_bytes() counts this if there are no keys. It is the size of struct databases, rounded up. */
 #define EMPTY_BYTES (4 * 1024)
-
-/* How many keys and expiries databases_tidy() frees. Each takes about a microsecond. So databases_tidy()
- * needs a quarter of the time at most, and never delays anybody by more than some milliseconds. Still, it frees keys
- * faster than clients can add them. */
-#define TIDY_PER_MS 250
-#define TIDY_LEAST  2
-#define TIDY_MOST   4096
 
 /* The sizes that keyspace_bytes() assumes for a key's entries in the tables. In a large table that grows, a hash takes
  * 22 to 33 bytes. An expiry takes 39 to 56 bytes if hardly any other key expires in the same millisecond, and 9 to 21
@@ -42,71 +27,6 @@
 
 /* How many removals one entry may look at, to find out whether watched keys have changed. That takes some 20 ms. */
 #define LOOKS_MAX (16 * 1024 * 1024)
-
-struct keyspace {
-    struct databases *databases; /* that it belongs to */
-    struct table keys;           /* hash -> first struct key with this hash */
-    void *dues;                  /* when they expire (dues.h) */
-    void *field_dues;            /* when the first field of each hash expires */
-    size_t count, expiring, bytes;
-    uint64_t expiry_sums[2]; /* of the upper and the lower 32 bits of all expiry times; one sum would overflow */
-    uint64_t digest;         /* of the keys (fingerprint.h) */
-};
-
-/* How far the walk is: it has visited all databases before this one, and here all hashes below this one. */
-struct cursor {
-    size_t database;
-    uint64_t hash;
-};
-
-/* A keyspace held this before it was cleared. */
-struct waste {
-    struct waste *next;
-    struct table keys; /* these three: as in struct keyspace */
-    void *dues, *field_dues;
-    size_t database;
-    struct cursor walked; /* how far the walk was then; without a walk: at the end */
-};
-
-struct walk {
-    bool active;
-    uint64_t index; /* the last log entry before the walk: later ones must not show */
-    struct cursor cursor;
-    struct key *kept[KEYSPACE_COUNT]; /* keys that changed before the walk came to them */
-    size_t kept_bytes;
-};
-
-/* A key or a keyspace as it was before a change that will be undone. */
-struct former {
-    struct former *earlier;
-    struct keyspace *keyspace;
-    size_t bytes;
-    struct key *key;         /* NULL: the keyspace was cleared ... */
-    struct keyspace cleared; /* ... and held this */
-    uint64_t hash;
-    bool was_absent; /* `key` only holds the name */
-};
-
-struct databases {
-    struct keyspace keyspaces[KEYSPACE_COUNT];
-    bool has_secret;
-    uint8_t secret[KEYSPACE_SECRET_BYTES];
-    struct moment moment;
-    int64_t soonest_ms;       /* no key of any database expires earlier */
-    int64_t soonest_field_ms; /* likewise for fields */
-    struct waste *waste;
-    size_t waste_bytes; /* of its keys and tables */
-    struct forest forest;
-    struct observer observer;
-    struct walk walk;
-    struct journal *journal; /* NULL: changes are for good */
-    struct versions versions;
-    struct removal *removals; /* a ring of the last ones: number n is at n % REMOVALS_MAX */
-    size_t removal_count;     /* how many there ever were */
-    size_t looks;             /* at removals, during the present entry */
-    uint64_t digest;          /* of the secret and the removals (fingerprint.h) */
-    struct lookups lookups;
-};
 
 _Static_assert(KEYSPACE_VALUE_MAX < 1u << KEY_SIZE_BITS, "every size fits");
 _Static_assert(sizeof(struct databases) <= EMPTY_BYTES, "databases_bytes() counts at least what is there");
@@ -133,7 +53,7 @@ static void announce(const struct keyspace *keyspace, enum key_event event, cons
 
 /* Finds the pointer that points to a key: a value of the table, or the `next` of another key. The pointer stays
  * where it is until a key is added or removed. Returns NULL if the key is absent. */
-static void **find_link(const struct keyspace *keyspace, uint64_t hash, struct text name)
+void **keyspace_find_link(const struct keyspace *keyspace, uint64_t hash, struct text name)
 {
     void **link = table_find(&keyspace->keys, hash);
     while (link != NULL && *link != NULL && !text_equals(key_name(*link), name))
@@ -215,14 +135,8 @@ static void unlink_field_due(struct keyspace *keyspace, uint64_t hash, const str
     dues_remove(&keyspace->field_dues, due_ms, hash);
 }
 
-static int64_t first_field_due_ms(const struct keyspace *keyspace, uint64_t *hash)
-{
-    int64_t time_ms;
-    return keyspace->field_dues != NULL && dues_first(keyspace->field_dues, &time_ms, hash) ? time_ms : KEY_STAYS;
-}
-
 /* Adds a key to the tables. */
-static void link_key(struct keyspace *keyspace, uint64_t hash, struct key *key)
+void keyspace_link_key(struct keyspace *keyspace, uint64_t hash, struct key *key)
 {
     void **first = table_find(&keyspace->keys, hash);
     key->next = first != NULL ? *first : NULL;
@@ -237,7 +151,7 @@ static void link_key(struct keyspace *keyspace, uint64_t hash, struct key *key)
     link_field_due(keyspace, hash, key);
 }
 
-static void note_removal(struct databases *databases, struct removal removal)
+void databases_note_removal(struct databases *databases, struct removal removal)
 {
     if (databases->journal == NULL && removal.version > databases->versions.forgotten)
         databases_add_removal(databases, removal);
@@ -246,7 +160,7 @@ static void note_removal(struct databases *databases, struct removal removal)
 }
 
 /* Takes the key at the link out of the tables, and notes its removal. */
-static struct key *unlink_key(struct keyspace *keyspace, uint64_t hash, void **link)
+struct key *keyspace_unlink_key(struct keyspace *keyspace, uint64_t hash, void **link)
 {
     struct key *key = *link;
     struct databases *databases = keyspace->databases;
@@ -256,8 +170,8 @@ static struct key *unlink_key(struct keyspace *keyspace, uint64_t hash, void **l
     keyspace->bytes -= key_memory_bytes(key);
     keyspace->count--;
     if (keyspace_number(keyspace) < DATABASE_COUNT)
-        note_removal(databases,
-                     (struct removal){hash ^ keyspace_number(keyspace), key->version, databases->moment.index});
+        databases_note_removal(
+            databases, (struct removal){hash ^ keyspace_number(keyspace), key->version, databases->moment.index});
     announce(keyspace, key_is_gone(keyspace, key) ? KEY_EXPIRED : KEY_REMOVED, key);
     if (key->next == NULL && link == table_find(&keyspace->keys, hash))
         table_remove(&keyspace->keys, hash);
@@ -268,46 +182,6 @@ static struct key *unlink_key(struct keyspace *keyspace, uint64_t hash, void **l
 
 /* ---- Keys that are about to change, and that the walk or the journal still needs ---- */
 
-/* Returns whether the walk must still visit a key. A later version shows that the key is new, or was kept already. */
-static bool is_ahead(const struct walk *walk, struct cursor walked, size_t database, uint64_t hash,
-                     const struct key *key)
-{
-    return walk->active && key->version <= walk->index &&
-           (database > walked.database || (database == walked.database && hash >= walked.hash));
-}
-
-/* Returns how much memory it costs to keep a key. A large value shares its pieces with the key that has replaced it,
- * except for the few that were changed. If a command replaces all of them, its size in the log slows the entries down
- * (raft/machine/applier.h). */
-static size_t kept_bytes_of(const struct key *key)
-{
-    size_t size = key_value_size(key) + key_tree_bytes_for(key_trees(key));
-    return key_bytes_of(key_name(key).size, size < 2 * PIECE_BYTES ? size : 2 * PIECE_BYTES, key_expires(key));
-}
-
-static void keep_key(struct walk *walk, size_t database, struct key *key)
-{
-    key->next = walk->kept[database];
-    walk->kept[database] = key;
-    walk->kept_bytes += kept_bytes_of(key);
-}
-
-static void add_former(struct keyspace *keyspace, struct former former)
-{
-    struct journal *journal = keyspace->databases->journal;
-    former.earlier = journal->newest;
-    former.keyspace = keyspace;
-    former.bytes = sizeof former + key_memory_bytes(former.key) + former.cleared.bytes;
-    if (former.key != NULL) /* its trees share most pieces with the new ones: see databases_tree_bytes() */
-        former.bytes -= key_tree_bytes_for(key_trees(former.key));
-    else
-        former.bytes += TABLE_BYTES_LEAST;
-    journal->newest = memory_new(sizeof former);
-    *journal->newest = former;
-    journal->bytes += former.bytes;
-    journal->changes++;
-}
-
 /* Offers a key that is about to change or go to the journal, or else to the walk. Returns whether it was taken over. */
 static bool keep_if_needed(struct keyspace *keyspace, uint64_t hash, struct key *key)
 {
@@ -316,9 +190,9 @@ static bool keep_if_needed(struct keyspace *keyspace, uint64_t hash, struct key 
     if (journal != NULL)
         journal->changes++;
     if (journal != NULL && key->version != journal->version)
-        add_former(keyspace, (struct former){.key = key, .hash = hash});
-    else if (is_ahead(walk, walk->cursor, keyspace_number(keyspace), hash, key))
-        keep_key(walk, keyspace_number(keyspace), key);
+        journal_keep_key(keyspace, key, hash, false);
+    else if (walk_is_ahead(walk, walk->cursor, keyspace_number(keyspace), hash, key))
+        walk_keep_key(walk, keyspace_number(keyspace), key);
     else
         return false;
     return true;
@@ -331,7 +205,7 @@ bool keyspace_may_keep(const struct keyspace *keyspace, const struct key *key)
 }
 
 /* Frees a key that was taken out of the tables, unless it is still needed. */
-static void release_key(struct keyspace *keyspace, uint64_t hash, struct key *key)
+void keyspace_release_key(struct keyspace *keyspace, uint64_t hash, struct key *key)
 {
     if (!keep_if_needed(keyspace, hash, key))
         key_free(key);
@@ -341,10 +215,10 @@ static void release_key(struct keyspace *keyspace, uint64_t hash, struct key *ke
  * left. Returns NULL if the key is absent. */
 static void **find_living(struct keyspace *keyspace, uint64_t hash, struct text name)
 {
-    void **link = find_link(keyspace, hash, name);
+    void **link = keyspace_find_link(keyspace, hash, name);
     if (link == NULL || !key_is_gone(keyspace, *link))
         return link;
-    release_key(keyspace, hash, unlink_key(keyspace, hash, link));
+    keyspace_release_key(keyspace, hash, keyspace_unlink_key(keyspace, hash, link));
     return NULL;
 }
 
@@ -359,6 +233,21 @@ struct databases *databases_new(void)
         databases->keyspaces[i].databases = databases;
     databases->soonest_ms = databases->soonest_field_ms = KEY_STAYS;
     return databases;
+}
+
+void databases_free(struct databases *databases)
+{
+    if (databases == NULL)
+        return;
+    databases->observer.see = NULL;
+    databases_end_walk(databases);
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
+        keyspace_clear(&databases->keyspaces[i]);
+    while (databases->waste != NULL)
+        tidy_free_waste(databases, SIZE_MAX);
+    forest_fini(&databases->forest);
+    memory_free(databases->removals);
+    memory_free(databases);
 }
 
 struct keyspace *databases_at(const struct databases *databases, size_t number)
@@ -557,7 +446,7 @@ size_t keyspace_bytes_of(size_t name_size, size_t value_size, bool expires)
 
 struct key *keyspace_peek(const struct keyspace *keyspace, struct text name)
 {
-    void **link = find_link(keyspace, hash_of(keyspace, name), name);
+    void **link = keyspace_find_link(keyspace, hash_of(keyspace, name), name);
     return link != NULL && !key_is_gone(keyspace, *link) ? *link : NULL;
 }
 
@@ -594,7 +483,7 @@ void prefetch_finish(const struct prefetch *keys)
     }
 }
 
-static bool has_gone_fields(const struct keyspace *keyspace, const struct key *key)
+bool key_has_gone_fields(const struct keyspace *keyspace, const struct key *key)
 {
     const struct databases *databases = keyspace->databases;
     if (!key->has_trees || field_due_of(key) > databases_now_ms(databases))
@@ -611,7 +500,7 @@ bool key_is_gone(const struct keyspace *keyspace, const struct key *key)
     if (is_gone && databases->journal != NULL)
         databases->journal->met_expired = true;
     return is_gone ||
-           (has_gone_fields(keyspace, key) && fields_are_all_gone(key_trees(key), databases_now_ms(databases)));
+           (key_has_gone_fields(keyspace, key) && fields_are_all_gone(key_trees(key), databases_now_ms(databases)));
 }
 
 size_t key_memory_bytes(const struct key *key)
@@ -675,11 +564,11 @@ static bool was_there(const struct keyspace *keyspace, uint64_t hash, uint64_t s
 bool keyspace_is_unchanged(const struct keyspace *keyspace, struct text name, uint64_t watched)
 {
     uint64_t since = watched >> 1, hash = hash_of(keyspace, name);
-    void **link = find_link(keyspace, hash, name);
+    void **link = keyspace_find_link(keyspace, hash, name);
     bool is_there = link != NULL && !key_is_gone(keyspace, *link);
     if (is_there != (watched & 1) || (link != NULL && key_version(*link) > since))
         return false;
-    return is_there ? !has_gone_fields(keyspace, *link) : !was_there(keyspace, hash, since);
+    return is_there ? !key_has_gone_fields(keyspace, *link) : !was_there(keyspace, hash, since);
 }
 
 /* ---- Changing ---- */
@@ -730,10 +619,10 @@ static struct key *add_new(struct keyspace *keyspace, uint64_t hash, struct key 
 {
     if (keyspace->databases->journal != NULL) {
         struct key *name = key_new(key_name(key), (struct text){NULL, 0});
-        add_former(keyspace, (struct former){.key = name, .hash = hash, .was_absent = true});
+        journal_keep_key(keyspace, name, hash, true);
     }
     set_version(keyspace, key, index);
-    link_key(keyspace, hash, key);
+    keyspace_link_key(keyspace, hash, key);
     announce(keyspace, KEY_ADDED, key);
     return key;
 }
@@ -802,7 +691,7 @@ struct key *keyspace_write(struct keyspace *keyspace, struct text name, size_t o
 void keyspace_set_expiry(struct keyspace *keyspace, struct key *key, int64_t expiry_ms, uint64_t index)
 {
     uint64_t hash = hash_of(keyspace, key_name(key));
-    void **link = find_link(keyspace, hash, key_name(key));
+    void **link = keyspace_find_link(keyspace, hash, key_name(key));
     assert(link != NULL && *link == key);
     begin_change(keyspace, hash, link);
     change_expiry(keyspace, hash, link, expiry_ms);
@@ -815,18 +704,19 @@ bool keyspace_remove(struct keyspace *keyspace, struct text name)
     void **link = find_living(keyspace, hash, name);
     if (link == NULL)
         return false;
-    release_key(keyspace, hash, unlink_key(keyspace, hash, link)); /* frees it last, because `name` may lie in it */
+    keyspace_release_key(keyspace, hash,
+                         keyspace_unlink_key(keyspace, hash, link)); /* frees it last, because `name` may lie in it */
     return true;
 }
 
 void keyspace_rename(struct keyspace *from, struct text name, struct keyspace *to, struct text new_name, uint64_t index)
 {
     uint64_t hash = hash_of(from, name);
-    void **link = find_link(from, hash, name);
+    void **link = keyspace_find_link(from, hash, name);
     assert(link != NULL);
-    struct key *key = unlink_key(from, hash, link);
+    struct key *key = keyspace_unlink_key(from, hash, link);
     keyspace_copy(key, to, new_name, index);
-    release_key(from, hash, key);
+    keyspace_release_key(from, hash, key);
 }
 
 void keyspace_copy(const struct key *from, struct keyspace *to, struct text new_name, uint64_t index)
@@ -839,42 +729,12 @@ void keyspace_copy(const struct key *from, struct keyspace *to, struct text new_
 bool keyspace_add(struct keyspace *keyspace, struct key *key)
 {
     uint64_t hash = hash_of(keyspace, key_name(key));
-    if (find_link(keyspace, hash, key_name(key)) != NULL) {
+    if (keyspace_find_link(keyspace, hash, key_name(key)) != NULL) {
         key_free(key);
         return false;
     }
-    link_key(keyspace, hash, key);
+    keyspace_link_key(keyspace, hash, key);
     return true;
-}
-
-/* Leaves the tables of a keyspace to be freed in portions. */
-static void add_waste(const struct keyspace *keyspace, size_t database)
-{
-    struct databases *databases = keyspace->databases;
-    struct waste *waste = memory_new(sizeof *waste);
-    *waste =
-        (struct waste){databases->waste,
-                       keyspace->keys,
-                       keyspace->dues,
-                       keyspace->field_dues,
-                       database,
-                       databases->walk.active ? databases->walk.cursor : (struct cursor){.database = KEYSPACE_COUNT}};
-    databases->waste = waste;
-    databases->waste_bytes += keyspace->bytes + TABLE_BYTES_LEAST;
-}
-
-/* Removes the keys that were changed since the journal was opened, or since their keyspace was last cleared. Otherwise
- * a transaction that fills and clears databases again and again would keep everything that it has written.
- * A removal adds to the journal only in front of where this walk began. */
-static void remove_changed(struct keyspace *keyspace)
-{
-    for (const struct former *former = keyspace->databases->journal->newest; former != NULL; former = former->earlier) {
-        if (former->keyspace != keyspace)
-            continue;
-        if (former->key == NULL)
-            return;
-        keyspace_remove(keyspace, key_name(former->key));
-    }
 }
 
 void keyspace_clear(struct keyspace *keyspace)
@@ -883,381 +743,11 @@ void keyspace_clear(struct keyspace *keyspace)
     if (keyspace->count == 0)
         return; /* nobody who watches an absent key notices */
     announce(keyspace, KEYS_CLEARED, NULL);
-    if (databases->journal != NULL && databases->journal->may_stay)
-        remove_changed(keyspace);
     if (databases->journal != NULL)
-        add_former(keyspace, (struct former){.cleared = *keyspace});
+        journal_keep_cleared(keyspace);
     else
-        add_waste(keyspace, keyspace_number(keyspace));
+        tidy_add_waste(keyspace, keyspace_number(keyspace));
     if (keyspace_number(keyspace) < DATABASE_COUNT)
         databases->versions.cleared[keyspace_number(keyspace)] = databases->versions.newest;
     *keyspace = (struct keyspace){.databases = databases};
-}
-
-/* ---- Undoing ---- */
-
-void databases_open_journal(struct databases *databases, struct journal *journal, int64_t time_us)
-{
-    assert(databases->journal == NULL);
-    journal->versions = databases->versions;
-    journal->moment = databases->moment;
-    databases->journal = journal;
-    databases_set_moment(databases, (struct moment){databases->moment.index, time_us});
-}
-
-void databases_lend_secret(struct databases *databases, const uint8_t secret[KEYSPACE_SECRET_BYTES])
-{
-    assert(!databases->has_secret);
-    memcpy(databases->secret, secret, KEYSPACE_SECRET_BYTES);
-}
-
-/* Undoes one change. All later ones must be undone already. */
-static void put_back(const struct former *former)
-{
-    struct keyspace *keyspace = former->keyspace;
-    if (former->key == NULL) {
-        assert(keyspace->count == 0);
-        *keyspace = former->cleared;
-        keyspace->databases->soonest_ms = keyspace->databases->soonest_field_ms = 0; /* tidying may have raised them */
-        return;
-    }
-    void **link = find_link(keyspace, former->hash, key_name(former->key));
-    if (link != NULL)
-        key_free(unlink_key(keyspace, former->hash, link));
-    if (former->was_absent)
-        key_free(former->key);
-    else
-        link_key(keyspace, former->hash, former->key);
-}
-
-void databases_undo(struct databases *databases, const struct former *newest)
-{
-    struct journal *journal = databases->journal;
-    while (journal->newest != newest) {
-        struct former *former = journal->newest;
-        put_back(former);
-        journal->newest = former->earlier;
-        journal->bytes -= former->bytes;
-        memory_free(former);
-    }
-}
-
-void databases_merge(struct databases *databases, const struct former *newest, uint64_t version)
-{
-    struct journal *journal = databases->journal;
-    for (struct former **link = &journal->newest, *former; (former = *link) != newest;) {
-        if (former->key == NULL || former->was_absent || former->key->version < version) {
-            link = &former->earlier;
-            continue;
-        }
-        *link = former->earlier;
-        journal->bytes -= former->bytes;
-        key_free(former->key);
-        memory_free(former);
-    }
-}
-
-void databases_close_journal(struct databases *databases)
-{
-    databases_undo(databases, NULL);
-    databases->versions = databases->journal->versions;
-    databases->moment = databases->journal->moment;
-    buffer_fini(&databases->journal->removals);
-    databases->journal = NULL;
-}
-
-void databases_accept_journal(struct databases *databases)
-{
-    struct journal *journal = databases->journal;
-    assert(journal->may_stay);
-    databases->journal = NULL;
-    for (size_t at = 0; at < journal->removals.size; at += sizeof(struct removal))
-        note_removal(databases, *(const struct removal *)(const void *)(journal->removals.bytes + at));
-    buffer_fini(&journal->removals);
-    for (struct former *former; (former = journal->newest) != NULL; memory_free(former)) {
-        journal->newest = former->earlier;
-        if (former->key == NULL)
-            add_waste(&former->cleared, keyspace_number(former->keyspace));
-        else if (former->was_absent)
-            key_free(former->key);
-        else
-            release_key(former->keyspace, former->hash, former->key);
-    }
-}
-
-/* ---- Freeing what is gone ---- */
-
-/* Finds the link to a key of this hash that has expired. */
-static void **find_gone(const struct keyspace *keyspace, uint64_t hash)
-{
-    void **link = table_find(&keyspace->keys, hash);
-    while (link != NULL && *link != NULL && !key_is_gone(keyspace, *link))
-        link = &((struct key *)*link)->next;
-    return link != NULL && *link != NULL ? link : NULL;
-}
-
-/* Removes the keys of one hash that have expired. */
-static void remove_gone(struct keyspace *keyspace, uint64_t hash)
-{
-    for (void **link; (link = find_gone(keyspace, hash)) != NULL;)
-        release_key(keyspace, hash, unlink_key(keyspace, hash, link));
-}
-
-/* Removes expired keys, at most about `most`. Returns how many. */
-static size_t remove_expired(struct databases *databases, size_t most)
-{
-    int64_t now_ms = databases->moment.time_us / US_PER_MS;
-    size_t removed = 0;
-    if (now_ms < databases->soonest_ms)
-        return 0;
-    databases->soonest_ms = KEY_STAYS;
-    for (size_t i = 0; i < KEYSPACE_COUNT; i++) {
-        struct keyspace *keyspace = &databases->keyspaces[i];
-        for (; keyspace_first_expiry_ms(keyspace) <= now_ms && removed < most; removed++) {
-            int64_t time_ms;
-            uint64_t hash;
-            dues_first(keyspace->dues, &time_ms, &hash);
-            remove_gone(keyspace, hash);
-        }
-        if (keyspace_first_expiry_ms(keyspace) < databases->soonest_ms)
-            databases->soonest_ms = keyspace_first_expiry_ms(keyspace);
-    }
-    return removed;
-}
-
-/* Deletes the first hash of the first time. Returns false if there is none. */
-static bool remove_first_due(void **dues)
-{
-    int64_t time_ms;
-    uint64_t hash;
-    if (!dues_first(*dues, &time_ms, &hash))
-        return false;
-    dues_remove(dues, time_ms, hash);
-    return true;
-}
-
-/* Frees the keys with the lowest hash, or keeps them for the walk. Returns false if there are none. */
-static bool free_first_keys(struct databases *databases, struct waste *waste)
-{
-    uint64_t hash = 0;
-    struct key *key = table_first(&waste->keys, &hash), *next;
-    if (key == NULL)
-        return false;
-    table_remove(&waste->keys, hash);
-    for (; key != NULL; key = next) {
-        next = key->next;
-        databases->waste_bytes -= key_memory_bytes(key);
-        if (is_ahead(&databases->walk, waste->walked, waste->database, hash, key))
-            keep_key(&databases->walk, waste->database, key);
-        else
-            key_free(key);
-    }
-    return true;
-}
-
-/* Frees a part of the keyspaces that were cleared: at most `most` hashes of keys or expiries. */
-static void free_waste(struct databases *databases, size_t most)
-{
-    struct waste *waste;
-    for (; (waste = databases->waste) != NULL && most > 0; most--) {
-        if (remove_first_due(&waste->dues) || remove_first_due(&waste->field_dues) || free_first_keys(databases, waste))
-            continue;
-        databases->waste = waste->next;
-        databases->waste_bytes -= TABLE_BYTES_LEAST;
-        memory_free(waste);
-    }
-}
-
-void databases_limit_waste(struct databases *databases, size_t bytes_max)
-{
-    while (databases_waste(databases) > bytes_max) {
-        free_waste(databases, 1);
-        forest_sweep(&databases->forest, 1);
-    }
-}
-
-void databases_free(struct databases *databases)
-{
-    if (databases == NULL)
-        return;
-    databases->observer.see = NULL;
-    databases_end_walk(databases);
-    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
-        keyspace_clear(&databases->keyspaces[i]);
-    while (databases->waste != NULL)
-        free_waste(databases, SIZE_MAX);
-    forest_fini(&databases->forest);
-    memory_free(databases->removals);
-    memory_free(databases);
-}
-
-static size_t portion_for(int64_t passed_us)
-{
-    if (passed_us < TIDY_MOST * US_PER_MS / TIDY_PER_MS)
-        return TIDY_LEAST + (size_t)passed_us * TIDY_PER_MS / US_PER_MS;
-    return TIDY_MOST;
-}
-
-void databases_tidy(struct databases *databases, int64_t passed_us)
-{
-    size_t most = portion_for(passed_us);
-    size_t removed = remove_expired(databases, most);
-    if (databases->walk.kept_bytes < WALK_BYTES_AHEAD)
-        free_waste(databases, most - removed);
-    forest_sweep(&databases->forest, most);
-}
-
-/* Removes at most `most` fields that are gone from a key of this hash, or a whole key. Returns how many, at least 1. */
-static size_t thin(struct keyspace *keyspace, uint64_t hash, size_t most)
-{
-    struct databases *databases = keyspace->databases;
-    if (find_gone(keyspace, hash) != NULL) {
-        remove_gone(keyspace, hash);
-        return 1;
-    }
-    struct key *key = NULL; /* the order of keys with the same hash differs between nodes, so their names decide */
-    for (struct key *twin = *table_find(&keyspace->keys, hash); twin != NULL; twin = twin->next)
-        if (has_gone_fields(keyspace, twin) && (key == NULL || text_compare(key_name(twin), key_name(key)) < 0))
-            key = twin;
-    assert(key != NULL);
-    struct collection fields = collection_copy(key_trees(key));
-    size_t gone = fields_gone(&fields, databases_now_ms(databases)), count = gone == 0 ? 1 : gone < most ? gone : most;
-    fields_remove_first(&fields, count);
-    keyspace_put_collection(keyspace, key_name(key), &fields, true, databases->moment.index);
-    collection_clear(&fields);
-    return count;
-}
-
-void databases_tidy_fields(struct databases *databases, int64_t passed_us)
-{
-    int64_t now_ms = databases_now_ms(databases), soonest_ms = KEY_STAYS;
-    if (now_ms < databases->soonest_field_ms)
-        return;
-    size_t left = portion_for(passed_us);
-    for (size_t i = 0; i < KEYSPACE_COUNT; i++) {
-        uint64_t hash;
-        int64_t due_ms;
-        while ((due_ms = first_field_due_ms(&databases->keyspaces[i], &hash)) <= now_ms && left > 0)
-            left -= thin(&databases->keyspaces[i], hash, left);
-        soonest_ms = due_ms < soonest_ms ? due_ms : soonest_ms;
-    }
-    databases->soonest_field_ms = soonest_ms;
-}
-
-int64_t databases_deadline_us(const struct databases *databases)
-{
-    return databases_deadline_without_us(databases, KEYSPACE_COUNT);
-}
-
-int64_t databases_deadline_without_us(const struct databases *databases, size_t number)
-{
-    int64_t first_ms = KEY_STAYS;
-    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
-        if (i != number && keyspace_first_expiry_ms(&databases->keyspaces[i]) < first_ms)
-            first_ms = keyspace_first_expiry_ms(&databases->keyspaces[i]);
-    for (size_t i = 0; i < KEYSPACE_COUNT && databases->soonest_field_ms < first_ms; i++) {
-        int64_t due_ms = first_field_due_ms(&databases->keyspaces[i], &(uint64_t){0});
-        first_ms = due_ms < first_ms ? due_ms : first_ms;
-    }
-    if (databases->waste != NULL || databases->forest.dead_bytes > 0 ||
-        first_ms <= databases->moment.time_us / US_PER_MS)
-        return databases->moment.time_us;
-    return first_ms <= MAILRAFT_NO_DEADLINE / US_PER_MS ? first_ms * US_PER_MS : MAILRAFT_NO_DEADLINE;
-}
-
-/* ---- All keys as they were ---- */
-
-void databases_begin_walk(struct databases *databases)
-{
-    assert(!databases->walk.active);
-    databases->walk = (struct walk){.active = true, .index = databases->moment.index};
-    for (struct waste *waste = databases->waste; waste != NULL; waste = waste->next)
-        waste->walked.database = KEYSPACE_COUNT; /* it was cleared before */
-}
-
-/* Returns whether a keyspace was cleared before the walk came to its end. */
-static bool has_unseen_waste(const struct databases *databases)
-{
-    const struct waste *waste = databases->waste;
-    while (waste != NULL && waste->walked.database == KEYSPACE_COUNT)
-        waste = waste->next;
-    return waste != NULL;
-}
-
-/* Visits the keys that are kept. Returns false after `each` has returned false. */
-static bool visit_kept(struct walk *walk, bool (*each)(void *context, size_t database, const struct key *key),
-                       void *context)
-{
-    bool more = true;
-    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
-        while (more && walk->kept[i] != NULL) {
-            struct key *key = walk->kept[i];
-            walk->kept[i] = key->next;
-            walk->kept_bytes -= kept_bytes_of(key);
-            more = each(context, i, key);
-            key_free(key);
-        }
-    return more;
-}
-
-/* Visits keys of the database where the cursor is, and moves it. Returns false if the walk has to pause. */
-static bool visit_database(struct databases *databases,
-                           bool (*each)(void *context, size_t database, const struct key *key), void *context)
-{
-    struct walk *walk = &databases->walk;
-    const struct keyspace *keyspace = &databases->keyspaces[walk->cursor.database];
-    uint64_t hash = walk->cursor.hash;
-    bool more = true;
-    const struct key *next = table_first(&keyspace->keys, &hash);
-    for (int steps = 1; next != NULL && more; steps++) {
-        const struct key *key = next;
-        walk->cursor.hash = hash + 1;
-        next = table_next(&keyspace->keys, &hash);
-        if (next != NULL) /* keys lie anywhere in memory, so the walk mostly waits for them */
-            memory_prefetch(next, KEY_PREFETCH_BYTES);
-        for (; key != NULL; key = key->next) {
-            if (key->version <= walk->index && more)
-                more = each(context, keyspace_number(keyspace), key);
-            else if (key->version <= walk->index) /* the cursor cannot stay between keys with the same hash */
-                keep_key(walk, keyspace_number(keyspace), key_copy(key, key_name(key)));
-        }
-        more = more && steps < WALK_STEPS_MAX;
-    }
-    if (next == NULL)
-        walk->cursor = (struct cursor){walk->cursor.database + 1, 0};
-    return more;
-}
-
-bool databases_walk(struct databases *databases, bool (*each)(void *context, size_t database, const struct key *key),
-                    void *context)
-{
-    struct walk *walk = &databases->walk;
-    while (visit_kept(walk, each, context)) {
-        if (walk->cursor.database < KEYSPACE_COUNT) {
-            if (!visit_database(databases, each, context))
-                return true;
-        } else if (has_unseen_waste(databases)) {
-            free_waste(databases, TIDY_MOST);
-            if (walk->kept_bytes == 0)
-                return true;
-        } else {
-            return false;
-        }
-    }
-    return true;
-}
-
-void databases_end_walk(struct databases *databases)
-{
-    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
-        for (struct key *key = databases->walk.kept[i], *next; key != NULL; key = next) {
-            next = key->next;
-            key_free(key);
-        }
-    databases->walk = (struct walk){.active = false};
-}
-
-size_t databases_walk_bytes(const struct databases *databases)
-{
-    return databases->walk.kept_bytes;
 }

@@ -2,6 +2,7 @@
  *
  * There are DATABASE_COUNT databases, numbered from 0. A keyspace holds the keys of one of them. `struct databases`
  * holds all keyspaces, and what they share. Some more keyspaces are hidden: clients cannot select them.
+ * tidy.h frees what is gone, walk.h shows the keys to a snapshot, and journal.h undoes changes.
  *
  * Threads:   there are no locks. Only one thread at a time may use the databases.
  * Ownership: the keyspaces belong to the databases, and live as long as these. Names and values are copied in. The
@@ -109,23 +110,6 @@ void databases_set_moment(struct databases *databases, struct moment moment);
 struct moment databases_moment(const struct databases *databases);
 int64_t databases_now_ms(const struct databases *databases); /* an expiry up to this one has come */
 
-/* Frees a portion of what is gone: expired keys, cleared keyspaces, trees. passed_us: the time since the entry
- * before. The portion depends on it, because thousands of entries may be applied at once. Then their portions together
- * must not delay anybody either. */
-void databases_tidy(struct databases *databases, int64_t passed_us);
-
-/* Removes a portion of the fields that are gone. Their keys get the present entry as their version. So call it after
- * the entry's request, whose journal needs a version that no key has. */
-void databases_tidy_fields(struct databases *databases, int64_t passed_us);
-
-/* Frees cleared keyspaces at once until databases_waste() is at most bytes_max, because the memory is needed. */
-void databases_limit_waste(struct databases *databases, size_t bytes_max);
-
-/* Returns the cluster's time at which the next key or field expires, or MAILRAFT_NO_DEADLINE. If something is left to
- * tidy, returns the present time. */
-int64_t databases_deadline_us(const struct databases *databases);
-int64_t databases_deadline_without_us(const struct databases *databases, size_t number); /* ignores these keys */
-
 /* The last removals, for a snapshot. */
 size_t databases_removals(const struct databases *databases);
 struct removal databases_removal(const struct databases *databases, size_t i); /* 0: the oldest */
@@ -225,60 +209,5 @@ void keyspace_copy(const struct key *from, struct keyspace *to, struct text new_
 
 /* Takes over a key of a snapshot, with its version. Returns false, and frees the key, if there is one of that name. */
 bool keyspace_add(struct keyspace *keyspace, struct key *key);
-
-/* ---- All keys as they were, for a snapshot ----
- *
- * The walk goes from key to key, in portions, while entries change the data. It shows each key as it was when the walk
- * began. If a key is changed or removed before the walk reaches it, the keyspace keeps the old key. The walk visits
- * kept keys first. The caller limits their memory by delaying changes. There is one walk at a time. */
-
-void databases_begin_walk(struct databases *databases);
-/* Calls `each` for more keys, until it returns false or the walk has done enough for one go. Returns false after the
- * last key. */
-bool databases_walk(struct databases *databases, bool (*each)(void *context, size_t database, const struct key *key),
-                    void *context);
-void databases_end_walk(struct databases *databases);           /* also ends a walk that is not complete */
-size_t databases_walk_bytes(const struct databases *databases); /* memory of the keys that are kept for the walk */
-
-/* ---- Changes that can be undone, for a trial (trial.h) or a transaction ----
- *
- * While the journal is open, it keeps every key that is about to change. The caller must not walk on. */
-
-struct journal {
-    /* Called whenever a name is looked up, and so before its key changes. id: the same for the same name and
-     * database. May be NULL. */
-    void (*looked_up)(void *context, size_t database, struct text name, uint64_t id, bool is_there);
-    void *context;
-
-    struct observer observer; /* takes the place of the databases' observer; also sees the changes being undone */
-
-    /* The caller passes this as the `index` of all changes, and raises it whenever it notes `newest` for a later
-     * databases_undo(). A key is kept only once for each version. This version must be above those of all keys. */
-    uint64_t version;
-
-    bool may_stay; /* the caller may end with databases_accept_journal(), and never goes back only a part of the way */
-
-    /* The keyspaces write the rest. */
-    struct mailraft_buffer removals; /* with may_stay: a row of struct removal, which count if the changes stay */
-    struct former *newest;           /* a list of what was kept; NULL: nothing */
-    size_t bytes;                    /* memory of this list */
-    uint64_t changes;                /* grows with every change */
-    bool met_expired;                /* a key counted as absent, although no entry has removed it yet */
-    struct versions versions;        /* these two: as they were when the journal was opened */
-    struct moment moment;
-};
-
-/* Closes a journal, and lets its changes stay. Its version must be the index of the present entry. */
-void databases_accept_journal(struct databases *databases);
-
-/* Opens a journal, which is borrowed until it is closed. Meanwhile keys expire by time_us. */
-void databases_open_journal(struct databases *databases, struct journal *journal, int64_t time_us);
-/* Lets the trial hash with this secret, because there is none yet. Call it before the first change. */
-void databases_lend_secret(struct databases *databases, const uint8_t secret[KEYSPACE_SECRET_BYTES]);
-void databases_undo(struct databases *databases, const struct former *newest); /* until this is the newest again */
-/* Frees the keys of at least this version that were kept after `newest`. Afterwards the caller can only go back to a
- * point before that version. */
-void databases_merge(struct databases *databases, const struct former *newest, uint64_t version);
-void databases_close_journal(struct databases *databases); /* undoes all changes */
 
 #endif

@@ -8,6 +8,8 @@
 #include "base/error.h"
 #include "base/memory.h"
 #include "data/fingerprint.h"
+#include "data/tidy.h"
+#include "data/walk.h"
 
 #define MAGIC           0x4e53564bu /* "KVSN" */
 #define VERSION         1

@@ -1,6 +1,6 @@
 /* snapshot_codec.h - the format of snapshots: all data of the store as bytes, in portions of about 64 KiB.
  *
- * The data may change while a snapshot is written. It still shows the data as they were when it began (keyspace.h).
+ * The data may change while a snapshot is written. It still shows the data as they were when it began (walk.h).
  *
  * Format:    a head, and records behind it. A record never continues in the next portion. The example has one key in
  *            database 0, `k`. Entry 9 of the log set its value to `vv`. It expires 5 milliseconds after 1970, by the

@@ -9,6 +9,7 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "data/fields.h"
+#include "data/tidy.h"
 #include "resp/number.h"
 #include "store/feature.h"
 

@@ -13,6 +13,7 @@
 #include "base/error.h"
 #include "base/memory.h"
 #include "data/snapshot_codec.h"
+#include "data/tidy.h"
 
 #define DIGEST_AT 200
 

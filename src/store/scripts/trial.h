@@ -13,6 +13,7 @@
 #ifndef STORE_TRIAL_H
 #define STORE_TRIAL_H
 
+#include "data/journal.h"
 #include "store/operations.h"
 #include "store/request.h"
 

@@ -3,6 +3,7 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "base/thread.h"
+#include "data/tidy.h"
 #include "store/waiting/channels.h"
 #include "store/feature.h"
 #include "store/waiting/waiters.h"

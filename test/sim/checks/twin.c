@@ -8,6 +8,7 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
+#include "data/tidy.h"
 #include "redis/commands/commands.h"
 #include "sim/cable.h"
 #include "store/feature.h"

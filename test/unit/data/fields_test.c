@@ -3,6 +3,8 @@
 
 #include "base/buffer.h"
 #include "check.h"
+#include "data/journal.h"
+#include "data/tidy.h"
 #include "mailraft/machine.h"
 #include "unit/lib/bare_store.h"
 #include "unit/lib/twin_stores.h"

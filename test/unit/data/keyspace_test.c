@@ -13,6 +13,7 @@
 #include "data/dues.h"
 #include "data/fingerprint.h"
 #include "data/table.h"
+#include "data/tidy.h"
 #include "mailraft/machine.h"
 #include "unit/lib/bare_store.h"
 

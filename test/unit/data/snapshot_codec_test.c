@@ -7,6 +7,8 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "check.h"
+#include "data/tidy.h"
+#include "data/walk.h"
 
 #define REMOVAL_BYTES 25
 #define KEYS_AT       (SNAPSHOT_CODEC_HEAD_BYTES + REMOVAL_BYTES) /* after one removal */

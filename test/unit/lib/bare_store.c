@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "check.h"
+#include "data/tidy.h"
 #include "redis/commands/commands.h"
 #include "store/feature.h"
 

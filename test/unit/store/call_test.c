@@ -5,6 +5,7 @@
 
 #include "base/buffer.h"
 #include "check.h"
+#include "data/walk.h"
 #include "store/feature.h"
 #include "unit/lib/bare_store.h"
 

@@ -6,6 +6,7 @@
 
 #include "base/buffer.h"
 #include "check.h"
+#include "data/tidy.h"
 #include "store/feature.h"
 #include "unit/lib/bare_store.h"
 

@@ -5,6 +5,7 @@
 
 #include "base/buffer.h"
 #include "check.h"
+#include "data/journal.h"
 #include "store/feature.h"
 #include "store/waiting/waiters.h"
 #include "unit/lib/bare_store.h"

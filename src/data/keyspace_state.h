@@ -1,0 +1,95 @@
+/* keyspace_state.h - what keyspace.c, journal.c, walk.c and tidy.c share. No other file includes it. */
+#ifndef DATA_KEYSPACE_STATE_H
+#define DATA_KEYSPACE_STATE_H
+
+#include "data/journal.h"
+#include "data/table.h"
+#include "data/tidy.h"
+#include "data/walk.h"
+
+#define US_PER_MS          1000
+#define KEY_PREFETCH_BYTES 384 /* a guess, because the size is in the key itself */
+
+struct keyspace {
+    struct databases *databases; /* that it belongs to */
+    struct table keys;           /* hash -> first struct key with this hash */
+    void *dues;                  /* when they expire (dues.h) */
+    void *field_dues;            /* when the first field of each hash expires */
+    size_t count, expiring, bytes;
+    uint64_t expiry_sums[2]; /* of the upper and the lower 32 bits of all expiry times; one sum would overflow */
+    uint64_t digest;         /* of the keys (fingerprint.h) */
+};
+
+/* How far the walk is: it has visited all databases before this one, and here all hashes below this one. */
+struct cursor {
+    size_t database;
+    uint64_t hash;
+};
+
+/* A keyspace held this before it was cleared. */
+struct waste {
+    struct waste *next;
+    struct table keys; /* these three: as in struct keyspace */
+    void *dues, *field_dues;
+    size_t database;
+    struct cursor walked; /* how far the walk was then; without a walk: at the end */
+};
+
+struct walk {
+    bool active;
+    uint64_t index; /* the last log entry before the walk: later ones must not show */
+    struct cursor cursor;
+    struct key *kept[KEYSPACE_COUNT]; /* keys that changed before the walk came to them */
+    size_t kept_bytes;
+};
+
+struct databases {
+    struct keyspace keyspaces[KEYSPACE_COUNT];
+    bool has_secret;
+    uint8_t secret[KEYSPACE_SECRET_BYTES];
+    struct moment moment;
+    int64_t soonest_ms;       /* no key of any database expires earlier */
+    int64_t soonest_field_ms; /* likewise for fields */
+    struct waste *waste;
+    size_t waste_bytes; /* of its keys and tables */
+    struct forest forest;
+    struct observer observer;
+    struct walk walk;
+    struct journal *journal; /* NULL: changes are for good */
+    struct versions versions;
+    struct removal *removals; /* a ring of the last ones: number n is at n % REMOVALS_MAX */
+    size_t removal_count;     /* how many there ever were */
+    size_t looks;             /* at removals, during the present entry */
+    uint64_t digest;          /* of the secret and the removals (fingerprint.h) */
+    struct lookups lookups;
+};
+
+/* ---- keyspace.c ---- */
+
+void **keyspace_find_link(const struct keyspace *keyspace, uint64_t hash, struct text name);
+void keyspace_link_key(struct keyspace *keyspace, uint64_t hash, struct key *key);
+struct key *keyspace_unlink_key(struct keyspace *keyspace, uint64_t hash, void **link);
+void keyspace_release_key(struct keyspace *keyspace, uint64_t hash, struct key *key);
+void databases_note_removal(struct databases *databases, struct removal removal);
+bool key_has_gone_fields(const struct keyspace *keyspace, const struct key *key);
+
+/* ---- journal.c: the journal must be open ---- */
+
+/* Takes over a key that is about to change. was_absent: the key is about to be added, and this one only has its name. */
+void journal_keep_key(struct keyspace *keyspace, struct key *key, uint64_t hash, bool was_absent);
+void journal_keep_cleared(struct keyspace *keyspace); /* takes over the tables of a keyspace that is being cleared */
+
+/* ---- walk.c ---- */
+
+bool walk_is_ahead(const struct walk *walk, struct cursor walked, size_t database, uint64_t hash,
+                   const struct key *key);
+void walk_keep_key(struct walk *walk, size_t database, struct key *key); /* takes the key over */
+
+/* ---- tidy.c ---- */
+
+#define TIDY_MOST 4096 /* the largest portion of keys and expiries that is freed in one go */
+
+void tidy_add_waste(const struct keyspace *keyspace, size_t database);
+void tidy_free_waste(struct databases *databases, size_t most);
+
+#endif

@@ -1,0 +1,209 @@
+#include "data/tidy.h"
+
+#include <assert.h>
+
+#include "base/memory.h"
+#include "data/dues.h"
+#include "data/fields.h"
+#include "data/keyspace_state.h"
+
+/* Freeing cleared keyspaces pauses while this many bytes of keys are kept for the walk. Otherwise all their keys would
+ * pile up among the kept ones. */
+#define WALK_BYTES_AHEAD (1024 * 1024)
+
+/* How many keys and expiries databases_tidy() frees. Each takes about a microsecond. So databases_tidy()
+ * needs a quarter of the time at most, and never delays anybody by more than some milliseconds. Still, it frees keys
+ * faster than clients can add them. */
+#define TIDY_PER_MS 250
+#define TIDY_LEAST  2
+
+/* ---- Expired keys ---- */
+
+/* Finds the link to a key of this hash that has expired. */
+static void **find_gone(const struct keyspace *keyspace, uint64_t hash)
+{
+    void **link = table_find(&keyspace->keys, hash);
+    while (link != NULL && *link != NULL && !key_is_gone(keyspace, *link))
+        link = &((struct key *)*link)->next;
+    return link != NULL && *link != NULL ? link : NULL;
+}
+
+/* Removes the keys of one hash that have expired. */
+static void remove_gone(struct keyspace *keyspace, uint64_t hash)
+{
+    for (void **link; (link = find_gone(keyspace, hash)) != NULL;)
+        keyspace_release_key(keyspace, hash, keyspace_unlink_key(keyspace, hash, link));
+}
+
+/* Removes expired keys, at most about `most`. Returns how many. */
+static size_t remove_expired(struct databases *databases, size_t most)
+{
+    int64_t now_ms = databases->moment.time_us / US_PER_MS;
+    size_t removed = 0;
+    if (now_ms < databases->soonest_ms)
+        return 0;
+    databases->soonest_ms = KEY_STAYS;
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++) {
+        struct keyspace *keyspace = &databases->keyspaces[i];
+        for (; keyspace_first_expiry_ms(keyspace) <= now_ms && removed < most; removed++) {
+            int64_t time_ms;
+            uint64_t hash;
+            dues_first(keyspace->dues, &time_ms, &hash);
+            remove_gone(keyspace, hash);
+        }
+        if (keyspace_first_expiry_ms(keyspace) < databases->soonest_ms)
+            databases->soonest_ms = keyspace_first_expiry_ms(keyspace);
+    }
+    return removed;
+}
+
+/* ---- Cleared keyspaces ---- */
+
+/* Leaves the tables of a keyspace to be freed in portions. */
+void tidy_add_waste(const struct keyspace *keyspace, size_t database)
+{
+    struct databases *databases = keyspace->databases;
+    struct waste *waste = memory_new(sizeof *waste);
+    *waste =
+        (struct waste){databases->waste,
+                       keyspace->keys,
+                       keyspace->dues,
+                       keyspace->field_dues,
+                       database,
+                       databases->walk.active ? databases->walk.cursor : (struct cursor){.database = KEYSPACE_COUNT}};
+    databases->waste = waste;
+    databases->waste_bytes += keyspace->bytes + TABLE_BYTES_LEAST;
+}
+
+/* Deletes the first hash of the first time. Returns false if there is none. */
+static bool remove_first_due(void **dues)
+{
+    int64_t time_ms;
+    uint64_t hash;
+    if (!dues_first(*dues, &time_ms, &hash))
+        return false;
+    dues_remove(dues, time_ms, hash);
+    return true;
+}
+
+/* Frees the keys with the lowest hash, or keeps them for the walk. Returns false if there are none. */
+static bool free_first_keys(struct databases *databases, struct waste *waste)
+{
+    uint64_t hash = 0;
+    struct key *key = table_first(&waste->keys, &hash), *next;
+    if (key == NULL)
+        return false;
+    table_remove(&waste->keys, hash);
+    for (; key != NULL; key = next) {
+        next = key->next;
+        databases->waste_bytes -= key_memory_bytes(key);
+        if (walk_is_ahead(&databases->walk, waste->walked, waste->database, hash, key))
+            walk_keep_key(&databases->walk, waste->database, key);
+        else
+            key_free(key);
+    }
+    return true;
+}
+
+/* Frees a part of the keyspaces that were cleared: at most `most` hashes of keys or expiries. */
+void tidy_free_waste(struct databases *databases, size_t most)
+{
+    struct waste *waste;
+    for (; (waste = databases->waste) != NULL && most > 0; most--) {
+        if (remove_first_due(&waste->dues) || remove_first_due(&waste->field_dues) || free_first_keys(databases, waste))
+            continue;
+        databases->waste = waste->next;
+        databases->waste_bytes -= TABLE_BYTES_LEAST;
+        memory_free(waste);
+    }
+}
+
+void databases_limit_waste(struct databases *databases, size_t bytes_max)
+{
+    while (databases_waste(databases) > bytes_max) {
+        tidy_free_waste(databases, 1);
+        forest_sweep(&databases->forest, 1);
+    }
+}
+
+/* ---- Portions ---- */
+
+static size_t portion_for(int64_t passed_us)
+{
+    if (passed_us < TIDY_MOST * US_PER_MS / TIDY_PER_MS)
+        return TIDY_LEAST + (size_t)passed_us * TIDY_PER_MS / US_PER_MS;
+    return TIDY_MOST;
+}
+
+void databases_tidy(struct databases *databases, int64_t passed_us)
+{
+    size_t most = portion_for(passed_us);
+    size_t removed = remove_expired(databases, most);
+    if (databases->walk.kept_bytes < WALK_BYTES_AHEAD)
+        tidy_free_waste(databases, most - removed);
+    forest_sweep(&databases->forest, most);
+}
+
+static int64_t first_field_due_ms(const struct keyspace *keyspace, uint64_t *hash)
+{
+    int64_t time_ms;
+    return keyspace->field_dues != NULL && dues_first(keyspace->field_dues, &time_ms, hash) ? time_ms : KEY_STAYS;
+}
+
+/* Removes at most `most` fields that are gone from a key of this hash, or a whole key. Returns how many, at least 1. */
+static size_t thin(struct keyspace *keyspace, uint64_t hash, size_t most)
+{
+    struct databases *databases = keyspace->databases;
+    if (find_gone(keyspace, hash) != NULL) {
+        remove_gone(keyspace, hash);
+        return 1;
+    }
+    struct key *key = NULL; /* the order of keys with the same hash differs between nodes, so their names decide */
+    for (struct key *twin = *table_find(&keyspace->keys, hash); twin != NULL; twin = twin->next)
+        if (key_has_gone_fields(keyspace, twin) && (key == NULL || text_compare(key_name(twin), key_name(key)) < 0))
+            key = twin;
+    assert(key != NULL);
+    struct collection fields = collection_copy(key_trees(key));
+    size_t gone = fields_gone(&fields, databases_now_ms(databases)), count = gone == 0 ? 1 : gone < most ? gone : most;
+    fields_remove_first(&fields, count);
+    keyspace_put_collection(keyspace, key_name(key), &fields, true, databases->moment.index);
+    collection_clear(&fields);
+    return count;
+}
+
+void databases_tidy_fields(struct databases *databases, int64_t passed_us)
+{
+    int64_t now_ms = databases_now_ms(databases), soonest_ms = KEY_STAYS;
+    if (now_ms < databases->soonest_field_ms)
+        return;
+    size_t left = portion_for(passed_us);
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++) {
+        uint64_t hash = 0;
+        int64_t due_ms;
+        while ((due_ms = first_field_due_ms(&databases->keyspaces[i], &hash)) <= now_ms && left > 0)
+            left -= thin(&databases->keyspaces[i], hash, left);
+        soonest_ms = due_ms < soonest_ms ? due_ms : soonest_ms;
+    }
+    databases->soonest_field_ms = soonest_ms;
+}
+
+int64_t databases_deadline_us(const struct databases *databases)
+{
+    return databases_deadline_without_us(databases, KEYSPACE_COUNT);
+}
+
+int64_t databases_deadline_without_us(const struct databases *databases, size_t number)
+{
+    int64_t first_ms = KEY_STAYS;
+    for (size_t i = 0; i < KEYSPACE_COUNT; i++)
+        if (i != number && keyspace_first_expiry_ms(&databases->keyspaces[i]) < first_ms)
+            first_ms = keyspace_first_expiry_ms(&databases->keyspaces[i]);
+    for (size_t i = 0; i < KEYSPACE_COUNT && databases->soonest_field_ms < first_ms; i++) {
+        int64_t due_ms = first_field_due_ms(&databases->keyspaces[i], &(uint64_t){0});
+        first_ms = due_ms < first_ms ? due_ms : first_ms;
+    }
+    if (databases->waste != NULL || databases->forest.dead_bytes > 0 ||
+        first_ms <= databases->moment.time_us / US_PER_MS)
+        return databases->moment.time_us;
+    return first_ms <= MAILRAFT_NO_DEADLINE / US_PER_MS ? first_ms * US_PER_MS : MAILRAFT_NO_DEADLINE;
+}
