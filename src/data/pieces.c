@@ -1,6 +1,7 @@
 #include "data/pieces.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/memory.h"
 #include "data/fingerprint.h"
@@ -22,11 +23,6 @@ struct pieces {
     struct piece *list[];
 };
 
-static size_t lesser(size_t one, size_t other)
-{
-    return one < other ? one : other;
-}
-
 static size_t count_of(size_t size)
 {
     return (size + PIECE_BYTES - 1) / PIECE_BYTES;
@@ -35,7 +31,7 @@ static size_t count_of(size_t size)
 /* Returns how many bytes a value of this size has in its piece number i. */
 static size_t size_at(size_t size, size_t i)
 {
-    return size <= i * PIECE_BYTES ? 0 : lesser(size - i * PIECE_BYTES, PIECE_BYTES);
+    return size <= i * PIECE_BYTES ? 0 : MIN(size - i * PIECE_BYTES, PIECE_BYTES);
 }
 
 static size_t room_for(size_t size)
@@ -117,7 +113,7 @@ static struct piece *own_piece(struct pieces *pieces, size_t i, size_t kept, siz
 static void write_piece(struct pieces *pieces, size_t i, size_t old_size, size_t offset, struct text part)
 {
     size_t begin = i * PIECE_BYTES, kept = size_at(old_size, i), size = size_at(pieces->size, i);
-    size_t from = offset > begin ? lesser(offset - begin, size) : 0;
+    size_t from = offset > begin ? MIN(offset - begin, size) : 0;
     if (kept > 0)
         pieces->fingerprint -= pieces->list[i]->fingerprint;
     struct piece *piece = own_piece(pieces, i, kept, size);
@@ -125,7 +121,7 @@ static void write_piece(struct pieces *pieces, size_t i, size_t old_size, size_t
         memset(piece->bytes + kept, 0, from - kept);
     size_t done = begin + from - offset; /* of the part; meaningless if none of it belongs here */
     if (from < size)
-        memcpy(piece->bytes + from, part.bytes + done, lesser(size - from, part.size - done));
+        memcpy(piece->bytes + from, part.bytes + done, MIN(size - from, part.size - done));
     piece->fingerprint = fingerprint_of_piece((struct text){piece->bytes, size}, i);
     pieces->fingerprint += piece->fingerprint;
 }
@@ -138,7 +134,7 @@ struct pieces *pieces_write(struct pieces *pieces, size_t offset, struct text pa
     pieces = own_row(pieces, count_of(end));
     if (end > old_size)
         pieces->size = end;
-    for (size_t i = lesser(offset, old_size) / PIECE_BYTES; i < count_of(end); i++)
+    for (size_t i = MIN(offset, old_size) / PIECE_BYTES; i < count_of(end); i++)
         write_piece(pieces, i, old_size, offset, part);
     return pieces;
 }

@@ -27,6 +27,7 @@
 #include "mailraftd/supervisor.h"
 #include "mailraftd/verify.h"
 #include "mailraftd/words.h"
+#include "net/stream.h"
 
 enum exit_status {
     STATUS_STOPPED = 0,
@@ -88,16 +89,6 @@ static bool fill_standard_descriptors(struct mailraft_error *err)
         if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", O_RDWR) != fd)
             return error_raise_os(err, &SERVER_ERROR, "Couldn't open /dev/null in the place of descriptor %d", fd);
     return true;
-}
-
-/* Allows as many open files as possible, because every connection is one. */
-static void raise_file_limit(void)
-{
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
-        return;
-    limit.rlim_cur = limit.rlim_max;
-    setrlimit(RLIMIT_NOFILE, &limit);
 }
 
 /* Lets all threads share one arena of malloc(3) if the process's address space is limited (ulimit -v). Otherwise each
@@ -308,6 +299,6 @@ int main(int count, char **arguments)
     }
     signals_prepare();
     save_addresses();
-    raise_file_limit();
+    stream_raise_file_limit();
     return run(&config, &err) ? STATUS_STOPPED : die_of(&err);
 }

@@ -27,11 +27,6 @@ static struct text write_id(char text[ID_BYTES_MAX], rdb_id id)
     return WORD(text);
 }
 
-static struct text text_of(const struct mailraft_buffer *buffer)
-{
-    return (struct text){buffer->bytes, buffer->size};
-}
-
 static void put(const struct building *building, const struct text *words, size_t count)
 {
     pipeline_put(building->pipeline, building->key, MEANS_NOTHING, words, count);
@@ -110,16 +105,19 @@ static void add_consumer(struct building *building, struct text name)
 {
     remember(&building->consumer, name);
     put(building,
-        (struct text[]){WORD("XGROUP"), WORD("CREATECONSUMER"), building->name, text_of(&building->group), name}, 5);
+        (struct text[]){WORD("XGROUP"), WORD("CREATECONSUMER"), building->name, text_from_buffer(&building->group),
+                        name},
+        5);
 }
 
 static void add_pending(const struct building *building, const struct rdb_part *pending)
 {
     char id[ID_BYTES_MAX], time[RDB_DIGITS_MAX], count[RDB_DIGITS_MAX];
     put(building,
-        (struct text[]){WORD("XCLAIM"), building->name, text_of(&building->group), text_of(&building->consumer),
-                        WORD("0"), write_id(id, pending->id), WORD("TIME"), rdb_digits(time, (int64_t)pending->time_ms),
-                        WORD("RETRYCOUNT"), rdb_digits(count, (int64_t)pending->count), WORD("FORCE"), WORD("JUSTID")},
+        (struct text[]){WORD("XCLAIM"), building->name, text_from_buffer(&building->group),
+                        text_from_buffer(&building->consumer), WORD("0"), write_id(id, pending->id), WORD("TIME"),
+                        rdb_digits(time, (int64_t)pending->time_ms), WORD("RETRYCOUNT"),
+                        rdb_digits(count, (int64_t)pending->count), WORD("FORCE"), WORD("JUSTID")},
         12);
 }
 

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -295,4 +296,13 @@ bool stream_check_silent(struct stream *stream, struct mailraft_error *err)
     size_t got;
     return read_some(stream, &byte, sizeof byte, MSG_DONTWAIT, &got, err) &&
            (got == 0 || error_raise(err, &PROTOCOL_ERROR, "it sent data on a connection that only we send on"));
+}
+
+void stream_raise_file_limit(void)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
+        return;
+    limit.rlim_cur = limit.rlim_max;
+    setrlimit(RLIMIT_NOFILE, &limit);
 }

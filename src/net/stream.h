@@ -84,6 +84,9 @@ bool stream_check_silent(struct stream *stream, struct mailraft_error *err);
 void stream_shutdown(struct stream *stream); /* makes every read and write return, now and later */
 void stream_close(struct stream *stream);    /* NULL is fine */
 
+/* Allows the process as many open files as possible, because every connection is one. */
+void stream_raise_file_limit(void);
+
 /* Sets the options above on a TCP socket that is not a stream. */
 void stream_set_options(int fd);
 

@@ -22,11 +22,11 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "net/stream.h"
 #include "relay/orders.h"
 
 static const char USAGE[] =
@@ -75,16 +75,6 @@ static bool fill_standard_descriptors(void)
         if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", O_RDWR) != fd)
             return false;
     return true;
-}
-
-/* Each connection takes two descriptors. */
-static void raise_file_limit(void)
-{
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
-        return;
-    limit.rlim_cur = limit.rlim_max;
-    setrlimit(RLIMIT_NOFILE, &limit);
 }
 
 /* Carries out the line that has come. Returns false if the answer cannot be written. */
@@ -151,7 +141,7 @@ int main(int count, char **arguments)
         return 2;
     }
     sigaction(SIGPIPE, &(struct sigaction){.sa_handler = SIG_IGN}, NULL);
-    raise_file_limit();
+    stream_raise_file_limit();
     struct mailraft_error err;
     struct relay *relay = relay_new(&err);
     if (relay == NULL)

@@ -62,6 +62,12 @@ struct text text_from_u64s(uint64_t *numbers, size_t count)
     return (struct text){(const uint8_t *)numbers, count * sizeof *numbers};
 }
 
+void text_put_u64s(struct mailraft_buffer *out, uint64_t *numbers, size_t count)
+{
+    struct text row = text_from_u64s(numbers, count);
+    mailraft_buffer_put(out, row.bytes, row.size);
+}
+
 struct text text_take_until(struct text *rest, uint8_t separator)
 {
     const uint8_t *found = rest->size > 0 ? memchr(rest->bytes, separator, rest->size) : NULL;

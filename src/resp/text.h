@@ -6,10 +6,23 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "mailraft/buffer.h"
+
 struct text {
     const uint8_t *bytes; /* may be NULL if size is 0 */
     size_t size;
 };
+
+static inline struct text text_from_buffer(const struct mailraft_buffer *buffer)
+{
+    return (struct text){buffer->bytes, buffer->size};
+}
+
+/* Returns a text without its first bytes. skipped: at most its size. */
+static inline struct text text_behind(struct text text, size_t skipped)
+{
+    return (struct text){text.bytes + skipped, text.size - skipped};
+}
 
 struct text text_from(const char *string);
 bool text_equals(struct text a, struct text b);
@@ -25,6 +38,7 @@ uint64_t text_u64(struct text text, size_t i);
 
 /* Converts numbers in place to a row of little-endian u64, and returns the row. */
 struct text text_from_u64s(uint64_t *numbers, size_t count);
+void text_put_u64s(struct mailraft_buffer *out, uint64_t *numbers, size_t count); /* also appends the row to `out` */
 
 /* Takes the bytes before the first separator, or all, from *rest, and skips the separator. */
 struct text text_take_until(struct text *rest, uint8_t separator);

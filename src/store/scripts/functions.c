@@ -25,11 +25,6 @@ struct function {
     struct function_facts facts;
 };
 
-static struct text text_in(const struct mailraft_buffer *buffer)
-{
-    return (struct text){buffer->bytes, buffer->size};
-}
-
 /* Removes and returns what precedes the first space. If there is no space, the rest has no bytes. */
 static struct text take_word(struct text *rest)
 {
@@ -164,7 +159,7 @@ static bool add_function(struct store_call *call, const struct adding *adding, s
     mailraft_buffer_put(&value, adding->name.bytes, adding->name.size);
     mailraft_buffer_put(&value, " ", 1);
     mailraft_buffer_put(&value, rest.bytes, rest.size);
-    bool good = change(call, STORE_HSET, (struct text[]){text_from(FUNCTIONS), field, text_in(&value)}, 3);
+    bool good = change(call, STORE_HSET, (struct text[]){text_from(FUNCTIONS), field, text_from_buffer(&value)}, 3);
     buffer_fini(&value);
     return good;
 }
@@ -176,12 +171,13 @@ static bool add_library(struct store_call *call, struct text name, struct text c
     bool good = scripts_load_library(call->scripts, adding.sha, code, (struct library_listener){note_function, &adding},
                                      call->out) &&
                 (adding.ends.size > 0 || store_refuse(call, "No functions registered"));
-    struct text fields = text_in(&adding.library);
+    struct text fields = text_from_buffer(&adding.library);
     const size_t *end = (const void *)adding.ends.bytes;
     for (size_t at = 0; good && fields.size > 0; at = *end++)
         good = add_function(call, &adding, take_word(&fields), (struct text){adding.values.bytes + at, *end - at});
     mailraft_buffer_put(&adding.library, code.bytes, code.size);
-    good = good && change(call, STORE_HSET, (struct text[]){text_from(LIBRARIES), name, text_in(&adding.library)}, 3);
+    good = good &&
+           change(call, STORE_HSET, (struct text[]){text_from(LIBRARIES), name, text_from_buffer(&adding.library)}, 3);
     buffer_fini(&adding.library);
     buffer_fini(&adding.values);
     buffer_fini(&adding.ends);
@@ -352,7 +348,7 @@ void store_function_list(struct store_call *call)
         struct item library = tree_at(&libraries.items, i);
         buffer_clear(&name);
         put_lower(&name, library.name);
-        if (pattern == NULL || glob_match(text_in(&wanted), text_in(&name), &steps)) {
+        if (pattern == NULL || glob_match(text_from_buffer(&wanted), text_from_buffer(&name), &steps)) {
             put_library(call, library, &functions, with_code);
             count++;
         }
@@ -375,7 +371,7 @@ void store_function_dump(struct store_call *call)
     for (size_t i = 0; i < collection_count(&libraries) && payload.size <= call->answer_bytes_max; i++)
         rdb_put_library(&payload, code_of(tree_at(&libraries.items, i).value));
     rdb_put_footer(&payload);
-    store_put_bulk(call, text_in(&payload));
+    store_put_bulk(call, text_from_buffer(&payload));
     buffer_fini(&payload);
     collection_clear(&libraries);
 }
@@ -485,13 +481,13 @@ void store_fcall(struct store_call *call)
     struct function function;
     int64_t key_count;
     put_lower(&field, call->arguments[0]);
-    if (!read_function(value_in(&functions, text_in(&field)), &function)) {
+    if (!read_function(value_in(&functions, text_from_buffer(&field)), &function)) {
         store_refuse(call, "Function not found");
     } else if (store_read_between(call, call->arguments[1], INT64_MIN, INT64_MAX, "Bad number of keys provided",
                                   &key_count)) {
         struct script script = {.body = code_of(value_in(&libraries, function.library)),
                                 .flags = function.facts.flags | SCRIPT_HAS_HEADER,
-                                .function = text_in(&field)};
+                                .function = text_from_buffer(&field)};
         memcpy(script.sha, function.sha, SHA_DIGITS);
         note_beginning(call, function.facts.name, collection_count(&libraries), collection_count(&functions));
         scripts_call(call->scripts, &script, call->op == STORE_FCALL_RO, call);

@@ -3,6 +3,7 @@
  * Bit 0 is the highest bit of the first byte. All bits behind the end of a value are 0. A large value is read and
  * written piece by piece (pieces.h). */
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/memory.h"
 #include "resp/number.h"
@@ -11,11 +12,6 @@
 #define BITS_MAX   ((int64_t)KEYSPACE_VALUE_MAX * 8)
 #define ITEM_BYTES 1024 /* this many bytes count as one item for store_may_work() */
 #define BAD_OFFSET "bit offset is not an integer or out of range"
-
-static size_t lesser(size_t one, size_t other)
-{
-    return one < other ? one : other;
-}
 
 static size_t size_of(const struct key *key)
 {
@@ -53,7 +49,7 @@ static struct key *write_bits(struct store_call *call, const struct key *key, si
         bytes[i] = byte_at(key, offset / 8 + i);
     for (size_t i = end; i-- > offset % 8; number >>= 1)
         bytes[i / 8] = (uint8_t)((bytes[i / 8] & ~(0x80u >> i % 8)) | (number & 1) << (7 - i % 8));
-    store_count_bytes(call, offset / 8 - lesser(offset / 8, size_of(key))); /* the zeros in front */
+    store_count_bytes(call, offset / 8 - MIN(offset / 8, size_of(key))); /* the zeros in front */
     return keyspace_write(call->keyspace, call->arguments[0], offset / 8, (struct text){bytes, size}, call->index);
 }
 
@@ -106,20 +102,20 @@ static bool read_unit(struct store_call *call, size_t i, size_t *unit)
 static size_t from_beginning(int64_t index, size_t count)
 {
     index += index < 0 ? (int64_t)count : 0;
-    return index < 0 ? 0 : lesser((size_t)index, count);
+    return index < 0 ? 0 : MIN((size_t)index, count);
 }
 
 static struct range range_of(const struct key *key, int64_t first, int64_t last, size_t unit)
 {
     size_t count = size_of(key) * 8 / unit;
-    return (struct range){from_beginning(first, count) * unit, lesser(from_beginning(last, count) + 1, count) * unit};
+    return (struct range){from_beginning(first, count) * unit, MIN(from_beginning(last, count) + 1, count) * unit};
 }
 
 /* Returns the whole bytes that a range begins with, as far as they lie in one piece. There may be none. */
 static struct text first_bytes(struct store_call *call, const struct key *key, struct range range)
 {
     struct text bytes = key_value_at(key, range.begin / 8);
-    bytes.size = range.begin % 8 != 0 ? 0 : lesser(bytes.size, (range.end - range.begin) / 8);
+    bytes.size = range.begin % 8 != 0 ? 0 : MIN(bytes.size, (range.end - range.begin) / 8);
     store_count_work(call, bytes.size / ITEM_BYTES);
     return bytes;
 }
@@ -243,7 +239,7 @@ static bool combine(struct store_call *call, enum logic logic, size_t size)
         keyspace_set_expiry(call->keyspace, key, KEY_STAYS, call->index);
     store_count_bytes(call, size);
     for (size_t offset = 0; offset < size; offset += PIECE_BYTES)
-        combine_piece(call, logic, offset, lesser(size - offset, PIECE_BYTES));
+        combine_piece(call, logic, offset, MIN(size - offset, PIECE_BYTES));
     store_notify(call, EVENT_STRING, "set", name);
     return true;
 }

@@ -30,11 +30,6 @@ struct reading {
 
 /* ---- Lists of rules ---- */
 
-static struct text behind(struct text text, size_t skipped)
-{
-    return (struct text){text.bytes + skipped, text.size - skipped};
-}
-
 static char *copy_of(struct text text)
 {
     char *copy = memory_new(text.size + 1);
@@ -118,7 +113,7 @@ static const char *add_keys(struct acl_selector *selector, struct text rule, str
     }
     if (at == rule.size || access == 0)
         return SYNTAX;
-    struct acl_rule *pattern = find_or_add_rule(&selector->keys, behind(rule, at + 1), how);
+    struct acl_rule *pattern = find_or_add_rule(&selector->keys, text_behind(rule, at + 1), how);
     pattern->bits |= access;
     if (pattern->bits == ACL_MAY_BOTH && strcmp(pattern->text, "*") == 0)
         reset_rules(&selector->keys, &selector->has_all_keys, true);
@@ -166,7 +161,7 @@ static const char *change_selector(struct acl_selector *selector, struct text ru
         return SYNTAX;
     if (selector->has_all_channels)
         return NEEDLESS_CHANNELS;
-    find_or_add_rule(&selector->channels, behind(rule, 1), how);
+    find_or_add_rule(&selector->channels, text_behind(rule, 1), how);
     return NULL;
 }
 
@@ -237,7 +232,7 @@ static const char *change_password(struct acl_user *user, struct text rule, stru
 {
     char digits[HASH_DIGITS + 1];
     bool is_plain = rule.bytes[0] == '>' || rule.bytes[0] == '<';
-    struct text hash = is_plain ? hash_of(behind(rule, 1), digits) : behind(rule, 1);
+    struct text hash = is_plain ? hash_of(text_behind(rule, 1), digits) : text_behind(rule, 1);
     if (!is_hash(hash))
         return "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
     if (rule.bytes[0] == '>' || rule.bytes[0] == '#') {
@@ -340,7 +335,7 @@ void acl_rule_hide_password(struct text rule, struct mailraft_buffer *out)
     char digits[HASH_DIGITS + 1];
     if (text_begins(rule, ">") || text_begins(rule, "<")) {
         mailraft_buffer_put(out, rule.bytes[0] == '>' ? "#" : "!", 1);
-        rule = hash_of(behind(rule, 1), digits);
+        rule = hash_of(text_behind(rule, 1), digits);
     }
     mailraft_buffer_put(out, rule.bytes, rule.size);
 }

@@ -1,14 +1,10 @@
 #include "store/waiting/excerpt.h"
 
 #include "base/bytes.h"
+#include "store/waiting/waiters.h"
 
 #define KEPT_MS     60000
 #define SERIAL_STEP (UINT64_C(1) << 48) /* between the serial numbers of one entry; the first is its index */
-
-static struct keyspace *keyspace_of(const struct store_call *call)
-{
-    return databases_at(call->databases, KEYSPACE_WAITERS);
-}
 
 static struct text name_of(const struct excerpt *excerpt)
 {
@@ -21,7 +17,7 @@ static struct key *put(const struct store_call *call, struct text name, struct c
     tree_splice(entries->forest, &entries->side, 0, entries->side.tally.count, &(struct item){.order = readers});
     if (readers == 0)
         collection_clear(entries);
-    struct key *key = keyspace_put_collection(keyspace_of(call), name, entries, true, call->index);
+    struct key *key = keyspace_put_collection(waiters_keyspace(call), name, entries, true, call->index);
     collection_clear(entries);
     return key;
 }
@@ -33,7 +29,7 @@ void excerpt_name(struct excerpt *excerpt, const struct store_call *call)
     do {
         bytes_put_u64(excerpt->name.bytes + sizeof(uint64_t), serial);
         serial += SERIAL_STEP;
-    } while (keyspace_find(keyspace_of(call), name_of(excerpt)) != NULL);
+    } while (keyspace_find(waiters_keyspace(call), name_of(excerpt)) != NULL);
 }
 
 void excerpt_add_reader(struct excerpt *excerpt, size_t first, size_t end)
@@ -50,12 +46,12 @@ void excerpt_keep(const struct excerpt *excerpt, const struct store_call *call, 
     collection_splice(&entries, excerpt->end, collection_count(&entries) - excerpt->end, NULL);
     collection_splice(&entries, 0, excerpt->first, NULL);
     struct key *key = put(call, name_of(excerpt), &entries, excerpt->readers);
-    keyspace_set_expiry(keyspace_of(call), key, call->time_us / 1000 + KEPT_MS, call->index);
+    keyspace_set_expiry(waiters_keyspace(call), key, call->time_us / 1000 + KEPT_MS, call->index);
 }
 
 struct collection excerpt_get(const struct store_call *call, struct text name)
 {
-    const struct key *key = name.size > 0 ? keyspace_find(keyspace_of(call), name) : NULL;
+    const struct key *key = name.size > 0 ? keyspace_find(waiters_keyspace(call), name) : NULL;
     return databases_collection(call->databases, TYPE_STREAM, key);
 }
 

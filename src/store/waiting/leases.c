@@ -215,12 +215,6 @@ static bool is_garbage_due(const struct databases *databases, int64_t time_us)
     return keyspace_first_expiry_ms(databases_at(databases, KEYSPACE_WAITERS)) <= time_us / 1000;
 }
 
-static void put_u64s(struct mailraft_buffer *out, uint64_t *numbers, size_t count)
-{
-    struct text row = text_from_u64s(numbers, count);
-    mailraft_buffer_put(out, row.bytes, row.size);
-}
-
 void store_check_leases(struct store_call *call)
 {
     if (call->leases == NULL || call->index != 0) { /* it is no query */
@@ -233,9 +227,9 @@ void store_check_leases(struct store_call *call)
     if (wait_us == 0 && key == NULL) /* the key has expired below FEATURE_QUIET, and is about to be removed */
         wait_us = LEASE_CHECK_US;
     mailraft_buffer_put(call->out, key != NULL || is_garbage_due(call->databases, call->time_us) ? "E" : "W", 1);
-    put_u64s(call->out, &wait_us, 1);
+    text_put_u64s(call->out, &wait_us, 1);
     if (key != NULL)
-        put_u64s(call->out, (uint64_t[]){first.database, first.process, key_version(key)}, LEASE_FIELD_COUNT);
+        text_put_u64s(call->out, (uint64_t[]){first.database, first.process, key_version(key)}, LEASE_FIELD_COUNT);
 }
 
 bool leases_is_end(struct store_contents contents)

@@ -65,11 +65,6 @@ struct waiter {
 
 /* ---- Keys ---- */
 
-static struct keyspace *keyspace_of(const struct store_call *call)
-{
-    return databases_at(call->databases, KEYSPACE_WAITERS);
-}
-
 bool waiters_exist(const struct databases *databases)
 {
     return keyspace_count(databases_at(databases, KEYSPACE_WAITERS)) > 0;
@@ -77,7 +72,7 @@ bool waiters_exist(const struct databases *databases)
 
 static bool has_room(const struct store_call *call, size_t bytes)
 {
-    bytes += keyspace_bytes(keyspace_of(call));
+    bytes += keyspace_bytes(waiters_keyspace(call));
     return bytes <= WAITERS_BYTES_MAX && bytes <= call->limit / 4;
 }
 
@@ -88,7 +83,7 @@ bool waiters_have_room(const struct store_call *call)
 
 static struct collection get(const struct store_call *call, struct text name)
 {
-    return databases_collection(call->databases, TYPE_LIST, keyspace_find(keyspace_of(call), name));
+    return databases_collection(call->databases, TYPE_LIST, keyspace_find(waiters_keyspace(call), name));
 }
 
 /* Finds the key that an item of store_wake() names. */
@@ -99,9 +94,9 @@ static const struct key *key_of(const struct store_call *call, struct item ready
 
 static void let_expire(const struct store_call *call, struct text name, int64_t after_ms)
 {
-    struct key *key = keyspace_find(keyspace_of(call), name);
+    struct key *key = keyspace_find(waiters_keyspace(call), name);
     if (key != NULL)
-        keyspace_set_expiry(keyspace_of(call), key, call->time_us / 1000 + after_ms, call->index);
+        keyspace_set_expiry(waiters_keyspace(call), key, call->time_us / 1000 + after_ms, call->index);
 }
 
 static struct waiter load(struct store_call *call, struct text id)
@@ -150,7 +145,7 @@ static void save(struct waiter *waiter)
     struct item head = {0, text_from_u64s(waiter->fields, FIELD_COUNT), {waiter->answer.bytes, waiter->answer.size}};
     collection_splice(&waiter->undo, 0, 0, &head);
     waiter->arguments.side = tree_hold(&waiter->undo.items);
-    keyspace_put_collection(keyspace_of(waiter->call), waiter->id, &waiter->arguments, false, waiter->call->index);
+    keyspace_put_collection(waiters_keyspace(waiter->call), waiter->id, &waiter->arguments, false, waiter->call->index);
     if (state != WAITING && state != SERVED)
         let_expire(waiter->call, waiter->id, state == CLOSED ? CLOSED_MS : (uint32_t)waiter->fields[KEPT_MS]);
     discard(waiter);
@@ -181,7 +176,7 @@ static void enlist(const struct waiter *waiter, struct text name, bool is_in, st
         lineup_put(&line, waiter->fields[TICKET], waiter->id, wish);
     else
         lineup_remove(&line, waiter->fields[TICKET], waiter->id);
-    keyspace_put_collection(keyspace_of(waiter->call), name, &line, true, waiter->call->index);
+    keyspace_put_collection(waiters_keyspace(waiter->call), name, &line, true, waiter->call->index);
     collection_clear(&line);
 }
 
@@ -196,7 +191,7 @@ static void enlist_in_lease(const struct waiter *waiter, struct text name, bool 
     struct collection lease = get(call, name);
     struct text index = text_from_u64s(&(uint64_t){call->index}, 1);
     tree_put(lease.forest, &lease.items, (struct item){waiter->fields[TICKET], waiter->id, index});
-    keyspace_put_collection(keyspace_of(call), name, &lease, true, call->index);
+    keyspace_put_collection(waiters_keyspace(call), name, &lease, true, call->index);
     collection_clear(&lease);
 }
 
@@ -511,7 +506,7 @@ static void lapse(struct store_call *call, struct text id)
 /* Excerpts leave half of the room to waiters, because these would be refused otherwise. */
 static bool has_room_for_excerpt(const struct waiter *waiter)
 {
-    size_t bytes = 2 * keyspace_bytes(keyspace_of(waiter->call));
+    size_t bytes = 2 * keyspace_bytes(waiters_keyspace(waiter->call));
     return bytes <= WAITERS_BYTES_MAX && bytes <= waiter->fields[LIMIT] / 4;
 }
 
@@ -608,7 +603,7 @@ static void take_events(struct store_call *call, void (*take)(struct store_call 
         for (size_t i = 0; i < collection_count(&ready); i++) {
             struct item item = tree_at(&ready.items, i);
             if (item.order == READY_CLEARED)
-                keyspace_walk(keyspace_of(call), 0, wake_if_stream, call->ready);
+                keyspace_walk(waiters_keyspace(call), 0, wake_if_stream, call->ready);
             else
                 take(call, item, context);
         }

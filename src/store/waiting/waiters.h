@@ -50,6 +50,11 @@
 
 #include "store/call.h"
 
+static inline struct keyspace *waiters_keyspace(const struct store_call *call)
+{
+    return databases_at(call->databases, KEYSPACE_WAITERS);
+}
+
 enum await_field {
     AWAIT_PROCESS,
     AWAIT_NUMBER,
