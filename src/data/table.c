@@ -187,11 +187,19 @@ void table_remove(struct table *table, uint64_t hash)
     free_slot(page, (size_t)(slot - page->slots));
     while (merge(table, hash))
         continue;
-    if (table->page_count == 1 && table->directory[0]->used == 0) {
-        memory_free(table->directory[0]);
-        memory_free(table->directory);
-        *table = (struct table){.directory = NULL};
+    if (table->page_count == 1 && table->directory[0]->used == 0)
+        table_clear(table);
+}
+
+void table_clear(struct table *table)
+{
+    for (size_t i = 0; table->page_count > 0; table->page_count--) {
+        struct table_page *page = table->directory[i];
+        i += (size_t)1 << (table->depth - page->depth);
+        memory_free(page);
     }
+    memory_free(table->directory);
+    *table = (struct table){.directory = NULL};
 }
 
 void *table_first(const struct table *table, uint64_t *hash)

@@ -30,6 +30,7 @@ struct table {
 void **table_find(const struct table *table, uint64_t hash);     /* NULL: the hash is absent */
 void table_add(struct table *table, uint64_t hash, void *value); /* the hash must be absent, and the value not NULL */
 void table_remove(struct table *table, uint64_t hash);           /* the hash must be there */
+void table_clear(struct table *table);                           /* removes all hashes at once */
 
 /* table_first() finds the lowest hash from *hash on, and table_next() the lowest one above it. Both store that hash in
  * *hash, and return its value. They return NULL if there is none. */

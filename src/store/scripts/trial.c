@@ -1,6 +1,5 @@
 #include "store/scripts/trial.h"
 
-#include <Judy.h>
 #include <string.h>
 
 #include "base/buffer.h"
@@ -28,8 +27,10 @@ static bool has_room_to_watch(struct trial *trial, struct text name)
 static void watch(void *context, size_t database, struct text name, uint64_t id, bool is_there)
 {
     struct trial *trial = context;
-    if (database != KEYSPACE_WAITERS && has_room_to_watch(trial, name) && Judy1Set(&trial->watched, id, PJE0) != 0)
+    if (database != KEYSPACE_WAITERS && has_room_to_watch(trial, name) && table_find(&trial->watched, id) == NULL) {
+        table_add(&trial->watched, id, trial);
         add_watch(trial, database, name, is_there);
+    }
 }
 
 /* A stream counts even if nobody waits, because a reader may come before the effects do. */
@@ -231,7 +232,7 @@ void trial_end(struct trial *trial, struct mailraft_buffer *effects)
         put_from(effects, &trial->watch_bytes, trial->watches.watches_at);
         put_from(effects, &trial->op_bytes, trial->ops.ops_at);
     }
-    Judy1FreeArray(&trial->watched, PJE0);
+    table_clear(&trial->watched);
     buffer_fini(&trial->watch_bytes);
     buffer_fini(&trial->op_bytes);
     trial->databases = NULL;

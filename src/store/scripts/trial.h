@@ -14,6 +14,7 @@
 #define STORE_TRIAL_H
 
 #include "data/journal.h"
+#include "data/table.h"
 #include "store/operations.h"
 #include "store/request.h"
 
@@ -35,7 +36,7 @@ struct trial {
     uint64_t worked;          /* by the writes of all commands */
     size_t tree_bytes_before, journal_bytes_before;
     size_t bytes_before, bytes_peak;              /* of the data */
-    void *watched;                                /* Judy1 array: the ids of the watched keys */
+    struct table watched;                         /* the ids of the watched keys; the values mean nothing */
     struct collection ready;                      /* what the present command means for waiters (waiters.h) */
     struct store_request watches, ops;            /* each builds one part of the effects ... */
     struct mailraft_buffer watch_bytes, op_bytes; /* ... in its buffer */

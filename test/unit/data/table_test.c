@@ -66,3 +66,13 @@ Test(table, finds_and_orders_its_hashes_while_it_grows_and_shrinks)
     }
     cr_assert_null(table.directory);
 }
+
+Test(table, is_empty_after_it_was_cleared)
+{
+    table_clear(&table);
+    for (size_t i = 0; i < COUNT; i++)
+        set(i, true);
+    table_clear(&table);
+    cr_assert_null(table.directory);
+    cr_assert_null(table_find(&table, hashes[0]));
+}
