@@ -1,19 +1,22 @@
-/* dues.h - which keys expire when: a set of hashes for each millisecond.
+/* dues.h - which keys expire when: a set of pairs of a time and a hash, sorted by time and then by hash.
  *
  * Keys that expire together are in the order of their hashes, which is the same on every node. It matters, because the
  * nodes must remove the same portion of them.
  *
- * The set is a Judy array (libJudy), a sorted map that grows in small steps. A `void *` that is NULL is empty. */
+ * The set is a B+ tree. A call changes at most two pages on each level, so no client waits while the set grows or
+ * shrinks. A `struct dues *` that is NULL is an empty set, and an empty set holds no memory. */
 #ifndef DATA_DUES_H
 #define DATA_DUES_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-void dues_add(void **dues, int64_t time_ms, uint64_t hash);
-void dues_remove(void **dues, int64_t time_ms, uint64_t hash); /* it must be there */
+struct dues;
+
+void dues_add(struct dues **dues, int64_t time_ms, uint64_t hash);    /* does nothing if the pair is there */
+void dues_remove(struct dues **dues, int64_t time_ms, uint64_t hash); /* it must be there */
 
 /* Finds the earliest time, and the lowest hash of that time. Returns false if the set is empty. */
-bool dues_first(void *dues, int64_t *time_ms, uint64_t *hash);
+bool dues_first(const struct dues *dues, int64_t *time_ms, uint64_t *hash);
 
 #endif

@@ -19,9 +19,9 @@
 #define EMPTY_BYTES (4 * 1024)
 
 /* The sizes that keyspace_bytes() assumes for a key's entries in the tables. In a large table that grows, a hash takes
- * 22 to 33 bytes. An expiry takes 39 to 56 bytes if hardly any other key expires in the same millisecond, and 9 to 21
- * if all do. So keyspace_bytes() is within 12 % of the truth for values of 8 bytes, and within 3 % for values of 256.
- * It is too high only if many keys expire together: by up to half for values of 8 bytes. */
+ * 22 to 33 bytes. An expiry takes about 24 bytes, and up to 52 after many others were removed. So for values of 8
+ * bytes, keyspace_bytes() is within 12 % of the truth if no key expires, and about a fifth too high if all do. The
+ * numbers must stay as they are, because all versions in a cluster must count alike (keyspace.h). */
 #define HASH_ENTRY_BYTES 26
 #define DUE_ENTRY_BYTES  48
 

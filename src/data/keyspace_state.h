@@ -2,6 +2,7 @@
 #ifndef DATA_KEYSPACE_STATE_H
 #define DATA_KEYSPACE_STATE_H
 
+#include "data/dues.h"
 #include "data/journal.h"
 #include "data/table.h"
 #include "data/tidy.h"
@@ -13,8 +14,8 @@
 struct keyspace {
     struct databases *databases; /* that it belongs to */
     struct table keys;           /* hash -> first struct key with this hash */
-    void *dues;                  /* when they expire (dues.h) */
-    void *field_dues;            /* when the first field of each hash expires */
+    struct dues *dues;           /* when they expire (dues.h) */
+    struct dues *field_dues;     /* when the first field of each hash expires */
     size_t count, expiring, bytes;
     uint64_t expiry_sums[2]; /* of the upper and the lower 32 bits of all expiry times; one sum would overflow */
     uint64_t digest;         /* of the keys (fingerprint.h) */
@@ -30,7 +31,7 @@ struct cursor {
 struct waste {
     struct waste *next;
     struct table keys; /* these three: as in struct keyspace */
-    void *dues, *field_dues;
+    struct dues *dues, *field_dues;
     size_t database;
     struct cursor walked; /* how far the walk was then; without a walk: at the end */
 };

@@ -76,7 +76,7 @@ void tidy_add_waste(const struct keyspace *keyspace, size_t database)
 }
 
 /* Deletes the first hash of the first time. Returns false if there is none. */
-static bool remove_first_due(void **dues)
+static bool remove_first_due(struct dues **dues)
 {
     int64_t time_ms;
     uint64_t hash;

@@ -1,7 +1,5 @@
 #include "data/keyspace.h"
 
-#include <Judy.h>
-#include <dlfcn.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,7 +8,6 @@
 
 #include "base/bytes.h"
 #include "check.h"
-#include "data/dues.h"
 #include "data/fingerprint.h"
 #include "data/table.h"
 #include "data/tidy.h"
@@ -1039,30 +1036,4 @@ Test(keyspace, a_hundred_thousand_keys_come_and_go)
         cr_assert(keyspace_remove(keyspace, text(name)));
     }
     cr_assert_eq(keyspace_count(keyspace), 0);
-}
-
-static const void *file_of(uintptr_t address)
-{
-    Dl_info found;
-    cr_assert_neq(dladdr((const void *)address, &found), 0);
-    return found.dli_fbase;
-}
-
-/* libJudy has its own JudyMalloc() and JudyFree(). Those of data/dues.c are sure to take their place only if the
- * library is part of this program, because a shared library may have bound its calls to its own functions. */
-Test(keyspace, judy_arrays_take_their_memory_from_this_program)
-{
-    const void *own = file_of((uintptr_t)dues_add);
-    cr_assert_eq(file_of((uintptr_t)JudyLIns), own);
-    cr_assert_eq(file_of((uintptr_t)Judy1Set), own);
-    cr_assert_eq(file_of((uintptr_t)JudyMalloc), own);
-    cr_assert_eq(file_of((uintptr_t)JudyFree), own);
-}
-
-Test(keyspace, a_judy_array_works_with_this_programs_memory)
-{
-    void *array = NULL;
-    for (Word_t i = 0; i < 10000; i++)
-        *JudyLIns(&array, i * 0x9e3779b97f4a7c15, PJE0) = &array;
-    cr_assert_gt(JudyLFreeArray(&array, PJE0), 80000);
 }
