@@ -14,8 +14,7 @@
 #include "net/connections.h"
 #include "net/door.h"
 
-#define BACKLOG         4096 /* the kernel may allow less (net.core.somaxconn) */
-#define EVENTS_MAX      512  /* in one round, like the next two */
+#define EVENTS_MAX      512 /* in one round, like the next two */
 #define LETTERS_MAX     4096
 #define ACCEPTS_MAX     128
 #define ACCEPT_RETRY_US 100000 /* the pause after accepting has failed for lack of descriptors or memory */
@@ -75,7 +74,6 @@ static void set_options(int listener)
     };
     for (size_t i = 0; i < sizeof OPTIONS / sizeof OPTIONS[0]; i++)
         (void)setsockopt(listener, OPTIONS[i].level, OPTIONS[i].option, &OPTIONS[i].value, sizeof OPTIONS[i].value);
-    (void)listen(listener, BACKLOG);
 }
 
 /* Lets epoll report when a descriptor is readable. what: comes with each of its events. */
@@ -191,7 +189,7 @@ static void follow_refusal(struct clients *clients)
     if (!clients->refuses) {
         door_refuse(&clients->door);
         clients->refuses = true;
-    } else if (door_admit(&clients->door, BACKLOG, &err)) {
+    } else if (door_admit(&clients->door, STREAM_BACKLOG, &err)) {
         clients->refuses = false;
     } else {
         complaints_put(&clients->connections.complaints, LOG_WARN, &err, "Clients have to wait");

@@ -14,7 +14,6 @@
 #include "base/clock.h"
 #include "base/memory.h"
 
-#define BACKLOG                    128
 #define KEEPALIVE_IDLE_SECONDS     1
 #define KEEPALIVE_INTERVAL_SECONDS 1
 #define KEEPALIVE_PROBES           3
@@ -105,7 +104,7 @@ struct stream *stream_listen(const struct endpoint *at, const char *name, struct
         return NULL;
     }
     set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
-    if (bind(fd, &at->any, at->size) == 0 && listen(fd, BACKLOG) == 0)
+    if (bind(fd, &at->any, at->size) == 0 && listen(fd, STREAM_BACKLOG) == 0)
         return stream_new(fd, at);
     error_raise_os(err, &BIND_ERROR, "Couldn't bind to %s", name);
     close(fd);

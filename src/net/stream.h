@@ -19,6 +19,8 @@
 #include "net/bell.h"
 #include "net/tls.h"
 
+#define STREAM_BACKLOG 4096 /* connections that wait to be accepted; the kernel may allow fewer (net.core.somaxconn) */
+
 struct stream;
 
 struct endpoint { /* an address as the kernel takes it */
