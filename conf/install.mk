@@ -16,6 +16,10 @@ manual = awk -f bin/manual.awk -v page=$(1) -v summary='$(2)' -v sections='$(4)'
 DOCUMENTS = README.md LICENSE src/embedding.md src/library/examples/* include/mailraft/*.h test/counter.c \
             $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|png\|cfg\|ya?ml\|tpl\|txt\)' -print)
 
+# Lua is the only library that is linked statically. Its header ends with its licence.
+LUA_NOTICE = $(CC) -E -C -P -include lua5.1/lua.h -x c /dev/null | \
+             sed -n '/^\* Copyright.*Lua\.org/,/^\*\*\*/{/^\*\*\*/d; s/^\* \?//p}' | grep -A99 Copyright
+
 install-library: library
 	install -D -m 644 -t "$(TO)/include/mailraft" include/mailraft/*.h
 	install -D -m 644 -t "$(DESTDIR)$(LIBDIR)" $(B)/lib/libmailraft.a $(B)/lib/$(SONAME)
@@ -26,6 +30,7 @@ install-library: library
 
 install: programs install-library
 	install -D -m 755 -t "$(TO)/bin" $(PROGRAMS)
+	$(LUA_NOTICE) >$(B)/LICENSE.lua && install -m 644 $(B)/LICENSE.lua "$(TO)/share/doc/mailraft"
 	install -m 755 bin/cluster "$(TO)/bin/mailraft-cluster"
 	install -D -m 644 conf/completion.bash "$(TO)/share/bash-completion/completions/mailraftd"
 	@$(call manual,mailraftd.8,runs one node of a mailraft cluster,command-line install upgrading,$(MAN8_SECTIONS))
@@ -46,8 +51,7 @@ deb:
 	mkdir -p $(DEB_TREE)
 	cp -r Makefile README.md LICENSE bin conf conf/debian include src $(DEB_TREE)
 	cp --parents test/counter.c $(DEB_TREE)
-	cat LICENSE $(wildcard $(patsubst %,/usr/share/doc/%/copyright,liblua5.1-0-dev libjudy-dev)) \
-	    >$(DEB_TREE)/debian/copyright
+	cat LICENSE $(wildcard /usr/share/doc/liblua5.1-0-dev/copyright) >$(DEB_TREE)/debian/copyright
 	sed -i 's/@PACKAGES@/$(addsuffix $(comma),$(RUN_PACKAGES))/' $(DEB_TREE)/debian/control
 	printf 'mailraft ($(VERSION)) unstable; urgency=medium\n\n  * Built from the source.\n\n -- %s  %s\n' \
 	    "$$(sed -n 's/^Maintainer: //p' conf/debian/control)" "$$(date -R)" >$(DEB_TREE)/debian/changelog

@@ -184,7 +184,7 @@ sim: $(B)/sim
 	@$(B)/sim $(if $(SEED),--seed $(SEED) $(addprefix --without ,$(WITHOUT)) $(addprefix --until ,$(UNTIL)),\
 	    --seeds $(SEEDS) --first-seed $(FIRST_SEED))
 
-# This program does nothing. It links only if no object of the Raft half needs Lua, Judy or the other archive.
+# This program does nothing. It links only if no object of the Raft half needs Lua or the other archive.
 $(B)/raft-alone: $(B)/libmailraft.a
 	echo 'int main(void) { return 0; }' | \
 	    $(CC) $(LDFLAGS) -o $@ -x c - -x none -Wl,--whole-archive $< -Wl,--no-whole-archive $(RAFT_LIBS)

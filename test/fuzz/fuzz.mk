@@ -48,7 +48,8 @@ $(F)/generated/raft_message.pb-c.o: $(F)/generated/raft_message.pb-c.c
 
 # These files handle very many numbers. Tracing them for the fuzzer would take most of the time and find nothing.
 $(addprefix $(F)/src/,base/bytes.o base/buffer.o): private FUZZ_FLAGS += -fno-sanitize=fuzzer-no-link
-$(addprefix $(F)/src/data/,snapshot_codec.o keyspace.o): private FUZZ_FLAGS += -fno-sanitize-coverage=trace-cmp
+$(addprefix $(F)/src/data/,snapshot_codec.o keyspace.o journal.o walk.o tidy.o): \
+    private FUZZ_FLAGS += -fno-sanitize-coverage=trace-cmp
 
 $(F)/flags: FORCE
 	@mkdir -p $(@D); echo '$(FUZZ_FLAGS) $(WARNINGS)' | cmp -s - $@ || echo '$(FUZZ_FLAGS) $(WARNINGS)' > $@
