@@ -2,7 +2,7 @@
 
 .PHONY: tests tests-with-threads packages check test test-threads test-unit test-sim test-cluster test-chaos \
         test-failovers test-clients test-chart test-package kubernetes-yaml screenshot release-program chaos sim \
-        sim-mutants lint
+        sim-mutants lint test-release test-all test-rest quick-cluster quick-simulator
 
 export TSAN_OPTIONS := suppressions="$(CURDIR)/test/tsan-suppressions"
 
@@ -25,27 +25,25 @@ SCENARIOS      := $(wildcard test/scenarios/*.c)
 CHAOS_O  := $(patsubst %.c,$(B)/chaos_parts/%.o,$(wildcard test/chaos/*.c) \
               $(addprefix test/cluster/lib/,cluster.c process.c) \
               $(addprefix test/sim/checks/,history.c store_model.c linearizable.c))
-CLUSTER_TESTS  := $(wildcard $(addprefix test/cluster/,*.c lib/*.c others/*.c))
-# The commits that were released, oldest first. Tests run their real programs. release_test.c is left out with
-# sanitizers, because those programs have none.
+CLUSTER_TESTS  := $(wildcard $(addprefix test/cluster/,*.c lib/*.c))
+# The tests in others/ run other people's programs, earlier releases and installed files. One run without sanitizers
+# does that well enough. The two exceptions let our own code read foreign bytes.
+OTHERS_TESTS   := $(wildcard test/cluster/others/*.c)
+CLUSTER_TESTS  += $(if $(SANITIZE),$(filter %/moving_test.c %/release_data_test.c,$(OTHERS_TESTS)),$(OTHERS_TESTS))
+# make test leaves these suites to make test-all.
+SLOW_CLUSTER_TESTS := $(OTHERS_TESTS) $(patsubst %,test/cluster/%_test.c,borders half_broken long_log network strangers)
+SLOW_CLUSTER_SUITES = $(sort $(shell sed -n 's/^Test.\([a-z_]*\),.*/\1/p' $(SLOW_CLUSTER_TESTS)))
+all_but         = !($(subst $() ,|,$(1)))/*
+# The commits that were released, oldest first. Tests run their real programs.
 RELEASES       := cadd401 3e199b5 c5c7137e
 release_program = .build/releases/$(1)/mailraftd
-CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/others/release_test.c),$(CLUSTER_TESTS))
-# client_table_test.c tests a text and other people's programs, which one run does well enough.
-CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/others/client_table_test.c),$(CLUSTER_TESTS))
-# installed_test.c builds programs as a user does, without a sanitizer.
-CLUSTER_TESTS  := $(filter-out $(if $(SANITIZE),test/cluster/others/installed_test.c),$(CLUSTER_TESTS))
-# The recipes and the real clients test texts and other people's programs. They add no race to those of the other tests.
-CLUSTER_TESTS  := $(filter-out $(if $(findstring thread,$(SANITIZE)),%/recipes_test.c %/real_clients_test.c),\
-                    $(CLUSTER_TESTS))
 # With a sanitizer, test/check.h has Criterion's macros with our own runner.
 CHECK_O  := $(if $(SANITIZE),$(B)/test/check.o)
 CHECK_L  := $(if $(SANITIZE),,-lcriterion)
 
 TEST_PACKAGES := $(RUN_PACKAGES) libcriterion-dev libhiredis-dev redis-tools python3-redis nodejs npm g++ pkgconf \
-                  python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl \
-                  ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-nrk-predis \
-                  python3-yaml
+                 python3-django-redis python3-dogpile.cache php-cli php-redis iproute2 iptables openssl curl \
+                 ruby-sidekiq python3-celery python3-rq python3-channels-redis python3-tooz php-nrk-predis python3-yaml
 FUZZ_PACKAGES := $(RUN_PACKAGES) clang libclang-rt-dev openssl
 LINT_PACKAGES := clang-format clang-tidy cppcheck shellcheck pyflakes3 eslint node-typescript
 BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2-client openssl python3-redis nodejs npm
@@ -55,12 +53,13 @@ BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2
 SEEDS      ?= 1000
 FIRST_SEED ?= 0
 TEST_SEEDS ?= 300
+QUICK_SEEDS := 30
 # make check leaves out the suites of unit tests that take seconds, unless x.c, x.h or x_test.c of suite x has changed.
-CHECK_SEEDS  ?= 30
+CHECK_SEEDS  ?= $(QUICK_SEEDS)
 SLOW_SUITES  := crash interpreter recovery redis swarm work
 CHANGED       = $(shell test/changed || echo unknown)
 CHECK_LEFT    = $(filter-out $(patsubst %_test,%,$(basename $(notdir $(filter %.c,$(CHANGED))))),$(SLOW_SUITES))
-CHECK_OPTIONS = -j$(shell expr 2 \* $$(nproc)) --filter '!($(subst $() ,|,$(or $(CHECK_LEFT),none)))/*'
+CHECK_OPTIONS = -j$(shell expr 2 \* $$(nproc)) --filter '$(call all_but,$(or $(CHECK_LEFT),none))'
 # How many tests with processes run at a time. They wait more than they compute.
 CLUSTER_JOBS ?= 4
 # make chaos SECONDS=n SEED=s
@@ -73,21 +72,44 @@ tests-with-threads: programs $(addprefix $(B)/,unit cluster counterd old/mailraf
 tests: tests-with-threads $(addprefix $(B)/,unit_sim scenarios sim raft-alone $(if $(SANITIZE),,bench proposerd)) \
        $(if $(SANITIZE),,library)
 
-# Installs all packages that .ci/run needs. make test leaves Chromium out, because Ubuntu has no such package.
+# Installs all packages that .ci/run needs. make test-all leaves Chromium out, because Ubuntu has no such package.
 packages:
 	@bin/install-packages $(sort $(TEST_PACKAGES) $(FUZZ_PACKAGES) $(DEB_PACKAGES) $(LINT_PACKAGES) patch chromium)
 	@test/cluster/unpack-tools .build/tools
 
+# The tests with processes mostly wait, so the others run beside them, at a lower priority.
 test:
 	@bin/install-packages $(TEST_PACKAGES)
 	@$(MAKE_ALL) $(JOBS) tests
-	@$(MAKE_ALL) test-unit
-	@$(MAKE_ALL) test-sim
-	@$(MAKE_ALL) test-cluster
+	@$(MAKE_ALL) test-threads
+	@$(MAKE_ALL) -j2 --output-sync=target quick-cluster quick-simulator
+	@echo 'Left to make test-all: old releases, the libraries of others, chaos, the chart, slow suites and more seeds'
+	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim scenarios sim cluster)
+
+quick-cluster:
+	@test/cluster/unpack-tools .build/tools
+	@$(RUN_CLUSTER) -j6 --filter '$(call all_but,$(SLOW_CLUSTER_SUITES))'
+
+quick-simulator:
+	@nice test/run "unit tests on the simulator" $(B)/unit_sim.log $(B)/unit_sim
+	@nice test/run "scenarios" $(B)/scenarios.log $(B)/scenarios
+	@nice test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(QUICK_SEEDS) --first-seed $(FIRST_SEED)
+
+# Before a release: all planted faults, and many seeds.
+test-release: test-all
+	@$(MAKE_ALL) sim-mutants
+	@$(MAKE_ALL) sim SEEDS=2000 FIRST_SEED=1000
+
+test-all: test
+	@$(MAKE_ALL) test-rest
+
+test-rest:
+	@$(MAKE_ALL) test-cluster FILTER='@($(subst $() ,|,$(SLOW_CLUSTER_SUITES)))/*'
+	@test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(TEST_SEEDS) --first-seed $$(($(FIRST_SEED) + $(QUICK_SEEDS)))
 	@$(MAKE_ALL) test-chaos
 	@$(if $(SANITIZE),,$(MAKE_ALL) test-chart QUICK=1)
-	@$(if $(SANITIZE),echo 'Not built with sanitizers: the tests with the last release or the chart or most libraries')
-	@test/skips $(patsubst %,$(B)/%.log,unit unit_sim scenarios sim cluster chaos $(if $(SANITIZE),,chart))
+	@$(if $(SANITIZE),echo 'Not built with sanitizers: the tests with earlier releases, the chart or libraries of others')
+	@test/skips $(patsubst %,$(B)/%.log,sim cluster chaos $(if $(SANITIZE),,chart))
 
 # Without a git history, the linters get all files. The unit tests wait a lot, so two run per core.
 check:
@@ -110,18 +132,19 @@ test-sim: $(B)/scenarios $(B)/sim
 	@test/run "scenarios" $(B)/scenarios.log $(B)/scenarios
 	@test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(TEST_SEEDS) --first-seed $(FIRST_SEED)
 
+RUN_CLUSTER = MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay COUNTERD=$(B)/counterd \
+              MAILRAFTD_OLD=$(B)/old/mailraftd MAILRAFTD_WRONG=$(B)/wrong/mailraftd PRELOAD=$(B)/preload.so \
+              $(foreach commit,$(RELEASES),MAILRAFTD_$(commit)=$(call release_program,$(commit))) \
+              MAILRAFT_MOVE=$(B)/mailraft-move MAILRAFT_PREFIX=$(B)/prefix CLIENTS=.build/clients \
+              test/run "tests with processes" $(B)/cluster.log $(B)/cluster
+
 test-cluster: programs $(B)/cluster $(B)/counterd $(B)/old/mailraftd $(B)/wrong/mailraftd $(B)/preload.so
 	@test/cluster/clients/install .build/clients
 	@test/cluster/unpack-tools .build/tools
-	@$(if $(SANITIZE)$(filter-out release/% moving/%,$(FILTER)),,$(MAKE_ALL) release-program)
+	@$(if $(SANITIZE)$(filter-out release/% moving/% @%,$(FILTER)),,$(MAKE_ALL) release-program)
 	@$(if $(SANITIZE),,rm -rf $(B)/prefix && $(MAKE_ALL) -s install-library DESTDIR= PREFIX="$(CURDIR)/$(B)/prefix" \
 	    LIBDIR="$(CURDIR)/$(B)/prefix/lib")
-	@MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay COUNTERD=$(B)/counterd \
-	    MAILRAFTD_OLD=$(B)/old/mailraftd MAILRAFTD_WRONG=$(B)/wrong/mailraftd PRELOAD=$(B)/preload.so \
-	    $(foreach commit,$(RELEASES),MAILRAFTD_$(commit)=$(call release_program,$(commit))) \
-	    MAILRAFT_MOVE=$(B)/mailraft-move MAILRAFT_PREFIX=$(B)/prefix \
-	    CLIENTS=.build/clients test/run "tests with processes" $(B)/cluster.log $(B)/cluster -j$(CLUSTER_JOBS) \
-	    $(if $(FILTER),--filter '$(FILTER)')
+	@$(RUN_CLUSTER) -j$(CLUSTER_JOBS) $(if $(FILTER),--filter '$(FILTER)')
 
 test-failovers:
 	@bin/install-packages $(TEST_PACKAGES)
@@ -267,17 +290,19 @@ $(call objects,$(call tests_of,*)): | $(B)/generated/raft_message.pb-c.c
 help-tests:
 	@echo
 	@echo 'make check                lint what has changed, run the quick unit tests and $(CHECK_SEEDS) seeds'
-	@echo 'make test                 install missing packages, build, and run these four, and test-chart QUICK=1:'
+	@echo 'make test                 install missing packages, build, and run the quick tests, also with real clusters'
+	@echo 'make test-all             run make test, the rest of these four, and test-chart QUICK=1:'
 	@echo 'make test-unit            run the unit tests'
 	@echo 'make test-sim             run the scenarios and simulate TEST_SEEDS=n clusters (default: $(TEST_SEEDS))'
 	@echo 'make test-cluster         run the tests with real processes. FILTER="elections/*" selects some.'
 	@echo 'make test-chaos           break real nodes for TEST_CHAOS_SECONDS=n (default: $(TEST_CHAOS_SECONDS))'
 	@echo
+	@echo 'make test-release         run make test-all, all planted faults, and 2,000 more seeds'
 	@echo 'make sim SEEDS=n          simulate n clusters, from FIRST_SEED=m on (default: $(FIRST_SEED))'
 	@echo 'make sim SEED=s           simulate one cluster and print its trace. WITHOUT=kill,loss,7-20 leaves out these'
 	@echo '                          kinds and numbers of faults. UNTIL=us ends all faults at that simulated microsecond.'
 	@echo 'make sim-mutants          plant faults into copies of the source, and show how soon the simulator finds each.'
-	@echo '                          MUTANTS="name name" selects some.'
+	@echo '                          MUTANTS="name name" selects some, and MUTANTS=--changed those that CI runs.'
 	@echo 'make chaos SECONDS=n      break real nodes and their network for n seconds (default: $(CHAOS_SECONDS)).'
 	@echo '                          SEED=s repeats the faults of an earlier run.'
 	@echo 'make test-failovers       kill KILLS=n leaders (default: 1000), with pauses, partitions and broken connections'
