@@ -108,7 +108,7 @@ test-rest:
 	@test/run "simulated runs" $(B)/sim.log $(B)/sim --seeds $(TEST_SEEDS) --first-seed $$(($(FIRST_SEED) + $(QUICK_SEEDS)))
 	@$(MAKE_ALL) test-chaos
 	@$(if $(SANITIZE),,$(MAKE_ALL) test-chart QUICK=1)
-	@$(if $(SANITIZE),echo 'Not built with sanitizers: the tests with earlier releases, the chart or libraries of others')
+	@$(if $(SANITIZE),echo 'Not built with sanitizers: the tests with earlier releases or the chart or most libraries')
 	@test/skips $(patsubst %,$(B)/%.log,sim cluster chaos $(if $(SANITIZE),,chart))
 
 # Without a git history, the linters get all files. The unit tests wait a lot, so two run per core.
