@@ -125,9 +125,10 @@ bool inquiry_begin(struct session *session, const struct command *command, const
 {
     struct sessions *sessions = session->sessions;
     struct text name = text_from("");
-    enum demand demand = demand_of(session, command, words, count, &name);
-    if (demand != DEMAND_NONE)
-        accounts_take_own(sessions, text_from("")); /* a snapshot may be loaded before the news say so */
+    if (demand_of(session, command, words, count, &name) == DEMAND_NONE)
+        return false;
+    accounts_take_own(sessions, text_from("")); /* a snapshot may be loaded before the news say so */
+    enum demand demand = demand_of(session, command, words, count, &name); /* again, because the user may be new */
     if (session->inquiry != INQUIRY_NONE || goes_without(sessions, demand))
         return false;
     struct question *question = memory_new(sizeof *question);
