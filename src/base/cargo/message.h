@@ -58,7 +58,7 @@ enum message_type {
     MESSAGE_TYPE_LAST = LINK_PROBE
 };
 
-/* What may follow a message. */
+/* The data that may follow a message. */
 enum cargo {
     CARGO_NONE,
     CARGO_ENTRIES, /* entry_count entries */

@@ -6,7 +6,7 @@
 
 struct server;
 
-/* What the server keeps for the board. */
+/* The server's state for publishing on the board. */
 struct publishing {
     int64_t reports_us;        /* when the members may next be asked for their reports */
     int64_t due_us;            /* of the next status */

@@ -30,7 +30,7 @@ struct forwarded {
 
 #define FORWARD_WINDOW_BYTES (4 * 1024 * 1024)
 
-/* What went over the route, or is about to. */
+/* The requests that went over the route, or are about to. */
 struct forwarding {
     struct slots requests;           /* that wait for an answer (struct forwarded) */
     size_t bytes;                    /* of all of them */

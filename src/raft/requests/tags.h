@@ -32,7 +32,7 @@ struct fence {
     raft_index index; /* 0: there is no promise, or it has been used */
 };
 
-/* What our log says about the requests that we have forwarded. */
+/* The facts in our log about the requests that we have forwarded. */
 struct tags {
     raft_term applied_term; /* of the entry at applied_index */
     struct fence fence;
