@@ -65,9 +65,9 @@ Test(power, a_cluster_starts_by_itself_after_each_of_1000_power_cuts_in_the_midd
 }
 
 /* A start must not write to a block that holds a durable frame. The checker notices if one is lost. */
-Test(power, a_power_cut_at_any_call_of_a_start_garbles_no_durable_frame)
+static void cut_power_at_each_call_of_a_start(uint64_t seed)
 {
-    struct sim *sim = served_cluster(1, 3);
+    struct sim *sim = served_cluster(seed, 3);
     sim_run_us(sim, SECOND);
     sim_kill(sim, 1);
     uint64_t before = sim_disk_calls(sim, 1);
@@ -85,4 +85,11 @@ Test(power, a_power_cut_at_any_call_of_a_start_garbles_no_durable_frame)
     sim_restart(sim, 1);
     cr_assert_eq(served_count(sim, "a"), 0);
     sim_free(sim);
+}
+
+/* Chance decides whether a cut garbles a block, so one seed is not enough. */
+Test(power, a_power_cut_at_any_call_of_a_start_garbles_no_durable_frame)
+{
+    for (uint64_t seed = 1; seed <= 8; seed++)
+        cut_power_at_each_call_of_a_start(seed);
 }
