@@ -238,20 +238,21 @@ Test(scripts, other_writes_wait_for_the_last_part)
     sim_free(sim);
 }
 
+/* The order goes straight to the server, because a client's RAFT REMOVE would wait for the script. */
 Test(scripts, large_effects_begin_again_behind_a_change_of_members)
 {
     for (uint64_t seed = 1; seed <= 8; seed++) {
         struct sim *sim = open_cluster(seed, 64 * 1024);
         raft_id leader = sim_leader(sim);
-        struct caller *caller = caller_open(sim, leader), *admin = caller_open(sim, leader);
-        cr_assert_str_eq(caller_ask(admin, "DBSIZE"), "0"); /* so the node knows the users, and delays no request */
+        struct caller *caller = caller_open(sim, leader);
+        cr_assert_str_eq(caller_ask(caller, "DBSIZE"), "0"); /* so the node knows the users, and delays no request */
         caller_say(caller, LARGE_SCRIPT);
         run_until_parts(sim, leader);
-        cr_assert_str_eq(caller_ask(admin, "RAFT REMOVE %d", leader % 3 + 1), "OK");
+        sim_order(sim, leader, &(struct admin){ADMIN_CHANGE, ADMIN_CHECKED, 0, leader % 3 + 1, 0});
         cr_assert_str_eq(caller_wait(caller), "1");
+        cr_assert_eq(ids_count(sim->lineup.voters), 2);
         cr_assert_eq(atol(caller_ask(caller, "STRLEN large")), LARGE_BYTES);
         caller_close(caller);
-        caller_close(admin);
         sim_free(sim);
     }
 }
