@@ -212,9 +212,10 @@ $(B)/raft-alone: $(B)/libmailraft.a
 	echo 'int main(void) { return 0; }' | \
 	    $(CC) $(LDFLAGS) -o $@ -x c - -x none -Wl,--whole-archive $< -Wl,--no-whole-archive $(RAFT_LIBS)
 
+# The wrapper of the clock is in test/unit/lib/desk.c.
 $(B)/unit: $(call objects,$(UNIT_TESTS) test/counter.c test/transcript.c \
              $(filter-out %/stage.c %/counting.c,$(wildcard test/unit/lib/*.c))) $(LIBRARY) $(CHECK_O)
-	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS) $(CHECK_L)
+	$(CC) $(LDFLAGS) -Wl,--wrap=clock_now_us -o $@ $^ $(LIBS) $(CHECK_L)
 
 $(B)/unit_sim: $(call objects,$(UNIT_SIM_TESTS) test/unit/lib/stage.c test/unit/lib/counting.c test/counter.c) \
                $(SIM_O) $(LIBRARY) $(CHECK_O)

@@ -37,8 +37,22 @@ static struct {
     struct question questions[QUESTIONS_MAX];
     size_t question_count;
     char asked[TEXT_MAX], told[TEXT_MAX];
-    int64_t passed_us;
 } desk;
+
+/* ---- The clock ---- */
+
+/* The clock of the thread that has the desk open. It moves only when it is read, so nothing becomes due because the
+ * machine is slow. 0: this thread has the real clock. */
+static _Thread_local int64_t desk_now_us;
+
+/* The linker leads all calls of clock_now_us() to the second function, and the first is the original. */
+int64_t real_now_us(void) __asm__("__real_clock_now_us");
+int64_t wrapped_now_us(void) __asm__("__wrap_clock_now_us");
+
+int64_t wrapped_now_us(void)
+{
+    return desk_now_us != 0 ? desk_now_us++ : real_now_us();
+}
 
 /* ---- The connections ---- */
 
@@ -403,6 +417,7 @@ void desk_open_unconnected(void)
                                          .tracking_bytes_max = 4096,
                                          .connections_max = CLIENTS_MAX};
     char name[] = "/tmp/desk.XXXXXX";
+    desk_now_us = real_now_us();
     desk.file = mkstemp(name);
     cr_assert_geq(desk.file, 0);
     unlink(name);
@@ -434,6 +449,7 @@ void desk_close(void)
         log_close(desk.log);
     close(desk.file);
     memset(&desk, 0, sizeof desk);
+    desk_now_us = 0;
 }
 
 struct sessions *desk_sessions(void)
