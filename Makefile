@@ -1,6 +1,6 @@
 # mailraft - a Raft server in C.
 #
-#   make            builds bin/mailraftd, bin/mailraft-move, bin/mailraft-relay and the library
+#   make            builds bin/mailraftd, bin/mailraft, bin/mailraft-move, bin/mailraft-relay and the library
 #   make run        installs missing packages, builds, and starts three nodes on this machine
 #   make test       installs missing packages, builds, and runs the usual tests (see test/README.md)
 #   make help       lists all other targets
@@ -47,14 +47,14 @@ c_files   = $(wildcard $(addsuffix /*.c,$(1)) $(addsuffix /*/*.c,$(1)))
 # libmailraftd.a. The linker takes an object from an archive only for functions that are still missing. So a program can
 # replace a part of the library by linking its own objects first. For example,
 # test/sim/sim_disk.c has all functions of src/base/disk.h, and src/base/disk.c stays out of the simulator.
-MAINS    := src/mailraftd/main.c src/move/main.c src/relay/main.c
+MAINS    := src/mailraftd/main.c src/tool/main.c src/move/main.c src/relay/main.c
 SOURCES  := $(filter-out src/library/examples/%,$(call c_files,src/*))
 RAFT_C   := $(call c_files,$(addprefix src/,raft mail storage net base))
 LIBRARY  := $(B)/libmailraftd.a $(B)/libmailraft.a
 PROTO_O  := $(B)/generated/raft_message.pb-c.o
 LUA_O    := $(B)/generated/lua.o
 LUA_A    := $(shell $(CC) -print-file-name=liblua5.1.a 2>/dev/null)
-PROGRAMS := $(B)/mailraftd $(B)/mailraft-move $(B)/mailraft-relay
+PROGRAMS := $(B)/mailraftd $(B)/mailraft $(B)/mailraft-move $(B)/mailraft-relay
 
 # Debian packages for building and running.
 RUN_PACKAGES  := $(if $(filter gcc clang,$(COMPILER)),$(COMPILER)) libc6-dev libjson-c-dev libprotobuf-c-dev \
@@ -119,11 +119,14 @@ $(B)/lib/$(SONAME): $(B)/lib/mailraft.o src/library/exports.map
 	$(CC) $(LDFLAGS) -shared -Wl,-soname,$(SONAME),--version-script,src/library/exports.map,-z,nodelete \
 	    $(if $(SANITIZE),,-Wl$(comma)--no-undefined) -o $@ $< $(PUBLIC_LIBS)
 
-# A node's threads have stacks of 256 KiB (base/thread.c). The mover runs on its main thread.
-$(B)/src/%.o: private override CFLAGS += $(if $(findstring /move/,$@),,-Wframe-larger-than=131072) \
+# A node's threads have stacks of 256 KiB (base/thread.c). The tool and the mover run on their main threads.
+$(B)/src/%.o: private override CFLAGS += $(if $(filter %/move %/tool,$(@D)),,-Wframe-larger-than=131072) \
                                          $(if $(LTO),-flto -ffat-lto-objects)
 $(B)/mailraftd: $(B)/src/mailraftd/main.o $(LIBRARY)
 	$(CC) $(LDFLAGS) $(if $(LTO),-flto=auto) -o $@ $^ $(LIBS)
+
+$(B)/mailraft: $(B)/src/tool/main.o $(LIBRARY)
+	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(B)/mailraft-move: $(B)/src/move/main.o $(LIBRARY)
 	$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
@@ -165,7 +168,7 @@ $(B)/%.o: %.c $(B)/flags
 -include $(shell find $(B) -name '*.d' 2>/dev/null)
 
 clean:
-	rm -rf .build bin/mailraftd bin/mailraft-move bin/mailraft-relay
+	rm -rf .build $(addprefix bin/,$(notdir $(PROGRAMS)))
 
 help: help-install help-tests
 	@echo
@@ -174,7 +177,7 @@ help: help-install help-tests
 help-install: help-build
 help-tests: help-install
 help-build:
-	@echo 'make                      build bin/mailraftd, bin/mailraft-move, bin/mailraft-relay and the library'
+	@echo 'make                      build mailraftd, mailraft, mailraft-move and mailraft-relay in bin/, and the library'
 	@echo 'make run                  install missing packages, build, and start three nodes on this machine'
 	@echo 'make clean                remove everything that was built'
 

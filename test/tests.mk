@@ -135,7 +135,8 @@ test-sim: $(B)/scenarios $(B)/sim
 RUN_CLUSTER = MAILRAFTD=$(B)/mailraftd MAILRAFT_RELAY=$(B)/mailraft-relay COUNTERD=$(B)/counterd \
               MAILRAFTD_OLD=$(B)/old/mailraftd MAILRAFTD_WRONG=$(B)/wrong/mailraftd PRELOAD=$(B)/preload.so \
               $(foreach commit,$(RELEASES),MAILRAFTD_$(commit)=$(call release_program,$(commit))) \
-              MAILRAFT_MOVE=$(B)/mailraft-move MAILRAFT_PREFIX=$(B)/prefix CLIENTS=.build/clients \
+              MAILRAFT_TOOL=$(B)/mailraft MAILRAFT_MOVE=$(B)/mailraft-move \
+              MAILRAFT_PREFIX=$(B)/prefix CLIENTS=.build/clients \
               test/run "tests with processes" $(B)/cluster.log $(B)/cluster
 
 test-cluster: programs $(B)/cluster $(B)/counterd $(B)/old/mailraftd $(B)/wrong/mailraftd $(B)/preload.so

@@ -28,4 +28,18 @@ static inline void add_address(struct json_object *object, const char *key, cons
         add_text(object, key, address_format(address, text, sizeof text));
 }
 
+static inline struct json_object *add_list(struct json_object *object, const char *key)
+{
+    struct json_object *list = json_object_new_array();
+    json_object_object_add(object, key, list);
+    return list;
+}
+
+static inline struct json_object *add_item(struct json_object *list)
+{
+    struct json_object *item = json_object_new_object();
+    json_object_array_add(list, item);
+    return item;
+}
+
 #endif

@@ -38,20 +38,6 @@ void survey_free(struct survey *survey)
     memory_free(survey);
 }
 
-static struct json_object *add_list(struct json_object *object, const char *key)
-{
-    struct json_object *list = json_object_new_array();
-    json_object_object_add(object, key, list);
-    return list;
-}
-
-static struct json_object *add_item(struct json_object *list)
-{
-    struct json_object *item = json_object_new_object();
-    json_object_array_add(list, item);
-    return item;
-}
-
 /* Appends the object as text, and frees it. */
 static void put_json(struct json_object *object, struct mailraft_buffer *out)
 {

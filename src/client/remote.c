@@ -1,5 +1,6 @@
 #include "client/remote.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,6 +21,16 @@ void remote_put(struct remote *remote, const struct text *words, size_t count)
     reply_put_array(&remote->out, count);
     for (size_t i = 0; i < count; i++)
         reply_put_bulk(&remote->out, words[i].bytes, words[i].size);
+}
+
+void remote_put_words(struct remote *remote, const char *const *words)
+{
+    size_t count = 0;
+    while (words[count] != NULL)
+        count++;
+    reply_put_array(&remote->out, count);
+    for (size_t i = 0; i < count; i++)
+        reply_put_text(&remote->out, words[i]);
 }
 
 void remote_say(struct remote *remote, const char *format, ...)
@@ -137,13 +148,7 @@ static struct answer refuse_reply(struct remote *remote, const char *reason)
 
 struct answer remote_ask(struct remote *remote, const char *const *words)
 {
-    size_t count = 0;
-    while (words[count] != NULL)
-        count++;
-    reply_put_array(&remote->out, count);
-    for (size_t i = 0; i < count; i++)
-        reply_put_text(&remote->out, words[i]);
-
+    remote_put_words(remote, words);
     struct text first = remote_peek(remote, 1); /* another protocol may never end a line */
     if (first.size == 0 || first.bytes[0] == '\0' || strchr("+-:$", first.bytes[0]) == NULL)
         return refuse_reply(remote, "is not a port for clients of mailraft");
@@ -213,10 +218,16 @@ static void log_in(struct remote *remote, const struct client_settings *settings
     for (const char *const *next = settings->passwords; !remote->failed && *next != NULL && answer.type != '+'; next++)
         answer = remote_ask(remote,
                             (const char *[]){"AUTH", user != NULL ? user : *next, user != NULL ? *next : NULL, NULL});
-    if (!remote->failed && answer.type != '+')
-        remote->failed =
-            !error_raise(remote->err, &NETWORK_ERROR, "%s refused the login: %.*s", remote->name,
-                         answer.text.size < 200 ? (int)answer.text.size : 200, (const char *)answer.text.bytes);
+    if (settings->passwords[0] == NULL)
+        answer = remote_ask(remote, (const char *[]){"PING", NULL});
+    if (remote->failed || answer.type == '+' || (settings->passwords[0] == NULL && text_begins(answer.text, "NOPERM")))
+        return;
+    remote->failed =
+        !error_raise(remote->err, &NETWORK_ERROR, "%s refused the login: %.*s", remote->name,
+                     answer.text.size < 200 ? (int)answer.text.size : 200, (const char *)answer.text.bytes);
+    if (text_begins(answer.text, "NOAUTH") || text_begins(answer.text, "WRONGPASS") ||
+        text_begins(answer.text, "ERR AUTH"))
+        remote->err->os_errno = EACCES;
 }
 
 void remote_init(struct remote *remote, const struct client_settings *settings, struct mailraft_error *err)
@@ -229,7 +240,7 @@ void remote_init(struct remote *remote, const struct client_settings *settings, 
 void remote_connect(struct remote *remote, const struct client_settings *settings)
 {
     remote->failed = remote->failed || !transport_open(remote->transport, remote->err);
-    if (settings->passwords[0] != NULL)
+    if (settings->passwords[0] != NULL || settings->greets)
         log_in(remote, settings);
     if (!remote->failed)
         transport_be_patient(remote->transport);

@@ -1,7 +1,8 @@
 /* remote.h - a connection to any server that speaks RESP2, for many requests at a time.
  *
  * Errors:    the first one stays in `err`, and sets `failed`. From then on nothing is sent, and all replies are empty.
- *            NETWORK_ERROR means that another attempt may succeed. SERVER_ERROR is a refusal that stays. */
+ *            NETWORK_ERROR means that another attempt may succeed. SERVER_ERROR is a refusal that stays. os_errno is
+ *            EACCES if the password is wrong or missing. */
 #ifndef CLIENT_REMOTE_H
 #define CLIENT_REMOTE_H
 
@@ -42,8 +43,9 @@ void remote_init(struct remote *remote, const struct client_settings *settings, 
 void remote_connect(struct remote *remote, const struct client_settings *settings); /* and logs in */
 void remote_disconnect(struct remote *remote); /* forgets the error, and all bytes that are not sent or used */
 
-/* Both add a request to `out`. The format of the second yields words with single spaces between them. */
+/* These add a request to `out`. The format of the last yields words with single spaces between them. */
 void remote_put(struct remote *remote, const struct text *words, size_t count);
+void remote_put_words(struct remote *remote, const char *const *words); /* NULL ends them */
 void remote_say(struct remote *remote, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void remote_flush(struct remote *remote);
 

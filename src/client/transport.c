@@ -137,7 +137,8 @@ static bool call_either(struct transport *transport, int64_t wait_us, struct mai
 
 bool transport_open(struct transport *transport, struct mailraft_error *err)
 {
-    int wait_s = transport->settings.timeout_s < CONNECT_S ? transport->settings.timeout_s : CONNECT_S;
+    int connect_s = transport->settings.connect_s != 0 ? transport->settings.connect_s : CONNECT_S;
+    int wait_s = transport->settings.timeout_s < connect_s ? transport->settings.timeout_s : connect_s;
     if (!call_either(transport, (int64_t)wait_s * 1000000, err))
         return false;
     limit_silence(transport, wait_s);

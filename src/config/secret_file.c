@@ -1,5 +1,7 @@
 #include "config/secret_file.h"
 
+#include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -113,6 +115,20 @@ bool secret_file_read(const char *key, const struct config_secret *setting, int 
     for (int i = 0; i < file->count; i++)
         file->has_placeholder |= placeholder_matches(file->values[i]);
     return true;
+}
+
+bool secret_file_read_once(const char *option, const char *path, struct secret_file *file, struct mailraft_error *err)
+{
+    char text[FILE_BYTES_MAX + 2] = "";
+    memset(file, 0, sizeof *file);
+    FILE *source = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
+    size_t size = source != NULL ? fread(text, 1, FILE_BYTES_MAX + 1, source) : 0;
+    bool good =
+        (source != NULL && !ferror(source)) || error_raise_os(err, &CONFIG_ERROR, "%s: Couldn't read %s", option, path);
+    if (source != NULL && source != stdin)
+        fclose(source);
+    return good && (add_lines(file, text, size, 1) ||
+                    error_raise(err, &CONFIG_ERROR, "%s: %s " MUST_HOLD, option, path, 1, CONFIG_SECRET_MAX));
 }
 
 void secret_file_apply(const struct secret_file *file, struct secret *secret)

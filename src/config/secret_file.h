@@ -27,6 +27,9 @@ struct secret_file {
 bool secret_file_read(const char *key, const struct config_secret *setting, int least, struct secret_file *file,
                       struct mailraft_error *err);
 
+/* Reads a client's password to its end, from a file, a pipe, or standard input if the path is "-". */
+bool secret_file_read_once(const char *option, const char *path, struct secret_file *file, struct mailraft_error *err);
+
 /* Puts the values in force, if there are any. */
 void secret_file_apply(const struct secret_file *file, struct secret *secret);
 

@@ -1,6 +1,5 @@
 #include "move/plan.h"
 
-#include <ctype.h>
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -72,42 +71,6 @@ const char *side_name(const struct side *side)
 
 /* ---- A side ---- */
 
-/* Copies a part of a URL, and replaces each %XX by its byte. Returns false if it is too long. */
-static bool decode(const char *from, const char *end, char *to, size_t room)
-{
-    size_t size = 0;
-    for (; from < end && size + 1 < room; size++) {
-        bool is_code = *from == '%' && end - from > 2 && isxdigit((uint8_t)from[1]) && isxdigit((uint8_t)from[2]);
-        to[size] = (char)(is_code ? strtol((char[]){from[1], from[2], '\0'}, NULL, 16) : *from);
-        from += is_code ? 3 : 1;
-    }
-    to[size] = '\0';
-    return from == end;
-}
-
-static bool read_login(struct side *side, const char *login, const char *end, struct config_secret *password)
-{
-    const char *colon = memchr(login, ':', (size_t)(end - login));
-    if (!decode(login, colon != NULL ? colon : end, side->user, sizeof side->user))
-        return false;
-    side->server.user = side->user[0] != '\0' ? side->user : NULL;
-    return colon == NULL || decode(colon + 1, end, password->text, sizeof password->text);
-}
-
-static bool read_address(struct side *side, const char *text, struct mailraft_error *err)
-{
-    char whole[ADDRESS_TEXT_MAX + 8];
-    int length = (int)strcspn(text, "/");
-    const char *colon = memrchr(text, ':', (size_t)length), *bracket = memchr(text, ']', (size_t)length);
-    if (text[length] != '\0' && text[length + 1] != '\0')
-        return error_raise(err, &CONFIG_ERROR, "a URL must end behind its port; choose databases with --db");
-    snprintf(whole, sizeof whole, "%.*s%s", length, text, colon != NULL && colon > bracket ? "" : ":6379");
-    if (!address_parse(whole, &side->server.address))
-        return error_raise(err, &CONFIG_ERROR, "a URL needs a host, and may have a port from 1 to 65535");
-    address_format(&side->server.address, side->name, sizeof side->name);
-    return true;
-}
-
 static bool read_passwords(struct side *side, struct config_secret *password, const char *file, const char *variable,
                            struct mailraft_error *err)
 {
@@ -133,22 +96,25 @@ static bool read_side(struct side *side, const char *text, const char *const *fi
         return error_raise(err, &CONFIG_ERROR, "the files for TLS need a URL that begins with rediss://");
     if ((files[TLS_CERT] == NULL) != (files[TLS_KEY] == NULL))
         return error_raise(err, &CONFIG_ERROR, "a certificate and its key must be given together");
-    if (!has_tls && strncmp(text, "redis://", 8) != 0) {
+    if (strstr(text, "://") == NULL) {
         side->path = text;
         if (strchr(text, '/') == NULL && address_parse(text, &side->server.address))
             return error_raise(err, &CONFIG_ERROR, "write redis://HOST:PORT for a server, or ./NAME for such a file");
-        return strstr(text, "://") == NULL ||
-               error_raise(err, &CONFIG_ERROR, "a URL must begin with redis:// or rediss://");
+        return true;
     }
-    const char *rest = strchr(text, '/') + 2, *at = strrchr(rest, '@');
+    if (!url_parse(text, &side->url, err))
+        return false;
+    if (side->url.path[0] != '\0')
+        return error_raise(err, &CONFIG_ERROR, "a URL must end behind its port; choose databases with --db");
     side->server =
         (struct client_settings){.certificate = files[TLS_CERT], .key = files[TLS_KEY], .timeout_s = TIMEOUT_S};
     if (has_tls)
         side->server.authorities = files[TLS_CA] != NULL ? files[TLS_CA] : CLIENT_SYSTEM_AUTHORITIES;
-    if (at != NULL && !read_login(side, rest, at, &password))
-        return error_raise(err, &CONFIG_ERROR, "the user or the password in a URL is too long");
-    return read_address(side, at != NULL ? at + 1 : rest, err) &&
-           read_passwords(side, &password, files[PASSWORD_FILE], variable, err);
+    side->server.address = side->url.address;
+    side->server.user = side->url.user[0] != '\0' ? side->url.user : NULL;
+    strcpy(password.text, side->url.password);
+    address_format(&side->url.address, side->name, sizeof side->name);
+    return read_passwords(side, &password, files[PASSWORD_FILE], variable, err);
 }
 
 /* ---- Options ---- */

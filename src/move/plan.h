@@ -3,6 +3,7 @@
 #define MOVE_PLAN_H
 
 #include "client/transport.h"
+#include "client/url.h"
 #include "config/node_config.h"
 #include "config/secret_file.h"
 #include "rdb/rdb_writer.h"
@@ -15,7 +16,7 @@ struct side {
     const char *path; /* of a file; NULL: it is a server */
     struct client_settings server;
     char name[ADDRESS_TEXT_MAX]; /* of the server, for messages */
-    char user[256];
+    struct url url;
     struct secret_file passwords;
 };
 

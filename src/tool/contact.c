@@ -1,0 +1,380 @@
+#include "tool/contact.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/memory.h"
+#include "config/address.h"
+
+#define NEAR_CONFIG     "mailraft.json"
+#define SYSTEM_CONFIG   "/etc/mailraft/mailraft.json"
+#define SERVICE_OPTIONS "/etc/default/mailraft"
+#define DEFAULT_URL     "redis://127.0.0.1:6379"
+
+#define CONNECT_S 3  /* a dead machine delays the attempt at the next one by this much */
+#define SILENCE_S 10 /* longer than a node without a leader takes to say so, by default */
+
+const struct tool_option CONTACT_OPTIONS[] = {
+    {"config", "FILE", "find the cluster in this config. Default: ./" NEAR_CONFIG ", " SYSTEM_CONFIG},
+    {"id", "N", "this machine's node, if neither the config nor " SERVICE_OPTIONS " names it"},
+    {"node", "HOST:PORT", "call only this node, with the config's password and TLS"},
+    {"url", "URL", "call redis://[USER@]HOST[:PORT], or rediss://... for TLS. Default: $MAILRAFT_URL"},
+    {"user", "NAME", "log in as this user"},
+    {"password-file", "FILE", "a file, a pipe, or - for standard input. Default: the config's, or $REDISCLI_AUTH"},
+    {"tls-ca", "FILE", "use TLS, and trust these authorities"},
+    {"tls-cert", "FILE", "show this client certificate"},
+    {"tls-key", "FILE", "the key of that certificate"},
+    {.name = NULL},
+};
+
+static const char *variable(const char *name)
+{
+    const char *value = getenv(name);
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+/* ---- The config ---- */
+
+/* Returns the id in the options of the package's service, or 0. */
+static raft_id id_of_service(void)
+{
+    FILE *file = fopen(SERVICE_OPTIONS, "re");
+    long id = 0;
+    for (char line[1024]; file != NULL && fgets(line, sizeof line, file) != NULL;) {
+        const char *option = strstr(line, "--id");
+        if (strncmp(line + strspn(line, " \t"), "OPTIONS=", 8) == 0)
+            id = option != NULL ? strtol(option + 4 + strspn(option + 4, "= \t'\""), NULL, 10) : 0;
+    }
+    if (file != NULL)
+        fclose(file);
+    return id > 0 && id <= INT32_MAX ? (raft_id)id : 0;
+}
+
+/* Chooses the id for config_read(). All members may share a file without an id, and any of them can be called. */
+static bool choose_id(struct contact *contact, const char *path, int64_t *id, struct mailraft_error *err)
+{
+    struct json_object *file = config_keys_parse_file(path, err), *first = NULL;
+    if (file == NULL)
+        return false;
+    if (*id == 0 && strcmp(path, SYSTEM_CONFIG) == 0)
+        *id = id_of_service();
+    contact->knows_id = *id != 0 || json_object_object_get(file, "id") != NULL;
+    if (!contact->knows_id && json_pointer_get(file, "/cluster/members/0/id", &first) == 0)
+        *id = json_object_get_int(first);
+    json_object_put(file);
+    return true;
+}
+
+static const char *config_path(const struct tool *tool)
+{
+    const char *named = tool_option(tool, "config");
+    if (named != NULL || tool_flag(tool, "url") || variable("MAILRAFT_URL") != NULL)
+        return named;
+    if (access(NEAR_CONFIG, F_OK) == 0)
+        return NEAR_CONFIG;
+    return access(SYSTEM_CONFIG, F_OK) == 0 ? SYSTEM_CONFIG : NULL;
+}
+
+/* Makes tool->contact, and reads the config if there is one. */
+static bool read_config(struct tool *tool)
+{
+    if (tool->contact == NULL)
+        tool->contact = memory_new(sizeof *tool->contact);
+    struct contact *contact = tool->contact;
+    const char *path = config_path(tool);
+    int64_t id = 0;
+    if (!tool_option_number(tool, "id", 1, INT32_MAX, &id))
+        return false;
+    if (path == NULL || contact->config != NULL)
+        return true;
+    if (access(path, R_OK) != 0 && errno == EACCES)
+        return error_raise(&tool->err, &CONFIG_ERROR, "you may not read %s; use sudo, or --url", path);
+    struct config *config = memory_new(sizeof *config);
+    if (choose_id(contact, path, &id, &tool->err) && config_read(path, (raft_id)id, config, &tool->err))
+        contact->config = config;
+    else
+        memory_free(config);
+    return contact->config != NULL;
+}
+
+struct config *contact_local_config(struct tool *tool)
+{
+    if (!read_config(tool))
+        return NULL;
+    struct config *config = tool->contact->config;
+    if (config == NULL)
+        error_raise(&tool->err, &CONFIG_ERROR, "this needs the config of a node; name it with --config");
+    else if (!tool->contact->knows_id)
+        error_raise(&tool->err, &CONFIG_ERROR, "%s does not say which node this is; use --id", config->path);
+    return tool->contact->knows_id ? config : NULL;
+}
+
+/* ---- Addresses ---- */
+
+static void add_candidate(struct contact *contact, const struct address *address)
+{
+    for (int i = 0; i < contact->address_count; i++)
+        if (address_same(&contact->addresses[i], address))
+            return;
+    if (address->port != 0 && contact->address_count < CONTACT_ADDRESSES_MAX)
+        contact->addresses[contact->address_count++] = *address;
+}
+
+void contact_learn(struct tool *tool, const struct address *address)
+{
+    if (!tool_flag(tool, "node"))
+        add_candidate(tool->contact, address);
+}
+
+static bool take_members(struct contact *contact, struct mailraft_error *err)
+{
+    const struct config *config = contact->config;
+    add_candidate(contact, &config->service.sessions.client);
+    for (int i = 0; i < config->node.members.count; i++)
+        add_candidate(contact, &config->node.members.list[i].client);
+    /* The host of listen.operator may be a loopback address, which means our node only on that node's machine. */
+    if (strcmp(config->path, SYSTEM_CONFIG) == 0)
+        add_candidate(contact, &config->service.clients.listen_operator);
+    contact->settings.second_port = config->service.clients.listen_operator.port;
+    return contact->address_count > 0 ||
+           error_raise(err, &CONFIG_ERROR, "%s has no address for clients; use --node", config->path);
+}
+
+static bool take_url(struct contact *contact, const char *text, struct mailraft_error *err)
+{
+    if (!url_parse(text, &contact->url, err))
+        return false;
+    if (contact->url.path[0] != '\0' && strcmp(contact->url.path, "0") != 0)
+        return error_raise(err, &CONFIG_ERROR, "a URL must end behind its port, or with /0");
+    add_candidate(contact, &contact->url.address);
+    return true;
+}
+
+static bool find_addresses(struct tool *tool, struct contact *contact)
+{
+    char *url = tool_option(tool, "url");
+    const char *node = tool_option(tool, "node"), *inherited = variable("MAILRAFT_URL");
+    bool good;
+    if (url != NULL && node != NULL)
+        return error_raise(&tool->err, &CONFIG_ERROR, "give only one of --url and --node");
+    if (url != NULL) {
+        good = take_url(contact, url, &tool->err);
+        url_hide_password(url);
+    } else if (contact->config == NULL) {
+        good = take_url(contact, inherited != NULL ? inherited : DEFAULT_URL, &tool->err) ||
+               error_prefix(&tool->err, "MAILRAFT_URL");
+    } else {
+        good = node != NULL || take_members(contact, &tool->err);
+    }
+    if (!good || node == NULL)
+        return good;
+    contact->address_count = 1;
+    return address_parse(node, &contact->addresses[0]) ||
+           error_raise(&tool->err, &CONFIG_ERROR, "--node needs HOST:PORT, or [IPV6]:PORT");
+}
+
+/* ---- Credentials ---- */
+
+static bool find_tls(struct tool *tool, struct contact *contact)
+{
+    struct client_settings *settings = &contact->settings;
+    const struct config *config = contact->config;
+    const struct tls_port *port = config != NULL ? &config->service.clients.port : &(struct tls_port){.used = false};
+    settings->authorities = tool_option(tool, "tls-ca");
+    settings->certificate = tool_option(tool, "tls-cert");
+    settings->key = tool_option(tool, "tls-key");
+    if (settings->authorities == NULL && port->used)
+        settings->authorities = config->tls_files.authorities;
+    if (settings->authorities == NULL && contact->url.has_tls)
+        settings->authorities = CLIENT_SYSTEM_AUTHORITIES;
+    if (port->used && port->checks_others && settings->certificate == NULL && settings->key == NULL) {
+        settings->certificate = config->tls_files.certificate;
+        settings->key = config->tls_files.key;
+    }
+    if ((settings->certificate == NULL) != (settings->key == NULL))
+        return error_raise(&tool->err, &CONFIG_ERROR, "--tls-cert and --tls-key must be given together");
+    return settings->key == NULL || settings->authorities != NULL ||
+           error_raise(&tool->err, &CONFIG_ERROR, "a client certificate needs --tls-ca, or a URL with rediss://");
+}
+
+/* The config's password is that of the default user. If the config has none, ACL may still have given it one. */
+static bool read_passwords(struct tool *tool, struct contact *contact)
+{
+    struct config_secret source = {.text = ""};
+    const struct config_secret *configured = contact->config != NULL ? &contact->config->password : &source;
+    const char *file = tool_option(tool, "password-file"), *inherited = variable("REDISCLI_AUTH");
+    const char *user = contact->settings.user;
+    if (file != NULL)
+        return secret_file_read_once("--password-file", file, &contact->passwords, &tool->err);
+    if (contact->url.password[0] != '\0')
+        strcpy(source.text, contact->url.password);
+    else if (config_secret_is_given(configured) && (user == NULL || strcmp(user, "default") == 0) &&
+             secret_file_read("requirepass", configured, 1, &contact->passwords, &tool->err))
+        return true;
+    else if (inherited != NULL)
+        snprintf(source.text, sizeof source.text, "%s", inherited);
+    else if (user != NULL)
+        return error_raise(&tool->err, &CONFIG_ERROR, "a user needs a password; use --password-file or $REDISCLI_AUTH");
+    else if (config_secret_is_given(configured))
+        return false;
+    return secret_file_read("password", &source, 1, &contact->passwords, &tool->err);
+}
+
+static bool find_login(struct tool *tool, struct contact *contact)
+{
+    contact->settings.user = tool_option(tool, "user");
+    if (contact->settings.user == NULL && contact->url.user[0] != '\0')
+        contact->settings.user = contact->url.user;
+    if (!read_passwords(tool, contact))
+        return false;
+    for (int i = 0; i < contact->passwords.count; i++)
+        contact->settings.passwords[i] = contact->passwords.values[i];
+    return true;
+}
+
+struct contact *contact_find(struct tool *tool)
+{
+    if (tool->contact != NULL && tool->contact->settings.timeout_s != 0)
+        return tool->contact;
+    if (!read_config(tool))
+        return NULL;
+    struct contact *contact = tool->contact;
+    if (!find_addresses(tool, contact) || !find_tls(tool, contact) || !find_login(tool, contact))
+        return NULL;
+    contact->settings.address = contact->addresses[0];
+    contact->settings.connect_s = CONNECT_S;
+    contact->settings.timeout_s = SILENCE_S;
+    return contact;
+}
+
+void contact_free(struct contact *contact)
+{
+    if (contact == NULL)
+        return;
+    remote_close(&contact->remote);
+    buffer_fini(&contact->reply.bytes);
+    memory_free(contact->config);
+    memory_free(contact);
+}
+
+/* ---- Connecting ---- */
+
+void contact_move_on(struct tool *tool)
+{
+    struct contact *contact = tool->contact;
+    remote_close(&contact->remote);
+    contact->is_connected = false;
+    contact->current = (contact->current + 1) % contact->address_count;
+    contact->settings.address = contact->addresses[contact->current];
+}
+
+/* Connects to the current node, and checks that it takes commands. A paused process accepts connections, too. */
+static bool call(struct contact *contact, struct mailraft_error *err)
+{
+    struct remote *remote = &contact->remote;
+    struct client_settings settings = contact->settings;
+    settings.greets = true;
+    remote_open(remote, &settings, err);
+    if (remote->failed && err->os_errno == EACCES && error_is(err, &NETWORK_ERROR) && !error_is(err, &CONNECT_ERROR)) {
+        err->class = &SERVER_ERROR;
+        if (settings.passwords[0] == NULL)
+            error_raise(err, &SERVER_ERROR, "%s needs a password; use --config, --password-file or $REDISCLI_AUTH",
+                        remote->name);
+    }
+    return !remote->failed;
+}
+
+struct remote *contact_connect(struct tool *tool)
+{
+    struct contact *contact = contact_find(tool);
+    if (contact == NULL)
+        return NULL;
+    struct mailraft_error err, worst = {.class = NULL};
+    for (int tried = 0; !contact->is_connected && tried < contact->address_count; tried++) {
+        contact->is_connected = call(contact, &err);
+        if (contact->is_connected)
+            break;
+        /* A node that refuses us says more than one that is down. */
+        if (worst.class == NULL || (error_is(&worst, &CONNECT_ERROR) && !error_is(&err, &CONNECT_ERROR)))
+            worst = err;
+        contact_move_on(tool);
+    }
+    contact->remote.err = &tool->err;
+    if (contact->is_connected)
+        return &contact->remote;
+    tool->err = worst;
+    if (error_is(&worst, &NETWORK_ERROR) && contact->address_count > 1)
+        error_prefix(&tool->err, "None of %d addresses answers", contact->address_count);
+    return NULL;
+}
+
+/* ---- Asking ---- */
+
+static void put_answer(struct mailraft_buffer *bytes, struct answer answer)
+{
+    if (answer.type == ':')
+        buffer_print(bytes, "%" PRId64, answer.number);
+    else
+        mailraft_buffer_put(bytes, answer.text.bytes, answer.text.size);
+}
+
+static void take_reply(struct remote *remote, struct client_reply *reply)
+{
+    struct answer head = remote_take(remote);
+    buffer_clear(&reply->bytes);
+    reply->type = head.type;
+    if ((head.type == '$' || head.type == '*') && head.number < 0)
+        reply->type = '_';
+    put_answer(&reply->bytes, head);
+    for (int64_t left = head.type == '*' ? head.number : 0; left > 0 && !remote->failed; left--) {
+        struct answer element = remote_take(remote);
+        if (element.type == '*') {
+            left += element.number > 0 && element.number < INT64_MAX - left ? element.number : 0;
+            continue;
+        }
+        put_answer(&reply->bytes, element);
+        mailraft_buffer_put(&reply->bytes, "\n", 1);
+    }
+    mailraft_buffer_put(&reply->bytes, "", 1);
+    reply->bytes.size--;
+}
+
+const struct client_reply *contact_ask(struct tool *tool, const char *const *words)
+{
+    struct remote *remote = contact_connect(tool);
+    if (remote == NULL)
+        return NULL;
+    remote_put_words(remote, words);
+    take_reply(remote, &tool->contact->reply);
+    if (!remote->failed)
+        return &tool->contact->reply;
+    contact_move_on(tool);
+    return NULL;
+}
+
+const char *contact_query(struct tool *tool, const char *const *words)
+{
+    /* One attempt more than there are nodes, because the first may find a connection that has ended long ago. */
+    for (int tried = 0; contact_connect(tool) != NULL; tried++) {
+        const struct client_reply *reply = contact_ask(tool, words);
+        if (reply != NULL && reply->type != '-')
+            return (const char *)reply->bytes.bytes;
+        if (reply != NULL) {
+            remote_refuse(&tool->contact->remote, words[0], (struct text){reply->bytes.bytes, reply->bytes.size});
+            tool->contact->remote.failed = false;
+        }
+        if (!error_is(&tool->err, &NETWORK_ERROR) || tried >= tool->contact->address_count)
+            break;
+        if (reply != NULL)
+            contact_move_on(tool);
+    }
+    return NULL;
+}
+
+bool reply_is_error(const struct client_reply *reply, const char *beginning)
+{
+    return reply->type == '-' && strncmp((const char *)reply->bytes.bytes, beginning, strlen(beginning)) == 0;
+}

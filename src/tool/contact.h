@@ -1,0 +1,72 @@
+/* contact.h - finds the cluster, and talks to one of its nodes at a time.
+ *
+ * Finding:   the first of these counts: --url, --config, $MAILRAFT_URL, ./mailraft.json, /etc/mailraft/mailraft.json,
+ *            and 127.0.0.1:6379. With both --url and --config, the config supplies what the URL lacks. A config that
+ *            was not named is never used with a URL, so its password does not reach a foreign server.
+ * Errors:    in tool->err. CONFIG_ERROR for options and files. SERVER_ERROR if the login is refused. NETWORK_ERROR if
+ *            no node answers. An error that a node answers with is a reply, and not an error of the call. */
+#ifndef TOOL_CONTACT_H
+#define TOOL_CONTACT_H
+
+#include "client/client.h"
+#include "client/remote.h"
+#include "client/url.h"
+#include "mailraftd/config.h"
+#include "config/secret_file.h"
+#include "tool/tool.h"
+
+#define CONTACT_ADDRESSES_MAX (2 * MEMBERS_MAX)
+
+extern const struct tool_option CONTACT_OPTIONS[];
+
+struct contact {
+    struct config *config; /* NULL: none is used. Its credentials are not open */
+    bool knows_id;         /* otherwise the config was read as that of its first member */
+
+    /* How to call the node that is in use, or is tried next. A subcommand may copy this for a client of its own, and
+     * may change the limits of time before it connects. */
+    struct client_settings settings;
+    struct address addresses[CONTACT_ADDRESSES_MAX]; /* the nodes to try; this machine's is the first */
+    int address_count, current;
+
+    struct remote remote;
+    bool is_connected;
+    struct client_reply reply; /* the last one */
+
+    /* The settings point into these. */
+    struct url url;
+    struct secret_file passwords;
+};
+
+/* Reads the options, the config and the password, without calling a node. Later calls return the same result, which
+ * belongs to the frame. Returns NULL after an error. */
+struct contact *contact_find(struct tool *tool);
+void contact_free(struct contact *contact); /* NULL is fine */
+
+/* Returns the config of this machine's node, for its data_dir. Fails if there is none, or if its id is not known. Reads
+ * no password. The credentials are not open. */
+struct config *contact_local_config(struct tool *tool);
+
+/* Returns the connection in use. If there is none, tries each node once, and takes the first that answers. The login
+ * is done, and the errors of the connection go to tool->err. Returns NULL after an error. */
+struct remote *contact_connect(struct tool *tool);
+
+/* Closes the connection, if there is one. The next attempt begins with another node. */
+void contact_move_on(struct tool *tool);
+
+/* Adds a node to those that are tried, unless the user has named the only one with --node. */
+void contact_learn(struct tool *tool, const struct address *address);
+
+/* Sends a command once, whose words end with NULL. Returns the reply, which is valid until the next one. An array has
+ * the type '*', and a line for each text or number in it. A null has the type '_'. Returns NULL if the connection
+ * fails, and moves on then. The command may have been executed in that case. */
+const struct client_reply *contact_ask(struct tool *tool, const char *const *words);
+
+/* Sends a command that may be repeated. Asks the other nodes if a connection fails, or if a node has no leader. Returns
+ * the text of the reply, as contact_ask() does. A reply that is an error is raised here (remote_refuse). */
+const char *contact_query(struct tool *tool, const char *const *words);
+
+/* Returns whether a reply is an error that begins with these words. */
+bool reply_is_error(const struct client_reply *reply, const char *beginning);
+
+#endif

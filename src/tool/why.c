@@ -1,0 +1,35 @@
+/* why.c - mailraft why: prints what RAFT WHY says about a change of leader. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "tool/contact.h"
+
+#define SILENT_MEMBER "No answer from node " /* begins a line of RAFT WHY */
+
+static int run_why(struct tool *tool)
+{
+    int64_t term;
+    if (tool->count > 0 && !tool_number(tool, "a term", tool->arguments[0], 1, INT64_MAX, &term))
+        return tool_failed(tool);
+    const char *text = contact_query(tool, (const char *[]){"RAFT", "WHY", tool->arguments[0], NULL});
+    if (text == NULL)
+        return tool_failed(tool);
+    struct json_object *lines = add_list(tool->result, "lines"), *silent = add_list(tool->result, "silent");
+    for (size_t length; *text != '\0'; text += length + (text[length] == '\n')) {
+        length = strcspn(text, "\n");
+        tool_say(tool, "%.*s", (int)length, text);
+        json_object_array_add(lines, json_object_new_string_len(text, (int)length));
+        if (strncmp(text, SILENT_MEMBER, strlen(SILENT_MEMBER)) == 0)
+            json_object_array_add(silent, json_object_new_int64(strtol(text + strlen(SILENT_MEMBER), NULL, 10)));
+    }
+    return json_object_array_length(silent) == 0 ? TOOL_DONE : TOOL_UNKNOWN;
+}
+
+const struct subcommand WHY_COMMAND = {
+    .name = "why",
+    .arguments = "[TERM]",
+    .most = 1,
+    .summary = "explain the last failover, or the election of a term",
+    .details = "The status is 4 if a member has not told its part.\n",
+    .run = run_why,
+};
