@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/memory.h"
 
 #define ROOM_MIN   64            /* bytes */
@@ -33,6 +34,20 @@ void buffer_fini(struct mailraft_buffer *buffer)
 void buffer_clear(struct mailraft_buffer *buffer)
 {
     buffer->size = 0;
+}
+
+void buffer_put_u32(struct mailraft_buffer *buffer, uint32_t number)
+{
+    uint8_t bytes[sizeof number];
+    bytes_put_u32(bytes, number);
+    mailraft_buffer_put(buffer, bytes, sizeof bytes);
+}
+
+void buffer_put_u64(struct mailraft_buffer *buffer, uint64_t number)
+{
+    uint8_t bytes[sizeof number];
+    bytes_put_u64(bytes, number);
+    mailraft_buffer_put(buffer, bytes, sizeof bytes);
 }
 
 void buffer_print(struct mailraft_buffer *buffer, const char *format, ...)

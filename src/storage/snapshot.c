@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/memory.h"
 #include "storage/archive.h"
@@ -217,16 +218,9 @@ static bool write_buffer(struct snapshot_writer *writer, size_t skipped, struct 
     return disk_sync(writer->file, err);
 }
 
-static void put_u64(struct mailraft_buffer *buffer, uint64_t number)
-{
-    uint8_t bytes[8];
-    bytes_put_u64(bytes, number);
-    mailraft_buffer_put(buffer, bytes, sizeof bytes);
-}
-
 static void put_checksum(struct mailraft_buffer *buffer)
 {
-    put_u64(buffer, bytes_checksum(buffer->bytes, buffer->size));
+    buffer_put_u64(buffer, bytes_checksum(buffer->bytes, buffer->size));
 }
 
 static void encode_head(const struct snapshot *snapshot, struct mailraft_buffer *buffer)
@@ -267,7 +261,7 @@ bool snapshot_writer_add(struct snapshot_writer *writer, const struct mailraft_b
     bytes_put_u32(head, (uint32_t)portion->size);
     bytes_put_u32(head + 4, last);
     buffer_clear(&writer->buffer);
-    put_u64(&writer->buffer, writer->checksum);
+    buffer_put_u64(&writer->buffer, writer->checksum);
     mailraft_buffer_put(&writer->buffer, head, sizeof head);
     mailraft_buffer_put(&writer->buffer, portion->bytes, portion->size);
     put_checksum(&writer->buffer);
@@ -431,7 +425,7 @@ bool snapshot_reader_next(struct snapshot_reader *reader, const uint8_t **bytes,
 {
     struct mailraft_buffer *buffer = &reader->buffer;
     buffer_clear(buffer);
-    put_u64(buffer, reader->checksum);
+    buffer_put_u64(buffer, reader->checksum);
     if (!read_more(reader, PORTION_HEAD_BYTES, err))
         return false;
     *size = bytes_get_u32(buffer->bytes + 8);

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/memory.h"
 
@@ -51,20 +52,6 @@ void configuration_remove(struct configuration *configuration, raft_id id)
 
 /* ---- Encoding ---- */
 
-static void put_u32(struct mailraft_buffer *payload, uint32_t value)
-{
-    uint8_t bytes[4];
-    bytes_put_u32(bytes, value);
-    mailraft_buffer_put(payload, bytes, sizeof bytes);
-}
-
-static void put_u64(struct mailraft_buffer *payload, uint64_t value)
-{
-    uint8_t bytes[8];
-    bytes_put_u64(bytes, value);
-    mailraft_buffer_put(payload, bytes, sizeof bytes);
-}
-
 static void put_text(struct mailraft_buffer *payload, const char *text)
 {
     size_t length = strlen(text);
@@ -84,14 +71,14 @@ static void put_address(struct mailraft_buffer *payload, const struct address *a
 void configuration_encode(const struct configuration *configuration, struct mailraft_buffer *payload)
 {
     mailraft_buffer_put(payload, configuration->uuid.bytes, CLUSTER_UUID_SIZE);
-    put_u32(payload, configuration->feature_level);
+    buffer_put_u32(payload, configuration->feature_level);
     put_text(payload, configuration->version);
-    put_u32(payload, (uint32_t)configuration->members.count);
+    buffer_put_u32(payload, (uint32_t)configuration->members.count);
     for (int i = 0; i < configuration->members.count; i++) {
         const struct member *member = &configuration->members.list[i];
-        put_u32(payload, (uint32_t)member->id);
+        buffer_put_u32(payload, (uint32_t)member->id);
         mailraft_buffer_put(payload, configuration->data_ids[i].bytes, DATA_ID_SIZE);
-        put_u64(payload, configuration->memory_bytes_max[i]);
+        buffer_put_u64(payload, configuration->memory_bytes_max[i]);
         put_address(payload, &member->peer);
         put_address(payload, &member->client);
         put_address(payload, &member->admin);
@@ -100,12 +87,12 @@ void configuration_encode(const struct configuration *configuration, struct mail
         uint8_t suffrage = (uint8_t)configuration->suffrages[i];
         mailraft_buffer_put(payload, &suffrage, 1);
     }
-    put_u32(payload, (uint32_t)configuration->joining_id);
-    put_u32(payload, (uint32_t)configuration->leaving_id);
+    buffer_put_u32(payload, (uint32_t)configuration->joining_id);
+    buffer_put_u32(payload, (uint32_t)configuration->leaving_id);
     if (configuration->lease_us > 0 || configuration->format > 0)
-        put_u32(payload, configuration->lease_us);
+        buffer_put_u32(payload, configuration->lease_us);
     if (configuration->format > 0)
-        put_u32(payload, configuration->format);
+        buffer_put_u32(payload, configuration->format);
 }
 
 /* ---- Decoding ---- */

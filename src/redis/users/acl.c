@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/memory.h"
 #include "redis/users/acl_log.h"
@@ -53,13 +54,6 @@ static bool check_words(const struct exchange *exchange, const struct text *word
                  is_exec(exchange) ? EXEC_REFUSAL "NOPERM " : "NOPERM ", error);
 }
 
-static void put_u32(struct mailraft_buffer *out, size_t number)
-{
-    uint8_t bytes[sizeof(uint32_t)];
-    bytes_put_u32(bytes, (uint32_t)number);
-    mailraft_buffer_put(out, bytes, sizeof bytes);
-}
-
 static size_t take_u32(const uint8_t **at)
 {
     *at += sizeof(uint32_t);
@@ -69,9 +63,9 @@ static size_t take_u32(const uint8_t **at)
 /* A claim is the number of its words, and then the size and the bytes of each. */
 void acl_claim(struct exchange *exchange, const struct text *words, size_t count)
 {
-    put_u32(&exchange->claims, count);
+    buffer_put_u32(&exchange->claims, (uint32_t)count);
     for (size_t i = 0; i < count; i++) {
-        put_u32(&exchange->claims, words[i].size);
+        buffer_put_u32(&exchange->claims, (uint32_t)words[i].size);
         mailraft_buffer_put(&exchange->claims, words[i].bytes, words[i].size);
     }
 }

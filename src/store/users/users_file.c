@@ -82,24 +82,15 @@ bool users_file_read(const struct users_file *file, void (*take)(void *context, 
 
 /* ---- Writing ---- */
 
-static void put_u32(struct mailraft_buffer *out, uint32_t number)
-{
-    uint8_t bytes[sizeof number];
-    bytes_put_u32(bytes, number);
-    mailraft_buffer_put(out, bytes, sizeof bytes);
-}
-
 static void put_checksum(struct mailraft_buffer *out, size_t from)
 {
-    uint8_t bytes[CHECKSUM_BYTES];
-    bytes_put_u64(bytes, bytes_checksum(out->bytes + from, out->size - from));
-    mailraft_buffer_put(out, bytes, sizeof bytes);
+    buffer_put_u64(out, bytes_checksum(out->bytes + from, out->size - from));
 }
 
 static void put_frame(struct mailraft_buffer *out, struct text bulletin, bool is_complete)
 {
     size_t began = out->size;
-    put_u32(out, (uint32_t)bulletin.size);
+    buffer_put_u32(out, (uint32_t)bulletin.size);
     mailraft_buffer_put(out, &(uint8_t){is_complete}, 1);
     mailraft_buffer_put(out, bulletin.bytes, bulletin.size);
     put_checksum(out, began);
@@ -135,12 +126,12 @@ bool users_file_write(struct users_file *file, struct text bulletin, bool is_com
         is_written = write_at(path_of(file, "", path), file->size, &bytes, err);
         file->size = is_written ? file->size + bytes.size : 0;
     } else if (bulletin.bytes[0] == BULLETIN_ALL) {
-        put_u32(&bytes, FORMAT_FRAMES);
+        buffer_put_u32(&bytes, FORMAT_FRAMES);
         put_frame(&bytes, bulletin, is_complete);
         is_written = replace(file, &bytes, err);
         file->size = file->first_size = is_written ? bytes.size : 0;
     } else {
-        put_u32(&bytes, FORMAT_TEXT);
+        buffer_put_u32(&bytes, FORMAT_TEXT);
         mailraft_buffer_put(&bytes, bulletin.bytes + 1, bulletin.size - 1);
         put_checksum(&bytes, 0);
         is_written = replace(file, &bytes, err);
