@@ -109,8 +109,7 @@ static int check_file(const char *path)
 
 Test(includes, point_down_the_list_of_folders_and_never_out_of_the_raft_half)
 {
-    static const char *const PATTERNS[] = {"src/*/*.[ch]", "src/{base,raft,redis,store}/*/*.[ch]", "src/{*,*/*}/*.def",
-                                           "include/mailraft/*.h"};
+    static const char *const PATTERNS[] = {"src/{*,*/*}/*.{c,h,def}", "include/mailraft/*.h"};
     read_order(&top_folders, "## Folders\n", "| `");
     int count = 0;
     for (size_t i = 0; i < sizeof PATTERNS / sizeof PATTERNS[0]; i++) {

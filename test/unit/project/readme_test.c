@@ -128,7 +128,7 @@ Test(readme, every_event_that_the_code_logs_is_listed)
     const char *readme = read_whole(EVENTS_PAGE);
     glob_t files;
     int count = 0;
-    cr_assert_eq(glob("src/{*,base/*,raft/*,redis/*,store/*}/*.c", GLOB_BRACE, NULL, &files), 0);
+    cr_assert_eq(glob("src/{*,*/*}/*.c", GLOB_BRACE, NULL, &files), 0);
     for (size_t i = 0; i < files.gl_pathc; i++) {
         const char *text = read_whole(files.gl_pathv[i]);
         for (size_t j = 0; j < sizeof FUNCTIONS / sizeof FUNCTIONS[0]; j++)

@@ -51,8 +51,7 @@ static bool code_has(const char *text)
 {
     glob_t files;
     bool found = false;
-    cr_assert_eq(glob("src/{*,base/*,raft/*,redis/*,store/*}/*.c", GLOB_BRACE, NULL, &files), 0,
-                 "tests run from the top folder");
+    cr_assert_eq(glob("src/{*,*/*}/*.c", GLOB_BRACE, NULL, &files), 0, "tests run from the top folder");
     for (size_t i = 0; i < files.gl_pathc && !found; i++)
         found = file_has(files.gl_pathv[i], text);
     globfree(&files);
