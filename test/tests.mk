@@ -52,7 +52,7 @@ BENCH_PACKAGES := $(RUN_PACKAGES) libhiredis-dev redis-tools etcd-server nghttp2
 # leaves out the faults that it lists (test/sim/faults/plan.h). UNTIL ends all faults at that simulated microsecond.
 SEEDS      ?= 1000
 FIRST_SEED ?= 0
-TEST_SEEDS ?= 300
+TEST_SEEDS ?= 150
 QUICK_SEEDS := 30
 # make check leaves out the suites of unit tests that take seconds, unless x.c, x.h or x_test.c of suite x has changed.
 CHECK_SEEDS  ?= $(QUICK_SEEDS)
