@@ -19,8 +19,8 @@
 #endif
 
 /* For tests with very many cases of one kind: how many to try, and the distance from one case to the next. With the
- * thread sanitizer, which makes tests up to twenty times slower, only a fifth of them is tried. The limits that detect a
- * hanging test are CHECK_PATIENCE times as long. */
+ * thread sanitizer, which makes tests up to twenty times slower, only a fifth of them is tried. The limits that detect
+ * a hanging test are CHECK_PATIENCE times as long. */
 #ifdef CHECK_PLAIN_RUNNER
 #define CHECK_MANY(Count) ((Count) / 5)
 #define CHECK_STRIDE      5

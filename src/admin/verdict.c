@@ -216,8 +216,8 @@ static const char *direction_of(const struct change *change, const struct note *
     return "the network lost or held up its heartbeats";
 }
 
-/* Returns what the network did to a leader that sent its heartbeats in time, or NULL if that is not proven. Both ends of
- * the link must have run all the time. A process that starts later gets the heartbeats that have waited for it. */
+/* Returns what the network did to a leader that sent its heartbeats in time, or NULL if that is not proven. Both ends
+ * of the link must have run all the time. A process that starts later gets the heartbeats that have waited for it. */
 static const char *network_reason(const struct change *change, int64_t timeout_us)
 {
     if (change->next == NULL)

@@ -116,7 +116,7 @@ enum letter_kind {
     LETTER_LOAD_SNAPSHOT, /* replace the state by a snapshot [saved] */
 
     /* To the applier, the keeper or the log reader, in the lane of their other work. */
-    LETTER_SCRUB, /* look for damage in the next piece of the state, the snapshot or the log (raft/repair/scrub.h) [scrub] */
+    LETTER_SCRUB, /* check the next piece of the state, the snapshot or the log (raft/repair/scrub.h) [scrub] */
 
     /* To the applier, in the control lane. */
     LETTER_PORTION_SAVED, /* the answer to LETTER_SAVE_PORTION [error: NULL, or why the snapshot was given up] */
@@ -128,7 +128,8 @@ enum letter_kind {
     LETTER_STATUS,  /* the route to the leader has changed, or the watcher has asked [status] */
     LETTER_FETCHED, /* the keeper's answer to LETTER_FETCH [number, fetch] */
     LETTER_NEWS,    /* from the state machine (struct mailraft_entry). Empty: a snapshot has skipped some [news] */
-    /* LETTER_FLOWING: the requests of this node take long, but the work that delays them moves (raft/requests/backlog.h) */
+    /* LETTER_FLOWING: the requests of this node take long, but the work that delays them moves
+     * (raft/requests/backlog.h) */
     /* LETTER_MESSAGE: a RESPONSE_DIARY of this node or another one, or a REQUEST_DIARY about clients */
 };
 

@@ -1,8 +1,8 @@
 /* secret_file.h - reads the values of a password or of the cluster's secret.
  *
- * A file has one line, or two different ones during a change. Line ends and later empty lines do not count. A byte order
- * mark, or spaces and tabs at the end of a line, are probably an accident, but clients may rely on them. So such a line
- * yields two values: one with these bytes, and one without.
+ * A file has one line, or two different ones during a change. Line ends and later empty lines do not count. A byte
+ * order mark, or spaces and tabs at the end of a line, are probably an accident, but clients may rely on them. So such
+ * a line yields two values: one with these bytes, and one without.
  * An environment variable is read like a file.
  * Errors:    CONFIG_ERROR. No message shows a value. */
 #ifndef CONFIG_SECRET_FILE_H

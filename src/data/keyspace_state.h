@@ -76,7 +76,8 @@ bool key_has_gone_fields(const struct keyspace *keyspace, const struct key *key)
 
 /* ---- journal.c: the journal must be open ---- */
 
-/* Takes over a key that is about to change. was_absent: the key is about to be added, and this one only has its name. */
+/* Takes over a key that is about to change. was_absent: the key is about to be added, and this one only has its
+ * name. */
 void journal_keep_key(struct keyspace *keyspace, struct key *key, uint64_t hash, bool was_absent);
 void journal_keep_cleared(struct keyspace *keyspace); /* takes over the tables of a keyspace that is being cleared */
 

@@ -1,8 +1,8 @@
 /* calls.c - the requests of a user's threads: proposals, queries and changes of the members.
  *
  * Each thread sends its own request, and waits for the reply. The request names the view that it was sent in, so the
- * server forwards it, and finds its outcome in the log if the leader's answer is lost (raft/requests/tags.h). A request is sent
- * again only after a reply has said that it was not executed, or if repeating it is harmless. */
+ * server forwards it, and finds its outcome in the log if the leader's answer is lost (raft/requests/tags.h). A request
+ * is sent again only after a reply has said that it was not executed, or if repeating it is harmless. */
 #include <limits.h>
 
 #include "base/cargo/admin.h"
@@ -273,8 +273,8 @@ static enum mailraft_outcome conclude_outside(const struct call *call, const str
     return give_up(call, true, err);
 }
 
-/* Asks the leader again and again, until the change is complete or refused (base/cargo/admin.h). An obstacle may last for two
- * election timeouts, as with mailraftd's commands. */
+/* Asks the leader again and again, until the change is complete or refused (base/cargo/admin.h). An obstacle may last
+ * for two election timeouts, as with mailraftd's commands. */
 static enum mailraft_outcome pursue(struct call *call, struct admin admin, struct mailraft_error *err)
 {
     const struct mailraft_node *node = call->node;

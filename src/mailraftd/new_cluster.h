@@ -1,5 +1,5 @@
-/* new_cluster.h - mailraftd --restore and --force-new-cluster. raft/members/refound.h does the work, with the service's state
- * machine, and lists the errors. This file prints the plan or the result on standard output. */
+/* new_cluster.h - mailraftd --restore and --force-new-cluster. raft/members/refound.h does the work, with the service's
+ * state machine, and lists the errors. This file prints the plan or the result on standard output. */
 #ifndef MAILRAFTD_NEW_CLUSTER_H
 #define MAILRAFTD_NEW_CLUSTER_H
 

@@ -310,7 +310,8 @@ static bool reach_moment(struct rewinding *work)
                        work->archive.data_dir);
 }
 
-/* The node may have been idle since its last entry. But it may also have been down or cut off, or have a damaged log. */
+/* The node may have been idle since its last entry. But it may also have been down or cut off, or have a damaged
+ * log. */
 static void warn_if_history_ends_early(const struct rewinding *work)
 {
     char time[TIME_TEXT_MAX];

@@ -1,6 +1,7 @@
 /* service.c - the key-value store and its clients. The log drives the store (store.h). Sessions turn what clients ask
  * into proposals (sessions.h). clients.h has the sockets. A node without an address for clients serves nobody. It
- * still runs the clients' thread, because it may lead, and then it must end the leases of others (redis/waiting/sweeper.h). */
+ * still runs the clients' thread, because it may lead, and then it must end the leases of others
+ * (redis/waiting/sweeper.h). */
 #include "mailraftd/service.h"
 
 #include <sys/resource.h>

@@ -1,5 +1,5 @@
-/* copy.h - copies the chosen keys of a source to a server or into an RDB file. Nothing is written until the whole source
- * has been read and checked. */
+/* copy.h - copies the chosen keys of a source to a server or into an RDB file. Nothing is written until the whole
+ * source has been read and checked. */
 #ifndef MOVE_COPY_H
 #define MOVE_COPY_H
 

@@ -9,7 +9,7 @@
 #include "resp/number.h"
 
 #define HOLD_MS         (INT64_C(1) << 60)
-#define FIRST_MS        1000000 /* earlier dates count as this one, so that a clock's drift cannot make them look unheld */
+#define FIRST_MS        1000000 /* earlier dates count as this one, or a clock's drift could make them look unheld */
 #define FIELD_HOLD_MS   (INT64_C(1) << 45) /* held dates of fields lie below 1.5 times this */
 #define COUNT_OF(array) (sizeof(array) / sizeof *(array))
 

@@ -12,7 +12,8 @@
 int64_t holding_date(int64_t date_ms);
 int64_t holding_field_date(int64_t date_ms); /* only 1,100 years ahead, because Redis takes no more for a field */
 
-/* Returns false for a RESTORE whose payload has fields that expire, because holding_change() cannot reach their dates. */
+/* Returns false for a RESTORE whose payload has fields that expire, because holding_change() cannot reach their
+ * dates. */
 bool holding_is_possible(const struct text *words, size_t count);
 
 /* Holds the expiry in a command of the source. Returns the new number of words, which may be up to two more.

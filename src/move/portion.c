@@ -46,7 +46,8 @@ static size_t drop(struct text *words, size_t count, size_t first, size_t droppe
     return count - dropped;
 }
 
-/* The source has made its trimming exact, but keeps a LIMIT, which a client may not give then. KEEPREF is the default. */
+/* The source has made its trimming exact, but keeps a LIMIT, which a client may not give then. KEEPREF is the
+ * default. */
 static size_t simplify_trimming(struct text *words, size_t count)
 {
     for (size_t i = 2; i + 1 < count || (i < count && text_is(words[i], "keepref"));) {

@@ -66,7 +66,8 @@ void connections_init(struct connections *connections, const struct clients_sett
                       const struct clients_calls *calls, int epoll, struct log *log);
 void connections_fini(struct connections *connections); /* after connections_close() */
 
-/* Takes the socket of a client that has connected, and opens a session. Returns that, or NULL if the client is refused, because there are too many. */
+/* Takes the socket of a client that has connected, and opens a session. Returns that, or NULL if the client is refused,
+ * because there are too many. */
 void *connections_add(struct connections *connections, int socket, const struct endpoint *peer);
 
 /* Closes the connections that are leaving, because the process needs their descriptors. */

@@ -4,8 +4,8 @@
  * Entries go to the applier in order. It gets at most COMMIT_AHEAD_BYTES more than it has applied. Entries that have
  * left memory are first read from disk by the log reader.
  *
- * The parts of a trial's effects (base/cargo/tag.h) wait here until the entry behind them is committed, and then go to the
- * applier in one batch with it. So neither a snapshot nor a query ever comes between two of them. */
+ * The parts of a trial's effects (base/cargo/tag.h) wait here until the entry behind them is committed, and then go to
+ * the applier in one batch with it. So neither a snapshot nor a query ever comes between two of them. */
 #ifndef RAFT_COMMIT_H
 #define RAFT_COMMIT_H
 

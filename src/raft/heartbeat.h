@@ -6,8 +6,8 @@
  * answers for new ones.
  *
  * Thrift:    a round for queries needs only a majority, like a commit (replication.h). A follower whose answers keep
- *            coming too late *rests* until the next regular heartbeat. That heartbeat is due early if the others have not
- *            confirmed a round within REPLICATION_REST_US. */
+ *            coming too late *rests* until the next regular heartbeat. That heartbeat is due early if the others have
+ *            not confirmed a round within REPLICATION_REST_US. */
 #ifndef RAFT_HEARTBEAT_H
 #define RAFT_HEARTBEAT_H
 

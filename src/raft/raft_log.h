@@ -7,8 +7,8 @@
  * Durable:   each request to the scribe has a number, which its answers repeat. If entries are cut off, the durable
  *            index falls to the cut at once. Answers to requests from before the cut do not raise it again, because the
  *            entries that they confirm are gone.
- * Base:      the log may begin behind any committed entry that a snapshot holds, as the terms say (base/cargo/terms.h). No
- *            function returns an entry from before that.
+ * Base:      the log may begin behind any committed entry that a snapshot holds, as the terms say (base/cargo/terms.h).
+ *            No function returns an entry from before that.
  * Threads:   the server's thread only. */
 #ifndef RAFT_RAFT_LOG_H
 #define RAFT_RAFT_LOG_H

@@ -8,8 +8,8 @@
  * Checksum:  CRC-64 with Jones's polynomial, of all bytes before it (u64). In a file, 0 means that there is none.
  * Length:    the two upper bits of its first byte are 0 for 6 bits, and 1 for 14 bits. The bytes 0x80 and 0x81 precede
  *            32 and 64 bits. Unlike all other numbers, lengths and the ids of streams are big-endian.
- * String:    a length and the bytes. Or a byte from RDB_INT8 on: then the string is the digits of a number, or packed by
- *            LZF, behind its packed and its true length. */
+ * String:    a length and the bytes. Or a byte from RDB_INT8 on: then the string is the digits of a number, or packed
+ *            by LZF, behind its packed and its true length. */
 #ifndef RDB_FORMAT_H
 #define RDB_FORMAT_H
 

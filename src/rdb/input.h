@@ -1,10 +1,10 @@
 /* input.h - reads the numbers and strings of RDB (format.h).
  *
- * Trust:     none. Memory is taken only for bytes that have arrived, whatever a length claims. LZF can make them 88 times
- *            as many, and `unpacked_left` limits that.
- * Errors:    the first one stays in `err`, and sets `failed`. From then on all numbers are 0, and all strings empty. So a
- *            caller checks `failed` only in its loops, and before it uses what it has read. Bytes that are not valid are
- *            a DAMAGED_ERROR. */
+ * Trust:     none. Memory is taken only for bytes that have arrived, whatever a length claims. LZF can make them 88
+ *            times as many, and `unpacked_left` limits that.
+ * Errors:    the first one stays in `err`, and sets `failed`. From then on all numbers are 0, and all strings empty. So
+ *            a caller checks `failed` only in its loops, and before it uses what it has read. Bytes that are not valid
+ *            are a DAMAGED_ERROR. */
 #ifndef RDB_INPUT_H
 #define RDB_INPUT_H
 

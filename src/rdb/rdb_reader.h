@@ -1,8 +1,8 @@
 /* rdb_reader.h - reads what Redis up to 8.8 and Valkey up to 9 write (format.h), and feeds it to a sink.
  *
- * Checks:    the bytes may come from anybody. The checksum of a file is checked at its end, so a caller that must not act
- *            on a damaged file reads it twice. The reader does not notice if a name occurs twice, and passes an empty
- *            collection on.
+ * Checks:    the bytes may come from anybody. The checksum of a file is checked at its end, so a caller that must not
+ *            act on a damaged file reads it twice. The reader does not notice if a name occurs twice, and passes an
+ *            empty collection on.
  * Errors:    DAMAGED_ERROR, whose message lacks the name of the input; FULL_ERROR (input.h); and those of the sink. */
 #ifndef RDB_RDB_READER_H
 #define RDB_RDB_READER_H

@@ -5,10 +5,11 @@
  *     string               one ELEMENT, whose name is the value
  *     list, set            an ELEMENT for each
  *     hash, sorted set     an ELEMENT for each, with its value or score
- *     stream               an ENTRY for each, by rising id, and the HEAD. Then for each GROUP its CONSUMERs, each of them
- *                          followed by its PENDING entries
+ *     stream               an ENTRY for each, by rising id, and the HEAD. Then for each GROUP its CONSUMERs, each of
+ *                          them followed by its PENDING entries
  *
- * A library of functions passes as a string in the database RDB_LIBRARIES. Its value is the code, and its name is empty.
+ * A library of functions passes as a string in the database RDB_LIBRARIES. Its value is the code, and its name is
+ * empty.
  *
  * Ownership: a key is borrowed until `end` has returned, and a part for one call.
  * Errors:    a call that returns false has raised an error. No further call follows, not even `end`. */

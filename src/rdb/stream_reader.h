@@ -1,8 +1,8 @@
 /* stream_reader.h - reads a stream in RDB, and feeds its parts to a sink.
  *
  * Format:    a count of *nodes*. Each is a string with an id, and a listpack of entries whose ids count from there. The
- *            head follows, and then the groups. A group lists its pending entries, and then its consumers, each with the
- *            ids of its own ones.
+ *            head follows, and then the groups. A group lists its pending entries, and then its consumers, each with
+ *            the ids of its own ones.
  * Left out:  what only newer servers use: when a consumer was active, and the ids by which XADD recognizes repetitions.
  *            A pending entry without a consumer gets one whose name is empty, so that it can still be claimed.
  * Errors:    as in input.h. An error of the sink also sets input->failed. */

@@ -1,4 +1,5 @@
-/* archive_reader.h - reads committed entries from the segments of an archive (archive.h), even while a node writes them.
+/* archive_reader.h - reads committed entries from the segments of an archive (archive.h), even while a node writes
+ * them.
  *
  * Committed: an entry counts only if a later frame builds on it, and has a commit index that includes it (segment.h).
  *            Or it leads to the last entry of a snapshot. So entries that another leader has replaced, or may still
@@ -18,7 +19,8 @@
 bool archive_read(const struct archive *archive, struct entry_id base, bool (*each)(void *context, struct entry *entry),
                   void *context, struct mailraft_error *err);
 
-/* Calls `each` for the valid frames of an open segment, in order, until it returns false. Head and entries are borrowed.
+/* Calls `each` for the valid frames of an open segment, in order, until it returns false. Head and entries are
+ * borrowed.
  * Goes on behind a block that cannot be read, and fails at the end. */
 bool archive_read_frames(struct disk_file *file, const struct segment_header *header,
                          bool (*each)(void *context, const struct frame_head *head, const struct batch *entries),

@@ -16,7 +16,8 @@
  *                 8  16   data id of the folder. A new cluster gets a new one, so the marks of the old log do not count
  *                24  u64  number of the frame
  *                32  u64  number of the segment in which the log went on
- *                40  u64  index of the log's last entry, or of its debt if that is more up to date (raft/repair/healing.h)
+ *                40  u64  index of the log's last entry, or of its debt if that is more up to date
+ *                         (raft/repair/healing.h)
  *                48  u64  term of that entry
  *                56  u64  XXH3-64 of the 56 bytes before it
  *
@@ -63,7 +64,8 @@ bool end_mark_open(struct end_mark_file *file, const char *data_dir, const struc
                    const struct end_mark *mark, struct mailraft_error *err);
 void end_mark_close(struct end_mark_file *file); /* closing twice is harmless */
 
-/* Removes the file durably, if there is one. A file that is not kept up to date must go, because a slot may be final. */
+/* Removes the file durably, if there is one. A file that is not kept up to date must go, because a slot may be
+ * final. */
 bool end_mark_remove(const char *data_dir, struct mailraft_error *err);
 
 /* Makes a mark durable in both slots. Does nothing if the file is closed. */

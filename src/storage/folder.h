@@ -70,8 +70,8 @@ bool folder_note_mark(struct folder *folder, struct mailraft_error *err);
 /* Makes the mark `founding` durable. */
 bool folder_begin_founding(struct folder *folder, const struct identity *next, struct mailraft_error *err);
 
-/* Empties the log and the archive, raises the term, replaces the identity by that of the mark, and removes the mark, all durably. A
- * crash leaves the mark and a mix of old and new files. The call can then be repeated. */
+/* Empties the log and the archive, raises the term, replaces the identity by that of the mark, and removes the mark,
+ * all durably. A crash leaves the mark and a mix of old and new files. The call can then be repeated. */
 bool folder_end_founding(struct folder *folder, raft_term term, uint64_t segment_bytes, struct mailraft_error *err);
 
 #endif

@@ -39,8 +39,8 @@ void log_reader_read(struct log_reader *reader, uint64_t number, const struct ru
 /* Takes over a LETTER_SCRUB, and checks the run that it names. */
 void log_reader_scrub(struct log_reader *reader, struct letter *step);
 
-/* Retires all segments before this one (archive.h), after all reads that were asked for earlier. A segment that cannot be removed
- * stays, and the next start of the node removes it. */
+/* Retires all segments before this one (archive.h), after all reads that were asked for earlier. A segment that cannot
+ * be removed stays, and the next start of the node removes it. */
 void log_reader_remove(struct log_reader *reader, uint64_t first_kept);
 
 void log_reader_close(struct log_reader *reader);   /* ends the thread after all that was asked for */

@@ -514,8 +514,8 @@ static void note_bad_end(struct recovery *recovery)
 }
 
 /* Owes what may be lost behind the newest frame. Only a final mark says exactly what that is. If the lost frames have
- * replaced entries, the log may look more up to date than it was, and only a leader can tell. No entry had a higher term
- * than the ballot has. */
+ * replaced entries, the log may look more up to date than it was, and only a leader can tell. No entry had a higher
+ * term than the ballot has. */
 static void owe_end(struct recovery *recovery)
 {
     const struct end_mark *mark = &recovery->mark;

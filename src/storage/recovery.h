@@ -21,9 +21,10 @@
  * Healing:   a log with an aligned segment is opened in spite of such damage. If the snapshot holds the entries of a
  *            hole, or a later frame has replaced them, nothing is lost. Otherwise the log ends before the hole. The
  *            frames behind it are the remnant (base/cargo/remnant.h), and the last entry that the node had is its debt
- *            (raft/repair/healing.h). The debt is unbounded if the end of the log may be missing. Segments behind one that
- *            lacks its seal never had a frame, so damage to them costs nothing. A node that has a debt but no other
- *            member is refused. Only damage that the mark shows is overwritten, so the next start finds the same debt.
+ *            (raft/repair/healing.h). The debt is unbounded if the end of the log may be missing. Segments behind one
+ *            that lacks its seal never had a frame, so damage to them costs nothing. A node that has a debt but no
+ *            other member is refused. Only damage that the mark shows is overwritten, so the next start finds the same
+ *            debt.
  * Refused:   a log without a mark is refused if both copies of a header are garbled, or if it has no file. Every log is
  *            refused if a segment is from another data folder or a newer version. So it is if there are other files in
  *            the folder, and if frame numbers, indexes or terms are out of order.

@@ -2,8 +2,9 @@
  *
  * Log:       a frame that follows an entry of the log replaces what the log has behind that entry. With a frame that
  *            follows an entry of the snapshot, the log may begin anew.
- * Remnant:   any other frame lies behind a hole. It goes into the remnant (base/cargo/remnant.h), and its last entry is owed.
- *            The remnant ends with the next frame that belongs to the log, unless that frame was written with a debt.
+ * Remnant:   any other frame lies behind a hole. It goes into the remnant (base/cargo/remnant.h), and its last entry is
+ *            owed. The remnant ends with the next frame that belongs to the log, unless that frame was written with a
+ *            debt.
  * Copies:    a frame that has paid an earlier debt may lie behind a hole, too. It does not shorten the remnant. But it
  *            may have the only readable copies of its entries, so the remnant points to them.
  * Debt:      the newest frame decides: the log owes what that frame says, and its last entry if it lies behind a hole.

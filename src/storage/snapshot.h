@@ -20,7 +20,8 @@
  *                56  i64  when the snapshot was begun, by the wall clock, in microseconds since 1970
  *                64  u32  length of the CONFIG entry
  *                68  u32  0
- *                72       the newest CONFIG entry up to that entry, as it was logged (base/cargo/entry.h). It was committed
+ *                72       the newest CONFIG entry up to that entry, as it was logged (base/cargo/entry.h).
+ *                         It was committed
  *                    u64  XXH3-64 of all bytes before it
  *
  * Portions follow, as the state machine has written them (mailraft/machine.h):

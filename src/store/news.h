@@ -5,8 +5,8 @@
  *
  * Size:      no report is ever left out. A message is as large as its part of the entry, and a notification names a key
  *            that the entry names or removes. The applier waits while its news are unhandled.
- * Format:    a row of reports, which never leaves the process. Each has its kind (u8), the sizes of its two texts (u32),
- *            and these texts. */
+ * Format:    a row of reports, which never leaves the process. Each has its kind (u8), the sizes of its two texts
+ *            (u32), and these texts. */
 #ifndef STORE_NEWS_H
 #define STORE_NEWS_H
 

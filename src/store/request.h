@@ -33,8 +33,8 @@
  *                00                        u8   1: all keys count as watched
  *
  * Signed:    with the flag STORE_SIGNED, all bytes between the last operation and the stamp are the rights of a user.
- * Stamped:   with the flag STORE_STAMPED, the request ends with the name of its user, the size of that name (u16), and a
- *            version of the users (u64).
+ * Stamped:   with the flag STORE_STAMPED, the request ends with the name of its user, the size of that name (u16), and
+ *            a version of the users (u64).
  * Errors:    requests come from sessions, from other nodes and from the log, and may hold any bytes.
  *            store_contents_read() checks every byte. After it has returned true, the other functions need no more
  *            checks: every operation and database exists, and no operation has more than STORE_ARGUMENTS_MAX arguments.

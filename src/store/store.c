@@ -90,7 +90,8 @@ static bool check_room(const struct mailraft_proposal *proposal, const struct st
 }
 
 /* Answers SCRIPT KILL and FUNCTION STATS, which cannot wait for the machine's thread, because that one is busy with the
- * script. Returns false for other requests. This thread cannot read a user's record, so any change makes a stamp stale. */
+ * script. Returns false for other requests. This thread cannot read a user's record, so any change makes a stamp
+ * stale. */
 static bool answer_beside_script(const struct store *store, const struct store_contents *contents,
                                  struct mailraft_buffer *answer)
 {

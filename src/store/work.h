@@ -32,8 +32,8 @@ void store_count_work(struct store_call *call, size_t items); /* for work that i
  * replaces the operation's reply by an error, and returns false. */
 bool store_work_fits(struct store_call *call, size_t items);
 
-/* Returns whether the operation must give way before this many more items. Its reply is then thrown away. The two checks
- * above include this one. A search that they do not limit calls it as it goes. */
+/* Returns whether the operation must give way before this many more items. Its reply is then thrown away. The two
+ * checks above include this one. A search that they do not limit calls it as it goes. */
 bool store_gives_way(const struct store_call *call, size_t items);
 
 /* These two count only from FEATURE_ANSWERS on. bytes: that are written to fresh memory, or compared. */

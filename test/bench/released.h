@@ -1,5 +1,5 @@
-/* released.h - compares the present mailraftd with that of the last release. Both clusters stay up and take short turns,
- * so that a machine whose speed drifts slows both alike. */
+/* released.h - compares the present mailraftd with that of the last release. Both clusters stay up and take short
+ * turns, so that a machine whose speed drifts slows both alike. */
 #ifndef BENCH_RELEASED_H
 #define BENCH_RELEASED_H
 

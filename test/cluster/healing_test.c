@@ -1,5 +1,5 @@
-/* Tests of damaged logs and snapshots with real processes (raft/repair/healing.h). Clients append numbered pieces to one text,
- * so its length shows whether a write is lost, and each piece can be found in the files. */
+/* Tests of damaged logs and snapshots with real processes (raft/repair/healing.h). Clients append numbered pieces to
+ * one text, so its length shows whether a write is lost, and each piece can be found in the files. */
 #include <fcntl.h>
 #include <glob.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
-/* requests_fuzz.c - reads the bodies of FORWARD and FORWARDED (base/cargo/requests.h). Valid bodies must be encoded to the
- * same bytes again.
+/* requests_fuzz.c - reads the bodies of FORWARD and FORWARDED (base/cargo/requests.h). Valid bodies must be encoded to
+ * the same bytes again.
  *
  * Input: u8 whether these are replies or requests (bit 0), the body. */
 #include "fuzz.h"

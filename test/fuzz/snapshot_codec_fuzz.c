@@ -1,5 +1,5 @@
-/* snapshot_codec_fuzz.c - reads the store's data from bytes (data/snapshot_codec.h). If the bytes are accepted, the same data must be
- * written and read again. Keys must also expire correctly.
+/* snapshot_codec_fuzz.c - reads the store's data from bytes (data/snapshot_codec.h). If the bytes are accepted, the
+ * same data must be written and read again. Keys must also expire correctly.
  *
  * Input: u8 flags, i64 a time, the bytes. */
 #include "fuzz.h"

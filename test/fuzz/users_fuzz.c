@@ -1,6 +1,7 @@
-/* users_fuzz.c - reads the file of a node's users, and passes its bulletins to the accounts of real sessions: first from
- * the file, and then again as answers of a leader. The records of a bulletin must be encoded to the same bytes. Each
- * account must be found by its name, and the default user must have one. Bulletins that are written must be read again.
+/* users_fuzz.c - reads the file of a node's users, and passes its bulletins to the accounts of real sessions: first
+ * from the file, and then again as answers of a leader. The records of a bulletin must be encoded to the same bytes.
+ * Each account must be found by its name, and the default user must have one. Bulletins that are written must be read
+ * again.
  *
  * Input: u8 whether the checksums are corrected, the file. */
 #include "fuzz.h"

@@ -1,5 +1,5 @@
-/* Scenarios about clients that share commits (redis/queue/convoy.h). The disks are slow, so a command's latency shows how
- * many syncs it has waited for. */
+/* Scenarios about clients that share commits (redis/queue/convoy.h). The disks are slow, so a command's latency shows
+ * how many syncs it has waited for. */
 #include "check.h"
 #include "scenarios/caller.h"
 #include "scenarios/served.h"

@@ -1,4 +1,5 @@
-/* Scenarios in which all nodes run inside programs, through the public library. sim/clients/embedder.c checks every call. */
+/* Scenarios in which all nodes run inside programs, through the public library. sim/clients/embedder.c checks every
+ * call. */
 #include "check.h"
 #include "scenarios/served.h"
 #include "sim/world.h"

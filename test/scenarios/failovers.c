@@ -1,4 +1,5 @@
-/* Scenarios in which a client's own node lives, so that the client must see a fault only as a pause (raft/requests/tags.h). */
+/* Scenarios in which a client's own node lives, so that the client must see a fault only as a pause
+ * (raft/requests/tags.h). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

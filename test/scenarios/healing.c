@@ -1,4 +1,5 @@
-/* Scenarios about bad blocks and files that were cut short: one for each rule of raft/repair/healing.h and raft/repair/rescue.h. */
+/* Scenarios about bad blocks and files that were cut short: one for each rule of raft/repair/healing.h and
+ * raft/repair/rescue.h. */
 #include <string.h>
 
 #include "raft/repair/healing.h"

@@ -1,4 +1,5 @@
-/* Scenarios about leases: what they save, and what they cost. The simulator checks their safety (sim/checks/check_lease.c). */
+/* Scenarios about leases: what they save, and what they cost. The simulator checks their safety
+ * (sim/checks/check_lease.c). */
 #include "scenarios/caller.h"
 #include "check.h"
 #include "scenarios/served.h"

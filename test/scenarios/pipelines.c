@@ -32,8 +32,8 @@ static bool is_no_later_answer(struct sim *sim, const struct machine *from, cons
     return is_first;
 }
 
-/* Starts a cluster, pauses its leader, and sends a query. The caller's next requests gather behind that query, and leave
- * together when deliver() lets the leader answer it. All later answers of the leader get lost. */
+/* Starts a cluster, pauses its leader, and sends a query. The caller's next requests gather behind that query, and
+ * leave together when deliver() lets the leader answer it. All later answers of the leader get lost. */
 static struct scene scene_open(void)
 {
     struct sim *sim = served_cluster_patient(1, 3, 5 * SECOND);

@@ -1,4 +1,5 @@
-/* Scenarios about power cuts of whole clusters whose frames are aligned. A cut garbles the blocks that are being written. */
+/* Scenarios about power cuts of whole clusters whose frames are aligned. A cut garbles the blocks that are being
+ * written. */
 #include "check.h"
 #include "scenarios/served.h"
 #include "sim/platter.h"

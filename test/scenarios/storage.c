@@ -252,7 +252,8 @@ static struct caller *block_at(struct sim *sim, raft_id node, const char *comman
     return caller;
 }
 
-/* Node `late` gets no entries while its clients are served, so it fetches their answers only when the disks are full. */
+/* Node `late` gets no entries while its clients are served, so it fetches their answers only when the disks are
+ * full. */
 Test(storage, a_blocked_client_learns_its_outcome_although_the_disks_fill_under_it)
 {
     static const char FULL[] = "-MISCONF the disks are full, so data can only be read";

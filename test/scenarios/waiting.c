@@ -1,4 +1,5 @@
-/* Scenarios about clients that only wait: what they cost, and when the leases of their nodes end (store/waiting/leases.h). */
+/* Scenarios about clients that only wait: what they cost, and when the leases of their nodes end
+ * (store/waiting/leases.h). */
 #include <string.h>
 
 #include "check.h"

@@ -256,7 +256,8 @@ static void install(struct sim *sim, struct node_settings *settings)
 
     if (settings->feature_allowed > level_max)
         settings->feature_allowed = level_max;
-    /* In most runs, even the oldest program knows the formats, like one whose own state machine stays at a low level. */
+    /* In most runs, even the oldest program knows the formats, like one whose own state machine stays at a low
+     * level. */
     settings->format_allowed = format_of_level(sim->seed % 11 >= 2 ? level_max : settings->feature_allowed);
 }
 

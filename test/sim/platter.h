@@ -3,7 +3,8 @@
  *
  * Process death: all written data stays.
  * Power cut:     for each unsynced sector, size and name, a random choice decides between the old and the new state.
- *                If the machine's log is aligned, the choice is made for each block of 4 KiB, and it may be garbled, too.
+ *                If the machine's log is aligned, the choice is made for each block of 4 KiB, and it may be garbled,
+ *                too.
  * Failed sync:   the data can still be read, but the next power cut takes it, unless it is written again. */
 #ifndef SIM_PLATTER_H
 #define SIM_PLATTER_H

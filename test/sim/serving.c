@@ -19,7 +19,8 @@
 #define PORTIONS_SMALLER 300  /* how many times smaller portions of a snapshot are */
 #define SCRIPT_US_MAX    2000 /* how long a command takes in a trial */
 
-/* A command that has only read is not logged if its answer is larger: a sixteenth of an entry (raft/machine/trial_log.h). */
+/* A command that has only read is not logged if its answer is larger: a sixteenth of an entry
+ * (raft/machine/trial_log.h). */
 #define LOGGED_BYTES_MAX 256 /* of an answer, if its command only reads or the disks are short of room */
 
 /* ---- The machine ---- */
@@ -76,8 +77,8 @@ static bool machine_prepare(void *context, const struct mailraft_proposal *propo
     return false;
 }
 
-/* Checks that a query which takes the shortcut (raft/requests/shortcut.h) sees all committed entries. A client would notice
- * their lack only in the rare case that an earlier leader has acknowledged them. */
+/* Checks that a query which takes the shortcut (raft/requests/shortcut.h) sees all committed entries. A client would
+ * notice their lack only in the rare case that an earlier leader has acknowledged them. */
 static void check_shortcut(const struct machine *machine)
 {
     const struct server *server = sim_server(the_sim, machine->id);

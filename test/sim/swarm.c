@@ -524,8 +524,8 @@ static bool may_propose(struct sim *sim, void *id)
     return sim_may_propose(sim, *(const raft_id *)id);
 }
 
-/* A new proposal to the leader must be applied. Under load, the simulator's client may have to wait for the answer to an
- * earlier one first. That wait counts towards the same limit. */
+/* A new proposal to the leader must be applied. Under load, the simulator's client may have to wait for the answer to
+ * an earlier one first. That wait counts towards the same limit. */
 static void check_proposal_is_applied(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;

@@ -32,7 +32,8 @@
 #define ENTRY_HEAD_BYTES 40
 #define ENTRY_BYTES_MAX  (1u << 30) /* of a whole entry; every config sets a lower limit */
 
-/* The wall clock offset is how far the leader's wall clock is ahead of the cluster's time (raft/requests/cluster_time.h). */
+/* The wall clock offset is how far the leader's wall clock is ahead of the cluster's time
+ * (raft/requests/cluster_time.h). */
 enum entry_kind {
     ENTRY_NO_OP = 1,   /* the first entry of a new leader. Payload: i64 wall clock offset in microseconds */
     ENTRY_CONFIG = 2,  /* the members of the cluster. Payload: see raft/members/configuration.h */

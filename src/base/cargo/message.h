@@ -108,7 +108,8 @@ enum resignation {
     RESIGNATION_LAST = RESIGNATION_LINKS
 };
 
-/* A checksum of the state machine's state, after the entry at this index (raft/repair/digest.h). Index 0: there is none. */
+/* A checksum of the state machine's state, after the entry at this index (raft/repair/digest.h). Index 0: there is
+ * none. */
 struct digest {
     raft_index index;
     uint64_t value;
@@ -149,14 +150,15 @@ struct message {
     uint32_t round_trip_max_us; /* in a heartbeat: the longest recent round trip between the leader and a follower */
     int64_t time_us;            /* the cluster's time when the message was sent (raft/requests/cluster_time.h) */
 
-    /* REQUEST_DIARY, RESPONSE_DIARY: a list of the member's clients takes the place of the diary (redis/operating/roll_call.h).
-     * An older member ignores this, and answers with its diary. */
+    /* REQUEST_DIARY, RESPONSE_DIARY: a list of the member's clients takes the place of the diary
+     * (redis/operating/roll_call.h). An older member ignores this, and answers with its diary. */
     bool about_clients;
     /* REQUEST_DIARY, RESPONSE_DIARY: the member's figures for the status page and a zero byte come before the diary
      * (struct member_report, board.h). An older member ignores this, too. */
     bool with_figures;
 
-    /* RESPONSE_APPEND_ENTRIES. A RESPONSE_PRE_VOTE has room, is_damaged and wants_snapshot, too (raft/report/fitness.h). */
+    /* RESPONSE_APPEND_ENTRIES. A RESPONSE_PRE_VOTE has room, is_damaged and wants_snapshot, too
+     * (raft/report/fitness.h). */
     bool entries_appended;     /* the sender has the entry before the new ones, which prev_index and prev_term named */
     raft_index match_index;    /* up to here the sender's log is on disk, and proven to be the same as the leader's */
     raft_index rejected_index; /* if entries_appended is false: prev_index of the request ... */

@@ -34,7 +34,8 @@ struct part {
     struct mailraft_buffer bytes;
 };
 
-/* Turns the portions of a snapshot into another format, on the keeper's thread. `convert` fills `out`, which is empty. */
+/* Turns the portions of a snapshot into another format, on the keeper's thread. `convert` fills `out`, which is
+ * empty. */
 struct snapshot_converter {
     void *(*begin)(void);
     bool (*convert)(void *state, const uint8_t *bytes, size_t size, bool last, struct mailraft_buffer *out,

@@ -52,8 +52,8 @@ void compaction_go_on(struct server *server);
 
 /* The present letter is a LETTER_SAVE_WANTED. The snapshot begins when the present one has ended, and when the entries
  * that we have by now are committed, because a follower hears of commits a little later than clients do. We wait for
- * these commits for at most one election timeout. We wait for the entry that the letter names as long as we have a leader
- * and come closer to that entry. */
+ * these commits for at most one election timeout. We wait for the entry that the letter names as long as we have a
+ * leader and come closer to that entry. */
 void compaction_ask(struct server *server);
 
 /* Returns whether the pause after a failed snapshot is over. A damaged node pauses for a shorter time, because it lacks

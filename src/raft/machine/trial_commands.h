@@ -2,8 +2,8 @@
  *
  * Threads:   only the applier's thread, between the state machine's trial_begin and trial_end.
  * Refusals:  a command that the state machine refuses is answered at once, and never runs again. That answer can get
- *            lost on its way to another member. If the command demands an entry (raft/requests/tags.h), the refusal therefore
- *            also stays in the trial, and is logged like the answer to a command that has only read. */
+ *            lost on its way to another member. If the command demands an entry (raft/requests/tags.h), the refusal
+ *            therefore also stays in the trial, and is logged like the answer to a command that has only read. */
 #ifndef RAFT_TRIAL_COMMANDS_H
 #define RAFT_TRIAL_COMMANDS_H
 

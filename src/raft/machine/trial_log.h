@@ -1,5 +1,5 @@
-/* trial_log.h - how a leader logs a trial (trials.h): its effects, and the answers to its tagged commands. base/cargo/tag.h
- * has the format.
+/* trial_log.h - how a leader logs a trial (trials.h): its effects, and the answers to its tagged commands.
+ * base/cargo/tag.h has the format.
  *
  * Parts:     a trial that is larger than an eighth of an entry is logged in parts of that size. The next part follows
  *            when the one before it is committed. So the server's thread is never busy for long, and the members report

@@ -23,7 +23,8 @@ static bool is_ahead_of_applier(const struct server *server)
     return server->trials.certain.term == server->current_term && server->trials.certain.index > server->handed_index;
 }
 
-/* The next trial can assume one entry. If other entries follow that one, the trial waits, because it would miss them. */
+/* The next trial can assume one entry. If other entries follow that one, the trial waits, because it would miss
+ * them. */
 static bool may_overlap(const struct server *server)
 {
     raft_index index = server->trials.certain.index;

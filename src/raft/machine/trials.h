@@ -10,8 +10,8 @@
  * There is one trial at a time, for all commands that have gathered. So they keep their order, never conflict with each
  * other, and are logged together. Other commands are logged meanwhile, and may overtake them.
  *
- * Certain:   if no entry has overtaken a trial, it holds wherever its effects are applied. So it ends when it is logged,
- *            and its commands are answered at the commit, without waiting for the applier.
+ * Certain:   if no entry has overtaken a trial, it holds wherever its effects are applied. So it ends when it is
+ *            logged, and its commands are answered at the commit, without waiting for the applier.
  * Overlap:   the next trial need not wait for that commit. It *assumes* the entry: the state machine applies it within
  *            the trial, and undoes it afterwards. New effects lie behind that entry in the log, so they are never
  *            committed without it. A trial without effects waits for its commit.

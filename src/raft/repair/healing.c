@@ -123,7 +123,8 @@ static void cut_log(struct server *server, raft_index lost_index)
         server_transition(server, FOLLOWER, "entry %" PRIu64 " of our log is damaged", lost_index);
     if (entry_id_is_behind(healing->standing.debt, durable_end(log)))
         healing->standing.debt = durable_end(log);
-    /* An existing remnant keeps its own copies of the entries in the damaged run, because those may be the good ones. */
+    /* An existing remnant keeps its own copies of the entries in the damaged run, because those may be the good
+     * ones. */
     raft_index behind_damage = catalog_find(&log->catalog, lost_index)->last + 1;
     remnant_keep(&healing->remnant, &log->terms, &log->catalog, behind_damage, log->durable_index);
     remnant_note_commit(&healing->remnant, server_known_commit(server));

@@ -1,7 +1,8 @@
 /* tags.h - this node finds in its own log what became of the commands that it has forwarded. So its clients get their
  * true answers even if the leader's are lost.
  *
- * A FORWARD is logged in the term that it names, or never. The leader logs each command with its tag (base/cargo/tag.h).
+ * A FORWARD is logged in the term that it names, or never. The leader logs each command with its tag
+ * (base/cargo/tag.h).
  *
  * Answers:   if a committed entry has the tag of a command that still waits, our own applier answers it, too. The first
  *            of the two answers counts. The answer from a trial is in the log, and counts only if the trial holds.

@@ -234,7 +234,8 @@ static void put_stats(struct info_report *report)
     put(report, "acl_access_denied_channel:%" PRIu64, acl_log_count(report->sessions->denials, ACL_DENIED_CHANNEL));
 }
 
-/* Returns how many replicas this node has: none unless it is the master. As in Redis, those that are down are left out. */
+/* Returns how many replicas this node has: none unless it is the master. As in Redis, those that are down are left
+ * out. */
 static int count_replicas(const struct roles *roles)
 {
     int count = 0;

@@ -1,7 +1,8 @@
 /* raft_commands.c - RAFT: shows and changes the members of the cluster, and explains changes of leader.
  *
  * A command begins when all earlier requests are answered. It asks the leader every ASK_AGAIN_US, until the change is
- * complete or refused (base/cargo/admin.h). There is no time limit as long as a leader answers. RAFT WHY needs no leader. */
+ * complete or refused (base/cargo/admin.h). There is no time limit as long as a leader answers. RAFT WHY needs no
+ * leader. */
 #include "redis/operating/raft_commands.h"
 
 #include <ctype.h>

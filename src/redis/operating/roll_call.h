@@ -1,8 +1,8 @@
 /* roll_call.h - CLIENT LIST with the clients of all members, for the setting list_all_clients.
  *
- * The command asks every other member for its lines, over the messages that carry diaries (raft/report/evidence.h). That needs
- * neither a leader nor the log. The answer leaves out the clients of a member that is not connected, runs an older
- * version, or does not answer within a second.
+ * The command asks every other member for its lines, over the messages that carry diaries (raft/report/evidence.h).
+ * That needs neither a leader nor the log. The answer leaves out the clients of a member that is not connected, runs an
+ * older version, or does not answer within a second.
  *
  * Threads:   the clients' thread. */
 #ifndef REDIS_ROLL_CALL_H

@@ -1,5 +1,5 @@
-/* saving.c - BGSAVE, SAVE, LASTSAVE, RAFT BACKUP, RAFT FETCH and SYNC: snapshots of this node's data, in snapshot/ of its
- * data folder.
+/* saving.c - BGSAVE, SAVE, LASTSAVE, RAFT BACKUP, RAFT FETCH and SYNC: snapshots of this node's data, in snapshot/ of
+ * its data folder.
  *
  * A client that wants to know when its BGSAVE is complete looks at LASTSAVE, as with Redis. SAVE waits for it. Nobody
  * else has to wait.

@@ -1,5 +1,5 @@
-/* continuation.h - for commands that a session carries out by itself: how they answer, and how they ask for data that they
- * lack.
+/* continuation.h - for commands that a session carries out by itself: how they answer, and how they ask for data that
+ * they lack.
  *
  * Answering: the command puts its answer into session_reply(), which is empty when it begins. Each session has
  *            its own reply, and only while one of its commands takes a step (queue.h).

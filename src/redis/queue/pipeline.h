@@ -2,20 +2,20 @@
  * next request may leave, how it travels, and whether a request that came back may be sent again. queue.h obeys them.
  *
  * Routes:    a view is the number of the present route from this node to the leader. It changes with the leader, the
- *            term and the connection (raft/requests/route.h). Requests that come back unexecuted are sent again in their
- *            original order. Two rules ensure this. While a session has requests in flight, it sends nothing over
+ *            term and the connection (raft/requests/route.h). Requests that come back unexecuted are sent again in
+ *            their original order. Two rules ensure this. While a session has requests in flight, it sends nothing over
  *            another route. And a request that came back is not sent again while a later one is in flight.
  * Mixed:     a command must not overtake a query, so it waits for the query's answer. In a pipeline, that would cost a
  *            commit for each change of kind. So queries between commands are *logged*: they travel like commands.
- * Scripts:   keep their order at the leader, but other requests may overtake them (raft/machine/trials.h). So a session never
- *            has scripts and other requests in flight together. To save a commit at each change of kind, small requests
- *            near a script *join* its trial, and then count as scripts here.
+ * Scripts:   keep their order at the leader, but other requests may overtake them (raft/machine/trials.h). So a session
+ *            never has scripts and other requests in flight together. To save a commit at each change of kind, small
+ *            requests near a script *join* its trial, and then count as scripts here.
  * Stamps:    all requests in flight have the same stamp (accounts.h). So none behind a stale one is executed.
- * Overtaken: a request that left no entry in the log comes back unexecuted if its answer was lost (raft/requests/tags.h). Later
- *            requests may have been executed all the same. A request is *placed* as soon as it may have had an effect,
- *            or its answer from the data is kept for the client. No request is sent again once a later one is placed:
- *            it gets -CLUSTERDOWN. This rule asks nothing of the leader, so it holds with a leader of any version.
- *            A refusal places nothing, because it neither changes nor shows the data.
+ * Overtaken: a request that left no entry in the log comes back unexecuted if its answer was lost
+ *            (raft/requests/tags.h). Later requests may have been executed all the same. A request is *placed* as soon
+ *            as it may have had an effect, or its answer from the data is kept for the client. No request is sent again
+ *            once a later one is placed: it gets -CLUSTERDOWN. This rule asks nothing of the leader, so it holds with a
+ *            leader of any version. A refusal places nothing, because it neither changes nor shows the data.
  * Answers:   two more rules spare most requests that error. Scripts in a pipeline must leave an entry, even if they
  *            only read, and nothing is sent behind any other script. And if a query's answer arrives after an earlier
  *            request has come back, that answer is dropped, and both are sent again.

@@ -1,7 +1,8 @@
 /* accounts.h - the users of ACL as this node knows them. An *account* is this node's copy of one user.
  *
- * Sources:   the table takes each bulletin that it sees (store/users/user_bulletin.h): from the file of the last run, from
- *            this node's log, and from the leader's answers. They come in any order. The newest record of a user wins.
+ * Sources:   the table takes each bulletin that it sees (store/users/user_bulletin.h): from the file of the last run,
+ *            from this node's log, and from the leader's answers. They come in any order. The newest record of a user
+ *            wins.
  * Known:     a node *knows* its users if it has a complete file, or a leader has named them. They may still be old.
  *            Stamps and inquiries deal with that (acl.h).
  * Asking:    after a start or an outage, no request of a client leaves until the leader has named the users. If there

@@ -4,7 +4,8 @@
  * acknowledged already. Three rules close this gap:
  *
  * Stamps:    a request to the store names the user's version, and the store refuses it if the user has changed since
- *            (store/users/stored_users.h). That *stale* answer brings the new user. The request is checked and sent again.
+ *            (store/users/stored_users.h). That *stale* answer brings the new user. The request is checked and sent
+ *            again.
  * Inquiries: the node asks the leader before a command that shows data or changes the node by itself (inquiry.h).
  * Listeners: messages and invalidations come from this node's log, which has the change before any later entry.
  *

@@ -1,5 +1,5 @@
-/* acl_change.c - ACL SETUSER and ACL DELUSER. This node checks the rules and hashes the passwords, so no password leaves
- * it, and the store needs no table of commands.
+/* acl_change.c - ACL SETUSER and ACL DELUSER. This node checks the rules and hashes the passwords, so no password
+ * leaves it, and the store needs no table of commands.
  *
  * From FEATURE_USERS on, a change is one operation of the store. Below that level, the change is made here, on the
  * leader's text of all users, which is stored only if it is still the newest. Otherwise it is made again. */

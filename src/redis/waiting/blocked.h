@@ -1,4 +1,5 @@
-/* blocked.h - the clients of this node that are in a blocking command, such as BLPOP. store/waiting/waiters.h is the other end.
+/* blocked.h - the clients of this node that are in a blocking command, such as BLPOP. store/waiting/waiters.h is the
+ * other end.
  *
  * The session sends the command. If the store says that it waits, the session sleeps until the store wakes it or its
  * time is over, and then sends the command again. The session also repeats the command if an answer was lost, so the

@@ -1,4 +1,5 @@
-/* census.h - reports to the store how many subscribers this node has for each channel and pattern (store/waiting/channels.h).
+/* census.h - reports to the store how many subscribers this node has for each channel and pattern
+ * (store/waiting/channels.h).
  *
  * Tickets:   each change of a count gets the next *ticket*. Changes go to the store in this order, many in one errand
  *            (errand.h). A ticket is *confirmed* when this node has applied the entry with its change. All later

@@ -5,9 +5,9 @@
  *            like all keys. One keyspace holds those of SCRIPT LOAD. Another holds those of EVAL, and is cleared when
  *            it is full, because some programs make a new script for each call.
  * Long:      a trial cannot be cancelled within a command, so a long command on a busy key would run twice. Therefore
- *            the request is postponed, and the leader holds back other writes for the next trial (raft/machine/trials.h). This
- *            happens when any command of a trial is about to do much work, and at the start of a script whose last run
- *            had a long command.
+ *            the request is postponed, and the leader holds back other writes for the next trial
+ *            (raft/machine/trials.h). This happens when any command of a trial is about to do much work, and at the
+ *            start of a script whose last run had a long command.
  * Errors:    a script that fails is undone. If a script is stopped, the caller undoes the whole request.
  * Threads:   the machine's thread, except for scripts_kill(). */
 #ifndef STORE_SCRIPTS_H

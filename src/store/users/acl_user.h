@@ -1,10 +1,11 @@
-/* acl_user.h - one user of ACL: its rules, and how ACL SETUSER changes them. redis/commands/acl_check.h says what they allow.
+/* acl_user.h - one user of ACL: its rules, and how ACL SETUSER changes them. redis/commands/acl_check.h says what they
+ * allow.
  *
  * Rules:     those of Redis 7.0 (https://redis.io/docs/latest/operate/oss_and_stack/management/security/acl). The
  *            rules about commands are kept in their order, and the last one that fits decides. So a category also
  *            covers the commands that a later version adds to it.
- * Text:      acl_user_describe() writes rules from which acl_user_read() makes the same user. They have only the SHA-256
- *            of each password. No rule contains a space or a zero.
+ * Text:      acl_user_describe() writes rules from which acl_user_read() makes the same user. They have only the
+ *            SHA-256 of each password. No rule contains a space or a zero.
  * Levels:    the store applies changes with these functions, so their results are part of FEATURE_USERS. They must not
  *            depend on the commands that a version knows. So the store keeps a rule about commands as plain text.
  * Threads:   one at a time may use a user. */

@@ -4,9 +4,9 @@
  *            (u64), and its line (user_bulletin.h). The default user has no record until somebody changes it.
  * Version:   the key "users-version" (u64) grows with each change, at least to the index of its entry. 0: there never
  *            was a user.
- * Stamps:    a node checks a request by the users that it knows, and *stamps* it with the user's name and the version of
- *            that knowledge. If the user has changed since, the store executes nothing, and gives a stale answer. So an
- *            acknowledged change holds for all later requests, at every node, without any clock. A request without a
+ * Stamps:    a node checks a request by the users that it knows, and *stamps* it with the user's name and the version
+ *            of that knowledge. If the user has changed since, the store executes nothing, and gives a stale answer. So
+ *            an acknowledged change holds for all later requests, at every node, without any clock. A request without a
  *            stamp says that there never was a user.
  * Text:      below FEATURE_USERS, the key "users" has the lines of all users, and their version is that of this key.
  *            No request is checked then. The first entry with FEATURE_USERS converts the text.

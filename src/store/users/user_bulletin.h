@@ -8,8 +8,8 @@
  *                then for each record: u64 generation, u64 version, line, '\n'
  *
  *            Below FEATURE_USERS there is no base, and a record is only its line and '\n'.
- * Stale:     the answer to a request whose user has changed begins with a mark, which begins no other answer. A bulletin
- *            with that user may follow.
+ * Stale:     the answer to a request whose user has changed begins with a mark, which begins no other answer. A
+ *            bulletin with that user may follow.
  * Errors:    bulletins come from other nodes and from the disk, and may hold any bytes. Reading stops at a bad record.
  * Ownership: everything that is read points into the bulletin's bytes. */
 #ifndef STORE_USER_BULLETIN_H

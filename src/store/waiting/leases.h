@@ -10,8 +10,8 @@
  *            STORE_RENEWED, and is not logged. A deposed leader answers the same, but its table counts for nothing. So
  *            this answer proves nothing to the node (redis/waiting/census.h).
  * Ending:    the leader's sessions send the query STORE_CHECK_LEASES, and log the STORE_END_LEASE that it asks for
- *            (redis/waiting/sweeper.h). A query is answered only if a majority follows the leader. So time counts against
- *            leases only while nodes can renew them. The first check of a term gives every lease a full period.
+ *            (redis/waiting/sweeper.h). A query is answered only if a majority follows the leader. So time counts
+ *            against leases only while nodes can renew them. The first check of a term gives every lease a full period.
  * Safety:    no element and no message depends on these times. The end of a lease is an entry, and a node that is still
  *            alive learns of it, and asks again.
  * Garbage:   waiters that have ended are keys with an expiry. Nobody needs them gone in time, so they are no reason for

@@ -24,8 +24,8 @@ void floor_file_close(struct floor_file *file);
 /* Returns the size of the aligned frame that the scribe writes for this many entries of this size. */
 size_t floor_frame_bytes(size_t entries, size_t entry_bytes);
 
-/* Writes and syncs the next bytes, which are whole pages. Begins again at the start when the file is full. Returns false and sets errno if
- * that fails. */
+/* Writes and syncs the next bytes, which are whole pages. Begins again at the start when the file is full. Returns
+ * false and sets errno if that fails. */
 bool floor_file_write(struct floor_file *file, size_t size);
 
 #endif

@@ -1,4 +1,5 @@
-/* damage.h - damages the files of a node, as a bad disk would. A block has DISK_PAGE bytes, and the first is block 0. */
+/* damage.h - damages the files of a node, as a bad disk would. A block has DISK_PAGE bytes, and the first is block
+ * 0. */
 #ifndef CLUSTER_DAMAGE_H
 #define CLUSTER_DAMAGE_H
 

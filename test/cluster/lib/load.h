@@ -20,7 +20,8 @@ struct load *load_start(struct cluster *cluster, int clients); /* each begins at
 struct load *load_start_with_scripts(struct cluster *cluster, int clients);
 /* Starts clients that stay at one node. For them, any error or broken connection is a failure. */
 struct load *load_start_strict(struct cluster *cluster, int clients, int id);
-/* Works like load_start(), but the clients log in. A refused password is a failure. password: borrowed until the end. */
+/* Works like load_start(), but the clients log in. A refused password is a failure. password: borrowed until the
+ * end. */
 struct load *load_start_with_password(struct cluster *cluster, int clients, const char *password);
 /* Sets the password for later connections. */
 void load_change_password(struct load *load, const char *password);

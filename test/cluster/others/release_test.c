@@ -449,8 +449,8 @@ static bool has_level_as_admin(struct cluster *cluster, void *context)
     return true;
 }
 
-/* Restarts each node with a program. Then users are changed under that node as the leader, and under another one. Node 2
- * starts from a snapshot. */
+/* Restarts each node with a program. Then users are changed under that node as the leader, and under another one. Node
+ * 2 starts from a snapshot. */
 static void replace_under_users(struct cluster *cluster, const char *program)
 {
     cluster->program = program;

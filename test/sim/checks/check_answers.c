@@ -1,10 +1,10 @@
 /* check_answers.c - checks in every run that a client sees a failover only as a pause (raft/requests/tags.h).
  *
- * - A node says that an outcome is uncertain only if, since the request was sent, it has stopped, loaded a snapshot, had
- *   wrong data, been no member, or used no tags. Or it has reached no leader, or applied no entry, for
+ * - A node says that an outcome is uncertain only if, since the request was sent, it has stopped, loaded a snapshot,
+ *   had wrong data, been no member, or used no tags. Or it has reached no leader, or applied no entry, for
  *   client_timeout_us.
- * - A node refuses a request because a later one has overtaken it only in the same cases, or if a leader has had a reason
- *   to leave no entry for it.
+ * - A node refuses a request because a later one has overtaken it only in the same cases, or if a leader has had a
+ *   reason to leave no entry for it.
  * - A node uses tags only when a CONFIG entry that allows them is committed. */
 #include <string.h>
 

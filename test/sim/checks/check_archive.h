@@ -1,5 +1,5 @@
-/* check_archive.h - reads the archive of a stopped node (storage/archive.h) from each of its beginnings, and checks that
- * it shows only committed entries. */
+/* check_archive.h - reads the archive of a stopped node (storage/archive.h) from each of its beginnings, and checks
+ * that it shows only committed entries. */
 #ifndef SIM_CHECK_ARCHIVE_H
 #define SIM_CHECK_ARCHIVE_H
 

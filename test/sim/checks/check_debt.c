@@ -1,5 +1,5 @@
-/* check_debt.c - checks what a node may do after its disk has rotted (rot.h, raft/repair/healing.h). The checker keeps its own
- * record of what the disk had, and never looks at the debt that the server believes it has.
+/* check_debt.c - checks what a node may do after its disk has rotted (rot.h, raft/repair/healing.h). The checker keeps
+ * its own record of what the disk had, and never looks at the debt that the server believes it has.
  *
  * - A node grants a vote or a pre-vote only to a log that is as up to date as the one that its disk had. The exception
  *   is one of two voters that has every committed entry.
@@ -18,7 +18,8 @@ static bool is_on_disk(const struct machine *machine, struct entry_id id)
 }
 
 /* Notices that a running server has given up entries of its disk, although no leader has replaced them. It owes those
- * that it had taken for durable. A frame that was still being written does not count, because nobody has relied on it. */
+ * that it had taken for durable. A frame that was still being written does not count, because nobody has relied on
+ * it. */
 static void follow_log(struct machine *machine)
 {
     const struct raft_log *log = &sim_server(the_sim, machine->id)->raft_log;

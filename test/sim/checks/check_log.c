@@ -287,7 +287,8 @@ void check_log_step(struct machine *machine, const struct server *server)
 
 /* ---- What leaves ---- */
 
-/* An acknowledgement means that all entries up to match_index are durable and match the leader's log (base/cargo/message.h).
+/* An acknowledgement means that all entries up to match_index are durable and match the leader's log
+ * (base/cargo/message.h).
  * Compares them with the leader's log only while it still leads, because afterwards the answer has no effect. */
 void check_acknowledgement(const struct machine *machine, raft_id to, const struct message *message)
 {

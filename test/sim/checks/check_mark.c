@@ -15,8 +15,8 @@ const char *check_mark_path(const struct machine *machine, char path[MARK_PATH_B
     return path;
 }
 
-/* Returns all zeros for a slot that is not valid. This is a second implementation of the format, so that mistakes in the
- * first one are found. */
+/* Returns all zeros for a slot that is not valid. This is a second implementation of the format, so that mistakes in
+ * the first one are found. */
 static struct mark_slot read_slot(struct machine *machine, uint64_t slot)
 {
     char path[MARK_PATH_BYTES];

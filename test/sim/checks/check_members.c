@@ -6,8 +6,8 @@
  * - Only a voter stands for election, or one that does not know yet that its removal is committed.
  * - A node that takes itself for excluded is missing in a committed CONFIG entry, and no later one in its log adds it.
  *
- * This is a second implementation of the format in raft/members/configuration.h and of the majorities in raft/quorum.h, so that
- * mistakes in the first ones are found. */
+ * This is a second implementation of the format in raft/members/configuration.h and of the majorities in raft/quorum.h,
+ * so that mistakes in the first ones are found. */
 #include <assert.h>
 #include <inttypes.h>
 #include <string.h>

@@ -6,9 +6,9 @@
  *   begins behind an entry that a durable snapshot holds. No snapshot ends between the parts of a trial's effects.
  * - Only a log on a rotten disk (rot.h) may lose entries. Its node owes them from then on (check_debt.c).
  *
- * This is a second implementation of the formats in storage/segment.h, storage/snapshot.h and base/cargo/entry.h, so that
- * mistakes in the first one are found. A file is read after each sync, from where the last reading ended. After the end
- * of a life, all files are read from their beginning, unless the disk has rotted. */
+ * This is a second implementation of the formats in storage/segment.h, storage/snapshot.h and base/cargo/entry.h, so
+ * that mistakes in the first one are found. A file is read after each sync, from where the last reading ended. After
+ * the end of a life, all files are read from their beginning, unless the disk has rotted. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -232,8 +232,8 @@ static bool must_keep(const struct machine *machine, const struct known *known)
 /* Removes all entries from index on, which a frame replaces. They must not be committed. Frames that were read before
  * are not checked again, because an entry may be committed later, if a later leader still had it.
  *
- * term: of the frame's first entry; 0: it has none. Unless that entry is another one, the node has cut its log because of
- * damage. */
+ * term: of the frame's first entry; 0: it has none. Unless that entry is another one, the node has cut its log because
+ * of damage. */
 static void durable_cut(struct machine *machine, raft_index index, raft_term term, uint64_t frame)
 {
     struct durable_log *log = &machine->ghost.log;

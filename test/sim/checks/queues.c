@@ -24,7 +24,8 @@
 #define BULK_BYTES    47
 #define NO_MEMORY     "-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 
-/* A pause between two entries is at least this long. Only this much of it counts against leases (store/waiting/leases.h). */
+/* A pause between two entries is at least this long. Only this much of it counts against leases
+ * (store/waiting/leases.h). */
 #define PAUSE_LEAST_US   1250000
 #define PAUSE_COUNTED_US 250000
 
@@ -273,7 +274,8 @@ static int read_list(struct text key)
     return key.bytes[key.size - 1] - '0';
 }
 
-/* On full disks, a blocked call is refused when its lease has lapsed. It holds no element then (redis/waiting/blocked.h). */
+/* On full disks, a blocked call is refused when its lease has lapsed. It holds no element then
+ * (redis/waiting/blocked.h). */
 static void check_refusal(const struct queues *queues, const struct call *call)
 {
     if (call->result == QUEUE_REFUSED && call->stage != UNLOGGED && call->stage != LAPSED)

@@ -1,4 +1,5 @@
-/* cachers.h - simulated clients that cache the answers to their reads (redis/waiting/tracking.h), and others that write.
+/* cachers.h - simulated clients that cache the answers to their reads (redis/waiting/tracking.h), and others that
+ * write.
  *
  * Cachers: there is one for each mode: default, OPTIN, BCAST, NOLOOP and REDIRECT. A cacher stores each answer when it
  *          comes. It drops a key on its invalidation, and all keys on a null or with its connection. With REDIRECT, it
@@ -8,7 +9,8 @@
  * Stale:   a cached value is *stale* if a request that was sent after its arrival has read or written another value.
  * Checked: a cacher with a stale value sends nothing more. Once it has its answers, and while its node is not paused,
  *          it must lose the value: soon after the node has applied the change, or when the node has applied nothing for
- *          the time that conf/manual/caching.md states. After the faults, each cache must come to agree with the store. */
+ *          the time that conf/manual/caching.md states. After the faults, each cache must come to agree with the
+ *          store. */
 #ifndef SIM_CACHERS_H
 #define SIM_CACHERS_H
 

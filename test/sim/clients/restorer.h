@@ -2,8 +2,8 @@
  *
  * Calls:   it restores drawn values of all types, with and without REPLACE, with no expiry, a span, a date, or a date
  *          that is over. Some payloads have a wrong checksum, and some are cut short but have the right one.
- * Checked: each answer. The restorer knows what its keys hold, because nobody else uses them. DUMP must return all parts
- *          of the value that was restored last, and PTTL its expiry. If the outcome of a RESTORE with a valid
+ * Checked: each answer. The restorer knows what its keys hold, because nobody else uses them. DUMP must return all
+ *          parts of the value that was restored last, and PTTL its expiry. If the outcome of a RESTORE with a valid
  *          payload is unknown, the restorer never uses that key again.
  * Limits:  a RESTORE that a small limit of memory or work refuses must leave its key as it was. */
 #ifndef SIM_RESTORER_H

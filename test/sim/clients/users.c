@@ -275,8 +275,8 @@ static void call_randomly(struct user *user, int group)
     call_once(user, group, deed, draw_has_script(user->users));
 }
 
-/* Reads a key between two writes, so that the read is logged (redis/queue/pipeline.h). Its answer shows whether the first
- * write came before it. Random calls seldom show that, because they seldom use one key twice in a row. These
+/* Reads a key between two writes, so that the read is logged (redis/queue/pipeline.h). Its answer shows whether the
+ * first write came before it. Random calls seldom show that, because they seldom use one key twice in a row. These
  * calls end a pipeline, because a node never repeats the write if a later write has been executed. */
 static void write_and_read_back(struct user *user, int group)
 {

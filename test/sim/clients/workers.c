@@ -293,8 +293,8 @@ static bool is_a_disk_full(struct sim *sim)
     return false;
 }
 
-/* After an outage, a node sends no client's request until it has the leader's users (redis/users/acl.h, "Current"). A leader
- * answers its own query for them only when a majority has confirmed its lead, and those messages may be late. */
+/* After an outage, a node sends no client's request until it has the leader's users (redis/users/acl.h, "Current"). A
+ * leader answers its own query for them only when a majority has confirmed its lead, and those messages may be late. */
 static bool confirms_users(const struct life *life, const struct server *server)
 {
     return life->clients != NULL && clients_await_users(life->clients) && server->reads.confirming.first != NULL;

@@ -6,8 +6,8 @@
  * Lag:       no entries reach a follower, until it has to load a snapshot. Heartbeats and requests still pass, so its
  *            clients stay. Meanwhile, one more client fills the log. Only runs with blocked clients or subscribers have
  *            lags, and a follower with a blocked client is chosen if the run has any.
- * Kinds:     these faults have no numbers (plan.h). A run has them if it has the kind BREAK. Requests are also hit if it
- *            has STRAGGLE. */
+ * Kinds:     these faults have no numbers (plan.h). A run has them if it has the kind BREAK. Requests are also hit if
+ *            it has STRAGGLE. */
 #ifndef SIM_AMBUSH_H
 #define SIM_AMBUSH_H
 

@@ -1,8 +1,8 @@
 /* operators.h - operators who change the members of a simulated cluster, and know nothing of each other.
  *
- * An operator gives one order at a time to a node, and repeats it there as a session does (base/cargo/admin.h). Most orders
- * make sense. Others name any node, even one that does not exist. If an order is answered as done, a committed CONFIG
- * entry must say so. */
+ * An operator gives one order at a time to a node, and repeats it there as a session does (base/cargo/admin.h). Most
+ * orders make sense. Others name any node, even one that does not exist. If an order is answered as done, a committed
+ * CONFIG entry must say so. */
 #ifndef SIM_OPERATORS_H
 #define SIM_OPERATORS_H
 

@@ -203,7 +203,8 @@ static bool rot_mark(struct sim *sim, struct machine *machine, enum rot_kind kin
 
 /* ---- Damage to a minority ---- */
 
-/* The sound one of two voters is elected only if its own disk says that they are the only two (raft/repair/healing.h). */
+/* The sound one of two voters is elected only if its own disk says that they are the only two
+ * (raft/repair/healing.h). */
 static bool is_one_of_two(struct sim *sim, const struct machine *machine)
 {
     if (sim->machine_count != 2 || sim->operators != NULL || damage_count_strangers(sim) > 0)

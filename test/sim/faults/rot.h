@@ -1,8 +1,8 @@
 /* rot.h - damages logs and snapshots of nodes whose frames are aligned. Such nodes must heal without an operator
  * (raft/repair/healing.h). damage.h has the damage that a node may refuse.
  *
- * Kinds:    a block of 4 KiB turns into zeros or noise, has one flipped bit, or cannot be read until it is written again.
- *           Or a file is cut short, or grows. The node may be running or down.
+ * Kinds:    a block of 4 KiB turns into zeros or noise, has one flipped bit, or cannot be read until it is written
+ *           again. Or a file is cut short, or grows. The node may be running or down.
  * End:      a node that is down and has marked the end of its log (storage/end_mark.h) may lose that end. Up to 64 KiB
  *           or the whole file turn into zeros or noise. Or the newest file with frames is deleted, or all files are.
  *           The mark itself may go bad, but not beside other damage.
@@ -32,7 +32,8 @@ void rot_entries(struct sim *sim, struct machine *machine, raft_index first, raf
 /* Damages the end of the log. The machine is down, and has a mark, or should have one. */
 void rot_end(struct sim *sim, struct machine *machine);
 
-/* Lets the kernel write the mark of a machine back, if that is down. Returns whether the mark names its newest frame. */
+/* Lets the kernel write the mark of a machine back, if that is down. Returns whether the mark names its newest
+ * frame. */
 bool rot_finds_end_marked(struct machine *machine);
 
 /* Damages one frame as "Spread" allows. Returns false if it has found none. */
@@ -41,7 +42,8 @@ bool rot_one_frame(struct sim *sim, struct machine *machine);
 /* Damages the block with this offset, cuts the file there, or lets it grow. The caller answers for the rules above. */
 void rot_at(struct machine *machine, const char *path, uint64_t offset, enum rot_kind kind);
 
-/* Checks that all members heal, now that the faults have ended. Restarts those that have not come across their damage. */
+/* Checks that all members heal, now that the faults have ended. Restarts those that have not come across their
+ * damage. */
 void rot_check_healing(struct sim *sim, int64_t within_us);
 
 #endif

@@ -14,8 +14,8 @@ struct squeeze {
     int64_t bytes; /* of its one string, by the last answer */
 };
 
-/* Now and then begins or ends a squeeze, or fills what has become free. Returns the leader if it gets a filling now, and
- * otherwise NO_ONE. */
+/* Now and then begins or ends a squeeze, or fills what has become free. Returns the leader if it gets a filling now,
+ * and otherwise NO_ONE. */
 raft_id squeeze_call(struct squeeze *squeeze);
 void squeeze_end(struct squeeze *squeeze); /* hangs up, and leaves the memory as it is */
 

@@ -1,5 +1,5 @@
-/* survivor.h - ends a run with a recovery (raft/members/refound.h). All machines lose power, and any one with data founds a new
- * cluster, even if that is interrupted several times.
+/* survivor.h - ends a run with a recovery (raft/members/refound.h). All machines lose power, and any one with data
+ * founds a new cluster, even if that is interrupted several times.
  *
  * - The survivor's counter is what its whole log adds up to.
  * - The old members that know of the birth come back, and neither follow nor disturb it.

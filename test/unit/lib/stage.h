@@ -61,9 +61,9 @@ extern const struct mailraft_machine stage_plain_machine;
 void stage_propose(struct sim *sim, uint64_t number, const void *request, size_t size);
 void stage_propose_line(struct sim *sim, uint64_t number, const char *request);
 
-/* Sends the node a request from a client that knows the present route to the leader (its view, see raft/requests/route.h). The
- * request is a command, a query, or the question how many other members have an entry on disk. behind: the query must
- * see all commands that were proposed before it. */
+/* Sends the node a request from a client that knows the present route to the leader (its view, see
+ * raft/requests/route.h). The request is a command, a query, or the question how many other members have an entry on
+ * disk. behind: the query must see all commands that were proposed before it. */
 void stage_ask_command(struct sim *sim, uint64_t number, const char *request);
 void stage_ask_query(struct sim *sim, uint64_t number, const char *query, bool behind);
 void stage_ask_count(struct sim *sim, uint64_t number, raft_index index);
