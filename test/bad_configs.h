@@ -183,9 +183,9 @@ static const struct bad_config {
      "cluster.members[0].admin: '[::ffff:0.0.0.0]:1' " NO_MACHINE("admin")},
 
     {"{'id':1,'data_dir':'d','cluster':{'name':'c','members':[" THREE_MEMBERS "],'birth':'most'}}",
-     "cluster.birth: 'most' is not right; write 'majority' or 'all'"},
+     "cluster.birth: 'most' is not right; write 'majority', 'all' or 'never'"},
     {"{'id':1,'data_dir':'d','cluster':{'name':'c','members':[" THREE_MEMBERS "],'birth':true}}",
-     "cluster.birth: true is not right; write 'majority' or 'all'"},
+     "cluster.birth: true is not right; write 'majority', 'all' or 'never'"},
 
     /* listen */
     {WITH(",'listen':'127.0.0.1:1'"), "listen: '127.0.0.1:1' must be an object: {...}"},

@@ -28,7 +28,6 @@ static const char *const WRONG[] = {
     [KEY_FLAG] = "must be true or false",
     [KEY_ADDRESS] = "is not an address; write \"host:port\", with a port from 1 to 65535",
     [KEY_REACHABLE] = "is not an address; write \"host:port\", with a port from 1 to 65535",
-    [KEY_BIRTH] = "is not right; write \"majority\" or \"all\"",
     [KEY_READS] = "is not right; write \"index\" or \"lease\"",
     [KEY_LEVEL] = "is no level; write \"error\", \"warn\", \"info\", \"debug\" or \"trace\"",
     [KEY_NAME] = "is no name; write 1 to 64 printable ASCII characters without spaces and quotes",
@@ -190,9 +189,6 @@ static bool put_value(const struct config_key *key, struct json_object *value, v
     case KEY_ADDRESS:
     case KEY_REACHABLE:
         return address_parse(text, field);
-    case KEY_BIRTH:
-        put_number(key, strcmp(text, "all") == 0, field);
-        return strcmp(text, "all") == 0 || strcmp(text, "majority") == 0;
     case KEY_READS:
         put_number(key, strcmp(text, "lease") == 0, field);
         return strcmp(text, "lease") == 0 || strcmp(text, "index") == 0;

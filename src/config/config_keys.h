@@ -32,7 +32,6 @@ enum key_kind {
     KEY_FLAG,         /* true or false */
     KEY_ADDRESS,      /* "host:port" */
     KEY_REACHABLE,    /* an address that other machines can connect to */
-    KEY_BIRTH,        /* "majority" or "all" */
     KEY_READS,        /* "index" or "lease" */
     KEY_CHOICE,       /* one of the words in `choices`; the field gets its position */
     KEY_LEVEL,        /* the name of a log level */

@@ -46,7 +46,7 @@ static int majority(int voters)
 
 bool quorum_has(const struct server *server, peer_set set)
 {
-    if (server->configuration.index == 0 && server->settings.birth_all)
+    if (server->configuration.index == 0 && server->settings.birth == BIRTH_ALL)
         return __builtin_popcountll(set) == quorum_voters(server);
     return __builtin_popcountll(set) >= majority(quorum_voters(server));
 }

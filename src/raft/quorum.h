@@ -27,7 +27,7 @@ struct data_id quorum_data_id(const struct server *server, int position);
 const struct data_id *quorum_present_data_id(const struct server *server, int position);
 
 /* Returns whether the members in a set, all of which count, are a majority. The first
- * leader of all needs every member if settings.birth_all is set. */
+ * leader of all needs every member with BIRTH_ALL. */
 bool quorum_has(const struct server *server, peer_set set);
 
 /* Returns whether a majority would answer this leader if node joining_id had a vote, and member leaving_id had none.

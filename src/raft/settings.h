@@ -11,6 +11,12 @@
 
 struct pile;
 
+enum birth { /* whose votes the very first leader of a cluster needs */
+    BIRTH_MAJORITY,
+    BIRTH_ALL,
+    BIRTH_NEVER /* the cluster exists already, so this node helps to found none */
+};
+
 struct node_settings {
     raft_id id;
     char cluster_name[CLUSTER_NAME_MAX];
@@ -48,7 +54,7 @@ struct node_settings {
     size_t memory_bytes_max;  /* of the state machine's state; the smallest of all members counts; 0: no limit */
     int64_t machine_stall_us; /* a leader whose state machine takes this long for one call steps down */
 
-    bool birth_all;      /* the first leader needs every member's vote, not only a majority */
+    enum birth birth;
     bool rejoin_empty;   /* the cluster may take this node back although its data folder is new */
     bool awaits_threads; /* node_run() leaves no thread behind, however long the disk or the machine hangs */
 

@@ -167,7 +167,7 @@ static void bring_in_touch(struct sim *sim, struct machine *machine)
         return;
     sim_kill(sim, machine->id);
     settings->members = sim->machines[sim->machine_count - 1]->settings.members;
-    settings->birth_all = true;
+    settings->birth = BIRTH_ALL;
     settings->feature_highest = FEATURE_HIGHEST;
     sim_restart(sim, machine->id);
 }

@@ -32,11 +32,11 @@ static bool lists_us(const struct server *server)
     return quorum_is_listed(server, server->self) || is_being_removed(server);
 }
 
-/* A node that was started with --rejoin-empty takes part in no birth, because that option says that there is a
- * cluster. */
+/* A node with --rejoin-empty or "birth": "never" takes part in no birth, because both say that there is a cluster. */
 bool membership_is_outsider(const struct server *server)
 {
-    return !lists_us(server) && (server->settings.rejoin_empty || is_connected_to_born(server));
+    bool is_told = server->settings.rejoin_empty || server->settings.birth == BIRTH_NEVER;
+    return !lists_us(server) && (is_told || is_connected_to_born(server));
 }
 
 bool membership_is_born(const struct server *server)
@@ -57,7 +57,7 @@ bool membership_is_same_cluster(const struct server *server, int position)
 static peer_set missing_founders(const struct server *server)
 {
     peer_set missing = 0;
-    if (!server->settings.birth_all || server->configuration.index > 0)
+    if (server->settings.birth != BIRTH_ALL || server->configuration.index > 0)
         return 0;
     for (int i = 0; i < server->peer_count; i++) {
         const struct peer *peer = &server->peers[i];

@@ -6,9 +6,9 @@
  *            nodes that lost their folders could found a second cluster while those with the data are down.
  * Outsider:  a node that may have lost its data folder, or may be new to the cluster. Two conditions must hold. First,
  *            it has no CONFIG entry, or its newest one does not list its data id. Second, it is connected to a member
- *            that knows the cluster's uuid, or it was started with --rejoin-empty. An outsider does not stand for
- *            election. It votes only for a candidate whose CONFIG entry lists its present folder. Otherwise it could
- *            break promises that it has forgotten: votes, and entries that it acknowledged.
+ *            that knows the cluster's uuid, or it has --rejoin-empty or "birth": "never". An outsider does not stand
+ *            for election. It votes only for a candidate whose CONFIG entry lists its present folder. Otherwise it
+ *            could break promises that it has forgotten: votes, and entries that it acknowledged.
  * Excluded:  a node that knows that it is not a member. It was removed, or has not been added yet. The members say so
  *            with a NOT_A_MEMBER, which names a committed entry. A CONFIG entry behind that one can add the node again,
  *            so a late NOT_A_MEMBER does no harm. An excluded node serves no clients, and keeps its folder as it is.

@@ -86,7 +86,7 @@ static void add(struct sim *sim, struct machine *survivor, struct machine *machi
 
     sim_disk_empty(sim, machine->id);
     machine->settings.members = sim->machines[sim->machine_count - 1]->settings.members;
-    machine->settings.birth_all = true;
+    machine->settings.birth = BIRTH_ALL;
     machine->settings.rejoin_empty = false;
     sim_restart(sim, machine->id);
     while (!ids_have(lineup_in_log(survivor, 0).voters, machine->id) ||

@@ -99,7 +99,7 @@ Test(config, a_config_with_only_the_required_settings_gets_the_defaults)
     cr_assert_eq(config->service.clients.output_bytes_max, 67108864);
     cr_assert_eq(config->service.clients.output_total_max, 268435456);
     cr_assert_eq(config->service.clients.client_stall_us, 30000000);
-    cr_assert(config->node.birth_all);
+    cr_assert_eq(config->node.birth, BIRTH_ALL);
     cr_assert_not(config->trusted_network);
     cr_assert_eq(config->log_level, LOG_INFO);
     cr_assert_not(config_peers_exposed(config));
@@ -181,7 +181,7 @@ Test(config, every_setting_is_taken)
     cr_assert_eq(config->service.clients.output_bytes_max, 104857600);
     cr_assert_eq(config->service.clients.output_total_max, 419430400);
     cr_assert_eq(config->service.clients.client_stall_us, 2000);
-    cr_assert_not(config->node.birth_all);
+    cr_assert_eq(config->node.birth, BIRTH_MAJORITY);
     cr_assert(config->trusted_network);
     cr_assert_eq(config->log_level, LOG_TRACE);
     cr_assert(config_peers_exposed(config));
@@ -332,7 +332,7 @@ Test(config, birth_by_all_can_be_written_out)
 {
     static const char TEXT[] =
         "{'id':1,'data_dir':'d','cluster':{'name':'c','members':[" THREE_MEMBERS "],'birth':'all'}}";
-    cr_assert(read_good(TEXT, 0)->node.birth_all);
+    cr_assert_eq(read_good(TEXT, 0)->node.birth, BIRTH_ALL);
 }
 
 Test(config, a_client_address_off_the_loopback_interface_needs_a_trusted_network)
@@ -410,7 +410,7 @@ Test(config, every_config_in_conf_is_good)
         cr_assert_eq(config.node.log_cache_bytes, 8388608);
         cr_assert_eq(config.node.entry_bytes_max, 16777216);
         cr_assert_eq(config.node.disk_stall_us, 1000000);
-        cr_assert(config.node.birth_all);
+        cr_assert_eq(config.node.birth, BIRTH_ALL);
         cr_assert_eq(config.service.clients.listen.port, 6400 + config.node.id);
     }
 }

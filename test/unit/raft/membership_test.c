@@ -56,7 +56,7 @@ Test(membership, keeps_a_node_from_standing_before_all_members_are_there_to_foun
     static const char WAITING[] = "Waiting for all members, because they found the cluster together";
     static struct node_settings settings;
     sim_configure(&settings, 1, 3);
-    settings.birth_all = true;
+    settings.birth = BIRTH_ALL;
     struct sim *sim = stage_open_with(&settings);
     sim_run_us(sim, 3000 * US);
     stage_expect_silence(sim);
@@ -75,6 +75,18 @@ Test(membership, keeps_a_node_from_standing_before_all_members_are_there_to_foun
     sim_run_us(sim, 301 * US);
     cr_assert_eq(stage_server(sim)->role, FOLLOWER);
     cr_assert_eq(sim_log_count(sim, 1, WAITING), 3);
+    stage_close(sim);
+}
+
+Test(membership, keeps_a_node_from_founding_a_cluster_if_its_birth_is_never)
+{
+    static struct node_settings settings;
+    sim_configure(&settings, 1, 1); /* alone, it would need no other vote */
+    settings.birth = BIRTH_NEVER;
+    struct sim *sim = stage_open_with(&settings);
+    sim_run_us(sim, 3000 * US);
+    cr_assert_eq(stage_server(sim)->role, FOLLOWER);
+    cr_assert_eq(stage_server(sim)->current_term, 0);
     stage_close(sim);
 }
 

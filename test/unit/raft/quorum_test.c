@@ -98,7 +98,7 @@ static struct sim *open_with_birth_all(void)
 {
     static struct node_settings settings;
     sim_configure(&settings, 1, 3);
-    settings.birth_all = true;
+    settings.birth = BIRTH_ALL;
     struct sim *sim = stage_open_with(&settings);
     stage_meet_all(sim);
     return sim;
