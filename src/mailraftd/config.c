@@ -221,14 +221,15 @@ bool config_fit_memory(struct config *config, uint64_t available)
 /* Makes all paths absolute. A relative one starts from the config's folder. */
 static bool set_paths(struct json_object *object, struct config *config, struct mailraft_error *err)
 {
-    config->paths = (struct config_paths){.config_file = config->path, .id = config->node.id};
+    config->paths =
+        (struct config_paths){.config_file = config->path != NULL ? config->path : ".", .id = config->node.id};
     return node_config_set_paths(&config->paths, object, &config->node, &config->tls_files, err) &&
            node_config_set_path(&config->paths, "requirepass.file", config->password.file, err) &&
            node_config_set_path(&config->paths, "cluster.secret.file", config->cluster_secret.file, err);
 }
 
-static bool read_settings(struct json_object *object, const char *path, raft_id id, struct config *config,
-                          struct mailraft_error *err)
+bool config_take(struct json_object *object, const char *path, raft_id id, struct config *config,
+                 struct mailraft_error *err)
 {
     memset(config, 0, sizeof *config);
     config->path = path;
@@ -246,9 +247,24 @@ static bool read_settings(struct json_object *object, const char *path, raft_id 
 bool config_read(const char *path, raft_id id, struct config *config, struct mailraft_error *err)
 {
     struct json_object *object = config_keys_parse_file(path, err);
-    bool good = object != NULL && (read_settings(object, path, id, config, err) || error_prefix(err, "%s", path));
+    bool good = object != NULL && (config_take(object, path, id, config, err) || error_prefix(err, "%s", path));
     json_object_put(object);
     return good;
+}
+
+static void hide_secret(struct json_object *parent, const char *key, const char *variable)
+{
+    if (!json_object_is_type(json_object_object_get(parent, key), json_type_string))
+        return;
+    struct json_object *source = json_object_new_object();
+    json_object_object_add(source, "env", json_object_new_string(variable));
+    json_object_object_add(parent, key, source);
+}
+
+void config_hide_secrets(struct json_object *object)
+{
+    hide_secret(object, "requirepass", "MAILRAFT_PASSWORD");
+    hide_secret(json_object_object_get(object, "cluster"), "secret", "MAILRAFT_SECRET");
 }
 
 bool config_peers_exposed(const struct config *config)

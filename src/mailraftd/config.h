@@ -13,7 +13,7 @@
 #define CONFIG_CLIENTS_MAX   1000000
 
 struct config {
-    const char *path;          /* of its file; borrowed */
+    const char *path;          /* of its file; borrowed. NULL: it is that of a lone node (lone.h) */
     struct node_settings node; /* without about, machine, pid, reach, rejoin_empty, warnings and watcher: main.c's */
     struct service_settings service; /* without clients.interrupted and sessions.pid, which are main.c's, too */
     struct address listen_admin;     /* port 0: none */
@@ -33,6 +33,14 @@ struct config {
 /* Reads and checks a config. Opens no other file and no socket, and creates nothing.
  * id: from the command line, overrides the file's; 0: the file's counts. Paths become absolute (config_path.h). */
 bool config_read(const char *path, raft_id id, struct config *config, struct mailraft_error *err);
+
+/* Does the same for a JSON object. path: of its file; NULL: there is none, and paths start from the current folder. */
+bool config_take(struct json_object *object, const char *path, raft_id id, struct config *config,
+                 struct mailraft_error *err);
+
+/* Replaces each secret that an object has as a text by the name of a variable. So the object can be shown, and a node
+ * that is started with it does not run without the secret. */
+void config_hide_secrets(struct json_object *object);
 
 /* Completes a config that was read: if it has no max_memory_bytes, chooses one that fits into the memory that this
  * process can have. Returns false if the config has one that does not fit. */

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/random.h"
 #include "config/placeholder.h"
 #include "config/secret_file.h"
 
@@ -106,6 +107,14 @@ static bool apply(const struct config *config, const struct secret_file secrets[
     secret_file_apply(&secrets[SOURCE_PASSWORD], config->service.sessions.password);
     secret_file_apply(&secrets[SOURCE_SECRET], config->node.secret);
     return true;
+}
+
+void credentials_draw(struct config_secret *secret)
+{
+    uint8_t bytes[16];
+    random_bytes(bytes, sizeof bytes);
+    *secret = (struct config_secret){.text = ""};
+    id_format(bytes, secret->text);
 }
 
 bool credentials_open(struct config *config, struct mailraft_error *err)
@@ -291,7 +300,7 @@ void credentials_reload(const struct config *config, struct log *log)
 {
     struct mailraft_error err;
     struct reading reading;
-    config->credentials->is_config_due = true;
+    config->credentials->is_config_due = config->path != NULL;
     if (read_all(config, &reading, &err) && apply(config, reading.secrets, &err))
         note_success(config, &reading, log);
     else

@@ -12,6 +12,9 @@
 
 #define CREDENTIALS_PERIOD_S 1 /* between two looks at the files */
 
+/* Makes up a password or secret that nobody can guess. */
+void credentials_draw(struct config_secret *secret);
+
 /* Loads the credentials for the first time. Raises CONFIG_ERROR. */
 bool credentials_open(struct config *config, struct mailraft_error *err);
 
@@ -22,7 +25,8 @@ bool credentials_check(const struct config *config, struct mailraft_error *err);
 /* Prints a line on standard error for each oddity of the password and the secret, such as a placeholder. */
 void credentials_print_warnings(const struct config *config);
 
-/* Reads the config's file again, and replaces all credentials, or none if one is wrong. Logs the outcome. */
+/* Reads the config's file again, if it has one, and replaces all credentials, or none if one is wrong. Logs the
+ * outcome. */
 void credentials_reload(const struct config *config, struct log *log);
 
 /* Reloads the credentials if files have changed, and tries again after a failure. Warns 30, 7 and 1 days before the

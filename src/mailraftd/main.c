@@ -1,4 +1,4 @@
-/* mailraftd - runs one member of a cluster.
+/* mailraftd - runs one member of a cluster, or a lone node in place of a redis-server.
  *
  * Exit statuses are chosen here and nowhere below. The main thread becomes the server's thread. */
 #include <errno.h>
@@ -14,10 +14,13 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include <json-c/json.h>
+
 #include "admin/http.h"
 #include "admin/pages.h"
 #include "admin/survey.h"
 #include "mailraftd/credentials.h"
+#include "mailraftd/lone.h"
 #include "mailraftd/memory_limit.h"
 #include "mailraftd/new_cluster.h"
 #include "mailraftd/options.h"
@@ -100,14 +103,14 @@ static void save_addresses(void)
         mallopt(M_ARENA_MAX, 1);
 }
 
-/* Gives the node a board. The server publishes its status only for the admin port or systemd. A probe needs a status
- * that is newer than the last heartbeat. */
+/* Gives the node a board. The server publishes its status only for the admin port, systemd or daemon.h. A probe needs
+ * a status that is newer than the last heartbeat. */
 static void set_board(struct config *config)
 {
     static struct board board; /* both static, because a thread that was left behind may still use them */
     static struct client_stats stats;
     bool has_admin = config->listen_admin.port != 0;
-    if (has_admin || supervisor_exists())
+    if (has_admin || supervisor_exists() || daemon_awaits_readiness())
         board.period_us = SUPERVISOR_PERIOD_US;
     if (has_admin && config->node.heartbeat_us / 2 < board.period_us)
         board.period_us = config->node.heartbeat_us / 2;
@@ -150,6 +153,8 @@ static bool run_service(struct config *config, struct log *log, bool *stuck, str
     struct node *node = node_new(&config->node, log);
     struct http *http = NULL;
     bool started = start_admin(config, service, log, &http, err) && service_start(service, node, log, err);
+    if (started)
+        daemon_note_bound();
     bool good = started ? signals_run_node(config, node, log, err) : signals_told_to_stop(NULL);
     http_stop(http);
     service_stop(service);
@@ -170,6 +175,7 @@ static bool run(struct config *config, struct mailraft_error *err)
     bool stuck;
     bool good = run_service(config, log, &stuck, err);
     sigaction(SIGABRT, &(struct sigaction){.sa_handler = SIG_DFL}, NULL);
+    daemon_end();
     if (stuck) { /* exit handlers must not run while a thread that was left behind may go on */
         log_drain(log);
         _exit(good ? STATUS_STOPPED : die_of(err));
@@ -210,14 +216,13 @@ static void fit_memory(struct config *config, const struct memory_limit *memory)
     config->node.warnings[1] = warning;
 }
 
-/* Adds what the file does not say: facts about this process, and what the operator decided for this start only. */
-static void complete_config(struct config *config, const struct program_options *options)
+/* Adds what the file does not say: facts about this process. */
+static void complete_config(struct config *config)
 {
-    config->node.rejoin_empty = options->rejoin_empty;
     config->node.pid = config->service.sessions.pid = getpid();
     config->service.sessions.resident_bytes = metrics_resident_bytes;
     char real[PATH_MAX], source[LINE_MAX_BYTES / 4], shown[LINE_MAX_BYTES / 2];
-    const char *path = options->path;
+    const char *path = config->path != NULL ? config->path : "";
     static struct memory_limit memory; /* static, because it is large */
     memory_limit_find("", &memory);
     fit_memory(config, &memory);
@@ -261,6 +266,58 @@ static int check(const struct config *config, const char *path)
     return end_of_answer();
 }
 
+static int print_config(struct json_object *object)
+{
+    config_hide_secrets(object);
+    puts(json_object_to_json_string_ext(object, JSON_C_TO_STRING_PRETTY | JSON_C_TO_STRING_SPACED |
+                                                    JSON_C_TO_STRING_NOSLASHESCAPE));
+    json_object_put(object);
+    return end_of_answer();
+}
+
+/* Runs the node until it is stopped. Returns the exit status. */
+static int serve(struct config *config)
+{
+    struct mailraft_error err = {0};
+    complete_config(config);
+    signals_prepare();
+    save_addresses();
+    stream_raise_file_limit();
+    return run(config, &err) ? STATUS_STOPPED : die_of(&err);
+}
+
+static int serve_alone(const struct program_options *options, struct config *config)
+{
+    static struct lone lone; /* static, because daemon.h borrows it */
+    struct mailraft_error err = {0};
+    struct forked child;
+    struct json_object *object = lone_configure(&options->directives, &lone, config, &err);
+    if (object == NULL)
+        return die_of(&err);
+    if (options->print_config)
+        return print_config(object);
+    json_object_put(object);
+    if (options->check)
+        return credentials_check(config, &err) ? check(config, options->path != NULL ? options->path : "flags")
+                                               : die_of(&err);
+    if (!takeover(&lone.files, config, serve, &err) || !daemon_begin(&lone.daemon, config->node.data_dir, &child, &err))
+        return die_of(&err);
+    if (child.pid == 0)
+        return serve(config);
+    return child.status < 0 ? STATUS_STOPPED : child.status;
+}
+
+static int print_file(const struct program_options *options, struct config *config)
+{
+    struct mailraft_error err = {0};
+    struct json_object *object = NULL;
+    if (!config_read(options->path, options->id, config, &err) ||
+        (object = config_keys_parse_file(options->path, &err)) == NULL)
+        return die_of(&err);
+    json_object_object_add(object, "id", json_object_new_int(config->node.id));
+    return print_config(object);
+}
+
 int main(int count, char **arguments)
 {
     static struct config config; /* static, because it is too large for a small stack */
@@ -281,6 +338,10 @@ int main(int count, char **arguments)
         return rewind_write(&options.history, options.backup.target, &err) ? end_of_answer() : die_of(&err);
     if (options.history.data_dir != NULL)
         return rewind_list(&options.history, &err) ? end_of_answer() : die_of(&err);
+    if (options.is_lone)
+        return serve_alone(&options, &config);
+    if (options.print_config)
+        return print_file(&options, &config);
     if (options.path == NULL)
         return backup(&options.backup, NULL, &err) ? end_of_answer() : die_of(&err);
     if (!config_read(options.path, options.id, &config, &err) || !redirect(&config, &options, reach, &err) ||
@@ -292,13 +353,11 @@ int main(int count, char **arguments)
         fprintf(stderr, "mailraftd: warning: %s\n", config.paths.warning); /* there is no state log */
     if (options.check)
         return credentials_check(&config, &err) ? check(&config, options.path) : die_of(&err);
-    complete_config(&config, &options);
+    config.node.rejoin_empty = options.rejoin_empty;
     if (options.restore != NULL || options.force_new_cluster) {
+        complete_config(&config);
         bool only_plans = options.force_new_cluster && !options.yes;
         return new_cluster(&config, options.restore, only_plans, &err) ? end_of_answer() : die_of(&err);
     }
-    signals_prepare();
-    save_addresses();
-    stream_raise_file_limit();
-    return run(&config, &err) ? STATUS_STOPPED : die_of(&err);
+    return serve(&config);
 }

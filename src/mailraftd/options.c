@@ -5,10 +5,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/memory.h"
+
 const char OPTIONS_USAGE[] =
-    "usage: mailraftd [--id N] [--rejoin-empty] [--reach ID=ADDRESS]... CONFIG.json\n"
+    "usage: mailraftd [REDIS.conf] [--DIRECTIVE VALUE...]...\n"
+    "                                                run a lone node in place of redis-server, with the same flags\n"
+    "       mailraftd [--id N] [--rejoin-empty] [--reach ID=ADDRESS]... CONFIG.json\n"
     "                                                run a member of a cluster\n"
     "       mailraftd [--id N] --check CONFIG.json   only check the config\n"
+    "       mailraftd --print-config ...             print the JSON that a config or flags mean, without secrets\n"
     "       mailraftd [--id N] --backup TARGET [OPTION]... CONFIG.json\n"
     "       mailraftd --backup TARGET --node HOST:PORT [OPTION]...\n"
     "                                                fetch a backup from a running node into a file or a folder\n"
@@ -30,6 +35,10 @@ const char OPTIONS_USAGE[] =
     "                      peer address\n"
     "  --yes               let --force-new-cluster do its work. Otherwise it only prints its plan\n"
     "\n"
+    "A lone node serves 127.0.0.1:6379, and keeps its data in the folder mailraft-data. The usual directives are\n"
+    "--port, --bind, --dir, --requirepass, --maxmemory, --unixsocket, --tls-port and --daemonize. The password may\n"
+    "also be in $MAILRAFT_PASSWORD, or in the file $MAILRAFT_PASSWORD_FILE.\n"
+    "\n"
     "Options of --backup:\n"
     "  --node HOST:PORT      the node's address for clients\n"
     "  --user NAME           log in as this user, and not as the default one\n"
@@ -41,7 +50,7 @@ const char OPTIONS_USAGE[] =
     "  --timeout SECONDS     wait at most this long for each answer of the node. Default: 600\n"
     "  --allow-stale         take old data if the node cannot catch up with a leader\n"
     "\n"
-    "As TARGET, - is standard output. As PATH or FILE of --verify and --restore, it is standard input.\n"
+    "As TARGET, - is standard output. As REDIS.conf, and for --verify and --restore, it is standard input.\n"
     "\n"
     "The state log goes to standard output, one line per event. SIGTERM and SIGINT stop the node. A leader first\n"
     "hands over to a follower. SIGHUP reloads the certificate, the password and the secret.\n"
@@ -78,10 +87,11 @@ static bool parse_redirection(const char *text, struct program_options *options,
     return true;
 }
 
-/* Larger than any character. So optopt shows whether a wrong option was short or long. No short ones exist. */
+/* Larger than any character. So optopt shows whether a wrong option was short or long. */
 enum {
     OPTION_ID = 256,
     OPTION_CHECK,
+    OPTION_PRINT_CONFIG,
     OPTION_REJOIN_EMPTY,
     OPTION_REACH,
     OPTION_VERIFY,
@@ -113,7 +123,8 @@ static bool refuse_option(char **arguments, struct mailraft_error *err)
         return error_raise(err, &CONFIG_ERROR, "%.80s takes no value; see mailraftd --help", arguments[optind - 1]);
     if (optopt != 0)
         return error_raise(err, &CONFIG_ERROR, "unknown option -%c; see mailraftd --help", optopt);
-    return error_raise(err, &CONFIG_ERROR, "unknown option %.80s; see mailraftd --help", arguments[optind - 1]);
+    const char *flag = arguments[optind - 1]; /* its value may be a password */
+    return error_raise(err, &CONFIG_ERROR, "unknown option %.*s; see mailraftd --help", (int)strcspn(flag, "= "), flag);
 }
 
 static bool parse_backup_option(int option, struct backup_settings *backup, struct mailraft_error *err)
@@ -161,6 +172,9 @@ static bool parse_option(int option, char **arguments, struct program_options *o
     case OPTION_CHECK:
         options->check = true;
         return true;
+    case OPTION_PRINT_CONFIG:
+        options->print_config = true;
+        return true;
     case OPTION_REJOIN_EMPTY:
         options->rejoin_empty = true;
         return true;
@@ -190,9 +204,11 @@ static bool parse_option(int option, char **arguments, struct program_options *o
     case OPTION_YES:
         options->yes = true;
         return true;
+    case 'h':
     case OPTION_HELP:
         options->help = true;
         return true;
+    case 'v':
     case OPTION_VERSION:
         options->version = true;
         return true;
@@ -215,45 +231,111 @@ static bool check_history(const struct program_options *options, bool has_more, 
                "write --history DATA_DIR [--key NAME], or --history DATA_DIR --before INDEX|TIME --backup FILE");
 }
 
-bool options_parse(int count, char **arguments, struct program_options *options, struct mailraft_error *err)
+static const struct option LONG[] = {{"id", required_argument, NULL, OPTION_ID},
+                                     {"check", no_argument, NULL, OPTION_CHECK},
+                                     {"print-config", no_argument, NULL, OPTION_PRINT_CONFIG},
+                                     {"rejoin-empty", no_argument, NULL, OPTION_REJOIN_EMPTY},
+                                     {"reach", required_argument, NULL, OPTION_REACH},
+                                     {"verify", required_argument, NULL, OPTION_VERIFY},
+                                     {"restore", required_argument, NULL, OPTION_RESTORE},
+                                     {"force-new-cluster", no_argument, NULL, OPTION_FORCE_NEW_CLUSTER},
+                                     {"yes", no_argument, NULL, OPTION_YES},
+                                     {"help", no_argument, NULL, OPTION_HELP},
+                                     {"version", no_argument, NULL, OPTION_VERSION},
+                                     {"history", required_argument, NULL, OPTION_HISTORY},
+                                     {"key", required_argument, NULL, OPTION_KEY},
+                                     {"before", required_argument, NULL, OPTION_BEFORE},
+                                     {"backup", required_argument, NULL, OPTION_BACKUP},
+                                     {"node", required_argument, NULL, OPTION_NODE},
+                                     {"user", required_argument, NULL, OPTION_USER},
+                                     {"password-file", required_argument, NULL, OPTION_PASSWORD_FILE},
+                                     {"tls-ca", required_argument, NULL, OPTION_TLS_CA},
+                                     {"tls-cert", required_argument, NULL, OPTION_TLS_CERT},
+                                     {"tls-key", required_argument, NULL, OPTION_TLS_KEY},
+                                     {"metrics-file", required_argument, NULL, OPTION_METRICS_FILE},
+                                     {"timeout", required_argument, NULL, OPTION_TIMEOUT},
+                                     {"allow-stale", no_argument, NULL, OPTION_ALLOW_STALE},
+                                     {NULL, 0, NULL, 0}};
+
+struct leftovers {        /* the arguments that are none of our own options */
+    const char *words[2]; /* the first two that are no flags */
+    char *const **flags;  /* where each flag of redis-server begins */
+    int flag_count;
+};
+
+static void add_word(struct leftovers *leftovers, const char *word)
 {
-    static const struct option LONG[] = {{"id", required_argument, NULL, OPTION_ID},
-                                         {"check", no_argument, NULL, OPTION_CHECK},
-                                         {"rejoin-empty", no_argument, NULL, OPTION_REJOIN_EMPTY},
-                                         {"reach", required_argument, NULL, OPTION_REACH},
-                                         {"verify", required_argument, NULL, OPTION_VERIFY},
-                                         {"restore", required_argument, NULL, OPTION_RESTORE},
-                                         {"force-new-cluster", no_argument, NULL, OPTION_FORCE_NEW_CLUSTER},
-                                         {"yes", no_argument, NULL, OPTION_YES},
-                                         {"help", no_argument, NULL, OPTION_HELP},
-                                         {"version", no_argument, NULL, OPTION_VERSION},
-                                         {"history", required_argument, NULL, OPTION_HISTORY},
-                                         {"key", required_argument, NULL, OPTION_KEY},
-                                         {"before", required_argument, NULL, OPTION_BEFORE},
-                                         {"backup", required_argument, NULL, OPTION_BACKUP},
-                                         {"node", required_argument, NULL, OPTION_NODE},
-                                         {"user", required_argument, NULL, OPTION_USER},
-                                         {"password-file", required_argument, NULL, OPTION_PASSWORD_FILE},
-                                         {"tls-ca", required_argument, NULL, OPTION_TLS_CA},
-                                         {"tls-cert", required_argument, NULL, OPTION_TLS_CERT},
-                                         {"tls-key", required_argument, NULL, OPTION_TLS_KEY},
-                                         {"metrics-file", required_argument, NULL, OPTION_METRICS_FILE},
-                                         {"timeout", required_argument, NULL, OPTION_TIMEOUT},
-                                         {"allow-stale", no_argument, NULL, OPTION_ALLOW_STALE},
-                                         {NULL, 0, NULL, 0}};
-    int option, row;
-    while ((option = getopt_long(count, arguments, ":", LONG, &row)) != -1) {
-        if (option > OPTION_BACKUP)
-            options->backup_option = LONG[row].name;
-        if (option > OPTION_BACKUP ? !parse_backup_option(option, &options->backup, err)
-                                   : !parse_option(option, arguments, options, err))
-            return false;
+    if (leftovers->words[1] == NULL)
+        leftovers->words[leftovers->words[0] != NULL] = word;
+}
+
+/* --user and --timeout are both options of --backup and directives. Options may be abbreviated. */
+static bool mentions_backup(char *const *arguments)
+{
+    for (; *arguments != NULL; arguments++) {
+        size_t length = strcspn(*arguments, "=");
+        if (length >= strlen("--ba") && strncmp(*arguments, "--backup", length) == 0)
+            return true;
     }
-    if (options->help || options->version)
-        return true;
+    return false;
+}
+
+static bool sort_arguments(int count, char **arguments, struct program_options *options, struct leftovers *leftovers,
+                           struct mailraft_error *err)
+{
+    bool takes_directives = !mentions_backup(arguments);
+    for (int option = 0, row; option != -1;) {
+        int length = takes_directives && optind < count ? redis_conf_flag_length(&arguments[optind]) : 0;
+        if (length > 0) {
+            leftovers->flags[leftovers->flag_count++] = &arguments[optind];
+            optind += length;
+        } else if ((option = getopt_long(count, arguments, "-:hv", LONG, &row)) == 1) {
+            add_word(leftovers, optarg);
+        } else if (option > OPTION_BACKUP) {
+            options->backup_option = LONG[row].name;
+            if (!parse_backup_option(option, &options->backup, err))
+                return false;
+        } else if (option != -1 && !parse_option(option, arguments, options, err)) {
+            return false;
+        }
+    }
+    while (optind < count) /* behind -- */
+        add_word(leftovers, arguments[optind++]);
+    return true;
+}
+
+/* Decides between a JSON config and a lone node. An option for a member of a cluster always needs a JSON config.
+ * Otherwise a failed mount could make a lone leader of each member. */
+static bool choose_config(struct program_options *options, const struct leftovers *leftovers,
+                          struct mailraft_error *err)
+{
+    const char *path = options->path = leftovers->words[0];
+    bool needs_json = options->id != 0 || options->rejoin_empty || options->redirection_count > 0 ||
+                      options->restore != NULL || options->force_new_cluster || options->backup.target != NULL;
+    if (path == NULL && (needs_json || (options->check && leftovers->flag_count == 0)))
+        return error_raise(err, &CONFIG_ERROR, "missing config file; see mailraftd --help");
+    options->is_lone = path == NULL || (!needs_json && redis_conf_recognizes(path));
+    if (!options->is_lone && leftovers->flag_count > 0) {
+        const char *flag = *leftovers->flags[0];
+        return error_raise(err, &CONFIG_ERROR, "%.*s is for a lone node, but %.200s is read as a JSON config",
+                           (int)strcspn(flag, "= "), flag, path);
+    }
+    if (options->is_lone && path != NULL && !redis_conf_read_file(&options->directives, path, err))
+        return false;
+    for (int i = 0; i < leftovers->flag_count; i++)
+        if (!redis_conf_read_flag(&options->directives, leftovers->flags[i], err))
+            return false;
+    return true;
+}
+
+static bool check_task(struct program_options *options, const struct leftovers *leftovers, struct mailraft_error *err)
+{
+    const char *first = leftovers->flag_count > 0 ? *leftovers->flags[0] : leftovers->words[0];
     int tasks = options->check + (options->verify != NULL) + (options->restore != NULL) + options->force_new_cluster;
     if (options->history.data_dir != NULL || options->history.key != NULL || options->history.before != NULL)
-        return check_history(options, tasks > 0 || optind < count, err);
+        return check_history(options, tasks > 0 || options->print_config || first != NULL, err);
+    if (options->print_config && (tasks > 0 || options->backup.target != NULL))
+        return error_raise(err, &CONFIG_ERROR, "--print-config excludes all other tasks");
     if (tasks > 1)
         return error_raise(err, &CONFIG_ERROR, "use only one of --check, --verify, --restore and --force-new-cluster");
     if (options->backup.target != NULL && tasks > 0)
@@ -264,18 +346,24 @@ bool options_parse(int count, char **arguments, struct program_options *options,
     if (options->yes && !options->force_new_cluster)
         return error_raise(err, &CONFIG_ERROR, "--yes needs --force-new-cluster; see mailraftd --help");
     if (options->verify != NULL)
-        return optind == count ||
-               error_raise(err, &CONFIG_ERROR, "unexpected argument \"%.80s\" after --verify; see mailraftd --help",
-                           arguments[optind]);
-    if (optind == count && options->backup.target != NULL)
+        return first == NULL ||
+               error_raise(err, &CONFIG_ERROR, "unexpected argument \"%.*s\" after --verify; see mailraftd --help",
+                           (int)strcspn(first, "= "), first);
+    if (first == NULL && options->backup.target != NULL)
         return options->backup.client.address.port != 0 ||
                error_raise(err, &CONFIG_ERROR, "--backup needs a config file or --node; see mailraftd --help");
-    if (optind == count)
-        return error_raise(err, &CONFIG_ERROR, "missing config file; see mailraftd --help");
-    if (optind < count - 1)
+    if (leftovers->words[1] != NULL)
         return error_raise(err, &CONFIG_ERROR,
                            "unexpected argument \"%.80s\" after the config file; see mailraftd --help",
-                           arguments[optind + 1]);
-    options->path = arguments[optind];
-    return true;
+                           leftovers->words[1]);
+    return choose_config(options, leftovers, err);
+}
+
+bool options_parse(int count, char **arguments, struct program_options *options, struct mailraft_error *err)
+{
+    struct leftovers leftovers = {.flags = memory_new((size_t)count * sizeof *leftovers.flags)};
+    bool good = sort_arguments(count, arguments, options, &leftovers, err) &&
+                (options->help || options->version || check_task(options, &leftovers, err));
+    memory_free(leftovers.flags);
+    return good;
 }

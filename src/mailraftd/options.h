@@ -3,13 +3,16 @@
 #define MAILRAFTD_OPTIONS_H
 
 #include "mailraftd/backup.h"
+#include "mailraftd/redis_conf.h"
 #include "mailraftd/rewind.h"
 
 extern const char OPTIONS_USAGE[]; /* what --help prints */
 
 struct program_options {
     raft_id id; /* 0: the config's counts */
-    bool check, rejoin_empty, force_new_cluster, yes, help, version;
+    bool check, rejoin_empty, force_new_cluster, yes, help, version, print_config;
+    bool is_lone;                   /* there is no JSON config, and `directives` take its place */
+    struct redis_conf directives;   /* of the redis.conf and the flags */
     const char *path;               /* of the config; NULL: there is none */
     const char *verify;             /* what to verify; NULL: nothing */
     const char *restore;            /* what to restore; NULL: nothing */
@@ -23,7 +26,8 @@ struct program_options {
     } redirections[MEMBERS_MAX];
 };
 
-/* Fills options, which must be all zeros. Its texts point into the arguments. Raises CONFIG_ERROR. */
+/* Fills options, which must be all zeros. Its texts point into the arguments. Reads a redis.conf. Raises
+ * CONFIG_ERROR. */
 bool options_parse(int count, char **arguments, struct program_options *options, struct mailraft_error *err);
 
 #endif

@@ -25,7 +25,9 @@ static bool become(const struct stat *folder, const struct passwd *user, struct 
 static bool reads_config(const struct config *config, struct mailraft_error *err)
 {
     static struct config again; /* static, because it is large */
-    return config_read(config->path, config->node.id, &again, err) && credentials_open(&again, err);
+    again = *config;
+    return (config->path == NULL || config_read(config->path, config->node.id, &again, err)) &&
+           credentials_open(&again, err);
 }
 
 /* Checks that this process may read and write all that is in data_dir. A mount point's lost+found is root's. */

@@ -6,7 +6,10 @@
 
 #include "base/thread.h"
 #include "mailraftd/credentials.h"
+#include "mailraftd/daemon.h"
 #include "mailraftd/supervisor.h"
+
+#define READY_POLL_US 5000 /* how often the start of a lone node is looked at */
 
 static struct log *aborting_log; /* for on_abort(); NULL: not open */
 
@@ -58,15 +61,20 @@ static void signal_waiter_main(void *context)
 {
     const struct signal_waiter *waiter = context;
     const struct timespec period = {.tv_nsec = SUPERVISOR_PERIOD_US * 1000};
+    const struct timespec moment = {.tv_nsec = READY_POLL_US * 1000};
     sigset_t signals = awaited_signals();
     const struct timespec wait = {.tv_sec = CREDENTIALS_PERIOD_S};
     struct supervisor supervisor = {0};
     for (;;) {
-        int signal = sigtimedwait(&signals, NULL, supervisor_exists() ? &period : &wait);
+        const struct timespec *usual = supervisor_exists() ? &period : &wait;
+        int signal = sigtimedwait(&signals, NULL, daemon_awaits_readiness() ? &moment : usual);
         if (waiter->ended)
             return;
         if (signal > 0)
             take_signal(waiter, signal);
+        if (daemon_awaits_readiness() && waiter->config->node.board->published_us != 0)
+            daemon_note_ready(waiter->log);
+        daemon_follow_log();
         supervisor_notify(&supervisor, waiter->config->node.board);
         if (log_has_state(waiter->log)) /* the node's first line should come before any warning */
             credentials_watch(waiter->config, waiter->log);

@@ -1,0 +1,175 @@
+#include "mailraftd/directives.h"
+
+#include <string.h>
+#include <strings.h>
+
+#define TRANSLATED(names, form, usual, key)                                                                            \
+    {                                                                                                                  \
+        names, DIRECTIVE_TRANSLATED, VALUE_##form, usual, key, NULL                                                    \
+    }
+#define HARMLESS(form, names)                                                                                          \
+    {                                                                                                                  \
+        names, DIRECTIVE_HARMLESS, VALUE_##form, NULL, NULL, NULL                                                      \
+    }
+#define WARNED(names, form, usual, reason)                                                                             \
+    {                                                                                                                  \
+        names, DIRECTIVE_WARNED, VALUE_##form, usual, NULL, reason                                                     \
+    }
+#define REFUSED(names, form, usual, reason)                                                                            \
+    {                                                                                                                  \
+        names, DIRECTIVE_REFUSED, VALUE_##form, usual, NULL, reason                                                    \
+    }
+
+#define USERS_ARE_DATA "users are data here. Leave it out, and make each user once with ACL SETUSER"
+#define FIXED_CIPHERS  "the ciphers are fixed: those of TLS 1.3, and those of TLS 1.2 with forward secrecy and AEAD"
+
+static const struct directive DIRECTIVES[] = {
+    /* Where clients connect, and who may. */
+    TRANSLATED("bind", WORDS, NULL, NULL),
+    TRANSLATED("port", NUMBER, "6379", NULL),
+    TRANSLATED("unixsocket", TEXT, "", "listen.unix"),
+    TRANSLATED("unixsocketperm", TEXT, "0", "listen.unix_mode"),
+    TRANSLATED("protected-mode", YES_NO, "yes", NULL),
+    TRANSLATED("requirepass", SECRET, "", "requirepass"),
+    TRANSLATED("tls-port", NUMBER, "0", NULL),
+    TRANSLATED("tls-cert-file", TEXT, "", "tls.cert_file"),
+    TRANSLATED("tls-key-file", TEXT, "", "tls.key_file"),
+    TRANSLATED("tls-ca-cert-file", TEXT, "", "tls.ca_file"),
+    TRANSLATED("tls-auth-clients", TEXT, "yes", NULL),
+    TRANSLATED("tls-protocols", WORDS, "", NULL),
+    TRANSLATED("enable-debug-command", TEXT, "no", NULL),
+    REFUSED("user aclfile", WORDS, NULL, USERS_ARE_DATA),
+    REFUSED("rename-command", WORDS, NULL,
+            "commands keep their names. Leave it out, and forbid the command once: ACL SETUSER default -COMMAND"),
+    REFUSED("acl-pubsub-default", TEXT, "resetchannels", "a new user has no channels. Add allchannels to its rules"),
+    REFUSED("tls-auth-clients-user", TEXT, "off", "a certificate logs no user in. Clients use AUTH"),
+    REFUSED("tls-ca-cert-dir", TEXT, "", "put the authorities into one file, and name it in tls-ca-cert-file"),
+    REFUSED("tls-key-file-pass", SECRET, "", "the key must have no passphrase. Remove it with openssl pkey"),
+    REFUSED("tls-ciphers", TEXT, "", FIXED_CIPHERS),
+    REFUSED("tls-ciphersuites", TEXT, "", FIXED_CIPHERS),
+    REFUSED("unixsocketgroup", TEXT, "", "give that group to the socket's folder, and set the folder's setgid bit"),
+    REFUSED("socket-mark-id", NUMBER, "0", "sockets get no mark, so rules of a firewall would miss them"),
+    REFUSED("rdma-port", NUMBER, "0", "there is no RDMA"),
+    WARNED("timeout", NUMBER, "0", "idle clients stay connected. TCP keepalive finds the dead ones"),
+    HARMLESS(SECRET, "tls-client-key-file-pass"),
+    HARMLESS(WORDS, "rdma-bind"),
+    HARMLESS(TEXT, "acllog-max-len bind-source-addr enable-module-command enable-protected-configs mptcp "
+                   "max-new-connections-per-cycle max-new-tls-connections-per-cycle rdma-completion-vector "
+                   "rdma-rx-size tcp-backlog tcp-keepalive tls-auto-reload-interval tls-client-cert-file "
+                   "tls-client-key-file tls-cluster tls-dh-params-file tls-prefer-server-ciphers tls-replication "
+                   "tls-session-cache-size tls-session-cache-timeout tls-session-caching"),
+
+    /* The process. */
+    TRANSLATED("include", TEXT, NULL, NULL),
+    TRANSLATED("daemonize", YES_NO, "no", NULL),
+    TRANSLATED("supervised", TEXT, "no", NULL),
+    TRANSLATED("pidfile", TEXT, "", NULL),
+    TRANSLATED("logfile", TEXT, "", NULL),
+    TRANSLATED("loglevel", TEXT, "notice", NULL),
+    TRANSLATED("slowlog-log-slower-than commandlog-execution-slower-than", NUMBER, NULL, "slowlog.slower_than_us"),
+    TRANSLATED("slowlog-max-len commandlog-slow-execution-max-len", NUMBER, NULL, "slowlog.max_len"),
+    TRANSLATED("latency-monitor-threshold", NUMBER, NULL, "latency_threshold_ms"),
+    REFUSED("loadmodule", WORDS, NULL, "modules need Redis's own C interface"),
+    REFUSED("sentinel", WORDS, NULL, "a cluster elects its own leader, and each node answers Sentinel's clients"),
+    WARNED("syslog-enabled", YES_NO, "no", "the log goes to standard output or to logfile"),
+    WARNED("log-format", TEXT, "legacy", "the log has one format"),
+    WARNED("oom-score-adj", TEXT, "no", "let the service manager set the score"),
+    WARNED("locale-collate", TEXT, "", "texts are compared by their bytes"),
+    HARMLESS(WORDS, "ignore-warnings latency-tracking-info-percentiles oom-score-adj-values shutdown-on-sigint "
+                    "shutdown-on-sigterm"),
+    HARMLESS(TEXT, "always-show-logo aof-rewrite-cpulist aof_rewrite_cpulist availability-zone bgsave-cpulist "
+                   "bgsave_cpulist bio-cpulist bio_cpulist commandlog-large-reply-max-len "
+                   "commandlog-large-request-max-len commandlog-reply-larger-than commandlog-request-larger-than "
+                   "crash-log-enabled crash-memcheck-enabled disable-thp dynamic-hz events-per-io-thread "
+                   "extended-redis-compatibility hide-user-data-from-log hz io-threads io-threads-do-reads "
+                   "jemalloc-bg-thread key-memory-histograms latency-tracking log-timestamp-format lookahead "
+                   "prefetch-batch-max-size proc-title-template server-cpulist server_cpulist set-proc-title "
+                   "shutdown-timeout slowlog-entry-max-argc slowlog-entry-max-string-len syslog-facility syslog-ident"),
+
+    /* The disk. Each write is durable, whatever these say. */
+    TRANSLATED("dir", TEXT, NULL, "data_dir"),
+    TRANSLATED("dbfilename", TEXT, "dump.rdb", NULL),
+    TRANSLATED("appendfilename", TEXT, "appendonly.aof", NULL),
+    TRANSLATED("appenddirname", TEXT, "appendonlydir", NULL),
+    HARMLESS(WORDS, "save"),
+    HARMLESS(YES_NO, "appendonly"),
+    HARMLESS(TEXT, "aof-disable-auto-gc aof-load-corrupt-tail-max-size aof-load-truncated "
+                   "aof-rewrite-incremental-fsync aof-timestamp-enabled aof-use-rdb-preamble appendfsync "
+                   "auto-aof-rewrite-min-size auto-aof-rewrite-percentage no-appendfsync-on-rewrite rdb-del-sync-files "
+                   "rdb-save-incremental-fsync rdb-version-check rdbchecksum rdbcompression sanitize-dump-payload "
+                   "stop-writes-on-bgsave-error"),
+
+    /* The data, and limits. */
+    TRANSLATED("databases", NUMBER, "16", NULL),
+    TRANSLATED("maxclients", NUMBER, NULL, "max_clients"),
+    TRANSLATED("maxmemory", TEXT, "0", "max_memory_bytes"),
+    TRANSLATED("notify-keyspace-events", TEXT, NULL, "keyspace_events"),
+    REFUSED("maxmemory-policy", TEXT, "noeviction",
+            "no key is evicted. A full node answers writes with -OOM. If that suits you, write noeviction"),
+    REFUSED("import-mode", YES_NO, "no", "keys always expire. mailraft-move --follow holds the dates by itself"),
+    WARNED("busy-reply-threshold lua-time-limit", NUMBER, "5000",
+           "a script is undone after 5 seconds, unless a JSON config sets script_timeout_ms"),
+    WARNED("proto-max-bulk-len", TEXT, NULL, "a request may have 8 MiB, unless a JSON config sets max_request_bytes"),
+    HARMLESS(WORDS, "client-output-buffer-limit"),
+    HARMLESS(TEXT, "active-defrag-cycle-max active-defrag-cycle-min active-defrag-cycle-us active-defrag-ignore-bytes "
+                   "active-defrag-max-scan-fields active-defrag-threshold-lower active-defrag-threshold-upper "
+                   "active-expire-effort activedefrag activerehashing array-slice-size array-sparse-kmax "
+                   "array-sparse-kmin client-query-buffer-limit hash-max-listpack-entries hash-max-listpack-value "
+                   "hash-max-ziplist-entries hash-max-ziplist-value hash-seed hll-sparse-max-bytes "
+                   "lazyfree-lazy-eviction lazyfree-lazy-expire lazyfree-lazy-server-del lazyfree-lazy-user-del "
+                   "lazyfree-lazy-user-flush lfu-decay-time lfu-log-factor list-compress-depth list-max-listpack-size "
+                   "list-max-ziplist-entries list-max-ziplist-size list-max-ziplist-value lua-replicate-commands "
+                   "maxmemory-clients maxmemory-eviction-tenacity maxmemory-samples set-max-intset-entries "
+                   "set-max-listpack-entries set-max-listpack-value stream-idmp-duration stream-idmp-maxsize "
+                   "stream-node-max-bytes stream-node-max-entries tracking-table-max-keys "
+                   "vset-force-single-threaded-execution zset-max-listpack-entries zset-max-listpack-value "
+                   "zset-max-ziplist-entries zset-max-ziplist-value"),
+
+    /* Replicas and Redis Cluster. The harmless ones matter only together with a refused one. */
+    REFUSED("replicaof slaveof", WORDS, "no one",
+            "Raft replicates the data. mailraft init makes a cluster, and mailraft-move --follow follows a Redis"),
+    REFUSED("min-replicas-to-write min-slaves-to-write", NUMBER, "0",
+            "a lone node has no replicas. In a cluster from mailraft init, each write waits for a majority"),
+    REFUSED("cluster-enabled", YES_NO, "no",
+            "there are no shards. For clients of Redis Cluster, write \"present_as\": \"cluster\" in a JSON config"),
+    HARMLESS(SECRET, "masterauth primaryauth"),
+    HARMLESS(TEXT, "dual-channel-replication-enabled masteruser min-replicas-max-lag min-slaves-max-lag primaryuser "
+                   "propagation-error-behavior repl-backlog-size repl-backlog-ttl repl-disable-tcp-nodelay "
+                   "repl-diskless-load repl-diskless-sync repl-diskless-sync-delay repl-diskless-sync-max-replicas "
+                   "repl-mptcp repl-ping-replica-period repl-ping-slave-period repl-timeout replica-announce-ip "
+                   "replica-announce-port replica-announced replica-full-sync-buffer-limit "
+                   "replica-ignore-disk-write-errors replica-ignore-maxmemory replica-lazy-flush replica-priority "
+                   "replica-read-only replica-serve-stale-data slave-announce-ip slave-announce-port "
+                   "slave-ignore-maxmemory slave-lazy-flush slave-priority slave-read-only slave-serve-stale-data"),
+    HARMLESS(TEXT, "cluster-allow-pubsubshard-when-down cluster-allow-reads-when-down cluster-allow-replica-migration "
+                   "cluster-announce-bus-port cluster-announce-client-ipv4 cluster-announce-client-ipv6 "
+                   "cluster-announce-client-port cluster-announce-client-tls-port cluster-announce-hostname "
+                   "cluster-announce-human-nodename cluster-announce-ip cluster-announce-port "
+                   "cluster-announce-tls-port cluster-blacklist-ttl cluster-compatibility-sample-ratio "
+                   "cluster-config-file cluster-config-save-behavior cluster-databases cluster-link-sendbuf-limit "
+                   "cluster-manual-failover-timeout cluster-migration-barrier cluster-node-timeout cluster-port "
+                   "cluster-preferred-endpoint-type cluster-replica-no-failover cluster-replica-validity-factor "
+                   "cluster-require-full-coverage cluster-slave-no-failover cluster-slave-validity-factor "
+                   "cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-log-max-len "
+                   "cluster-slot-migration-write-pause-timeout cluster-slot-stats-enabled "
+                   "slot-migration-max-failover-repl-bytes"),
+};
+
+static bool has_name(const struct directive *directive, const char *name)
+{
+    for (const char *at = directive->names; *at != '\0'; at += strspn(at, " ")) {
+        size_t length = strcspn(at, " ");
+        if (strncasecmp(at, name, length) == 0 && name[length] == '\0')
+            return true;
+        at += length;
+    }
+    return false;
+}
+
+const struct directive *directive_find(const char *name)
+{
+    for (size_t i = 0; i < sizeof DIRECTIVES / sizeof *DIRECTIVES; i++)
+        if (has_name(&DIRECTIVES[i], name))
+            return &DIRECTIVES[i];
+    return NULL;
+}

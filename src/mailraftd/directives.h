@@ -1,0 +1,37 @@
+/* directives.h - all directives of Redis 7.0 to 8.8 and of Valkey 9, and what a lone node does about each.
+ *
+ * conf/manual/redis-server.md describes the table for users. */
+#ifndef MAILRAFTD_DIRECTIVES_H
+#define MAILRAFTD_DIRECTIVES_H
+
+#include <stdbool.h>
+
+enum treatment {
+    DIRECTIVE_TRANSLATED, /* lone.c makes a setting of it */
+    DIRECTIVE_HARMLESS,   /* it tunes something that mailraft lacks or does by itself, and is ignored */
+    DIRECTIVE_WARNED,     /* any value but the usual one is ignored with a warning, because a user may miss it */
+    DIRECTIVE_REFUSED     /* any value but the usual one ends the start */
+};
+
+enum value_form {
+    VALUE_TEXT,   /* one word */
+    VALUE_WORDS,  /* any number of words */
+    VALUE_SECRET, /* one word, which no message shows */
+    VALUE_YES_NO,
+    VALUE_NUMBER
+};
+
+struct directive {
+    const char
+        *names; /* with spaces between them. They are synonyms, unless they are harmless or have no usual value */
+    enum treatment treatment;
+    enum value_form form;
+    const char *usual;  /* the value if none is given; NULL: there is none */
+    const char *key;    /* the setting that takes the value as it is, or whose errors concern it; NULL: none */
+    const char *reason; /* why it is warned of or refused, and what to do */
+};
+
+/* Returns the directive with this name, in any case, or NULL. */
+const struct directive *directive_find(const char *name);
+
+#endif

@@ -1,0 +1,365 @@
+#include "mailraftd/lone.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <json-c/json.h>
+
+#include "base/memory.h"
+#include "config/address.h"
+#include "data/keyspace.h"
+#include "mailraftd/credentials.h"
+#include "mailraftd/ports.h"
+#include "mailraftd/supervisor.h"
+
+#define CLUSTER_NAME "mailraft"
+#define DATA_FOLDER  "mailraft-data"
+#define HOSTS_MAX    4 /* of `bind` */
+
+struct translation {
+    const struct redis_conf *conf;
+    struct lone *lone;
+    struct json_object *object;
+    struct json_object *member; /* this node in cluster.members */
+    bool has_password;
+    struct mailraft_error *err;
+};
+
+/* ---- Tools ---- */
+
+/* Puts a value into the config, which takes it over. key: such as "tls.cert_file". */
+static void put(struct translation *work, const char *key, struct json_object *value)
+{
+    struct json_object *object = work->object, *inner;
+    for (const char *dot; (dot = strchr(key, '.')) != NULL; key = dot + 1, object = inner) {
+        char name[32];
+        snprintf(name, sizeof name, "%.*s", (int)(dot - key), key);
+        if (!json_object_object_get_ex(object, name, &inner))
+            json_object_object_add(object, name, inner = json_object_new_object());
+    }
+    json_object_object_add(object, key, value);
+}
+
+static const char *value_of(const struct translation *work, const char *name)
+{
+    return redis_conf_value(work->conf, name);
+}
+
+static bool is(const struct translation *work, const char *name, const char *value)
+{
+    return redis_conf_is(work->conf, name, value);
+}
+
+/* Refuses a directive that was given. */
+#define REFUSE(work, name, ...) redis_conf_refuse(redis_conf_find((work)->conf, name), (work)->err, __VA_ARGS__)
+
+/* Returns the position of a directive's value among some words, which end with NULL. Raises an error and returns -1 if
+ * it is none of them. */
+static int choose(struct translation *work, const char *name, const char *const *choices)
+{
+    char list[100] = "";
+    for (int i = 0; choices[i] != NULL; i++) {
+        if (is(work, name, choices[i]))
+            return i;
+        const char *joint = choices[i + 1] != NULL ? ", " : " or ";
+        snprintf(list + strlen(list), sizeof list - strlen(list), "%s%s", i > 0 ? joint : "", choices[i]);
+    }
+    REFUSE(work, name, "write %s", list);
+    return -1;
+}
+
+/* Writes the absolute path that a directive means, or an empty text if it names none. */
+static bool find_path(struct translation *work, const char *name, char path[DISK_PATH_MAX])
+{
+    const char *text = value_of(work, name);
+    bool is_whole = text[0] == '/' || text[0] == '\0';
+    return snprintf(path, DISK_PATH_MAX, "%s%s%s", is_whole ? "" : work->lone->files.dir, is_whole ? "" : "/", text) <
+               CONFIG_PATH_MAX ||
+           error_raise(work->err, &CONFIG_ERROR, "the path of %s is too long", name);
+}
+
+static bool put_whole_path(struct translation *work, const char *key, const char *path)
+{
+    put(work, key, json_object_new_string(path));
+    return strstr(path, "{id}") == NULL || /* the config would put a 1 there */
+           error_raise(work->err, &CONFIG_ERROR, "the path %s must not contain {id}", path);
+}
+
+static bool put_path(struct translation *work, const char *key, const char *name)
+{
+    char path[DISK_PATH_MAX];
+    return find_path(work, name, path) && put_whole_path(work, key, path);
+}
+
+/* ---- Directives that are not translated ---- */
+
+static bool is_usual(const struct given_directive *given)
+{
+    const struct directive *directive = given->directive;
+    if (directive->form == VALUE_WORDS && given->value[0] == '\0')
+        return true;
+    return directive->usual != NULL && strcasecmp(given->value, directive->usual) == 0;
+}
+
+static bool check_refused(const struct translation *work)
+{
+    for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)
+        if (given->directive->treatment == DIRECTIVE_REFUSED && !is_usual(given))
+            return redis_conf_refuse(given, work->err, "is refused: %s", given->directive->reason);
+    return true;
+}
+
+static void print_warnings(const struct redis_conf *conf)
+{
+    for (const struct given_directive *given = conf->first; given != NULL; given = given->next)
+        if (given->directive->treatment == DIRECTIVE_WARNED && !is_usual(given))
+            fprintf(stderr, "mailraftd: warning: %s is ignored: %s\n", given->place, given->directive->reason);
+}
+
+/* ---- Files and the process ---- */
+
+/* Like Redis, refuses a folder that is missing. After a typing error or a failed mount, the node would start empty. */
+static bool translate_dir(struct translation *work)
+{
+    struct redis_files *files = &work->lone->files;
+    const char *dir = value_of(work, "dir");
+    char data_dir[sizeof files->dir + sizeof "/" DATA_FOLDER];
+    struct stat status;
+    if (realpath(dir != NULL ? dir : ".", files->dir) == NULL || stat(files->dir, &status) != 0)
+        return dir != NULL ? REFUSE(work, "dir", "%s; make that folder, or name another one", strerror(errno))
+                           : error_raise_os(work->err, &CONFIG_ERROR, "Couldn't find the current folder");
+    if (!S_ISDIR(status.st_mode))
+        return REFUSE(work, "dir", "is no folder");
+    snprintf(data_dir, sizeof data_dir, "%s/" DATA_FOLDER, strcmp(files->dir, "/") == 0 ? "" : files->dir);
+    return put_whole_path(work, "data_dir", data_dir) && find_path(work, "dbfilename", files->dump) &&
+           find_path(work, "appendfilename", files->append_file) &&
+           find_path(work, "appenddirname", files->append_folder);
+}
+
+static bool translate_process(struct translation *work)
+{
+    static const char *const SUPERVISORS[] = {"no", "auto", "systemd", NULL};
+    static const char *const REDIS_LEVELS[] = {"debug", "verbose", "notice", "warning", "nothing", NULL};
+    static const char *const LEVELS[] = {"debug", "debug", "info", "warn", "error"};
+    struct daemon_settings *daemon = &work->lone->daemon;
+    int level = choose(work, "loglevel", REDIS_LEVELS);
+    if (level < 0 || choose(work, "supervised", SUPERVISORS) < 0)
+        return false;
+    put(work, "log.level", json_object_new_string(LEVELS[level]));
+    /* The end of a container's first process would end the container. */
+    bool is_supervised = (!is(work, "supervised", "no") && supervisor_exists()) || getpid() == 1;
+    daemon->detaches = is(work, "daemonize", "yes") && !is_supervised;
+    daemon->dir = work->lone->files.dir;
+    return find_path(work, "pidfile", daemon->pid_file) && find_path(work, "logfile", daemon->log_file);
+}
+
+/* ---- Who may connect ---- */
+
+static bool translate_password(struct translation *work)
+{
+    const char *text = value_of(work, "requirepass"), *file = getenv("MAILRAFT_PASSWORD_FILE");
+    const char *variable = getenv("MAILRAFT_PASSWORD");
+    bool has_text = text[0] != '\0', has_file = file != NULL && file[0] != '\0';
+    bool has_variable = variable != NULL && variable[0] != '\0';
+    work->has_password = has_text || has_file || has_variable;
+    if (has_text + has_file + has_variable > 1)
+        return error_raise(work->err, &CONFIG_ERROR,
+                           "use only one of requirepass, MAILRAFT_PASSWORD and MAILRAFT_PASSWORD_FILE");
+    if (!work->has_password && (file != NULL || variable != NULL)) /* a secret has probably failed to arrive */
+        return error_raise(work->err, &CONFIG_ERROR, "MAILRAFT_PASSWORD%s is empty; give it a value, or unset it",
+                           variable != NULL ? "" : "_FILE");
+    if (has_text)
+        put(work, "requirepass", json_object_new_string(text));
+    if (has_variable)
+        put(work, "requirepass.env", json_object_new_string("MAILRAFT_PASSWORD"));
+    if (is(work, "protected-mode", "no"))
+        put(work, "trusted_network", json_object_new_boolean(true));
+    return !has_file || put_whole_path(work, "requirepass.file", file);
+}
+
+static bool translate_tls(struct translation *work)
+{
+    static const char *const CHECKS[] = {"yes", "no", "optional", NULL};
+    if (choose(work, "tls-auth-clients", CHECKS) < 0)
+        return false;
+    if (is(work, "tls-port", "0"))
+        return true;
+    bool checks = is(work, "tls-auth-clients", "yes"), has_authority = !is(work, "tls-ca-cert-file", "");
+    if (is(work, "tls-cert-file", "") || is(work, "tls-key-file", ""))
+        return REFUSE(work, "tls-port", "needs tls-cert-file and tls-key-file");
+    if (checks && !has_authority)
+        return REFUSE(work, "tls-port", "needs tls-ca-cert-file, or tls-auth-clients no");
+    if (!is(work, "tls-protocols", "") && strcasestr(value_of(work, "tls-protocols"), "TLSv1.2") == NULL)
+        return REFUSE(work, "tls-protocols", "is refused: TLS 1.2 and 1.3 are always accepted");
+    put(work, "tls.peers", json_object_new_boolean(false));
+    put(work, "tls.client_certificates", json_object_new_boolean(checks));
+    return put_path(work, "tls.cert_file", "tls-cert-file") && put_path(work, "tls.key_file", "tls-key-file") &&
+           put_path(work, "tls.ca_file", has_authority ? "tls-ca-cert-file" : "tls-cert-file");
+}
+
+/* ---- Addresses ---- */
+
+struct hosts {
+    int count;
+    struct address list[HOSTS_MAX]; /* without ports */
+};
+
+static bool may_serve_others(const struct translation *work)
+{
+    return work->has_password || is(work, "protected-mode", "no");
+}
+
+/* word: one of `bind`. A - before it allows the machine to lack the address. */
+static bool add_host(struct translation *work, const char *word, struct hosts *hosts)
+{
+    struct address address = {.port = 0};
+    const char *host = word + (word[0] == '-');
+    host = strcmp(host, "*") == 0 ? "0.0.0.0" : strcmp(host, "::*") == 0 ? "::" : host;
+    if (snprintf(address.host, sizeof address.host, "%s", host) >= (int)sizeof address.host)
+        return REFUSE(work, "bind", "has a name that is too long");
+    for (int i = 0; i < hosts->count; i++)
+        if (address_same(&hosts->list[i], &address))
+            return true;
+    if (word[0] == '-' && !ports_is_here(&address))
+        return true;
+    if (hosts->count == HOSTS_MAX)
+        return REFUSE(work, "bind", "may have at most %d addresses", HOSTS_MAX);
+    hosts->list[hosts->count++] = address;
+    bool needs_certificate = is(work, "port", "0") && is(work, "tls-auth-clients", "yes");
+    return address_is_loopback(&address) || may_serve_others(work) || needs_certificate ||
+           REFUSE(work, "bind",
+                  "other machines can reach %s, and clients need no password; set requirepass or MAILRAFT_PASSWORD, "
+                  "or --protected-mode no if only trusted machines can reach it",
+                  host);
+}
+
+/* Without `bind`, Redis serves other machines if it has a password or is not in protected mode. So does this node. */
+static bool find_hosts(struct translation *work, struct hosts *hosts)
+{
+    const char *text = value_of(work, "bind");
+    if (text == NULL)
+        text = may_serve_others(work) ? "* -::*" : "127.0.0.1";
+    char *words = strcpy(memory_new(strlen(text) + 1), text), *rest = words;
+    bool good = true;
+    for (const char *word; good && (word = strtok_r(rest, " \t", &rest)) != NULL;)
+        good = add_host(work, word, hosts);
+    memory_free(words);
+    return good;
+}
+
+static bool find_port(struct translation *work, const char *name, uint16_t *port)
+{
+    long long number = strtoll(value_of(work, name), NULL, 10);
+    *port = (uint16_t)number;
+    return *port == number || REFUSE(work, name, "write a number from 0 to 65535");
+}
+
+static struct json_object *address_new(struct address address, uint16_t port)
+{
+    char text[ADDRESS_TEXT_MAX];
+    address.port = port;
+    return json_object_new_string(address_format(&address, text, sizeof text));
+}
+
+static void put_addresses(struct translation *work, const struct hosts *hosts, uint16_t port)
+{
+    struct address own = hosts->list[0];
+    if (!address_is_one_machine(&own)) {
+        put(work, "listen.client", address_new(own, port));
+        strcpy(own.host, strchr(own.host, ':') != NULL ? "::1" : "127.0.0.1");
+    }
+    json_object_object_add(work->member, "client", address_new(own, port));
+}
+
+static bool translate_addresses(struct translation *work)
+{
+    struct hosts hosts = {.count = 0};
+    struct address peer;
+    uint16_t port, tls_port;
+    if (!find_port(work, "port", &port) || !find_port(work, "tls-port", &tls_port))
+        return false;
+    if (port != 0 && port == tls_port)
+        return REFUSE(work, "tls-port", "is also the port without TLS; add --port 0, or choose another one");
+    if ((port != 0 || tls_port != 0) && !find_hosts(work, &hosts))
+        return false;
+    if (hosts.count == 0 && is(work, "unixsocket", ""))
+        return error_raise(work->err, &CONFIG_ERROR,
+                           "no client could connect; set port and bind, tls-port, or unixsocket");
+    do {
+        if (!ports_reserve(&peer, work->err))
+            return false;
+    } while (peer.port == port || peer.port == tls_port);
+    json_object_object_add(work->member, "peer", address_new(peer, peer.port));
+    if (hosts.count > 0)
+        put_addresses(work, &hosts, tls_port != 0 ? tls_port : port);
+    return true;
+}
+
+/* ---- The rest ---- */
+
+static bool translate_data(struct translation *work)
+{
+    static const char *const DEBUGGERS[] = {"no", "yes", "local", NULL};
+    const char *memory = value_of(work, "maxmemory");
+    long long databases = strtoll(value_of(work, "databases"), NULL, 10);
+    if (databases < 1 || databases > DATABASE_COUNT)
+        return REFUSE(work, "databases", "is refused: there are always %d", DATABASE_COUNT);
+    if (choose(work, "enable-debug-command", DEBUGGERS) < 0)
+        return false;
+    if (is(work, "enable-debug-command", "yes") ||
+        (is(work, "enable-debug-command", "local") && !may_serve_others(work)))
+        put(work, "debug_commands", json_object_new_boolean(true));
+    if (memory[0] != '0' || strtoll(memory, NULL, 10) != 0)
+        put(work, "max_memory_bytes", json_object_new_string(memory));
+    for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)
+        if (given->directive->form == VALUE_NUMBER && given->directive->key != NULL &&
+            strncmp(given->directive->key, "max", 3) == 0)
+            put(work, given->directive->key, json_object_new_int64(strtoll(given->value, NULL, 10)));
+    return true;
+}
+
+static void put_cluster(struct translation *work)
+{
+    struct json_object *members = json_object_new_array();
+    work->member = json_object_new_object();
+    json_object_object_add(work->member, "id", json_object_new_int(1));
+    json_object_array_add(members, work->member);
+    put(work, "id", json_object_new_int(1));
+    put(work, "cluster.name", json_object_new_string(CLUSTER_NAME));
+    put(work, "cluster.members", members);
+}
+
+/* Puts the place of a directive before an error about its setting. Returns false. */
+static bool blame(const struct redis_conf *conf, struct mailraft_error *err)
+{
+    for (const struct given_directive *given = conf->first; given != NULL; given = given->next) {
+        const char *key = given->directive->key;
+        if (key != NULL && strncmp(err->message, key, strlen(key)) == 0 && err->message[strlen(key)] == ':')
+            return error_prefix(err, "%s", given->place);
+    }
+    return false;
+}
+
+struct json_object *lone_configure(const struct redis_conf *conf, struct lone *lone, struct config *config,
+                                   struct mailraft_error *err)
+{
+    struct translation work = {.conf = conf, .lone = lone, .object = json_object_new_object(), .err = err};
+    put_cluster(&work);
+    bool good = check_refused(&work) && translate_dir(&work) && translate_process(&work) && translate_password(&work) &&
+                translate_tls(&work) && translate_addresses(&work) && translate_data(&work) &&
+                (config_take(work.object, NULL, 0, config, err) || blame(conf, err));
+    if (good)
+        credentials_draw(&config->cluster_secret);
+    if (!good || !(credentials_open(config, err) || blame(conf, err))) {
+        json_object_put(work.object);
+        return NULL;
+    }
+    print_warnings(conf);
+    return work.object;
+}

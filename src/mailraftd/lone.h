@@ -1,0 +1,27 @@
+/* lone.h - makes the config of a *lone node*, which runs in place of a redis-server, from that program's directives.
+ *
+ * The directives become the JSON object that a config file would hold, and config.h checks it like any other. The node
+ * is member 1 of the cluster "mailraft". So a JSON config with these names can take its folder over later.
+ * Variables: MAILRAFT_PASSWORD and MAILRAFT_PASSWORD_FILE, and no others.
+ * Peers:     the port for peers is a free one of the loopback interface. It has a random secret, because otherwise any
+ *            user of this machine could get around the password there.
+ * Errors:    CONFIG_ERROR, whose message names the directive. BIND_ERROR if there is no free port. */
+#ifndef MAILRAFTD_LONE_H
+#define MAILRAFTD_LONE_H
+
+#include "mailraftd/config.h"
+#include "mailraftd/daemon.h"
+#include "mailraftd/redis_conf.h"
+#include "mailraftd/takeover.h"
+
+struct lone { /* what the directives say beside the config */
+    struct daemon_settings daemon;
+    struct redis_files files;
+};
+
+/* Returns the JSON object, for json_object_put(), or NULL after an error. Fills in *config from it, and loads its
+ * credentials. Prints warnings on standard error. */
+struct json_object *lone_configure(const struct redis_conf *conf, struct lone *lone, struct config *config,
+                                   struct mailraft_error *err);
+
+#endif

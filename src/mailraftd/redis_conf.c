@@ -1,0 +1,356 @@
+#include "mailraftd/redis_conf.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <glob.h>
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/buffer.h"
+#include "base/memory.h"
+#include "config/config_keys.h"
+#include "resp/number.h"
+#include "resp/resp.h"
+
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#define BLANKS          " \t\v\f\r\n"
+#define FILES_MAX       200 /* ends files that include each other */
+
+/* ---- What was given ---- */
+
+void redis_conf_fini(struct redis_conf *conf)
+{
+    for (struct given_directive *given; (given = conf->first) != NULL; memory_free(given))
+        conf->first = given->next;
+}
+
+const struct given_directive *redis_conf_find(const struct redis_conf *conf, const char *name)
+{
+    const struct directive *directive = directive_find(name);
+    const struct given_directive *given = conf->first;
+    assert(directive != NULL);
+    while (given != NULL && given->directive != directive)
+        given = given->next;
+    return given;
+}
+
+const char *redis_conf_value(const struct redis_conf *conf, const char *name)
+{
+    const struct given_directive *given = redis_conf_find(conf, name);
+    return given != NULL ? given->value : directive_find(name)->usual;
+}
+
+bool redis_conf_is(const struct redis_conf *conf, const char *name, const char *value)
+{
+    return strcasecmp(redis_conf_value(conf, name), value) == 0;
+}
+
+bool redis_conf_path(const struct redis_conf *conf, const char *text, char path[DISK_PATH_MAX],
+                     struct mailraft_error *err)
+{
+    const char *dir = text[0] != '/' ? redis_conf_value(conf, "dir") : NULL;
+    return snprintf(path, DISK_PATH_MAX, "%s%s%s", dir != NULL ? dir : "", dir != NULL ? "/" : "", text) <
+               DISK_PATH_MAX ||
+           error_raise(err, &CONFIG_ERROR, "the path \"%.80s...\" is too long", text);
+}
+
+bool redis_conf_refuse(const struct given_directive *given, struct mailraft_error *err, const char *format, ...)
+{
+    char reason[MAILRAFT_ERROR_MESSAGE_MAX];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(reason, sizeof reason, format, arguments);
+    va_end(arguments);
+    /* The words of a directive that has no usual value may hold a password, as those of `user` do. */
+    const struct directive *directive = given->directive;
+    if (directive->form == VALUE_SECRET || (directive->treatment == DIRECTIVE_REFUSED && directive->usual == NULL))
+        return error_raise(err, &CONFIG_ERROR, "%s: %s", given->place, reason);
+    return error_raise(err, &CONFIG_ERROR, "%s \"%.200s\": %s", given->place, given->value, reason);
+}
+
+/* ---- One directive ---- */
+
+/* Takes over a directive, in place of an earlier one. */
+static void keep(struct redis_conf *conf, struct given_directive *given)
+{
+    struct given_directive **link = &conf->first;
+    while (*link != NULL && (*link)->directive != given->directive)
+        link = &(*link)->next;
+    given->next = *link != NULL ? (*link)->next : NULL;
+    memory_free(*link);
+    *link = given;
+}
+
+static struct given_directive *given_new(const struct directive *directive, const char *place, const struct text *words,
+                                         size_t count)
+{
+    size_t size = 1;
+    for (size_t i = 0; i < count; i++)
+        size += words[i].size + 1;
+    struct given_directive *given = memory_new(sizeof *given + size);
+    given->directive = directive;
+    snprintf(given->place, sizeof given->place, "%s", place);
+    char *end = given->value;
+    for (size_t i = 0; i < count; i++) {
+        if (i > 0)
+            *end++ = ' ';
+        end = mempcpy(end, words[i].bytes, words[i].size);
+    }
+    return given;
+}
+
+static bool check_form(const struct given_directive *given, const struct text *words, size_t count,
+                       struct mailraft_error *err)
+{
+    enum value_form form = given->directive->form;
+    int64_t number;
+    for (size_t i = 0; i < count; i++)
+        if (memchr(words[i].bytes, '\0', words[i].size) != NULL)
+            return error_raise(err, &CONFIG_ERROR, "%s: the value has a zero byte", given->place);
+    if (form == VALUE_WORDS)
+        return true;
+    if (count != 1)
+        return error_raise(err, &CONFIG_ERROR, "%s: needs one value%s", given->place,
+                           count == 0 ? "" : "; put a value with spaces in quotes, and a comment on a line of its own");
+    if (form == VALUE_YES_NO && !text_is(words[0], "yes") && !text_is(words[0], "no"))
+        return redis_conf_refuse(given, err, "write yes or no");
+    return form != VALUE_NUMBER || number_read(words[0], &number) ||
+           redis_conf_refuse(given, err, "write a whole number");
+}
+
+/* Reads the files that a pattern names. As in Redis, a pattern with wildcards may match nothing. */
+static bool include(struct redis_conf *conf, const struct given_directive *given, struct mailraft_error *err)
+{
+    char pattern[DISK_PATH_MAX];
+    if (!redis_conf_path(conf, given->value, pattern, err))
+        return error_prefix(err, "%s", given->place);
+    if (conf->file_count >= FILES_MAX)
+        return redis_conf_refuse(given, err, "more than %d files were read; do they include each other?", FILES_MAX);
+    if (strpbrk(given->value, "*?[") == NULL)
+        return (access(pattern, R_OK) == 0 || redis_conf_refuse(given, err, "%s: %s", pattern, strerror(errno))) &&
+               redis_conf_read_file(conf, pattern, err);
+    glob_t found;
+    int result = glob(pattern, GLOB_ERR, NULL, &found);
+    bool good = result == 0 || result == GLOB_NOMATCH || errno == ENOENT ||
+                redis_conf_refuse(given, err, "Couldn't list its folder: %s", strerror(errno));
+    for (size_t i = 0; result == 0 && good && i < found.gl_pathc; i++)
+        good = redis_conf_read_file(conf, found.gl_pathv[i], err);
+    globfree(&found);
+    return good;
+}
+
+static bool change_dir(struct redis_conf *conf, const struct given_directive *given, struct mailraft_error *err)
+{
+    char path[DISK_PATH_MAX];
+    if (given->value[0] == '\0')
+        return redis_conf_refuse(given, err, "write the path of a folder");
+    if (!redis_conf_path(conf, given->value, path, err))
+        return error_prefix(err, "%s", given->place);
+    keep(conf, given_new(given->directive, given->place, (struct text[]){text_from(path)}, 1));
+    return true;
+}
+
+/* words: the directive's values. */
+static bool take(struct redis_conf *conf, const struct directive *directive, const char *place,
+                 const struct text *words, size_t count, struct mailraft_error *err)
+{
+    struct given_directive *given = given_new(directive, place, words, count);
+    bool good = check_form(given, words, count, err);
+    if (good && strcmp(directive->names, "include") == 0) {
+        good = include(conf, given, err);
+    } else if (good && strcmp(directive->names, "dir") == 0) {
+        good = change_dir(conf, given, err);
+    } else if (good && directive->treatment != DIRECTIVE_HARMLESS) {
+        keep(conf, given);
+        return true;
+    }
+    memory_free(given);
+    return good;
+}
+
+/* ---- Lines ---- */
+
+/* where: what comes before the directive's name in messages. */
+static bool take_words(struct redis_conf *conf, const char *where, const struct text *words, size_t count,
+                       struct mailraft_error *err)
+{
+    char name[REDIS_CONF_NAME_MAX], place[sizeof conf->first->place];
+    snprintf(name, sizeof name, "%.*s", (int)words[0].size, (const char *)words[0].bytes);
+    const struct directive *directive = strlen(name) == words[0].size ? directive_find(name) : NULL;
+    if (directive != NULL) {
+        snprintf(place, sizeof place, "%s%s", where, name);
+        return take(conf, directive, place, words + 1, count - 1, err);
+    }
+    /* A lone word may be a password that has slipped into a line of its own. So may what follows an = or a colon. */
+    int shown = count > 1 ? (int)strcspn(name, "=:") : 0;
+    return error_raise(err, &CONFIG_ERROR, "%sunknown directive%s%.*s; write a name, a space and a value", where,
+                       shown > 0 ? " " : "", shown, name);
+}
+
+/* Redis splits a line of its config as it splits an inline command. */
+static bool read_line(struct redis_conf *conf, const char *where, const char *text, size_t size,
+                      struct mailraft_error *err)
+{
+    if (size > RESP_LINE_MAX / 2)
+        return error_raise(err, &CONFIG_ERROR, "%sthe line is longer than %d bytes", where, RESP_LINE_MAX / 2);
+    struct mailraft_buffer line = {.bytes = NULL};
+    mailraft_buffer_put(&line, " ", 1); /* otherwise a * would begin an array */
+    mailraft_buffer_put(&line, text, size);
+    mailraft_buffer_put(&line, "\n", 1);
+    struct resp_reader *reader = resp_reader_new(RESP_LINE_MAX);
+    size_t used, count = 0;
+    bool good = resp_read(reader, line.bytes, line.size, &used) == RESP_WHOLE ||
+                error_raise(err, &CONFIG_ERROR, "%sa quote is not closed, or no space follows it", where);
+    const struct text *words = good ? resp_arguments(reader, &count) : NULL;
+    good = good && (count == 0 || take_words(conf, where, words, count, err));
+    resp_reader_free(reader);
+    buffer_fini(&line);
+    return good;
+}
+
+static const char *skip_mark(const char *text)
+{
+    return text + (strncmp(text, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0 ? strlen(BYTE_ORDER_MARK) : 0);
+}
+
+bool redis_conf_read_text(struct redis_conf *conf, const char *name, const char *text, size_t size,
+                          struct mailraft_error *err)
+{
+    if (strlen(text) != size)
+        return error_raise(err, &CONFIG_ERROR, "%s has a zero byte; save it as UTF-8, not as UTF-16", name);
+    for (int number = 1; *text != '\0'; number++) {
+        char where[sizeof conf->first->place - REDIS_CONF_NAME_MAX];
+        snprintf(where, sizeof where, "%.200s:%d: ", name, number);
+        text = skip_mark(text); /* files that were joined have one in the middle */
+        text += strspn(text, " \t");
+        size_t length = strcspn(text, "\r\n");
+        if (text[0] != '#' && !read_line(conf, where, text, length, err))
+            return false;
+        text += length;
+        text += *text == '\r';
+        text += *text == '\n';
+    }
+    return true;
+}
+
+/* ---- Files ---- */
+
+/* Reads a file or a pipe to its end, and puts a zero behind the text, which does not count. */
+static bool read_all(int fd, const char *name, struct mailraft_buffer *text, struct mailraft_error *err)
+{
+    char part[4096];
+    ssize_t got;
+    while (text->size <= CONFIG_BYTES_MAX && (got = read(fd, part, sizeof part)) != 0) {
+        if (got < 0)
+            return error_raise_os(err, &CONFIG_ERROR, "Couldn't read %s", name);
+        mailraft_buffer_put(text, part, (size_t)got);
+    }
+    mailraft_buffer_put(text, "", 1);
+    return --text->size <= CONFIG_BYTES_MAX ||
+           error_raise(err, &CONFIG_ERROR, "%s: is larger than %d bytes", name, CONFIG_BYTES_MAX);
+}
+
+static bool read_path(const char *path, struct mailraft_buffer *text, struct mailraft_error *err)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return error_raise_os(err, &CONFIG_ERROR, "Couldn't open %s", path);
+    bool good = read_all(fd, path, text, err);
+    close(fd);
+    return good;
+}
+
+bool redis_conf_read_file(struct redis_conf *conf, const char *path, struct mailraft_error *err)
+{
+    struct mailraft_buffer text = {.bytes = NULL};
+    bool is_input = strcmp(path, "-") == 0;
+    const char *name = is_input ? "standard input" : path;
+    conf->file_count++;
+    bool good = (is_input ? read_all(STDIN_FILENO, name, &text, err) : read_path(path, &text, err)) &&
+                redis_conf_read_text(conf, name, (const char *)text.bytes, text.size, err);
+    buffer_fini(&text);
+    return good;
+}
+
+static bool ends_with(const char *text, const char *end)
+{
+    return strlen(text) >= strlen(end) && strcasecmp(text + strlen(text) - strlen(end), end) == 0;
+}
+
+bool redis_conf_recognizes(const char *path)
+{
+    struct stat status;
+    struct mailraft_error ignored;
+    struct mailraft_buffer text = {.bytes = NULL};
+    bool is_conf = strcmp(path, "-") == 0 || ends_with(path, ".conf");
+    if (strcmp(path, "-") != 0 && !ends_with(path, ".json") && stat(path, &status) == 0 && S_ISREG(status.st_mode) &&
+        read_path(path, &text, &ignored)) {
+        const char *first = skip_mark((const char *)text.bytes);
+        first += strspn(first, BLANKS);
+        if (*first != '\0')
+            is_conf = strchr("{[/", *first) == NULL && (is_conf || strstr(first, "\"cluster\"") == NULL);
+    }
+    buffer_fini(&text);
+    return is_conf;
+}
+
+/* ---- Flags ---- */
+
+static bool is_flag(const char *argument)
+{
+    return strncmp(argument, "--", 2) == 0;
+}
+
+/* Returns the directive of "--NAME", "--NAME=VALUE" or "--NAME VALUE", or NULL. */
+static const struct directive *directive_of(const char *flag, char name[REDIS_CONF_NAME_MAX])
+{
+    if (flag == NULL || !is_flag(flag))
+        return NULL;
+    snprintf(name, REDIS_CONF_NAME_MAX, "%.*s", (int)strcspn(flag + 2, "= "), flag + 2);
+    return directive_find(name);
+}
+
+/* As in Redis, all words up to the next flag are values, and a first value may look like a flag. But a config may
+ * follow, because a container's own flags come before those of its user. */
+int redis_conf_flag_length(char *const *arguments)
+{
+    char name[REDIS_CONF_NAME_MAX];
+    const struct directive *directive = directive_of(arguments[0], name);
+    if (directive == NULL)
+        return 0;
+    if (arguments[0][2 + strlen(name)] != '\0' || arguments[1] == NULL)
+        return 1;
+    if (is_flag(arguments[1]) && (directive->form != VALUE_SECRET || directive_of(arguments[1], name) != NULL))
+        return 1;
+    int length = 2;
+    for (const char *next; (next = arguments[length]) != NULL && !is_flag(next); length++)
+        if (strcmp(next, "-") == 0 || ends_with(next, ".conf") || ends_with(next, ".json"))
+            break;
+    return length;
+}
+
+bool redis_conf_read_flag(struct redis_conf *conf, char *const *arguments, struct mailraft_error *err)
+{
+    char name[REDIS_CONF_NAME_MAX], place[REDIS_CONF_NAME_MAX + 2];
+    const struct directive *directive = directive_of(arguments[0], name);
+    size_t length = (size_t)redis_conf_flag_length(arguments), count = 0;
+    char *rest = arguments[0] + 2 + strlen(name);
+    struct text *words = memory_new(length * sizeof *words);
+    if (*rest == '=')
+        words[count++] = text_from(rest + 1);
+    for (size_t i = 1; i < length; i++)
+        words[count++] = text_from(arguments[i]);
+    snprintf(place, sizeof place, "--%s", name);
+    bool good = *rest == ' ' ? read_line(conf, "--", arguments[0] + 2, strlen(arguments[0] + 2), err)
+                             : take(conf, directive, place, words, count, err);
+    memory_free(words);
+    for (size_t i = 0; directive->form == VALUE_SECRET && i < length; i++) {
+        char *secret = i > 0 ? arguments[i] : rest + (*rest != '\0');
+        memset(secret, '*', strlen(secret));
+    }
+    return good;
+}
