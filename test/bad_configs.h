@@ -13,7 +13,10 @@
 #define CLUSTER_OF(members)   "'cluster':{'name':'c','members':[" members "]}"
 #define WITH(more)            "{'id':1,'data_dir':'d'," CLUSTER_OF(THREE_MEMBERS) more "}"
 #define WITH_MEMBERS(members) "{'id':1,'data_dir':'d'," CLUSTER_OF(members) "}"
-#define ADDRESS_RIGHT         "is not an address; write 'host:port', with a port from 1 to 65535"
+#define LONG_SOCKET                                                                                                    \
+    "/sssssssssssssssssssssssssssssssssssssssssssssssssssss"                                                           \
+    "ssssssssssssssssssssssssssssssssssssssssssssssssssssss"
+#define ADDRESS_RIGHT "is not an address; write 'host:port', with a port from 1 to 65535"
 #define NO_MACHINE(key)                                                                                                \
     "leads others to no machine; write the member`s own address, and what it is to bind in listen." key                \
     " of its own config"
@@ -190,7 +193,13 @@ static const struct bad_config {
     /* listen */
     {WITH(",'listen':'127.0.0.1:1'"), "listen: '127.0.0.1:1' must be an object: {...}"},
     {WITH(",'listen':{'peers':'127.0.0.1:1'}"),
-     "listen.peers: '127.0.0.1:1' is not known; the keys here are peer, client, admin, operator"},
+     "listen.peers: '127.0.0.1:1' is not known; the keys here are peer, client, admin, operator, unix, unix_mode"},
+    {WITH(",'listen':{'unix_mode':770}"),
+     "listen.unix_mode: 770 is not right; write the permissions as an octal text, such as '770'"},
+    {WITH(",'listen':{'unix_mode':'780'}"),
+     "listen.unix_mode: '780' is not right; write the permissions as an octal text, such as '770'"},
+    {WITH(",'listen':{'unix':'" LONG_SOCKET "'}"),
+     "listen.unix: '" LONG_SOCKET "' has 108 bytes; the path of a socket may have 107"},
     {WITH(",'listen':{'peer':'127.0.0.1'}"), "listen.peer: '127.0.0.1' " ADDRESS_RIGHT},
     {WITH(",'listen':{'client':'127.0.0.1:7101'}"),
      "listen.client: '127.0.0.1:7101' is taken by listen.peer; each needs an address of its own"},

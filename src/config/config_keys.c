@@ -32,6 +32,7 @@ static const char *const WRONG[] = {
     [KEY_LEVEL] = "is no level; write \"error\", \"warn\", \"info\", \"debug\" or \"trace\"",
     [KEY_NAME] = "is no name; write 1 to 64 printable ASCII characters without spaces and quotes",
     [KEY_VARIABLE] = "is no name of a variable; write letters, digits and _, without $ and braces",
+    [KEY_MODE] = "is not right; write the permissions as an octal text, such as \"770\"",
     [KEY_PATH] = "is no file; write a path, such as \"node{id}.crt\"",
     [KEY_DATA_DIR] = "is no folder; write a path, such as \"data/{id}\"",
 };
@@ -200,6 +201,10 @@ static bool put_value(const struct config_key *key, struct json_object *value, v
         return put_name(text, field);
     case KEY_VARIABLE:
         return put_variable(text, field);
+    case KEY_MODE:
+        number = strtoll(text, NULL, 8);
+        put_number(key, number, field);
+        return text[0] != '\0' && text[strspn(text, "01234567")] == '\0' && number <= 0777;
     case KEY_PATH:
         return text[0] != '\0' && snprintf(field, key->size, "%s", text) < CONFIG_PATH_MAX;
     case KEY_DATA_DIR:

@@ -40,6 +40,7 @@ enum key_kind {
     KEY_MEMBERS,      /* a list of objects with the keys of a member */
     KEY_SECRET,       /* a text, {"file": ...} or {"env": ...} */
     KEY_VARIABLE,     /* the name of an environment variable */
+    KEY_MODE,         /* the permissions of a file, as an octal text */
     KEY_PATH,         /* a file; node_config_set_paths() completes the path later */
     KEY_DATA_DIR      /* a folder; node_config_set_paths() stores it later, because it depends on the id */
 };

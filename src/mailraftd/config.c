@@ -39,6 +39,8 @@ static const struct config_key LISTEN[] = {
     {"client", KEY_ADDRESS, TO(service.clients.listen)},
     {"admin", KEY_ADDRESS, TO(listen_admin)},
     {"operator", KEY_ADDRESS, TO(service.clients.listen_operator)},
+    {"unix", KEY_PATH, TO(listen_unix)},
+    {"unix_mode", KEY_MODE, TO(service.clients.unix_mode)},
     {.name = NULL},
 };
 
@@ -218,6 +220,20 @@ bool config_fit_memory(struct config *config, uint64_t available)
 
 /* ---- The file ---- */
 
+static bool set_unix_path(struct config *config, struct mailraft_error *err)
+{
+    struct clients_settings *clients = &config->service.clients;
+    if (!node_config_set_path(&config->paths, "listen.unix", config->listen_unix, err))
+        return false;
+    size_t size = strlen(config->listen_unix);
+    if (size >= sizeof clients->listen_unix)
+        return error_raise(err, &CONFIG_ERROR,
+                           "listen.unix: \"%.200s\" has %zu bytes; the path of a socket may have %zu",
+                           config->listen_unix, size, sizeof clients->listen_unix - 1);
+    memcpy(clients->listen_unix, config->listen_unix, size);
+    return true;
+}
+
 /* Makes all paths absolute. A relative one starts from the config's folder. */
 static bool set_paths(struct json_object *object, struct config *config, struct mailraft_error *err)
 {
@@ -225,7 +241,8 @@ static bool set_paths(struct json_object *object, struct config *config, struct 
         (struct config_paths){.config_file = config->path != NULL ? config->path : ".", .id = config->node.id};
     return node_config_set_paths(&config->paths, object, &config->node, &config->tls_files, err) &&
            node_config_set_path(&config->paths, "requirepass.file", config->password.file, err) &&
-           node_config_set_path(&config->paths, "cluster.secret.file", config->cluster_secret.file, err);
+           node_config_set_path(&config->paths, "cluster.secret.file", config->cluster_secret.file, err) &&
+           set_unix_path(config, err);
 }
 
 bool config_take(struct json_object *object, const char *path, raft_id id, struct config *config,

@@ -8,7 +8,6 @@
 
 #include "base/memory.h"
 #include "mail/arrivals.h"
-#include "net/door.h"
 #include "redis/commands/acl_check.h"
 #include "redis/commands/commands.h"
 #include "store/store.h"
@@ -25,8 +24,8 @@ struct service {
     struct store *store;
     struct mailraft_machine machine;
     struct node *node;
-    char bound[DOOR_TEXT_MAX]; /* where clients_open() listens */
-    struct pile *pile;         /* of the clients' thread */
+    char bound[CLIENTS_BOUND_MAX]; /* where clients_open() listens */
+    struct pile *pile;             /* of the clients' thread */
     struct sessions *sessions;
     struct clients *clients;
 };
@@ -69,8 +68,10 @@ struct service *service_new(const struct service_settings *settings)
     service->store = store_new(settings->sessions.memory_bytes_max, settings->feature_highest);
     service->machine = store_machine(service->store);
     service->settings.sessions.store = service->store;
-    service->settings.sessions.is_portless = settings->clients.listen.port == 0;
-    service->settings.sessions.refuse_without_leader &= !service->settings.sessions.is_portless;
+    service->settings.sessions.is_portless = !clients_can_connect(&settings->clients);
+    service->settings.sessions.unix_path = service->settings.clients.listen_unix;
+    service->settings.sessions.unix_mode = settings->clients.unix_mode;
+    service->settings.sessions.refuse_without_leader &= settings->clients.listen.port != 0;
     service->pile = pile_new();
     return service;
 }
@@ -82,7 +83,7 @@ struct pile *service_pile(const struct service *service)
 
 size_t service_clients_max(const struct service *service)
 {
-    return service->settings.clients.listen.port != 0 ? service->settings.clients.connections_max : 0;
+    return clients_can_connect(&service->settings.clients) ? service->settings.clients.connections_max : 0;
 }
 
 const struct mailraft_machine *service_machine(const struct service *service)

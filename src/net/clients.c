@@ -4,6 +4,8 @@
 #include <limits.h>
 #include <netinet/tcp.h>
 #include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <unistd.h>
 
@@ -34,9 +36,11 @@
 #define STOP_STEPS_MAX      50
 #define STOP_IDLE_STEPS_MAX 5 /* in a row without progress */
 
+enum { DOOR_MAIN, DOOR_OPERATOR, DOOR_UNIX, DOOR_COUNT }; /* only the first ever refuses */
+
 struct clients {
     struct connections connections;
-    struct door door, operator_door; /* count 0: there is none */
+    struct door doors[DOOR_COUNT]; /* count 0: there is none */
     struct pile *pile;
     struct bell bell; /* rung by the first letter that comes while the thread sleeps, and by clients_stop() */
     struct thread thread;
@@ -51,8 +55,8 @@ struct clients {
     struct letter *early_letter; /* taken while looking for work; NULL: none */
     int64_t accept_us;           /* when to accept clients again; 0: now, CLOCK_NEVER: no more */
     size_t count_at_pause;       /* how many connections there were when accepting failed */
-    bool refuses;                /* `door` takes no connections */
-    int64_t listen_us;           /* when to try again, after `door` could not listen; 0: it has not failed */
+    bool refuses;                /* the main door takes no connections */
+    int64_t listen_us;           /* when to try again, after that door could not listen; 0: it has not failed */
     bool stopping;
     int steps, idle_steps; /* of the stop so far */
     size_t unsent_bytes;   /* at the end of the last step */
@@ -84,21 +88,17 @@ static bool watch(int epoll, int fd, void *what, struct mailraft_error *err)
            error_raise_os(err, &SERVER_ERROR, "Couldn't wait for clients");
 }
 
-static bool watch_if_open(int epoll, struct door *door, struct mailraft_error *err)
-{
-    return door->count == 0 || watch(epoll, door->fd, door, err);
-}
-
 static bool open_epoll(struct clients *clients, int *epoll, struct mailraft_error *err)
 {
     *epoll = epoll_create1(EPOLL_CLOEXEC);
     if (*epoll < 0)
         return error_raise_os(err, &SERVER_ERROR, "Couldn't make an epoll");
-    if (watch(*epoll, clients->bell.fd, &clients->bell, err) && watch_if_open(*epoll, &clients->door, err) &&
-        watch_if_open(*epoll, &clients->operator_door, err))
-        return true;
-    close(*epoll);
-    return false;
+    bool good = watch(*epoll, clients->bell.fd, &clients->bell, err);
+    for (struct door *door = clients->doors; good && door < clients->doors + DOOR_COUNT; door++)
+        good = door->count == 0 || watch(*epoll, door->fd, door, err);
+    if (!good)
+        close(*epoll);
+    return good;
 }
 
 static void ring(void *context)
@@ -119,23 +119,34 @@ static bool open_door(struct door *door, const struct address *address, const st
     return true;
 }
 
+static bool open_doors(struct door doors[DOOR_COUNT], const struct clients_settings *settings,
+                       struct mailraft_error *err)
+{
+    return open_door(&doors[DOOR_MAIN], &settings->listen, settings, err) &&
+           open_door(&doors[DOOR_OPERATOR], &settings->listen_operator, settings, err) &&
+           (settings->listen_unix[0] == '\0' ||
+            door_open_unix(&doors[DOOR_UNIX], settings->listen_unix, settings->unix_mode, err));
+}
+
 static void close_doors(struct clients *clients)
 {
-    if (clients->operator_door.count > 0)
-        door_close(&clients->operator_door);
-    if (clients->door.count > 0)
-        door_close(&clients->door);
+    for (int i = 0; i < DOOR_COUNT; i++)
+        if (clients->doors[i].count > 0)
+            door_close(&clients->doors[i]);
+}
+
+static void format_bound(const struct door doors[DOOR_COUNT], char text[CLIENTS_BOUND_MAX])
+{
+    text[0] = '\0';
+    size_t used = strlen(door_format(&doors[DOOR_MAIN], text));
+    if (doors[DOOR_UNIX].count > 0)
+        snprintf(text + used, CLIENTS_BOUND_MAX - used, "%s%s", used > 0 ? "," : "", doors[DOOR_UNIX].path);
 }
 
 static bool open_all(struct clients *clients, const struct clients_settings *settings, int *epoll,
                      struct mailraft_error *err)
 {
-    if (!open_door(&clients->door, &settings->listen, settings, err))
-        return false;
-    if (settings->bound != NULL)
-        door_format(&clients->door, settings->bound);
-    if (open_door(&clients->operator_door, &settings->listen_operator, settings, err) &&
-        bell_init(&clients->bell, err)) {
+    if (open_doors(clients->doors, settings, err) && bell_init(&clients->bell, err)) {
         if (open_epoll(clients, epoll, err))
             return true;
         bell_fini(&clients->bell);
@@ -155,6 +166,8 @@ struct clients *clients_open(const struct clients_settings *settings, const stru
         memory_free(clients);
         return NULL;
     }
+    if (settings->bound != NULL)
+        format_bound(clients->doors, settings->bound);
     connections_init(&clients->connections, settings, calls, epoll, log);
     pile_set_alarm(pile, ring, clients);
     return clients;
@@ -172,8 +185,8 @@ static void watch_door(struct clients *clients, struct door *door, bool wanted)
 /* Lets epoll report the doors at which clients are accepted now. */
 static void watch_doors(struct clients *clients)
 {
-    watch_door(clients, &clients->door, clients->accept_us == 0 && !clients->refuses);
-    watch_door(clients, &clients->operator_door, clients->accept_us == 0);
+    for (int i = 0; i < DOOR_COUNT; i++)
+        watch_door(clients, &clients->doors[i], clients->accept_us == 0 && !(i == DOOR_MAIN && clients->refuses));
 }
 
 /* Begins or ends to refuse connections, as the sessions want it. If listening fails, it is tried again later. */
@@ -187,9 +200,9 @@ static void follow_refusal(struct clients *clients)
     if (calls->refuses(calls->context) == clients->refuses)
         return;
     if (!clients->refuses) {
-        door_refuse(&clients->door);
+        door_refuse(&clients->doors[DOOR_MAIN]);
         clients->refuses = true;
-    } else if (door_admit(&clients->door, STREAM_BACKLOG, &err)) {
+    } else if (door_admit(&clients->doors[DOOR_MAIN], STREAM_BACKLOG, &err)) {
         clients->refuses = false;
     } else {
         complaints_put(&clients->connections.complaints, LOG_WARN, &err, "Clients have to wait");
@@ -244,7 +257,8 @@ static bool concerns_one_client(int error)
 /* Accepts new clients. While handshakes wait, most new clients stay in the kernel's queue, which keeps their order. */
 static void accept_some(struct clients *clients, const struct door *door)
 {
-    if (door == &clients->door && clients->refuses)
+    bool is_main = door == &clients->doors[DOOR_MAIN];
+    if (is_main && clients->refuses)
         return;
     int most = clients->connections.handshakes_wait ? 1 : ACCEPTS_MAX;
     for (int i = 0; i < most && clients->accept_us == 0; i++) {
@@ -256,7 +270,7 @@ static void accept_some(struct clients *clients, const struct door *door)
         if (socket < 0 && !concerns_one_client(errno))
             pause_accepting(clients);
         void *session = socket >= 0 ? connections_add(&clients->connections, socket, &peer) : NULL;
-        if (session != NULL && door == &clients->operator_door)
+        if (session != NULL && !is_main)
             clients->connections.calls.mark_operator(session);
     }
 }
@@ -351,11 +365,19 @@ static bool take_letter(struct clients *clients)
     return letter != NULL;
 }
 
+static bool is_door(const struct clients *clients, const void *what)
+{
+    for (int i = 0; i < DOOR_COUNT; i++)
+        if (what == &clients->doors[i])
+            return true;
+    return false;
+}
+
 static void handle_event(struct clients *clients, const struct epoll_event *event)
 {
     if (event->data.ptr == &clients->bell)
         bell_silence(&clients->bell);
-    else if (event->data.ptr == &clients->door || event->data.ptr == &clients->operator_door)
+    else if (is_door(clients, event->data.ptr))
         accept_some(clients, event->data.ptr);
     else
         connections_handle(event->data.ptr, event->events);

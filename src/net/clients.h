@@ -22,7 +22,7 @@
  *            the limit for those of them that have got such answers.
  * Messages:  cannot be put off. A client gets no more if it is more than output_bytes_max behind them. If all clients
  *            are more than output_total_max behind, the slowest is closed.
- * TLS:       a client's first byte shows whether it uses TLS. Sessions see no difference.
+ * TLS:       a client's first byte shows whether it uses TLS. Sessions see no difference. The Unix socket has no TLS.
  * Strangers: a new client is a stranger until it has made the TLS handshake and logged in, if these are required.
  *            Strangers must not take room from others. So they are closed if connections or memory for input run out,
  *            or if they do not read.
@@ -37,7 +37,9 @@
 #include "base/log.h"
 #include "base/cargo/member.h"
 #include "base/pile.h"
-#include "net/tls.h"
+#include "net/door.h"
+
+#define CLIENTS_BOUND_MAX (DOOR_TEXT_MAX + UNIX_PATH_BYTES)
 
 struct clients;
 struct connection;
@@ -67,12 +69,14 @@ struct clients_calls {
     /* Reports that the client has closed its end while reading is paused. `ended` may follow. May be NULL. */
     void (*hung_up)(void *session);
     bool (*refuses)(void *context);       /* returns whether `listen` must refuse connections now; NULL: never */
-    void (*mark_operator)(void *session); /* follows `opened` if the client has come through listen_operator */
+    void (*mark_operator)(void *session); /* follows `opened` for a client of listen_operator or listen_unix */
 };
 
 struct clients_settings {
-    struct address listen;          /* port 0: none, so the thread only hands out letters and keeps the time */
-    struct address listen_operator; /* a second address, which never refuses; port 0: none */
+    struct address listen;             /* port 0: none. With no address, the thread only has letters and timers */
+    struct address listen_operator;    /* a second address, which never refuses; port 0: none */
+    char listen_unix[UNIX_PATH_BYTES]; /* a Unix socket, which never refuses either; empty: none */
+    unsigned unix_mode;                /* its permissions; 0: the umask decides */
     struct tls_port port;
     size_t connections_max;  /* any further client gets too_many, and is closed */
     size_t output_bytes_max; /* this and the rest: see Input, Output, Stalls and Messages above */
@@ -83,8 +87,13 @@ struct clients_settings {
     const char *too_many;               /* these two are constants; NULL: the client gets nothing */
     const char *needs_tls;              /* the reply to a client without TLS, if the port requires it */
     bool (*interrupted)(void *nothing); /* ends the waits for the address and in a stop (struct patience); or NULL */
-    char *bound; /* DOOR_TEXT_MAX bytes, which get the addresses that clients_open() has bound; NULL: not wanted */
+    char *bound; /* CLIENTS_BOUND_MAX bytes, which get the addresses that clients_open() has bound; NULL: not wanted */
 };
+
+static inline bool clients_can_connect(const struct clients_settings *settings)
+{
+    return settings->listen.port != 0 || settings->listen_unix[0] != '\0';
+}
 
 /* Binds and listens. If that fails, returns NULL and BIND_ERROR, CONNECT_ERROR (the host is unknown) or SERVER_ERROR.
  * settings, calls: copied. pile: the thread's own; borrowed, like the log, until clients_free(). */

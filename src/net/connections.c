@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <linux/sockios.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
@@ -58,9 +59,23 @@ void connection_mark_resumed(struct connection *connection)
 
 /* ---- Ending ---- */
 
+static bool is_unix(const struct endpoint *endpoint)
+{
+    return endpoint->any.sa_family == AF_UNIX;
+}
+
+/* As in Redis, both ends of a connection to the Unix socket have the socket's path and the port 0. */
+static const char *format(const struct connections *set, const struct endpoint *end, char text[ENDPOINT_TEXT_MAX])
+{
+    if (!is_unix(end))
+        return endpoint_format(end, text, ENDPOINT_TEXT_MAX);
+    snprintf(text, ENDPOINT_TEXT_MAX, "%.*s:0", ENDPOINT_TEXT_MAX - (int)sizeof ":0", set->settings.listen_unix);
+    return text;
+}
+
 static const char *name_of(const struct connection *connection, char text[ENDPOINT_TEXT_MAX])
 {
-    return endpoint_format(&connection->peer, text, ENDPOINT_TEXT_MAX);
+    return format(connection->set, &connection->peer, text);
 }
 
 /* Returns how many bytes in the socket the other machine has not acknowledged. */
@@ -246,7 +261,8 @@ void connection_close(struct connection *connection)
 bool connection_has_to_prove(const struct connection *connection)
 {
     const struct connections *set = connection->set;
-    return (set->settings.port.required && (connection->tls == NULL || !tls_is_established(connection->tls))) ||
+    bool needs_tls = set->settings.port.required && !is_unix(&connection->peer);
+    return (needs_tls && (connection->tls == NULL || !tls_is_established(connection->tls))) ||
            (set->calls.must_log_in != NULL && set->calls.must_log_in(connection->session));
 }
 
@@ -414,11 +430,11 @@ int64_t connections_deadline_us(const struct connections *connections)
 
 /* ---- Coming and going ---- */
 
-static const char *local_name(int socket, char text[ENDPOINT_TEXT_MAX])
+static const char *local_name(const struct connection *connection, char text[ENDPOINT_TEXT_MAX])
 {
     struct endpoint local = {.size = sizeof local.v6};
-    getsockname(socket, &local.any, &local.size);
-    return endpoint_format(&local, text, ENDPOINT_TEXT_MAX);
+    getsockname(connection->socket, &local.any, &local.size);
+    return format(connection->set, &local, text);
 }
 
 static void refuse(struct connections *set, int socket, const struct endpoint *peer)
@@ -426,7 +442,7 @@ static void refuse(struct connections *set, int socket, const struct endpoint *p
     char name[ENDPOINT_TEXT_MAX];
     struct mailraft_error err;
     error_raise(&err, &NETWORK_ERROR, "%zu clients are connected, the maximum (max_clients)", set->count);
-    complaints_put(&set->complaints, LOG_INFO, &err, "Refused client %s", endpoint_format(peer, name, sizeof name));
+    complaints_put(&set->complaints, LOG_INFO, &err, "Refused client %s", format(set, peer, name));
     set->totals.refused++;
     if (set->settings.too_many != NULL)
         (void)send(socket, set->settings.too_many, strlen(set->settings.too_many), MSG_NOSIGNAL | MSG_DONTWAIT);
@@ -463,7 +479,7 @@ void *connections_add(struct connections *connections, int socket, const struct 
                                       .socket = socket,
                                       .peer = *peer,
                                       .watched = EPOLLIN | EPOLLRDHUP,
-                                      .undecided = connections->settings.port.tls != NULL};
+                                      .undecided = connections->settings.port.tls != NULL && !is_unix(peer)};
     char name[ENDPOINT_TEXT_MAX], local[ENDPOINT_TEXT_MAX];
     name_of(connection, name);
     struct epoll_event event = {.events = connection->watched, .data.ptr = connection};
@@ -479,7 +495,7 @@ void *connections_add(struct connections *connections, int socket, const struct 
     connections->count++;
     log_debug(connections->log, "Client %s has connected", name);
     connection->session =
-        connections->calls.opened(connections->calls.context, connection, name, local_name(socket, local));
+        connections->calls.opened(connections->calls.context, connection, name, local_name(connection, local));
     set_stranger(connection, connection_has_to_prove(connection));
     return connection->session;
 }

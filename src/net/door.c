@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -15,18 +16,29 @@ static bool is_elsewhere(const struct mailraft_error *err)
     return err->os_errno == EADDRNOTAVAIL || err->os_errno == EAFNOSUPPORT;
 }
 
-static bool add(struct door *door, const struct endpoint *at, const char *name, struct mailraft_error *err)
+static bool take_socket(struct door *door, struct stream *socket, struct mailraft_error *err)
 {
-    struct stream *socket = stream_listen(at, name, err);
-    if (socket == NULL)
-        return is_elsewhere(err);
     door->sockets[door->count++] = socket;
-    door->local = door->local && endpoint_is_local(at);
     int fd = stream_fd(socket);
     fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) | O_NONBLOCK);
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = socket};
     return epoll_ctl(door->fd, EPOLL_CTL_ADD, fd, &event) == 0 ||
            error_raise_os(err, &SERVER_ERROR, "Couldn't wait for connections");
+}
+
+static bool add(struct door *door, const struct endpoint *at, const char *name, struct mailraft_error *err)
+{
+    struct stream *socket = stream_listen(at, name, err);
+    if (socket == NULL)
+        return is_elsewhere(err);
+    door->local = door->local && endpoint_is_local(at);
+    return take_socket(door, socket, err);
+}
+
+static bool begin(struct door *door, struct mailraft_error *err)
+{
+    *door = (struct door){.fd = epoll_create1(EPOLL_CLOEXEC), .local = true};
+    return door->fd >= 0 || error_raise_os(err, &SERVER_ERROR, "Couldn't make an epoll");
 }
 
 /* Binds and listens, if the host is known and has an address of this machine. */
@@ -38,9 +50,8 @@ static bool try_to_open(struct door *door, const struct address *address, const 
     struct resolved resolved;
     if (!resolve(address, patience, &resolved, err))
         return error_prefix(err, "Couldn't bind to %s", name);
-    *door = (struct door){.fd = epoll_create1(EPOLL_CLOEXEC), .local = true};
-    if (door->fd < 0)
-        return error_raise_os(err, &SERVER_ERROR, "Couldn't make an epoll");
+    if (!begin(door, err))
+        return false;
     bool good = true;
     for (int i = 0; i < resolved.count && good; i++)
         good = add(door, &resolved.list[i], name, err);
@@ -66,6 +77,38 @@ bool door_open(struct door *door, const struct address *address, const struct pa
         if ((!error_is(err, &CONNECT_ERROR) && !is_elsewhere(err)) || !pause_before_next(patience))
             return false;
     return true;
+}
+
+/* Removes a socket at which nobody listens. Binding then reports anything else that is in the way. */
+static bool clear_path(const char *path, struct mailraft_error *err)
+{
+    struct stat file;
+    if (lstat(path, &file) != 0)
+        return true;
+    if (!S_ISSOCK(file.st_mode))
+        return error_raise(err, &BIND_ERROR, "Couldn't bind to %s: this file exists, and is no socket", path);
+    struct mailraft_error refusal;
+    struct stream *probe = stream_connect_unix(path, &refusal);
+    if (probe == NULL && refusal.os_errno == ECONNREFUSED)
+        unlink(path);
+    stream_close(probe);
+    return true;
+}
+
+bool door_open_unix(struct door *door, const char *path, unsigned mode, struct mailraft_error *err)
+{
+    if (!clear_path(path, err) || !begin(door, err))
+        return false;
+    struct stat file;
+    struct stream *socket = stream_listen_unix(path, mode, err);
+    if (socket != NULL && lstat(path, &file) == 0) {
+        snprintf(door->path, sizeof door->path, "%s", path);
+        door->inode = file.st_ino;
+    }
+    if (socket != NULL && take_socket(door, socket, err))
+        return true;
+    door_close(door);
+    return false;
 }
 
 struct stream *door_knocked(const struct door *door)
@@ -114,6 +157,9 @@ const char *door_format(const struct door *door, char text[DOOR_TEXT_MAX])
 
 void door_close(struct door *door)
 {
+    struct stat file;
+    if (door->path[0] != '\0' && lstat(door->path, &file) == 0 && file.st_ino == door->inode)
+        unlink(door->path);
     while (door->count > 0)
         stream_close(door->sockets[--door->count]);
     close(door->fd);

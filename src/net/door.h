@@ -1,4 +1,4 @@
-/* door.h - listens at all addresses of a host name.
+/* door.h - listens at all addresses of a host name, or at a Unix socket.
  *
  * A name like "localhost" often has an IPv4 and an IPv6 address, and others may use either. So each address gets a
  * socket. Addresses that this machine does not have are left out.
@@ -8,6 +8,8 @@
 #ifndef NET_DOOR_H
 #define NET_DOOR_H
 
+#include <sys/types.h>
+
 #include "net/resolve.h"
 
 struct door {
@@ -15,11 +17,18 @@ struct door {
     bool local; /* only this machine can connect */
     int count;  /* how many sockets there are; at least 1 */
     struct stream *sockets[RESOLVED_MAX];
+    char path[UNIX_PATH_BYTES]; /* of the Unix socket; empty: the sockets are those of TCP */
+    ino_t inode;                /* of that file */
 };
 
 /* Binds and listens. Raises BIND_ERROR, CONNECT_ERROR if the lookup fails, or SERVER_ERROR if no descriptor is left. */
 bool door_open(struct door *door, const struct address *address, const struct patience *patience,
                struct mailraft_error *err);
+
+/* Listens at a Unix socket, and replaces one that a dead process has left. Any other file at that path stays, and so
+ * does a socket at which a process listens. door_close() removes the file. Raises BIND_ERROR or SERVER_ERROR.
+ * mode: as for stream_listen_unix(). */
+bool door_open_unix(struct door *door, const char *path, unsigned mode, struct mailraft_error *err);
 
 /* Returns a socket at which a connection waits to be accepted; NULL: there is none. Accepting never waits. */
 struct stream *door_knocked(const struct door *door);

@@ -9,6 +9,8 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -108,6 +110,51 @@ struct stream *stream_listen(const struct endpoint *at, const char *name, struct
         return stream_new(fd, at);
     error_raise_os(err, &BIND_ERROR, "Couldn't bind to %s", name);
     close(fd);
+    return NULL;
+}
+
+/* Makes a Unix socket that is neither bound nor connected. Returns NULL and sets errno if that fails. */
+static struct stream *unix_stream_new(const char *path, struct sockaddr_un *address)
+{
+    *address = (struct sockaddr_un){.sun_family = AF_UNIX};
+    if (strlen(path) >= sizeof address->sun_path) {
+        errno = ENAMETOOLONG;
+        return NULL;
+    }
+    memcpy(address->sun_path, path, strlen(path));
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (fd < 0)
+        return NULL;
+    struct stream *stream = memory_new(sizeof *stream);
+    stream->fd = fd;
+    snprintf(stream->peer, sizeof stream->peer, "%s", path);
+    return stream;
+}
+
+struct stream *stream_listen_unix(const char *path, unsigned mode, struct mailraft_error *err)
+{
+    struct sockaddr_un address;
+    struct stream *stream = unix_stream_new(path, &address);
+    bool is_bound = stream != NULL && bind(stream->fd, (struct sockaddr *)&address, sizeof address) == 0;
+    if (is_bound && (mode == 0 || chmod(path, mode) == 0) && listen(stream->fd, STREAM_BACKLOG) == 0)
+        return stream;
+    error_raise_os(err, &BIND_ERROR, "Couldn't bind to %s", path);
+    if (is_bound)
+        unlink(path);
+    stream_close(stream);
+    return NULL;
+}
+
+struct stream *stream_connect_unix(const char *path, struct mailraft_error *err)
+{
+    struct sockaddr_un address;
+    struct stream *stream = unix_stream_new(path, &address);
+    if (stream != NULL && connect(stream->fd, (struct sockaddr *)&address, sizeof address) == 0) {
+        fcntl(stream->fd, F_SETFL, fcntl(stream->fd, F_GETFL) & ~O_NONBLOCK);
+        return stream;
+    }
+    error_raise_os(err, &CONNECT_ERROR, "Couldn't connect to %s", path);
+    stream_close(stream);
     return NULL;
 }
 

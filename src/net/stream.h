@@ -1,4 +1,4 @@
-/* stream.h - a TCP socket (IPv4 or IPv6): bytes in both directions, in order.
+/* stream.h - a TCP socket (IPv4 or IPv6) or a Unix socket: bytes in both directions, in order.
  *
  * Threads:   one thread at a time may read or write. Any thread may call stream_shutdown(). The thread that closes a
  *            stream must know that no other thread uses it any more.
@@ -43,6 +43,15 @@ bool endpoint_is_local(const struct endpoint *endpoint);
 /* Opens a listening socket. SO_REUSEADDR is set, so that connections of a dead process in TIME_WAIT do not block the
  * port. Returns NULL and BIND_ERROR if that fails. name: what the error calls the address. */
 struct stream *stream_listen(const struct endpoint *at, const char *name, struct mailraft_error *err);
+
+#define UNIX_PATH_BYTES 108 /* of a Unix socket's path, with the final zero */
+
+/* Opens a listening Unix socket, whose file must not exist. Returns NULL and BIND_ERROR if that fails. mode: the file's
+ * permissions, which hold before anybody can connect; 0: the umask decides. */
+struct stream *stream_listen_unix(const char *path, unsigned mode, struct mailraft_error *err);
+
+/* Connects without waiting. Returns NULL and CONNECT_ERROR with os_errno if that fails. */
+struct stream *stream_connect_unix(const char *path, struct mailraft_error *err);
 
 /* Waits for the next connection. Returns NULL and an error with os_errno if that fails. */
 struct stream *stream_accept(struct stream *listener, struct mailraft_error *err);

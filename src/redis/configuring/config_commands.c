@@ -49,6 +49,16 @@ static void get_port(const struct sessions *sessions, char text[VALUE_BYTES_MAX]
     snprintf(text, VALUE_BYTES_MAX, "%u", (unsigned)sessions->settings.client.port);
 }
 
+static void get_unix_path(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%s", sessions->settings.unix_path != NULL ? sessions->settings.unix_path : "");
+}
+
+static void get_unix_mode(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
+{
+    snprintf(text, VALUE_BYTES_MAX, "%o", sessions->settings.unix_mode);
+}
+
 static void get_debug(const struct sessions *sessions, char text[VALUE_BYTES_MAX])
 {
     snprintf(text, VALUE_BYTES_MAX, "%s", sessions->settings.debug_commands ? "yes" : "no");
@@ -183,6 +193,8 @@ static const struct setting SETTINGS[] = {
     {"slowlog-log-slower-than", .get = get_slow_us, .number = {set_slow_us, -1, INT64_MAX}},
     {"slowlog-max-len", .get = get_slow_count_max, .number = {set_slow_count_max, 0, 10000}},
     {"timeout", .fixed = "0"},
+    {"unixsocket", .get = get_unix_path},
+    {"unixsocketperm", .get = get_unix_mode},
 };
 
 _Static_assert(DATABASE_COUNT == 16, "CONFIG GET databases tells the truth");

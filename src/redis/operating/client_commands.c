@@ -109,6 +109,8 @@ static const char *flags_of(const struct session *session, char text[12])
         text[size++] = 'R';
     if (session->tracker != NULL && session->tracker->options.is_broadcast)
         text[size++] = 'B';
+    if (session->local[0] == '/')
+        text[size++] = 'U';
     if (session->client.no_evict)
         text[size++] = 'e';
     if (size == 0)

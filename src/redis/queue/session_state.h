@@ -214,7 +214,7 @@ struct session {
     enum inquiry_state inquiry;
     bool must_log_in;
     bool is_shut_out;   /* a change of its user has disconnected it (login.h) */
-    bool is_operator;   /* it has connected to the address for operators, so an outage does not end it */
+    bool is_operator;   /* it came by the port for operators or the Unix socket, so an outage does not end it */
     int early_requests; /* sent while must_log_in was set; 0 after a login */
 
     /* The command CLIENT reports and sets these. */

@@ -17,6 +17,8 @@ struct sessions_settings {
     struct members members; /* clients are told their addresses; each status brings the present members */
     struct address client;  /* where this node serves clients */
     const char *bound;      /* the addresses that are bound for them; read at the first status; NULL: not known */
+    const char *unix_path;  /* of the Unix socket; NULL or empty: there is none */
+    unsigned unix_mode;
     enum presentation present_as;
     bool is_portless;           /* no client can connect. The sessions log nothing, and only run the sweeper */
     bool refuse_without_leader; /* see outage.h */
