@@ -638,7 +638,7 @@ Test(credentials, a_host_name_with_a_final_dot_fits_its_certificate)
 /* Runs a step of the manual's recipe on the files "password" and "secret". */
 static void run_recipe(int step)
 {
-    shell("line=$(sed -n '/^## Renewing them/,/^## From/s/^    //p' $2/conf/manual/security.md | sed -n %dp); "
+    shell("line=$(sed -n '/^First add a line/,/^## From/s/^    //p' $2/conf/manual/security.md | sed -n %dp); "
           "eval \"${line:?}\"",
           step);
 }

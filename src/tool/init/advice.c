@@ -1,0 +1,200 @@
+#include "tool/init/advice.h"
+
+#include <string.h>
+
+#include "config/address.h"
+#include "config/config_path.h"
+
+#define QUOTED_MAX (4 * DISK_PATH_MAX + 8)
+
+struct advice {
+    struct tool *tool;
+    const struct setup *setup;
+    char quoted[QUOTED_MAX]; /* the setup's folder, as a word for a shell */
+};
+
+/* ---- Commands ---- */
+
+/* Writes a path so that a shell takes it as one word, and neither scp nor another program as a host or an option. */
+static void quote(const char *path, char word[QUOTED_MAX])
+{
+    bool is_plain = path[strspn(path, CONFIG_VARIABLE_LETTERS "-+./")] == '\0';
+    if (path[0] == '-' || path[strcspn(path, ":/")] == ':')
+        word = stpcpy(word, "./");
+    word = stpcpy(word, is_plain ? "" : "'");
+    for (; *path != '\0'; path++)
+        word = stpcpy(word, *path == '\'' ? "'\\''" : (char[]){*path, '\0'});
+    strcpy(word, is_plain ? "" : "'");
+}
+
+/* Prints a command, and notes it in the result. */
+__attribute__((format(printf, 2, 3))) static void advise(struct advice *advice, const char *format, ...)
+{
+    char command[3 * QUOTED_MAX];
+    va_list values;
+    va_start(values, format);
+    vsnprintf(command, sizeof command, format, values);
+    va_end(values);
+    tool_say(advice->tool, "    %s", command);
+    json_object_array_add(json_object_object_get(advice->tool->result, "next"), json_object_new_string(command));
+}
+
+static void advise_copy(struct advice *advice, const struct member *member, const char *files)
+{
+    const char *host = member->peer.host;
+    bool is_ipv6 = strchr(host, ':') != NULL;
+    advise(advice, "scp %s/" SETUP_NODE "/%s %s%s%s:/etc/mailraft", advice->quoted, member->id, files,
+           is_ipv6 ? "'root@[" : "root@", host, is_ipv6 ? "]'" : "");
+}
+
+static bool is_local(const struct advice *advice)
+{
+    return address_is_loopback(&advice->setup->layout.sites[0].member.peer);
+}
+
+/* The package's service runs one node on a machine. */
+static bool uses_service(const struct advice *advice, int position)
+{
+    return !is_local(advice) && !layout_shares_machine(&advice->setup->layout, position);
+}
+
+static void advise_starts(struct advice *advice, int first)
+{
+    const struct layout *layout = &advice->setup->layout;
+    tool_say(advice->tool, is_local(advice) ? "\nStart the new nodes:"
+                                            : "\nCopy each folder to its machine, and start the node there:");
+    for (int i = first; i < layout->count; i++) {
+        const struct member *member = &layout->sites[i].member;
+        if (!uses_service(advice, i)) {
+            advise(advice, "mailraftd %s/" SETUP_NODE "/" SETUP_CONFIG " &", advice->quoted, member->id);
+            continue;
+        }
+        advise_copy(advice, member, "*");
+        advise(advice, "ssh root@%s systemctl start mailraft", member->peer.host);
+    }
+    if (uses_service(advice, first))
+        tool_say(advice->tool,
+                 "Without the Debian package, copy the folder anywhere, and run mailraftd FOLDER/" SETUP_CONFIG);
+}
+
+static void advise_tool(struct advice *advice, const char *words)
+{
+    advise(advice, "mailraft %s --config %s/" SETUP_NODE "/" SETUP_CONFIG, words, advice->quoted,
+           advice->setup->layout.sites[0].member.id);
+}
+
+static void advise_joins(struct advice *advice, int first)
+{
+    advise_starts(advice, first);
+    tool_say(advice->tool, "\nLet them join:");
+    for (int i = first; i < advice->setup->layout.count; i++) {
+        char words[32];
+        snprintf(words, sizeof words, "add %d", advice->setup->layout.sites[i].member.id);
+        advise_tool(advice, words);
+    }
+}
+
+static void advise_clients(struct advice *advice)
+{
+    const struct address *first = &advice->setup->layout.sites[0].member.client;
+    tool_say(advice->tool, "\nWhen all run, look at the cluster:");
+    advise_tool(advice, "status");
+    tool_say(advice->tool, "\nClients need the two files in %s/" SETUP_CLIENT ":", advice->setup->folder);
+    advise(advice,
+           "REDISCLI_AUTH=$(cat %s/" SETUP_CLIENT "/" SETUP_PASSWORD ") redis-cli -h %s -p %u --tls --cacert "
+           "%s/" SETUP_CLIENT "/" SETUP_AUTHORITIES,
+           advice->quoted, first->host, first->port, advice->quoted);
+}
+
+static void advise_growth(struct advice *advice, const struct lone_node *lone)
+{
+    struct tool *tool = advice->tool;
+    raft_id id = lone->identity.node_id;
+    tool_say(tool, "\nNode %d keeps its data in %s. If it has further options, such as --maxmemory, add their", id,
+             lone->data_dir);
+    tool_say(tool, "settings to the configs. Stop the node, and start it again here, as the same user:");
+    advise(advice, "mailraftd %s/" SETUP_NODE "/" SETUP_CONFIG " &", advice->quoted, id);
+    advise_joins(advice, 1);
+    if (lone->has_password)
+        tool_say(tool, "\nClients keep their password.");
+    else
+        tool_say(tool, "\nFrom that start on, clients NEED the password in %s/" SETUP_CLIENT ".",
+                 advice->setup->folder);
+    if (lone->has_tls)
+        tool_say(tool, "They MUST trust the new authority in %s/" SETUP_CLIENT " before that start.",
+                 advice->setup->folder);
+    else
+        tool_say(tool, "They may connect with or without TLS, until you remove tls.clients from the configs.");
+}
+
+static void advise_renewal(struct advice *advice)
+{
+    const struct layout *layout = &advice->setup->layout;
+    tool_say(advice->tool, "\nA node takes its new " SETUP_CERTIFICATE " within three seconds, without a restart.");
+    if (is_local(advice))
+        return;
+    tool_say(advice->tool, "Copy that file beside the node's config. The reload of the service also checks it:");
+    for (int i = 0; i < layout->count; i++) {
+        if (!uses_service(advice, i))
+            continue;
+        advise_copy(advice, &layout->sites[i].member, SETUP_CERTIFICATE);
+        advise(advice, "ssh root@%s systemctl reload mailraft", layout->sites[i].member.peer.host);
+    }
+}
+
+/* ---- The report ---- */
+
+static void report_node(struct advice *advice, int position, struct json_object *list)
+{
+    const struct site *site = &advice->setup->layout.sites[position];
+    char folder[DISK_PATH_MAX], client[ADDRESS_TEXT_MAX];
+    snprintf(folder, sizeof folder, "%s/" SETUP_NODE, advice->setup->folder, site->member.id);
+    tool_say(advice->tool, "    %s  %s (ports: operator %u, peer %u, HTTP %u)", folder,
+             address_format(&site->member.client, client, sizeof client), site->operator.port, site->member.peer.port,
+             site->member.admin.port);
+    struct json_object *node = json_object_new_object();
+    add_number(node, "id", (uint64_t)site->member.id);
+    add_text(node, "folder", folder);
+    add_address(node, "client", &site->member.client);
+    add_address(node, "peer", &site->member.peer);
+    add_address(node, "admin", &site->member.admin);
+    json_object_array_add(list, node);
+    if (advice->setup->is_unknown[position])
+        tool_progress("warning: this machine does not know the host %s. Its node will listen on IPv4 only",
+                      site->member.peer.host);
+}
+
+void advice_print(struct tool *tool, enum init_mode mode, const struct setup *setup, const struct lone_node *lone)
+{
+    struct advice *advice = &(struct advice){.tool = tool, .setup = setup};
+    quote(setup->folder, advice->quoted);
+    const struct layout *layout = &setup->layout;
+    char date[32];
+    struct tm parts;
+    strftime(date, sizeof date, "%F", gmtime_r(&setup->expiry_s, &parts));
+    add_text(tool->result, "folder", setup->folder);
+    add_text(tool->result, "expires", date);
+    tool_say(tool, "Wrote %s that expire on %s:", mode == MODE_RENEW ? "certificates" : "folders, with certificates",
+             date);
+    struct json_object *nodes = add_list(tool->result, "nodes");
+    for (int i = mode == MODE_RENEW ? 0 : layout->first_new; i < layout->count; i++)
+        report_node(advice, i, nodes);
+    add_list(tool->result, "next");
+    switch (mode) {
+    case MODE_FOUND:
+        advise_starts(advice, 0);
+        advise_clients(advice);
+        break;
+    case MODE_GROW:
+        advise_growth(advice, lone);
+        break;
+    case MODE_ADD:
+        advise_joins(advice, layout->first_new);
+        return;
+    case MODE_RENEW:
+        advise_renewal(advice);
+        return;
+    }
+    tool_say(tool, "\nKeep %s for --renew and --add. Its " SETUP_CA_KEY " can make members, so give it to nobody.",
+             setup->folder);
+}

@@ -1,0 +1,186 @@
+/* init.c - mailraft init: makes the folders of a new cluster, of a lone node that grows, or of further nodes, and
+ * renews their certificates. This file reads and checks the options. setup.h writes the files. */
+#include <string.h>
+
+#include "base/memory.h"
+#include "config/address.h"
+#include "tool/contact.h"
+#include "tool/init/advice.h"
+
+#define DEFAULT_FOLDER "mailraft-cluster"
+#define DEFAULT_NAME   "mailraft"
+#define DEFAULT_DAYS   365
+
+struct init {
+    struct tool *tool;
+    enum init_mode mode;
+    struct setup setup;
+    char folder[STAGING_FOLDER_MAX];
+    struct address aliases[SETUP_ALIASES_MAX];
+    struct lone_node lone; /* for MODE_GROW */
+};
+
+/* ---- Options ---- */
+
+static const struct tool_option OPTIONS[] = {
+    {"dir", "FOLDER", "the folder with the authority and the nodes' folders. Default: " DEFAULT_FOLDER},
+    {"grow", "DATA_DIR", "the first host runs a lone node with this data, and the others are to join it"},
+    {"add", NULL, "make folders for further nodes"},
+    {"renew", NULL, "replace the certificates of all nodes"},
+    {"name", "NAME", "of a new cluster. Default: " DEFAULT_NAME},
+    {"data-dir", "PATH", "where new nodes keep their data. Default: data, beside the config"},
+    {"alias", "HOST", "a further name or address for the certificates, such as a load balancer's; may be repeated"},
+    {"days", "N", "how long the certificates are valid. Default: 365"},
+    {.name = NULL},
+};
+
+static bool refuse(struct tool *tool, const char *reason)
+{
+    return error_raise(&tool->err, &CONFIG_ERROR, "%s; see mailraft init --help", reason);
+}
+
+static bool take_mode(struct init *init)
+{
+    struct tool *tool = init->tool;
+    bool grows = tool_flag(tool, "grow"), adds = tool_flag(tool, "add"), renews = tool_flag(tool, "renew");
+    if (grows + adds + renews > 1)
+        return refuse(tool, "give only one of --grow, --add and --renew");
+    init->mode = grows ? MODE_GROW : adds ? MODE_ADD : renews ? MODE_RENEW : MODE_FOUND;
+    if (renews && (tool->count > 0 || tool_flag(tool, "data-dir")))
+        return refuse(tool, "--renew takes neither hosts nor --data-dir");
+    if (!renews && tool->count < 1 + grows)
+        return refuse(tool, grows ? "--grow needs the node's own host, and then the new ones" : "missing hosts");
+    if (init->mode != MODE_FOUND && tool_flag(tool, "name"))
+        return refuse(tool, "only a new cluster takes --name");
+    for (const struct tool_option *option = CONTACT_OPTIONS; !grows && option->name != NULL; option++)
+        if (tool_flag(tool, option->name))
+            return error_raise(&tool->err, &CONFIG_ERROR, "only --grow calls a node, and takes --%s", option->name);
+    return true;
+}
+
+static bool take_folder(struct init *init)
+{
+    const char *folder = tool_flag(init->tool, "dir") ? tool_option(init->tool, "dir") : DEFAULT_FOLDER;
+    size_t length = strlen(folder);
+    while (length > 1 && folder[length - 1] == '/')
+        length--;
+    if (length == 0 || length >= sizeof init->folder)
+        return refuse(init->tool, "--dir is empty, or too long");
+    memcpy(init->folder, folder, length);
+    init->setup.folder = init->folder;
+    return true;
+}
+
+_Static_assert(TOOL_OPTIONS_MAX <= SETUP_ALIASES_MAX, "every option may be an alias");
+
+static bool take_aliases(struct init *init)
+{
+    struct tool *tool = init->tool;
+    for (int i = 0, count = 0; i < tool->given_count; i++) {
+        if (strcmp(tool->given[i].name, "alias") != 0)
+            continue;
+        if (!layout_parse_host(tool->given[i].value, &init->aliases[count], &tool->err))
+            return error_prefix(&tool->err, "--alias");
+        init->setup.aliases[count] = init->aliases[count].host;
+        count++;
+    }
+    return true;
+}
+
+static bool take_options(struct init *init)
+{
+    int64_t days = DEFAULT_DAYS;
+    if (!take_mode(init) || !take_folder(init) || !take_aliases(init) ||
+        !tool_option_number(init->tool, "days", 1, AUTHORITY_DAYS, &days))
+        return false;
+    init->setup.days = (int)days;
+    return true;
+}
+
+/* ---- The work ---- */
+
+/* Refuses a host that has a node already, because the operator may mean to replace that node. */
+static bool check_new_hosts(struct init *init)
+{
+    const struct layout *layout = &init->setup.layout;
+    for (char **host = init->tool->arguments; *host != NULL; host++) {
+        struct address address;
+        if (!layout_parse_host(*host, &address, &init->tool->err))
+            return false;
+        for (int i = 0; address.port == 0 && !address_is_loopback(&address) && i < layout->count; i++)
+            if (strcasecmp(address.host, layout->sites[i].member.peer.host) == 0)
+                return error_raise(&init->tool->err, &CONFIG_ERROR,
+                                   "%s has node %d already; if that is gone for good, delete %s/" SETUP_NODE
+                                   ", and for a second node on this host give a port",
+                                   *host, layout->sites[i].member.id, init->folder, layout->sites[i].member.id);
+    }
+    return true;
+}
+
+static bool check_data_dirs(struct init *init)
+{
+    const struct layout *layout = &init->setup.layout;
+    const char *path = json_object_get_string(json_object_object_get(init->setup.config, "data_dir"));
+    for (int i = layout->first_new; i < layout->count; i++)
+        if (layout_shares_machine(layout, i) && strspn(path, "/~$") > 0 && strstr(path, "{id}") == NULL)
+            return refuse(init->tool, "nodes on one machine need {id} in --data-dir");
+    return true;
+}
+
+static bool make_nodes(struct init *init, raft_id last_id, uint16_t client_port)
+{
+    struct tool *tool = init->tool;
+    struct setup *setup = &init->setup;
+    if (last_id > INT32_MAX - tool->count)
+        return error_raise(&tool->err, &CONFIG_ERROR, "there are not enough ids above %d", last_id);
+    if (tool_flag(tool, "data-dir"))
+        add_text(setup->config, "data_dir", tool_option(tool, "data-dir"));
+    if (init->mode != MODE_FOUND)
+        add_text(json_object_object_get(setup->config, "cluster"), "birth", "never");
+    return layout_add(&setup->layout, tool->arguments, last_id + 1, client_port, &tool->err) && check_data_dirs(init) &&
+           setup_write(setup, &tool->err);
+}
+
+static bool work(struct init *init)
+{
+    struct tool *tool = init->tool;
+    struct setup *setup = &init->setup;
+    switch (init->mode) {
+    case MODE_FOUND:
+        return setup_found(setup, tool_flag(tool, "name") ? tool_option(tool, "name") : DEFAULT_NAME, &tool->err) &&
+               make_nodes(init, 0, LAYOUT_CLIENT_PORT);
+    case MODE_GROW:
+        return lone_node_examine(tool, tool_option(tool, "grow"), &init->lone) &&
+               lone_node_found(tool, &init->lone, setup) &&
+               make_nodes(init, init->lone.identity.node_id - 1, init->lone.port);
+    case MODE_ADD:
+        return setup_read(setup, &tool->err) && check_new_hosts(init) &&
+               make_nodes(init, setup->last_id, LAYOUT_CLIENT_PORT);
+    case MODE_RENEW:
+        return setup_read(setup, &tool->err) && setup_renew(setup, &tool->err);
+    }
+    return false;
+}
+
+static int run_init(struct tool *tool)
+{
+    struct init *init = memory_new(sizeof *init);
+    init->tool = tool;
+    bool good = take_options(init) && work(init);
+    if (good)
+        advice_print(tool, init->mode, &init->setup, &init->lone);
+    setup_fini(&init->setup);
+    memory_free(init);
+    return good ? TOOL_DONE : tool_failed(tool);
+}
+
+const struct subcommand INIT_COMMAND = {
+    .name = "init",
+    .arguments = "[HOST[:PORT]]...",
+    .most = MEMBERS_MAX,
+    .summary = "write a folder for each machine, with its config, certificate and passwords",
+    .details = "A host is a name or an IP address. PORT is the one for clients. A repeated host gets further ports.\n"
+               "Only --renew replaces files. Only --grow calls a node, which must run on this machine.\n",
+    .options = OPTIONS,
+    .run = run_init,
+};
