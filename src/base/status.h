@@ -88,7 +88,7 @@ struct status {
     struct digest digest;      /* this node's newest */
     struct snapshot_status snapshot;
     struct history_status history;
-    struct vitals vitals; /* only in a status on the board (board.h) */
+    struct vitals vitals; /* but for the uuid, only in a status on the board (board.h) */
     bool excluded;        /* this node is not a member: it was removed, or has not been added yet */
     bool holds_back; /* it does not begin to lead, because another cluster has its name (raft/members/namesakes.h) */
     raft_id joining_id, leaving_id; /* the change that is under way (raft/members/configuration.h) */

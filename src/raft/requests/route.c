@@ -136,6 +136,7 @@ struct status *route_status(const struct server *server)
                               .digest = digest_newest(server),
                               .snapshot = server->compaction.status,
                               .history = server->history,
+                              .vitals.cluster_uuid = server->cluster_uuid,
                               .excluded = server->excluded,
                               .holds_back = server->namesakes.holds_back,
                               .joining_id = server->configuration.joining_id,
