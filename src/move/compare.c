@@ -3,14 +3,12 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "base/bytes.h"
 #include "base/clock.h"
 #include "move/fetch.h"
 #include "move/names.h"
 #include "move/report.h"
+#include "move/value_hash.h"
 #include "rdb/format.h"
-
-#define HLL_HEAD_BYTES 16 /* it holds the encoding, and a count that each server keeps for itself */
 
 struct summary {
     uint64_t type, hash;
@@ -27,59 +25,8 @@ struct comparer {
 
     struct rdb_key key;
     struct summary summary;
-    uint64_t element_count, group, consumer; /* of the present key; the last two are hashes of names */
+    struct value_hash value;
 };
-
-/* ---- Hashes ---- */
-
-static uint64_t mix(uint64_t hash, uint64_t number)
-{
-    return bytes_checksum((uint64_t[]){hash, number}, 2 * sizeof hash);
-}
-
-static uint64_t mix_text(uint64_t hash, struct text text)
-{
-    return mix(hash, bytes_checksum(text.bytes, text.size));
-}
-
-static uint64_t mix_id(uint64_t hash, rdb_id id)
-{
-    return mix(mix(hash, (uint64_t)(id >> 64)), (uint64_t)id);
-}
-
-static uint64_t hash_element(struct comparer *comparison, const struct rdb_part *element)
-{
-    uint64_t bits = 0;
-    if (element->score != 0) /* -0 is the same score */
-        memcpy(&bits, &element->score, sizeof bits);
-    if (comparison->key.type == RDB_STRING && text_begins(element->name, "HYLL") && element->name.size > HLL_HEAD_BYTES)
-        return mix_text(element->name.bytes[4],
-                        (struct text){element->name.bytes + HLL_HEAD_BYTES, element->name.size - HLL_HEAD_BYTES});
-    uint64_t place = comparison->key.type == RDB_LIST ? comparison->element_count++ : bits + (element->time_ms != 0);
-    return mix_text(mix_text(place, element->name), element->value);
-}
-
-static uint64_t hash_part(struct comparer *comparison, const struct rdb_part *part)
-{
-    uint64_t hash = mix_id(part->kind, part->id);
-    switch (part->kind) {
-    case RDB_ENTRY:
-        for (size_t i = 0; i < part->count; i++)
-            hash = mix_text(hash, part->fields[i]);
-        return hash;
-    case RDB_HEAD:
-        return mix(mix_id(hash, part->deleted_id), part->count);
-    case RDB_GROUP:
-        return comparison->group = mix_text(hash, part->name);
-    case RDB_CONSUMER:
-        comparison->consumer = mix_text(comparison->group, part->name);
-        return 0;
-    case RDB_PENDING:
-        return mix(hash, comparison->consumer);
-    default:
-        return hash_element(comparison, part);
-    }
-}
 
 /* ---- Keys ---- */
 
@@ -143,16 +90,15 @@ static bool begin(void *context, const struct rdb_key *key, struct mailraft_erro
     (void)err;
     comparison->key = *key;
     comparison->summary = (struct summary){.type = key->type, .expiry_ms = key->expiry_ms};
-    comparison->element_count = 0;
+    comparison->value = (struct value_hash){.type = key->type};
     return true;
 }
 
-/* A sum does not depend on the order of the parts, in which servers differ. */
 static bool add_part(void *context, const struct rdb_part *part, struct mailraft_error *err)
 {
     struct comparer *comparison = context;
     (void)err;
-    comparison->summary.hash += hash_part(comparison, part);
+    value_hash_add(&comparison->value, part);
     if (part->kind == RDB_ELEMENT && part->time_ms != 0) {
         comparison->summary.expiring++;
         comparison->summary.field_expiries_ms +=
@@ -166,6 +112,7 @@ static bool end(void *context, struct mailraft_error *err)
     struct comparer *comparison = context;
     const struct text summary = {(const uint8_t *)&comparison->summary, sizeof comparison->summary};
     (void)err;
+    comparison->summary.hash = comparison->value.sum;
     if (comparison->is_at_target)
         match(comparison);
     else

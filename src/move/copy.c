@@ -26,6 +26,11 @@ static void report_copy(const struct choice *choice, const struct spool *spool, 
                 (double)(clock_now_us() - began_us) / 1e6);
 }
 
+static void report_existing(void *event, const struct rdb_key *key)
+{
+    report_key(event, key);
+}
+
 /* ---- Checking ---- */
 
 static bool check(const struct plan *plan, const struct spool *spool, struct rdb_sink next, struct mailraft_error *err)
@@ -71,7 +76,7 @@ static bool check_target(const struct plan *plan, const struct spool *spool, str
         is_empty &= !fetch_select(target, database);
     if (target->failed || is_empty || plan->conflict != CONFLICT_REFUSE)
         return !target->failed && copy_check(plan, spool, target->err);
-    struct pipeline pipeline = {.remote = target, .existing = "Exists already"};
+    struct pipeline pipeline = {.remote = target, .see_existing = report_existing, .context = "Exists already"};
     bool good = check(plan, spool, (struct rdb_sink){&pipeline, ask_exists, ignore_part, NULL, NULL}, target->err);
     target->failed |= !good;
     return pipeline_finish(&pipeline) &&
@@ -86,7 +91,7 @@ static bool check_target(const struct plan *plan, const struct spool *spool, str
 static bool send_keys(const struct plan *plan, const struct spool *spool, struct remote *target,
                       int64_t (*date_of)(int64_t), int64_t began_us)
 {
-    struct pipeline pipeline = {.remote = target, .existing = "Kept"};
+    struct pipeline pipeline = {.remote = target, .see_existing = report_existing, .context = "Kept"};
     struct sender sender = {.pipeline = &pipeline, .keeps = plan->conflict == CONFLICT_KEEP, .date_of = date_of};
     struct choice choice = choose(plan, sender_sink(&sender));
     target->failed |= !spool_read(spool, "Copying", &choice, target->err);

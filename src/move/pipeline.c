@@ -37,7 +37,7 @@ static void take_answer(struct pipeline *pipeline, const struct rdb_key *key, en
         left += element.type == '*' && element.number > 0 ? element.number : 0;
     }
     if (says_exists(meaning, answer)) {
-        report_key(pipeline->existing, key);
+        pipeline->see_existing(pipeline->context, key);
         pipeline->existing_count++;
     } else if (answer.type == '-' && !text_begins(answer.text, "ERR no such key")) { /* it expired before its RENAME */
         remote_refuse(pipeline->remote, report_name(key->database, key->name, name), answer.text);

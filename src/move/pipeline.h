@@ -14,10 +14,11 @@ enum meaning {
     MEANS_STORED  /* of SET NX, RESTORE, RENAMENX and FUNCTION LOAD: a refusal says that the key exists */
 };
 
-/* The caller sets the first two fields, and leaves the rest zero. */
+/* The caller sets the first three fields, and leaves the rest zero. */
 struct pipeline {
     struct remote *remote;
-    const char *existing; /* the event that is reported for each key that exists */
+    void (*see_existing)(void *context, const struct rdb_key *key); /* is called for each key that exists */
+    void *context;
 
     uint64_t existing_count;
 
