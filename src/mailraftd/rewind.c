@@ -1,12 +1,14 @@
 #include "mailraftd/rewind.h"
 
 #include <ctype.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
 #include "base/bytes.h"
+#include "base/memory.h"
 #include "mailraftd/config.h"
 #include "config/config_path.h"
 #include "mailraftd/draft.h"
@@ -14,12 +16,13 @@
 #include "resp/number.h"
 #include "storage/archive_reader.h"
 #include "storage/identity.h"
+#include "store/exporter.h"
 #include "store/feature.h"
 #include "store/news.h"
 #include "store/store.h"
 
 #define US_PER_S      1000000
-#define TIME_TEXT_MAX 40
+#define PORTION_BYTES (64 * 1024)
 
 struct rewinding {
     struct archive archive;
@@ -30,11 +33,12 @@ struct rewinding {
     struct mailraft_error *err;
     bool has_failed; /* an entry could not be applied */
 
-    /* For a list. */
-    const char *key;
+    /* For rewind_play(). */
+    const struct rewind_observer *observer;
     struct mailraft_buffer news;
+    raft_index played_index; /* that of the state, unless a later snapshot has failed to load */
 
-    /* For a backup: it gets the entries below both bounds. */
+    /* For seeking: the state gets the entries below both bounds. */
     raft_index before_index;
     int64_t before_us;
     bool is_reached; /* the next entry is not below them */
@@ -47,12 +51,12 @@ static int64_t wall_us_of(const struct snapshot *head)
     return head->time_us + head->wall_offset_us;
 }
 
-static const char *format_time(int64_t wall_us, char text[TIME_TEXT_MAX])
+const char *rewind_format_time(int64_t wall_us, char text[REWIND_TIME_MAX])
 {
     time_t seconds = (time_t)(wall_us / US_PER_S);
     struct tm date;
-    size_t length = strftime(text, TIME_TEXT_MAX, "%Y-%m-%dT%H:%M:%S", gmtime_r(&seconds, &date));
-    snprintf(text + length, TIME_TEXT_MAX - length, ".%06dZ", (int)(wall_us % US_PER_S));
+    size_t length = strftime(text, REWIND_TIME_MAX, "%Y-%m-%dT%H:%M:%S", gmtime_r(&seconds, &date));
+    snprintf(text + length, REWIND_TIME_MAX - length, ".%06dZ", (int)(wall_us % US_PER_S));
     return text;
 }
 
@@ -71,18 +75,18 @@ static bool read_time(const char *text, int64_t *wall_us)
     return rest != NULL && *rest == '\0' && date.tm_mday == day;
 }
 
-static bool read_moment(struct rewinding *work, const char *text)
+static bool read_moment(const char *text, raft_index *before_index, int64_t *before_us, struct mailraft_error *err)
 {
     int64_t index;
-    work->before_index = UINT64_MAX;
-    work->before_us = INT64_MAX;
+    *before_index = UINT64_MAX;
+    *before_us = INT64_MAX;
     if (!number_read(text_from(text), &index) || index < 1)
-        return read_time(text, &work->before_us) ||
-               error_raise(work->err, &CONFIG_ERROR,
+        return read_time(text, before_us) ||
+               error_raise(err, &CONFIG_ERROR,
                            "--before \"%.80s\" is not right; write an index from the list, or a time such as "
                            "2030-01-31T14:05:00Z or 2030-01-31T15:05:00+01:00",
                            text);
-    work->before_index = (raft_index)index;
+    *before_index = (raft_index)index;
     return true;
 }
 
@@ -96,20 +100,6 @@ static void offer_to_die_first(void)
         return;
     fputs("1000", file);
     fclose(file);
-}
-
-static bool open_folder(struct rewinding *work, const char *data_dir)
-{
-    char path[DISK_PATH_MAX];
-    if (strlen(data_dir) > CONFIG_PATH_MAX)
-        return error_raise(work->err, &CONFIG_ERROR, "the path of the data_dir is too long");
-    snprintf(path, sizeof path, "%s/identity", data_dir);
-    if (!identity_read(path, &work->identity, work->err) || !archive_list(&work->archive, data_dir, work->err)) {
-        work->err->class = &DAMAGED_ERROR;
-        return error_prefix(work->err, "--history needs the data_dir of a node, and the right to read it");
-    }
-    offer_to_die_first();
-    return true;
 }
 
 static void forget_state(struct rewinding *work)
@@ -145,7 +135,7 @@ static bool load_state(struct rewinding *work, struct archive_file snapshot)
     begin_state(work);
     if (file != NULL && rebuild_load(&work->state, &(struct snapshot_source){.path = path}, file, &err))
         return true;
-    fprintf(stderr, "mailraftd: warning: %s\n", err.message);
+    fprintf(stderr, "%s: warning: %s\n", program_invocation_short_name, err.message);
     begin_state(work);
     return false;
 }
@@ -159,100 +149,124 @@ static bool replay(struct rewinding *work, bool (*each)(void *context, struct en
     return false;
 }
 
-static bool end_work(struct rewinding *work, bool good)
+/* ---- Opening ---- */
+
+static bool refuse_folder(struct mailraft_error *err)
 {
-    forget_state(work);
+    err->class = &DAMAGED_ERROR;
+    return error_prefix(err, "Reading a history needs the data_dir of a node, and the right to read it");
+}
+
+bool rewind_refresh(struct rewinding *work, struct entry_id committed)
+{
+    const char *data_dir = work->archive.data_dir;
     archive_fini(&work->archive);
-    buffer_fini(&work->news);
+    bool good = archive_list(&work->archive, data_dir, work->err) || refuse_folder(work->err);
+    work->archive.committed = committed;
     return good;
 }
 
-/* ---- The list ---- */
-
-/* Begins a line about the entry that was applied last. */
-static void print_entry(const struct rewinding *work, const char *event)
+static bool open_folder(struct rewinding *work, const char *data_dir)
 {
-    char time[TIME_TEXT_MAX];
-    printf("%s index=%" PRIu64 " %s", format_time(wall_us_of(&work->state.head), time), work->state.head.index, event);
+    char path[DISK_PATH_MAX];
+    if (strlen(data_dir) > CONFIG_PATH_MAX)
+        return error_raise(work->err, &CONFIG_ERROR, "the path of the data_dir is too long");
+    snprintf(path, sizeof path, "%s/identity", data_dir);
+    return (identity_read(path, &work->identity, work->err) && archive_list(&work->archive, data_dir, work->err)) ||
+           refuse_folder(work->err);
 }
 
-static void print_border(const struct rewinding *work, const char *event)
+struct rewinding *rewind_open(const char *data_dir, struct mailraft_error *err)
 {
-    print_entry(work, event);
-    putchar('\n');
-}
-
-/* An entry may change a key many times. Only the last change in each database is listed. */
-static void print_changes(const struct rewinding *work)
-{
-    const char *events[DATABASE_COUNT] = {NULL};
-    struct report report;
-    for (struct text row = {work->news.bytes, work->news.size}; news_take(&row, &report);) {
-        if (report.kind == REPORT_FLUSHED) {
-            print_entry(work, "flushed");
-            printf(" db=%d keys=%" PRIu64 "\n", report.body.bytes[0], bytes_get_u64(report.subject.bytes));
-            events[report.body.bytes[0]] = NULL;
-        } else if (report.kind == REPORT_CHANGED && work->key != NULL &&
-                   text_equals(report.subject, text_from(work->key))) {
-            enum key_event event = report.body.bytes[1];
-            events[report.body.bytes[0]] = event == KEY_REMOVED   ? "deleted"
-                                           : event == KEY_EXPIRED ? "expired"
-                                                                  : "wrote";
-        }
+    struct rewinding *work = memory_new(sizeof *work);
+    work->err = err;
+    if (!open_folder(work, data_dir)) {
+        rewind_close(work);
+        return NULL;
     }
-    for (int database = 0; database < DATABASE_COUNT; database++)
-        if (events[database] != NULL) {
-            print_entry(work, events[database]);
-            printf(" db=%d\n", database);
-        }
+    offer_to_die_first();
+    begin_state(work);
+    return work;
 }
 
-static bool list_entry(void *context, struct entry *entry)
+void rewind_close(struct rewinding *work)
+{
+    if (work == NULL)
+        return;
+    forget_state(work);
+    archive_fini(&work->archive);
+    buffer_fini(&work->news);
+    memory_free(work);
+}
+
+const struct cluster_uuid *rewind_cluster(const struct rewinding *work)
+{
+    return &work->identity.cluster_uuid;
+}
+
+raft_index rewind_index(const struct rewinding *work)
+{
+    return work->state.head.index;
+}
+
+/* ---- Playing ---- */
+
+static struct rewind_moment present_moment(const struct rewinding *work)
+{
+    return (struct rewind_moment){work->state.head.index, wall_us_of(&work->state.head), false};
+}
+
+static bool play_entry(void *context, struct entry *entry)
 {
     struct rewinding *work = context;
+    const struct rewind_observer *observer = work->observer;
+    bool had_functions = store_has_functions(work->store);
     buffer_clear(&work->news);
     work->has_failed = !rebuild_apply(&work->state, entry, &work->news, work->err);
+    work->played_index = entry->index;
+    struct rewind_moment moment = present_moment(work);
+    moment.ends_functions = had_functions && !store_has_functions(work->store);
     if (entry->index == 1)
-        print_border(work, "begins");
-    print_changes(work);
+        observer->begin(observer->context, moment);
+    observer->see(observer->context, moment, (struct text){work->news.bytes, work->news.size});
     return !work->has_failed;
 }
 
-/* Lists the entries behind the present state, as far as they have no gap. *listed: gets the index of the last one. */
-static bool list_span(struct rewinding *work, raft_index *listed)
+bool rewind_play(struct rewinding *work, const struct rewind_observer *observer)
 {
-    if (work->state.head.index > 0)
-        print_border(work, "begins");
-    if (!replay(work, list_entry))
+    const struct archive_files *snapshots = &work->archive.snapshots;
+    work->observer = observer;
+    bool has_base = work->played_index == 0 ? has_first_segment(work) : work->played_index == rewind_index(work);
+    if (has_base && !replay(work, play_entry))
         return false;
-    *listed = work->state.head.index;
-    if (*listed > 0)
-        print_border(work, "ends");
+    for (size_t i = 0; i < snapshots->count; i++) {
+        if (snapshots->list[i].number <= work->played_index || !load_state(work, snapshots->list[i]))
+            continue;
+        work->played_index = rewind_index(work);
+        observer->begin(observer->context, present_moment(work));
+        if (!replay(work, play_entry))
+            return false;
+    }
     return true;
 }
 
-static bool list_spans(struct rewinding *work)
+bool rewind_show(struct rewinding *work, struct rdb_sink sink)
 {
-    const struct archive_files *snapshots = &work->archive.snapshots;
-    raft_index listed = 0;
-    begin_state(work);
-    if (has_first_segment(work) && !list_span(work, &listed))
-        return false;
-    for (size_t i = 0; i < snapshots->count; i++)
-        if (snapshots->list[i].number > listed && load_state(work, snapshots->list[i]) && !list_span(work, &listed))
-            return false;
-    return listed > 0 || error_raise(work->err, &SERVER_ERROR,
-                                     "%s has no history: no entry is known to be committed. That needs feature level 5",
-                                     work->archive.data_dir);
+    const struct mailraft_machine *machine = &work->machine;
+    struct mailraft_buffer portion = {.bytes = NULL};
+    struct exporter *exporter = exporter_new(sink);
+    void *snapshot = machine->snapshot_begin(machine->context);
+    bool good = true;
+    for (bool more = true; good && more; buffer_clear(&portion))
+        good = machine->snapshot_write(machine->context, snapshot, PORTION_BYTES, &portion, &more, work->err) &&
+               ((portion.size == 0 && more) || exporter_read(exporter, portion.bytes, portion.size, !more, work->err));
+    machine->snapshot_end(machine->context, snapshot);
+    exporter_free(exporter);
+    buffer_fini(&portion);
+    return good;
 }
 
-bool rewind_list(const struct rewind_settings *settings, struct mailraft_error *err)
-{
-    struct rewinding work = {.err = err, .key = settings->key};
-    return end_work(&work, open_folder(&work, settings->data_dir) && list_spans(&work));
-}
-
-/* ---- The backup ---- */
+/* ---- Seeking ---- */
 
 static bool is_wanted(const struct rewinding *work, raft_index index, int64_t wall_us)
 {
@@ -301,8 +315,10 @@ static bool has_moment(const struct rewinding *work)
 
 static bool reach_moment(struct rewinding *work)
 {
+    work->is_reached = false;
     if (load_base(work) && !replay(work, apply_wanted))
         return false;
+    work->played_index = rewind_index(work);
     return has_moment(work) ||
            error_raise(work->err, &SERVER_ERROR,
                        "The history in %s does not hold that moment. Without --before and --backup, the command lists "
@@ -310,21 +326,94 @@ static bool reach_moment(struct rewinding *work)
                        work->archive.data_dir);
 }
 
+bool rewind_seek(struct rewinding *work, raft_index index)
+{
+    work->before_index = index;
+    work->before_us = INT64_MAX;
+    return reach_moment(work);
+}
+
+/* ---- The list of --history ---- */
+
+struct history_list {
+    const char *key;
+    struct rewind_moment last; /* zeros: nothing is listed yet */
+};
+
+/* Begins a line about the last entry. */
+static void print_entry(const struct history_list *list, const char *event)
+{
+    char time[REWIND_TIME_MAX];
+    printf("%s index=%" PRIu64 " %s", rewind_format_time(list->last.wall_us, time), list->last.index, event);
+}
+
+static void print_beginning(void *context, struct rewind_moment moment)
+{
+    struct history_list *list = context;
+    if (list->last.index > 0)
+        print_entry(list, "ends\n");
+    list->last = moment;
+    print_entry(list, "begins\n");
+}
+
+/* An entry may change a key many times. Only the last change in each database is listed. */
+static void print_changes(void *context, struct rewind_moment moment, struct text news)
+{
+    struct history_list *list = context;
+    const char *events[DATABASE_COUNT] = {NULL};
+    list->last = moment;
+    for (struct report report; news_take(&news, &report);) {
+        if (report.kind == REPORT_FLUSHED) {
+            print_entry(list, "flushed");
+            printf(" db=%d keys=%" PRIu64 "\n", report.body.bytes[0], bytes_get_u64(report.subject.bytes));
+            events[report.body.bytes[0]] = NULL;
+        } else if (report.kind == REPORT_CHANGED && list->key != NULL &&
+                   text_equals(report.subject, text_from(list->key))) {
+            enum key_event event = report.body.bytes[1];
+            events[report.body.bytes[0]] = event == KEY_REMOVED   ? "deleted"
+                                           : event == KEY_EXPIRED ? "expired"
+                                                                  : "wrote";
+        }
+    }
+    for (int database = 0; database < DATABASE_COUNT; database++)
+        if (events[database] != NULL) {
+            print_entry(list, events[database]);
+            printf(" db=%d\n", database);
+        }
+}
+
+bool rewind_list(const struct rewind_settings *settings, struct mailraft_error *err)
+{
+    struct history_list list = {.key = settings->key};
+    struct rewinding *work = rewind_open(settings->data_dir, err);
+    bool good = work != NULL && rewind_play(work, &(struct rewind_observer){print_beginning, print_changes, &list});
+    rewind_close(work);
+    if (good && list.last.index == 0)
+        return error_raise(err, &SERVER_ERROR,
+                           "%s has no history: no entry is known to be committed. That needs feature level 5",
+                           settings->data_dir);
+    if (good)
+        print_entry(&list, "ends\n");
+    return good;
+}
+
+/* ---- The backup of --history ---- */
+
 /* The node may have been idle since its last entry. But it may also have been down or cut off, or have a damaged
  * log. */
 static void warn_if_history_ends_early(const struct rewinding *work)
 {
-    char time[TIME_TEXT_MAX];
+    char time[REWIND_TIME_MAX];
     if (work->before_us != INT64_MAX && !work->is_reached)
         fprintf(stderr,
                 "mailraftd: warning: this node's history ends at %s, before that time. If the cluster has written "
                 "since, the backup lacks those writes\n",
-                format_time(wall_us_of(&work->state.head), time));
+                rewind_format_time(wall_us_of(&work->state.head), time));
 }
 
 static bool write_backup(struct rewinding *work, const char *path)
 {
-    char time[TIME_TEXT_MAX];
+    char time[REWIND_TIME_MAX];
     struct snapshot *head = &work->state.head;
     struct draft draft;
     if (!draft_open(&draft, path, 0600, work->err))
@@ -337,13 +426,23 @@ static bool write_backup(struct rewinding *work, const char *path)
     if (!good)
         return false;
     warn_if_history_ends_early(work);
-    printf("%s: good backup index=%" PRIu64 " time=%s\n", path, head->index, format_time(wall_us_of(head), time));
+    printf("%s: good backup index=%" PRIu64 " time=%s\n", path, head->index,
+           rewind_format_time(wall_us_of(head), time));
     return true;
 }
 
 bool rewind_write(const struct rewind_settings *settings, const char *path, struct mailraft_error *err)
 {
-    struct rewinding work = {.err = err};
-    return end_work(&work, read_moment(&work, settings->before) && open_folder(&work, settings->data_dir) &&
-                               write_backup(&work, path));
+    raft_index before_index;
+    int64_t before_us;
+    if (!read_moment(settings->before, &before_index, &before_us, err))
+        return false;
+    struct rewinding *work = rewind_open(settings->data_dir, err);
+    if (work == NULL)
+        return false;
+    work->before_index = before_index;
+    work->before_us = before_us;
+    bool good = write_backup(work, path);
+    rewind_close(work);
+    return good;
 }

@@ -1,7 +1,6 @@
-/* rewind.h - mailraftd --history: lists what the history in a data folder holds, or writes one of its moments as a
- * backup (storage/archive.h).
+/* rewind.h - replays the history in a data folder (storage/archive.h), for mailraftd --history and mailraft undo.
  *
- * Both apply the log to a store of their own, so they need as much memory as the data. The node may run meanwhile.
+ * The log is applied to a store of this process, so that needs as much memory as the data. The node may run meanwhile.
  *
  * Errors:    CONFIG_ERROR for a moment that cannot be read. SERVER_ERROR if the history does not hold the moment.
  *            DAMAGED_ERROR if the folder cannot be used, and those of draft.h. */
@@ -9,6 +8,49 @@
 #define MAILRAFTD_REWIND_H
 
 #include "base/error.h"
+#include "rdb/sink.h"
+#include "storage/archive.h"
+
+#define REWIND_TIME_MAX 40 /* bytes of a time as text */
+
+/* ---- Step by step ---- */
+
+struct rewinding;
+
+struct rewind_moment { /* an entry of the log */
+    raft_index index;
+    int64_t wall_us;
+    bool ends_functions; /* it has removed the last library. No report says that */
+};
+
+struct rewind_observer {
+    void (*begin)(void *context, struct rewind_moment moment); /* the history begins here, or goes on behind a gap */
+    void (*see)(void *context, struct rewind_moment moment, struct text news); /* each change is in it (store/news.h) */
+    void *context;
+};
+
+/* Begins with the empty state, before all history. Returns NULL after an error. err also gets all later errors. */
+struct rewinding *rewind_open(const char *data_dir, struct mailraft_error *err);
+void rewind_close(struct rewinding *work); /* NULL is fine */
+
+const struct cluster_uuid *rewind_cluster(const struct rewinding *work);
+raft_index rewind_index(const struct rewinding *work); /* of the last entry that the state holds; 0: none */
+
+/* Finds the files that the node has made meanwhile. committed: as in struct archive. */
+bool rewind_refresh(struct rewinding *work, struct entry_id committed);
+
+/* Makes the state that was there before an entry. */
+bool rewind_seek(struct rewinding *work, raft_index index);
+
+/* Applies all entries behind the present state. Behind a gap, it goes on with the next snapshot. */
+bool rewind_play(struct rewinding *work, const struct rewind_observer *observer);
+
+/* Feeds the keys and libraries of the present state to a sink, which needs no `lack`. */
+bool rewind_show(struct rewinding *work, struct rdb_sink sink);
+
+const char *rewind_format_time(int64_t wall_us, char text[REWIND_TIME_MAX]); /* in UTC, as --before takes it */
+
+/* ---- mailraftd --history ---- */
 
 struct rewind_settings { /* from the command line; NULL: not given */
     const char *data_dir;

@@ -68,6 +68,7 @@ struct archive_files {
 struct archive {
     const char *data_dir; /* borrowed */
     struct archive_files snapshots, segments;
+    struct entry_id committed; /* the caller may name an entry that is committed if the log has it; zeros: none */
 };
 
 /* Lists the retired files, and those in use. The caller calls archive_fini(), even after a failure. */

@@ -164,6 +164,8 @@ bool archive_read(const struct archive *archive, struct entry_id base, bool (*ea
     }
     if (good)
         take_snapshots(&reading, &archive->snapshots);
+    if (good && is_known(&reading, archive->committed))
+        show_until(&reading, archive->committed.index);
     batch_free(reading.pending);
     return good;
 }

@@ -2,8 +2,8 @@
  * them.
  *
  * Committed: an entry counts only if a later frame builds on it, and has a commit index that includes it (segment.h).
- *            Or it leads to the last entry of a snapshot. So entries that another leader has replaced, or may still
- *            replace, are never shown. Packed frames have no commit index.
+ *            Or it leads to the last entry of a snapshot, or to archive->committed. So entries that another leader has
+ *            replaced, or may still replace, are never shown. Packed frames have no commit index.
  * Gaps:      the entries end if the next one is in no frame: the node has loaded the leader's snapshot instead, or a
  *            file is damaged or gone. A later snapshot may lead on from there.
  * Memory:    one frame, and the entries that are not known to be committed yet.

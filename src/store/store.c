@@ -705,6 +705,11 @@ struct known_users *store_users(struct store *store)
     return store->users;
 }
 
+bool store_has_functions(const struct store *store)
+{
+    return functions_exist(store->databases);
+}
+
 void store_report_changes(struct store *store, bool wanted)
 {
     atomic_store(&store->reports_changes, wanted);

@@ -110,6 +110,8 @@ void store_limit_work(struct store *store, uint64_t items);
 /* Loads keys into the processor's cache, at most MAILRAFT_PREFETCH_MAX. The caller must be allowed to call `read`. */
 void store_prefetch(const struct store *store, unsigned database, const struct text *names, size_t count);
 
+bool store_has_functions(const struct store *store); /* the caller must be allowed to call `read` */
+
 /* Lets the news report every change of a key (news.h), from the next entry on. Any thread may call this. */
 void store_report_changes(struct store *store, bool wanted);
 

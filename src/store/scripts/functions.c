@@ -439,6 +439,11 @@ void store_function_stats(struct store_call *call)
 
 /* ---- RDB files ---- */
 
+bool functions_exist(const struct databases *databases)
+{
+    return keyspace_peek(databases_at(databases, KEYSPACE_SETTINGS), text_from(LIBRARIES)) != NULL;
+}
+
 bool functions_show(struct databases *databases, const struct key *key, const struct rdb_sink *sink,
                     struct mailraft_error *err)
 {

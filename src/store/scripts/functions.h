@@ -27,6 +27,8 @@ struct running_function {
 /* Puts the answer to FUNCTION STATS if a function runs, and returns whether one does. Any thread may call this. */
 bool functions_put_running(struct running_function *running, bool resp3, struct mailraft_buffer *out);
 
+bool functions_exist(const struct databases *databases); /* there is a library */
+
 /* Feeds the libraries to a sink if they are in this key of KEYSPACE_SETTINGS. Returns false if the sink fails. */
 bool functions_show(struct databases *databases, const struct key *key, const struct rdb_sink *sink,
                     struct mailraft_error *err);
