@@ -1,0 +1,61 @@
+/* lost_keys.h - the keys that a flush has removed, what has become of each since, and their way back.
+ *
+ * Order:     the caller replays the history (mailraftd/rewind.h), and calls
+ *            1. lost_keys_note() with the state before the flush,
+ *            2. lost_keys_see() with the news of each later entry,
+ *            3. lost_keys_compare() with the present state, after which each key has its fate,
+ *            4. lost_keys_send() with the state before the flush again.
+ * Functions: a library counts as a key of the database RDB_LIBRARIES, as it does for the mover.
+ * Repeating: the writes of step 4 become history, too. So a second run finds these keys present, or deleted since.
+ * Memory:    the names of all keys before the flush, and no values.
+ * Errors:    those of the history and of the remote. */
+#ifndef TOOL_LOST_KEYS_H
+#define TOOL_LOST_KEYS_H
+
+#include "client/remote.h"
+#include "data/keyspace.h"
+#include "mailraftd/rewind.h"
+#include "move/names.h"
+
+#define LOST_LIBRARIES (1u << DATABASE_COUNT) /* among the bits of databases */
+
+enum fate {
+    FATE_MISSING, /* the key is absent, and comes back */
+    FATE_PRESENT, /* it has its old value */
+    FATE_EXPIRED, /* its old expiry has come, so it stays absent */
+    FATE_WRITTEN, /* a client has given it another value since the flush */
+    FATE_DELETED, /* a client has written it since, and then it was deleted or has expired */
+    FATE_COUNT
+};
+
+/* The caller sets the first three fields, and leaves the rest zero. */
+struct lost_keys {
+    const char *pattern; /* only keys that match count; NULL: all */
+    uint32_t databases;  /* a bit for each that counts. The caller may clear bits until step 3 */
+    int64_t now_ms;      /* keys and fields that expire up to this date are gone */
+
+    struct names names; /* each with a struct lost_key */
+};
+
+void lost_keys_fini(struct lost_keys *keys);
+
+bool lost_keys_note(struct lost_keys *keys, struct rewinding *before);
+void lost_keys_see(struct lost_keys *keys, struct text news);
+bool lost_keys_compare(struct lost_keys *keys, struct rewinding *present);
+
+/* Calls `each` for all keys, in the order of their databases and names. */
+void lost_keys_list(const struct lost_keys *keys,
+                    void (*each)(void *context, const struct rdb_key *key, enum fate fate), void *context);
+
+struct key_delivery {
+    struct remote *remote;
+    bool replaces;                                          /* keys that were written or deleted since come back, too */
+    void (*keep)(void *context, const struct rdb_key *key); /* a missing key exists by now, and was left alone */
+    void (*advance)(void *context);                         /* one more key is on its way */
+    void *context;
+};
+
+/* Stores the missing keys in the cluster. Each appears at once, with its expiry. */
+bool lost_keys_send(const struct lost_keys *keys, struct rewinding *before, const struct key_delivery *delivery);
+
+#endif

@@ -1,0 +1,505 @@
+/* undo.c - mailraft undo: lists the flushes in a node's history, and brings the keys of one back.
+ *
+ * The history comes from a data folder on this machine. The keys go to any node, as the commands of a client. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "move/report.h"
+#include "store/news.h"
+#include "tool/contact.h"
+#include "tool/lost_keys.h"
+
+#define LONE_FOLDER       "mailraft-data" /* of a node without a config */
+#define SILENCE_S         60              /* a large key takes long */
+#define CATCH_UP_US       10000000        /* how long the folder may stand still behind the cluster */
+#define LOOK_EVERY_MS     100
+#define PROGRESS_EVERY_US 1000000
+#define ALL_DATABASES     (LOST_LIBRARIES - 1)
+
+struct flush {
+    struct rewind_moment moment; /* index 0: none */
+    uint32_t databases;          /* a bit for each that had keys, and LOST_LIBRARIES */
+    uint64_t keys;
+};
+
+struct undo {
+    struct tool *tool;
+    char data_dir[DISK_PATH_MAX + sizeof LONE_FOLDER];
+    struct rewinding *history;
+    raft_index newest_index; /* the last entry of the cluster, when we first asked */
+    int64_t shown_us;        /* when progress was shown last */
+
+    struct rewind_moment played; /* the entry that was seen last; zeros: none */
+    bool has_gap;                /* the history has begun anew behind the flush */
+    struct flush flush;          /* the newest one in a list, or the one to take back */
+    struct json_object *flushes, *spans;
+
+    struct lost_keys keys;
+    bool replaces;
+    uint64_t counts[FATE_COUNT];
+    uint64_t sent, overtaken; /* keys; the second are those of the first that a client has written meanwhile */
+    struct json_object *changed;
+};
+
+static const char *time_of(struct rewind_moment moment, char text[REWIND_TIME_MAX])
+{
+    return rewind_format_time(moment.wall_us, text);
+}
+
+static void show_progress(struct undo *undo, const char *deed, uint64_t done, uint64_t total)
+{
+    if (clock_now_us() - undo->shown_us < PROGRESS_EVERY_US)
+        return;
+    undo->shown_us = clock_now_us();
+    tool_progress("%s %" PRIu64 " of %" PRIu64, deed, done, total);
+}
+
+/* ---- The history ---- */
+
+static bool holds_node(const char *folder, const char *below)
+{
+    char path[2 * DISK_PATH_MAX];
+    snprintf(path, sizeof path, "%s/%s/identity", folder, below);
+    return access(path, F_OK) == 0;
+}
+
+static bool open_history(struct undo *undo)
+{
+    struct tool *tool = undo->tool;
+    const struct config *config = tool->contact->config;
+    const char *folder = tool_option(tool, "data-dir");
+    if (folder == NULL && config == NULL && !holds_node(".", LONE_FOLDER))
+        return error_raise(&tool->err, &CONFIG_ERROR,
+                           "undo reads the files of a node. Run it on the machine of one, and name its folder with "
+                           "--data-dir or --config");
+    if (folder == NULL)
+        folder = config != NULL ? config->node.data_dir : ".";
+    bool is_below = !holds_node(folder, ".") && holds_node(folder, LONE_FOLDER);
+    snprintf(undo->data_dir, sizeof undo->data_dir, "%s%s", folder, is_below ? "/" LONE_FOLDER : "");
+    add_text(tool->result, "data_dir", undo->data_dir);
+    undo->history = rewind_open(undo->data_dir, &tool->err);
+    return undo->history != NULL;
+}
+
+static uint64_t info_number(const char *info, const char *name)
+{
+    const char *found = strstr(info, name);
+    return found != NULL ? strtoull(found + strlen(name), NULL, 10) : 0;
+}
+
+/* Checks that the folder belongs to the cluster that we call, and learns how far that has come. An entry with a node's
+ * commit index and present term is the one that its leader has there, so it is committed. */
+static bool ask_cluster(struct undo *undo)
+{
+    struct tool *tool = undo->tool;
+    char uuid[ID_TEXT_MAX], line[ID_TEXT_MAX + 32];
+    const char *info = contact_query(tool, (const char *[]){"INFO", "raft", NULL});
+    if (info == NULL)
+        return false;
+    if (strstr(info, "raft_cluster_uuid:") == NULL)
+        return error_raise(&tool->err, &SERVER_ERROR,
+                           "%s does not name its cluster. It is no member yet, or no mailraft of version 0.3 or later",
+                           tool->contact->remote.name);
+    snprintf(line, sizeof line, "raft_cluster_uuid:%s", id_format(rewind_cluster(undo->history)->bytes, uuid));
+    if (strstr(info, line) == NULL)
+        return error_raise(&tool->err, &SERVER_ERROR, "%s holds the data of another cluster than that of %s",
+                           undo->data_dir, tool->contact->remote.name);
+    if (undo->newest_index == 0)
+        undo->newest_index = info_number(info, "raft_last_index:");
+    return rewind_refresh(undo->history, (struct entry_id){.index = info_number(info, "raft_commit_index:"),
+                                                           .term = info_number(info, "raft_term:")});
+}
+
+/* Plays the history up to the cluster's newest entry. That may still be on its way to the folder. */
+static bool play_to_present(struct undo *undo, const struct rewind_observer *observer)
+{
+    for (int64_t moved_us = clock_now_us(); clock_now_us() - moved_us < CATCH_UP_US; tool_sleep_ms(LOOK_EVERY_MS)) {
+        raft_index before = undo->played.index;
+        if (!ask_cluster(undo) || !rewind_play(undo->history, observer))
+            return false;
+        if (rewind_index(undo->history) >= undo->newest_index)
+            return true;
+        if (undo->played.index > before)
+            moved_us = clock_now_us();
+    }
+    return error_raise(&undo->tool->err, &NETWORK_ERROR,
+                       "The history in %s ends at entry %" PRIu64 ", but the cluster has %" PRIu64
+                       ". Check that this node runs and has a leader, or use another node's machine",
+                       undo->data_dir, undo->played.index, undo->newest_index);
+}
+
+static void note_played(struct undo *undo, struct rewind_moment moment)
+{
+    undo->played = moment;
+    show_progress(undo, "Reading the history: entry", moment.index, undo->newest_index);
+}
+
+/* FLUSHALL, a transaction and a script flush several databases in one entry. */
+static struct flush flush_in(struct rewind_moment moment, struct text news)
+{
+    struct flush flush = {moment, .databases = moment.ends_functions ? LOST_LIBRARIES : 0};
+    for (struct report report; news_take(&news, &report);)
+        if (report.kind == REPORT_FLUSHED) {
+            flush.databases |= 1u << report.body.bytes[0];
+            flush.keys += bytes_get_u64(report.subject.bytes);
+        }
+    return flush;
+}
+
+/* ---- The list ---- */
+
+static void add_moment(struct json_object *object, struct rewind_moment moment)
+{
+    char time[REWIND_TIME_MAX];
+    add_number(object, "index", moment.index);
+    add_text(object, "time", time_of(moment, time));
+}
+
+static struct json_object *add_object(struct json_object *parent, const char *key)
+{
+    struct json_object *object = json_object_new_object();
+    json_object_object_add(parent, key, object);
+    return object;
+}
+
+/* Says what a flush has removed, and adds it to a JSON object. */
+static void report_flush(struct tool *tool, const struct flush *flush, struct json_object *object)
+{
+    char time[REWIND_TIME_MAX], names[4 * DATABASE_COUNT] = "";
+    add_moment(object, flush->moment);
+    add_number(object, "keys", flush->keys);
+    struct json_object *databases = add_list(object, "databases");
+    for (int i = 0, length = 0; i < DATABASE_COUNT; i++)
+        if ((flush->databases >> i & 1) != 0) {
+            length += sprintf(names + length, length > 0 ? ",%d" : "%d", i);
+            json_object_array_add(databases, json_object_new_int(i));
+        }
+    add_flag(object, "functions", flush->moment.ends_functions);
+    time_of(flush->moment, time);
+    if (names[0] != '\0')
+        tool_say(tool, "%s index=%" PRIu64 " flushed db=%s keys=%" PRIu64, time, flush->moment.index, names,
+                 flush->keys);
+    if (flush->moment.ends_functions)
+        tool_say(tool, "%s index=%" PRIu64 " flushed the functions", time, flush->moment.index);
+}
+
+static void report_border(struct undo *undo, const char *border)
+{
+    char time[REWIND_TIME_MAX];
+    struct json_object *span = json_object_array_get_idx(undo->spans, json_object_array_length(undo->spans) - 1);
+    add_moment(add_object(span, border), undo->played);
+    tool_say(undo->tool, "%s index=%" PRIu64 " the history %s", time_of(undo->played, time), undo->played.index,
+             border);
+}
+
+static void list_beginning(void *context, struct rewind_moment moment)
+{
+    struct undo *undo = context;
+    if (undo->played.index > 0)
+        report_border(undo, "ends");
+    undo->played = moment;
+    add_item(undo->spans);
+    report_border(undo, "begins");
+}
+
+static void list_entry(void *context, struct rewind_moment moment, struct text news)
+{
+    struct undo *undo = context;
+    struct flush flush = flush_in(moment, news);
+    note_played(undo, moment);
+    if (flush.databases == 0)
+        return;
+    undo->flush = flush;
+    report_flush(undo->tool, &flush, add_item(undo->flushes));
+}
+
+/* If the cluster does not answer, the folder is still worth a look. But it may lack the newest flushes. */
+static int list_flushes(struct undo *undo)
+{
+    struct tool *tool = undo->tool;
+    const struct rewind_observer observer = {list_beginning, list_entry, undo};
+    undo->flushes = add_list(tool->result, "flushes");
+    undo->spans = add_list(tool->result, "spans");
+    bool is_whole = play_to_present(undo, &observer);
+    if (!is_whole && undo->played.index == 0 && error_is(&tool->err, &NETWORK_ERROR)) {
+        struct mailraft_error cause = tool->err;
+        if (rewind_play(undo->history, &observer))
+            tool->err = cause;
+    }
+    if (undo->played.index > 0)
+        report_border(undo, "ends");
+    if (!is_whole) {
+        error_prefix(&tool->err, "The list is not complete");
+        return tool_failed(tool);
+    }
+    if (undo->flush.moment.index > 0)
+        tool_say(tool, "To take the last flush back, run: mailraft undo %" PRIu64, undo->flush.moment.index);
+    else
+        tool_say(tool, "This history holds no flush. The setting history_ms says how far back it reaches.");
+    if (json_object_array_length(undo->spans) > 1)
+        return tool_fail(tool, TOOL_UNKNOWN, "This node's history has a gap. Another node may know flushes in it");
+    return TOOL_DONE;
+}
+
+/* ---- The plan ---- */
+
+static void plan_beginning(void *context, struct rewind_moment moment)
+{
+    struct undo *undo = context;
+    undo->has_gap = true;
+    undo->played = moment;
+}
+
+static void plan_entry(void *context, struct rewind_moment moment, struct text news)
+{
+    struct undo *undo = context;
+    note_played(undo, moment);
+    if (moment.index == undo->flush.moment.index)
+        undo->flush = flush_in(moment, news);
+    else
+        lost_keys_see(&undo->keys, news);
+}
+
+static bool seek_flush(struct undo *undo)
+{
+    raft_index index = undo->flush.moment.index;
+    struct mailraft_error *err = &undo->tool->err;
+    if (!ask_cluster(undo))
+        return false;
+    if (index > undo->newest_index)
+        return error_raise(err, &SERVER_ERROR, "The cluster has no entry %" PRIu64 ". mailraft undo lists the flushes",
+                           index);
+    return rewind_seek(undo->history, index) ||
+           (error_is(err, &SERVER_ERROR) &&
+            error_raise(err, &SERVER_ERROR,
+                        "The history in %s does not hold the data before entry %" PRIu64
+                        ". mailraft undo shows where it begins. Another node may have more, or else a backup",
+                        undo->data_dir, index));
+}
+
+static bool make_plan(struct undo *undo)
+{
+    if (!seek_flush(undo) || !lost_keys_note(&undo->keys, undo->history) ||
+        !play_to_present(undo, &(struct rewind_observer){plan_beginning, plan_entry, undo}))
+        return false;
+    if (undo->flush.databases == 0)
+        return error_raise(&undo->tool->err, &SERVER_ERROR,
+                           "This node's history has no flush at entry %" PRIu64 ". mailraft undo lists the flushes",
+                           undo->flush.moment.index);
+    undo->keys.databases &= undo->flush.databases;
+    return lost_keys_compare(&undo->keys, undo->history);
+}
+
+/* JSON has no place for bytes that are not UTF-8. */
+static void add_name(struct json_object *object, struct text name)
+{
+    size_t at = 0;
+    for (size_t length; at < name.size && bytes_get_utf8(name.bytes + at, name.size - at, &length) >= 0;)
+        at += length;
+    struct mailraft_buffer digits = {.bytes = NULL};
+    for (size_t i = 0; at < name.size && i < name.size; i++)
+        buffer_print(&digits, "%02x", name.bytes[i]);
+    struct text shown = at < name.size ? (struct text){digits.bytes, digits.size} : name;
+    json_object_object_add(
+        object, at < name.size ? "key_hex" : "key",
+        json_object_new_string_len(shown.size > 0 ? (const char *)shown.bytes : "", (int)shown.size));
+    buffer_fini(&digits);
+}
+
+static void report_change(struct undo *undo, const struct rdb_key *key, const char *change)
+{
+    char name[REPORT_NAME_MAX];
+    tool_say(undo->tool, "%s was %s", report_name(key->database, key->name, name), change);
+    if (!undo->tool->json)
+        return;
+    struct json_object *item = add_item(undo->changed);
+    if (key->database != RDB_LIBRARIES)
+        add_number(item, "db", key->database);
+    add_name(item, key->name);
+    add_text(item, "change", change);
+}
+
+static void count_key(void *context, const struct rdb_key *key, enum fate fate)
+{
+    struct undo *undo = context;
+    undo->counts[fate]++;
+    if (fate == FATE_WRITTEN || fate == FATE_DELETED)
+        report_change(undo, key, fate == FATE_WRITTEN ? "written since" : "deleted since");
+}
+
+static void show_plan(struct undo *undo)
+{
+    static const struct {
+        const char *name, *keeping, *replacing;
+    } ROWS[FATE_COUNT] = {
+        [FATE_MISSING] = {"missing", "come back, with their dates of expiry", NULL},
+        [FATE_PRESENT] = {"present", "have their old value already", NULL},
+        [FATE_EXPIRED] = {"expired", "would have expired by now, and do not come back", NULL},
+        [FATE_WRITTEN] = {"written", "were written since, and keep their new value",
+                          "were written since, and LOSE their new value"},
+        [FATE_DELETED] = {"deleted", "were written and deleted since, and do not come back",
+                          "were written and deleted since, and come back"},
+    };
+    struct tool *tool = undo->tool;
+    struct json_object *plan = add_object(tool->result, "plan");
+    undo->changed = add_list(tool->result, "changed");
+    lost_keys_list(&undo->keys, count_key, undo);
+    report_flush(tool, &undo->flush, add_object(tool->result, "flush"));
+    tool_say(tool, "The plan for %s:", tool_flag(tool, "db") || tool_flag(tool, "match") ? "the chosen keys" : "them");
+    for (int fate = 0; fate < FATE_COUNT; fate++) {
+        add_number(plan, ROWS[fate].name, undo->counts[fate]);
+        if (undo->counts[fate] > 0 || fate == FATE_MISSING)
+            tool_say(tool, "%10" PRIu64 " %s", undo->counts[fate],
+                     undo->replaces && ROWS[fate].replacing != NULL ? ROWS[fate].replacing : ROWS[fate].keeping);
+    }
+    tool_say(tool, "All else stays as it is.");
+    add_flag(plan, "has_gap", undo->has_gap);
+    if (undo->has_gap)
+        tool_say(tool, "This node's history has a gap behind the flush. Keys that were deleted in it come back, too.");
+}
+
+static uint64_t changed_count(const struct undo *undo)
+{
+    return undo->counts[FATE_WRITTEN] + undo->counts[FATE_DELETED];
+}
+
+static uint64_t planned_count(const struct undo *undo)
+{
+    return undo->counts[FATE_MISSING] + (undo->replaces ? changed_count(undo) : 0);
+}
+
+/* Returns the terminal that can answer a question, or NULL. A password may have taken the place of standard input. */
+static FILE *open_terminal(const struct tool *tool)
+{
+    const char *password_file = tool_option(tool, "password-file");
+    if (isatty(STDIN_FILENO))
+        return fdopen(dup(STDIN_FILENO), "r");
+    bool is_taken = password_file != NULL && (strcmp(password_file, "-") == 0 || !strcmp(password_file, "/dev/stdin"));
+    return is_taken ? fopen("/dev/tty", "re") : NULL;
+}
+
+static bool confirm(struct undo *undo)
+{
+    struct tool *tool = undo->tool;
+    char line[64] = "", answer[8] = "";
+    FILE *terminal = open_terminal(tool);
+    if (terminal == NULL)
+        return error_raise(&tool->err, &CONFIG_ERROR, "Nothing was changed. There is no terminal to ask, so use --yes");
+    fprintf(stderr, "Bring back %" PRIu64 " keys? [y/N] ", planned_count(undo));
+    bool agrees = fgets(line, sizeof line, terminal) != NULL && sscanf(line, "%7s", answer) == 1 &&
+                  (strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0);
+    fclose(terminal);
+    return agrees || error_raise(&tool->err, &SERVER_ERROR, "Nothing was changed");
+}
+
+/* ---- Carrying it out ---- */
+
+static void note_sent(void *context)
+{
+    struct undo *undo = context;
+    show_progress(undo, "Bringing back key", ++undo->sent, planned_count(undo));
+}
+
+static void note_overtaken(void *context, const struct rdb_key *key)
+{
+    struct undo *undo = context;
+    undo->overtaken++;
+    report_change(undo, key, "written meanwhile");
+}
+
+static bool send_keys(struct undo *undo)
+{
+    struct tool *tool = undo->tool;
+    if (!seek_flush(undo) || !ask_cluster(undo)) /* the second call renews a connection that has been idle too long */
+        return false;
+    const struct key_delivery delivery = {&tool->contact->remote, undo->replaces, note_overtaken, note_sent, undo};
+    return lost_keys_send(&undo->keys, undo->history, &delivery) ||
+           error_prefix(&tool->err, "Not all keys are back. It is safe to repeat the command");
+}
+
+/* Keys that keep a newer value need attention, unless the user has chosen that: with --keep, or by reading the plan. */
+static int take_back(struct undo *undo)
+{
+    struct tool *tool = undo->tool;
+    if (!make_plan(undo))
+        return tool_failed(tool);
+    show_plan(undo);
+    bool asks = planned_count(undo) > 0 && !tool_flag(tool, "yes");
+    if ((asks && !confirm(undo)) || (planned_count(undo) > 0 && !send_keys(undo)))
+        return tool_failed(tool);
+    uint64_t kept = undo->overtaken + (undo->replaces ? 0 : changed_count(undo));
+    add_number(tool->result, "restored", undo->sent - undo->overtaken);
+    add_number(tool->result, "kept", kept);
+    tool_say(tool, "Done: restored=%" PRIu64 " kept=%" PRIu64, undo->sent - undo->overtaken, kept);
+    if ((asks ? undo->overtaken : kept) == 0 || tool_flag(tool, "keep"))
+        return TOOL_DONE;
+    return tool_fail(tool, TOOL_ATTENTION,
+                     "%" PRIu64 " of the keys have changed since the flush, and were left as they are. --keep accepts "
+                     "that, and --replace gives them their old values",
+                     kept);
+}
+
+static bool read_arguments(struct undo *undo)
+{
+    static const char *const FOR_INDEX[] = {"yes", "keep", "replace", "db", "match"};
+    struct tool *tool = undo->tool;
+    int64_t index = 0, database = -1;
+    for (size_t i = 0; tool->count == 0 && i < sizeof FOR_INDEX / sizeof *FOR_INDEX; i++)
+        if (tool_flag(tool, FOR_INDEX[i]))
+            return error_raise(&tool->err, &CONFIG_ERROR, "--%s needs the INDEX of a flush", FOR_INDEX[i]);
+    if (tool->count > 0 && !tool_number(tool, "INDEX", tool->arguments[0], 1, INT64_MAX, &index))
+        return false;
+    uint32_t databases = 0;
+    for (const struct given_option *each = tool->given; each < tool->given + tool->given_count; each++) {
+        if (strcmp(each->name, "db") != 0)
+            continue;
+        if (!tool_number(tool, "--db", each->value, 0, DATABASE_COUNT - 1, &database))
+            return false;
+        databases |= 1u << database;
+    }
+    undo->flush.moment.index = (raft_index)index;
+    undo->replaces = tool_flag(tool, "replace");
+    if (databases == 0)
+        databases = tool_flag(tool, "match") ? ALL_DATABASES : ALL_DATABASES | LOST_LIBRARIES;
+    undo->keys = (struct lost_keys){tool_option(tool, "match"), databases, .now_ms = clock_wall_us() / 1000};
+    return !(undo->replaces && tool_flag(tool, "keep")) ||
+           error_raise(&tool->err, &CONFIG_ERROR, "give only one of --keep and --replace");
+}
+
+static int run_undo(struct tool *tool)
+{
+    struct undo undo = {.tool = tool, .shown_us = clock_now_us()};
+    if (!read_arguments(&undo) || contact_find(tool) == NULL || !open_history(&undo))
+        return tool_failed(tool);
+    tool->contact->settings.timeout_s = SILENCE_S;
+    int status = tool->count == 0 ? list_flushes(&undo) : take_back(&undo);
+    lost_keys_fini(&undo.keys);
+    rewind_close(undo.history);
+    return status;
+}
+
+const struct subcommand UNDO_COMMAND = {
+    .name = "undo",
+    .arguments = "[INDEX]",
+    .most = 1,
+    .summary = "list recent flushes, or bring back the keys of one",
+    .details = "Run it on the machine of any node, as a user who may read its data. The cluster goes on meanwhile.\n"
+               "It shows its plan, and asks first. Keys that have changed since the flush stay as they are.\n"
+               "The status is then 3, unless you have agreed to the plan at a terminal, or give --keep.\n",
+    .options =
+        (const struct tool_option[]){
+            {"yes", NULL, "do not ask"},
+            {"keep", NULL, "accept that keys which have changed since the flush stay as they are"},
+            {"replace", NULL, "give such keys their old values"},
+            {"db", "NUMBER", "bring back only this database; can be repeated"},
+            {"match", "PATTERN", "bring back only the keys that match, as with KEYS"},
+            {"data-dir", "DIR", "the node's folder. Default: that of the config, or ./" LONE_FOLDER},
+            {.name = NULL},
+        },
+    .run = run_undo,
+};
