@@ -16,7 +16,15 @@
 # Source: mailraft/templates/nodes.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: mailraft, labels: {app: mailraft}}
+metadata:
+  name: mailraft
+  labels:
+    app: mailraft
+    app.kubernetes.io/instance: mailraft
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: mailraft
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: mailraft-0.3.0
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app: mailraft}}
@@ -24,7 +32,15 @@ spec:
 # Source: mailraft/templates/config.yaml
 apiVersion: v1
 kind: ConfigMap
-metadata: {name: mailraft, labels: {app: mailraft}}
+metadata:
+  name: mailraft
+  labels:
+    app: mailraft
+    app.kubernetes.io/instance: mailraft
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: mailraft
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: mailraft-0.3.0
 data:
   # One more argument for pods that start; "--" is none. Unlike a change of `args`, a change here restarts no pod.
   option: "--"
@@ -76,21 +92,39 @@ apiVersion: v1
 kind: Service
 metadata:
   name: mailraft
-  labels: {app: mailraft}
+  labels:
+    app: mailraft
+    app.kubernetes.io/instance: mailraft
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: mailraft
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: mailraft-0.3.0
 spec:
   type: ClusterIP
   selector: {app: mailraft}
-  ports: [{name: client, port: 6379}]
+  ports: [{name: client, port: 6379, appProtocol: tcp}]
 ---
 # Source: mailraft/templates/services.yaml
 apiVersion: v1
 kind: Service
-metadata: {name: mailraft-nodes, labels: {app: mailraft}}
+metadata:
+  name: mailraft-nodes
+  labels:
+    app: mailraft
+    app.kubernetes.io/instance: mailraft
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: mailraft
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: mailraft-0.3.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true # the nodes must find each other before any of them is ready
   selector: {app: mailraft}
-  ports: [{name: peer, port: 7101}, {name: admin, port: 8101}]
+  ports: # a mesh carries only the ports that a Service lists
+    - {name: peer, port: 7101, appProtocol: tcp}
+    - {name: admin, port: 8101}
+    - {name: client, port: 6379, appProtocol: tcp}
+    - {name: operator, port: 6380, appProtocol: tcp}
 
 ---
 # Source: mailraft/templates/nodes.yaml
@@ -98,8 +132,15 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: mailraft
-  labels: {app: mailraft}
-  annotations: {checksum/pod: "61c4752a741ea8c9"}
+  labels:
+    app: mailraft
+    app.kubernetes.io/instance: mailraft
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: mailraft
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: mailraft-0.3.0
+  annotations:
+    checksum/pod: e9acbb82d05244eb
 spec:
   replicas: 3 # another number also needs another config, and RAFT ADD or RAFT REMOVE
   ordinals: {start: 1}
@@ -108,11 +149,11 @@ spec:
   selector: {matchLabels: {app: mailraft}}
   template:
     metadata:
-      labels: {app: mailraft}
-      annotations: {checksum/settings: "fbba84122a1d7f43"}
+      labels: {"app":"mailraft","app.kubernetes.io/instance":"mailraft","app.kubernetes.io/name":"mailraft"}
+      annotations: {"checksum/settings":"fbba84122a1d7f43"}
     spec:
       automountServiceAccountToken: false
-      securityContext: {runAsNonRoot: true, fsGroup: 999, seccompProfile: {type: RuntimeDefault}}
+      securityContext: {"fsGroup":999,"runAsNonRoot":true,"seccompProfile":{"type":"RuntimeDefault"}}
       volumes:
         - name: config
           projected:
@@ -137,7 +178,7 @@ spec:
           readinessProbe: {httpGet: {path: /healthz, port: 8101}, periodSeconds: 2}
           image: "mailraft"
           resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"500m"}}
-          securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+          securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
           volumeMounts:
             - {name: config, mountPath: /etc/mailraft}
             - {name: data, mountPath: /var/lib/mailraft}

@@ -1,6 +1,11 @@
-# conf/manual/kubernetes.md explains these values. All objects are named after the release.
+# conf/manual/kubernetes.md explains these values.
+
+# The objects are named after the release. A dependency with an alias, or with the value `enabled`, adds its own name.
+nameOverride: "" # names them RELEASE-THIS
+fullnameOverride: "" # names them THIS
 
 image: mailraft # your build of conf/Dockerfile
+imagePullPolicy: ""
 imagePullSecrets: []
 replicas: 3 # 1, 3, 5 or 7
 resources: {requests: {cpu: 500m}, limits: {memory: 1Gi}} # max_memory_bytes follows this limit
@@ -11,16 +16,33 @@ settings:
   history_ms: 86400000
   refuse_without_leader: true
 
-secretName: "" # a Secret with the keys "password" and "secret". Default: the name of the release.
+secretName: "" # a Secret with the keys "password" and "secret". Default: the name of the objects.
 tls:
   secretName: "" # turns TLS on: a Secret with the keys tls.crt, tls.key and ca.crt
 
-service: {type: ClusterIP, annotations: {}} # the address for clients
+service:
+  type: ClusterIP # of the address for clients
+  annotations: {}
+  ipFamilies: [] # [IPv6] in a cluster without IPv4
+  ipFamilyPolicy: "" # PreferDualStack or RequireDualStack for both families
 clusterDomain: "" # such as cluster.local: Sentinel and Cluster clients then get names that work in other namespaces
+
+commonLabels: {} # for all objects and pods
+commonAnnotations: {} # for all objects
+podLabels: {} # for all pods, also those of jobs
+podAnnotations: {}
+jobs: {podLabels: {}, podAnnotations: {}} # replace single ones of these for the pods of jobs
 
 spreadOver: [kubernetes.io/hostname] # labels of machines. Add topology.kubernetes.io/zone if you have zones.
 nodeSelector: {}
 tolerations: []
+affinity: {} # of the nodes, and not of jobs
+priorityClassName: ""
+serviceAccountName: ""
+
+openshift: auto # true leaves the user and the group of the volumes to the platform. auto asks the cluster.
+podSecurityContext: {} # replaces single fields of the chart's own, such as fsGroup
+containerSecurityContext: {}
 
 monitoring:
   enabled: false # a ServiceMonitor and a PrometheusRule, for the Prometheus operator
@@ -30,7 +52,13 @@ backup:
   claimName: "" # turns backups on: the PersistentVolumeClaim that gets them
   schedule: "15 3 * * *" # in UTC
   keep: 14
+  user: "" # logs in as this user, and not as the default one
+  secretName: "" # a Secret with that user's password, in the key "password"
   restore: "" # the name of a backup: the release then only restores it
+
+survivor:
+  id: 0 # the only pod whose volume is left: the release then stops all pods, and prints a plan to go on from that one
+  confirmed: false # carries the plan out
 
 rejoinEmpty: false # lets pods that start with an empty volume back in
 resizeTo: 0 # confirms a new number of replicas

@@ -1,8 +1,8 @@
-{{- $name := .Release.Name }}
-{{- if and .Values.backup.claimName (not .Values.backup.restore) -}}
+{{- $name := include "mailraft.fullname" . }}
+{{- if and .Values.backup.claimName (not .Values.backup.restore) (not (.Values.survivor).id) -}}
 apiVersion: batch/v1
 kind: CronJob
-metadata: {name: {{ $name }}-backup, labels: {app: {{ $name }}}}
+{{ include "mailraft.metadata" (dict "top" . "name" (print $name "-backup")) }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   timeZone: Etc/UTC
@@ -12,15 +12,21 @@ spec:
       backoffLimit: 3
       activeDeadlineSeconds: 21600 # a job that cannot start must not hold up all later ones
       template:
-        metadata: {labels: {app: {{ $name }}-backup}} # no Service may select this pod
+        {{- include "mailraft.jobMetadata" (list . (print $name "-backup")) | nindent 8 }}
         spec:
           restartPolicy: Never
           {{- include "mailraft.pod" . | nindent 10 }}
             - {name: backup, persistentVolumeClaim: {claimName: {{ quote .Values.backup.claimName }}}}
+            {{- with .Values.backup.secretName }}
+            - {name: login, projected: {sources: [secret: {name: {{ quote . }}}]}}
+            {{- end }}
           containers:
             - name: backup
               {{- include "mailraft.container" . | nindent 14 }}
                 - {name: backup, mountPath: /backup}
+                {{- if .Values.backup.secretName }}
+                - {name: login, mountPath: /etc/mailraft-login}
+                {{- end }}
               command:
                 - sh
                 - -ec
@@ -29,7 +35,7 @@ spec:
                   rm -rf unverified
                   mkdir unverified
                   for id in {{ seq (int .Values.replicas) }}; do
-                      mailraftd --id $id --backup unverified /etc/mailraft/mailraft.json && break
+                      mailraftd --id $id --backup unverified "$@" /etc/mailraft/mailraft.json && break
                       [ $id != {{ .Values.replicas }} ]
                   done
                   mailraftd --verify unverified/*.snap
@@ -38,4 +44,10 @@ spec:
                   rm -r unverified
                   ls -r ????-??-??T*.snap | tail -n +{{ add1 .Values.backup.keep }} | xargs -r rm
                   ls *.snap
+                - backup
+              {{- if .Values.backup.user }}
+              {{- /* Kubernetes reads $$ as $, and expands $(NAME). */}}
+              args: [--user, {{ replace "$" "$$" .Values.backup.user | toJson }},
+                     --password-file, /etc/mailraft-login/password]
+              {{- end }}
 {{- end }}

@@ -1,13 +1,42 @@
 {{- /* Refuses what the schema cannot see. `lookup` finds nothing under `helm template`. */}}
-{{- $name := .Release.Name }}
+{{- $name := include "mailraft.fullname" . }}
 {{- $replicas := int .Values.replicas }}
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" $name) }}
-{{- fail "The release's name must begin with a letter, and have at most 40 letters, digits and dashes." }}
+{{- fail (printf "The release's name for its objects is %q. %s Set fullnameOverride." $name
+    "It must begin with a letter, and have at most 40 letters, digits and dashes.") }}
 {{- end }}
 {{- if has $name (list "y" "n" "yes" "no" "on" "off" "true" "false" "null") }}
 {{- fail (printf "The release cannot be named %q, because YAML does not read that as a text." $name) }}
+{{- end }}
+
+{{- /* All charts of a release share the dictionary .Release, so each copy of this one can note its name there. */}}
+{{- if hasKey .Release (print "mailraft/" $name) }}
+{{- fail (printf "Two copies of this chart would be named %s. Set fullnameOverride for each." $name) }}
+{{- end }}
+{{- $_ := set .Release (print "mailraft/" $name) true }}
+
+{{- $hasNoPods := and .Release.IsUpgrade (not $live) }}
+{{- if $hasNoPods }}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- if include "mailraft.owns" (list $ .) }}
+{{- fail (printf "Under the name %s, the cluster would start without its data. Set fullnameOverride=%s." $name
+    .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- if and (hasKey .Values "enabled") (not .Values.enabled) }}
+{{- fail "enabled=false works only for a dependency that has this value as its condition in Chart.yaml." }}
+{{- end }}
+{{- range list .Values.commonLabels .Values.podLabels (.Values.jobs).podLabels }}
+{{- if hasKey (. | default dict) "app" }}
+{{- fail "The label \"app\" cannot be set, because the Services and the StatefulSet select by it." }}
+{{- end }}
+{{- end }}
+{{- if ne (empty .Values.backup.user) (empty .Values.backup.secretName) }}
+{{- fail "backup.user and backup.secretName need each other." }}
 {{- end }}
 {{- if and .Values.settings.tls (not .Values.tls.secretName) }}
 {{- fail "settings.tls needs tls.secretName." }}
@@ -41,4 +70,30 @@
 {{- $restarts := ne (dig "metadata" "annotations" "checksum/pod" "" $live) $checksum }}
 {{- if and (gt $before 1) $restarts $noneToSpare $lastIsReady (not .Values.allowOutage) }}
 {{- fail "A rolling update would take the majority away. Wait until all pods are ready, or set allowOutage=true." }}
+{{- end }}
+
+{{- $survivor := (.Values.survivor).id | default 0 | int }}
+{{- if or (gt $survivor $replicas) (and (.Values.survivor).confirmed (not $survivor)) }}
+{{- fail (printf "survivor.id must be 1 to %d, or else 0 with survivor.confirmed=false." $replicas) }}
+{{- end }}
+{{- if and $survivor .Values.backup.restore }}
+{{- fail "Use either survivor.id or backup.restore." }}
+{{- end }}
+{{- if and $survivor (gt (dig "status" "readyReplicas" 0 $live | int) (div $before 2 | int)) }}
+{{- fail "Most pods are ready, so the cluster needs no survivor." }}
+{{- end }}
+
+{{- /* Beside the survivor's new cluster, pods with old volumes could form a second one, with the old data. */}}
+{{- $founding := dict }}
+{{- if $hasNoPods }}{{ $founding = lookup "batch/v1" "Job" .Release.Namespace (print $name "-survivor") }}{{ end }}
+{{- if and $founding (not (.Values.survivor).confirmed) }}
+{{- if not (dig "status" "succeeded" 0 $founding) }}
+{{- fail (printf "The job %s-survivor is not complete. Wait for it. If it has failed, delete it." $name) }}
+{{- end }}
+{{- $kept := index (first $founding.spec.template.spec.containers).args 1 | int }}
+{{- range $id := without (untilStep 1 (int (add1 $replicas)) 1) $kept }}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name $id) }}
+{{- fail (printf "The claim data-%s-%d belongs to the old cluster. Delete it first." $name $id) }}
+{{- end }}
+{{- end }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- $name := .Release.Name }}
+{{- $name := include "mailraft.fullname" . }}
 {{- $domain := "" }}
 {{- with .Values.clusterDomain }}{{ $domain = printf ".%s.svc.%s" $.Release.Namespace . }}{{ end }}
 {{- $members := list }}
@@ -11,7 +11,7 @@
 {{- $_ := set $config.cluster "members" $members -}}
 apiVersion: v1
 kind: ConfigMap
-metadata: {name: {{ $name }}, labels: {app: {{ $name }}}}
+{{ include "mailraft.metadata" (dict "top" .) }}
 data:
   # One more argument for pods that start; "--" is none. Unlike a change of `args`, a change here restarts no pod.
   option: {{ ternary "--rejoin-empty" "--" (eq .Values.rejoinEmpty true) | quote }}

@@ -1,7 +1,7 @@
 {{- if .Values.monitoring.enabled }}
-{{- $name := .Release.Name }}
+{{- $name := include "mailraft.fullname" . }}
 {{- $job := printf "mailraft/%s/%s" .Release.Namespace $name }}
-{{- $labels := merge (dict "app" $name) .Values.monitoring.labels }}
+{{- $metadata := include "mailraft.metadata" (dict "top" . "labels" .Values.monitoring.labels) }}
 
 {{- /* Each rule is limited to this release. No node exporter sees the backups, so kube-state-metrics reports them. */}}
 {{- $backups := printf "kube_cronjob_status_last_successful_time{namespace=%q,cronjob=\"%s-backup\"}"
@@ -21,7 +21,7 @@
 
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
-metadata: {name: {{ $name }}, labels: {{ toJson $labels }}}
+{{ $metadata }}
 spec:
   selector: {matchLabels: {app: {{ $name }}}}
   endpoints:
@@ -33,7 +33,7 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-metadata: {name: {{ $name }}, labels: {{ toJson $labels }}}
+{{ $metadata }}
 spec:
   groups:
     - name: mailraft

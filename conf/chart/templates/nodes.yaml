@@ -1,18 +1,16 @@
-{{- $name := .Release.Name }}
-{{- if not .Values.backup.restore -}}
+{{- $name := include "mailraft.fullname" . }}
+{{- if not (or .Values.backup.restore (.Values.survivor).id) -}}
+{{- $checksum := include "mailraft.node" . | sha256sum | trunc 16 -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: {{ $name }}, labels: {app: {{ $name }}}}
+{{ include "mailraft.metadata" (dict "top" .) }}
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app: {{ $name }}}}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  name: {{ $name }}
-  labels: {app: {{ $name }}}
-  annotations: {checksum/pod: {{ include "mailraft.node" . | sha256sum | trunc 16 | quote }}}
+{{ include "mailraft.metadata" (dict "top" . "annotations" (dict "checksum/pod" $checksum)) }}
 spec:
   replicas: {{ .Values.replicas }} # another number also needs another config, and RAFT ADD or RAFT REMOVE
   ordinals: {start: 1}

@@ -1,22 +1,31 @@
-{{- $name := .Release.Name -}}
+{{- $name := include "mailraft.fullname" . }}
+{{- define "mailraft.families" }}
+{{- range $key, $value := pick .Values.service "ipFamilies" "ipFamilyPolicy" }}
+{{- if $value }}
+  {{ $key }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ $name }}
-  labels: {app: {{ $name }}}
-  {{- with .Values.service.annotations }}
-  annotations: {{ toJson . }}
-  {{- end }}
+{{ include "mailraft.metadata" (dict "top" . "annotations" .Values.service.annotations) }}
 spec:
   type: {{ .Values.service.type }}
+  {{- include "mailraft.families" . }}
   selector: {app: {{ $name }}}
-  ports: [{name: client, port: 6379}]
+  ports: [{name: client, port: 6379, appProtocol: tcp}]
 ---
 apiVersion: v1
 kind: Service
-metadata: {name: {{ $name }}-nodes, labels: {app: {{ $name }}}}
+{{ include "mailraft.metadata" (dict "top" . "name" (print $name "-nodes")) }}
 spec:
   clusterIP: None
+  {{- include "mailraft.families" . }}
   publishNotReadyAddresses: true # the nodes must find each other before any of them is ready
   selector: {app: {{ $name }}}
-  ports: [{name: peer, port: 7101}, {name: admin, port: 8101}]
+  ports: # a mesh carries only the ports that a Service lists
+    - {name: peer, port: 7101, appProtocol: tcp}
+    - {name: admin, port: 8101}
+    - {name: client, port: 6379, appProtocol: tcp}
+    - {name: operator, port: 6380, appProtocol: tcp}
