@@ -5,9 +5,17 @@ RUN apt-get update && apt-get install -y make && make -C /src deb
 
 FROM debian:bookworm-slim
 COPY --from=build /src/.build/deb/mailraft_*.deb /tmp/
-# The user gets a fixed id, because volumes outlive images.
+# The user gets a fixed id, because volumes outlive images. The image of Redis has the same.
 RUN groupadd -r -g 999 mailraft && useradd -r -u 999 -g 999 mailraft
-RUN apt-get update && apt-get install -y /tmp/mailraft_*.deb && rm -r /var/lib/apt/lists/*
+RUN apt-get update && apt-get install -y /tmp/mailraft_*.deb redis-tools && rm -r /var/lib/apt/lists/*
+# A user that the image does not know, as on OpenShift, has the group 0.
+RUN install -d -o mailraft -g 0 -m 770 /data /var/lib/mailraft && chmod 755 /etc/mailraft
+COPY conf/entrypoint.sh /usr/local/bin/mailraft-entrypoint
+RUN cd /usr/local/bin && chmod 755 mailraft-entrypoint && \
+    ln -s mailraft-entrypoint redis-server && ln -s mailraft-entrypoint mailraft
 USER 999:999
+# /data is no VOLUME, so that the entry point can see whether the user has mounted one there.
 VOLUME /var/lib/mailraft
-ENTRYPOINT ["mailraftd", "/etc/mailraft/mailraft.json"]
+WORKDIR /data
+EXPOSE 6379
+ENTRYPOINT ["mailraft-entrypoint"]

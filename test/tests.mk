@@ -162,11 +162,11 @@ test-clients:
 
 test-chart:
 	@bin/install-packages $(TEST_PACKAGES)
-	@$(MAKE_ALL) $(JOBS) $(B)/mailraftd
+	@$(MAKE_ALL) $(JOBS) programs
 	@test/cluster/clients/install .build/clients
 	@test/cluster/unpack-tools .build/tools
-	@test/run "the Helm chart" $(B)/chart.log test/chart/run $(B)/mailraftd .build/clients/kubernetes/bin .build/tools \
-	    $(if $(QUICK),--quick) $(if $(FILTER),--only '$(FILTER)')
+	@test/run "the image and the Helm chart" $(B)/chart.log test/chart/run $(B) .build/clients/kubernetes/bin \
+	    .build/clients/compose/bin .build/tools $(if $(QUICK),--quick) $(if $(FILTER),--only '$(FILTER)')
 
 # The comment at the top of the file stays.
 kubernetes-yaml:

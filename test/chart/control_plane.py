@@ -91,7 +91,7 @@ def start():
     spawn('etcd --data-dir etcd')
     spawn('''kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --advertise-address 10.1.0.1
              --endpoint-reconciler-type none --cert-dir certificates --token-auth-file tokens
-             --service-cluster-ip-range 10.2.0.0/24 --service-account-issuer test
+             --service-cluster-ip-range 10.2.0.0/24,fd02::/120 --service-account-issuer test
              --service-account-key-file accounts.key --service-account-signing-key-file accounts.key
              --enable-priority-and-fairness=false --disable-admission-plugins TaintNodesByCondition''')
     wait_for('the API server', lambda: answers('/readyz') and answers('/api/v1/namespaces/default'))

@@ -1,7 +1,8 @@
 """Plays the kubelets, the storage and the DNS for the namespace "default" of control_plane.py.
 
-Pods:    each has a network namespace and a new address. Its one container runs as the user of conf/Dockerfile, on a
-         read-only root with this machine's /usr and the pod's volumes. Probes and exits are reported to the API server.
+Pods:    each has a network namespace, and a new address of each family. Its one container runs in image.py's image,
+         with a read-only root and the pod's volumes. Probes and exits are reported to the API server.
+Users:   a pod without fsGroup gets a user and a group from the namespace's range, as on OpenShift.
 Volumes: each claim gets a folder. Projected volumes are filled once, when the pod starts.
 DNS:     the pods share a file /etc/hosts, with the ready endpoints of the headless Services.
 """
@@ -9,31 +10,23 @@ import base64
 import contextlib
 import http.client
 import itertools
-import json
 import re
 import shlex
-import shutil
 import subprocess
 import threading
 import time
-from pathlib import Path
 
+import image
 from control_plane import TOP, Refused, api, in_background
+from image import shell
 
 CORE = '/api/v1/namespaces/default'
 SLICES = '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices'
-IMAGE = TOP / 'image'
-DOCKERFILE = Path('conf/Dockerfile').read_text()
-ENTRYPOINT = json.loads(re.search('^ENTRYPOINT (.*)', DOCKERFILE, re.M)[1])
-USER = re.search('^USER (.*)', DOCKERFILE, re.M)[1]
+ID_OF_NAMESPACE = 1000680000
 
 pods = {}  # the newest Pod of each name
 stops = []  # for each node that was stopped: its name, and the names of the other pods that were ready then
 numbers = itertools.count(2)
-
-
-def shell(script):
-    subprocess.run(['sh', '-ec', script], check=True)
 
 
 def folder_of(claim):
@@ -58,6 +51,8 @@ class Pod:
         self.is_job = self.spec['restartPolicy'] == 'Never'
         self.number = next(numbers)
         self.address = f'10.1.0.{self.number}'
+        self.address6 = f'fd01::{self.number}'
+        self.group = self.spec['securityContext'].get('fsGroup', ID_OF_NAMESPACE)
         self.log = TOP / f'{self.name}.{self.number}.log'
         self.log.touch()
         self.volumes = {}
@@ -71,12 +66,13 @@ class Pod:
         shell(f'''ip netns add pod{n}
                   ip link add pod{n} up master pods type veth peer name eth0 netns pod{n}
                   ip -n pod{n} address add {self.address}/24 dev eth0
+                  [ ! -e /proc/net/if_inet6 ] || ip -n pod{n} address add {self.address6}/64 dev eth0 nodad
                   ip -n pod{n} link set eth0 up
                   ip -n pod{n} link set lo up''')
         for volume in self.spec['volumes']:
             if 'persistentVolumeClaim' in volume:
                 folder = folder_of(volume['persistentVolumeClaim']['claimName'])
-                shell(f'chgrp {self.spec["securityContext"]["fsGroup"]} {folder}; chmod 2770 {folder}')
+                shell(f'chgrp -R {self.group} {folder}; chmod -R g+rwX {folder}; chmod 2770 {folder}')
             else:
                 folder = TOP / 'volumes' / f'{self.uid}-{volume["name"]}'
                 folder.mkdir()
@@ -93,24 +89,20 @@ class Pod:
         reference = source['configMapKeyRef']
         return api('GET', f'{CORE}/configmaps/{reference["name"]}')['data'][reference['key']]
 
-    def inside(self, words):
-        """Returns a command that runs the words in the container."""
-        mounts = [f'--bind -o ro {IMAGE} {IMAGE}', f'--bind -o ro /usr {IMAGE}/usr', f'--rbind /dev {IMAGE}/dev',
-                  f'--rbind /proc {IMAGE}/proc']
-        for mount in self.container['volumeMounts']:
-            mode = 'ro' if mount.get('readOnly') else 'rw'
-            mounts.append(f'--bind -o {mode} {self.volumes[mount["name"]]} {IMAGE}{mount["mountPath"]}')
-        script = ''.join(f'mount {mount}\n' for mount in mounts)
-        script += f'exec chroot --userspec={USER} {IMAGE} env -i PATH=/opt:/usr/bin {shlex.join(words)}'
-        return ['ip', 'netns', 'exec', f'pod{self.number}', 'sh', '-ec', script]  # ip also unshares the mounts
-
     def launch(self):
+        """Starts the container, and leaves a script that runs its arguments in there."""
         variables = {each['name']: self.value_of(each['valueFrom']) for each in self.container.get('env', [])}
-        words = [re.sub(r'\$\((\w+)\)', lambda found: variables.get(found[1], found[0]), word)
-                 for word in self.container.get('command', ENTRYPOINT) + self.container.get('args', [])]
+        words = [re.sub(r'\$\$|\$\((\w+)\)', lambda found: variables.get(found[1], found[0]) if found[1] else '$', word)
+                 for word in self.container.get('command', image.ENTRYPOINT) + self.container.get('args', [])]
+        mounts = [(self.volumes[each['name']], each['mountPath'], each.get('readOnly', False))
+                  for each in self.container['volumeMounts']]
+        user = str(ID_OF_NAMESPACE) if self.group == ID_OF_NAMESPACE else image.SETTINGS['USER']
+        enter = shlex.join(image.entering(image.ROOT, variables, user, str(self.group)))
+        inner = shlex.quote(f'{image.mounting(image.ROOT, mounts, True)}exec {enter} "$@"')
+        script = TOP / 'exec' / self.name
+        script.write_text(f'exec ip netns exec pod{self.number} sh -ec {inner} - "$@"')  # ip unshares the mounts
         with open(self.log, 'a') as log:
-            self.process = subprocess.Popen(self.inside([f'{key}={value}' for key, value in variables.items()] + words),
-                                            stdout=log, stderr=log)
+            self.process = subprocess.Popen(['sh', script, *words], stdout=log, stderr=log)
 
     def get(self, port, path, timeout_s):
         """Returns the page, or None after any failure."""
@@ -128,7 +120,7 @@ class Pod:
         self.is_ready = is_ready
         now = time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime())
         api('PATCH', f'{CORE}/pods/{self.name}/status', {'status': {
-            'phase': phase, 'podIP': self.address, 'podIPs': [{'ip': self.address}],
+            'phase': phase, 'podIP': self.address, 'podIPs': [{'ip': self.address}, {'ip': self.address6}],
             'conditions': [{'type': 'Ready', 'status': str(is_ready), 'lastTransitionTime': now}]}})
 
     def watch(self):
@@ -197,8 +189,8 @@ def write_hosts():
     lines = [f'{each["addresses"][0]} {each["hostname"]}.{piece["metadata"]["labels"]["kubernetes.io/service-name"]}\n'
              for piece in api('GET', SLICES)['items'] for each in piece['endpoints'] or []
              if each['conditions']['ready'] and 'hostname' in each]
-    (IMAGE / 'etc/hosts.new').write_text('127.0.0.1 localhost\n' + ''.join(lines))
-    (IMAGE / 'etc/hosts.new').rename(IMAGE / 'etc/hosts')
+    (image.ROOT / 'etc/hosts.new').write_text('127.0.0.1 localhost\n' + ''.join(lines))
+    (image.ROOT / 'etc/hosts.new').rename(image.ROOT / 'etc/hosts')
 
 
 def serve():
@@ -220,17 +212,12 @@ def serve():
         time.sleep(0.25)
 
 
-def start(program):
-    """Makes the image with this mailraftd, the network, and three machines."""
+def start():
+    """Makes the network, and three machines."""
     shell(f'''ip link add pods up address 02:00:00:00:00:01 type bridge
               ip address add 10.1.0.1/24 dev pods
-              mkdir {IMAGE}
-              cd {IMAGE}
-              mkdir -p usr dev proc opt backup etc/mailraft var/lib/mailraft
-              ln -s usr/bin usr/lib usr/lib64 .
-              cp /etc/ld.so.cache etc
-              echo 'hosts: files' >etc/nsswitch.conf''')
-    shutil.copy(program, IMAGE / 'opt/mailraftd')
+              [ ! -e /proc/net/if_inet6 ] || ip address add fd01::1/64 dev pods nodad
+              mkdir {TOP}/exec''')
     room = {'cpu': '8', 'memory': '16Gi', 'pods': '100'}
     for name in 'first', 'second', 'third':
         api('POST', '/api/v1/nodes', {'metadata': {'name': name, 'labels': {'kubernetes.io/hostname': name}},

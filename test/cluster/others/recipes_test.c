@@ -64,11 +64,6 @@ Test(recipes, damage_that_needs_an_operator_is_mended)
     follow("damage_that_needs_an_operator_is_mended");
 }
 
-Test(recipes, containers_run_and_restore_a_backup)
-{
-    follow("containers_run_and_restore_a_backup");
-}
-
 Test(recipes, a_flush_is_undone_under_load)
 {
     follow("a_flush_is_undone_under_load");

@@ -1,0 +1,154 @@
+"""The tests of the image and of conf/compose.yaml. They give the commands of the manual to the played Docker."""
+import shutil
+
+from control_plane import TOP, wait_for
+from harness import HOME, SOURCE, Skipped, attempt, block, do, is_refused, quoted, test
+
+STATE = TOP / 'docker'
+WORK = HOME / 'work'  # the operator's folder
+PASSWORD = 'a $ecret "word'
+
+
+def clear() -> None:
+    names = ' '.join(each.name for each in STATE.glob('containers/*'))
+    do(f'docker rm -f {names}; rm -rf {STATE}/volumes {WORK}; mkdir {WORK}')
+
+
+def print_logs() -> None:
+    for log in STATE.glob('containers/*/log'):
+        print(f'---- {log.parent.name}', *[line[:240] for line in log.read_text().splitlines()[-8:]], sep='\n')
+
+
+def lines_with(text: str) -> list[str]:
+    return block(text, 'containers')
+
+
+def await_output(lines: str, text: str) -> None:
+    """Repeats the lines until they succeed, and print the text."""
+    def prints() -> bool:
+        succeeds, output = attempt(lines, WORK)
+        return succeeds and text in output
+
+    wait_for(f'{lines} to print {text}', prints)
+
+
+def expect(command: str, answer: str, password: str = '', port: int = 6379) -> None:
+    """Sends a command to a published port."""
+    login = f"REDISCLI_AUTH='{password}'" if password else ''
+    await_output(f'{login} redis-cli --no-raw -p {port} {command}', answer)
+
+
+def need_compose() -> None:
+    if not shutil.which('docker-compose'):
+        raise Skipped('docker-compose is not installed')
+
+
+@test(quick=True, needs='image')
+def one_line_starts_a_node_that_keeps_its_data_in_the_volume() -> None:
+    do('\n'.join(lines_with('docker build')))
+    export, run, status = lines_with('--name raft')
+    password = do(f'{export}\n{run}\nprintenv MAILRAFT_PASSWORD').strip()
+    expect('SET color blue', 'OK', password)
+    expect('GET color', 'NOAUTH')
+    await_output(status, 'leader')
+    assert 'warning' not in do('docker logs raft; docker rm -f raft')
+
+    (WORK / 'password').write_text(PASSWORD + '\n')
+    do('docker run -d --name raft -p 6379:7000 -v raft:/data --read-only -v ./password:/run/secrets/password:ro '
+       '-e MAILRAFT_PASSWORD_FILE=/run/secrets/password mailraft --port 7000', WORK)
+    expect('GET color', 'blue', PASSWORD)
+    await_output(status, 'leader')
+    assert 'Stopped' in do('docker stop raft; docker logs raft')
+
+
+@test(quick=True, needs='image')
+def without_a_password_others_are_served_only_on_request() -> None:
+    line, = lines_with('--name open')
+    do(line.replace(' --protected-mode no', ''))
+    await_output('docker exec open redis-cli PING', 'PONG')
+    assert not attempt('redis-cli PING')[0]
+    assert 'nobody outside this container can connect' in do('docker logs open; docker rm -f open')
+    do(line)
+    expect('SET color blue', 'OK')
+    assert 'nobody outside' not in do('docker logs open')
+    is_refused('docker run -e MAILRAFT_PASSWORD= mailraft', 'MAILRAFT_PASSWORD is empty')
+
+
+@test(quick=True, needs='image')
+def a_lone_node_never_loses_its_folder_silently() -> None:
+    run = 'docker run -d --name raft -p 6379:6379 --user 1000680000 -v raft:/var/lib/mailraft mailraft'
+    do(f'{run} --protected-mode no')
+    expect('SET color blue', 'OK')
+    do(f"docker rm -f raft; {run} sh -c 'redis-server --protected-mode no'")
+    expect('GET color', 'blue')
+    do('docker rm -f raft')
+    is_refused('docker run -v raft:/var/lib/mailraft -v new:/data mailraft', '/var/lib/mailraft has its data')
+    is_refused('docker run -v ./made-by-docker:/data mailraft', 'the user 999 cannot write to /data', WORK)
+    do('docker run -d --name raft mailraft --dir /data')
+    await_output('docker logs raft', '/data is no volume')
+
+
+@test(quick=True, needs='image')
+def a_service_of_redis_goes_on_with_its_data() -> None:
+    need_compose()
+    volume = STATE / 'volumes/redis'
+    (WORK / 'compose.yaml').write_text('\n'.join(lines_with('command: redis-server')))
+    (WORK / '.env').write_text('REDIS_PASSWORD=sesame\n')
+    # redis-check-rdb is the same program as redis-server.
+    redis = 'bash -c "exec -a redis-server redis-check-rdb --appendonly yes"'
+    do(f'docker run -d --name old -v redis:/data mailraft {redis}')
+    await_output('docker exec old redis-cli SET color blue', 'OK')
+    do('docker exec old redis-cli SAVE; docker stop old')
+    is_refused('docker run -v redis:/data mailraft redis-server --appendonly yes', 'append-only data of a Redis')
+
+    shutil.move(volume / 'appendonlydir', WORK)
+    dump = (volume / 'dump.rdb').read_bytes()
+    do('docker compose up --wait', WORK)
+    expect('GET color', 'blue', 'sesame')
+    await_output(f'REDISCLI_AUTH=sesame {quoted("docker exec -e", "containers")} redis mailraft status', 'leader')
+    expect('SET color red', 'OK', 'sesame')
+    do('docker compose down; docker compose up --wait', WORK)
+    expect('GET color', 'red', 'sesame')
+    assert (volume / 'dump.rdb').read_bytes() == dump
+
+
+@test(quick=True, needs='image')
+def compose_gives_three_nodes_that_outlive_one() -> None:
+    need_compose()
+    secrets, up, status = lines_with('compose up')
+    shutil.copy(SOURCE / 'conf/compose.yaml', WORK)
+    is_refused(up, 'into the file .env', WORK)
+    do(f'{secrets}\n{up}', WORK)
+    password = do('. .env; echo $MAILRAFT_PASSWORD', WORK).strip()
+    await_output(status, 'raft3')
+    expect('SET color blue', 'OK', password, 6381)
+    do(f'docker compose down; {up}; docker stop raft1', WORK)
+    for port in 6382, 6383:
+        expect('GET color', 'blue', password, port)
+
+
+def start_member(number: int, options: str = '') -> str:
+    """Returns the manual's line for a member, with a volume of its own, and with further options of Docker."""
+    line = lines_with('--id 1')[1].replace('-v raft:', f'-v raft{number}:').replace('--id 1', f'--id {number}')
+    return line.replace('docker run', f'docker run {options}')
+
+
+@test(quick=True, needs='image')
+def members_run_with_a_mounted_config_and_restore_a_backup() -> None:
+    do(f'install -d -m 700 etc; install -m 600 {SOURCE}/conf/mailraft.json etc; {lines_with("--id 1")[0]}', WORK)
+    for number in 1, 2, 3:
+        do(start_member(number, f'-d --name raft{number} -p 638{number}:6379'), WORK)
+    expect('SET color blue', 'OK', port=6381)
+    await_output('docker exec raft2 mailraft status', 'raft3')
+    await_output('docker exec raft1 mailraftd --id 1 --backup - /etc/mailraft/mailraft.json >FILE', 'good')
+    do(f'docker rm -f raft1 raft2 raft3; rm -r {STATE}/volumes/raft1/*; install FILE {STATE}/volumes/raft1', WORK)
+    assert 'Node 1 is now the only member' in do(f'{start_member(1)} --restore /var/lib/mailraft/FILE', WORK)
+    do(start_member(1, '-d --name raft1 -p 6379:6379'), WORK)
+    expect('GET color', 'blue')
+
+    # Without its config, no member becomes a lone node.
+    for arguments in ('mailraft --id 1', 'mailraft --id 1 --', 'mailraft --restore FILE', 'mailraft --rejoin-empty',
+                      'mailraft --force-new-cluster --yes', '-v ./typo:/etc/mailraft mailraft',
+                      '-v ./typo.json:/etc/mailraft/mailraft.json mailraft', '-v raft2:/var/lib/mailraft mailraft'):
+        assert do(f'timeout 60 docker run {arguments} 2>/dev/null || echo $?', WORK) == '2\n', arguments
+    assert not list(STATE.glob('volumes/*/mailraft-data'))

@@ -1,0 +1,63 @@
+"""What the tests of the chart and of the image share: their list, the operator's shell, and the manual's commands."""
+import re
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+from typing import NamedTuple
+
+from control_plane import TOP, WAIT_S
+
+SOURCE = Path.cwd()
+HOME = TOP / 'home'
+# The API server cannot reach the played kubelet, so `kubectl exec` runs the script that the kubelet has left.
+KUBECTL = f'''kubectl() {{
+    [ "$1" = exec ] || {{ command kubectl "$@"; return; }}
+    [ "$2" != -it ] || shift
+    sh {TOP}/exec/"$2" "${{@:4}}"
+}}'''
+
+
+class Test(NamedTuple):
+    function: Callable[[], None]
+    is_quick: bool
+    needs: str  # "helm", "image" (namespaces and the played Docker), or "cluster" (the control plane, too)
+
+
+tests: list[Test] = []
+
+
+class Skipped(Exception):
+    """The test cannot run here. The argument says why."""
+
+
+def test(quick: bool = False, needs: str = 'cluster') -> Callable[[Callable[[], None]], None]:
+    return lambda function: tests.append(Test(function, quick, needs))
+
+
+def attempt(lines: str, folder: Path | str = HOME) -> tuple[bool, str]:
+    done = subprocess.run(['bash', '-eo', 'pipefail', '-c', f'{KUBECTL}\n{lines}'], cwd=folder, text=True,
+                          stdin=subprocess.DEVNULL, capture_output=True, timeout=WAIT_S)
+    return done.returncode == 0, done.stdout + done.stderr
+
+
+def do(lines: str, folder: Path | str = HOME) -> str:
+    succeeds, output = attempt(lines, folder)
+    assert succeeds, f'{lines}\n{output}'
+    return output
+
+
+def is_refused(lines: str, reason: str, folder: Path | str = HOME) -> None:
+    succeeds, output = attempt(lines, folder)
+    assert not succeeds and reason in output, f'{lines}\nshould be refused with: {reason}\n{output}'
+
+
+def block(text: str, page: str = 'kubernetes') -> list[str]:
+    """Returns the commands of the page's first block of code with this text."""
+    blocks = re.findall(r'(?:^    .*\n)+', (SOURCE / f'conf/manual/{page}.md').read_text(), re.M)
+    found = next(each for each in blocks if text in each)
+    return re.split(r'\n(?! )', re.sub('^    ', '', found, flags=re.M).strip())
+
+
+def quoted(text: str, page: str = 'kubernetes') -> str:
+    """Returns the page's first code within a sentence that begins with this text."""
+    return re.findall(f'`({re.escape(text)}[^`]*)`', (SOURCE / f'conf/manual/{page}.md').read_text())[0]
