@@ -16,12 +16,10 @@
 #include "config/secret_file.h"
 #include "storage/snapshot.h"
 
-#define TIMEOUT_S     600
 #define LOOK_EVERY_NS 50000000 /* while a stale snapshot is written */
 
 struct backup {
     struct backup_settings settings; /* with all defaults */
-    struct secret_file passwords;
     char path[DISK_PATH_MAX], metrics_file[DISK_PATH_MAX];
     time_t began_s;
     struct node_client *client;
@@ -60,33 +58,33 @@ static bool take_config(struct client_settings *client, const struct config *con
 }
 
 /* Reads a file of passwords as a node does. */
-static bool find_passwords(struct backup *work, const struct config *config, struct mailraft_error *err)
+static bool find_passwords(struct backup_settings *settings, const struct config *config, struct secret_file *passwords,
+                           struct mailraft_error *err)
 {
     struct config_secret source = {.text = ""};
     const char *variable = getenv("REDISCLI_AUTH");
-    if (work->settings.password_file != NULL)
-        snprintf(source.file, sizeof source.file, "%s", work->settings.password_file);
+    if (settings->password_file != NULL)
+        snprintf(source.file, sizeof source.file, "%s", settings->password_file);
     else if (config != NULL)
         source = config->password;
     else if (variable != NULL)
         snprintf(source.text, sizeof source.text, "%s", variable);
-    if (!secret_file_read("password", &source, 1, &work->passwords, err))
+    if (!secret_file_read("password", &source, 1, passwords, err))
         return false;
-    for (int i = 0; i < work->passwords.count; i++)
-        work->settings.client.passwords[i] = work->passwords.values[i];
+    for (int i = 0; i < passwords->count; i++)
+        settings->client.passwords[i] = passwords->values[i];
     return true;
 }
 
-static bool complete_client(struct backup *work, const struct config *config, struct mailraft_error *err)
+static bool complete_client(struct client_settings *client, const struct config *config, struct mailraft_error *err)
 {
-    struct client_settings *client = &work->settings.client;
     if (client->timeout_s == 0)
-        client->timeout_s = TIMEOUT_S;
+        client->timeout_s = BACKUP_TIMEOUT_S;
     if (config != NULL && !take_config(client, config, err))
         return false;
     if ((client->certificate == NULL) != (client->key == NULL) || (client->key != NULL && client->authorities == NULL))
         return error_raise(err, &CONFIG_ERROR, "a client certificate needs --tls-cert, --tls-key and --tls-ca");
-    return find_passwords(work, config, err);
+    return true;
 }
 
 static bool choose_paths(struct backup *work, struct mailraft_error *err)
@@ -95,7 +93,7 @@ static bool choose_paths(struct backup *work, struct mailraft_error *err)
     bool is_output = strcmp(settings->target, "-") == 0;
     struct stat status;
     if (settings->target[0] == '\0' || strlen(settings->target) > DISK_PATH_MAX - 64)
-        return error_raise(err, &CONFIG_ERROR, "--backup needs the path of a file or a folder, or -");
+        return error_raise(err, &CONFIG_ERROR, "a backup needs the path of a file or a folder, or -");
     if (is_output && isatty(STDOUT_FILENO))
         return error_raise(err, &CONFIG_ERROR, "standard output is a terminal, which would spoil the backup");
     if (is_output || stat(settings->target, &status) != 0 || !S_ISDIR(status.st_mode)) {
@@ -191,6 +189,8 @@ static bool fetch_part(struct backup *work, struct mailraft_error *err)
     work->reply.bytes = previous;
     work->fetched_bytes += work->part.size;
     work->checked_bytes = 0;
+    if (work->settings.advance != NULL)
+        work->settings.advance(work->settings.context, work->fetched_bytes);
     return draft_write(&work->draft, previous.bytes, previous.size, err);
 }
 
@@ -240,13 +240,24 @@ static bool write_backup(struct backup *work, struct mailraft_error *err)
 
 /* ---- Step 4: reporting ---- */
 
-static void print_backup(const struct backup *work)
+static void fill_result(const struct backup *work, bool is_complete, struct backup_result *result)
 {
-    char uuid[ID_TEXT_MAX];
-    fprintf(work->draft.is_stream ? stderr : stdout,
-            "%s: %s backup cluster_uuid=%s index=%" PRIu64 " term=%" PRIu64 " bytes=%" PRIu64 "\n", work->draft.path,
-            work->needed_index > 0 ? "good" : "stale", id_format(work->head.cluster_uuid.bytes, uuid), work->head.index,
-            work->head.term, work->fetched_bytes);
+    *result = (struct backup_result){.is_complete = is_complete,
+                                     .is_stream = work->draft.is_stream,
+                                     .is_stale = work->needed_index == 0,
+                                     .index = work->head.index,
+                                     .term = work->head.term,
+                                     .bytes = work->fetched_bytes};
+    strcpy(result->path, work->draft.path);
+    id_format(work->head.cluster_uuid.bytes, result->cluster_uuid);
+}
+
+const char *backup_describe(const struct backup_result *result, char line[BACKUP_LINE_MAX])
+{
+    snprintf(line, BACKUP_LINE_MAX, "%s: %s backup cluster_uuid=%s index=%" PRIu64 " term=%" PRIu64 " bytes=%" PRIu64,
+             result->path, result->is_stale ? "stale" : "good", result->cluster_uuid, result->index, result->term,
+             result->bytes);
+    return line;
 }
 
 static bool write_metric(struct backup *work, struct mailraft_error *err)
@@ -261,7 +272,7 @@ static bool write_metric(struct backup *work, struct mailraft_error *err)
     return good;
 }
 
-bool backup(const struct backup_settings *settings, const struct config *config, struct mailraft_error *err)
+bool backup_fetch(const struct backup_settings *settings, struct backup_result *result, struct mailraft_error *err)
 {
     struct backup *work = memory_new(sizeof *work);
     uint64_t transfer;
@@ -269,10 +280,9 @@ bool backup(const struct backup_settings *settings, const struct config *config,
     snprintf(work->transfer, sizeof work->transfer, "%" PRIu64, transfer >> 1);
     work->settings = *settings;
     work->began_s = (time_t)(clock_wall_us() / 1000000);
-    bool good = complete_client(work, config, err) && choose_paths(work, err) &&
-                (work->client = client_new(&work->settings.client, err)) != NULL && write_backup(work, err);
-    if (good)
-        print_backup(work);
+    bool good = choose_paths(work, err) && (work->client = client_new(&work->settings.client, err)) != NULL &&
+                write_backup(work, err);
+    fill_result(work, good, result);
     if (good && work->needed_index > 0 && work->settings.metrics_file != NULL)
         good = write_metric(work, err) || error_prefix(err, "The backup is complete, but the alert will not know");
     client_free(work->client);
@@ -280,5 +290,19 @@ bool backup(const struct backup_settings *settings, const struct config *config,
     buffer_fini(&work->part);
     snapshot_fini(&work->head);
     memory_free(work);
+    return good;
+}
+
+bool backup(const struct backup_settings *settings, const struct config *config, struct mailraft_error *err)
+{
+    struct backup_settings complete = *settings;
+    struct secret_file passwords;
+    struct backup_result result;
+    char line[BACKUP_LINE_MAX];
+    if (!complete_client(&complete.client, config, err) || !find_passwords(&complete, config, &passwords, err))
+        return false;
+    bool good = backup_fetch(&complete, &result, err);
+    if (result.is_complete)
+        fprintf(result.is_stream ? stderr : stdout, "%s\n", backup_describe(&result, line));
     return good;
 }

@@ -1,4 +1,4 @@
-/* backup.h - mailraftd --backup: lets a running node write a snapshot, and fetches it over the port for clients.
+/* backup.h - lets a running node write a snapshot, and fetches it over the port for clients.
  *
  * Order:     1. RAFT BACKUP makes a snapshot with all acknowledged writes, and names an entry that it must hold.
  *            2. RAFT FETCH brings the file in parts. Its checksums are checked as they come. The last part is held back
@@ -18,10 +18,28 @@ struct backup_settings { /* from the command line; zeros: not given */
     struct client_settings client;
     const char *password_file, *metrics_file;
     bool allows_stale;
+    void (*advance)(void *context, uint64_t bytes); /* is told how much has been fetched; may be NULL */
+    void *context;
 };
 
-/* Makes the backup, and prints one line about it. config: supplies what the settings lack, and its credentials are
- * open; may be NULL. */
+#define BACKUP_TIMEOUT_S 600 /* the usual one, because the node is silent while it writes the snapshot */
+#define BACKUP_LINE_MAX  (DISK_PATH_MAX + 200)
+
+struct backup_result {
+    bool is_complete; /* the backup is, even if the metric could not be written */
+    bool is_stream, is_stale;
+    char path[DISK_PATH_MAX], cluster_uuid[ID_TEXT_MAX];
+    raft_index index;
+    raft_term term;
+    uint64_t bytes; /* that were fetched. This and is_stream are also valid after an error */
+};
+
+/* Makes the backup. settings->client must be complete, so password_file is not read. */
+bool backup_fetch(const struct backup_settings *settings, struct backup_result *result, struct mailraft_error *err);
+const char *backup_describe(const struct backup_result *result, char line[BACKUP_LINE_MAX]);
+
+/* Runs mailraftd --backup: makes the backup, and prints one line about it. config: supplies what the settings lack, and
+ * its credentials are open; may be NULL. */
 bool backup(const struct backup_settings *settings, const struct config *config, struct mailraft_error *err);
 
 #endif

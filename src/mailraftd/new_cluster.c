@@ -9,7 +9,6 @@
 
 #include "base/memory.h"
 #include "mailraftd/verify.h"
-#include "raft/members/refound.h"
 
 static void print_old_data(const char *path, const struct refound_report *report)
 {
@@ -80,34 +79,51 @@ static const char *find_guest(const char *data_dir, const struct disk_names *nam
     return NULL;
 }
 
-static bool restore(const struct node_settings *node, const char *backup, struct refound_report *report,
+bool new_cluster_restore(struct config *config, const char *path, const struct snapshot_source *source,
+                         struct refound_report *report, struct mailraft_error *err)
+{
+    const struct node_settings *node = &config->node;
+    struct disk_names names;
+    struct service *service = service_new(&config->service);
+    config->node.machine = service_machine(service);
+    bool is_listed = disk_list(node->data_dir, &names, err); /* the folder may be missing */
+    bool good =
+        refound_from_backup(node, source, is_listed ? find_guest(node->data_dir, &names, path) : NULL, report, err);
+    if (is_listed)
+        disk_names_free(&names);
+    service_free(service);
+    return good;
+}
+
+static bool restore(struct config *config, const char *backup, struct refound_report *report,
                     struct mailraft_error *err)
 {
     struct snapshot_source source;
-    struct disk_names names;
     if (!verify_open_source(backup, &source, err))
         return false;
-    bool is_listed = disk_list(node->data_dir, &names, err); /* the folder may be missing */
-    bool good =
-        refound_from_backup(node, &source, is_listed ? find_guest(node->data_dir, &names, backup) : NULL, report, err);
+    bool good = new_cluster_restore(config, backup, &source, report, err);
     if (good)
-        print_report(node, source.path, false, report);
-    if (is_listed)
-        disk_names_free(&names);
+        print_report(&config->node, source.path, false, report);
     verify_close_source(&source);
+    return good;
+}
+
+static bool go_on_alone(struct config *config, bool only_plans, struct refound_report *report,
+                        struct mailraft_error *err)
+{
+    struct service *service = service_new(&config->service);
+    config->node.machine = service_machine(service);
+    bool good = refound_from_folder(&config->node, only_plans, report, err);
+    if (good)
+        print_report(&config->node, NULL, only_plans, report);
+    service_free(service);
     return good;
 }
 
 bool new_cluster(struct config *config, const char *backup, bool only_plans, struct mailraft_error *err)
 {
     struct refound_report *report = memory_new(sizeof *report);
-    struct service *service = service_new(&config->service);
-    config->node.machine = service_machine(service);
-    bool good = backup != NULL ? restore(&config->node, backup, report, err)
-                               : refound_from_folder(&config->node, only_plans, report, err);
-    if (good && backup == NULL)
-        print_report(&config->node, NULL, only_plans, report);
-    service_free(service);
+    bool good = backup != NULL ? restore(config, backup, report, err) : go_on_alone(config, only_plans, report, err);
     memory_free(report);
     return good;
 }

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fts.h>
 #include <grp.h>
+#include <libgen.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <string.h>
@@ -19,7 +20,7 @@ static bool become(const struct stat *folder, const struct passwd *user, struct 
     gid_t group = user != NULL ? user->pw_gid : folder->st_gid;
     int result = user != NULL ? initgroups(user->pw_name, group) : setgroups(0, NULL);
     return (result == 0 && setgid(group) == 0 && setuid(folder->st_uid) == 0) ||
-           error_raise_os(err, &CONFIG_ERROR, "Couldn't become that user to find out");
+           error_raise_os(err, &CONFIG_ERROR, "Couldn't become that user");
 }
 
 static bool reads_config(const struct config *config, struct mailraft_error *err)
@@ -77,4 +78,15 @@ void owner_warn(const struct config *config)
         perror("mailraftd: warning: Couldn't check the config as the user who owns data_dir");
     else
         waitpid(child, NULL, 0);
+}
+
+bool owner_become(const char *data_dir, struct mailraft_error *err)
+{
+    char path[DISK_PATH_MAX];
+    struct stat folder;
+    snprintf(path, sizeof path, "%s", data_dir);
+    if (geteuid() != 0 || (stat(path, &folder) != 0 && stat(dirname(path), &folder) != 0) || folder.st_uid == 0)
+        return true;
+    return become(&folder, getpwuid(folder.st_uid), err) ||
+           error_prefix(err, "%s belongs to user %u", path, folder.st_uid);
 }

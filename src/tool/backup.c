@@ -1,0 +1,132 @@
+/* backup.c - mailraft backup: fetches a backup (mailraftd/backup.h) from the first node that can make one. */
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "mailraftd/backup.h"
+#include "move/report.h"
+#include "tool/contact.h"
+
+struct backup_attempts {
+    struct tool *tool;
+    struct backup_settings settings;
+    int64_t timeout_s;
+    struct meter meter;
+    struct backup_result result; /* of the last attempt */
+};
+
+static void show_progress(void *context, uint64_t bytes)
+{
+    struct backup_attempts *attempts = context;
+    if (attempts->meter.deed == NULL)
+        attempts->meter = meter_begin("Fetching", 0);
+    meter_show(&attempts->meter, bytes);
+}
+
+/* Asks the contact's present node, over a connection of its own. */
+static bool attempt(struct backup_attempts *attempts)
+{
+    struct tool *tool = attempts->tool;
+    struct client_settings *client = &attempts->settings.client;
+    char name[ADDRESS_TEXT_MAX];
+    *client = tool->contact->settings;
+    client->timeout_s = (int32_t)attempts->timeout_s;
+    attempts->meter.deed = NULL;
+    address_format(&client->address, name, sizeof name);
+    tool_progress("Asking %s for a snapshot", name);
+    bool good = backup_fetch(&attempts->settings, &attempts->result, &tool->err);
+    report_end_progress();
+    if (attempts->result.is_complete)
+        add_text(tool->result, "node", name);
+    return good;
+}
+
+/* Returns whether another node may do better. A stream cannot begin again once its reader has got bytes, or its end. */
+static bool may_repeat(const struct backup_attempts *attempts)
+{
+    const struct mailraft_error *err = &attempts->tool->err;
+    const struct backup_result *result = &attempts->result;
+    bool is_spent = result->is_stream && (result->bytes > 0 || strcmp(attempts->settings.target, "-") != 0);
+    return !is_spent && !result->is_complete && err->os_errno != EACCES &&
+           (error_is(err, &NETWORK_ERROR) || error_is(err, &SERVER_ERROR) || error_is(err, &DAMAGED_ERROR));
+}
+
+/* A node without a leader does not count as answering. So stale data are asked for without contact_connect(). */
+static bool try_each_node(struct backup_attempts *attempts)
+{
+    struct tool *tool = attempts->tool;
+    for (int left = tool->contact->address_count; left > 0; left--) {
+        if (!attempts->settings.allows_stale && contact_connect(tool) == NULL)
+            return false;
+        if (attempt(attempts))
+            return true;
+        if (left == 1 || !may_repeat(attempts))
+            break;
+        tool_progress("mailraft: warning: %s", tool->err.message);
+        contact_move_on(tool);
+    }
+    return false;
+}
+
+static void report_backup(struct tool *tool, const struct backup_result *result)
+{
+    char line[BACKUP_LINE_MAX];
+    tool_say(tool, "%s", backup_describe(result, line));
+    add_text(tool->result, "path", result->path);
+    add_flag(tool->result, "stale", result->is_stale);
+    add_text(tool->result, "cluster_uuid", result->cluster_uuid);
+    add_number(tool->result, "index", result->index);
+    add_number(tool->result, "term", result->term);
+    add_number(tool->result, "bytes", result->bytes);
+}
+
+static bool is_standard_output(const char *target)
+{
+    struct stat named, output;
+    return strcmp(target, "-") == 0 || (stat(target, &named) == 0 && fstat(STDOUT_FILENO, &output) == 0 &&
+                                        named.st_dev == output.st_dev && named.st_ino == output.st_ino);
+}
+
+static int run_backup(struct tool *tool)
+{
+    struct backup_attempts attempts = {.tool = tool, .timeout_s = BACKUP_TIMEOUT_S};
+    attempts.settings = (struct backup_settings){.target = tool->arguments[0],
+                                                 .metrics_file = tool_option(tool, "metrics-file"),
+                                                 .advance = show_progress,
+                                                 .context = &attempts};
+    if (is_standard_output(attempts.settings.target))
+        tool->out = stderr;
+    if (!tool_option_number(tool, "timeout", 1, INT32_MAX, &attempts.timeout_s) || contact_find(tool) == NULL)
+        return tool_failed(tool);
+    bool good = try_each_node(&attempts);
+    if (!good && tool_flag(tool, "allow-stale") && may_repeat(&attempts)) {
+        attempts.settings.allows_stale = true;
+        good = try_each_node(&attempts);
+    }
+    if (attempts.result.is_complete)
+        report_backup(tool, &attempts.result);
+    if (!good)
+        return tool_failed(tool);
+    return attempts.result.is_stale
+               ? tool_fail(tool, TOOL_ATTENTION, "No node has a leader, so the backup may lack recent writes")
+               : TOOL_DONE;
+}
+
+const struct subcommand BACKUP_COMMAND = {
+    .name = "backup",
+    .arguments = "TARGET",
+    .least = 1,
+    .most = 1,
+    .summary = "write a backup into a file or a folder, or - for a pipe",
+    .details =
+        "The status is 0 only if the backup is whole, and has all acknowledged writes. For a stale one it is 3.\n",
+    .options =
+        (const struct tool_option[]){
+            {"allow-stale", NULL, "take old data if no node has a leader"},
+            {"metrics-file", "FILE", "note the time of success here. Default for a folder: mailraft.prom in it"},
+            {"timeout", "SECONDS", "wait at most this long for the node's snapshot. Default: 600"},
+            {.name = NULL},
+        },
+    .run = run_backup,
+};

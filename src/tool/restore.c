@@ -1,0 +1,179 @@
+/* restore.c - mailraft restore: makes the data folder of this machine's node from a backup (mailraftd/new_cluster.h). */
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/memory.h"
+#include "mailraftd/lone.h"
+#include "mailraftd/memory_limit.h"
+#include "mailraftd/new_cluster.h"
+#include "mailraftd/owner.h"
+#include "mailraftd/rewind.h"
+#include "move/report.h"
+#include "resp/text.h"
+#include "tool/contact.h"
+
+struct restoring_input {
+    const char *name; /* for messages */
+    FILE *file;
+    struct meter meter;
+    uint64_t bytes; /* that were read */
+};
+
+/* ---- The backup ---- */
+
+static bool open_input(const char *path, struct restoring_input *input, struct mailraft_error *err)
+{
+    struct stat status;
+    bool is_standard = strcmp(path, "-") == 0;
+    input->name = is_standard ? "standard input" : path;
+    input->file = is_standard ? stdin : fopen(path, "re");
+    if (input->file == NULL || fstat(fileno(input->file), &status) != 0)
+        return error_raise_os(err, &CONFIG_ERROR, "Couldn't open %s", input->name);
+    if (S_ISDIR(status.st_mode) || isatty(fileno(input->file)))
+        return error_raise(err, &CONFIG_ERROR, "%s is no file or pipe with a backup", input->name);
+    input->meter = meter_begin("Checking and loading", S_ISREG(status.st_mode) ? (uint64_t)status.st_size : 0);
+    return true;
+}
+
+/* Names the way for the files that people mistake for a backup. */
+static bool check_beginning(const struct restoring_input *input, struct text bytes, struct mailraft_error *err)
+{
+    if (text_begins(bytes, "REDI") || text_begins(bytes, "VALK"))
+        return error_raise(err, &DAMAGED_ERROR, "%s is an RDB file. mailraft-move copies that into a running cluster",
+                           input->name);
+    return !text_begins(bytes, "\x1f\x8b") ||
+           error_raise(err, &DAMAGED_ERROR, "%s is compressed. Use gunzip <FILE | mailraft restore -", input->name);
+}
+
+static bool read_input(void *context, void *bytes, size_t size, size_t *got, struct mailraft_error *err)
+{
+    struct restoring_input *input = context;
+    *got = fread(bytes, 1, size, input->file);
+    if (ferror(input->file))
+        return error_raise_os(err, &DAMAGED_ERROR, "Couldn't read %s", input->name);
+    if (input->bytes == 0 && !check_beginning(input, (struct text){bytes, *got}, err))
+        return false;
+    meter_show(&input->meter, input->bytes += *got);
+    return true;
+}
+
+/* ---- The node ---- */
+
+/* Makes the config that mailraftd --dir DIR would run with. */
+static struct config *lone_config(struct tool *tool)
+{
+    static struct config config; /* both static, because they are large */
+    static struct lone lone;
+    struct redis_conf conf = {.first = NULL};
+    struct json_object *object = NULL;
+    if (tool_flag(tool, "config") || tool_flag(tool, "id"))
+        error_raise(&tool->err, &CONFIG_ERROR,
+                    "--dir is for a node without a config, so it excludes --config and --id");
+    else if (redis_conf_read_flag(&conf, (char *[]){"--dir", tool_option(tool, "dir"), NULL}, &tool->err))
+        object = lone_configure(&conf, &lone, &config, &tool->err);
+    redis_conf_fini(&conf);
+    bool is_made = object != NULL;
+    json_object_put(object);
+    return is_made ? &config : NULL;
+}
+
+static struct config *find_config(struct tool *tool)
+{
+    static struct memory_limit memory; /* static, because it is large */
+    struct config *config = tool_flag(tool, "dir") ? lone_config(tool) : contact_local_config(tool);
+    if (config == NULL)
+        return NULL;
+    memory_limit_find("", &memory);
+    config_fit_memory(config, memory.bytes); /* the node warns of a limit that is too high */
+    config->node.pid = getpid();
+    return config;
+}
+
+/* ---- The result ---- */
+
+static void say_next_steps(struct tool *tool, const struct node_settings *node)
+{
+    if (node->members.count == 1) {
+        tool_say(tool, "Start the node as usual.");
+        return;
+    }
+    tool_say(tool, "Start it as usual. Then start each other node with an empty data_dir, and add it:");
+    for (int i = 0; i < node->members.count; i++)
+        if (node->members.list[i].id != node->id)
+            tool_say(tool, "    mailraft add %d", node->members.list[i].id);
+}
+
+static int report_restore(struct tool *tool, const struct node_settings *node, const struct refound_report *report)
+{
+    char uuid[ID_TEXT_MAX], time[REWIND_TIME_MAX];
+    if (report->source == REFOUND_NOTHING)
+        return tool_fail(tool, TOOL_FAILED,
+                         "Nothing was restored, because %s has data. To replace them, stop all nodes, and move the "
+                         "contents of their folders away",
+                         node->data_dir);
+    if (report->source == REFOUND_OLD_DATA) {
+        add_text(tool->result, "time", rewind_format_time(report->last_wall_us, time));
+        tool_say(tool, "%s has the data of %s.", node->data_dir, time);
+    }
+    add_number(tool->result, "id", (uint64_t)node->id);
+    add_text(tool->result, "cluster_uuid", id_format(report->founded.uuid.bytes, uuid));
+    tool_say(tool, "Node %d is now the only member of a new cluster: cluster_uuid=%s", node->id, uuid);
+    say_next_steps(tool, node);
+    if (report->source == REFOUND_OLD_DATA)
+        return TOOL_DONE;
+    return tool_fail(tool, TOOL_ATTENTION,
+                     "An interrupted restore was completed, and this backup was not read. If that one had other data, "
+                     "empty %s and repeat the command",
+                     node->data_dir);
+}
+
+/* Root opens the config and the backup first, because the node's user may have no right to. */
+static int restore(struct tool *tool, struct restoring_input *input, struct refound_report *report)
+{
+    struct config *config = find_config(tool);
+    if (config == NULL || !open_input(tool->arguments[0], input, &tool->err) ||
+        !owner_become(config->node.data_dir, &tool->err))
+        return tool_failed(tool);
+    add_text(tool->result, "data_dir", config->node.data_dir);
+    if (config->paths.warning[0] != '\0')
+        tool_progress("mailraft: warning: %s", config->paths.warning);
+    tool_progress("Restoring %s into %s", input->name, config->node.data_dir);
+    const struct snapshot_source source = {.path = input->name, .read = read_input, .context = input};
+    bool good = new_cluster_restore(config, tool->arguments[0], &source, report, &tool->err);
+    report_end_progress();
+    return good ? report_restore(tool, &config->node, report) : tool_failed(tool);
+}
+
+static int run_restore(struct tool *tool)
+{
+    struct restoring_input input = {.file = NULL};
+    struct refound_report *report = memory_new(sizeof *report);
+    int status = restore(tool, &input, report);
+    memory_free(report);
+    if (input.file != NULL && input.file != stdin)
+        fclose(input.file);
+    return status;
+}
+
+const struct subcommand RESTORE_COMMAND = {
+    .name = "restore",
+    .arguments = "FILE",
+    .least = 1,
+    .most = 1,
+    .summary = "make a new cluster from a backup, or - for a pipe",
+    .details =
+        "Run it on one machine, whose node is stopped and has an empty folder. The other nodes join afterwards.\n"
+        "To copy the keys of a backup into a running cluster, use mailraft-move instead.\n",
+    .options =
+        (const struct tool_option[]){
+            {"config", "FILE", "the node's config. Default: ./mailraft.json, /etc/mailraft/mailraft.json"},
+            {"id", "N", "this machine's node, if neither the config nor /etc/default/mailraft names it"},
+            {"dir", "DIR", "in place of a config: the folder in which a lone mailraftd runs, or its --dir"},
+            {.name = NULL},
+        },
+    .is_offline = true,
+    .run = run_restore,
+};
