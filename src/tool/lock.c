@@ -1,0 +1,385 @@
+/* lock.c - mailraft lock: runs a command while it holds a lock, by the recipe in conf/manual/locks.md.
+ *
+ * All times are parts of the lock's time to live. They count on the boot clock, from before the last renewal that has
+ * succeeded was sent. The cluster counts from a later moment, so its lock ends later than ours.
+ *
+ *     0         2/10                                 8/10      9/10      1
+ *     renewed   renew, at one node after the other   SIGTERM   SIGKILL   another process may take the lock
+ *
+ * The last tenth allows for clocks that run at different speeds. guard.h sends the signals. */
+#include <inttypes.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/random.h"
+#include "config/address.h"
+#include "resp/number.h"
+#include "tool/contact.h"
+#include "tool/guard.h"
+
+#define STATUS_BUSY 124 /* as timeout(1) does, we use statuses that commands rarely have */
+#define STATUS_LOST 125
+
+#define TTL_S          10
+#define SECONDS_MAX    (365 * 24 * 3600)
+#define NAME_MAX_BYTES 1000
+#define LOOK_EVERY_MS  200 /* at a lock that another process holds. A read logs nothing */
+#define RETRY_MS       50
+#define LEARN_EVERY_US 30000000
+#define US_PER_S       1000000
+#define TOKEN_VARIABLE "MAILRAFT_LOCK_TOKEN"
+#define CLIENT_FIELD   ",client=" /* of a member in INFO raft */
+
+enum holder {
+    HOLDER_UNKNOWN, /* tool->err says why */
+    HOLDER_NONE,
+    HOLDER_OTHER,
+    HOLDER_WE
+};
+
+struct lock {
+    struct tool *tool;
+    const char *name;                                /* the key that names the holder ... */
+    char counter[NAME_MAX_BYTES + sizeof ":number"]; /* ... and the one that counts the holders */
+    char own[128], other[128];                       /* our name as a holder; the last one of another process */
+    int64_t ttl_us;
+    char ttl_ms[24];
+    int64_t wait_us; /* CLOCK_NEVER: without an end */
+
+    bool was_answered; /* by any node, at any time */
+    int64_t token;
+    int64_t renewed_us; /* when the last successful renewal was sent */
+    int64_t learn_us;   /* when to ask for the members next */
+};
+
+static int64_t tenths_after_renewal(const struct lock *lock, int tenths)
+{
+    return lock->renewed_us + lock->ttl_us / 10 * tenths;
+}
+
+/* ---- Commands ---- */
+
+static const char *reply_text(const struct lock *lock)
+{
+    return (const char *)lock->tool->contact->reply.bytes.bytes;
+}
+
+/* Sends a command once. Returns the type of its reply, or 0 after an error. The next command then uses a new
+ * connection, so no transaction stays half open. */
+static char ask(struct lock *lock, const char *const *words)
+{
+    const struct client_reply *reply = contact_ask(lock->tool, words);
+    if (reply == NULL)
+        return 0;
+    if (reply->type != '-')
+        return reply->type;
+    remote_refuse(&lock->tool->contact->remote, words[0], (struct text){reply->bytes.bytes, reply->bytes.size});
+    contact_move_on(lock->tool);
+    return 0;
+}
+
+/* Notes the addresses of the present members, for the moment at which our node dies. */
+static void learn_members(struct lock *lock)
+{
+    struct tool *tool = lock->tool;
+    if (clock_boot_us() < lock->learn_us)
+        return;
+    const struct client_reply *reply = contact_ask(tool, (const char *[]){"INFO", "raft", NULL});
+    if (reply == NULL)
+        return;
+    bool is_refused = reply_is_error(reply, "NOPERM");
+    lock->learn_us = is_refused ? CLOCK_NEVER : clock_boot_us() + LEARN_EVERY_US;
+    if (is_refused && tool->contact->address_count == 1 && !tool_flag(tool, "node"))
+        tool_progress("mailraft: warning: this user may not send INFO, so the lock depends on the one known node");
+    for (const char *at = reply_text(lock); (at = strstr(at, CLIENT_FIELD)) != NULL;) {
+        char text[ADDRESS_TEXT_MAX];
+        struct address address;
+        at += strlen(CLIENT_FIELD);
+        snprintf(text, sizeof text, "%.*s", (int)strcspn(at, ",\r"), at);
+        if (address_parse(text, &address))
+            contact_learn(tool, &address);
+    }
+}
+
+static enum holder look(struct lock *lock)
+{
+    char type = ask(lock, (const char *[]){"GET", lock->name, NULL});
+    if (type != '$')
+        return type == 0 ? HOLDER_UNKNOWN : HOLDER_NONE;
+    if (strcmp(reply_text(lock), lock->own) == 0)
+        return HOLDER_WE;
+    if (strncmp(reply_text(lock), lock->other, sizeof lock->other - 1) == 0 && lock->other[0] != '\0')
+        return HOLDER_OTHER;
+    char other[sizeof lock->other];
+    snprintf(other, sizeof other, "%s", reply_text(lock));
+    if (ask(lock, (const char *[]){"PTTL", lock->name, NULL}) == 0)
+        return HOLDER_UNKNOWN;
+    if (strcmp(reply_text(lock), "-1") != 0) {
+        strcpy(lock->other, other);
+        return HOLDER_OTHER;
+    }
+    error_raise(&lock->tool->err, &SERVER_ERROR, "The key %s is no lock, because it never expires", lock->name);
+    return HOLDER_UNKNOWN;
+}
+
+static enum holder renew(struct lock *lock)
+{
+    if (contact_connect(lock->tool) == NULL)
+        return HOLDER_UNKNOWN;
+    int64_t sent_us = clock_boot_us();
+    char type = ask(lock, (const char *[]){"SET", lock->name, lock->own, "IFEQ", lock->own, "PX", lock->ttl_ms, NULL});
+    if (type != '+')
+        return type == 0 ? HOLDER_UNKNOWN : HOLDER_NONE;
+    lock->renewed_us = sent_us;
+    return HOLDER_WE;
+}
+
+/* Returns who has held the lock until now. */
+static enum holder release(struct lock *lock)
+{
+    if (ask(lock, (const char *[]){"DELEX", lock->name, "IFEQ", lock->own, NULL}) == 0)
+        return HOLDER_UNKNOWN;
+    return strcmp(reply_text(lock), "1") == 0 ? HOLDER_WE : HOLDER_NONE;
+}
+
+/* ---- Taking the lock ---- */
+
+static enum holder refuse_counter(struct lock *lock)
+{
+    release(lock);
+    error_raise(&lock->tool->err, &SERVER_ERROR, "The key %s cannot count the holders of the lock", lock->counter);
+    return HOLDER_UNKNOWN;
+}
+
+/* Tries to take a free lock, and then looks at it. So an EXEC whose answer is lost needs no path of its own. If it
+ * takes effect late, the next look shows that. If the key has changed by then, its WATCH stops it. */
+static enum holder try_taking(struct lock *lock)
+{
+    if (ask(lock, (const char *[]){"WATCH", lock->name, NULL}) == 0)
+        return HOLDER_UNKNOWN;
+    enum holder holder = look(lock);
+    if (holder != HOLDER_NONE)
+        return holder != HOLDER_UNKNOWN && ask(lock, (const char *[]){"UNWATCH", NULL}) != 0 ? holder : HOLDER_UNKNOWN;
+    if (ask(lock, (const char *[]){"MULTI", NULL}) == 0 ||
+        ask(lock, (const char *[]){"SET", lock->name, lock->own, "NX", "PX", lock->ttl_ms, NULL}) == 0 ||
+        ask(lock, (const char *[]){"INCR", lock->counter, NULL}) == 0)
+        return HOLDER_UNKNOWN;
+    char type = ask(lock, (const char *[]){"EXEC", NULL});
+    if (type == 0)
+        return HOLDER_UNKNOWN;
+    if (type == '*' && strncmp(reply_text(lock), "OK\n", 3) != 0) {
+        error_raise(&lock->tool->err, &SERVER_ERROR, "The lock was refused: %.*s", (int)strcspn(reply_text(lock), "\n"),
+                    reply_text(lock));
+        return HOLDER_UNKNOWN;
+    }
+    return type == '*' && strtoll(reply_text(lock) + 3, NULL, 10) < 1 ? refuse_counter(lock) : look(lock);
+}
+
+/* The counter is our token if we hold the lock before and after we read it. */
+static enum holder try_holding(struct lock *lock)
+{
+    enum holder holder = look(lock);
+    if (holder == HOLDER_UNKNOWN)
+        return holder;
+    lock->was_answered = true;
+    learn_members(lock);
+    if (holder == HOLDER_NONE)
+        holder = try_taking(lock);
+    if (holder != HOLDER_WE)
+        return holder;
+    if (ask(lock, (const char *[]){"GET", lock->counter, NULL}) == 0)
+        return HOLDER_UNKNOWN;
+    if (!number_read(text_from(reply_text(lock)), &lock->token))
+        return refuse_counter(lock);
+    holder = renew(lock);
+    return holder == HOLDER_WE && clock_boot_us() > tenths_after_renewal(lock, 5) ? HOLDER_NONE : holder;
+}
+
+/* Returns whether an error may pass. Before any node has answered, a wrong address or certificate is more likely. */
+static bool may_pass(const struct lock *lock)
+{
+    const struct mailraft_error *err = &lock->tool->err;
+    return error_is(err, &NETWORK_ERROR) &&
+           (lock->was_answered || !(error_is(err, &CONNECT_ERROR) || error_is(err, &PROTOCOL_ERROR)));
+}
+
+/* Returns HOLDER_WE, HOLDER_OTHER if the time to wait is over, or HOLDER_UNKNOWN. Even a caller that does not wait for
+ * the lock waits for a failover. */
+static enum holder acquire(struct lock *lock)
+{
+    int64_t began_us = clock_boot_us();
+    for (enum holder holder, former = HOLDER_NONE;; former = holder) {
+        holder = try_holding(lock);
+        int64_t waited_us = clock_boot_us() - began_us, patience_us = lock->wait_us;
+        if (patience_us == 0 || (!lock->was_answered && patience_us > lock->ttl_us))
+            patience_us = lock->ttl_us;
+        if (holder == HOLDER_WE || (holder == HOLDER_OTHER && waited_us >= lock->wait_us) ||
+            (holder == HOLDER_UNKNOWN && (!may_pass(lock) || waited_us >= patience_us)))
+            return holder;
+        if (holder == HOLDER_NONE && waited_us >= patience_us) {
+            error_raise(&lock->tool->err, &NETWORK_ERROR, "The cluster is too slow for a lock with this --ttl");
+            return HOLDER_UNKNOWN;
+        }
+        if (holder == HOLDER_OTHER && former != holder && isatty(STDERR_FILENO))
+            tool_progress("Waiting for the lock %s, which %s holds", lock->name, lock->other);
+        if (holder == HOLDER_UNKNOWN && former != holder && lock->wait_us == CLOCK_NEVER && lock->was_answered)
+            tool_progress("mailraft: warning: still waiting for the lock: %s", lock->tool->err.message);
+        tool_sleep_ms(holder == HOLDER_NONE ? RETRY_MS : LOOK_EVERY_MS);
+    }
+}
+
+/* ---- Holding it ---- */
+
+/* Renews the lock until the command has ended. Returns what the last renewal has found. */
+static enum holder hold(struct lock *lock, struct guard_outcome *outcome)
+{
+    enum holder holder = HOLDER_WE;
+    for (int64_t next_us = tenths_after_renewal(lock, 2); !guard_wait(next_us, outcome);) {
+        if (clock_boot_us() < next_us)
+            continue;
+        holder = renew(lock);
+        if (holder == HOLDER_WE) {
+            guard_set_deadline(tenths_after_renewal(lock, 9));
+            learn_members(lock);
+            next_us = tenths_after_renewal(lock, 2);
+        } else if (holder == HOLDER_UNKNOWN) {
+            next_us = clock_boot_us() + RETRY_MS * 1000;
+        } else {
+            guard_set_deadline(0);
+            next_us = CLOCK_NEVER;
+        }
+    }
+    return holder;
+}
+
+/* Returns false if it turns out that somebody has taken the lock from us. A repeated DELEX cannot show that. */
+static bool hand_back(struct lock *lock)
+{
+    int64_t end_us = tenths_after_renewal(lock, 9);
+    if (clock_boot_us() >= end_us)
+        return true;
+    enum holder holder = release(lock);
+    if (holder == HOLDER_NONE && clock_boot_us() < end_us)
+        return false;
+    for (; holder == HOLDER_UNKNOWN && may_pass(lock) && clock_boot_us() < end_us; holder = release(lock))
+        tool_sleep_ms(RETRY_MS);
+    if (holder == HOLDER_UNKNOWN)
+        tool_progress("mailraft: warning: the lock stays until it expires: %s", lock->tool->err.message);
+    return true;
+}
+
+/* A shell ends its script after Ctrl-C only if its child has died of that signal, and not if that has exited. */
+static int status_of(const struct lock *lock, int status)
+{
+    if (WIFSIGNALED(status) && WTERMSIG(status) == SIGINT && !lock->tool->json)
+        raise(SIGINT);
+    return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+}
+
+static int run_command(struct lock *lock)
+{
+    struct tool *tool = lock->tool;
+    char variable[64];
+    struct guard_outcome outcome;
+    snprintf(variable, sizeof variable, TOKEN_VARIABLE "=%" PRId64, lock->token);
+    add_number(tool->result, "token", (uint64_t)lock->token);
+    const struct guard_settings settings = {tool->arguments + 1, variable, tenths_after_renewal(lock, 9),
+                                            .grace_us = lock->ttl_us / 10};
+    if (!guard_start(&settings, &tool->err)) {
+        int status = tool_failed(tool);
+        release(lock);
+        return status;
+    }
+    enum holder holder = hold(lock, &outcome);
+    if (outcome.end == GUARD_DEADLINE && holder == HOLDER_UNKNOWN)
+        return tool_fail(tool, STATUS_LOST, "The lock %s could not be renewed, so the command was ended: %s",
+                         lock->name, tool->err.message);
+    bool was_ours = holder != HOLDER_NONE && hand_back(lock);
+    if (outcome.end == GUARD_FAILED)
+        return tool_fail(tool, STATUS_LOST, "The process that guards the command has died, so the command was ended");
+    if (outcome.end == GUARD_DEADLINE)
+        return tool_fail(tool, STATUS_LOST, "The lock %s was lost, so the command was ended", lock->name);
+    if (!was_ours)
+        return tool_fail(tool, STATUS_LOST, "The lock %s was deleted or taken while the command ran", lock->name);
+    return status_of(lock, outcome.status);
+}
+
+/* ---- The command line ---- */
+
+static bool read_arguments(struct lock *lock)
+{
+    struct tool *tool = lock->tool;
+    int64_t ttl_s = TTL_S, wait_s = tool_flag(tool, "no-wait") ? 0 : -1;
+    if (tool->dashes != 1)
+        return error_raise(&tool->err, &CONFIG_ERROR, "write mailraft lock [OPTION]... NAME -- COMMAND [ARGUMENT]...");
+    if (lock->name[0] == '\0' || strlen(lock->name) > NAME_MAX_BYTES)
+        return error_raise(&tool->err, &CONFIG_ERROR, "the name of a lock needs 1 to %d bytes", NAME_MAX_BYTES);
+    if (wait_s == 0 && tool_flag(tool, "timeout"))
+        return error_raise(&tool->err, &CONFIG_ERROR, "give only one of --no-wait and --timeout");
+    if (!tool_option_number(tool, "ttl", 2, SECONDS_MAX, &ttl_s) ||
+        !tool_option_number(tool, "timeout", 0, SECONDS_MAX, &wait_s))
+        return false;
+    lock->ttl_us = ttl_s * US_PER_S;
+    lock->wait_us = wait_s < 0 ? CLOCK_NEVER : wait_s * US_PER_S;
+    snprintf(lock->ttl_ms, sizeof lock->ttl_ms, "%" PRId64, ttl_s * 1000);
+    snprintf(lock->counter, sizeof lock->counter, "%s:number", lock->name);
+    return true;
+}
+
+/* The host and the pid are for people who wonder why they wait. */
+static void draw_name(struct lock *lock)
+{
+    char host[65] = "";
+    uint64_t number;
+    gethostname(host, sizeof host - 1);
+    random_bytes(&number, sizeof number);
+    snprintf(lock->own, sizeof lock->own, "%s:%d:%016" PRIx64, host, getpid(), number);
+}
+
+/* A silent node costs at most a fifth of the time to live. So there is time for an election, and for another node. */
+static void limit_silence(const struct lock *lock, struct client_settings *settings)
+{
+    int64_t fifth_s = lock->ttl_us / 5 / US_PER_S;
+    settings->timeout_s = (int32_t)clock_earlier(fifth_s > 1 ? fifth_s : 1, settings->timeout_s);
+    settings->connect_s = (int32_t)clock_earlier(settings->timeout_s, settings->connect_s);
+}
+
+static int run_lock(struct tool *tool)
+{
+    struct lock lock = {.tool = tool, .name = tool->arguments[0]};
+    tool->out = stderr; /* standard output is the command's */
+    if (!read_arguments(&lock) || contact_find(tool) == NULL)
+        return tool_failed(tool);
+    limit_silence(&lock, &tool->contact->settings);
+    draw_name(&lock);
+    enum holder holder = acquire(&lock);
+    if (holder == HOLDER_WE)
+        return run_command(&lock);
+    if (holder == HOLDER_UNKNOWN)
+        return tool_failed(tool);
+    add_text(tool->result, "holder", lock.other);
+    return tool_fail(tool, STATUS_BUSY, "The lock %s is held by %s", lock.name, lock.other);
+}
+
+const struct subcommand LOCK_COMMAND = {
+    .name = "lock",
+    .arguments = "NAME -- COMMAND...",
+    .least = 2,
+    .most = INT32_MAX,
+    .summary = "run a command on one machine at a time",
+    .details = "It waits for the lock, and runs the command with a fencing token in $" TOKEN_VARIABLE ".\n"
+               "If the lock is lost, the command and its children get SIGTERM, and then SIGKILL.\n"
+               "The status is the command's, or 124 if the lock was not free in time, or 125 if it was lost.\n",
+    .options =
+        (const struct tool_option[]){
+            {"no-wait", NULL, "give up at once if another process holds the lock"},
+            {"timeout", "SECONDS", "give up if the lock is not free within this time"},
+            {"ttl", "SECONDS", "the lock of a dead machine is free after this time. Default: 10"},
+            {.name = NULL},
+        },
+    .run = run_lock,
+};
