@@ -52,20 +52,27 @@ static bool may_repeat(const struct backup_attempts *attempts)
            (error_is(err, &NETWORK_ERROR) || error_is(err, &SERVER_ERROR) || error_is(err, &DAMAGED_ERROR));
 }
 
-/* A node without a leader does not count as answering. So stale data are asked for without contact_connect(). */
+/* A node without a leader does not count as answering. So stale data are asked for without contact_connect(). The error
+ * is that of the first node which was reached. */
 static bool try_each_node(struct backup_attempts *attempts)
 {
     struct tool *tool = attempts->tool;
-    for (int left = tool->contact->address_count; left > 0; left--) {
-        if (!attempts->settings.allows_stale && contact_connect(tool) == NULL)
-            return false;
+    bool was_asked[CONTACT_ADDRESSES_MAX] = {false};
+    struct mailraft_error first = {.class = NULL};
+    while ((attempts->settings.allows_stale || contact_connect(tool) != NULL) && !was_asked[tool->contact->current]) {
+        was_asked[tool->contact->current] = true;
         if (attempt(attempts))
             return true;
-        if (left == 1 || !may_repeat(attempts))
-            break;
-        tool_progress("mailraft: warning: %s", tool->err.message);
+        if (!may_repeat(attempts))
+            return false;
+        if (first.class == NULL || error_is(&first, &CONNECT_ERROR))
+            first = tool->err;
+        if (tool->contact->address_count > 1)
+            tool_progress("mailraft: warning: %s", tool->err.message);
         contact_move_on(tool);
     }
+    if (first.class != NULL)
+        tool->err = first;
     return false;
 }
 
