@@ -34,7 +34,8 @@ missing, and has its default in the templates, too. */}}
 {{- $_ := set $context "fsGroup" 999 }}
 {{- end }}
 {{- $secrets := .Values.imagePullSecrets | default list }}
-{{- range (.Values.global | default dict).imagePullSecrets }}
+{{- $shared := (.Values.global).imagePullSecrets }}
+{{- range ternary $shared list (kindIs "slice" $shared) }}
 {{- $secrets = append $secrets (ternary (dict "name" .) . (kindIs "string" .)) | uniq }}
 {{- end }}
 {{- $fields := pick .Values "nodeSelector" "tolerations" "priorityClassName" "serviceAccountName" -}}

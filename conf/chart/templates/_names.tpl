@@ -21,9 +21,10 @@ with that value is newer. One with an alias may be of either time, and the clust
 {{- .Values.nameOverride | default .Chart.Name | lower | replace "_" "-" }}
 {{- end }}
 
-{{/* Prints "yes" if this copy of the chart has a StatefulSet with the release's name, or has left its claims. */}}
+{{/* Prints "yes" if this copy of the chart has objects with the release's name, or has left claims with it. The
+ConfigMap shows that, because a release has no StatefulSet during a recovery. */}}
 {{- define "mailraft.hasNameOfRelease" -}}
-{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- $live := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name }}
 {{- if $live }}
 {{- include "mailraft.owns" (list . $live) }}
 {{- else }}
@@ -32,14 +33,14 @@ with that value is newer. One with an alias may be of either time, and the clust
 {{- end }}
 {{- end }}
 
-{{/* Prints "yes" if this copy of the chart has made a StatefulSet. The argument is a list of the top context and that.
+{{/* Prints "yes" if this copy of the chart has made a ConfigMap. The argument is a list of the top context and that.
 Those of version 0.2 have only the label "app". */}}
 {{- define "mailraft.owns" -}}
 {{- $top := first . }}
 {{- $labels := dig "metadata" "labels" dict (last .) }}
 {{- $release := get $labels "app.kubernetes.io/instance" | default $labels.app | toString }}
 {{- $chart := regexReplaceAll "-[0-9]+[.].*" (get $labels "helm.sh/chart") "" | default $top.Chart.Name }}
-{{- $isOfMailraft := dig "metadata" "annotations" "checksum/pod" "" (last .) }}
+{{- $isOfMailraft := dig "data" "mailraft.json" "" (last .) }}
 {{- if and $isOfMailraft (eq $release $top.Release.Name) (eq $chart $top.Chart.Name) }}yes{{ end }}
 {{- end }}
 

@@ -19,8 +19,8 @@
 
 {{- $hasNoPods := and .Release.IsUpgrade (not $live) }}
 {{- if $hasNoPods }}
-{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
-{{- if include "mailraft.owns" (list $ .) }}
+{{- range (lookup "v1" "ConfigMap" .Release.Namespace "").items }}
+{{- if and (ne .metadata.name $name) (include "mailraft.owns" (list $ .)) }}
 {{- fail (printf "Under the name %s, the cluster would start without its data. Set fullnameOverride=%s." $name
     .metadata.name) }}
 {{- end }}
@@ -78,6 +78,9 @@
 {{- end }}
 {{- if and $survivor .Values.backup.restore }}
 {{- fail "Use either survivor.id or backup.restore." }}
+{{- end }}
+{{- if and $survivor (eq (dig "cluster" "birth" "" .Values.settings) "majority") }}
+{{- fail "Set settings.cluster.birth=all. Otherwise the empty pods could found a cluster without the survivor." }}
 {{- end }}
 {{- if and $survivor (gt (dig "status" "readyReplicas" 0 $live | int) (div $before 2 | int)) }}
 {{- fail "Most pods are ready, so the cluster needs no survivor." }}
