@@ -30,6 +30,7 @@ static const char *const WRONG[] = {
     [KEY_REACHABLE] = "is not an address; write \"host:port\", with a port from 1 to 65535",
     [KEY_READS] = "is not right; write \"index\" or \"lease\"",
     [KEY_LEVEL] = "is no level; write \"error\", \"warn\", \"info\", \"debug\" or \"trace\"",
+    [KEY_TEXT] = "is not right; write a text of %" PRId64 " to %" PRId64 " bytes",
     [KEY_NAME] = "is no name; write 1 to 64 printable ASCII characters without spaces and quotes",
     [KEY_VARIABLE] = "is no name of a variable; write letters, digits and _, without $ and braces",
     [KEY_MODE] = "is not right; write the permissions as an octal text, such as \"770\"",
@@ -197,6 +198,8 @@ static bool put_value(const struct config_key *key, struct json_object *value, v
         return put_choice(key, text, field);
     case KEY_LEVEL:
         return log_level_from_name(text, field);
+    case KEY_TEXT:
+        return json_object_is_type(value, json_type_string) && snprintf(field, key->size, "%s", text) <= key->max;
     case KEY_NAME:
         return put_name(text, field);
     case KEY_VARIABLE:

@@ -36,6 +36,7 @@ enum key_kind {
     KEY_CHOICE,       /* one of the words in `choices`; the field gets its position */
     KEY_LEVEL,        /* the name of a log level */
     KEY_NAME,         /* the cluster's name */
+    KEY_TEXT,         /* any text that fits into the field */
     KEY_OBJECT,       /* an object with a table of its own */
     KEY_MEMBERS,      /* a list of objects with the keys of a member */
     KEY_SECRET,       /* a text, {"file": ...} or {"env": ...} */

@@ -10,6 +10,7 @@
 #include "mailraftd/words.h"
 #include "raft/members/configuration.h"
 #include "store/feature.h"
+#include "store/waiting/channels.h"
 
 #define SCRIPT_TIMEOUT_US   5000000
 #define REQUEST_HEADS_BYTES 1024 /* the most that an entry holds beside the arguments of a request */
@@ -44,6 +45,12 @@ static const struct config_key LISTEN[] = {
     {.name = NULL},
 };
 
+static const struct config_key SLOWLOG[] = {
+    {"slower_than_us", KEY_WHOLE, TO(service.first.slow_us), -1, INT64_MAX, SLOW_US_USUAL},
+    {"max_len", KEY_WHOLE, TO(service.first.slow_count_max), 0, SLOW_COUNT_MAX, SLOW_COUNT_USUAL},
+    {.name = NULL},
+};
+
 /* The whole file. If a default depends on another setting or on the machine, complete() sets it. */
 static const struct config_key TOP[] = {
     NODE_KEYS,
@@ -62,6 +69,9 @@ static const struct config_key TOP[] = {
     {"refuse_without_leader", KEY_FLAG, TO(service.sessions.refuse_without_leader)},
     {"list_all_clients", KEY_FLAG, TO(service.sessions.list_all_clients)},
     {"debug_commands", KEY_FLAG, TO(service.sessions.debug_commands)},
+    {"keyspace_events", KEY_TEXT, TO(service.first.events), 0, sizeof((struct first_settings){0}).events - 1},
+    {"slowlog", KEY_OBJECT, .inner = SLOWLOG},
+    {"latency_threshold_ms", KEY_WHOLE, TO(service.first.threshold_ms), 0, INT64_MAX},
     {"trusted_network", KEY_FLAG, TO(trusted_network)},
     {"requirepass", KEY_SECRET, TO(password), 1, CONFIG_SECRET_MAX},
     {"unlock_default_user", KEY_FLAG, TO(service.sessions.unlocks_default_user)},
@@ -138,6 +148,12 @@ static bool check_numbers(const struct config *config, struct mailraft_error *er
     };
     return node_config_check_numbers(node, err) &&
            node_config_check_limits(limits, sizeof limits / sizeof *limits, err);
+}
+
+static bool check_events(const struct config *config, struct mailraft_error *err)
+{
+    return channels_are_events(text_from(config->service.first.events)) ||
+           error_raise(err, &CONFIG_ERROR, "keyspace_events: has an unknown letter; use those of Ag$lshzxeKEtmdn");
 }
 
 static int64_t at_most(int64_t max, int64_t number)
@@ -258,7 +274,8 @@ bool config_take(struct json_object *object, const char *path, raft_id id, struc
         !set_paths(object, config, err))
         return false;
     complete(config);
-    return check_listen(config, err) && check_numbers(config, err);
+    config->service.first.has_events = json_object_object_get_ex(object, "keyspace_events", NULL);
+    return check_listen(config, err) && check_numbers(config, err) && check_events(config, err);
 }
 
 bool config_read(const char *path, raft_id id, struct config *config, struct mailraft_error *err)

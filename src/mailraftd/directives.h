@@ -27,7 +27,7 @@ struct directive {
     enum treatment treatment;
     enum value_form form;
     const char *usual;  /* the value if none is given; NULL: there is none */
-    const char *key;    /* the setting that takes the value as it is, or whose errors concern it; NULL: none */
+    const char *key;    /* the setting whose errors concern it, or NULL. A number goes there as it is */
     const char *reason; /* why it is warned of or refused, and what to do */
 };
 

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "redis/configuring/config_commands.h"
 #include "redis/operating/client_commands.h"
 #include "redis/operating/raft_commands.h"
 #include "redis/operating/saving.h"
@@ -92,6 +93,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     tracking_init(sessions);
     sweeper_init(sessions);
     accounts_init(sessions);
+    config_set_first(sessions);
     return sessions;
 }
 

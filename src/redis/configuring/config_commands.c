@@ -5,12 +5,14 @@
 #include <inttypes.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "redis/users/acl_log.h"
 #include "redis/statistics/latency.h"
 #include "redis/commands/local_commands.h"
+#include "redis/queue/errand.h"
 #include "redis/queue/queue.h"
 #include "redis/statistics/statistics.h"
 #include "resp/number.h"
@@ -191,7 +193,7 @@ static const struct setting SETTINGS[] = {
     {"requirepass", .get = get_password},
     {"save", .fixed = ""},
     {"slowlog-log-slower-than", .get = get_slow_us, .number = {set_slow_us, -1, INT64_MAX}},
-    {"slowlog-max-len", .get = get_slow_count_max, .number = {set_slow_count_max, 0, 10000}},
+    {"slowlog-max-len", .get = get_slow_count_max, .number = {set_slow_count_max, 0, SLOW_COUNT_MAX}},
     {"timeout", .fixed = "0"},
     {"unixsocket", .get = get_unix_path},
     {"unixsocketperm", .get = get_unix_mode},
@@ -374,6 +376,33 @@ void run_config_set(struct session *session, const struct text *arguments, size_
         session_ask_store(session, STORE_SET_EVENTS, events, 1, put_answer, NULL, NULL);
     else
         reply_put_simple(session_reply(session), "OK");
+}
+
+/* ---- The start ---- */
+
+static void put_first_events(struct sessions *sessions, struct store_request *request)
+{
+    store_request_op(request, STORE_SET_EVENTS, (struct text[]){text_from(sessions->settings.first->events)}, 1);
+}
+
+static void end_first_events(struct sessions *sessions, struct text answer)
+{
+    if (text_begins(answer, "-"))
+        log_warn(sessions->log, "Couldn't set keyspace_events: %.*s", (int)answer.size - (int)strlen("-\r\n"),
+                 (const char *)answer.bytes + 1);
+}
+
+/* The errand is logged before the first command of a client, because that waits for the errand of the users. */
+void config_set_first(struct sessions *sessions)
+{
+    const struct first_settings *first = sessions->settings.first;
+    if (first == NULL)
+        return;
+    set_slow_us(sessions, first->slow_us);
+    set_slow_count_max(sessions, first->slow_count_max);
+    set_threshold_ms(sessions, first->threshold_ms);
+    sessions->errands[ERRAND_EVENTS] =
+        (struct errand){.put = put_first_events, .done = end_first_events, .is_wanted = first->has_events};
 }
 
 /* ---- RESETSTAT and REWRITE ---- */

@@ -310,7 +310,7 @@ struct errand {
     int64_t answered_us;    /* ... and the first answer to a request that was sent after the last one; 0: none yet */
 };
 
-enum { ERRAND_WAITERS, ERRAND_SUBSCRIPTIONS, ERRAND_USERS, ERRAND_LEASES, ERRAND_COUNT };
+enum { ERRAND_WAITERS, ERRAND_SUBSCRIPTIONS, ERRAND_USERS, ERRAND_LEASES, ERRAND_EVENTS, ERRAND_COUNT };
 
 struct sessions {
     struct sessions_settings settings;

@@ -11,6 +11,17 @@
 /* How the cluster presents itself to clients (roles.h). */
 enum presentation { PRESENT_STANDALONE, PRESENT_REPLICAS, PRESENT_CLUSTER };
 
+#define SLOW_US_USUAL    10000
+#define SLOW_COUNT_USUAL 128
+#define SLOW_COUNT_MAX   10000
+
+/* The values at the start for settings that CONFIG SET can change. */
+struct first_settings {
+    int64_t slow_us, slow_count_max, threshold_ms; /* as in struct latency */
+    bool has_events;                               /* otherwise the cluster keeps its notify-keyspace-events */
+    char events[64];
+};
+
 struct sessions_settings {
     raft_id id; /* of this node */
     char cluster_name[CLUSTER_NAME_MAX];
@@ -37,6 +48,7 @@ struct sessions_settings {
     bool debug_commands;       /* whether DEBUG is allowed */
     int32_t pid;
     uint64_t (*resident_bytes)(void);            /* returns the memory of the process, or 0; NULL: not known */
+    const struct first_settings *first;          /* borrowed; NULL: the usual ones */
     struct client_stats *stats;                  /* borrowed; NULL: none */
     struct shortcut *shortcut;                   /* borrowed; NULL: none */
     struct store *store;                         /* borrowed, only for calls from any thread; NULL: none */

@@ -19,8 +19,8 @@ const char *const LATENCY_EVENT_NAMES[LATENCY_EVENT_COUNT] = {"command", "queue"
 struct latency *latency_new(void)
 {
     struct latency *latency = memory_new(sizeof *latency);
-    latency->slow_us = 10000;
-    latency->slow_count_max = 128;
+    latency->slow_us = SLOW_US_USUAL;
+    latency->slow_count_max = SLOW_COUNT_USUAL;
     TAILQ_INIT(&latency->slow_log);
     return latency;
 }
