@@ -104,8 +104,8 @@ static const struct bad_config {
      "script_timeout_ms, feature_level_max, "
      "client_timeout_ms, client_stall_ms, client_output_bytes, tracking_bytes, max_request_bytes, max_clients, "
      "max_memory_bytes, "
-     "present_as, refuse_without_leader, list_all_clients, debug_commands, trusted_network, requirepass, "
-     "unlock_default_user, tls, log"},
+     "present_as, refuse_without_leader, list_all_clients, debug_commands, keyspace_events, slowlog, "
+     "latency_threshold_ms, trusted_network, requirepass, unlock_default_user, tls, log"},
 
     /* id */
     {"{'data_dir':'d'," CLUSTER_OF(THREE_MEMBERS) "}",
@@ -192,8 +192,9 @@ static const struct bad_config {
 
     /* listen */
     {WITH(",'listen':'127.0.0.1:1'"), "listen: '127.0.0.1:1' must be an object: {...}"},
-    {WITH(",'listen':{'peers':'127.0.0.1:1'}"),
-     "listen.peers: '127.0.0.1:1' is not known; the keys here are peer, client, admin, operator, unix, unix_mode"},
+    {WITH(",'listen':{'peers':'127.0.0.1:1'}"), "listen.peers: '127.0.0.1:1' is not known; the keys here are peer, "
+                                                "client, admin, operator, unix, unix_mode, also, "
+                                                "ipv6_only"},
     {WITH(",'listen':{'unix_mode':770}"),
      "listen.unix_mode: 770 is not right; write the permissions as an octal text, such as '770'"},
     {WITH(",'listen':{'unix_mode':'780'}"),

@@ -27,6 +27,7 @@ static const char *const WRONG[] = {
     [KEY_MILLISECONDS] = "is not right; write a whole number from %" PRId64 " to %" PRId64,
     [KEY_FLAG] = "must be true or false",
     [KEY_ADDRESS] = "is not an address; write \"host:port\", with a port from 1 to 65535",
+    [KEY_ADDRESSES] = "is not right; write a list of %" PRId64 " to %" PRId64 " addresses: [\"host:port\", ...]",
     [KEY_REACHABLE] = "is not an address; write \"host:port\", with a port from 1 to 65535",
     [KEY_READS] = "is not right; write \"index\" or \"lease\"",
     [KEY_LEVEL] = "is no level; write \"error\", \"warn\", \"info\", \"debug\" or \"trace\"",
@@ -137,6 +138,19 @@ static bool put_variable(const char *text, char name[CONFIG_ENV_MAX + 1])
     return true;
 }
 
+static bool put_addresses(struct json_object *list, struct addresses *addresses)
+{
+    if (!json_object_is_type(list, json_type_array) || json_object_array_length(list) > ADDRESSES_MAX)
+        return false;
+    for (size_t i = 0; i < json_object_array_length(list); i++) {
+        struct json_object *text = json_object_array_get_idx(list, i);
+        if (!json_object_is_type(text, json_type_string) ||
+            !address_parse(json_object_get_string(text), &addresses->list[addresses->count++]))
+            return false;
+    }
+    return true;
+}
+
 static bool put_choice(const struct config_key *key, const char *text, void *field)
 {
     for (int i = 0; key->choices[i] != NULL; i++)
@@ -191,6 +205,8 @@ static bool put_value(const struct config_key *key, struct json_object *value, v
     case KEY_ADDRESS:
     case KEY_REACHABLE:
         return address_parse(text, field);
+    case KEY_ADDRESSES:
+        return put_addresses(value, field);
     case KEY_READS:
         put_number(key, strcmp(text, "lease") == 0, field);
         return strcmp(text, "lease") == 0 || strcmp(text, "index") == 0;

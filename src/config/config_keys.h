@@ -31,6 +31,7 @@ enum key_kind {
     KEY_MILLISECONDS, /* a whole number, kept in microseconds */
     KEY_FLAG,         /* true or false */
     KEY_ADDRESS,      /* "host:port" */
+    KEY_ADDRESSES,    /* a list of them */
     KEY_REACHABLE,    /* an address that other machines can connect to */
     KEY_READS,        /* "index" or "lease" */
     KEY_CHOICE,       /* one of the words in `choices`; the field gets its position */

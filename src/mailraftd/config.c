@@ -32,6 +32,7 @@ static const struct config_key TLS[] = {
     {"clients", KEY_FLAG, TO(service.clients.port.used), .initial = true},
     {"client_certificates", KEY_FLAG, TO(service.clients.port.checks_others)},
     {"optional", KEY_FLAG, TO(tls_optional)},
+    {"plain_port", KEY_WHOLE, TO(service.clients.plain_port), 1, UINT16_MAX},
     {.name = NULL},
 };
 
@@ -42,6 +43,8 @@ static const struct config_key LISTEN[] = {
     {"operator", KEY_ADDRESS, TO(service.clients.listen_operator)},
     {"unix", KEY_PATH, TO(listen_unix)},
     {"unix_mode", KEY_MODE, TO(service.clients.unix_mode)},
+    {"also", KEY_ADDRESSES, TO(service.clients.listen_also), 0, ADDRESSES_MAX},
+    {"ipv6_only", KEY_FLAG, TO(service.clients.is_ipv6_only)},
     {.name = NULL},
 };
 
@@ -91,7 +94,9 @@ static bool check_client(const char *path, const char *key, const struct address
     const struct tls_port *port = &config->service.clients.port;
     if (config->trusted_network || client->port == 0 || address_is_loopback(client))
         return true;
-    if (!config_secret_is_given(&config->password) && !(port->required && port->checks_others))
+    bool needs_certificate =
+        port->required && port->checks_others && client->port != config->service.clients.plain_port;
+    if (!config_secret_is_given(&config->password) && !needs_certificate)
         return error_raise(
             err, &CONFIG_ERROR,
             "%s.%s: \"%s\" can be reached by other machines, and clients need no password; set "
@@ -128,12 +133,24 @@ static bool check_operator(const struct member *listen, const struct config *con
     return check_client("listen", "operator", address, config, err);
 }
 
+static bool check_also(const struct config *config, struct mailraft_error *err)
+{
+    const struct addresses *also = &config->service.clients.listen_also;
+    if (also->count > 0 && config->service.clients.listen.port == 0)
+        return error_raise(err, &CONFIG_ERROR, "listen.also: needs a first address for clients, too");
+    for (int i = 0; i < also->count; i++)
+        if (!check_client("listen", "also", &also->list[i], config, err))
+            return false;
+    return true;
+}
+
 static bool check_listen(const struct config *config, struct mailraft_error *err)
 {
     const struct member listen = {
         .peer = config->node.listen, .client = config->service.clients.listen, .admin = config->listen_admin};
     return node_config_check_apart("listen", &listen, "listen", &listen, err) &&
-           check_client("listen", "client", &listen.client, config, err) && check_operator(&listen, config, err);
+           check_client("listen", "client", &listen.client, config, err) && check_also(config, err) &&
+           check_operator(&listen, config, err);
 }
 
 static bool check_numbers(const struct config *config, struct mailraft_error *err)

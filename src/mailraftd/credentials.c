@@ -230,7 +230,8 @@ static bool check_change(const struct config *config, const struct reading *read
             return error_raise(err, &CONFIG_ERROR, "removing requirepass or cluster.secret needs a restart");
     if ((clients->tls != NULL) != (wanted->tls_files.certificate[0] != '\0') || clients->used != wanted_clients->used ||
         clients->checks_others != wanted_clients->checks_others || config->node.port.used != wanted->node.port.used ||
-        config->tls_optional != wanted->tls_optional)
+        config->tls_optional != wanted->tls_optional ||
+        config->service.clients.plain_port != wanted->service.clients.plain_port)
         return error_raise(err, &CONFIG_ERROR, "changing tls needs a restart, except for its files");
     return true;
 }

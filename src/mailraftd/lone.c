@@ -20,7 +20,7 @@
 
 #define CLUSTER_NAME "mailraft"
 #define DATA_FOLDER  "mailraft-data"
-#define HOSTS_MAX    4 /* of `bind` */
+#define HOSTS_MAX    ((1 + ADDRESSES_MAX) / 2) /* of `bind`; each may have two ports */
 
 struct translation {
     const struct redis_conf *conf;
@@ -267,14 +267,39 @@ static struct json_object *address_new(struct address address, uint16_t port)
     return json_object_new_string(address_format(&address, text, sizeof text));
 }
 
-static void put_addresses(struct translation *work, const struct hosts *hosts, uint16_t port)
+/* Lets the node listen at each host. plain_port: a second port, if the first has TLS; otherwise 0. */
+static void put_addresses(struct translation *work, const struct hosts *hosts, uint16_t port, uint16_t plain_port)
 {
     struct address own = hosts->list[0];
     if (!address_is_one_machine(&own)) {
         put(work, "listen.client", address_new(own, port));
-        strcpy(own.host, strchr(own.host, ':') != NULL ? "::1" : "127.0.0.1");
+        snprintf(own.host, sizeof own.host, "%s", strchr(own.host, ':') != NULL ? "::1" : "127.0.0.1");
     }
     json_object_object_add(work->member, "client", address_new(own, port));
+    struct json_object *also = json_object_new_array();
+    for (int i = 0; i < hosts->count; i++) {
+        if (i > 0)
+            json_object_array_add(also, address_new(hosts->list[i], port));
+        if (plain_port != 0)
+            json_object_array_add(also, address_new(hosts->list[i], plain_port));
+        if (address_same(&hosts->list[i], &(struct address){.host = "::"}))
+            put(work, "listen.ipv6_only", json_object_new_boolean(true));
+    }
+    if (json_object_array_length(also) > 0)
+        put(work, "listen.also", also);
+    else
+        json_object_put(also);
+    if (plain_port != 0)
+        put(work, "tls.plain_port", json_object_new_int(plain_port));
+}
+
+static bool translate_socket(struct translation *work)
+{
+    if (is(work, "unixsocket", ""))
+        return true;
+    if (!is(work, "unixsocketperm", "0"))
+        put(work, "listen.unix_mode", json_object_new_string(value_of(work, "unixsocketperm")));
+    return put_path(work, "listen.unix", "unixsocket");
 }
 
 static bool translate_addresses(struct translation *work)
@@ -297,8 +322,8 @@ static bool translate_addresses(struct translation *work)
     } while (peer.port == port || peer.port == tls_port);
     json_object_object_add(work->member, "peer", address_new(peer, peer.port));
     if (hosts.count > 0)
-        put_addresses(work, &hosts, tls_port != 0 ? tls_port : port);
-    return true;
+        put_addresses(work, &hosts, tls_port != 0 ? tls_port : port, tls_port != 0 ? port : 0);
+    return translate_socket(work);
 }
 
 /* ---- The rest ---- */

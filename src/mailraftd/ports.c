@@ -24,13 +24,20 @@ bool ports_reserve(struct address *address, struct mailraft_error *err)
     return true;
 }
 
-bool ports_check(const struct address *address, struct mailraft_error *err)
+static bool shut(struct door *door)
 {
-    struct door door;
-    if (!door_open(&door, address, &(struct patience){.deadline_us = clock_now_us() + RESOLVE_US}, err))
-        return false;
-    door_close(&door);
+    door_close(door);
     return true;
+}
+
+bool ports_check(const struct clients_settings *clients, struct mailraft_error *err)
+{
+    const struct door_plan plan = {&clients->listen, &clients->listen_also, clients->is_ipv6_only};
+    const struct patience patience = {.deadline_us = clock_now_us() + RESOLVE_US};
+    struct door door;
+    return (clients->listen.port == 0 || (door_open_all(&door, &plan, &patience, err) && shut(&door))) &&
+           (clients->listen_unix[0] == '\0' ||
+            (door_open_unix(&door, clients->listen_unix, clients->unix_mode, err) && shut(&door)));
 }
 
 bool ports_is_here(const struct address *address)

@@ -119,7 +119,10 @@ static int run_node(struct config *config, const char *folder, const struct addr
     struct clients_settings *clients = &config->service.clients;
     snprintf(config->node.data_dir, sizeof config->node.data_dir, "%s", folder);
     clients->listen = *client;
+    clients->listen_also.count = 0;
+    clients->listen_unix[0] = '\0';
     clients->port = (struct tls_port){.tls = NULL};
+    config->service.first.has_events = false;
     secret_set_all(config->service.sessions.password, (const char *[]){password->text}, 1);
     unsetenv("NOTIFY_SOCKET");
     return freopen("/dev/null", "w", stdout) != NULL ? run(config) : 1;
@@ -202,7 +205,6 @@ static bool check_unchanged(const char *dump, const struct stat *before, struct 
 static bool import(const struct redis_files *files, struct config *config, int (*run)(struct config *config),
                    struct mailraft_error *err)
 {
-    const struct address *client = &config->service.clients.listen;
     const char *data_dir = config->node.data_dir;
     char folder[DISK_PATH_MAX];
     struct stat dump;
@@ -210,8 +212,8 @@ static bool import(const struct redis_files *files, struct config *config, int (
     snprintf(folder, sizeof folder, "%.*s.import", CONFIG_PATH_MAX, data_dir);
     if (stat(files->dump, &dump) != 0)
         return error_raise_os(err, &LOCKED_ERROR, "Couldn't read %s", files->dump);
-    if (client->port != 0 && !ports_check(client, err)) /* a Redis that still runs has newer data than its dump */
-        return error_prefix(err, "%s was not taken over; stop its Redis first", files->dump);
+    if (!ports_check(&config->service.clients, err)) /* a Redis that still runs has newer data than its dump */
+        return error_prefix(err, "%s was not taken over, because its Redis may still run", files->dump);
     fprintf(stderr, "mailraftd: taking over %s, which stays as it is\n", files->dump);
     if (remove_folder(folder, err) && fill(folder, files->dump, config, run, err) &&
         check_unchanged(files->dump, &dump, err) && disk_rename(folder, data_dir, err))

@@ -106,13 +106,13 @@ static void ring(void *context)
     bell_ring(&((struct clients *)context)->bell);
 }
 
-static bool open_door(struct door *door, const struct address *address, const struct clients_settings *settings,
-                      struct mailraft_error *err)
+static bool open_door(struct door *door, const struct address *address, const struct addresses *also,
+                      const struct clients_settings *settings, struct mailraft_error *err)
 {
     if (address->port == 0)
         return true;
     const struct patience patience = {.deadline_us = clock_now_us() + RESOLVE_US, .interrupted = settings->interrupted};
-    if (!door_open(door, address, &patience, err))
+    if (!door_open_all(door, &(struct door_plan){address, also, settings->is_ipv6_only}, &patience, err))
         return false;
     for (int i = 0; i < door->count; i++)
         set_options(stream_fd(door->sockets[i]));
@@ -122,8 +122,8 @@ static bool open_door(struct door *door, const struct address *address, const st
 static bool open_doors(struct door doors[DOOR_COUNT], const struct clients_settings *settings,
                        struct mailraft_error *err)
 {
-    return open_door(&doors[DOOR_MAIN], &settings->listen, settings, err) &&
-           open_door(&doors[DOOR_OPERATOR], &settings->listen_operator, settings, err) &&
+    return open_door(&doors[DOOR_MAIN], &settings->listen, &settings->listen_also, settings, err) &&
+           open_door(&doors[DOOR_OPERATOR], &settings->listen_operator, NULL, settings, err) &&
            (settings->listen_unix[0] == '\0' ||
             door_open_unix(&doors[DOOR_UNIX], settings->listen_unix, settings->unix_mode, err));
 }

@@ -74,10 +74,13 @@ struct clients_calls {
 
 struct clients_settings {
     struct address listen;             /* port 0: none. With no address, the thread only has letters and timers */
+    struct addresses listen_also;      /* further addresses like `listen` */
+    bool is_ipv6_only;                 /* for all addresses; see struct endpoint */
     struct address listen_operator;    /* a second address, which never refuses; port 0: none */
     char listen_unix[UNIX_PATH_BYTES]; /* a Unix socket, which never refuses either; empty: none */
     unsigned unix_mode;                /* its permissions; 0: the umask decides */
     struct tls_port port;
+    int32_t plain_port;      /* clients that connect to this port use no TLS; 0: there is none */
     size_t connections_max;  /* any further client gets too_many, and is closed */
     size_t output_bytes_max; /* this and the rest: see Input, Output, Stalls and Messages above */
     size_t output_total_max;

@@ -261,7 +261,7 @@ void connection_close(struct connection *connection)
 bool connection_has_to_prove(const struct connection *connection)
 {
     const struct connections *set = connection->set;
-    bool needs_tls = set->settings.port.required && !is_unix(&connection->peer);
+    bool needs_tls = set->settings.port.required && !connection->is_plain;
     return (needs_tls && (connection->tls == NULL || !tls_is_established(connection->tls))) ||
            (set->calls.must_log_in != NULL && set->calls.must_log_in(connection->session));
 }
@@ -430,11 +430,17 @@ int64_t connections_deadline_us(const struct connections *connections)
 
 /* ---- Coming and going ---- */
 
-static const char *local_name(const struct connection *connection, char text[ENDPOINT_TEXT_MAX])
+static struct endpoint local_end(int socket)
 {
     struct endpoint local = {.size = sizeof local.v6};
-    getsockname(connection->socket, &local.any, &local.size);
-    return format(connection->set, &local, text);
+    getsockname(socket, &local.any, &local.size);
+    return local;
+}
+
+static bool is_at_plain_port(const struct connections *set, const struct endpoint *local)
+{
+    in_port_t port = local->any.sa_family == AF_INET6 ? local->v6.sin6_port : local->v4.sin_port;
+    return set->settings.plain_port != 0 && ntohs(port) == set->settings.plain_port;
 }
 
 static void refuse(struct connections *set, int socket, const struct endpoint *peer)
@@ -474,12 +480,15 @@ void *connections_add(struct connections *connections, int socket, const struct 
         refuse(connections, socket, peer);
         return NULL;
     }
+    struct endpoint own = local_end(socket);
+    bool is_plain = is_unix(peer) || is_at_plain_port(connections, &own);
     struct connection *connection = memory_new(sizeof *connection);
     *connection = (struct connection){.set = connections,
                                       .socket = socket,
                                       .peer = *peer,
                                       .watched = EPOLLIN | EPOLLRDHUP,
-                                      .undecided = connections->settings.port.tls != NULL && !is_unix(peer)};
+                                      .undecided = connections->settings.port.tls != NULL && !is_plain,
+                                      .is_plain = is_plain};
     char name[ENDPOINT_TEXT_MAX], local[ENDPOINT_TEXT_MAX];
     name_of(connection, name);
     struct epoll_event event = {.events = connection->watched, .data.ptr = connection};
@@ -495,7 +504,7 @@ void *connections_add(struct connections *connections, int socket, const struct 
     connections->count++;
     log_debug(connections->log, "Client %s has connected", name);
     connection->session =
-        connections->calls.opened(connections->calls.context, connection, name, local_name(connection, local));
+        connections->calls.opened(connections->calls.context, connection, name, format(connections, &own, local));
     set_stranger(connection, connection_has_to_prove(connection));
     return connection->session;
 }

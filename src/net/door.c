@@ -42,23 +42,37 @@ static bool begin(struct door *door, struct mailraft_error *err)
 }
 
 /* Binds and listens, if the host is known and has an address of this machine. */
-static bool try_to_open(struct door *door, const struct address *address, const struct patience *patience,
-                        struct mailraft_error *err)
+static bool add_host(struct door *door, const struct address *address, bool is_ipv6_only,
+                     const struct patience *patience, struct mailraft_error *err)
 {
     char name[ADDRESS_TEXT_MAX];
     address_format(address, name, sizeof name);
     struct resolved resolved;
     if (!resolve(address, patience, &resolved, err))
         return error_prefix(err, "Couldn't bind to %s", name);
+    if (door->count + resolved.count > DOOR_SOCKETS_MAX)
+        return error_raise(err, &BIND_ERROR, "Couldn't bind to %s: a port has at most %d addresses", name,
+                           DOOR_SOCKETS_MAX);
+    int count = door->count;
+    for (int i = 0; i < resolved.count; i++) {
+        resolved.list[i].is_ipv6_only = is_ipv6_only;
+        if (!add(door, &resolved.list[i], name, err))
+            return false;
+    }
+    return door->count > count;
+}
+
+static bool try_to_open(struct door *door, const struct door_plan *plan, const struct patience *patience,
+                        struct mailraft_error *err)
+{
     if (!begin(door, err))
         return false;
-    bool good = true;
-    for (int i = 0; i < resolved.count && good; i++)
-        good = add(door, &resolved.list[i], name, err);
-    if (good && door->count > 0)
-        return true;
-    door_close(door);
-    return false;
+    bool good = add_host(door, plan->address, plan->is_ipv6_only, patience, err);
+    for (int i = 0; good && plan->also != NULL && i < plan->also->count; i++)
+        good = add_host(door, &plan->also->list[i], plan->is_ipv6_only, patience, err);
+    if (!good)
+        door_close(door);
+    return good;
 }
 
 /* Waits a little. Returns false if the caller's patience has ended. */
@@ -73,7 +87,13 @@ static bool pause_before_next(const struct patience *patience)
 bool door_open(struct door *door, const struct address *address, const struct patience *patience,
                struct mailraft_error *err)
 {
-    while (!try_to_open(door, address, patience, err))
+    return door_open_all(door, &(struct door_plan){.address = address}, patience, err);
+}
+
+bool door_open_all(struct door *door, const struct door_plan *plan, const struct patience *patience,
+                   struct mailraft_error *err)
+{
+    while (!try_to_open(door, plan, patience, err))
         if ((!error_is(err, &CONNECT_ERROR) && !is_elsewhere(err)) || !pause_before_next(patience))
             return false;
     return true;

@@ -106,6 +106,8 @@ struct stream *stream_listen(const struct endpoint *at, const char *name, struct
         return NULL;
     }
     set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
+    if (at->is_ipv6_only && at->any.sa_family == AF_INET6)
+        set_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1);
     if (bind(fd, &at->any, at->size) == 0 && listen(fd, STREAM_BACKLOG) == 0)
         return stream_new(fd, at);
     error_raise_os(err, &BIND_ERROR, "Couldn't bind to %s", name);

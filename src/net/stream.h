@@ -30,6 +30,7 @@ struct endpoint { /* an address as the kernel takes it */
         struct sockaddr_in6 v6;
     };
     socklen_t size;
+    bool is_ipv6_only; /* a listener at [::] takes no connections of IPv4 */
 };
 
 #define ENDPOINT_TEXT_MAX 64

@@ -12,6 +12,13 @@ struct address {                 /* host "" and port 0: there is none */
     uint16_t port;
 };
 
+#define ADDRESSES_MAX 15
+
+struct addresses {
+    int count;
+    struct address list[ADDRESSES_MAX];
+};
+
 struct member {
     raft_id id;
     struct address peer;   /* for the other members */
