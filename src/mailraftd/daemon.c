@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -13,7 +14,8 @@ static struct {
     struct daemon_settings *settings; /* NULL: this is no lone node */
     const char *data_dir;
     int parent; /* a pipe to the process that waits until the node is ready; 0: there is none */
-    bool is_ready, has_pid_file;
+    bool is_ready;
+    bool has_tried_pid_file, has_pid_file;
 } self;
 
 /* ---- Children ---- */
@@ -110,11 +112,24 @@ bool daemon_awaits_readiness(void)
     return !self.is_ready && (self.settings != NULL || self.parent != 0);
 }
 
-/* Redis, too, goes on without the file. Its stock configs name folders that only root may write to. */
-void daemon_note_bound(void)
+/* Returns whether a pid file names a process that runs. It may be a node that has our data folder. */
+static bool is_in_use(const char *pid_file)
 {
-    if (self.settings == NULL || self.settings->pid_file[0] == '\0')
+    char text[16] = "";
+    int fd = open(pid_file, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    long pid = read(fd, text, sizeof text - 1) > 0 ? strtol(text, NULL, 10) : 0;
+    close(fd);
+    return pid > 0 && kill((pid_t)pid, 0) == 0;
+}
+
+/* Redis, too, goes on without the file. Its stock configs name folders that only root may write to. */
+static void write_pid_file(void)
+{
+    if (self.settings->pid_file[0] == '\0' || self.has_tried_pid_file)
         return;
+    self.has_tried_pid_file = true;
     int fd = open(self.settings->pid_file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666);
     self.has_pid_file = fd >= 0 && dprintf(fd, "%d\n", getpid()) > 0;
     if (!self.has_pid_file)
@@ -124,9 +139,17 @@ void daemon_note_bound(void)
         close(fd);
 }
 
+/* A file that is in use waits until the node is ready, because a start that fails must leave it alone. */
+void daemon_note_bound(void)
+{
+    if (self.settings != NULL && !is_in_use(self.settings->pid_file))
+        write_pid_file();
+}
+
 static void announce(struct log *log)
 {
     char shown[LINE_MAX_BYTES / 2];
+    write_pid_file();
     /* Scripts wait for these words of Redis. */
     log_info(log, "Ready to accept connections data_dir=\"%s\"", line_escape(self.data_dir, shown, sizeof shown));
     if (self.settings->log_file[0] != '\0')

@@ -1,8 +1,9 @@
 /* daemon.h - the process of a lone node: the background, the file with its pid, and the file of its log.
  *
- * Order:     daemon_begin(); daemon_note_ready() once the node serves; daemon_follow_log() again and again;
- *            daemon_end(). Without daemon_begin(), the others do nothing.
- * Threads:   the main thread begins and ends, while there is no other. The thread "signals" makes the calls between. */
+ * Order:     daemon_begin(); daemon_note_bound() once clients can connect; daemon_note_ready() once the data folder is
+ *            open; daemon_end(). Without daemon_begin(), they only wake the parent of daemon_fork().
+ * Threads:   the thread "signals" calls daemon_note_ready() and daemon_follow_log(). The main thread makes the other
+ *            calls, while that thread does not run. */
 #ifndef MAILRAFTD_DAEMON_H
 #define MAILRAFTD_DAEMON_H
 

@@ -42,7 +42,7 @@ static const struct directive DIRECTIVES[] = {
     REFUSED("rename-command", WORDS, NULL,
             "commands keep their names. Leave it out, and forbid the command once: ACL SETUSER default -COMMAND"),
     REFUSED("acl-pubsub-default", TEXT, "resetchannels", "a new user has no channels. Add allchannels to its rules"),
-    REFUSED("tls-auth-clients-user", TEXT, "off", "a certificate logs no user in. Clients use AUTH"),
+    REFUSED("tls-auth-clients-user", TEXT, "off", "a certificate logs no user in. Let clients use AUTH"),
     REFUSED("tls-ca-cert-dir", TEXT, "", "put the authorities into one file, and name it in tls-ca-cert-file"),
     REFUSED("tls-key-file-pass", SECRET, "", "the key must have no passphrase. Remove it with openssl pkey"),
     REFUSED("tls-ciphers", TEXT, "", FIXED_CIPHERS),
@@ -85,6 +85,10 @@ static const struct directive DIRECTIVES[] = {
                    "jemalloc-bg-thread key-memory-histograms latency-tracking log-timestamp-format lookahead "
                    "prefetch-batch-max-size proc-title-template server-cpulist server_cpulist set-proc-title "
                    "shutdown-timeout slowlog-entry-max-argc slowlog-entry-max-string-len syslog-facility syslog-ident"),
+    HARMLESS(TEXT, "debug-context enable-debug-assert io-threads-always-active key-load-delay "
+                   "lazyexpire-nested-arbitrary-keys loading-process-events-interval-bytes "
+                   "min-io-threads-avoid-copy-reply min-string-size-avoid-copy-reply "
+                   "min-string-size-avoid-copy-reply-threaded rdb-key-save-delay use-exit-on-panic watchdog-period"),
 
     /* The disk. Each write is durable, whatever these say. */
     TRANSLATED("dir", TEXT, NULL, "data_dir"),
@@ -110,6 +114,7 @@ static const struct directive DIRECTIVES[] = {
     WARNED("busy-reply-threshold lua-time-limit", NUMBER, "5000",
            "a script is undone after 5 seconds, unless a JSON config sets script_timeout_ms"),
     WARNED("proto-max-bulk-len", TEXT, NULL, "a request may have 8 MiB, unless a JSON config sets max_request_bytes"),
+    WARNED("lua-enable-insecure-api lua-enable-deprecated-api", YES_NO, "no", "scripts run in a fixed sandbox"),
     HARMLESS(WORDS, "client-output-buffer-limit"),
     HARMLESS(TEXT, "active-defrag-cycle-max active-defrag-cycle-min active-defrag-cycle-us active-defrag-ignore-bytes "
                    "active-defrag-max-scan-fields active-defrag-threshold-lower active-defrag-threshold-upper "
@@ -140,7 +145,8 @@ static const struct directive DIRECTIVES[] = {
                    "replica-announce-port replica-announced replica-full-sync-buffer-limit "
                    "replica-ignore-disk-write-errors replica-ignore-maxmemory replica-lazy-flush replica-priority "
                    "replica-read-only replica-serve-stale-data slave-announce-ip slave-announce-port "
-                   "slave-ignore-maxmemory slave-lazy-flush slave-priority slave-read-only slave-serve-stale-data"),
+                   "slave-ignore-maxmemory slave-lazy-flush slave-priority slave-read-only slave-serve-stale-data "
+                   "repl-rdb-channel"),
     HARMLESS(TEXT, "cluster-allow-pubsubshard-when-down cluster-allow-reads-when-down cluster-allow-replica-migration "
                    "cluster-announce-bus-port cluster-announce-client-ipv4 cluster-announce-client-ipv6 "
                    "cluster-announce-client-port cluster-announce-client-tls-port cluster-announce-hostname "
@@ -152,7 +158,8 @@ static const struct directive DIRECTIVES[] = {
                    "cluster-require-full-coverage cluster-slave-no-failover cluster-slave-validity-factor "
                    "cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-log-max-len "
                    "cluster-slot-migration-write-pause-timeout cluster-slot-stats-enabled "
-                   "slot-migration-max-failover-repl-bytes"),
+                   "cluster-message-gossip-perc cluster-ping-interval cluster-slot-migration-max-archived-tasks "
+                   "cluster-slot-migration-sync-buffer-drain-timeout slot-migration-max-failover-repl-bytes"),
 };
 
 static bool has_name(const struct directive *directive, const char *name)

@@ -1,0 +1,354 @@
+"""lone.py TEST - tests of mailraftd in place of redis-server, for others/redis_server_test.c.
+
+The script is the first process of its own namespaces, so all that it has started ends with it."""
+import contextlib
+import json
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import redis
+
+SOURCE = Path.cwd()
+MAILRAFTD = str(SOURCE / os.environ["MAILRAFTD"])
+CLIENTS = SOURCE / os.environ["CLIENTS"]
+REDIS_7 = "./redis-server"  # a link to redis-check-rdb, which is the same program
+OTHER_HOST = "192.0.2.1"    # an address of this machine that is not a loopback address
+WAIT_S = 120
+
+
+# ---- Tools ----
+
+def wait_for(what: str, holds: Callable[[], Any]) -> None:
+    deadline = time.monotonic() + WAIT_S
+    while True:
+        with contextlib.suppress(redis.RedisError, FileNotFoundError):
+            if holds():
+                return
+        assert time.monotonic() < deadline, "waited in vain for " + what
+        time.sleep(0.01)
+
+
+def run(*arguments: str, text: str = "", **variables: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([MAILRAFTD, *arguments], input=text, env=os.environ | variables, capture_output=True,
+                          text=True, timeout=WAIT_S)
+
+
+def refused(status: int, words: str, *arguments: str, text: str = "", **variables: str) -> None:
+    result = run(*arguments, text=text, **variables)
+    assert result.returncode == status and words in result.stderr, (words, result)
+    assert "sesame" not in result.stderr and not Path("mailraft-data").exists(), result
+
+
+def meaning(*arguments: str, text: str = "", **variables: str) -> dict[str, Any]:
+    """Returns the config that the arguments mean, without the port for peers, which differs each time."""
+    result = run("--print-config", *arguments, text=text, **variables)
+    assert result.returncode == 0 and "sesame" not in result.stdout + result.stderr, result
+    config = json.loads(result.stdout)
+    del config["cluster"]["members"][0]["peer"]
+    return config
+
+
+def start(*arguments: str, **variables: str) -> subprocess.Popen[bytes]:
+    """Starts a lone node, and waits until it is ready. Its log goes to the file `out`."""
+    with open("out", "w") as out:
+        node = subprocess.Popen([MAILRAFTD, *arguments], env=os.environ | variables, stdout=out, stderr=out)
+    wait_for("the node", lambda: "Ready to accept connections" in Path("out").read_text() or node.poll() is not None)
+    assert node.poll() is None, Path("out").read_text()
+    return node
+
+
+def stop(node: subprocess.Popen[bytes]) -> None:
+    node.terminate()
+    assert node.wait(WAIT_S) == 0, Path("out").read_text()
+
+
+def stop_by_pidfile(path: str) -> None:
+    pid = int(Path(path).read_text())
+    os.kill(pid, signal.SIGTERM)
+    assert os.waitpid(pid, 0)[1] == 0  # the first process inherits the orphans
+    assert not Path(path).exists()
+
+
+def client(port: int = 6379, host: str = "127.0.0.1", **options: Any) -> redis.Redis:
+    return redis.Redis(host, port, decode_responses=True, socket_timeout=WAIT_S, **options)
+
+
+def fails(call: Callable[[], Any]) -> bool:
+    try:
+        call()
+    except (redis.RedisError, OSError):
+        return True
+    return False
+
+
+def listens(host: str, port: int = 6379) -> bool:
+    return not fails(lambda: socket.create_connection((host, port)).close())
+
+
+def start_redis(*arguments: str, program: str = REDIS_7) -> subprocess.Popen[bytes]:
+    server = subprocess.Popen([program, *arguments], stdout=subprocess.DEVNULL)
+    wait_for("Redis", client().ping)
+    return server
+
+
+def stop_redis(server: subprocess.Popen[bytes]) -> None:
+    client().shutdown(save=True)
+    assert server.wait(WAIT_S) == 0
+
+
+# ---- Starting ----
+
+def a_node_starts_with_one_word_and_keeps_its_data_with_other_flags() -> None:
+    node = start(MAILRAFT_PORT="tcp://10.0.0.1:1", MAILRAFT_SERVICE_PORT="1", MAILRAFT_SERVICE_HOST="10.0.0.1")
+    assert f'Ready to accept connections data_dir="{Path.cwd()}/mailraft-data"' in Path("out").read_text()
+    assert client().set("key", "kept") and not listens(OTHER_HOST)
+    node.kill()
+    node.wait()
+
+    node = start("--port", "7000", "--requirepass", "sesame", "--maxmemory", "64mb", "--maxclients", "99",
+                 "--notify-keyspace-events", "E$", "--slowlog-max-len", "7", "--latency-monitor-threshold", "8")
+    user = client(7000, password="sesame")
+    events = user.pubsub()
+    events.subscribe("__keyevent@0__:set")
+    assert events.get_message(timeout=WAIT_S)["type"] == "subscribe"
+    assert user.set("key", "new", get=True) == "kept" and events.get_message(timeout=WAIT_S)["data"] == "key"
+    assert user.config_get("max[mc]*[ts]", "maxmemory", "slowlog-max-len", "latency-*") == {
+        "maxmemory": str(64 << 20), "maxclients": "99", "slowlog-max-len": "7", "latency-monitor-threshold": "8"}
+    assert b"sesame" not in Path(f"/proc/{node.pid}/cmdline").read_bytes()
+    node.send_signal(signal.SIGHUP)
+    wait_for("the reload", lambda: "Reloaded the credentials" in Path("out").read_text())
+    assert fails(client(7000).ping)
+    stop(node)
+
+
+def a_node_in_the_background_is_ready_when_the_command_returns() -> None:
+    result = run("--daemonize", "yes", "--pidfile", "pid", "--logfile", "missing/log")
+    assert result.returncode == 0 and f"Its data is in {Path.cwd()}/mailraft-data" in result.stderr, result
+    assert "logfile is ignored" in result.stderr and client().set("key", "kept")
+
+    for flags, status, words in ((["--port", "6379"], 1, "already in use"), (["--port", "7000"], 3, "is in use")):
+        second = run("--daemonize", "yes", "--pidfile", "pid", *flags)
+        assert second.returncode == status and words in second.stderr, second
+    wait_for("the log", lambda: "Leader!" in Path("mailraft.log").read_text())
+    Path("mailraft.log").rename("mailraft.log.1")
+    wait_for("a new log", Path("mailraft.log").exists)
+    stop_by_pidfile("pid")
+    assert "Stopped" in Path("mailraft.log").read_text()
+
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        systemd.bind("notify")
+        systemd.settimeout(WAIT_S)
+        node = start("--daemonize", "yes", "--supervised", "systemd", NOTIFY_SOCKET=str(Path("notify").resolve()))
+        assert systemd.recv(100) == b"READY=1" and client().get("key") == "kept"
+        stop(node)
+
+
+def a_lone_node_grows_with_the_config_that_it_prints() -> None:
+    node = start()
+    client().set("key", "kept")
+    stop(node)
+    config = meaning()
+    config["cluster"]["members"] = [{"id": i, "peer": f"127.0.0.1:710{i}", "client": f"127.0.0.1:640{i}"}
+                                    for i in (1, 2)]
+    Path("1.json").write_text(json.dumps(config))
+    Path("2.json").write_text(json.dumps(config | {"id": 2, "data_dir": "second"}))
+    nodes = [subprocess.Popen([MAILRAFTD, name], stdout=subprocess.DEVNULL) for name in ("1.json", "2.json")]
+    wait_for("the second member", lambda: client(6401).execute_command("RAFT ADD 2"))
+    wait_for("its data", lambda: client(6402).get("key") == "kept")
+    for node in nodes:
+        stop(node)
+
+
+# ---- Directives ----
+
+def files_and_flags_mean_the_same_in_each_spelling() -> None:
+    Path("a b/conf.d").mkdir(parents=True)
+    flags = ["--dir", "a b", "--port", "7000", "--bind", "127.0.0.1", "::1", "--requirepass", "sesame"]
+    expected = meaning(*flags)
+    assert expected["data_dir"] == f"{Path.cwd()}/a b/mailraft-data" and expected["listen"] == {"also": ["[::1]:7000"]}
+    plain = '# it\'s a comment\ndir "a b"\nport 7000\nbind 127.0.0.1 ::1\nsave ""\nrequirepass sesame\n'
+    Path("a b/conf.d/1.conf").write_text("port 1\nbind 127.0.0.1 ::1")
+    Path("a b/conf.d/2.conf").write_text("port 7000\nrequirepass sesame")
+    for text in (plain, "\ufeff" + plain.replace("\n", "\r\n"), plain.replace("\n", "\r"),
+                 "  DIR\t'a b'\n\nPort \"70\\x300\"  \nBind 127.0.0.1 -::1 -192.0.2.99\nRequirePass 'sesame \" #'",
+                 'dir "a b"\ninclude conf.d/*.conf\ninclude none/*.conf\n'):
+        Path("settings").write_bytes(text.encode())
+        assert meaning("settings") == expected, text
+    assert meaning("-", text=plain) == expected
+    assert meaning("--dir=a b", "--port 7000", "--save", "--bind", "127.0.0.1 ::1", "--requirepass",
+                   "--sesame") == expected
+    Path("my.conf").write_text("port 1\nmaxmemory-policy allkeys-lru\nmaxmemory 0\n")
+    assert meaning("my.conf", *flags, "--maxmemory-policy", "NOEVICTION", "--save", "60", "1") == expected
+    assert meaning("--maxmemory-policy", "noeviction", *flags, "my.conf") == expected
+    assert "--timeout is ignored" in run("--check", "--timeout", "300").stderr
+
+
+def what_cannot_be_honoured_is_refused_by_name() -> None:
+    for line, words in (
+        ("maxmemory-policy allkeys-lru", 'maxmemory-policy "allkeys-lru": is refused: no key is evicted'),
+        ("user bob on >sesame", "user: is refused"), ("rename-command CONFIG sesame", "rename-command: is refused"),
+        ("aclfile users", "aclfile: is refused"), ("replicaof old 6379", 'replicaof "old 6379": is refused'),
+        ("cluster-enabled YES", "cluster-enabled"), ("loadmodule json.so", "loadmodule"), ("databases 17", "databases"),
+        ("tls-key-file-pass sesame", "tls-key-file-pass: is refused"), ("colour red", "unknown directive colour"),
+        ("sesame", "unknown directive"), ("requirepass=sesame x", "unknown directive requirepass;"),
+        ("requirepass open sesame", "requirepass: needs one value"), ('requirepass "sesame', "a quote is not closed"),
+        ('requirepass "a\\x00sesame"', "requirepass: the value has a zero"), ("port 65536", 'port "65536"'),
+        ("port six", 'port "six": write a whole number'), ("daemonize maybe", 'daemonize "maybe": write yes or no'),
+        ("maxmemory 1x", "maxmemory: "), ("maxclients 0", "maxclients: "), ("loglevel loud", "loglevel"),
+        ("notify-keyspace-events Q", "notify-keyspace-events: "), ("dir missing", 'dir "missing": No such file'),
+        ("include missing.conf", 'include "missing.conf"'), ("tls-port 7000", 'tls-port "7000": needs tls-cert-file'),
+        ("include my.conf", 'include "my.conf": more than 200 files')):
+        Path("my.conf").write_text("# first line\n" + line)
+        refused(2, "my.conf:2: " + words, "my.conf")
+    Path("my.conf").write_text("port 7000", encoding="utf-16")
+    refused(2, "not as UTF-16", "my.conf")
+    refused(2, "--requirepass: needs one value", "--requirepass", "open", "sesame")
+    refused(2, "--requirepass: needs one value", "--requirepass", "--port", "7000")
+    refused(2, "unknown option --requirepas;", "--requirepas=sesame")
+    refused(2, "no client could connect", "--port", "0")
+
+
+def a_missing_or_broken_json_config_starts_no_lone_node() -> None:
+    for flags in ["--id", "1"], ["--rejoin-empty"], ["--restore", "x"], ["--force-new-cluster"], ["--reach", "2=x:1"]:
+        refused(2, "missing config file", *flags, "--port", "7000")
+    Path("my.conf").write_text("port 7000")
+    refused(2, "my.conf: line 1", "--id", "1", "my.conf")
+    for name, text in ("mailraft.json", "port 7000"), ("config", ""), ("config", '{"id": 1,'):
+        Path(name).write_text(text)
+        refused(2, name + ": ", name)
+    refused(2, "--port is for a lone node", "mailraft.json", "--port", "7000")
+
+    config = {"id": 1, "data_dir": "d", "requirepass": "sesame",
+              "cluster": {"name": "c", "secret": "sesame" * 3, "members": [{"id": 1, "peer": "127.0.0.1:1"}]}}
+    Path("json.conf").write_text(json.dumps(config))
+    assert meaning("json.conf")["cluster"]["secret"] == {"env": "MAILRAFT_SECRET"}
+    del config["requirepass"]
+    Path("json.conf").write_text(json.dumps(config))
+    assert "requirepass" not in meaning("json.conf", MAILRAFT_PASSWORD="sesame")
+
+
+def the_stock_files_and_the_defaults_of_three_servers_start_it() -> None:
+    here = ["--dir", str(Path.cwd()), "--pidfile", "pid", "--logfile", "log"]
+    for conf in SOURCE / ".build/tools/debian-redis.conf", CLIENTS / "redis/etc/redis.conf":
+        result = run(str(conf), *here, "--daemonize", "yes")
+        assert result.returncode == 0 and "warning" not in result.stderr, result
+        assert client().incr("starts") and client(host="::1").ping() and not listens(OTHER_HOST)
+        stop_by_pidfile("pid")
+    for program in REDIS_7, CLIENTS / "redis/bin/redis-server", CLIENTS / "valkey/bin/valkey-server":
+        server = start_redis("--protected-mode", "no", program=str(program))
+        defaults = client().config_get("*")
+        server.kill()
+        server.wait()
+        assert len(defaults) > 180
+        meaning("-", text="".join(f"{name} {json.dumps(value)}\n" for name, value in defaults.items()))
+
+
+# ---- Who may connect ----
+
+def other_machines_need_a_password_or_the_users_word() -> None:
+    refused(2, "other machines can reach 0.0.0.0", "--bind", "*")
+    refused(2, "other machines can reach " + OTHER_HOST, "--bind", "127.0.0.1", "-" + OTHER_HOST)
+    refused(2, "MAILRAFT_PASSWORD is empty", MAILRAFT_PASSWORD="")
+    refused(2, "use only one of", "--requirepass", "sesame", MAILRAFT_PASSWORD="sesame")
+    Path("password").write_text("sesame\n")
+    for variables in {"MAILRAFT_PASSWORD": "sesame"}, {"MAILRAFT_PASSWORD_FILE": "password"}:
+        node = start(**variables)
+        assert client(host=OTHER_HOST, password="sesame").ping() and fails(client(host=OTHER_HOST).ping)
+        assert listens("::1")
+        stop(node)
+    node = start("--protected-mode", "no", "--bind", "::*")
+    assert client(host="::1").ping() and not listens("127.0.0.1")
+    stop(node)
+
+
+def each_port_and_socket_takes_only_its_own_clients() -> None:
+    subprocess.run([SOURCE / "test/cluster/certificates", ".", "1"], check=True)
+    tls = ["--tls-port", "6380", "--tls-cert-file", "node1.crt", "--tls-key-file", "node1.key"]
+    trusting = {"ssl": True, "ssl_ca_certs": "ca.crt"}
+    known = trusting | {"ssl_certfile": "client.crt", "ssl_keyfile": "client.key"}
+    refused(2, "other machines can reach", *tls, "--tls-ca-cert-file", "ca.crt", "--bind", "*")
+
+    node = start(*tls, "--tls-ca-cert-file", "ca.crt", "--bind", "127.0.0.1", "::1")
+    assert client(6380, **known).set("key", "kept") and client().get("key") == client(host="::1").get("key") == "kept"
+    assert fails(client(6380).ping) and fails(client(6380, "::1").ping) and fails(client(6380, **trusting).ping)
+    stop(node)
+
+    node = start(*tls, "--port", "0", "--tls-auth-clients", "no")
+    assert client(6380, **trusting).get("key") == "kept" and not listens("127.0.0.1")
+    stop(node)
+
+    node = start("--port", "0", "--unixsocket", "socket", "--unixsocketperm", "700")
+    assert client(unix_socket_path="socket").get("key") == "kept" and not listens("127.0.0.1")
+    assert Path("socket").stat().st_mode & 0o777 == 0o700
+    stop(node)
+
+
+# ---- The data of a Redis ----
+
+def a_dump_is_taken_over_whole_or_not_at_all() -> None:
+    server = start_redis("--enable-debug-command", "yes")
+    client().execute_command("DEBUG POPULATE 5000 key 300")
+    client(db=3).set("fleeting", "value", ex=100000)
+    client().save()
+    refused(1, "its Redis may still run")
+    stop_redis(server)
+    dump = Path("dump.rdb").read_bytes()
+
+    Path("dump.rdb").write_bytes(dump[:-100])
+    refused(3, "dump.rdb was not taken over")
+    Path("dump.rdb").write_bytes(dump)
+    refused(3, "OOM", "--maxmemory", "1mb")
+    Path("dump.rdb").rename("old.rdb")
+    refused(3, "add --dbfilename 'old.rdb'")
+    assert not Path("mailraft-data.import").exists()
+
+    node = subprocess.Popen([MAILRAFTD, "--dbfilename", "old.rdb"])
+    wait_for("the import", lambda: list(Path().glob("mailraft-data*/identity")))
+    node.kill()
+    node.wait()
+    node = start("--dbfilename", "old.rdb", "--requirepass", "sesame")
+    assert client(password="sesame").dbsize() == 5000 and 0 < client(db=3, password="sesame").ttl("fleeting") <= 100000
+    assert client(password="sesame").delete("key:1") and Path("old.rdb").read_bytes() == dump
+    stop(node)
+
+    node = start("--dbfilename", "old.rdb")
+    assert client().dbsize() == 4999 and "warning" not in Path("out").read_text()
+    stop(node)
+    Path("dump.rdb").write_bytes(dump)
+    stop(start())
+    assert "dump.rdb is not read" in Path("out").read_text()
+
+
+def append_only_data_is_refused_and_the_named_way_works() -> None:
+    server = start_redis("--appendonly", "yes", "--appendfsync", "always")
+    assert client().save() and client().set("key", "only in the append-only file")
+    server.kill()
+    server.wait()
+    refused(3, "redis-cli SHUTDOWN SAVE", "--appendonly", "yes")
+    stop_redis(start_redis("--appendonly", "yes"))
+    Path("elsewhere").mkdir()
+    Path("appendonlydir").rename("elsewhere/appendonlydir")
+    Path("of-redis-6.aof").write_text("*1\r\n$4\r\nPING\r\n")
+    refused(3, "of-redis-6.aof is the append-only data")
+    Path("of-redis-6.aof").unlink()
+    node = start("--appendonly", "yes")
+    assert client().get("key") == "only in the append-only file"
+    stop(node)
+
+
+if __name__ == "__main__":
+    subprocess.run(f"ip link set lo up && ip address add {OTHER_HOST} dev lo", shell=True, check=True)
+    folder = tempfile.mkdtemp(prefix="mailraft-test-")
+    os.chdir(folder)
+    os.symlink(shutil.which("redis-check-rdb"), REDIS_7)
+    globals()[sys.argv[1]]()
+    shutil.rmtree(folder)

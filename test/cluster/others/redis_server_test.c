@@ -1,0 +1,68 @@
+/* Tests of mailraftd in place of redis-server. test/cluster/lone.py has a function for each test. Each runs with a
+ * network and processes of its own, because it uses port 6379 and leaves nodes in the background. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "check.h"
+#include "cluster/lib/process.h"
+
+#define UNSHARE "/usr/bin/unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"
+
+TestSuite(redis_server, .timeout = 300);
+
+/* Returns the exit status. */
+static int run(struct process *process, const char *const *arguments)
+{
+    process_start(process, "unshare", arguments, NULL);
+    while (process->outputs[0] >= 0) /* the script has its own deadlines */
+        process_read((struct process *[]){process}, 1, 1000);
+    return process_await_end(process);
+}
+
+static void run_script(const char *test)
+{
+    struct process trial = {0}, script = {0};
+    bool has_network =
+        run(&trial, (const char *[]){UNSHARE, "sh", "-c", "ip link set lo up && ip -6 route get ::1", NULL}) == 0;
+    process_fini(&trial);
+    if (!has_network)
+        cr_skip_test("skipped: this needs a network of its own, with IPv6");
+    int status = run(&script, (const char *[]){UNSHARE, "/usr/bin/python3", "-B", "test/cluster/lone.py", test, NULL});
+    cr_assert_eq(status, 0, "%s", script.printed[1].text);
+    process_fini(&script);
+}
+
+#define SCRIPTED(Name, Needs)                                                                                          \
+    Test(redis_server, Name)                                                                                           \
+    {                                                                                                                  \
+        Needs;                                                                                                         \
+        run_script(#Name);                                                                                             \
+    }
+
+SCRIPTED(a_node_starts_with_one_word_and_keeps_its_data_with_other_flags, )
+SCRIPTED(a_node_in_the_background_is_ready_when_the_command_returns, )
+SCRIPTED(a_dump_is_taken_over_whole_or_not_at_all, )
+
+/* The others run once, without a sanitizer. */
+#if !defined(CHECK_PLAIN_RUNNER) && !defined(CHECK_LEAKS)
+
+static void need_newer_servers(void)
+{
+    char redis[256], valkey[256];
+    snprintf(redis, sizeof redis, "%s/redis/installed", getenv("CLIENTS"));
+    snprintf(valkey, sizeof valkey, "%s/valkey/installed", getenv("CLIENTS"));
+    if (access(redis, F_OK) != 0 || access(valkey, F_OK) != 0)
+        cr_skip_test("skipped: this needs Redis and Valkey from conda-forge");
+}
+
+SCRIPTED(files_and_flags_mean_the_same_in_each_spelling, )
+SCRIPTED(what_cannot_be_honoured_is_refused_by_name, )
+SCRIPTED(a_missing_or_broken_json_config_starts_no_lone_node, )
+SCRIPTED(other_machines_need_a_password_or_the_users_word, )
+SCRIPTED(each_port_and_socket_takes_only_its_own_clients, )
+SCRIPTED(append_only_data_is_refused_and_the_named_way_works, )
+SCRIPTED(a_lone_node_grows_with_the_config_that_it_prints, )
+SCRIPTED(the_stock_files_and_the_defaults_of_three_servers_start_it, need_newer_servers())
+
+#endif
