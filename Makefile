@@ -36,8 +36,8 @@ PIC      := -fPIC -fno-semantic-interposition
 
 # These two need Lua, which is only in the programs that run scripts.
 LUA_LIBS := -Wl,--push-state,--as-needed -llua5.1-cjson -llua5.1-bitop -Wl,--pop-state
-SIM_LIBS := -lxxhash -lsodium $(LUA_LIBS) -llzf -lmd -lm
-LIBS     := -ljson-c -lprotobuf-c -lssl -lcrypto -lhttp_parser -lsystemd $(SIM_LIBS)
+SIM_LIBS := -ljson-c -lxxhash -lsodium $(LUA_LIBS) -llzf -lmd -lm
+LIBS     := -lprotobuf-c -lssl -lcrypto -lhttp_parser -lsystemd $(SIM_LIBS)
 RAFT_LIBS := -lprotobuf-c -lssl -lcrypto -lxxhash -lsodium
 
 objects   = $(patsubst %.c,$(B)/%.o,$(1))

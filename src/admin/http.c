@@ -35,10 +35,8 @@ static const struct page {
 
 struct http {
     struct facts facts;
-    struct facts offered;  /* a copy that never changes, for the server's thread */
     struct status *status; /* the newest that was taken from the board */
     struct pile *pile;     /* stays empty */
-    struct space *space;
     struct clients *clients;
 };
 
@@ -91,7 +89,7 @@ static void serve(struct visit *visit, const struct page *page)
         http->status = newer;
     }
     http->facts.status = http->status;
-    http->facts.free_bytes = space_bytes(http->space);
+    http->facts.free_bytes = space_bytes(http->facts.space);
     http->facts.verbose = strstr(visit->url, "?verbose") != NULL || strstr(visit->url, "&verbose") != NULL;
     const char *term = strstr(visit->url, "?term=");
     http->facts.term = term != NULL ? strtoull(term + strlen("?term="), NULL, 10) : 0;
@@ -208,14 +206,8 @@ struct http *http_start(struct clients_settings settings, const struct facts *fa
                                         .stopping = do_nothing,
                                         .must_log_in = is_unanswered};
     http->clients = clients_open(&settings, &calls, http->pile, log, err);
-    if (http->clients != NULL)
-        http->space = space_start(facts->data_dir, err);
-    http->facts.space = http->space;
-    http->offered = http->facts;
-    if (http->space != NULL && clients_start(http->clients, err)) {
-        survey_offer(&http->offered);
+    if (http->clients != NULL && clients_start(http->clients, err))
         return http;
-    }
     http_stop(http);
     return NULL;
 }
@@ -227,7 +219,6 @@ void http_stop(struct http *http)
     if (http->clients != NULL)
         clients_stop(http->clients, 0);
     clients_free(http->clients);
-    space_stop(http->space);
     survey_free(http->facts.survey);
     pile_free(http->pile);
     memory_free(http->status);

@@ -1,4 +1,8 @@
-/* json_fields.h - adds fields to a JSON object. Keys and texts are copied. */
+/* json_fields.h - adds fields to a JSON object, and reads them.
+ *
+ * Adding:    keys and texts are copied.
+ * Reading:   any object may be NULL, or have another type. A missing field is NULL, 0, false or "". Results are
+ *            borrowed. */
 #ifndef ADMIN_JSON_FIELDS_H
 #define ADMIN_JSON_FIELDS_H
 
@@ -35,11 +39,58 @@ static inline struct json_object *add_list(struct json_object *object, const cha
     return list;
 }
 
+static inline struct json_object *add_object(struct json_object *object, const char *key)
+{
+    struct json_object *inner = json_object_new_object();
+    json_object_object_add(object, key, inner);
+    return inner;
+}
+
 static inline struct json_object *add_item(struct json_object *list)
 {
     struct json_object *item = json_object_new_object();
     json_object_array_add(list, item);
     return item;
+}
+
+static inline struct json_object *field_at(const struct json_object *object, const char *key)
+{
+    return json_object_object_get(object, key);
+}
+
+static inline int64_t number_at(const struct json_object *object, const char *key)
+{
+    return json_object_get_int64(field_at(object, key));
+}
+
+static inline bool flag_at(const struct json_object *object, const char *key)
+{
+    return json_object_get_boolean(field_at(object, key));
+}
+
+static inline const char *text_at(const struct json_object *object, const char *key)
+{
+    struct json_object *field = field_at(object, key);
+    return json_object_is_type(field, json_type_string) ? json_object_get_string(field) : "";
+}
+
+static inline struct json_object *item_at(const struct json_object *list, size_t position)
+{
+    return json_object_is_type(list, json_type_array) ? json_object_array_get_idx(list, position) : NULL;
+}
+
+/* Declares Item, and runs a statement for each item of a list, up to the first null. Do not leave it with break. */
+#define JSON_FOR_EACH(Item, List)                                                                                      \
+    for (size_t Item##_position = 0; item_at(List, Item##_position) != NULL; Item##_position++)                        \
+        for (struct json_object * (Item) = item_at(List, Item##_position); (Item) != NULL; (Item) = NULL)
+
+/* Returns the item whose field "id" has this value, or NULL. */
+static inline struct json_object *item_of(const struct json_object *list, int64_t id)
+{
+    JSON_FOR_EACH (item, list)
+        if (number_at(item, "id") == id)
+            return item;
+    return NULL;
 }
 
 #endif

@@ -7,6 +7,7 @@
 #define ADMIN_PAGES_H
 
 #include "admin/client_stats.h"
+#include "admin/setup.h"
 #include "base/board.h"
 #include "base/buffer.h"
 
@@ -17,15 +18,16 @@ struct survey;
 /* The input for all pages. The pointers are borrowed. */
 struct facts {
     raft_id id;
-    const char *cluster_name, *data_dir;
+    const char *cluster_name;
     size_t clients_max;                          /* 0: this node serves no clients */
     const _Atomic int64_t *certificate_expiry_s; /* NULL: there is no certificate */
     struct board *board;
     const struct client_stats *stats;
+    const struct space *space;
+    struct setup setup;
 
     /* http.c sets the rest. */
-    int64_t started_us;        /* by the wall clock */
-    const struct space *space; /* NULL: the free space is not measured */
+    int64_t started_us; /* by the wall clock */
     struct survey *survey;
     const struct status *status; /* the newest; its role is "STARTING" until the server has published one */
     uint64_t free_bytes;         /* on the disk of data_dir; UINT64_MAX: unknown */

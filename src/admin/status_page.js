@@ -5,17 +5,14 @@
 
 /**
  * @typedef {{id: number, state: string, lag?: number, round_trip_us?: number}} View
- * @typedef {{from: number, to: number, channels: string[]}} Stuck
- * @typedef {{role: string, leads: boolean, leader_id?: number, commit_index: number, memory_bytes: number,
- *     memory_bytes_max?: number, disk_bytes: number, free_bytes?: number, snapshot_failed: boolean,
- *     reload_failed: boolean, failures: Record<string, string>, command_times: number[], views: View[],
- *     stuck?: Stuck[], has_placeholder?: boolean}} Figures
+ * @typedef {{commit_index: number, memory_bytes: number, memory_bytes_max?: number, disk_bytes: number,
+ *     free_bytes?: number, command_times: number[]}} Figures
  * @typedef {{at: number, role: string}} Change
  * @typedef {{id: number, answers: boolean, voter?: boolean, peer?: string, admin?: string, heard?: number,
- *     term?: number, figures?: Figures, roles?: Change[]}} Member
+ *     term?: number, figures?: Figures, roles?: Change[], role: string, view?: View}} Member
  * @typedef {{term: number, leader: number, at: number}} Election
- * @typedef {{cluster: string, id: number, now: number, gathering: boolean, failures: Record<string, string>,
- *     members: Member[], elections: Election[], why: string}} Cluster
+ * @typedef {{cluster: string, id: number, now: number, gathering: boolean, members: Member[], leader?: number,
+ *     summary: {tone: string, headline: string, lines: string[]}, elections: Election[], why: string}} Cluster
  * @typedef {{from: number, to: number, role: string}} Stretch
  * @typedef {{changes: Change[], gaps: Stretch[], heard: number, isSilent: boolean,
  *     samples: {at: number, figures: Figures}[]}} Past
@@ -25,18 +22,9 @@
 const POLL_MS = 500, TIMEOUT_MS = 4000, CHART_POINTS = 120, KEPT_MAX = 500;
 const SAMPLES_MAX = 11; // five seconds of reports
 
-/** @type {Record<string, string>} */
-const TROUBLES = {
-    'down': 'does not answer the leader',
-    'stuck': 'has a link that half works',
-    'behind': 'is catching up, or its disk is slow',
-    'snapshot': 'is fetching a snapshot',
-    'damaged': 'has damage in its log or snapshot',
-    'disk-full': 'has a full disk',
-    'lost-folder': 'has lost its data folder, so its vote does not count',
-    'wrong-data': 'has wrong data',
-    'other-cluster': 'belongs to another cluster of the same name',
-};
+/** The tones of the members' states. Any other state is a warning.
+ * @type {Record<string, string>} */
+const TONES = {ok: 'good', down: 'bad', connected: '', unknown: ''};
 
 /** @type {Map<number, Past>} */
 const pasts = new Map();
@@ -104,24 +92,8 @@ function keep(list, item, max) {
 /** @type {(member: Member) => Figures | undefined} */
 const figuresOf = member => member.answers ? member.figures : undefined;
 
-/** @type {(cluster: Cluster) => number} */
-const termOf = cluster => Math.max(0, ...cluster.members.map(member => member.answers && member.term || 0));
-
-/** A member of version 0.1 sends no figures, so its role comes from its diary.
- * @type {(member: Member) => string} */
-const roleOf = member =>
-    !member.answers ? 'silent' : member.figures?.role.toLowerCase() ?? member.roles?.slice(-1)[0]?.role ?? 'follower';
-
 /** @type {(cluster: Cluster) => Member | undefined} */
-const leaderOf = cluster => cluster.members.find(
-    member => roleOf(member) === 'leader' && member.term === termOf(cluster) && member.figures?.leads !== false);
-
-/** Returns how the leader sees a member. Without a leader, the view is that of the page's node.
- * @type {(cluster: Cluster, member: Member) => View | undefined} */
-function viewOf(cluster, member) {
-    const viewer = leaderOf(cluster)?.figures ?? cluster.members.find(each => each.id === cluster.id)?.figures;
-    return viewer?.views.find(view => view.id === member.id);
-}
+const leaderOf = cluster => cluster.members.find(member => member.id === cluster.leader);
 
 /** @type {(member: Member) => void} */
 function remember(member) {
@@ -176,73 +148,11 @@ function quantile(times, share) {
 
 // ---- The summary ----
 
-/** @type {(cluster: Cluster, member: Member) => string[]} */
-function troublesOf(cluster, member) {
-    const state = viewOf(cluster, member)?.state ?? '', figures = figuresOf(member), name = `Node ${member.id}`;
-    const failures = member.id === cluster.id ? cluster.failures : figures?.failures ?? {};
-    const troubles = Object.values(failures).map(failure => `${name}: ${failure}.`);
-    if (!member.answers && state === 'ok')
-        troubles.push(`${name} does not answer node ${cluster.id}, but the leader still reaches it.`);
-    else if (!member.answers && state !== 'other-cluster' && state !== 'stuck')
-        troubles.push(`${name} does not answer.`);
-    else if (state in TROUBLES && (state !== 'down' || leaderOf(cluster)?.figures))
-        troubles.push(`${name} ${TROUBLES[state]}.`);
-    if (figures?.snapshot_failed)
-        troubles.push(`${name} could not write its last snapshot.`);
-    if (figures?.reload_failed)
-        troubles.push(`${name} could not load its changed config, certificates or passwords.`);
-    if (figures?.has_placeholder)
-        troubles.push(`${name} has a password or secret that looks like a placeholder.`);
-    if (figures?.free_bytes !== undefined && figures.free_bytes < 2 * figures.memory_bytes + 400e6)
-        troubles.push(`${name} has only ${size(figures.free_bytes)} free on its disk.`);
-    if (member === leaderOf(cluster) && figures && figures.memory_bytes > 0.9 * (figures.memory_bytes_max ?? Infinity))
-        troubles.push('The data takes more than 90% of the memory that it may use. At the limit, writes are refused.');
-    return troubles;
-}
-
-/** Both ends report a stuck link, but only one of them may be heard.
- * @type {(cluster: Cluster) => string[]} */
-function stuckLinksOf(cluster) {
-    const sentences = cluster.members.flatMap(member => figuresOf(member)?.stuck ?? []).flatMap(({from, to, channels}) =>
-        channels.map(channel => `The ${channel} link from node ${from} to node ${to} is stuck.`));
-    return Array.from(new Set(sentences)).sort();
-}
-
 /** @type {(tone: string, headline: string, lines: Child[][]) => void} */
 function showSummary(tone, headline, lines) {
     byId('summary').className = `card summary ${tone}`;
     fill('summary', [make('strong', '', headline), ...lines.map(line => make('p', '', ...line))]);
     document.title = `${headline} · ${newest?.cluster ?? 'mailraft'}`;
-}
-
-/** @type {(cluster: Cluster) => void} */
-function showHealth(cluster) {
-    const leader = leaderOf(cluster), voters = cluster.members.filter(member => member.voter);
-    const isUp = (/** @type {Member} */ member) => leader?.figures ?
-        !['down', 'stuck', 'lost-folder', 'other-cluster'].includes(viewOf(cluster, member)?.state ?? 'down') : member.answers;
-    const up = voters.filter(isUp).length, majority = Math.floor(voters.length / 2) + 1;
-    const troubles = [...cluster.members.flatMap(member => troublesOf(cluster, member)), ...stuckLinksOf(cluster)];
-    const count = `${up} of ${voters.length} voters ${up === 1 ? 'answers' : 'answer'}`;
-    const leads = `Node ${leader?.id} leads term ${leader?.term}`;
-    const served = cluster.members.find(member => member.id !== cluster.id && figuresOf(member)?.leader_id);
-    const outlook = served ? `Node ${served.id} still hears node ${served.figures?.leader_id} as its leader. ` :
-        voters.length > 0 ? `${count}, and an election needs ${majority}. ` : '';
-    const heard = cluster.members.find(member => member.id === cluster.id && member.answers)?.figures?.leader_id;
-    if (leader === undefined && heard !== undefined && heard !== cluster.id)
-        showSummary('warn', `Node ${cluster.id} follows node ${heard}, but has no report from it`,
-                    [[troubles.join(' ')]]);
-    else if (leader === undefined)
-        showSummary('bad', `Node ${cluster.id} reaches no leader`, [[outlook, troubles.join(' ')]]);
-    else if (up < majority)
-        showSummary('bad', `Node ${leader.id} has lost its majority`,
-                    [[`${count}, and a write needs ${majority}. `, troubles.join(' ')]]);
-    else if (troubles.length === 0)
-        showSummary('good', 'All is well', [[`${leads}, and every member answers.`]]);
-    else
-        showSummary('warn', troubles.length === 1 ? troubles[0].slice(0, -1) : 'Several things need attention', [
-            ...troubles.length > 1 ? troubles.map(trouble => [trouble]) : [],
-            [`${leads}. ${count}${up === majority ? ', so one more failure would stop the cluster' : ''}.`],
-        ]);
 }
 
 function showLost() {
@@ -314,10 +224,9 @@ function showTiles(cluster) {
 
 /** @type {(cluster: Cluster, member: Member) => HTMLElement} */
 function memberRow(cluster, member) {
-    const view = viewOf(cluster, member), figures = figuresOf(member), isLeader = member === leaderOf(cluster);
-    const role = roleOf(member) === 'follower' && member.voter === false ? 'learner' : roleOf(member);
+    const {view, role} = member, figures = figuresOf(member), isLeader = member === leaderOf(cluster);
     const state = view === undefined || (view.state === 'connected' && !member.answers) ? 'unknown' : view.state;
-    const tone = state === 'ok' ? 'good' : state === 'down' ? 'bad' : state in TROUBLES ? 'warn' : '';
+    const tone = TONES[state] ?? 'warn';
     const cells = {
         'Node': make('span', '', make('b', '', `Node ${member.id}`), make('small', '', member.peer ?? '')),
         'Role': make('span', `role ${role}`, role === 'silent' ? 'no answer' : role),
@@ -438,7 +347,7 @@ function show(cluster) {
     byId('main').hidden = false;
     cluster.members.forEach(remember);
     cluster.elections.forEach(election => elections.has(election.term) || elections.set(election.term, election));
-    showHealth(cluster);
+    showSummary(cluster.summary.tone, cluster.summary.headline, cluster.summary.lines.map(line => [line]));
     showTiles(cluster);
     fill('members', cluster.members.map(member => memberRow(cluster, member)));
     showTimeline(cluster);

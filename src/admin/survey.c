@@ -1,11 +1,13 @@
 #include "admin/survey.h"
 
+#include <inttypes.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <string.h>
 
+#include "admin/attention.h"
 #include "admin/json_fields.h"
 #include "admin/space.h"
-#include "admin/verdict.h"
 #include "base/clock.h"
 #include "base/letter.h"
 #include "base/memory.h"
@@ -15,13 +17,8 @@
 #define ELECTIONS_MAX 100
 
 struct survey {
-    int64_t began_us; /* since then, the server has gathered reports without a break */
-    struct witness {
-        struct testimony testimony; /* id 0: the slot is empty */
-        raft_term term;
-        int64_t heard_us;
-        struct json_object *figures; /* NULL: it has sent none */
-    } witnesses[REPORT_SLOTS];
+    int64_t began_us;                           /* since then, the server has gathered reports without a break */
+    struct testimony testimonies[REPORT_SLOTS]; /* id 0: the slot is empty */
 };
 
 struct survey *survey_new(void)
@@ -31,10 +28,8 @@ struct survey *survey_new(void)
 
 void survey_free(struct survey *survey)
 {
-    for (int i = 0; i < REPORT_SLOTS; i++) {
-        diary_fini(&survey->witnesses[i].testimony.diary);
-        json_object_put(survey->witnesses[i].figures);
-    }
+    for (int i = 0; i < REPORT_SLOTS; i++)
+        testimony_fini(&survey->testimonies[i]);
     memory_free(survey);
 }
 
@@ -96,6 +91,58 @@ static void add_stuck_links(struct json_object *figures, const struct status *st
     }
 }
 
+/* Returns a time that one duration in a hundred has exceeded. A bucket's lower end never overstates it. */
+static uint64_t slow_us(const struct histogram *times)
+{
+    uint64_t counts[HISTOGRAM_BUCKETS], total = 0, slower = 0;
+    for (int i = 0; i < HISTOGRAM_BUCKETS; i++)
+        total += counts[i] = times->counts[i];
+    for (int i = HISTOGRAM_BUCKETS - 1; i > 0; i--)
+        if ((slower += counts[i]) > total / 100)
+            return UINT64_C(1) << (i - 1);
+    return 0;
+}
+
+/* has_secret: a password, or the cluster's secret, is in force. */
+static void add_guard(struct json_object *object, const struct guard *guard, bool has_secret)
+{
+    add_flag(object, "reachable", guard->is_reachable);
+    add_flag(object, "encrypted", guard->requires_tls);
+    add_flag(object, "authenticated", guard->requires_certificate || has_secret);
+}
+
+/* Adds what `mailraft doctor` judges. */
+static void add_setup(struct json_object *object, const struct facts *facts)
+{
+    const struct setup *setup = &facts->setup;
+    const struct history_status *history = &facts->status->history;
+    char machine[17];
+    snprintf(machine, sizeof machine, "%016" PRIx64, setup->machine);
+    add_text(object, "version", MAILRAFT_VERSION);
+    add_number(object, "feature_level", facts->status->feature_level);
+    add_number(object, "feature_allowed", setup->feature_allowed);
+    add_number(object, "feature_highest", setup->feature_highest);
+    if (setup->machine != 0)
+        add_text(object, "machine", machine);
+    add_number(object, "election_min_us", (uint64_t)setup->election_min_us);
+    add_number(object, "election_max_us", (uint64_t)setup->election_max_us);
+    add_number(object, "heartbeat_us", (uint64_t)setup->heartbeat_us);
+    add_number(object, "slow_sync_us", slow_us(&facts->board->syncs));
+    add_number(object, "memory_bytes_max", setup->memory_bytes_max);
+    add_number(object, "available_bytes", setup->available_bytes);
+    add_flag(object, "memory_fits", setup->memory_fits);
+    add_number(object, "history_wanted_us", (uint64_t)setup->history_us);
+    add_number(object, "history_us", (uint64_t)history_reach_us(history, clock_wall_us()));
+    add_flag(object, "history_cut_short", history->is_cut_short);
+    add_guard(add_object(object, "peers"), &setup->peers, facts->board->secrets > 0);
+    add_guard(add_object(object, "clients"), &setup->clients, facts->board->passwords > 0);
+    add_flag(object, "has_password", facts->board->passwords > 0);
+    add_flag(object, "unlocks_default_user", setup->unlocks_default_user);
+    if (facts->certificate_expiry_s != NULL)
+        json_object_object_add(object, "certificate_left_s",
+                               json_object_new_int64(*facts->certificate_expiry_s - clock_wall_us() / 1000000));
+}
+
 static void put_figures(const void *context, const struct status *status, struct mailraft_buffer *text)
 {
     struct facts facts = *(const struct facts *)context;
@@ -112,7 +159,7 @@ static void put_figures(const void *context, const struct status *status, struct
     if (status->memory_bytes_max != UINT64_MAX)
         add_number(figures, "memory_bytes_max", status->memory_bytes_max);
     add_number(figures, "disk_bytes", status->vitals.log_bytes + status->snapshot.file_bytes);
-    uint64_t free_bytes = facts.space != NULL ? space_bytes(facts.space) : UINT64_MAX;
+    uint64_t free_bytes = space_bytes(facts.space);
     if (free_bytes != UINT64_MAX)
         add_number(figures, "free_bytes", free_bytes);
     add_flag(figures, "snapshot_failed", status->snapshot.failed);
@@ -121,6 +168,7 @@ static void put_figures(const void *context, const struct status *status, struct
     add_command_times(figures, facts.stats);
     add_views(figures, status);
     add_stuck_links(figures, status, facts.id);
+    add_setup(add_object(figures, "setup"), &facts);
     put_json(figures, text);
 }
 
@@ -132,25 +180,6 @@ void survey_offer(const struct facts *facts)
 
 /* ---- Taking reports ---- */
 
-static void take_report(struct witness *witness, struct member_report *report)
-{
-    const struct message *response = &report->response;
-    struct mailraft_buffer diary = {.bytes = report->bytes, .size = report->size};
-    const uint8_t *zero = response->with_figures ? memchr(report->bytes, 0, report->size) : NULL;
-    if (response->round > (uint64_t)report->arrived_us || (response->with_figures && zero == NULL))
-        return;
-    json_object_put(witness->figures);
-    witness->figures = NULL;
-    if (zero != NULL) {
-        witness->figures = json_tokener_parse((const char *)report->bytes);
-        diary.size -= (size_t)(zero + 1 - report->bytes);
-        diary.bytes += zero + 1 - report->bytes;
-    }
-    witness->term = response->curr_term;
-    witness->heard_us = report->arrived_us;
-    testimony_take(&witness->testimony, response, &diary, report->arrived_us);
-}
-
 static void take_reports(struct survey *survey, struct board *board)
 {
     int64_t now_us = clock_now_us();
@@ -159,23 +188,39 @@ static void take_reports(struct survey *survey, struct board *board)
     board->reports_wanted_until_us = now_us + WANTED_US;
     for (int i = 0; i < REPORT_SLOTS; i++) {
         struct member_report *report = atomic_exchange(&board->reports[i], NULL);
-        if (report != NULL)
-            take_report(&survey->witnesses[i], report);
+        if (report != NULL && report->response.round <= (uint64_t)report->arrived_us)
+            testimony_take(&survey->testimonies[i], &report->response,
+                           &(struct mailraft_buffer){.bytes = report->bytes, .size = report->size}, report->arrived_us);
         memory_free(report);
     }
 }
 
-/* Returns the newest report of a member, or NULL. A change of members may have left an older one in another slot. */
-static const struct witness *witness_of(const struct survey *survey, raft_id id)
+/* ---- The members ---- */
+
+/* What a survey is made from. */
+struct sources {
+    raft_id id; /* of this node */
+    const char *cluster_name;
+    const struct status *status;
+    const struct members *addresses;
+    const struct inquiry *reports; /* may hold old ones, and several of one member */
+};
+
+static int64_t heard_us(const struct testimony *testimony)
 {
-    const struct witness *newest = NULL;
-    for (const struct witness *each = survey->witnesses; each < survey->witnesses + REPORT_SLOTS; each++)
-        if (each->testimony.id == id && (newest == NULL || each->heard_us > newest->heard_us))
-            newest = each;
-    return newest;
+    return testimony->asked_us + testimony->blur_us;
 }
 
-/* ---- The page /cluster ---- */
+/* Returns the newest report of a member, or NULL. A change of members may have left an older one in another slot. */
+static const struct testimony *report_of(const struct inquiry *reports, raft_id id)
+{
+    const struct testimony *newest = NULL;
+    for (size_t i = 0; i < reports->count; i++)
+        if (reports->testimonies[i]->id == id &&
+            (newest == NULL || heard_us(reports->testimonies[i]) > heard_us(newest)))
+            newest = reports->testimonies[i];
+    return newest;
+}
 
 /* Adds a time of our clock as milliseconds of the wall clock. */
 static void add_time(struct json_object *object, const char *key, int64_t at_us)
@@ -198,17 +243,20 @@ static const char *role_after(const struct note *note, raft_id id)
     return begins_with(note->text, "becomes a follower") || begins_with(note->text, "has started") ? "follower" : NULL;
 }
 
-static void add_witness(struct json_object *member, const struct witness *witness)
+static void add_report(struct json_object *member, const struct testimony *report)
 {
-    const struct diary *diary = &witness->testimony.diary;
-    add_time(member, "heard", witness->heard_us);
-    add_number(member, "term", witness->term);
-    if (json_object_is_type(witness->figures, json_type_object))
-        json_object_object_add(member, "figures", json_object_get(witness->figures));
+    const struct diary *diary = &report->diary;
+    struct json_object *figures = report->figures.size > 0 ? json_tokener_parse((char *)report->figures.bytes) : NULL;
+    add_time(member, "heard", heard_us(report));
+    add_number(member, "term", report->term);
+    if (json_object_is_type(figures, json_type_object))
+        json_object_object_add(member, "figures", figures);
+    else
+        json_object_put(figures);
     struct json_object *roles = add_list(member, "roles");
     const char *last = "";
     for (const struct note *note = diary->notes; note < diary->notes + diary->count; note++) {
-        const char *role = role_after(note, witness->testimony.id);
+        const char *role = role_after(note, report->id);
         if (role == NULL || strcmp(role, last) == 0)
             continue;
         struct json_object *change = add_item(roles);
@@ -219,35 +267,57 @@ static void add_witness(struct json_object *member, const struct witness *witnes
 }
 
 /* Adds a member, and consults it in the inquiry if it answers. */
-static void add_member(struct json_object *list, const struct survey *survey, raft_id id, struct inquiry *inquiry)
+static struct json_object *add_member(struct json_object *list, const struct sources *sources, raft_id id,
+                                      struct inquiry *inquiry)
 {
-    const struct witness *witness = witness_of(survey, id);
-    bool answers = witness != NULL && clock_now_us() - witness->heard_us < FRESH_US;
+    const struct testimony *report = report_of(sources->reports, id);
+    bool answers = report != NULL && clock_now_us() - heard_us(report) < FRESH_US;
+    int place = members_find(sources->addresses, id);
     struct json_object *member = add_item(list);
     add_number(member, "id", (uint64_t)id);
     add_flag(member, "answers", answers);
-    if (witness != NULL && witness->testimony.diary.count > 0)
-        add_witness(member, witness);
+    if (place >= 0) {
+        add_address(member, "peer", &sources->addresses->list[place].peer);
+        add_address(member, "client", &sources->addresses->list[place].client);
+        add_address(member, "admin", &sources->addresses->list[place].admin);
+    }
+    if (report != NULL && report->diary.count > 0)
+        add_report(member, report);
     if (answers)
-        inquiry->testimonies[inquiry->count++] = &witness->testimony;
+        inquiry->testimonies[inquiry->count++] = report;
+    return member;
 }
 
-static void add_members(struct json_object *object, const struct facts *facts, struct inquiry *inquiry)
+/* Returns a new survey with the members, and this node even if it is none. */
+static struct json_object *describe(const struct sources *sources, struct inquiry *inquiry)
 {
-    const struct status *status = facts->status;
+    const struct status *status = sources->status;
+    struct json_object *object = json_object_new_object();
+    add_text(object, "cluster", sources->cluster_name);
+    add_number(object, "id", (uint64_t)sources->id);
+    add_time(object, "now", clock_now_us());
     struct json_object *list = add_list(object, "members");
-    bool is_listed = false;
-    for (int i = 0; i < status->member_count; i++) {
-        add_member(list, facts->survey, status->members[i].id, inquiry);
-        struct json_object *member = json_object_array_get_idx(list, (size_t)i);
-        add_flag(member, "voter", !status->members[i].learner);
-        add_address(member, "peer", &status->configured.list[i].peer);
-        add_address(member, "admin", &status->configured.list[i].admin);
-        is_listed |= status->members[i].id == facts->id;
+    for (const struct member_status *each = status->members; each < status->members + status->member_count; each++) {
+        struct json_object *member = add_member(list, sources, each->id, inquiry);
+        add_flag(member, "voter", !each->learner);
+        if (each->id == status->joining_id || each->id == status->leaving_id)
+            add_text(member, "change", each->id == status->joining_id ? "joining" : "leaving");
     }
-    if (!is_listed)
-        add_member(list, facts->survey, facts->id, inquiry);
+    if (item_of(list, sources->id) == NULL)
+        add_member(list, sources, sources->id, inquiry);
+    return object;
 }
+
+void survey_put(struct mailraft_buffer *text, raft_id id, const char *cluster_name, const struct status *status,
+                const struct members *addresses, const struct inquiry *reports)
+{
+    const struct sources sources = {id, cluster_name, status, addresses, reports};
+    struct json_object *object = describe(&sources, &(struct inquiry){.count = 0});
+    attention_add(object);
+    put_json(object, text);
+}
+
+/* ---- The page /cluster ---- */
 
 /* Returns the earliest note about the newest leader before a term, or NULL. */
 static const struct note *election_before(const struct inquiry *inquiry, raft_term term)
@@ -290,14 +360,19 @@ int page_cluster(const struct facts *facts, struct mailraft_buffer *body)
 {
     struct inquiry inquiry = {.term = facts->term < INT64_MAX ? facts->term : INT64_MAX,
                               .leaderless = !facts->status->open};
-    struct json_object *object = json_object_new_object();
+    struct inquiry reports = {.count = REPORT_SLOTS};
     take_reports(facts->survey, facts->board);
-    add_text(object, "cluster", facts->cluster_name);
-    add_number(object, "id", (uint64_t)facts->id);
-    add_time(object, "now", clock_now_us());
+    for (int i = 0; i < REPORT_SLOTS; i++)
+        reports.testimonies[i] = &facts->survey->testimonies[i];
+    const struct sources sources = {facts->id, facts->cluster_name, facts->status, &facts->status->configured,
+                                    &reports};
+    struct json_object *object = describe(&sources, &inquiry);
+    JSON_FOR_EACH (member, field_at(object, "members")) /* this port has no password, so it names no weak spots */
+        if (field_at(member, "figures") != NULL)
+            json_object_object_del(field_at(member, "figures"), "setup");
     add_flag(object, "gathering", clock_now_us() - facts->survey->began_us < FRESH_US);
     json_object_object_add(object, "failures", health_failures(facts));
-    add_members(object, facts, &inquiry);
+    attention_add(object);
     add_elections(object, &inquiry);
     add_verdict(object, &inquiry);
     put_json(object, body);

@@ -34,7 +34,7 @@ static const char *const REASONS[RESIGNATION_LAST + 1] = {
 
 /* The diary was written between our question and its arrival. We trust the sender's wall clock only if it names a time
  * in that span. */
-void testimony_take(struct testimony *testimony, const struct message *response, const struct mailraft_buffer *diary,
+void testimony_take(struct testimony *testimony, const struct message *response, const struct mailraft_buffer *bytes,
                     int64_t arrived_us)
 {
     int64_t wall_us = clock_wall_us();
@@ -43,7 +43,24 @@ void testimony_take(struct testimony *testimony, const struct message *response,
     testimony->blur_us = arrived_us - testimony->asked_us;
     bool agrees = response->time_us <= wall_us && response->time_us >= wall_us - testimony->blur_us;
     int64_t age_us = agrees ? wall_us - response->time_us : testimony->blur_us / 2;
-    testimony->id = diary_read(&testimony->diary, arrived_us - age_us, diary) ? response->server_id : 0;
+    const uint8_t *zero = response->with_figures && bytes->size > 0 ? memchr(bytes->bytes, 0, bytes->size) : NULL;
+    struct mailraft_buffer diary = *bytes;
+    buffer_clear(&testimony->figures);
+    if (zero != NULL) {
+        mailraft_buffer_put(&testimony->figures, bytes->bytes, (size_t)(zero + 1 - bytes->bytes));
+        diary.bytes += testimony->figures.size;
+        diary.size -= testimony->figures.size;
+    }
+    bool is_valid =
+        response->with_figures == (zero != NULL) && diary_read(&testimony->diary, arrived_us - age_us, &diary);
+    testimony->id = is_valid ? response->server_id : 0;
+    testimony->term = response->curr_term;
+}
+
+void testimony_fini(struct testimony *testimony)
+{
+    diary_fini(&testimony->diary);
+    buffer_fini(&testimony->figures);
 }
 
 /* ---- Looking things up ---- */

@@ -13,6 +13,8 @@ struct testimony {
     int64_t asked_us; /* when we asked for it */
     int64_t blur_us;  /* its times may be wrong by this much */
     struct diary diary;
+    raft_term term;                 /* the node's own */
+    struct mailraft_buffer figures; /* a text with its final zero (survey.h); empty: it has sent none */
 };
 
 struct inquiry {
@@ -22,9 +24,10 @@ struct inquiry {
     const struct testimony *testimonies[MEMBERS_MAX + 1];
 };
 
-/* Keeps the diary of a RESPONSE_DIARY that arrived at arrived_us. The id becomes 0 if the diary is not valid. */
-void testimony_take(struct testimony *testimony, const struct message *response, const struct mailraft_buffer *diary,
+/* Keeps a RESPONSE_DIARY that arrived at arrived_us, and the bytes behind it. The id becomes 0 if they are not valid. */
+void testimony_take(struct testimony *testimony, const struct message *response, const struct mailraft_buffer *bytes,
                     int64_t arrived_us);
+void testimony_fini(struct testimony *testimony);
 
 /* Appends a sentence with the cause, and then the steps. Without a leader, sentences follow about the members that
  * cannot help to elect one. The last sentences name the links that are stuck now. Each line ends with a line feed. */

@@ -45,7 +45,7 @@ enum letter_kind {
     LETTER_APPLIER_ENDED,    /* the applier's last letter */
     LETTER_KEEPER_ENDED,     /* the keeper's last letter */
     LETTER_ARCHIVIST_ENDED,  /* the archivist's last letter */
-    LETTER_DIARIES_WANTED,   /* the watcher wants the diaries of all members (diary.h) [number: the time] */
+    LETTER_DIARIES_WANTED,   /* the watcher wants the diaries of all members [number: the time, message.with_figures] */
 
     /* To the server, in the inner lane. */
     LETTER_MESSAGE,        /* another member has sent a message [link, message, entries, body, large] */

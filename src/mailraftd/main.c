@@ -18,8 +18,10 @@
 
 #include "admin/http.h"
 #include "admin/pages.h"
+#include "admin/space.h"
 #include "admin/survey.h"
 #include "mailraftd/credentials.h"
+#include "mailraftd/describe.h"
 #include "mailraftd/lone.h"
 #include "mailraftd/memory_limit.h"
 #include "mailraftd/new_cluster.h"
@@ -120,8 +122,8 @@ static void set_board(struct config *config)
 }
 
 /* Starts to serve HTTP, if the config has an address for it. The pages of other members show this node in any case. */
-static bool start_admin(const struct config *config, const struct service *service, struct log *log, struct http **http,
-                        struct mailraft_error *err)
+static bool start_admin(struct config *config, const struct service *service, const struct space *space,
+                        struct log *log, struct http **http, struct mailraft_error *err)
 {
     const struct clients_settings *clients = &config->service.clients;
     const struct clients_settings settings = {.listen = config->listen_admin,
@@ -131,11 +133,12 @@ static bool start_admin(const struct config *config, const struct service *servi
     static struct facts facts; /* the node reads them while it runs */
     facts = (struct facts){.id = config->node.id,
                            .cluster_name = config->node.cluster_name,
-                           .data_dir = config->node.data_dir,
                            .clients_max = service_clients_max(service),
                            .certificate_expiry_s = config->service.sessions.certificate_expiry_s,
                            .board = config->node.board,
-                           .stats = config->service.sessions.stats};
+                           .stats = config->service.sessions.stats,
+                           .space = space,
+                           .setup = describe_setup(config)};
     survey_offer(&facts);
     return settings.listen.port == 0 || (*http = http_start(settings, &facts, log, err)) != NULL;
 }
@@ -152,11 +155,14 @@ static bool run_service(struct config *config, struct log *log, bool *stuck, str
     config->node.watcher = service_pile(service);
     struct node *node = node_new(&config->node, log);
     struct http *http = NULL;
-    bool started = start_admin(config, service, log, &http, err) && service_start(service, node, log, err);
+    struct space *space = space_start(config->node.data_dir, err);
+    bool started =
+        space != NULL && start_admin(config, service, space, log, &http, err) && service_start(service, node, log, err);
     if (started)
         daemon_note_bound();
     bool good = started ? signals_run_node(config, node, log, err) : signals_told_to_stop(NULL);
     http_stop(http);
+    space_stop(space);
     service_stop(service);
     *stuck = node_is_stuck(node);
     node_free(node);

@@ -123,7 +123,7 @@ void sessions_free(struct sessions *sessions)
     for (struct letter *letter; (letter = letter_list_take(&sessions->news)) != NULL;)
         letter_free(letter);
     for (int i = 0; i <= MEMBERS_MAX; i++)
-        diary_fini(&sessions->testimonies[i].diary);
+        testimony_fini(&sessions->testimonies[i]);
     blocked_fini(sessions);
     subscriptions_fini(sessions);
     tracking_fini(sessions);

@@ -41,8 +41,10 @@ static void ask_members(struct server *server, struct message *request)
 
 void reports_gather_diaries(struct server *server)
 {
-    struct message request = {
-        .type_of_message = REQUEST_DIARY, .curr_term = server->current_term, .round = server->letter->number};
+    struct message request = {.type_of_message = REQUEST_DIARY,
+                              .curr_term = server->current_term,
+                              .with_figures = server->letter->message.with_figures,
+                              .round = server->letter->number};
     pile_put(server->settings.watcher, LANE_INNER, write_diary(server, &request));
     ask_members(server, &request);
 }
@@ -105,8 +107,6 @@ void reports_pass_on(struct server *server)
     bool is_request = server->message->type_of_message == REQUEST_DIARY;
     if (!is_request && !server->message->about_clients)
         publish_report(server, server->letter);
-    if (!is_request && server->message->with_figures)
-        return;
     if (is_request && !server->message->about_clients) {
         if (!has_room_for(server, id, 2 * SNAPSHOT_PART_BYTES))
             return;

@@ -21,8 +21,8 @@ void reports_gather_clients(struct server *server);
 /* Answers a member that has asked for the list of our clients. Moves the bytes out of `list`. */
 void reports_send_clients(struct server *server, raft_id id, uint64_t round, struct mailraft_buffer *list);
 
-/* Answers a REQUEST_DIARY. Gives one about clients to the watcher. A RESPONSE_DIARY goes to the board if it is a
- * report, and to the watcher unless it has figures. */
+/* Answers a REQUEST_DIARY. Gives one about clients to the watcher. A RESPONSE_DIARY goes to the watcher, and also to
+ * the board if it is a report. */
 void reports_pass_on(struct server *server);
 
 #endif

@@ -155,6 +155,7 @@ static const struct command RAFT_SUBCOMMANDS[] = {
      .run = run_raft_remove},
     {"raft|replace", 4, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS | CMD_ASKS_LEADER, NO_KEYS, 0,
      .run = run_raft_remove},
+    {"raft|survey", 2, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS, NO_KEYS, 0, .run = run_raft_survey},
     {"raft|transfer", -2, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS | CMD_ASKS_LEADER, NO_KEYS, 0,
      .run = run_raft_transfer},
     {"raft|why", -2, CMD_ADMIN | CMD_NOSCRIPT | CMD_NO_MULTI | CMD_WAITS | CMD_ALWAYS_OPEN, NO_KEYS, 0,

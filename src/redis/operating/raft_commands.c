@@ -1,12 +1,13 @@
 /* raft_commands.c - RAFT: shows and changes the members of the cluster, and explains changes of leader.
  *
  * A command begins when all earlier requests are answered. It asks the leader every ASK_AGAIN_US, until the change is
- * complete or refused (base/cargo/admin.h). There is no time limit as long as a leader answers. RAFT WHY needs no
- * leader. */
+ * complete or refused (base/cargo/admin.h). There is no time limit as long as a leader answers. RAFT WHY and
+ * RAFT SURVEY need no leader. */
 #include "redis/operating/raft_commands.h"
 
 #include <ctype.h>
 
+#include "admin/survey.h"
 #include "base/clock.h"
 #include "redis/commands/local_commands.h"
 #include "resp/number.h"
@@ -178,7 +179,7 @@ void run_raft_transfer(struct session *session, const struct text *arguments, si
         begin(session, ADMIN_TRANSFER, id, 0);
 }
 
-/* ---- RAFT WHY ---- */
+/* ---- RAFT WHY and RAFT SURVEY ---- */
 
 /* The answer must come before a node without a leader disconnects the client (outage.h). */
 static int64_t why_wait_us(const struct session *session)
@@ -215,6 +216,7 @@ static void ask_for_diaries(struct sessions *sessions, int64_t now_us)
     struct letter_list letters = {NULL, NULL};
     letter_list_add(&letters, letter_new(LETTER_DIARIES_WANTED));
     letters.first->number = (uint64_t)now_us;
+    letters.first->message.with_figures = now_us < sessions->figures_until_us;
     sessions->diaries_asked_us = now_us;
     sessions->ask(sessions->ask_context, &letters);
 }
@@ -229,20 +231,28 @@ static void consult(struct session *session, raft_id id, struct inquiry *inquiry
         buffer_print(missing, "No answer from node %d.\n", id);
 }
 
-static void await_diaries(struct session *session)
+/* Gathers the diaries. Returns false if it is worth waiting for more. Then `again` is called later. */
+static bool gather(struct session *session, struct inquiry *inquiry, struct mailraft_buffer *missing,
+                   void (*again)(struct session *session))
 {
     struct sessions *sessions = session->sessions;
-    struct inquiry inquiry = {.term = session->why_term, .leaderless = !sessions->status.open};
-    struct mailraft_buffer lines = {.bytes = NULL}, missing = {.bytes = NULL};
     int64_t now_us = clock_now_us();
-    consult(session, sessions->settings.id, &inquiry, &missing);
+    consult(session, sessions->settings.id, inquiry, missing);
     for (int i = 0; i < sessions->settings.members.count; i++)
         if (sessions->settings.members.list[i].id != sessions->settings.id)
-            consult(session, sessions->settings.members.list[i].id, &inquiry, &missing);
-    if (missing.size > 0 && now_us < session->wait_until_us) {
-        ask_for_diaries(sessions, now_us);
-        session_await_time(session, now_us + ASK_AGAIN_US, await_diaries);
-    } else {
+            consult(session, sessions->settings.members.list[i].id, inquiry, missing);
+    if (missing->size == 0 || now_us >= session->wait_until_us)
+        return true;
+    ask_for_diaries(sessions, now_us);
+    session_await_time(session, now_us + ASK_AGAIN_US, again);
+    return false;
+}
+
+static void await_diaries(struct session *session)
+{
+    struct inquiry inquiry = {.term = session->why_term, .leaderless = !session->sessions->status.open};
+    struct mailraft_buffer lines = {.bytes = NULL}, missing = {.bytes = NULL};
+    if (gather(session, &inquiry, &missing, await_diaries)) {
         verdict_put(&lines, &inquiry);
         mailraft_buffer_put(&lines, missing.bytes, missing.size);
         put_lines(session_reply(session), (struct text){lines.bytes, lines.size});
@@ -268,4 +278,30 @@ void run_raft_why(struct session *session, const struct text *arguments, size_t 
         session->why_term = (raft_term)term;
         session_await_turn(session, begin_inquiry);
     }
+}
+
+static void await_figures(struct session *session)
+{
+    const struct sessions_settings *settings = &session->sessions->settings;
+    struct inquiry reports = {.count = 0};
+    struct mailraft_buffer text = {.bytes = NULL}, missing = {.bytes = NULL};
+    if (gather(session, &reports, &missing, await_figures)) {
+        survey_put(&text, settings->id, settings->cluster_name, &session->sessions->status, &settings->members,
+                   &reports);
+        reply_put_bulk(session_reply(session), text.bytes, text.size);
+    }
+    buffer_fini(&text);
+    buffer_fini(&missing);
+}
+
+static void begin_survey(struct session *session)
+{
+    session->wait_until_us = session->sessions->figures_until_us = clock_now_us() + why_wait_us(session);
+    await_figures(session);
+}
+
+void run_raft_survey(struct session *session, const struct text *arguments, size_t count)
+{
+    (void)arguments, (void)count;
+    session_await_turn(session, begin_survey);
 }

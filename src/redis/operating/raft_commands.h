@@ -6,6 +6,7 @@
 
 #include "redis/queue/session_state.h"
 
-void raft_take_diary(struct sessions *sessions, const struct letter *letter); /* a RESPONSE_DIARY, for RAFT WHY */
+void raft_take_diary(struct sessions *sessions,
+                     const struct letter *letter); /* a RESPONSE_DIARY, for RAFT WHY or SURVEY */
 
 #endif

@@ -114,6 +114,6 @@ void roll_call_take(struct sessions *sessions, const struct letter *letter)
     struct roll_call *call = LIST_FIRST(&sessions->roll_calls);
     while (call != NULL && call->round != letter->message.round)
         call = LIST_NEXT(call, in_all);
-    if (call != NULL)
+    if (call != NULL && !letter->message.with_figures)
         take_answer(call, letter);
 }

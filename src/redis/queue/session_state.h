@@ -368,9 +368,10 @@ struct sessions {
     uint64_t news_steps; /* the work for news in this round */
     int64_t backlog_us;  /* when a round last left some; 0: never */
 
-    /* For RAFT WHY: the newest diary of each other member, at its place in the settings. This node's is the last. */
+    /* For RAFT WHY and SURVEY: the newest diary of each other member, at its place in the settings. Ours is the last. */
     struct testimony testimonies[MEMBERS_MAX + 1];
     int64_t diaries_asked_us; /* when the server was last asked for them */
+    int64_t figures_until_us; /* until then, RAFT SURVEY waits, and they are asked for with figures */
 
     LIST_HEAD(, roll_call) roll_calls; /* roll_call.c */
     uint64_t last_roll_call;

@@ -1,0 +1,314 @@
+#include "admin/attention.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "admin/json_fields.h"
+
+#define SPARE_DISK_BYTES 400000000 /* for the log, beside room for two snapshots */
+#define SENTENCE_MAX     512
+
+/* The states of RAFT MEMBERS that need attention. */
+static const struct trouble {
+    const char *state, *words;
+    bool is_lost; /* the member does not count for the majority */
+} TROUBLES[] = {
+    {"down", "does not answer the leader", true},
+    {"stuck", "has a link that half works", true},
+    {"behind", "is catching up, or its disk is slow", false},
+    {"snapshot", "is fetching a snapshot", false},
+    {"damaged", "has damage in its log or snapshot", false},
+    {"disk-full", "has a full disk", false},
+    {"lost-folder", "has lost its data folder, so its vote does not count", true},
+    {"wrong-data", "has wrong data", false},
+    {"other-cluster", "belongs to another cluster of the same name", true},
+};
+
+/* The flags among a member's figures that need attention. */
+static const struct {
+    const char *flag, *words;
+} ALARMS[] = {
+    {"snapshot_failed", "could not write its last snapshot"},
+    {"reload_failed", "could not load its changed config, certificates or passwords"},
+    {"has_placeholder", "has a password or secret that looks like a placeholder"},
+};
+
+struct review {
+    struct json_object *survey, *members;
+    int64_t home_id;              /* of the node that made the survey */
+    struct json_object *leader;   /* one of the members; NULL: none leads */
+    bool has_leaders_view;        /* a leader of version 0.1 sends none */
+    struct json_object *troubles; /* a list of sentences */
+};
+
+const char *size_text(uint64_t bytes, char text[SIZE_TEXT_MAX])
+{
+    static const char *const UNITS[] = {"B", "KiB", "MiB", "GiB", "TiB"};
+    double value = (double)bytes;
+    size_t unit = 0;
+    for (; value >= 1024 && unit + 1 < sizeof UNITS / sizeof *UNITS; unit++)
+        value /= 1024;
+    snprintf(text, SIZE_TEXT_MAX, "%.*f %s", unit > 0 && value < 100 ? 1 : 0, value, UNITS[unit]);
+    return text;
+}
+
+/* Adds a sentence to a list, unless the list has it already. */
+__attribute__((format(printf, 2, 3))) static void say(struct json_object *list, const char *format, ...)
+{
+    char text[SENTENCE_MAX];
+    va_list values;
+    va_start(values, format);
+    vsnprintf(text, sizeof text, format, values);
+    va_end(values);
+    JSON_FOR_EACH (each, list)
+        if (strcmp(json_object_get_string(each), text) == 0)
+            return;
+    json_object_array_add(list, json_object_new_string(text));
+}
+
+/* ---- Roles and views ---- */
+
+/* The last figures of a silent member are too old to judge. */
+static struct json_object *figures_of(struct json_object *member)
+{
+    return flag_at(member, "answers") ? field_at(member, "figures") : NULL;
+}
+
+/* A member of version 0.1 sends no figures, so its role comes from its diary. */
+static const char *role_of(struct json_object *member)
+{
+    static const char *const ROLES[] = {"leader", "candidate"};
+    const char *role = "";
+    if (!flag_at(member, "answers"))
+        return "silent";
+    JSON_FOR_EACH (change, field_at(member, "roles"))
+        role = text_at(change, "role");
+    if (figures_of(member) != NULL)
+        role = text_at(figures_of(member), "role");
+    for (size_t i = 0; i < sizeof ROLES / sizeof *ROLES; i++)
+        if (strcasecmp(role, ROLES[i]) == 0)
+            return ROLES[i];
+    return field_at(member, "voter") != NULL && !flag_at(member, "voter") ? "learner" : "follower";
+}
+
+static int64_t newest_term(struct json_object *members)
+{
+    int64_t term = 0;
+    JSON_FOR_EACH (member, members)
+        if (flag_at(member, "answers") && number_at(member, "term") > term)
+            term = number_at(member, "term");
+    return term;
+}
+
+static struct json_object *find_leader(struct json_object *members)
+{
+    int64_t term = newest_term(members);
+    JSON_FOR_EACH (member, members)
+        if (strcmp(role_of(member), "leader") == 0 && number_at(member, "term") == term &&
+            (figures_of(member) == NULL || flag_at(figures_of(member), "leads")))
+            return member;
+    return NULL;
+}
+
+static void add_roles_and_views(const struct review *review)
+{
+    struct json_object *viewer = review->has_leaders_view ? review->leader : item_of(review->members, review->home_id);
+    JSON_FOR_EACH (member, review->members) {
+        struct json_object *view = item_of(field_at(field_at(viewer, "figures"), "views"), number_at(member, "id"));
+        add_text(member, "role", role_of(member));
+        if (view != NULL)
+            json_object_object_add(member, "view", json_object_get(view));
+    }
+}
+
+/* ---- Troubles ---- */
+
+static const struct trouble *trouble_of(const char *state)
+{
+    for (size_t i = 0; i < sizeof TROUBLES / sizeof *TROUBLES; i++)
+        if (strcmp(TROUBLES[i].state, state) == 0)
+            return &TROUBLES[i];
+    return NULL;
+}
+
+/* The survey may have newer failures of its own node, which are known even if that node's server hangs. */
+static void add_failures(const struct review *review, struct json_object *member)
+{
+    int64_t id = number_at(member, "id");
+    struct json_object *failures = id == review->home_id ? field_at(review->survey, "failures") : NULL;
+    if (failures == NULL)
+        failures = field_at(figures_of(member), "failures");
+    if (!json_object_is_type(failures, json_type_object))
+        return;
+    for (struct lh_entry *each = lh_table_head(json_object_get_object(failures)); each != NULL; each = each->next)
+        say(review->troubles, "Node %" PRId64 ": %s.", id, text_at(failures, lh_entry_k(each)));
+}
+
+static void add_state(const struct review *review, struct json_object *member)
+{
+    int64_t id = number_at(member, "id");
+    const char *state = text_at(field_at(member, "view"), "state");
+    const struct trouble *trouble = trouble_of(state);
+    bool answers = flag_at(member, "answers");
+    if (!answers && strcmp(state, "ok") == 0)
+        say(review->troubles, "Node %" PRId64 " does not answer node %" PRId64 ", but the leader still reaches it.", id,
+            review->home_id);
+    else if (!answers && strcmp(state, "other-cluster") != 0 && strcmp(state, "stuck") != 0)
+        say(review->troubles, "Node %" PRId64 " does not answer.", id);
+    else if (trouble != NULL && (strcmp(state, "down") != 0 || review->has_leaders_view))
+        say(review->troubles, "Node %" PRId64 " %s.", id, trouble->words);
+}
+
+static void add_alarms(const struct review *review, struct json_object *member)
+{
+    int64_t id = number_at(member, "id");
+    struct json_object *figures = figures_of(member);
+    char text[SIZE_TEXT_MAX];
+    for (size_t i = 0; i < sizeof ALARMS / sizeof *ALARMS; i++)
+        if (flag_at(figures, ALARMS[i].flag))
+            say(review->troubles, "Node %" PRId64 " %s.", id, ALARMS[i].words);
+    double used = (double)number_at(figures, "memory_bytes"), limit = (double)number_at(figures, "memory_bytes_max");
+    int64_t free_bytes = number_at(figures, "free_bytes");
+    if (field_at(figures, "free_bytes") != NULL && (double)free_bytes < 2 * used + SPARE_DISK_BYTES)
+        say(review->troubles, "Node %" PRId64 " has only %s free on its disk.", id,
+            size_text((uint64_t)free_bytes, text));
+    if (member == review->leader && limit > 0 && used > 0.9 * limit)
+        say(review->troubles,
+            "The data takes more than 90%% of the memory that it may use. At the limit, writes are refused.");
+}
+
+/* Both ends report a stuck link, but only one of them may be heard. */
+static void add_stuck_links(const struct review *review, struct json_object *member)
+{
+    JSON_FOR_EACH (link, field_at(figures_of(member), "stuck"))
+        JSON_FOR_EACH (channel, field_at(link, "channels"))
+            say(review->troubles, "The %s link from node %" PRId64 " to node %" PRId64 " is stuck.",
+                json_object_get_string(channel), number_at(link, "from"), number_at(link, "to"));
+}
+
+/* ---- The summary ---- */
+
+struct tally {
+    int voters, up, majority;
+    char text[64]; /* such as "2 of 3 voters answer" */
+};
+
+static bool is_up(const struct review *review, struct json_object *member)
+{
+    const struct trouble *trouble = trouble_of(text_at(field_at(member, "view"), "state"));
+    if (!review->has_leaders_view)
+        return flag_at(member, "answers");
+    return field_at(member, "view") != NULL && (trouble == NULL || !trouble->is_lost);
+}
+
+static struct tally count_voters(const struct review *review)
+{
+    struct tally tally = {.voters = 0};
+    JSON_FOR_EACH (member, review->members) {
+        tally.voters += flag_at(member, "voter");
+        tally.up += flag_at(member, "voter") && is_up(review, member);
+    }
+    tally.majority = tally.voters / 2 + 1;
+    snprintf(tally.text, sizeof tally.text, "%d of %d voters %s", tally.up, tally.voters,
+             tally.up == 1 ? "answers" : "answer");
+    return tally;
+}
+
+/* Begins the summary, and returns the list for its lines. */
+__attribute__((format(printf, 3, 4))) static struct json_object *headline(const struct review *review, const char *tone,
+                                                                          const char *format, ...)
+{
+    char text[SENTENCE_MAX];
+    va_list values;
+    va_start(values, format);
+    vsnprintf(text, sizeof text, format, values);
+    va_end(values);
+    struct json_object *summary = add_object(review->survey, "summary");
+    add_text(summary, "tone", tone);
+    add_text(summary, "headline", text);
+    return add_list(summary, "lines");
+}
+
+static void list_troubles(const struct review *review, struct json_object *lines)
+{
+    JSON_FOR_EACH (trouble, review->troubles)
+        json_object_array_add(lines, json_object_get(trouble));
+}
+
+static void sum_up_without_leader(const struct review *review, const struct tally *tally)
+{
+    int64_t home_id = review->home_id, heard = number_at(figures_of(item_of(review->members, home_id)), "leader_id");
+    if (heard != 0 && heard != home_id) {
+        list_troubles(review,
+                      headline(review, "warn", "Node %" PRId64 " follows node %" PRId64 ", but has no report from it",
+                               home_id, heard));
+        return;
+    }
+    struct json_object *lines = headline(review, "bad", "Node %" PRId64 " reaches no leader", home_id), *served = NULL;
+    JSON_FOR_EACH (member, review->members)
+        if (served == NULL && number_at(member, "id") != home_id && number_at(figures_of(member), "leader_id") != 0)
+            served = member;
+    if (served != NULL)
+        say(lines, "Node %" PRId64 " still hears node %" PRId64 " as its leader.", number_at(served, "id"),
+            number_at(figures_of(served), "leader_id"));
+    else if (tally->up > 0 && newest_term(review->members) == 0)
+        say(lines, "%s, and none has seen an election. By default, the first one needs all of them.", tally->text);
+    else if (tally->voters > 0)
+        say(lines, "%s, and an election needs %d.", tally->text, tally->majority);
+    list_troubles(review, lines);
+}
+
+static void sum_up(const struct review *review, const struct tally *tally)
+{
+    int64_t id = number_at(review->leader, "id"), term = number_at(review->leader, "term");
+    size_t count = json_object_array_length(review->troubles);
+    struct json_object *lines;
+    if (tally->up < tally->majority) {
+        lines = headline(review, "bad", "Node %" PRId64 " has lost its majority", id);
+        say(lines, "%s, and a write needs %d.", tally->text, tally->majority);
+        list_troubles(review, lines);
+        return;
+    }
+    if (count == 0) {
+        say(headline(review, "good", "All is well"),
+            "Node %" PRId64 " leads term %" PRId64 ", and every member answers.", id, term);
+        return;
+    }
+    if (count == 1) {
+        const char *sentence = json_object_get_string(json_object_array_get_idx(review->troubles, 0));
+        lines = headline(review, "warn", "%.*s", (int)strlen(sentence) - 1, sentence);
+    } else {
+        lines = headline(review, "warn", "Several things need attention");
+        list_troubles(review, lines);
+    }
+    say(lines, "Node %" PRId64 " leads term %" PRId64 ". %s%s.", id, term, tally->text,
+        tally->up == tally->majority ? ", so one more failure would stop the cluster" : "");
+}
+
+void attention_add(struct json_object *survey)
+{
+    struct review review = {.survey = survey,
+                            .members = field_at(survey, "members"),
+                            .home_id = number_at(survey, "id"),
+                            .troubles = json_object_new_array()};
+    review.leader = find_leader(review.members);
+    review.has_leaders_view = figures_of(review.leader) != NULL;
+    add_roles_and_views(&review);
+    JSON_FOR_EACH (member, review.members) {
+        add_failures(&review, member);
+        add_state(&review, member);
+        add_alarms(&review, member);
+    }
+    JSON_FOR_EACH (member, review.members)
+        add_stuck_links(&review, member);
+    const struct tally tally = count_voters(&review);
+    if (review.leader != NULL) {
+        add_number(survey, "leader", (uint64_t)number_at(review.leader, "id"));
+        sum_up(&review, &tally);
+    } else {
+        sum_up_without_leader(&review, &tally);
+    }
+    json_object_put(review.troubles);
+}

@@ -1,0 +1,26 @@
+/* attention.h - says what needs attention in a cluster. The status page and `mailraft status` both show this.
+ *
+ * Input:     a survey (survey.h). Its figures come from other members and other versions, so any field may be missing,
+ *            or have another type.
+ * Threads:   the functions work on the caller's data only. */
+#ifndef ADMIN_ATTENTION_H
+#define ADMIN_ATTENTION_H
+
+#include <stdint.h>
+
+struct json_object;
+
+/* Adds these fields to a survey:
+ *   leader     the id of the member that leads; missing if none does
+ *   summary    "tone" (good, warn or bad), a "headline", and the "lines" below it
+ * Each member gets:
+ *   role       leader, follower, candidate, learner or silent
+ *   view       how the leader sees it, or the node that made the survey if there is no leader; may be missing */
+void attention_add(struct json_object *survey);
+
+#define SIZE_TEXT_MAX 24
+
+/* Writes a number of bytes for people, such as "1.5 GiB", and returns the text. */
+const char *size_text(uint64_t bytes, char text[SIZE_TEXT_MAX]);
+
+#endif

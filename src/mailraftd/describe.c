@@ -1,0 +1,53 @@
+#include "mailraftd/describe.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <xxhash.h>
+
+#include "config/address.h"
+#include "mailraftd/memory_limit.h"
+
+/* The kernel draws this id at each boot. Unlike /etc/machine-id, it is not copied with an image. */
+static uint64_t machine_of_process(void)
+{
+    char id[64];
+    FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
+    if (file == NULL)
+        return 0;
+    bool is_known = fgets(id, sizeof id, file) != NULL;
+    fclose(file);
+    return is_known ? XXH3_64bits(id, strlen(id)) : 0;
+}
+
+static bool is_reachable(const struct address *listen)
+{
+    return listen->port != 0 && !address_is_loopback(listen);
+}
+
+struct setup describe_setup(struct config *config)
+{
+    const struct node_settings *node = &config->node;
+    const struct clients_settings *clients = &config->service.clients;
+    struct memory_limit memory;
+    memory_limit_find("", &memory);
+    bool memory_fits = config_fit_memory(config, memory.bytes);
+    return (struct setup){
+        .machine = machine_of_process(),
+        .election_min_us = node->election_timeout_min_us,
+        .election_max_us = node->election_timeout_max_us,
+        .heartbeat_us = node->heartbeat_us,
+        .history_us = node->history_us,
+        .memory_bytes_max = node->memory_bytes_max,
+        .available_bytes = memory.bytes,
+        .memory_fits = memory_fits,
+        .feature_allowed = node->feature_allowed,
+        .feature_highest = node->feature_highest,
+        .peers = {.is_reachable = is_reachable(&node->listen),
+                  .requires_tls = node->port.required,
+                  .requires_certificate = node->port.required},
+        .clients = {.is_reachable = is_reachable(&clients->listen) || is_reachable(&clients->listen_operator),
+                    .requires_tls = clients->port.required,
+                    .requires_certificate = clients->port.required && clients->port.checks_others},
+        .unlocks_default_user = config->service.sessions.unlocks_default_user,
+    };
+}

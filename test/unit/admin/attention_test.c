@@ -1,0 +1,101 @@
+/* Tests the summary of a survey in states that are short or rare in a real cluster. */
+#include "admin/attention.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "admin/json_fields.h"
+#include "check.h"
+
+#define VIEWS(Second, Third) "views:[{id:1,state:'ok'},{id:2,state:'" Second "'},{id:3,state:'" Third "'}]"
+#define LEADING              "role:'LEADER',leads:true,"
+#define FOLLOWING            "role:'FOLLOWER',leader_id:1"
+
+/* Puts quotes around each word before a colon, so that the tests need none. */
+static struct json_object *parse(const char *loose)
+{
+    char text[2048], *end = text;
+    for (size_t length; *loose != '\0'; loose += length) {
+        length = strspn(loose, "abcdefghijklmnopqrstuvwxyz_");
+        bool is_key = length > 0 && loose[length] == ':';
+        length += length == 0;
+        end += sprintf(end, is_key ? "'%.*s'" : "%.*s", (int)length, loose);
+    }
+    struct json_object *object = json_tokener_parse(text);
+    cr_assert_not_null(object, "%s", text);
+    return object;
+}
+
+/* Returns the tone, the headline and the lines for node 1's survey of three voters. Figures NULL: it is silent. */
+static const char *summary_of(const char *first, const char *second, const char *third)
+{
+    static char text[1024];
+    const char *const figures[] = {first, second, third};
+    struct json_object *survey = parse("{id:1,members:[]}");
+    for (int i = 0; i < 3; i++) {
+        snprintf(text, sizeof text, "{id:%d,voter:true,term:5,answers:%s,figures:{%s}}", i + 1,
+                 figures[i] != NULL ? "true" : "false", figures[i] != NULL ? figures[i] : "snapshot_failed:true");
+        json_object_array_add(field_at(survey, "members"), parse(text));
+    }
+    attention_add(survey);
+    struct json_object *summary = field_at(survey, "summary");
+    char *end = text + sprintf(text, "%s|%s", text_at(summary, "tone"), text_at(summary, "headline"));
+    JSON_FOR_EACH (line, field_at(summary, "lines"))
+        end += sprintf(end, "|%s", json_object_get_string(line));
+    json_object_put(survey);
+    return text;
+}
+
+Test(attention, all_is_well_only_if_every_member_answers_and_keeps_up)
+{
+    cr_assert_str_eq(summary_of(LEADING VIEWS("ok", "ok"), FOLLOWING, FOLLOWING),
+                     "good|All is well|Node 1 leads term 5, and every member answers.");
+    cr_assert_str_eq(summary_of(LEADING VIEWS("ok", "disk-full"), FOLLOWING, FOLLOWING),
+                     "warn|Node 3 has a full disk|Node 1 leads term 5. 3 of 3 voters answer.");
+    cr_assert_str_eq(summary_of(LEADING VIEWS("ok", "down"), FOLLOWING, NULL),
+                     "warn|Node 3 does not answer|Node 1 leads term 5. 2 of 3 voters answer, so one more failure would "
+                     "stop the cluster.");
+}
+
+Test(attention, the_figures_of_each_member_are_judged)
+{
+    cr_assert_str_eq(summary_of(LEADING VIEWS("ok", "ok") ",memory_bytes:91,memory_bytes_max:100",
+                                FOLLOWING ",failures:{log:'it lags'},reload_failed:true",
+                                FOLLOWING ",free_bytes:1572864"),
+                     "warn|Several things need attention"
+                     "|The data takes more than 90% of the memory that it may use. At the limit, writes are refused."
+                     "|Node 2: it lags.|Node 2 could not load its changed config, certificates or passwords."
+                     "|Node 3 has only 1.5 MiB free on its disk.|Node 1 leads term 5. 3 of 3 voters answer.");
+}
+
+Test(attention, a_stuck_link_is_named_once_although_both_ends_report_it)
+{
+    const char *stuck = FOLLOWING ",stuck:[{from:2,to:3,channels:['bulk']}]";
+    cr_assert_str_eq(summary_of(LEADING VIEWS("ok", "ok"), stuck, stuck),
+                     "warn|The bulk link from node 2 to node 3 is stuck|Node 1 leads term 5. 3 of 3 voters answer.");
+}
+
+Test(attention, a_leader_without_a_majority_is_bad)
+{
+    cr_assert_str_eq(summary_of(LEADING VIEWS("down", "lost-folder"), NULL, FOLLOWING),
+                     "bad|Node 1 has lost its majority|1 of 3 voters answers, and a write needs 2."
+                     "|Node 2 does not answer.|Node 3 has lost its data folder, so its vote does not count.");
+}
+
+Test(attention, without_a_leader_it_tells_what_the_members_hear)
+{
+    cr_assert_str_eq(summary_of("role:'CANDIDATE'", NULL, NULL),
+                     "bad|Node 1 reaches no leader|1 of 3 voters answers, and an election needs 2."
+                     "|Node 2 does not answer.|Node 3 does not answer.");
+    cr_assert_str_eq(summary_of("role:'LEADER',leads:false", "role:'FOLLOWER',leader_id:3", NULL),
+                     "bad|Node 1 reaches no leader|Node 2 still hears node 3 as its leader.|Node 3 does not answer.");
+    cr_assert_str_eq(summary_of("role:'FOLLOWER',leader_id:3", "role:'FOLLOWER'", NULL),
+                     "warn|Node 1 follows node 3, but has no report from it|Node 3 does not answer.");
+}
+
+Test(attention, figures_of_the_wrong_types_do_no_harm)
+{
+    const char *odd = "role:7,views:'x',failures:[1],stuck:[3,{channels:{a:1}},null],memory_bytes:{}";
+    cr_assert_str_eq(summary_of(odd, odd, odd),
+                     "bad|Node 1 reaches no leader|3 of 3 voters answer, and an election needs 2.");
+}
