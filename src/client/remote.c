@@ -211,6 +211,13 @@ int64_t remote_info(struct remote *remote, const char *section, const char *name
 
 /* ---- Connecting ---- */
 
+/* Returns whether an error in reply to PING still shows a server that takes our commands. */
+static bool is_past_login(struct answer answer)
+{
+    return text_begins(answer.text, "NOPERM") || text_begins(answer.text, "MASTERDOWN") ||
+           text_begins(answer.text, "LOADING");
+}
+
 static void log_in(struct remote *remote, const struct client_settings *settings)
 {
     struct answer answer = NO_ANSWER;
@@ -220,7 +227,7 @@ static void log_in(struct remote *remote, const struct client_settings *settings
                             (const char *[]){"AUTH", user != NULL ? user : *next, user != NULL ? *next : NULL, NULL});
     if (settings->passwords[0] == NULL)
         answer = remote_ask(remote, (const char *[]){"PING", NULL});
-    if (remote->failed || answer.type == '+' || (settings->passwords[0] == NULL && text_begins(answer.text, "NOPERM")))
+    if (remote->failed || answer.type == '+' || (settings->passwords[0] == NULL && is_past_login(answer)))
         return;
     remote->failed =
         !error_raise(remote->err, &NETWORK_ERROR, "%s refused the login: %.*s", remote->name,

@@ -342,17 +342,23 @@ static void take_reply(struct remote *remote, struct client_reply *reply)
     reply->bytes.size--;
 }
 
+const struct client_reply *contact_take(struct tool *tool)
+{
+    struct contact *contact = tool->contact;
+    take_reply(&contact->remote, &contact->reply);
+    if (!contact->remote.failed)
+        return &contact->reply;
+    contact_move_on(tool);
+    return NULL;
+}
+
 const struct client_reply *contact_ask(struct tool *tool, const char *const *words)
 {
     struct remote *remote = contact_connect(tool);
     if (remote == NULL)
         return NULL;
     remote_put_words(remote, words);
-    take_reply(remote, &tool->contact->reply);
-    if (!remote->failed)
-        return &tool->contact->reply;
-    contact_move_on(tool);
-    return NULL;
+    return contact_take(tool);
 }
 
 const char *contact_query(struct tool *tool, const char *const *words)
@@ -365,6 +371,9 @@ const char *contact_query(struct tool *tool, const char *const *words)
         if (reply != NULL) {
             remote_refuse(&tool->contact->remote, words[0], (struct text){reply->bytes.bytes, reply->bytes.size});
             tool->contact->remote.failed = false;
+            if (reply_is_error(reply, NO_MEMBER))
+                error_raise(&tool->err, &NETWORK_ERROR, "%s is not a member, and no member answers",
+                            tool->contact->remote.name);
         }
         if (!error_is(&tool->err, &NETWORK_ERROR) || tried >= tool->contact->address_count)
             break;

@@ -16,6 +16,7 @@
 #include "tool/tool.h"
 
 #define CONTACT_ADDRESSES_MAX (2 * MEMBERS_MAX)
+#define NO_MEMBER             "ERR this node is not a member" /* begins an error of RAFT */
 
 extern const struct tool_option CONTACT_OPTIONS[];
 
@@ -62,8 +63,11 @@ void contact_learn(struct tool *tool, const struct address *address);
  * fails, and moves on then. The command may have been executed in that case. */
 const struct client_reply *contact_ask(struct tool *tool, const char *const *words);
 
-/* Sends a command that may be repeated. Asks the other nodes if a connection fails, or if a node has no leader. Returns
- * the text of the reply, as contact_ask() does. A reply that is an error is raised here (remote_refuse). */
+/* Takes the reply to a command that the caller has put into the connection in use, as contact_ask() does. */
+const struct client_reply *contact_take(struct tool *tool);
+
+/* Sends a command that may be repeated. Asks the other nodes if a connection fails, or if a node has no leader or is no
+ * member. Returns the text of the reply, as contact_ask() does. An error in the reply is raised here. */
 const char *contact_query(struct tool *tool, const char *const *words);
 
 /* Returns whether a reply is an error that begins with these words. */

@@ -1,0 +1,335 @@
+#include "tool/checkup.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "admin/attention.h"
+#include "config/address.h"
+
+#define DAY_S           (24 * 60 * 60)
+#define RENEW_WITHIN_S  (30 * DAY_S) /* a node begins to warn then, too */
+#define MEMORY_FULL     0.8          /* as for the alert MailraftMemoryFills */
+#define TIMEOUT_STEP_MS 150
+#define TEXT_MAX        2048
+
+/* ---- Noting ---- */
+
+/* Adds a node to the entry that says the same, or to a new one. id: 0 for the whole cluster. */
+static void note(struct checkup *checkup, struct json_object *list, int64_t id, const char *finding, const char *cure)
+{
+    struct json_object *entry = NULL;
+    JSON_FOR_EACH (each, list)
+        if (strcmp(text_at(each, "check"), checkup->check) == 0 && strcmp(text_at(each, "finding"), finding) == 0 &&
+            strcmp(text_at(each, "cure"), cure) == 0)
+            entry = each;
+    if (entry == NULL) {
+        entry = add_item(list);
+        add_text(entry, "check", checkup->check);
+        add_list(entry, "nodes");
+    }
+    if (finding[0] != '\0') {
+        add_text(entry, "finding", finding);
+        add_text(entry, "cure", cure);
+    }
+    if (id != 0)
+        json_object_array_add(field_at(entry, "nodes"), json_object_new_int64(id));
+}
+
+__attribute__((format(printf, 4, 5))) static void find(struct checkup *checkup, int64_t id, const char *cure,
+                                                       const char *format, ...)
+{
+    char finding[TEXT_MAX];
+    va_list values;
+    va_start(values, format);
+    vsnprintf(finding, sizeof finding, format, values);
+    va_end(values);
+    note(checkup, checkup->findings, id, finding, cure);
+}
+
+static void miss(struct checkup *checkup, int64_t id)
+{
+    note(checkup, checkup->unseen, id, "", "");
+}
+
+/* ---- Looking things up ---- */
+
+static struct json_object *members_of(const struct checkup *checkup)
+{
+    return field_at(checkup->survey, "members");
+}
+
+/* Returns NULL for a member that is silent, or older than version 0.3. */
+static struct json_object *setup_of(const struct json_object *member)
+{
+    return flag_at(member, "answers") ? field_at(field_at(member, "figures"), "setup") : NULL;
+}
+
+static struct json_object *leaders_figures(const struct checkup *checkup)
+{
+    return field_at(item_of(members_of(checkup), number_at(checkup->survey, "leader")), "figures");
+}
+
+static int count_voters(const struct checkup *checkup)
+{
+    int count = 0;
+    JSON_FOR_EACH (member, members_of(checkup))
+        count += flag_at(member, "voter");
+    return count;
+}
+
+/* ---- Health and voters ---- */
+
+static void check_health(struct checkup *checkup)
+{
+    const struct json_object *summary = field_at(checkup->survey, "summary");
+    char text[TEXT_MAX];
+    snprintf(text, sizeof text, "%s.", text_at(summary, "headline"));
+    JSON_FOR_EACH (line, field_at(summary, "lines"))
+        snprintf(text + strlen(text), sizeof text - strlen(text), " %s", json_object_get_string(line));
+    if (strcmp(text_at(summary, "tone"), "good") != 0)
+        find(checkup, 0, "See `mailraft status`, and the manual's page on troubleshooting.", "%s", text);
+    JSON_FOR_EACH (member, members_of(checkup))
+        if (field_at(checkup->survey, "partial") != NULL ||
+            (flag_at(member, "answers") && field_at(member, "figures") == NULL))
+            miss(checkup, number_at(member, "id"));
+}
+
+static void check_voters(struct checkup *checkup)
+{
+    int count = count_voters(checkup);
+    if (count == 0)
+        miss(checkup, 0);
+    else if (count < 3)
+        find(checkup, 0,
+             "Start nodes on further machines, and give them votes with `mailraft add`, until there are three.",
+             "The cluster has %s, so it stops if one machine fails.", count == 1 ? "one voter" : "two voters");
+    else if (count % 2 == 0)
+        find(checkup, 0, "Add a voter with `mailraft add`, or remove one with `mailraft remove`.",
+             "%d voters survive no more failures than %d.", count, count - 1);
+}
+
+/* Nodes that do not name their machine are compared by their hosts. Different hosts prove nothing. */
+static bool share_a_machine(const struct json_object *one, const struct json_object *other)
+{
+    const char *ours = text_at(setup_of(one), "machine"), *theirs = text_at(setup_of(other), "machine");
+    struct address our_peer, their_peer;
+    if (ours[0] != '\0' && theirs[0] != '\0')
+        return strcmp(ours, theirs) == 0;
+    if (!address_parse(text_at(one, "peer"), &our_peer) || !address_parse(text_at(other, "peer"), &their_peer))
+        return false;
+    their_peer.port = our_peer.port;
+    return address_same(&our_peer, &their_peer);
+}
+
+static void check_machines(struct checkup *checkup)
+{
+    int voters = count_voters(checkup);
+    JSON_FOR_EACH (member, members_of(checkup)) {
+        int together = 0;
+        int64_t first_id = 0;
+        if (!flag_at(member, "voter"))
+            continue;
+        JSON_FOR_EACH (other, members_of(checkup))
+            if (flag_at(other, "voter") && (other == member || share_a_machine(member, other)) && together++ == 0)
+                first_id = number_at(other, "id");
+        if (together > 1)
+            find(checkup, number_at(member, "id"),
+                 "Give each voter a machine of its own: start a node there, and use `mailraft replace OLD NEW`.",
+                 "%d voters run on the machine of node %" PRId64 ". If it fails, %s.", together, first_id,
+                 voters - together > voters / 2 ? "they fail together" : "the cluster stops");
+        else if (voters > 1 && field_at(setup_of(member), "machine") == NULL)
+            miss(checkup, number_at(member, "id"));
+    }
+}
+
+/* ---- Timeouts ---- */
+
+static int64_t slowest_sync_us(const struct checkup *checkup)
+{
+    int64_t slowest_us = 0;
+    JSON_FOR_EACH (member, members_of(checkup))
+        if (flag_at(member, "voter") && number_at(setup_of(member), "slow_sync_us") > slowest_us)
+            slowest_us = number_at(setup_of(member), "slow_sync_us");
+    return slowest_us;
+}
+
+static void check_round_trip(struct checkup *checkup)
+{
+    if (checkup->round_trip_us < 0)
+        miss(checkup, 0);
+    snprintf(checkup->measured, sizeof checkup->measured, " These take %.1f and %.1f ms.",
+             (double)checkup->round_trip_us / 1000, (double)slowest_sync_us(checkup) / 1000);
+}
+
+/* A vote takes a round trip and a sync. If the timeout is shorter, the next election begins before this one ends. The
+ * cure leaves room for twice that time, because a slow sync is only known within a factor of two. */
+static void check_timeouts(struct checkup *checkup, int64_t id, const struct json_object *setup)
+{
+    int64_t round_trip_us = checkup->round_trip_us > 0 ? checkup->round_trip_us : 0, sync_us = slowest_sync_us(checkup);
+    int64_t min_us = number_at(setup, "election_min_us");
+    int64_t heartbeat_us = number_at(field_at(leaders_figures(checkup), "setup"), "heartbeat_us");
+    if (min_us < round_trip_us + sync_us) {
+        char cure[200];
+        int64_t min_ms = (2 * (round_trip_us + sync_us) / 1000 / TIMEOUT_STEP_MS + 1) * TIMEOUT_STEP_MS;
+        snprintf(cure, sizeof cure,
+                 "Set \"election_timeout_ms\": {\"min\": %" PRId64 ", \"max\": %" PRId64
+                 "} and \"heartbeat_ms\": %" PRId64 " on all nodes, and restart one at a time.",
+                 min_ms, 2 * min_ms, min_ms / 3);
+        find(checkup, id, cure,
+             "The election timeout begins at %" PRId64 " ms, but a round trip takes %.1f ms, and a slow sync %.1f ms.",
+             min_us / 1000, (double)round_trip_us / 1000, (double)sync_us / 1000);
+    } else if (min_us < 2 * heartbeat_us) {
+        find(checkup, id, "Give all nodes the same election_timeout_ms and heartbeat_ms.",
+             "The election timeout begins at %" PRId64 " ms, but the leader sends a heartbeat only every %" PRId64
+             " ms.",
+             min_us / 1000, heartbeat_us / 1000);
+    }
+}
+
+/* ---- Ports and certificates ---- */
+
+static void check_ports(struct checkup *checkup, int64_t id, const struct json_object *setup)
+{
+    static const char USE_TLS[] = "Require TLS: the manual's page on TLS and passwords shows how, without a stop.";
+    const struct json_object *peers = field_at(setup, "peers"), *clients = field_at(setup, "clients");
+    if (flag_at(peers, "reachable") && !flag_at(peers, "authenticated"))
+        find(checkup, id, "Require TLS for peers, or set cluster.secret.",
+             "Anybody who reaches the port for peers can pose as a member.");
+    else if (flag_at(peers, "reachable") && !flag_at(peers, "encrypted"))
+        find(checkup, id, USE_TLS, "The port for peers takes connections that are not encrypted.");
+    if (flag_at(clients, "reachable") && !flag_at(clients, "authenticated") && !checkup->acl_guards_default)
+        find(checkup, id, "Set requirepass, or listen on 127.0.0.1 only.",
+             "Anybody who reaches the port for clients gets in without a password.");
+    else if (flag_at(clients, "reachable") && !flag_at(clients, "encrypted"))
+        find(checkup, id, USE_TLS, "The port for clients takes passwords and data that are not encrypted.");
+    if (flag_at(setup, "unlocks_default_user"))
+        find(checkup, id, "Remove unlock_default_user from the config, and restart the node.",
+             "The default user has all rights, whatever ACL says.");
+}
+
+static void check_certificate(struct checkup *checkup, int64_t id, const struct json_object *setup)
+{
+    static const char CURE[] = "Renew it, and copy the new files over the old ones. The node loads them by itself.";
+    int64_t left_s = number_at(setup, "certificate_left_s");
+    if (field_at(setup, "certificate_left_s") == NULL || left_s >= RENEW_WITHIN_S)
+        return;
+    if (left_s <= 0)
+        find(checkup, id, CURE, "A certificate in the node's chain has expired.");
+    else
+        find(checkup, id, CURE, "A certificate in the node's chain expires within %" PRId64 " day%s.",
+             left_s / DAY_S + 1, left_s < DAY_S ? "" : "s");
+}
+
+/* ---- Memory and history ---- */
+
+static void check_data_size(struct checkup *checkup)
+{
+    char used_text[SIZE_TEXT_MAX], limit_text[SIZE_TEXT_MAX];
+    const struct json_object *figures = leaders_figures(checkup);
+    int64_t used = number_at(figures, "memory_bytes"), limit = number_at(figures, "memory_bytes_max");
+    if (limit > 0 && (double)used > MEMORY_FULL * (double)limit)
+        find(checkup, 0, "Delete data, or raise max_memory_bytes on all members.",
+             "The data takes %s of %s. At the limit, writes are refused.", size_text((uint64_t)used, used_text),
+             size_text((uint64_t)limit, limit_text));
+}
+
+static void check_memory(struct checkup *checkup, int64_t id, const struct json_object *setup)
+{
+    char own_text[SIZE_TEXT_MAX], text[SIZE_TEXT_MAX];
+    int64_t own = number_at(setup, "memory_bytes_max"), largest = 0;
+    JSON_FOR_EACH (member, members_of(checkup))
+        if (number_at(setup_of(member), "memory_bytes_max") > largest)
+            largest = number_at(setup_of(member), "memory_bytes_max");
+    size_text((uint64_t)own, own_text);
+    if (!flag_at(setup, "memory_fits"))
+        find(checkup, id, "Lower max_memory_bytes, leave it out, or give the node more memory.",
+             "The data may take %s, but the process can have only %s in all. It may be killed before the limit acts.",
+             own_text, size_text((uint64_t)number_at(setup, "available_bytes"), text));
+    if (own <= largest / 2)
+        find(checkup, id, "Give all members the same max_memory_bytes, and the memory for it.",
+             "A limit of %s holds the whole cluster back. Another member allows %s.", own_text,
+             size_text((uint64_t)largest, text));
+}
+
+/* One member's history is enough to undo a mistake. */
+static void check_any_history(struct checkup *checkup)
+{
+    JSON_FOR_EACH (member, members_of(checkup))
+        if (setup_of(member) == NULL || number_at(setup_of(member), "history_wanted_us") > 0)
+            return;
+    find(checkup, 0, "Set \"history_ms\": 86400000 for a day, and restart one node at a time.",
+         "No node keeps a history, so a FLUSHALL or DEL cannot be undone.");
+}
+
+static void check_history(struct checkup *checkup, int64_t id, const struct json_object *setup)
+{
+    if (flag_at(setup, "history_cut_short"))
+        find(checkup, id, "Raise history_bytes, or make room on the disk.",
+             "For lack of space, the history reaches back only %" PRId64 " of %" PRId64 " minutes.",
+             number_at(setup, "history_us") / 60000000, number_at(setup, "history_wanted_us") / 60000000);
+}
+
+/* ---- Versions ---- */
+
+/* Returns NULL if the version is not known. */
+static const char *version_of(const struct checkup *checkup, const struct json_object *member)
+{
+    if (!flag_at(member, "answers") || field_at(checkup->survey, "partial") != NULL)
+        return NULL;
+    return setup_of(member) != NULL ? text_at(setup_of(member), "version") : "older than 0.3";
+}
+
+static void check_versions(struct checkup *checkup)
+{
+    bool are_mixed = false;
+    const char *first = NULL;
+    JSON_FOR_EACH (member, members_of(checkup)) {
+        const char *version = version_of(checkup, member);
+        first = first != NULL ? first : version;
+        are_mixed |= version != NULL && strcmp(version, first) != 0;
+    }
+    JSON_FOR_EACH (member, members_of(checkup)) {
+        const struct json_object *setup = setup_of(member);
+        int64_t id = number_at(member, "id");
+        if (version_of(checkup, member) == NULL)
+            miss(checkup, id);
+        else if (are_mixed)
+            find(checkup, id, "Finish the upgrade, one node at a time.", "The versions differ. This one is %s.",
+                 version_of(checkup, member));
+        else if (number_at(setup, "feature_allowed") < number_at(setup, "feature_highest"))
+            find(checkup, id, "Remove feature_level_max once you no longer want to go back, and restart the node.",
+                 "feature_level_max holds the cluster at level %" PRId64 " of %" PRId64 ".",
+                 number_at(setup, "feature_allowed"), number_at(setup, "feature_highest"));
+    }
+}
+
+/* ---- The table ---- */
+
+const struct check_rule CHECK_RULES[] = {
+    {"health", "The cluster has a leader, and no member needs attention.", check_health, NULL},
+    {"voters", "The number of voters is odd, and at least three.", check_voters, NULL},
+    {"machines", "No two voters share a machine.", check_machines, NULL},
+    {"timeouts", "The timeouts are longer than a round trip and a slow sync.", check_round_trip, check_timeouts},
+    {"ports", "Other machines need TLS and a password or certificate, or reach no port.", NULL, check_ports},
+    {"certificates", "No certificate expires within 30 days.", NULL, check_certificate},
+    {"memory", "The data fits into its limit, and the limit into each node's memory.", check_data_size, check_memory},
+    {"history", "A history is kept, and lacks no space.", check_any_history, check_history},
+    {"versions", "All nodes run one version, and allow all its features.", check_versions, NULL},
+    {.name = NULL},
+};
+
+void checkup_run(struct checkup *checkup, const struct check_rule *rule)
+{
+    checkup->check = rule->name;
+    checkup->measured[0] = '\0';
+    if (rule->of_cluster != NULL)
+        rule->of_cluster(checkup);
+    JSON_FOR_EACH (member, rule->of_node != NULL ? members_of(checkup) : NULL) {
+        if (setup_of(member) != NULL)
+            rule->of_node(checkup, number_at(member, "id"), setup_of(member));
+        else
+            miss(checkup, number_at(member, "id"));
+    }
+}

@@ -1,0 +1,151 @@
+#include "tool/examine.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "admin/attention.h"
+#include "tool/roster.h"
+
+/* A survey takes at most a second. But a node that does not know its users lets the command wait for a leader. */
+#define LEADERLESS_WAIT_MS 2000
+
+/* ---- A survey from the commands of earlier releases ---- */
+
+/* Returns what follows a name in the text of INFO, or an empty text. name: such as "\nraft_term:". */
+static const char *info_value(const char *info, const char *name)
+{
+    const char *found = strstr(info, name);
+    return found != NULL ? found + strlen(name) : "";
+}
+
+static uint64_t info_number(const char *info, const char *name)
+{
+    return strtoull(info_value(info, name), NULL, 10);
+}
+
+static void copy_field(struct json_object *to, const struct json_object *from, const char *key)
+{
+    if (field_at(from, key) != NULL)
+        json_object_object_add(to, key, json_object_get(field_at(from, key)));
+}
+
+/* Adds the figures of the node whose view the roster is. */
+static void add_viewer(struct json_object *member, const struct json_object *roster, const char *info)
+{
+    bool leads = number_at(member, "id") == roster_leader(roster);
+    struct json_object *figures = add_object(member, "figures"), *views = add_list(figures, "views");
+    add_text(figures, "role", leads ? "LEADER" : "FOLLOWER");
+    add_flag(figures, "leads", leads);
+    if (info_number(info, "\nmaxmemory:") > 0) {
+        add_number(figures, "memory_bytes", info_number(info, "\nused_memory:"));
+        add_number(figures, "memory_bytes_max", info_number(info, "\nmaxmemory:"));
+    }
+    JSON_FOR_EACH (line, roster) {
+        struct json_object *view = add_item(views), *round_trip = field_at(line, "round_trip_ms");
+        copy_field(view, line, "id");
+        copy_field(view, line, "state");
+        copy_field(view, line, "lag");
+        if (round_trip != NULL)
+            add_number(view, "round_trip_us", (uint64_t)(1000 * json_object_get_double(round_trip)));
+    }
+}
+
+static struct json_object *piece_together(const struct json_object *roster, const char *info)
+{
+    struct json_object *survey = json_object_new_object();
+    add_number(survey, "id", info_number(info, "\nraft_node_id:"));
+    int64_t viewer_id = roster_leader(roster) != 0 ? roster_leader(roster) : number_at(survey, "id");
+    struct json_object *members = add_list(survey, "members");
+    JSON_FOR_EACH (line, roster) {
+        struct json_object *member = add_item(members);
+        copy_field(member, line, "id");
+        copy_field(member, line, "peer");
+        copy_field(member, line, "client");
+        copy_field(member, line, "change");
+        add_flag(member, "voter", strcmp(text_at(line, "role"), "learner") != 0);
+        add_flag(member, "answers", strcmp(text_at(line, "state"), "down") != 0);
+        add_number(member, "term", info_number(info, "\nraft_term:"));
+        if (number_at(member, "id") == viewer_id)
+            add_viewer(member, roster, info);
+    }
+    attention_add(survey);
+    return survey;
+}
+
+/* ---- One node ---- */
+
+/* Returns the node's own survey. Otherwise returns NULL, and writes the reason. Leaves the connection unusable if the
+ * node has not answered. */
+static struct json_object *ask_survey(struct tool *tool, bool has_leader, char *reason, size_t size)
+{
+    const struct client_reply *reply = NULL;
+    struct remote *remote = &tool->contact->remote;
+    remote_put_words(remote, (const char *[]){"RAFT", "SURVEY", NULL});
+    if (has_leader || remote_has_input(remote, LEADERLESS_WAIT_MS))
+        reply = contact_take(tool);
+    const char *text = reply != NULL ? (const char *)reply->bytes.bytes : "";
+    struct json_object *survey = json_tokener_parse(text);
+    if (field_at(survey, "summary") != NULL)
+        return survey;
+    json_object_put(survey);
+    if (reply == NULL)
+        snprintf(reason, size, "it has not answered RAFT SURVEY");
+    else if (reply_is_error(reply, "ERR unknown"))
+        snprintf(reason, size, "its version is older than 0.3");
+    else
+        snprintf(reason, size, "it answers RAFT SURVEY with \"%.200s\"", text);
+    return NULL;
+}
+
+/* Examines the node in use, or the next that answers. *position: gets its place among the contact's addresses. */
+static struct json_object *examine_one(struct tool *tool, int *position)
+{
+    struct json_object *roster = roster_ask(tool);
+    bool has_leader = roster_leader(roster) != 0;
+    const char *info = roster != NULL
+                           ? contact_query(tool, (const char *[]){"INFO", "raft", has_leader ? "memory" : NULL, NULL})
+                           : NULL;
+    struct json_object *partial = info != NULL ? piece_together(roster, info) : NULL;
+    json_object_put(roster);
+    if (partial == NULL)
+        return NULL;
+    char reason[300];
+    *position = tool->contact->current;
+    struct json_object *survey = ask_survey(tool, has_leader, reason, sizeof reason);
+    add_text(partial, "partial", survey == NULL ? reason : "");
+    if (survey == NULL)
+        return partial;
+    json_object_put(partial);
+    return survey;
+}
+
+/* ---- The best node ---- */
+
+enum { RANK_WHOLE = 1, RANK_LEADER = 2 };
+
+static int rank_of(const struct json_object *survey)
+{
+    return (field_at(survey, "leader") != NULL ? RANK_LEADER : 0) +
+           (field_at(survey, "partial") == NULL ? RANK_WHOLE : 0);
+}
+
+struct json_object *examine(struct tool *tool)
+{
+    int position, last_position = -1, best_position = 0;
+    struct json_object *best = NULL;
+    for (struct json_object *survey; (survey = examine_one(tool, &position)) != NULL; last_position = position) {
+        bool is_better = best == NULL || rank_of(survey) > rank_of(best);
+        json_object_put(is_better ? best : survey);
+        best = is_better ? survey : best;
+        best_position = is_better ? position : best_position;
+        if (rank_of(best) == RANK_WHOLE + RANK_LEADER)
+            break;
+        if (tool->contact->current == position)
+            contact_move_on(tool);
+        if (position <= last_position || contact_connect(tool) == NULL || tool->contact->current <= position)
+            break; /* all have had their turn */
+    }
+    while (best != NULL && tool->contact->current != best_position)
+        contact_move_on(tool);
+    return best;
+}

@@ -1,0 +1,88 @@
+#include "tool/roster.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "config/address.h"
+
+static const char *const MEMBERS[] = {"RAFT", "MEMBERS", NULL};
+
+static void add_field(struct json_object *member, const char *key, const char *value)
+{
+    if (strcmp(value, "-") == 0)
+        return;
+    if (value[0] == '\0' || value[strspn(value, "0123456789.")] != '\0')
+        add_text(member, key, value);
+    else if (strchr(value, '.') != NULL)
+        json_object_object_add(member, key, json_object_new_double_s(strtod(value, NULL), value));
+    else
+        add_number(member, key, strtoull(value, NULL, 10));
+}
+
+static void add_line(struct json_object *roster, struct text line)
+{
+    char copy[1024], *rest = copy;
+    struct json_object *member = add_item(roster);
+    snprintf(copy, sizeof copy, "%.*s", (int)line.size, (const char *)line.bytes);
+    while (rest != NULL) {
+        char *value = strsep(&rest, " "), *key = strsep(&value, "=");
+        if (value != NULL)
+            add_field(member, key, value);
+    }
+}
+
+static bool client_of(const struct json_object *member, struct address *address)
+{
+    return address_parse(text_at(member, "client"), address);
+}
+
+/* We may have come through a tunnel, or a container's published port. A loopback address in the list then means another
+ * machine than ours, and another cluster may listen there. */
+static void learn_addresses(struct tool *tool, const struct json_object *roster)
+{
+    const struct address *used = &tool->contact->settings.address;
+    struct address address;
+    bool is_beside = false;
+    JSON_FOR_EACH (member, roster)
+        is_beside |= client_of(member, &address) && address_is_loopback(used) && address.port == used->port;
+    JSON_FOR_EACH (member, roster)
+        if (client_of(member, &address) && (is_beside || !address_is_loopback(&address)))
+            contact_learn(tool, &address);
+}
+
+struct json_object *roster_ask(struct tool *tool)
+{
+    const char *text = contact_query(tool, MEMBERS);
+    if (text == NULL)
+        return NULL;
+    struct json_object *roster = json_object_new_array();
+    for (size_t length; *text != '\0'; text += length + (text[length] == '\n')) {
+        length = strcspn(text, "\n");
+        add_line(roster, (struct text){(const uint8_t *)text, length});
+    }
+    learn_addresses(tool, roster);
+    return roster;
+}
+
+struct json_object *roster_ask_over(struct remote *remote)
+{
+    struct json_object *roster = json_object_new_array();
+    remote_put_words(remote, MEMBERS);
+    for (int64_t left = remote_expect(remote).number; left > 0 && !remote->failed; left--) {
+        struct text line = remote_expect(remote).text;
+        if (line.size > 0)
+            add_line(roster, line);
+    }
+    if (!remote->failed)
+        return roster;
+    json_object_put(roster);
+    return NULL;
+}
+
+int64_t roster_leader(const struct json_object *roster)
+{
+    JSON_FOR_EACH (member, roster)
+        if (strcmp(text_at(member, "role"), "leader") == 0)
+            return number_at(member, "id");
+    return 0;
+}

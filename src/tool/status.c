@@ -1,0 +1,128 @@
+/* status.c - mailraft status: shows the members, and what needs attention. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "admin/attention.h"
+#include "tool/contact.h"
+#include "tool/examine.h"
+
+#define CELL_MAX 32
+
+/* Copies a field under the name that scripts know. The survey's own format may change. */
+static void keep(struct json_object *to, const char *name, const struct json_object *from, const char *key)
+{
+    json_object_object_add(to, name, json_object_get(field_at(from, key)));
+}
+
+static void add_member(struct json_object *list, const struct json_object *member)
+{
+    const struct json_object *view = field_at(member, "view");
+    const struct json_object *figures = flag_at(member, "answers") ? field_at(member, "figures") : NULL;
+    struct json_object *row = add_item(list);
+    keep(row, "id", member, "id");
+    keep(row, "role", member, "role");
+    add_flag(row, "voter", flag_at(member, "voter"));
+    add_text(row, "state", view != NULL ? text_at(view, "state") : "unknown");
+    keep(row, "change", member, "change");
+    keep(row, "lag", view, "lag");
+    keep(row, "round_trip_us", strcmp(text_at(member, "role"), "leader") != 0 ? view : NULL, "round_trip_us");
+    keep(row, "memory_bytes", figures, "memory_bytes");
+    keep(row, "free_disk_bytes", figures, "free_bytes");
+    keep(row, "version", field_at(figures, "setup"), "version");
+    keep(row, "peer", member, "peer");
+    keep(row, "client", member, "client");
+}
+
+static void add_unseen(struct json_object *list, const struct json_object *survey)
+{
+    char text[500];
+    if (field_at(survey, "partial") != NULL) {
+        snprintf(text, sizeof text, "The members' own checks and disks. Node %" PRId64 " was asked, but %s.",
+                 number_at(survey, "id"), text_at(survey, "partial"));
+        json_object_array_add(list, json_object_new_string(text));
+        return;
+    }
+    JSON_FOR_EACH (member, field_at(survey, "members")) {
+        snprintf(text, sizeof text, "The checks and the disk of node %" PRId64 ", which sends no figures.",
+                 number_at(member, "id"));
+        if (flag_at(member, "answers") && field_at(member, "figures") == NULL)
+            json_object_array_add(list, json_object_new_string(text));
+    }
+}
+
+static void fill_result(struct json_object *result, const struct json_object *survey)
+{
+    const struct json_object *summary = field_at(survey, "summary"), *members = field_at(survey, "members");
+    keep(result, "cluster", survey, "cluster");
+    keep(result, "asked", survey, "id");
+    keep(result, "leader", survey, "leader");
+    keep(result, "term", item_of(members, number_at(survey, "leader")), "term");
+    keep(result, "health", summary, "tone");
+    keep(result, "headline", summary, "headline");
+    keep(result, "details", summary, "lines");
+    add_unseen(add_list(result, "unseen"), survey);
+    if (item_at(field_at(result, "unseen"), 0) != NULL && strcmp(text_at(result, "health"), "good") == 0) {
+        add_text(result, "health", "unknown");
+        add_text(result, "headline", "Nothing that was seen needs attention");
+    }
+    struct json_object *list = add_list(result, "members");
+    JSON_FOR_EACH (member, members)
+        add_member(list, member);
+}
+
+/* ---- Printing ---- */
+
+static const char *plain_cell(const struct json_object *row, const char *key)
+{
+    return field_at(row, key) != NULL ? json_object_get_string(field_at(row, key)) : "-";
+}
+
+static const char *size_cell(const struct json_object *row, const char *key, char text[SIZE_TEXT_MAX])
+{
+    return field_at(row, key) != NULL ? size_text((uint64_t)number_at(row, key), text) : "-";
+}
+
+static void print_members(struct tool *tool)
+{
+#define ROW "%-5s %-10s %-14s %8s %11s %10s %10s  %-8s %s%s%s"
+    tool_say(tool, "\n" ROW, "NODE", "ROLE", "STATE", "LAG", "ROUND TRIP", "MEMORY", "DISK FREE", "VERSION", "ADDRESS",
+             "", "");
+    JSON_FOR_EACH (row, field_at(tool->result, "members")) {
+        char round_trip[CELL_MAX] = "-", memory[SIZE_TEXT_MAX], disk[SIZE_TEXT_MAX];
+        if (field_at(row, "round_trip_us") != NULL)
+            snprintf(round_trip, sizeof round_trip, "%.2f ms", (double)number_at(row, "round_trip_us") / 1000);
+        tool_say(tool, ROW, plain_cell(row, "id"), plain_cell(row, "role"), plain_cell(row, "state"),
+                 plain_cell(row, "lag"), round_trip, size_cell(row, "memory_bytes", memory),
+                 size_cell(row, "free_disk_bytes", disk), plain_cell(row, "version"), plain_cell(row, "client"),
+                 field_at(row, "change") != NULL ? ", " : "", text_at(row, "change"));
+    }
+#undef ROW
+}
+
+static int run_status(struct tool *tool)
+{
+    struct json_object *survey = examine(tool), *result = tool->result;
+    if (survey == NULL)
+        return tool_failed(tool);
+    fill_result(result, survey);
+    json_object_put(survey);
+    tool_say(tool, "%s%s%s.", text_at(result, "cluster"), field_at(result, "cluster") != NULL ? ": " : "",
+             text_at(result, "headline"));
+    JSON_FOR_EACH (line, field_at(result, "details"))
+        tool_say(tool, "%s", json_object_get_string(line));
+    JSON_FOR_EACH (line, field_at(result, "unseen"))
+        tool_say(tool, "Not seen: %s", json_object_get_string(line));
+    print_members(tool);
+    const struct contact *contact = tool->contact;
+    if (contact->knows_id && item_of(field_at(result, "members"), contact->config->node.id) == NULL)
+        tool_say(tool, "\nNode %d, for which %s was read, is not a member.", contact->config->node.id,
+                 contact->config->path);
+    const char *health = text_at(result, "health");
+    return strcmp(health, "good") == 0 ? TOOL_DONE : strcmp(health, "unknown") == 0 ? TOOL_UNKNOWN : TOOL_ATTENTION;
+}
+
+const struct subcommand STATUS_COMMAND = {
+    .name = "status",
+    .summary = "show the members, and what needs attention",
+    .run = run_status,
+};
