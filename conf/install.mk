@@ -5,6 +5,8 @@
 DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
 
 TO            = $(DESTDIR)$(PREFIX)
+TOOL_PAGES    = tool install
+TOOL_SECTIONS = The tool mailraft|The folders of mailraft init
 MAN1_SECTIONS = Copying|Following a live Redis|The options of the mover
 MAN8_SECTIONS = Command line|The service|Stopping and upgrading
 MAN5_SECTIONS = Settings|Passwords|Certificates|Renewing them
@@ -35,12 +37,14 @@ install: programs install-library
 	install -D -m 644 conf/completion.bash "$(TO)/share/bash-completion/completions/mailraftd"
 	@$(call manual,mailraftd.8,runs one node of a mailraft cluster,command-line install upgrading,$(MAN8_SECTIONS))
 	ln -sf mailraftd "$(TO)/share/bash-completion/completions/mailraft-move"
+	ln -sf mailraftd "$(TO)/share/bash-completion/completions/mailraft"
+	@$(call manual,mailraft.1,sets up and runs a mailraft cluster,$(TOOL_PAGES),$(TOOL_SECTIONS))
 	@$(call manual,mailraft-move.1,copies data between Redis and mailraft,moving-data,$(MAN1_SECTIONS))
 	@$(call manual,mailraft.json.5,the config of mailraftd,settings security,$(MAN5_SECTIONS))
-	install -D -m 644 -t "$(TO)/share/man/man1" $(B)/mailraft-move.1
+	install -D -m 644 -t "$(TO)/share/man/man1" $(B)/mailraft.1 $(B)/mailraft-move.1
 	install -D -m 644 -t "$(TO)/share/man/man8" $(B)/mailraftd.8
 	install -D -m 644 -t "$(TO)/share/man/man5" $(B)/mailraft.json.5
-	@rm $(B)/mailraft-move.1 $(B)/mailraftd.8 $(B)/mailraft.json.5
+	@rm $(B)/mailraft.1 $(B)/mailraft-move.1 $(B)/mailraftd.8 $(B)/mailraft.json.5
 
 # The package is built in a copy of the tree, because Debian's tools need debian/ in the top folder.
 DEB_TREE := .build/deb/mailraft

@@ -240,7 +240,7 @@ static void log_in(struct remote *remote, const struct client_settings *settings
 void remote_init(struct remote *remote, const struct client_settings *settings, struct mailraft_error *err)
 {
     *remote = (struct remote){.transport = transport_new(settings, err), .err = err};
-    address_format(&settings->address, remote->name, sizeof remote->name);
+    transport_name(settings, remote->name);
     remote->failed = remote->transport == NULL;
 }
 

@@ -130,6 +130,8 @@ static bool call_either(struct transport *transport, int64_t wait_us, struct mai
 {
     struct address second = transport->settings.address;
     struct mailraft_error ignored;
+    if (second.port == 0)
+        return (transport->stream = stream_connect_unix(second.host, err)) != NULL;
     second.port = transport->settings.second_port;
     return call(transport, &transport->settings.address, wait_us, err) ||
            (second.port != 0 && call(transport, &second, wait_us, &ignored));
@@ -173,12 +175,18 @@ static bool load_tls(struct transport *transport, struct mailraft_error *err)
     return true;
 }
 
+const char *transport_name(const struct client_settings *settings, char text[ADDRESS_TEXT_MAX])
+{
+    const struct address *address = &settings->address;
+    return address->port != 0 ? address_format(address, text, ADDRESS_TEXT_MAX) : strcpy(text, address->host);
+}
+
 struct transport *transport_new(const struct client_settings *settings, struct mailraft_error *err)
 {
     struct transport *transport = memory_new(sizeof *transport);
     transport->settings = *settings;
-    address_format(&settings->address, transport->name, sizeof transport->name);
-    if (settings->authorities == NULL || load_tls(transport, err))
+    transport_name(settings, transport->name);
+    if (settings->authorities == NULL || settings->address.port == 0 || load_tls(transport, err))
         return transport;
     transport_free(transport);
     return NULL;

@@ -12,10 +12,10 @@
 
 #define CLIENT_SYSTEM_AUTHORITIES "" /* in place of a file */
 
-struct client_settings { /* the texts are borrowed */
-    struct address address;
-    uint16_t second_port; /* of the same host, which is tried if `address` is not reached; 0: none */
-    const char *user;     /* NULL: the default one */
+struct client_settings {    /* the texts are borrowed */
+    struct address address; /* with port 0, the host is the path of a Unix socket, which has no TLS */
+    uint16_t second_port;   /* of the same host, which is tried if `address` is not reached; 0: none */
+    const char *user;       /* NULL: the default one */
     const char *passwords[SECRET_VALUES_MAX + 1]; /* are tried in turn; NULL ends them */
     const char *authorities;                      /* a file in PEM; NULL: no TLS */
     const char *certificate, *key;                /* likewise; NULL: none is shown */
@@ -23,6 +23,9 @@ struct client_settings { /* the texts are borrowed */
     int32_t connect_s;                            /* the limit until the login is done; 0: ten seconds */
     bool greets;                                  /* without a password, PING takes the place of the login */
 };
+
+/* Writes the address of the settings for messages, and returns the text. */
+const char *transport_name(const struct client_settings *settings, char text[ADDRESS_TEXT_MAX]);
 
 struct transport;
 

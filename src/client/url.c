@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "net/stream.h"
+
 /* Copies a part of a URL, and replaces each %XX by its byte. Returns false if it is too long. */
 static bool decode(const char *from, const char *end, char *to, size_t room)
 {
@@ -36,20 +38,36 @@ static bool read_address(struct url *url, const char *text, struct mailraft_erro
            error_raise(err, &CONFIG_ERROR, "a URL needs a host, and may have a port from 1 to 65535");
 }
 
+static bool read_socket(struct url *url, const char *text, struct mailraft_error *err)
+{
+    url->path = "";
+    return (text[0] != '\0' && decode(text, text + strlen(text), url->address.host, UNIX_PATH_BYTES)) ||
+           error_raise(err, &CONFIG_ERROR, "unix:// needs the path of a socket, of at most %d bytes",
+                       UNIX_PATH_BYTES - 1);
+}
+
+/* Returns the @ behind the login, or NULL. The path of a socket may have one, too. rest: what follows "://". */
+static char *end_of_login(const char *rest)
+{
+    return rest[0] == '/' ? NULL : strrchr(rest, '@');
+}
+
 bool url_parse(const char *text, struct url *url, struct mailraft_error *err)
 {
     *url = (struct url){.has_tls = strncmp(text, "rediss://", 9) == 0};
-    if (!url->has_tls && strncmp(text, "redis://", 8) != 0)
-        return error_raise(err, &CONFIG_ERROR, "a URL must begin with redis:// or rediss://");
-    const char *rest = strchr(text, '/') + 2, *at = strrchr(rest, '@');
+    bool is_socket = strncmp(text, "unix://", 7) == 0;
+    if (!url->has_tls && !is_socket && strncmp(text, "redis://", 8) != 0)
+        return error_raise(err, &CONFIG_ERROR, "a URL must begin with redis://, rediss:// or unix://");
+    const char *rest = strchr(text, '/') + 2, *at = end_of_login(rest);
     if (at != NULL && !read_login(url, rest, at))
         return error_raise(err, &CONFIG_ERROR, "the user or the password in a URL is too long");
-    return read_address(url, at != NULL ? at + 1 : rest, err);
+    rest = at != NULL ? at + 1 : rest;
+    return is_socket ? read_socket(url, rest, err) : read_address(url, rest, err);
 }
 
 void url_hide_password(char *text)
 {
-    char *rest = strstr(text, "://"), *at = strrchr(text, '@');
+    char *rest = strstr(text, "://"), *at = rest != NULL ? end_of_login(rest + 3) : NULL;
     char *colon = rest != NULL ? strchr(rest + 1, ':') : NULL;
     if (colon != NULL && at != NULL && colon < at)
         memset(colon + 1, '*', (size_t)(at - colon - 1));

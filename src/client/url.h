@@ -1,4 +1,5 @@
-/* url.h - reads redis://[USER[:PASSWORD]@]HOST[:PORT][/PATH], and rediss://... for TLS.
+/* url.h - reads redis://[USER[:PASSWORD]@]HOST[:PORT][/PATH], rediss://... for TLS, and
+ * unix://[USER[:PASSWORD]@]PATH for a Unix socket.
  *
  * Errors:    CONFIG_ERROR. No message shows a part of the URL, because it may hold a password. */
 #ifndef CLIENT_URL_H
@@ -9,7 +10,7 @@
 
 struct url {
     bool has_tls;
-    struct address address;
+    struct address address;               /* as in struct client_settings */
     char user[256];                       /* empty: the default one */
     char password[CONFIG_SECRET_MAX + 1]; /* empty: there is none */
     const char *path;                     /* what follows the slash behind the port; points into the text */

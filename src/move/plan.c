@@ -102,6 +102,8 @@ static bool read_side(struct side *side, const char *text, const char *const *fi
             return error_raise(err, &CONFIG_ERROR, "write redis://HOST:PORT for a server, or ./NAME for such a file");
         return true;
     }
+    if (!has_tls && strncmp(text, "redis://", 8) != 0)
+        return error_raise(err, &CONFIG_ERROR, "a URL must begin with redis:// or rediss://");
     if (!url_parse(text, &side->url, err))
         return false;
     if (side->url.path[0] != '\0')

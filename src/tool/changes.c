@@ -271,10 +271,8 @@ static int carry_out(struct tool *tool, struct change change)
     }
     if (upshot == AGAIN && change.may_have_begun && error_is(&tool->err, &NETWORK_ERROR))
         return tool_fail(
-            tool, TOOL_UNKNOWN,
-            "No progress within --timeout: %s. The change may go on. Repeat the command to wait for it, or "
-            "send RAFT CANCEL",
-            tool->err.message);
+            tool, TOOL_UNKNOWN, "No progress within --timeout: %s. The change may go on: %s", tool->err.message,
+            change.kind == TRANSFER ? "see mailraft status" : "repeat the command to wait for it, or send RAFT CANCEL");
     if (upshot == AGAIN)
         error_prefix(&tool->err, "Nothing was changed within --timeout");
     return tool_failed(tool);

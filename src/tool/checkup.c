@@ -211,7 +211,8 @@ static void check_ports(struct checkup *checkup, int64_t id, const struct json_o
 
 static void check_certificate(struct checkup *checkup, int64_t id, const struct json_object *setup)
 {
-    static const char CURE[] = "Renew it, and copy the new files over the old ones. The node loads them by itself.";
+    static const char CURE[] =
+        "Run `mailraft init --renew`, or ask your own authority. The node loads the new files by itself.";
     int64_t left_s = number_at(setup, "certificate_left_s");
     if (field_at(setup, "certificate_left_s") == NULL || left_s >= RENEW_WITHIN_S)
         return;

@@ -21,7 +21,7 @@ const struct tool_option CONTACT_OPTIONS[] = {
     {"config", "FILE", "find the cluster in this config. Default: ./" NEAR_CONFIG ", " SYSTEM_CONFIG},
     {"id", "N", "this machine's node, if neither the config nor " SERVICE_OPTIONS " names it"},
     {"node", "HOST:PORT", "call only this node, with the config's password and TLS"},
-    {"url", "URL", "call redis://[USER@]HOST[:PORT], or rediss://... for TLS. Default: $MAILRAFT_URL"},
+    {"url", "URL", "redis://[USER@]HOST[:PORT], rediss://... for TLS, or unix://PATH. Default: $MAILRAFT_URL"},
     {"user", "NAME", "log in as this user"},
     {"password-file", "FILE", "a file, a pipe, or - for standard input. Default: the config's, or $REDISCLI_AUTH"},
     {"tls-ca", "FILE", "use TLS, and trust these authorities"},
@@ -119,7 +119,7 @@ static void add_candidate(struct contact *contact, const struct address *address
     for (int i = 0; i < contact->address_count; i++)
         if (address_same(&contact->addresses[i], address))
             return;
-    if (address->port != 0 && contact->address_count < CONTACT_ADDRESSES_MAX)
+    if (address->host[0] != '\0' && contact->address_count < CONTACT_ADDRESSES_MAX)
         contact->addresses[contact->address_count++] = *address;
 }
 
@@ -129,16 +129,23 @@ void contact_learn(struct tool *tool, const struct address *address)
         add_candidate(tool->contact, address);
 }
 
+/* A socket's path, or a loopback address in listen.operator, means our node only on that node's machine. The socket
+ * comes first there, because it works even if a certificate has expired. */
 static bool take_members(struct contact *contact, struct mailraft_error *err)
 {
     const struct config *config = contact->config;
+    const struct clients_settings *clients = &config->service.clients;
+    bool is_at_home = strcmp(config->path, SYSTEM_CONFIG) == 0;
+    struct address socket = {.port = 0};
+    strcpy(socket.host, clients->listen_unix);
+    if (is_at_home || config->service.sessions.client.port == 0)
+        add_candidate(contact, &socket);
     add_candidate(contact, &config->service.sessions.client);
+    if (is_at_home && address_is_loopback(&clients->listen_operator))
+        add_candidate(contact, &clients->listen_operator);
     for (int i = 0; i < config->node.members.count; i++)
         add_candidate(contact, &config->node.members.list[i].client);
-    /* The host of listen.operator may be a loopback address, which means our node only on that node's machine. */
-    if (strcmp(config->path, SYSTEM_CONFIG) == 0)
-        add_candidate(contact, &config->service.clients.listen_operator);
-    contact->settings.second_port = config->service.clients.listen_operator.port;
+    contact->settings.second_port = clients->listen_operator.port;
     return contact->address_count > 0 ||
            error_raise(err, &CONFIG_ERROR, "%s has no address for clients; use --node", config->path);
 }
@@ -306,6 +313,9 @@ struct remote *contact_connect(struct tool *tool)
     if (contact->is_connected)
         return &contact->remote;
     tool->err = worst;
+    if (error_is(&worst, &PROTOCOL_ERROR) && contact->settings.certificate != NULL && !tool_flag(tool, "tls-cert"))
+        error_raise(&tool->err, &PROTOCOL_ERROR,
+                    "%s; we showed the node's certificate, so try --tls-cert and --tls-key", worst.message);
     if (error_is(&worst, &NETWORK_ERROR) && contact->address_count > 1)
         error_prefix(&tool->err, "None of %d addresses answers", contact->address_count);
     return NULL;

@@ -181,12 +181,16 @@ static int run_doctor(struct tool *tool)
     return problems > 0 ? TOOL_ATTENTION : unseen > 0 ? TOOL_UNKNOWN : TOOL_DONE;
 }
 
+static const struct tool_option OPTIONS[] = {
+    {"skip", "CHECK,...", "leave out checks whose risk you accept"},
+    {.name = NULL},
+};
+
 const struct subcommand DOCTOR_COMMAND = {
     .name = "doctor",
     .summary = "judge the cluster for production, and give the cure for each finding",
     .details =
         "The checks are health, voters, machines, timeouts, ports, certificates, memory, history and versions.\n",
-    .options =
-        (const struct tool_option[]){{"skip", "CHECK,...", "leave out checks whose risk you accept"}, {.name = NULL}},
+    .options = OPTIONS,
     .run = run_doctor,
 };

@@ -9,6 +9,9 @@
 /* A survey takes at most a second. But a node that does not know its users lets the command wait for a leader. */
 #define LEADERLESS_WAIT_MS 2000
 
+#define LOOKS         3
+#define LOOK_EVERY_MS 250
+
 /* ---- A survey from the commands of earlier releases ---- */
 
 /* Returns what follows a name in the text of INFO, or an empty text. name: such as "\nraft_term:". */
@@ -129,7 +132,7 @@ static int rank_of(const struct json_object *survey)
            (field_at(survey, "partial") == NULL ? RANK_WHOLE : 0);
 }
 
-struct json_object *examine(struct tool *tool)
+static struct json_object *examine_best(struct tool *tool)
 {
     int position, last_position = -1, best_position = 0;
     struct json_object *best = NULL;
@@ -148,4 +151,24 @@ struct json_object *examine(struct tool *tool)
     while (best != NULL && tool->contact->current != best_position)
         contact_move_on(tool);
     return best;
+}
+
+/* An election takes a moment, and a member that has just started or joined is behind for a heartbeat or two. */
+static bool may_pass_soon(const struct json_object *survey)
+{
+    JSON_FOR_EACH (member, field_at(survey, "members"))
+        if (!flag_at(member, "answers"))
+            return false;
+    return survey != NULL && strcmp(text_at(field_at(survey, "summary"), "tone"), "good") != 0;
+}
+
+struct json_object *examine(struct tool *tool)
+{
+    struct json_object *survey = examine_best(tool);
+    for (int look = 1; look < LOOKS && may_pass_soon(survey); look++) {
+        json_object_put(survey);
+        tool_sleep_ms(LOOK_EVERY_MS);
+        survey = examine_best(tool);
+    }
+    return survey;
 }

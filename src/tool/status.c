@@ -3,10 +3,12 @@
 #include <string.h>
 
 #include "admin/attention.h"
+#include "base/clock.h"
 #include "tool/contact.h"
 #include "tool/examine.h"
 
-#define CELL_MAX 32
+#define CELL_MAX     32
+#define WAIT_STEP_MS 250
 
 /* Copies a field under the name that scripts know. The survey's own format may change. */
 static void keep(struct json_object *to, const char *name, const struct json_object *from, const char *key)
@@ -99,9 +101,28 @@ static void print_members(struct tool *tool)
 #undef ROW
 }
 
+/* ---- The whole ---- */
+
+/* Examines the cluster until all is well, or the time is over. A refused login or certificate ends the wait. */
+static struct json_object *await_health(struct tool *tool, int64_t deadline_us)
+{
+    for (;;) {
+        struct json_object *survey = examine(tool);
+        bool is_final = survey != NULL ? strcmp(text_at(field_at(survey, "summary"), "tone"), "good") == 0
+                                       : !error_is(&tool->err, &NETWORK_ERROR) || error_is(&tool->err, &PROTOCOL_ERROR);
+        if (is_final || clock_now_us() >= deadline_us)
+            return survey;
+        json_object_put(survey);
+        tool_sleep_ms(WAIT_STEP_MS);
+    }
+}
+
 static int run_status(struct tool *tool)
 {
-    struct json_object *survey = examine(tool), *result = tool->result;
+    int64_t wait_s = 0;
+    if (!tool_option_number(tool, "wait", 0, INT32_MAX, &wait_s))
+        return tool_failed(tool);
+    struct json_object *survey = await_health(tool, clock_now_us() + wait_s * 1000000), *result = tool->result;
     if (survey == NULL)
         return tool_failed(tool);
     fill_result(result, survey);
@@ -121,8 +142,14 @@ static int run_status(struct tool *tool)
     return strcmp(health, "good") == 0 ? TOOL_DONE : strcmp(health, "unknown") == 0 ? TOOL_UNKNOWN : TOOL_ATTENTION;
 }
 
+static const struct tool_option OPTIONS[] = {
+    {"wait", "SECONDS", "first wait up to this long until all is well, as after a start"},
+    {.name = NULL},
+};
+
 const struct subcommand STATUS_COMMAND = {
     .name = "status",
     .summary = "show the members, and what needs attention",
+    .options = OPTIONS,
     .run = run_status,
 };

@@ -160,13 +160,6 @@ static void add_moment(struct json_object *object, struct rewind_moment moment)
     add_text(object, "time", time_of(moment, time));
 }
 
-static struct json_object *add_object(struct json_object *parent, const char *key)
-{
-    struct json_object *object = json_object_new_object();
-    json_object_object_add(parent, key, object);
-    return object;
-}
-
 /* Says what a flush has removed, and adds it to a JSON object. */
 static void report_flush(struct tool *tool, const struct flush *flush, struct json_object *object)
 {

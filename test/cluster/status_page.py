@@ -240,7 +240,7 @@ def lose_the_node(browser, cluster, home):
 def show_markup_as_text(browser):
     """Few of these texts can come from a config, so the test puts the markup into the node's answers."""
     browser.value("""(markup => {
-        const hostile = {...newest, cluster: markup, failures: {a: markup},
+        const hostile = {...newest, cluster: markup, summary: {tone: 'bad', headline: markup, lines: [markup]},
                          why: `${markup}\\n2026-01-01T00:00:00.000Z +0.0 ms  node 1 ${markup}\\n${markup}`,
                          members: newest.members.map(member => ({...member, peer: markup}))};
         window.fetch = async () => new Response(JSON.stringify(hostile));
@@ -250,19 +250,13 @@ def show_markup_as_text(browser):
     assert browser.value("document.querySelectorAll('img, #injected').length") == 0
 
 
-def admit_trouble(browser, cluster, home):
-    """Changes the answers again, because these states are short or rare in a real cluster."""
-    views = [{"id": id, "state": "ok" if id == home else "down"} for id in cluster.members]
-    leading = json.dumps({"role": "LEADER", "leads": True, "views": views})
-    stuck = json.dumps({"stuck": [{"from": 7, "to": 8, "channels": ["bulk"]}]})
-    for figures, tone, summary in [
-            (f"{{...member.figures, ...{stuck}}}", "bad", "The bulk link from node 7 to node 8 is stuck"),
-            ("{...member.figures, leader_id: 9}", "warn", f"^Node {home} follows node 9, but has no report"),
-            (f"{{...member.figures, ...{leading}}}", "bad", f"^Node {home} has lost its majority1 of 3"),
-            ("{}", "bad", "^This page cannot read")]:
-        browser.value(f"""(members => window.fetch = async () => new Response(JSON.stringify({{...newest, members}})))(
-            newest.members.map(member => member.id === {home} ? {{...member, figures: {figures}}} : member))""")
-        browser.expect(f"#summary.{tone}", summary)
+def admit_trouble(browser: Browser) -> None:
+    """Changes the answers again. test/unit/admin/attention_test.c has the rules for the summary."""
+    warning = {"tone": "warn", "headline": "Look", "lines": ["One.", "Two."]}
+    for summary, tone, shown in (warning, "warn", "^LookOne.Two.$"), (None, "bad", "^This page cannot read"):
+        answer = f"{{...newest, summary: {json.dumps(summary)}}}"
+        browser.value(f"(text => window.fetch = async () => new Response(text))(JSON.stringify({answer}))")
+        browser.expect(f"#summary.{tone}", shown)
     browser.expect(".lost #link", "Not live")
 
 
@@ -288,7 +282,7 @@ def main():
         lose_the_node(browser, cluster, home)
         show_markup_as_text(browser)
         check_conduct(browser, cluster.members[home]["admin"])
-        admit_trouble(browser, cluster, home)
+        admit_trouble(browser)
     if PICTURES:
         from PIL import Image
         whole = Image.open(f"{PICTURES}/light.png").convert("RGB")

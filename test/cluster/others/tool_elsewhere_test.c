@@ -1,0 +1,55 @@
+/* The program mailraft with nodes of an earlier release, and with the files and the port that it finds by default. */
+#include <string.h>
+
+#include "cluster/lib/serving.h"
+#include "cluster/lib/tool_run.h"
+
+Test(tool_elsewhere, runs_a_cluster_of_version_0_2_and_says_what_it_cannot_see)
+{
+    struct cluster *cluster = serving_new(3, STEADY);
+    cluster->program = "MAILRAFTD_c5c7137e";
+    for (int id = 1; id <= 3; id++)
+        cluster_start_node(cluster, id, NULL);
+    cluster_settle(cluster);
+    tool_await(cluster, 0, "Node 2 leads.", "mailraft transfer 2 --config node1.json");
+    const char *report = tool_await(cluster, 4, "\n2     leader     ok ", "mailraft status --config node1.json");
+    cr_assert_not_null(strstr(report, "its version is older than 0.3"), "%s", report);
+    tool_await(cluster, 0, "RAFT TRANSFER",
+               "mailraft transfer 1 --config node1.json && mailraft why --config node1.json");
+    tool_await(cluster, 4, "UNSEEN   ports         Nodes 1, 2, 3",
+               "mailraft doctor --skip machines --config node1.json");
+
+    cluster_stop(cluster, 3);
+    cluster->program = "MAILRAFTD";
+    cluster_start_node(cluster, 3, NULL);
+    tool_await(cluster, 0, "All is well", "mailraft status --config node1.json");
+    tool_await(cluster, 3, "Nodes 1, 2: The versions differ. This one is older than 0.3.",
+               "mailraft doctor --config node1.json");
+    tool_expect(cluster, 0, "Node 1 is removed.", "mailraft remove 1 --config node1.json");
+    cluster_free(cluster);
+}
+
+Test(tool_elsewhere, finds_the_config_and_the_id_of_the_package)
+{
+    struct cluster *cluster = serving_start(2, STEADY);
+    tool_expect(cluster, 0, "\"asked\":2,",
+                "unshare -rm sh -ec 'mount -t tmpfs none /etc; mkdir /etc/mailraft /etc/default; "
+                "cp node1.json /etc/mailraft/mailraft.json; "
+                "printf \"# --id 7\\nOPTIONS=\\\"--id 2 --rejoin-empty\\\"\\r\\n\" >/etc/default/mailraft; "
+                "mailraft status --json --wait 60'");
+    cluster_free(cluster);
+}
+
+Test(tool_elsewhere, finds_a_lone_node_and_sees_who_can_get_in)
+{
+    struct cluster *cluster = cluster_new(1, NULL);
+    const char *report = tool_expect(
+        cluster, 3, "Anybody who reaches the port for clients",
+        "unshare -rmn sh -ec 'mount -t tmpfs none /etc; ip link set lo up; "
+        "setpriv --pdeathsig KILL mailraftd --bind 0.0.0.0 --protected-mode no >log & mailraft status --wait 60; "
+        "mailraft doctor || :; redis-cli ACL SETUSER default \\>k3; REDISCLI_AUTH=k3 mailraft doctor'");
+    cr_assert_not_null(report = strstr(report, "\nOK\n"));
+    cr_assert_null(strstr(report, "Anybody"), "%s", report);
+    cr_assert_not_null(strstr(report, "passwords and data that are not encrypted"), "%s", report);
+    cluster_free(cluster);
+}

@@ -1,0 +1,147 @@
+/* Tests the checks of mailraft doctor: a cluster that is fit for production, with one thing changed at a time. */
+#include "tool/checkup.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "check.h"
+
+#define GUARDED "{'reachable':true,'encrypted':true,'authenticated':true}"
+#define MEMBER                                                                                                         \
+    "{'id':%d,'voter':true,'answers':true,'peer':'raft%d:7101','figures':{'memory_bytes':10,'memory_bytes_max':100,"   \
+    "'setup':{'version':'0.3.0','feature_allowed':6,'feature_highest':6,'machine':'m%d','election_min_us':150000,"     \
+    "'heartbeat_us':50000,'slow_sync_us':8192,'memory_bytes_max':1073741824,'available_bytes':1073741824,"             \
+    "'memory_fits':true,'history_wanted_us':3600000000,'history_us':600000000,'certificate_left_s':2592000,"           \
+    "'peers':" GUARDED ",'clients':" GUARDED "}}}"
+
+#define SETUP(Position) "/members/" #Position "/figures/setup"
+
+static struct checkup checkup;
+
+static void begin(int count)
+{
+    checkup = (struct checkup){.survey = json_tokener_parse("{'id':1,'leader':1,'summary':{'tone':'good'}}")};
+    struct json_object *members = add_list(checkup.survey, "members");
+    for (int id = 1; id <= count; id++) {
+        char text[1024];
+        snprintf(text, sizeof text, MEMBER, id, id, id);
+        json_object_array_add(members, json_tokener_parse(text));
+    }
+}
+
+static void set(const char *path, const char *value)
+{
+    cr_assert_eq(json_pointer_set(&checkup.survey, path, json_tokener_parse(value)), 0, "%s", path);
+}
+
+/* Runs all checks, and frees the survey. Returns a line for each finding with its cure, and for each unseen part. */
+static const char *report(void)
+{
+    static char text[4096];
+    char *end = text;
+    *end = '\0';
+    checkup.findings = add_list(checkup.survey, "findings");
+    checkup.unseen = add_list(checkup.survey, "unseen");
+    for (const struct check_rule *rule = CHECK_RULES; rule->name != NULL; rule++)
+        checkup_run(&checkup, rule);
+    JSON_FOR_EACH (entry, checkup.findings)
+        end += sprintf(end, "%s %s %s %s\n", text_at(entry, "check"), json_object_get_string(field_at(entry, "nodes")),
+                       text_at(entry, "finding"), text_at(entry, "cure"));
+    JSON_FOR_EACH (entry, checkup.unseen)
+        end += sprintf(end, "?%s %s\n", text_at(entry, "check"), json_object_get_string(field_at(entry, "nodes")));
+    json_object_put(checkup.survey);
+    return text;
+}
+
+static void assert_only(const char *beginning)
+{
+    const char *text = report();
+    cr_assert_eq(strncmp(text, beginning, strlen(beginning)), 0, "%s", text);
+    cr_assert_str_eq(strchr(text, '\n'), "\n");
+}
+
+Test(checkup, wants_an_odd_number_of_at_least_three_voters)
+{
+    begin(3);
+    cr_assert_str_eq(report(), "");
+    begin(1);
+    assert_only("voters [ ] The cluster has one voter");
+    begin(4);
+    assert_only("voters [ ] 4 voters survive no more failures than 3.");
+    begin(4);
+    set("/members/3/voter", "false");
+    set(SETUP(3) "/machine", "'m1'");
+    cr_assert_str_eq(report(), "");
+}
+
+Test(checkup, finds_each_weak_spot_and_nothing_else)
+{
+    static const char *const CASES[][3] = {
+        {"/summary", "{'tone':'warn','headline':'Oh','lines':['No.']}", "health [ ] Oh. No."},
+        {SETUP(2) "/machine", "'m2'", "machines [ 2, 3 ] 2 voters run on the machine of node 2. If it fails, the cl"},
+        {SETUP(2) "/slow_sync_us", "262144", "timeouts [ 1, 2, 3 ] The election timeout begins at 150 ms, but a round"},
+        {SETUP(1) "/election_min_us", "99000", "timeouts [ 2 ] The election timeout begins at 99 ms, but the leader"},
+        {SETUP(1) "/peers/authenticated", "false", "ports [ 2 ] Anybody who reaches the port for peers"},
+        {SETUP(1) "/peers/encrypted", "false", "ports [ 2 ] The port for peers takes"},
+        {SETUP(1) "/clients/authenticated", "false", "ports [ 2 ] Anybody who reaches the port for clients"},
+        {SETUP(1) "/clients/encrypted", "false", "ports [ 2 ] The port for clients takes"},
+        {SETUP(1) "/unlocks_default_user", "true", "ports [ 2 ] The default user has all rights"},
+        {SETUP(0) "/certificate_left_s", "2591999", "certificates [ 1 ] A certificate in the node's chain expires"},
+        {SETUP(0) "/certificate_left_s", "-5", "certificates [ 1 ] A certificate in the node's chain has expired"},
+        {"/members/0/figures/memory_bytes", "81", "memory [ ] The data takes 81 B of 100 B."},
+        {SETUP(2) "/memory_fits", "false", "memory [ 3 ] The data may take 1.0 GiB"},
+        {SETUP(2) "/memory_bytes_max", "536870912", "memory [ 3 ] A limit of 512 MiB holds the whole cluster back."},
+        {SETUP(2) "/history_cut_short", "true", "history [ 3 ] For lack of space, the history reaches back only 10 of"},
+        {SETUP(2) "/feature_allowed", "5", "versions [ 3 ] feature_level_max holds the cluster at level 5 of 6."},
+    };
+    for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
+        begin(3);
+        set(CASES[i][0], CASES[i][1]);
+        assert_only(CASES[i][2]);
+    }
+}
+
+Test(checkup, the_cure_for_a_slow_network_passes_the_check)
+{
+    begin(3);
+    checkup.round_trip_us = 200000;
+    cr_assert_not_null(strstr(report(), "{\"min\": 450, \"max\": 900} and \"heartbeat_ms\": 150 "));
+    begin(3);
+    checkup.round_trip_us = 200000;
+    set(SETUP(0) "/heartbeat_us", "150000");
+    set(SETUP(0) "/election_min_us", "450000");
+    set(SETUP(1) "/election_min_us", "450000");
+    assert_only("timeouts [ 3 ]");
+}
+
+Test(checkup, a_port_needs_no_requirepass_on_loopback_or_if_acl_guards_it)
+{
+    begin(3);
+    set(SETUP(0) "/clients", "{'reachable':false}");
+    set(SETUP(0) "/peers", "{'reachable':false}");
+    cr_assert_str_eq(report(), "");
+    begin(3);
+    set(SETUP(0) "/clients/authenticated", "false");
+    checkup.acl_guards_default = true;
+    cr_assert_str_eq(report(), "");
+}
+
+Test(checkup, one_history_is_enough)
+{
+    for (int keepers = 0; keepers <= 1; keepers++) {
+        begin(3);
+        set(SETUP(0) "/history_wanted_us", "0");
+        set(SETUP(1) "/history_wanted_us", keepers > 0 ? "1000" : "0");
+        set(SETUP(2) "/history_wanted_us", "0");
+        cr_assert_eq(strstr(report(), "No node keeps a history") != NULL, keepers == 0);
+    }
+}
+
+Test(checkup, the_last_figures_of_a_silent_member_prove_nothing)
+{
+    begin(3);
+    set("/members/1/answers", "false");
+    checkup.round_trip_us = -1;
+    cr_assert_str_eq(report(), "?machines [ 2 ]\n?timeouts [ 2 ]\n?ports [ 2 ]\n?certificates [ 2 ]\n?memory [ 2 ]\n"
+                               "?history [ 2 ]\n?versions [ 2 ]\n");
+}
