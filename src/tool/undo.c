@@ -136,7 +136,8 @@ static bool play_to_present(struct undo *undo, const struct rewind_observer *obs
 static void note_played(struct undo *undo, struct rewind_moment moment)
 {
     undo->played = moment;
-    show_progress(undo, "Reading the history: entry", moment.index, undo->newest_index);
+    if (moment.index <= undo->newest_index)
+        show_progress(undo, "Reading the history: entry", moment.index, undo->newest_index);
 }
 
 /* FLUSHALL, a transaction and a script flush several databases in one entry. */
@@ -330,20 +331,19 @@ static void show_plan(struct undo *undo)
     static const struct {
         const char *name, *keeping, *replacing;
     } ROWS[FATE_COUNT] = {
-        [FATE_MISSING] = {"missing", "come back, with their dates of expiry", NULL},
-        [FATE_PRESENT] = {"present", "have their old value already", NULL},
-        [FATE_EXPIRED] = {"expired", "would have expired by now, and do not come back", NULL},
-        [FATE_WRITTEN] = {"written", "were written since, and keep their new value",
-                          "were written since, and LOSE their new value"},
-        [FATE_DELETED] = {"deleted", "were written and deleted since, and do not come back",
-                          "were written and deleted since, and come back"},
+        [FATE_MISSING] = {"missing", "missing: brought back, with their dates of expiry", NULL},
+        [FATE_PRESENT] = {"present", "present with the old value: left alone", NULL},
+        [FATE_EXPIRED] = {"expired", "expired by now: left out", NULL},
+        [FATE_WRITTEN] = {"written", "written since: left alone", "written since: REPLACED by the old value"},
+        [FATE_DELETED] = {"deleted", "written and deleted since: left out", "written and deleted since: brought back"},
     };
     struct tool *tool = undo->tool;
     struct json_object *plan = add_object(tool->result, "plan");
     undo->changed = add_list(tool->result, "changed");
     lost_keys_list(&undo->keys, count_key, undo);
     report_flush(tool, &undo->flush, add_object(tool->result, "flush"));
-    tool_say(tool, "The plan for %s:", tool_flag(tool, "db") || tool_flag(tool, "match") ? "the chosen keys" : "them");
+    tool_say(tool,
+             "The plan for %s:", tool_flag(tool, "db") || tool_flag(tool, "match") ? "the chosen keys" : "its keys");
     for (int fate = 0; fate < FATE_COUNT; fate++) {
         add_number(plan, ROWS[fate].name, undo->counts[fate]);
         if (undo->counts[fate] > 0 || fate == FATE_MISSING)
@@ -376,14 +376,13 @@ static FILE *open_terminal(const struct tool *tool)
     return is_taken ? fopen("/dev/tty", "re") : NULL;
 }
 
-static bool confirm(struct undo *undo)
+static bool confirm(struct tool *tool)
 {
-    struct tool *tool = undo->tool;
     char line[64] = "", answer[8] = "";
     FILE *terminal = open_terminal(tool);
     if (terminal == NULL)
         return error_raise(&tool->err, &CONFIG_ERROR, "Nothing was changed. There is no terminal to ask, so use --yes");
-    fprintf(stderr, "Bring back %" PRIu64 " keys? [y/N] ", planned_count(undo));
+    fputs("Carry this plan out? [y/N] ", stderr);
     bool agrees = fgets(line, sizeof line, terminal) != NULL && sscanf(line, "%7s", answer) == 1 &&
                   (strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0);
     fclose(terminal);
@@ -423,7 +422,7 @@ static int take_back(struct undo *undo)
         return tool_failed(tool);
     show_plan(undo);
     bool asks = planned_count(undo) > 0 && !tool_flag(tool, "yes");
-    if ((asks && !confirm(undo)) || (planned_count(undo) > 0 && !send_keys(undo)))
+    if ((asks && !confirm(tool)) || (planned_count(undo) > 0 && !send_keys(undo)))
         return tool_failed(tool);
     uint64_t kept = undo->overtaken + (undo->replaces ? 0 : changed_count(undo));
     add_number(tool->result, "restored", undo->sent - undo->overtaken);

@@ -32,7 +32,7 @@ Test(undo, brings_back_every_kind_of_key_with_its_expiry)
               "mailraft undo | grep \"index=$index flushed db=0,2,15 keys=9\"\n"
               "mailraft undo $index --yes | grep 'restored=9 kept=0'\n"
               "mailraft-move --compare before.snap redis://127.0.0.1:${port[2]} | grep 'keys=9 differences=0'\n"
-              "mailraft undo $index | grep '9 have their old value'\n"
+              "mailraft undo $index | grep '9 present with the old value'\n"
               "printf '%%s\\n' 'SET \"\\x00\\xff\" 2' | cli; mailraft undo $index --keep --json | grep "
               "'\"key_hex\":\"00ff\"'");
     cluster_free(cluster);
@@ -51,7 +51,7 @@ Test(undo, leaves_what_has_changed_since_alone_unless_it_is_told_to_replace_it)
                         "test \"$(cli MGET written deleted job expired fresh | paste -sd ,)\" = new,,old,,new\n"
                         "cli DEL job; mailraft undo $index --yes --keep | grep 'restored=0 kept=3'\n"
                         "mailraft undo $index --yes --replace --match '*ed' | grep 'restored=1 kept=0'\n"
-                        "mailraft undo $index --yes --replace --match 'w*' | grep '1 were written since, and LOSE'\n"
+                        "mailraft undo $index --yes --replace --match 'w*' | grep '1 written since: REPLACED'\n"
                         "test \"$(cli MGET written deleted job expired fresh | paste -sd ,)\" = old,old,,,new");
     cluster_free(cluster);
 }
@@ -80,7 +80,7 @@ Test(undo, asks_first_and_keeps_a_key_that_is_written_while_it_asks)
                   "cli MSET a old b old; cli FLUSHALL; index=$(last_flush)\n"
                   "echo y | fails 2 'use --yes' mailraft undo $index\n"
                   "if echo n | script -qec \"mailraft undo $index\" /dev/null; then false; fi; test $(cli DBSIZE) = 0\n"
-                  "status=0; { soon grep -qs 'Bring back 3 keys' out; cli SET a new >/dev/null; echo y; } |\n"
+                  "status=0; { soon grep -qs 'Carry this plan out' out; cli SET a new >/dev/null; echo y; } |\n"
                   "    script -qec \"mailraft undo $index --replace\" /dev/null >out || status=$?\n"
                   "test $status = 3; grep 'key=\"a\" was written meanwhile' out\n"
                   "test $(cli MGET a b | paste -sd ,) = new,old");
