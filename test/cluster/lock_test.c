@@ -13,6 +13,12 @@
     ">family\n"                                                                                                        \
     "started() { soon test -s guard; guard=$(<guard); rm guard; if is_gone; then false; fi; }\n"
 
+#ifdef CHECK_PLAIN_RUNNER
+#define FAILOVER_TTL_S 30 /* each covers two elections with the timeouts of STEADY */
+#else
+#define FAILOVER_TTL_S 12
+#endif
+
 TestSuite(lock, .timeout = 240);
 
 static struct cluster *start(int count)
@@ -77,13 +83,13 @@ static void outlive_leader(const char *signal)
     int leader = cluster_settle(cluster), other = leader % 3 + 1;
     cluster_shell(cluster,
                   FRAME
-                  "mailraft lock --url redis://127.0.0.1:${port[%d]} job -- \\\n"
+                  "mailraft lock --ttl %d --url redis://127.0.0.1:${port[%d]} job -- \\\n"
                   "    sh -c 'touch ready; until test -e enough; do sleep 0.1; done' &\n"
                   "soon test -e ready; kill -%s ${pid[%d]}; cli() { timeout 2 redis-cli -p ${port[%d]} \"$@\"; }\n"
-                  "soon eval 'cli SET clock 1 PX 10000 | grep OK'\n"
+                  "soon eval 'cli SET clock 1 EX %d | grep OK'\n"
                   "soon eval 'cli EXISTS clock | grep -x 0'; test $(cli EXISTS job) = 1\n"
                   "touch enough; ends 0 $!; test $(cli EXISTS job) = 0",
-                  leader, signal, leader, other);
+                  FAILOVER_TTL_S, leader, signal, leader, other, FAILOVER_TTL_S);
     cluster_free(cluster);
 }
 
@@ -114,9 +120,9 @@ Test(lock, ends_the_command_in_time_if_the_tool_or_its_guard_is_stopped_or_kille
 {
     struct cluster *cluster = start(1);
     cluster_shell(cluster, FRAME
-                  "hold() { setsid mailraft lock --ttl 5 $1 -- sh family & tool=$!; started; }\n"
+                  "hold() { setsid mailraft lock $* -- sh family & tool=$!; started; }\n"
                   "hold a; kill -STOP $tool; mailraft lock a -- flock -n alive true; kill -CONT $tool; ends 125 $tool\n"
-                  "hold b; kill -KILL -- -$tool; mailraft lock b -- flock -n alive true\n"
+                  "hold b --ttl 5; kill -KILL -- -$tool; mailraft lock b -- flock -n alive true\n"
                   "hold c; kill -KILL $guard; ends 125 $tool; is_gone; test $(cli EXISTS c) = 0\n"
                   "sed -i 's/(setsid[^;]*;//' family\n"
                   "hold d; kill -STOP $tool $guard; kill -KILL $tool $guard; soon is_gone");

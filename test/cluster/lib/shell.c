@@ -5,6 +5,8 @@
 
 #include "base/buffer.h"
 
+#define SCRIPT_WAIT_MS 90000 /* beside the usual deadline, because a script runs many programs */
+
 static const char FRAME[] =
     "exec >&2; manual=$PWD/conf/manual; eval \"$2\"\n"
     "PATH=$(dirname \"$(realpath \"$MAILRAFTD\")\"):$PATH; cd \"$1\"\n"
@@ -30,6 +32,8 @@ void cluster_shell(const struct cluster *cluster, const char *format, ...)
     process_start(&bash, "bash",
                   (const char *[]){"bash", "-c", FRAME, script, cluster->folder, (const char *)nodes.bytes, NULL},
                   NULL);
+    for (int64_t end_ms = process_now_ms() + SCRIPT_WAIT_MS; bash.outputs[1] >= 0 && process_now_ms() < end_ms;)
+        process_read((struct process *[]){&bash}, 1, 100);
     int status = process_await_end(&bash);
     cr_assert_eq(status, 0, "%s", bash.printed[1].text);
     process_fini(&bash);
