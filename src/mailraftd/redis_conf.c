@@ -239,40 +239,36 @@ bool redis_conf_read_text(struct redis_conf *conf, const char *name, const char 
 
 /* ---- Files ---- */
 
-/* Reads a file or a pipe to its end, and puts a zero behind the text, which does not count. */
-static bool read_all(int fd, const char *name, struct mailraft_buffer *text, struct mailraft_error *err)
+/* Reads a file or a pipe to its end. text: has CONFIG_BYTES_MAX + 1 zeros. */
+static bool read_all(int fd, const char *name, char *text, size_t *size, struct mailraft_error *err)
 {
-    char part[4096];
-    ssize_t got;
-    while (text->size <= CONFIG_BYTES_MAX && (got = read(fd, part, sizeof part)) != 0) {
+    for (ssize_t got; (got = read(fd, text + *size, CONFIG_BYTES_MAX + 1 - *size)) != 0; *size += (size_t)got)
         if (got < 0)
             return error_raise_os(err, &CONFIG_ERROR, "Couldn't read %s", name);
-        mailraft_buffer_put(text, part, (size_t)got);
-    }
-    mailraft_buffer_put(text, "", 1);
-    return --text->size <= CONFIG_BYTES_MAX ||
+    return *size <= CONFIG_BYTES_MAX ||
            error_raise(err, &CONFIG_ERROR, "%s: is larger than %d bytes", name, CONFIG_BYTES_MAX);
 }
 
-static bool read_path(const char *path, struct mailraft_buffer *text, struct mailraft_error *err)
+static bool read_path(const char *path, char *text, size_t *size, struct mailraft_error *err)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return error_raise_os(err, &CONFIG_ERROR, "Couldn't open %s", path);
-    bool good = read_all(fd, path, text, err);
+    bool good = read_all(fd, path, text, size, err);
     close(fd);
     return good;
 }
 
 bool redis_conf_read_file(struct redis_conf *conf, const char *path, struct mailraft_error *err)
 {
-    struct mailraft_buffer text = {.bytes = NULL};
+    char *text = memory_new(CONFIG_BYTES_MAX + 1);
+    size_t size = 0;
     bool is_input = strcmp(path, "-") == 0;
     const char *name = is_input ? "standard input" : path;
     conf->file_count++;
-    bool good = (is_input ? read_all(STDIN_FILENO, name, &text, err) : read_path(path, &text, err)) &&
-                redis_conf_read_text(conf, name, (const char *)text.bytes, text.size, err);
-    buffer_fini(&text);
+    bool good = (is_input ? read_all(STDIN_FILENO, name, text, &size, err) : read_path(path, text, &size, err)) &&
+                redis_conf_read_text(conf, name, text, size, err);
+    memory_free(text);
     return good;
 }
 
@@ -285,16 +281,18 @@ bool redis_conf_recognizes(const char *path)
 {
     struct stat status;
     struct mailraft_error ignored;
-    struct mailraft_buffer text = {.bytes = NULL};
-    bool is_conf = strcmp(path, "-") == 0 || ends_with(path, ".conf");
-    if (strcmp(path, "-") != 0 && !ends_with(path, ".json") && stat(path, &status) == 0 && S_ISREG(status.st_mode) &&
-        read_path(path, &text, &ignored)) {
-        const char *first = skip_mark((const char *)text.bytes);
-        first += strspn(first, BLANKS);
-        if (*first != '\0')
-            is_conf = strchr("{[/", *first) == NULL && (is_conf || strstr(first, "\"cluster\"") == NULL);
-    }
-    buffer_fini(&text);
+    if (strcmp(path, "-") == 0)
+        return true;
+    bool is_conf = ends_with(path, ".conf");
+    if (ends_with(path, ".json") || stat(path, &status) != 0 || !S_ISREG(status.st_mode))
+        return is_conf;
+    char *text = memory_new(CONFIG_BYTES_MAX + 1);
+    size_t size = 0;
+    const char *first = read_path(path, text, &size, &ignored) ? skip_mark(text) : "";
+    first += strspn(first, BLANKS);
+    if (*first != '\0') /* JSON may be wrong, and begin with a comment */
+        is_conf = strchr("{[/", *first) == NULL && (is_conf || strstr(first, "\"cluster\"") == NULL);
+    memory_free(text);
     return is_conf;
 }
 

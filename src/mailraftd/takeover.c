@@ -72,6 +72,12 @@ static bool check_other_name(const struct redis_files *files, const char *name, 
 static bool check_folder(const struct redis_files *files, bool has_dump, struct mailraft_error *err)
 {
     struct disk_names names;
+    struct stat identity;
+    if (stat_identity(files->dir, &identity) && S_ISREG(identity.st_mode))
+        return error_raise(err, &LOCKED_ERROR,
+                           "%s is itself the data_dir of a node. Start that node with its config, or with the folder "
+                           "above as --dir if it is a lone node",
+                           files->dir);
     if (may_hold_data(files->append_folder))
         return refuse_append_only(files->append_folder, err);
     if (may_hold_data(files->append_file))

@@ -113,6 +113,7 @@ def a_node_starts_with_one_word_and_keeps_its_data_with_other_flags() -> None:
     assert client().set("key", "kept") and not listens(OTHER_HOST)
     node.kill()
     node.wait()
+    assert "is itself the data_dir of a node" in run("--dir", "mailraft-data").stderr
 
     node = start("--port", "7000", "--requirepass", "sesame", "--maxmemory", "64mb", "--maxclients", "99",
                  "--notify-keyspace-events", "E$", "--slowlog-max-len", "7", "--latency-monitor-threshold", "8")
