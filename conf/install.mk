@@ -8,7 +8,8 @@ TO            = $(DESTDIR)$(PREFIX)
 TOOL_PAGES    = tool install
 TOOL_SECTIONS = The tool mailraft|The folders of mailraft init
 MAN1_SECTIONS = Copying|Following a live Redis|The options of the mover
-MAN8_SECTIONS = Command line|The service|Stopping and upgrading
+MAN8_PAGES    = command-line redis-server install upgrading
+MAN8_SECTIONS = Command line|A lone node|The directives|The data of a Redis|The service|Stopping and upgrading
 MAN5_SECTIONS = Settings|Passwords|Certificates|Renewing them
 # $(call manual,PAGE,SUMMARY,SOURCES,SECTIONS) makes a man page from these sections of these pages of conf/manual.
 manual = awk -f bin/manual.awk -v page=$(1) -v summary='$(2)' -v sections='$(4)' -v version=$(VERSION) \
@@ -35,7 +36,7 @@ install: programs install-library
 	$(LUA_NOTICE) >$(B)/LICENSE.lua && install -m 644 $(B)/LICENSE.lua "$(TO)/share/doc/mailraft"
 	install -m 755 bin/cluster "$(TO)/bin/mailraft-cluster"
 	install -D -m 644 conf/completion.bash "$(TO)/share/bash-completion/completions/mailraftd"
-	@$(call manual,mailraftd.8,runs one node of a mailraft cluster,command-line install upgrading,$(MAN8_SECTIONS))
+	@$(call manual,mailraftd.8,runs one node of a mailraft cluster,$(MAN8_PAGES),$(MAN8_SECTIONS))
 	ln -sf mailraftd "$(TO)/share/bash-completion/completions/mailraft-move"
 	ln -sf mailraftd "$(TO)/share/bash-completion/completions/mailraft"
 	@$(call manual,mailraft.1,sets up and runs a mailraft cluster,$(TOOL_PAGES),$(TOOL_SECTIONS))
