@@ -3,22 +3,12 @@
 #include <string.h>
 #include <strings.h>
 
-#define TRANSLATED(names, form, usual, key)                                                                            \
-    {                                                                                                                  \
-        names, DIRECTIVE_TRANSLATED, VALUE_##form, usual, key, NULL                                                    \
-    }
-#define HARMLESS(form, names)                                                                                          \
-    {                                                                                                                  \
-        names, DIRECTIVE_HARMLESS, VALUE_##form, NULL, NULL, NULL                                                      \
-    }
-#define WARNED(names, form, usual, reason)                                                                             \
-    {                                                                                                                  \
-        names, DIRECTIVE_WARNED, VALUE_##form, usual, NULL, reason                                                     \
-    }
-#define REFUSED(names, form, usual, reason)                                                                            \
-    {                                                                                                                  \
-        names, DIRECTIVE_REFUSED, VALUE_##form, usual, NULL, reason                                                    \
-    }
+/* clang-format off */
+#define TRANSLATED(names, form, usual, key) {names, DIRECTIVE_TRANSLATED, VALUE_##form, usual, key, NULL}
+#define HARMLESS(form, names)               {names, DIRECTIVE_HARMLESS, VALUE_##form, NULL, NULL, NULL}
+#define WARNED(names, form, usual, reason)  {names, DIRECTIVE_WARNED, VALUE_##form, usual, NULL, reason}
+#define REFUSED(names, form, usual, reason) {names, DIRECTIVE_REFUSED, VALUE_##form, usual, NULL, reason}
+/* clang-format on */
 
 #define USERS_ARE_DATA "users are data here. Leave it out, and make each user once with ACL SETUSER"
 #define FIXED_CIPHERS  "the ciphers are fixed: those of TLS 1.3, and those of TLS 1.2 with forward secrecy and AEAD"
