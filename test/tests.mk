@@ -311,7 +311,7 @@ help-tests:
 	@echo '                          in between. The clients of a living node must get every answer.'
 	@echo 'make test-clients         run each client library of the manual while its node is killed, silent or cut off.'
 	@echo '                          FILTER="ioredis/Sentinel/*" selects some.'
-	@echo 'make test-chart           test the Helm chart against a real control plane. Needs root. QUICK=1: a part.'
+	@echo 'make test-chart           test the image, and the chart with a control plane. Needs root. QUICK=1: a part.'
 	@echo '                          FILTER=word selects the tests with this word in their names.'
 	@echo 'make kubernetes-yaml      render conf/kubernetes.yaml from the chart'
 	@echo 'make fuzz SECONDS=n       fuzz each target for n seconds (default: $(FUZZ_SECONDS)). TARGET=x selects one of:'
