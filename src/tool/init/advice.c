@@ -110,19 +110,18 @@ static void advise_growth(struct advice *advice, const struct lone_node *lone)
 {
     struct tool *tool = advice->tool;
     raft_id id = lone->identity.node_id;
-    tool_say(tool, "\nNode %d keeps its data in %s. If it has further options, such as --maxmemory, add their", id,
-             lone->data_dir);
-    tool_say(tool, "settings to the configs. Stop the node, and start it again here, as the same user:");
+    tool_say(tool, "\nNode %d keeps its data in %s, its limit of memory, and any Unix socket.", id, lone->data_dir);
+    tool_say(tool, "Add any other settings that it has to the configs. Stop it, and start it again as the same user:");
     advise(advice, "mailraftd %s/" SETUP_NODE "/" SETUP_CONFIG " &", advice->quoted, id);
     advise_joins(advice, 1);
+    tool_say(tool, "\nFrom its restart on, node %d has one port for clients: %u.", id,
+             advice->setup->layout.sites[0].member.client.port);
     if (lone->has_password)
-        tool_say(tool, "\nClients keep their password.");
+        tool_say(tool, "Clients keep their password.");
     else
-        tool_say(tool, "\nFrom that start on, clients NEED the password in %s/" SETUP_CLIENT ".",
-                 advice->setup->folder);
+        tool_say(tool, "Clients then NEED the new password in %s/" SETUP_CLIENT ".", advice->setup->folder);
     if (lone->has_tls)
-        tool_say(tool, "They MUST trust the new authority in %s/" SETUP_CLIENT " before that start.",
-                 advice->setup->folder);
+        tool_say(tool, "They MUST trust the new authority in %s/" SETUP_CLIENT " by then.", advice->setup->folder);
     else
         tool_say(tool, "They may connect with or without TLS, until you remove tls.clients from the configs.");
 }
@@ -164,10 +163,10 @@ static void report_node(struct advice *advice, int position, struct json_object 
                       site->member.peer.host);
 }
 
-void advice_print(struct tool *tool, enum init_mode mode, const struct setup *setup, const struct lone_node *lone)
+static void report_nodes(struct advice *advice, enum init_mode mode)
 {
-    struct advice *advice = &(struct advice){.tool = tool, .setup = setup};
-    quote(setup->folder, advice->quoted);
+    struct tool *tool = advice->tool;
+    const struct setup *setup = advice->setup;
     const struct layout *layout = &setup->layout;
     char date[32];
     struct tm parts;
@@ -177,8 +176,21 @@ void advice_print(struct tool *tool, enum init_mode mode, const struct setup *se
     tool_say(tool, "Wrote %s that expire on %s:", mode == MODE_RENEW ? "certificates" : "folders, with certificates",
              date);
     struct json_object *nodes = add_list(tool->result, "nodes");
-    for (int i = mode == MODE_RENEW ? 0 : layout->first_new; i < layout->count; i++)
+    bool has_neighbours = false;
+    for (int i = mode == MODE_RENEW ? 0 : layout->first_new; i < layout->count; i++) {
         report_node(advice, i, nodes);
+        has_neighbours = has_neighbours || (mode != MODE_RENEW && layout_shares_machine(layout, i));
+    }
+    if (has_neighbours)
+        tool_say(tool,
+                 "Nodes that share a machine get a max_memory_bytes of " SETUP_SHARED_MEMORY ", unless they have one.");
+}
+
+void advice_print(struct tool *tool, enum init_mode mode, const struct setup *setup, const struct lone_node *lone)
+{
+    struct advice *advice = &(struct advice){.tool = tool, .setup = setup};
+    quote(setup->folder, advice->quoted);
+    report_nodes(advice, mode);
     add_list(tool->result, "next");
     switch (mode) {
     case MODE_FOUND:
@@ -189,7 +201,7 @@ void advice_print(struct tool *tool, enum init_mode mode, const struct setup *se
         advise_growth(advice, lone);
         break;
     case MODE_ADD:
-        advise_joins(advice, layout->first_new);
+        advise_joins(advice, setup->layout.first_new);
         return;
     case MODE_RENEW:
         advise_renewal(advice);

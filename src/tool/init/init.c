@@ -154,7 +154,7 @@ static bool work(struct init *init)
                lone_node_found(tool, &init->lone, setup) &&
                make_nodes(init, init->lone.identity.node_id - 1, init->lone.port);
     case MODE_ADD:
-        return setup_read(setup, &tool->err) && check_new_hosts(init) &&
+        return setup_read(setup, &tool->err) && setup_read_model(setup, &tool->err) && check_new_hosts(init) &&
                make_nodes(init, setup->last_id, LAYOUT_CLIENT_PORT);
     case MODE_RENEW:
         return setup_read(setup, &tool->err) && setup_renew(setup, &tool->err);

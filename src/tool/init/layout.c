@@ -175,13 +175,14 @@ bool layout_configure(const struct layout *layout, int position, struct json_obj
     const struct site *site = &layout->sites[position];
     const char *host = site->member.peer.host;
     bool is_known = address_is_loopback(&site->member.peer) || find_wildcard(&site->member.peer, &host);
-    struct json_object *listen = json_object_new_object();
+    struct json_object *listen = json_object_object_get(config, "listen");
+    if (listen == NULL)
+        json_object_object_add(config, "listen", listen = json_object_new_object());
     add_listen(listen, "peer", host, site->member.peer);
     add_listen(listen, "client", host, site->member.client);
     add_listen(listen, "operator", host, site->operator);
     add_listen(listen, "admin", host, site->member.admin);
     add_number(config, "id", (uint64_t)site->member.id);
-    json_object_object_add(config, "listen", listen);
     json_object_object_add(json_object_object_get(config, "cluster"), "members", list_members(layout));
     return is_known;
 }

@@ -31,7 +31,7 @@ bool layout_add(struct layout *layout, char *const *hosts, raft_id first_id, uin
 
 bool layout_shares_machine(const struct layout *layout, int position); /* with another node */
 
-/* Sets "id", "listen" and "cluster.members" in the config of a node. The config must have the object "cluster".
+/* Sets "id", "cluster.members" and the ports of "listen" in a node's config, which must have the object "cluster".
  * Looks the host up, to choose between IPv4 and IPv6. Returns false, without an error, if the host is not known. */
 bool layout_configure(const struct layout *layout, int position, struct json_object *config);
 

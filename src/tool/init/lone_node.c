@@ -6,25 +6,32 @@
 
 #include "tool/contact.h"
 
-/* Asks the node, and returns the number behind `name` in its answer. Returns -1 after an error. */
-static int64_t ask_number(struct tool *tool, const char *const *words, const char *name)
+/* Asks the node for one of its settings. */
+static bool ask_setting(struct tool *tool, const char *name, char *value, size_t size)
 {
-    const char *text = contact_query(tool, words), *found = text != NULL ? strstr(text, name) : NULL;
-    if (text != NULL && found == NULL)
-        error_raise(&tool->err, &SERVER_ERROR, "%s is no node of mailraft", tool->contact->remote.name);
-    return found != NULL ? strtoll(found + strlen(name), NULL, 10) : -1;
+    const char *lines = contact_query(tool, (const char *[]){"CONFIG", "GET", name, NULL});
+    const char *second = lines != NULL ? strchr(lines, '\n') : NULL;
+    if (second != NULL)
+        snprintf(value, size, "%.*s", (int)strcspn(second + 1, "\n"), second + 1);
+    return lines != NULL;
 }
 
-/* Returns the process that has last opened a data folder, or 0. */
-static int64_t holder_of(const char *data_dir)
+static bool ask_settings(struct tool *tool, struct lone_node *node)
 {
-    char path[DISK_PATH_MAX], line[32];
-    FILE *lock = fopen(path_join(path, data_dir, "lock"), "re");
-    if (lock == NULL)
-        return 0;
-    int64_t pid = fgets(line, sizeof line, lock) != NULL ? strtoll(line, NULL, 10) : 0;
-    fclose(lock);
-    return pid;
+    return ask_setting(tool, "maxmemory", node->max_memory, sizeof node->max_memory) &&
+           ask_setting(tool, "unixsocket", node->unix_path, sizeof node->unix_path) &&
+           ask_setting(tool, "unixsocketperm", node->unix_mode, sizeof node->unix_mode);
+}
+
+/* Returns whether a node runs on a data folder. A copy of the folder has the same identity, but is not locked. */
+static bool is_in_use(const char *data_dir)
+{
+    char path[DISK_PATH_MAX];
+    struct mailraft_error err = {0};
+    struct disk_file *lock = disk_open(path_join(path, data_dir, "lock"), DISK_READ, &err);
+    bool is_locked = lock != NULL && !disk_lock(lock, &err) && error_is(&err, &LOCKED_ERROR);
+    disk_close(lock);
+    return is_locked;
 }
 
 static bool read_identity(const char *given, struct lone_node *node, struct mailraft_error *err)
@@ -41,37 +48,55 @@ static bool read_identity(const char *given, struct lone_node *node, struct mail
     return error_prefix(err, "--grow needs the node's data folder, such as mailraft-data");
 }
 
+static bool check_node(struct tool *tool, const struct lone_node *node)
+{
+    char uuid[ID_TEXT_MAX];
+    const char *info = contact_query(tool, (const char *[]){"INFO", "raft", NULL}), *name = tool->contact->remote.name;
+    if (info == NULL)
+        return false;
+    if (strstr(info, id_format(node->identity.cluster_uuid.bytes, uuid)) == NULL || !is_in_use(node->data_dir))
+        return error_raise(&tool->err, &CONFIG_ERROR,
+                           "the node at %s does not run on %s; name the right one with --node", name, node->data_dir);
+    const char *members = contact_query(tool, (const char *[]){"RAFT", "MEMBERS", NULL});
+    return members != NULL &&
+           (strchr(members, '\n') == strrchr(members, '\n') ||
+            error_raise(&tool->err, &CONFIG_ERROR, "the node at %s is not alone; for further nodes use --add", name));
+}
+
 bool lone_node_examine(struct tool *tool, const char *data_dir, struct lone_node *node)
 {
     if (!read_identity(data_dir, node, &tool->err) || contact_find(tool) == NULL)
         return false;
     const struct contact *contact = tool->contact;
-    if (contact->settings.user != NULL)
+    if (contact->settings.user != NULL && strcmp(contact->settings.user, "default") != 0)
         return error_raise(&tool->err, &CONFIG_ERROR, "--grow needs the password of the default user");
-    int64_t pid = ask_number(tool, (const char *[]){"INFO", "server", NULL}, "process_id:");
-    int64_t number = pid < 0 ? -1 : ask_number(tool, (const char *[]){"CONFIG", "GET", "port", NULL}, "port\n");
-    const char *members = number < 0 ? NULL : contact_query(tool, (const char *[]){"RAFT", "MEMBERS", NULL});
-    if (members == NULL)
+    if (!check_node(tool, node) || !ask_settings(tool, node))
         return false;
-    if (pid != holder_of(node->data_dir))
-        return error_raise(&tool->err, &CONFIG_ERROR,
-                           "the node at %s does not run on %s; name the right one with --node", contact->remote.name,
-                           node->data_dir);
-    if (strchr(members, '\n') != strrchr(members, '\n'))
-        return error_raise(&tool->err, &CONFIG_ERROR, "the node at %s is not alone; for further nodes use --add",
-                           contact->remote.name);
-    node->port = number > 0 ? (uint16_t)number : LAYOUT_CLIENT_PORT;
+    node->port = contact->settings.address.port != 0 ? contact->settings.address.port : LAYOUT_CLIENT_PORT;
     node->has_password = contact->passwords.count > 0;
     node->has_tls = contact->settings.authorities != NULL;
     return !node->has_password || strpbrk(contact->passwords.values[0], "\r\n") == NULL ||
            error_raise(&tool->err, &CONFIG_ERROR, "the password has a line end, so no file can hold it");
 }
 
+static struct json_object *own_settings(const struct lone_node *node)
+{
+    struct json_object *config = json_object_new_object(), *listen = json_object_new_object();
+    add_text(config, "data_dir", node->data_dir);
+    add_text(config, "max_memory_bytes", node->max_memory);
+    json_object_object_add(config, "listen", listen);
+    if (node->unix_path[0] != '\0')
+        add_text(listen, "unix", node->unix_path);
+    if (node->unix_path[0] != '\0' && strcmp(node->unix_mode, "0") != 0)
+        add_text(listen, "unix_mode", node->unix_mode);
+    return config;
+}
+
 bool lone_node_found(struct tool *tool, const struct lone_node *node, struct setup *setup)
 {
     if (!setup_found(setup, node->identity.cluster_name, &tool->err))
         return false;
-    setup->first_data_dir = node->data_dir;
+    setup->first_config = own_settings(node);
     if (!node->has_tls)
         add_flag(json_object_object_get(setup->config, "tls"), "clients", false);
     if (!node->has_password)

@@ -13,15 +13,16 @@
 struct lone_node {
     char data_dir[DISK_PATH_MAX]; /* absolute */
     struct identity identity;
-    uint16_t port;              /* for clients */
-    bool has_password, has_tls; /* as we have called it */
+    uint16_t port;                                               /* at which we have called it */
+    bool has_password, has_tls;                                  /* as we have called it */
+    char max_memory[24], unix_path[DISK_PATH_MAX], unix_mode[8]; /* as CONFIG GET has them */
 };
 
 /* Calls the node, and checks that it is alone, and runs on this data folder. */
 bool lone_node_examine(struct tool *tool, const char *data_dir, struct lone_node *node);
 
-/* Does what setup_found() does, but keeps the node's data, its clients' password, and their plain connections. The
- * setup borrows from `node`. */
+/* Does what setup_found() does, but keeps what the node's clients rely on: its data, its memory, their password, and
+ * their connections without TLS. */
 bool lone_node_found(struct tool *tool, const struct lone_node *node, struct setup *setup);
 
 #endif

@@ -17,9 +17,6 @@
 #define PUBLIC  0644
 #define PRIVATE 0600
 
-/* By default, each node would count on all memory of its machine. */
-#define SHARED_MEMORY "256mb"
-
 /* "data" lies beside the config. In /etc/mailraft, the Debian package makes it a link to /var/lib/mailraft. */
 static const char MODEL[] = "{'id': 0, 'data_dir': 'data', 'history_ms': 86400000, 'refuse_without_leader': true,"
                             " 'requirepass': {'file': '" SETUP_PASSWORD "'},"
@@ -146,6 +143,13 @@ bool setup_read(struct setup *setup, struct mailraft_error *err)
     if (setup->authority == NULL || !read_file(path, &setup->authorities, err) || !read_nodes(setup, err))
         return false;
     setup->expiry_s = authority_expiry(setup->authority, setup->days);
+    return true;
+}
+
+bool setup_read_model(struct setup *setup, struct mailraft_error *err)
+{
+    char path[DISK_PATH_MAX];
+    const char *folder = setup->folder;
     raft_id id = setup->layout.sites[setup->layout.count - 1].member.id;
     setup->config = config_keys_parse_file(path_in_node(path, folder, id, SETUP_CONFIG), err);
     return setup->config != NULL && read_file(path_in_node(path, folder, id, SETUP_PASSWORD), &setup->password, err) &&
@@ -174,11 +178,13 @@ static void print_config(struct setup *setup, int position, struct mailraft_buff
 {
     struct json_object *config = NULL;
     json_object_deep_copy(setup->config, &config, NULL);
+    if (position == 0 && setup->first_config != NULL)
+        for (struct lh_entry *each = lh_table_head(json_object_get_object(setup->first_config)); each != NULL;
+             each = lh_entry_next(each))
+            json_object_object_add(config, lh_entry_k(each), json_object_get(lh_entry_v(each)));
     setup->is_unknown[position] = !layout_configure(&setup->layout, position, config);
-    if (position == 0 && setup->first_data_dir != NULL)
-        add_text(config, "data_dir", setup->first_data_dir);
     if (layout_shares_machine(&setup->layout, position) && json_object_object_get(config, "max_memory_bytes") == NULL)
-        add_text(config, "max_memory_bytes", SHARED_MEMORY);
+        add_text(config, "max_memory_bytes", SETUP_SHARED_MEMORY);
     const char *json = json_object_to_json_string_ext(config, JSON_C_TO_STRING_PRETTY | JSON_C_TO_STRING_SPACED |
                                                                   JSON_C_TO_STRING_NOSLASHESCAPE);
     mailraft_buffer_put(text, json, strlen(json));
@@ -257,6 +263,7 @@ bool setup_renew(struct setup *setup, struct mailraft_error *err)
 void setup_fini(struct setup *setup)
 {
     json_object_put(setup->config);
+    json_object_put(setup->first_config);
     authority_free(setup->authority);
     buffer_fini(&setup->authorities);
     buffer_fini(&setup->ca_key);

@@ -24,15 +24,18 @@
 
 #define SETUP_ALIASES_MAX 64
 
+/* max_memory_bytes of nodes that share a machine. By default, each would count on all of its memory. */
+#define SETUP_SHARED_MEMORY "256mb"
+
 struct setup {                                  /* begins as zeros, apart from the first three fields */
     const char *folder;                         /* borrowed; as for staging_open() */
     int days;                                   /* for which new certificates are valid */
     const char *aliases[SETUP_ALIASES_MAX + 1]; /* further hosts for new certificates; borrowed; NULL ends them */
 
     struct layout layout;
-    raft_id last_id;            /* the highest that a config lists */
-    struct json_object *config; /* what the configs of new nodes have in common */
-    const char *first_data_dir; /* of the first node, if it differs from the others'; borrowed */
+    raft_id last_id;                  /* the highest that a config lists */
+    struct json_object *config;       /* what the configs of new nodes have in common */
+    struct json_object *first_config; /* settings in which the first node differs; NULL: none */
     struct authority *authority;
     struct mailraft_buffer authorities, ca_key, password, secret; /* the files; ca_key is empty unless it is new */
     time_t expiry_s;                                              /* of new certificates */
@@ -42,8 +45,11 @@ struct setup {                                  /* begins as zeros, apart from t
 /* Makes an authority, a random password and secret, and the config. The folder must be missing or empty. */
 bool setup_found(struct setup *setup, const char *cluster_name, struct mailraft_error *err);
 
-/* Reads the authority, and the nodes that have a subfolder. The last node is the model for new ones. */
+/* Reads the authority, and the addresses of the nodes that have a subfolder. */
 bool setup_read(struct setup *setup, struct mailraft_error *err);
+
+/* Follows setup_read(). Takes the config, the password and the secret of the last node as the model for new ones. */
+bool setup_read_model(struct setup *setup, struct mailraft_error *err);
 
 /* Writes the subfolders of the new nodes, and the rest of a new folder. First checks them as the nodes will. */
 bool setup_write(struct setup *setup, struct mailraft_error *err);
