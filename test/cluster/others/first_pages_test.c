@@ -1,0 +1,54 @@
+/* Tests of the first recipes of the manual, on machines that are namespaces. The script test/cluster/first-pages has a
+ * function for each test. */
+#include <string.h>
+
+#include "check.h"
+#include "cluster/lib/process.h"
+
+#define UNSHARE "/usr/bin/env", "unshare", "--mount", "--net", "--pid", "--mount-proc", "--kill-child"
+
+TestSuite(first_pages, .timeout = 300);
+
+static void follow(const char *recipe)
+{
+    static const char TOOLS[] = "ip link add v1 type veth peer name v2 && ip link add br1 type bridge && "
+                                "ip address add fd78::1/64 dev br1 && setpriv --reuid 1234 true && "
+                                "mount -t tmpfs tmpfs /run && mkdir /run/upper /run/work && "
+                                "mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/upper,workdir=/run/work /etc";
+    struct process trial = {0}, script = {0};
+    process_start(&trial, "unshare", (const char *[]){UNSHARE, "sh", "-c", TOOLS, NULL}, NULL);
+    bool has_tools = process_await_end(&trial) == 0;
+    process_fini(&trial);
+    if (!has_tools)
+        cr_skip_test("skipped: this needs root, with namespaces, overlays and IPv6");
+    process_start(&script, recipe, (const char *[]){UNSHARE, "test/cluster/first-pages", recipe, NULL}, NULL);
+    while (strcmp(process_expect(&script, "step: "), "step: the end") != 0)
+        continue; /* each step has a deadline of its own */
+    cr_assert_eq(process_await_end(&script), 0, "%s", script.printed[0].text);
+    process_fini(&script);
+}
+
+Test(first_pages, one_node_starts_with_one_line)
+{
+    follow("one_node_starts_with_one_line");
+}
+
+Test(first_pages, three_machines_with_tls_take_eight_commands)
+{
+    follow("three_machines_with_tls_take_eight_commands");
+}
+
+Test(first_pages, certificates_are_renewed_under_a_connected_client)
+{
+    follow("certificates_are_renewed_under_a_connected_client");
+}
+
+Test(first_pages, one_node_grows_into_three_under_load)
+{
+    follow("one_node_grows_into_three_under_load");
+}
+
+Test(first_pages, folders_work_however_they_are_copied)
+{
+    follow("folders_work_however_they_are_copied");
+}
