@@ -63,7 +63,9 @@ run_tool() {
     case "${1:--} $* " in
     -* | 'init '* | 'help '* | *' --url'* | *' --config'*) exec /usr/bin/mailraft "$@" ;;
     esac
-    [ -e $LONE_CONFIG ] && [ ! -e mailraft.json ] && [ -z "${MAILRAFT_URL:-}" ] || exec /usr/bin/mailraft "$@"
+    if [ ! -e $LONE_CONFIG ] || [ -e mailraft.json ] || [ -n "${MAILRAFT_URL:-}" ]; then
+        exec /usr/bin/mailraft "$@"
+    fi
     subcommand=$1
     shift
     exec /usr/bin/mailraft "$subcommand" --config $LONE_CONFIG "$@"
