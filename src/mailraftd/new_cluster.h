@@ -10,8 +10,8 @@
 bool new_cluster_restore(struct config *config, const char *path, const struct snapshot_source *source,
                          struct refound_report *report, struct mailraft_error *err);
 
-/* Founds a new cluster from a backup or, if backup is NULL, from this node's data folder, and reports it. only_plans must be false if
- * there is a backup. */
+/* Founds a new cluster from a backup or, if backup is NULL, from this node's data folder, and reports it. only_plans
+ * must be false if there is a backup. */
 bool new_cluster(struct config *config, const char *backup, bool only_plans, struct mailraft_error *err);
 
 #endif

@@ -1,4 +1,4 @@
-/* restore.c - mailraft restore: makes the data folder of this machine's node from a backup (mailraftd/new_cluster.h). */
+/* restore.c - mailraft restore: makes the data folder of a node from a backup (mailraftd/new_cluster.h). */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
