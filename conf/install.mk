@@ -5,8 +5,9 @@
 DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
 
 TO            = $(DESTDIR)$(PREFIX)
-TOOL_PAGES    = tool install
-TOOL_SECTIONS = The tool mailraft|The folders of mailraft init
+TOOL_PAGES    = tool install backup-and-restore history locks
+DATA_SECTIONS = Making a backup|Restoring a backup|Undoing a flush|Running a command under a lock
+TOOL_SECTIONS = The tool mailraft|The folders of mailraft init|$(DATA_SECTIONS)
 MAN1_SECTIONS = Copying|Following a live Redis|The options of the mover
 MAN8_PAGES    = command-line redis-server install upgrading
 MAN8_SECTIONS = Command line|A lone node|The directives|The data of a Redis|The service|Stopping and upgrading
