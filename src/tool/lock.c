@@ -182,11 +182,11 @@ static enum holder try_taking(struct lock *lock)
 /* The counter is our token if we hold the lock before and after we read it. */
 static enum holder try_holding(struct lock *lock)
 {
-    enum holder holder = look(lock);
-    if (holder == HOLDER_UNKNOWN)
-        return holder;
+    if (contact_connect(lock->tool) == NULL)
+        return HOLDER_UNKNOWN;
     lock->was_answered = true;
     learn_members(lock);
+    enum holder holder = look(lock);
     if (holder == HOLDER_NONE)
         holder = try_taking(lock);
     if (holder != HOLDER_WE)
@@ -211,7 +211,7 @@ static bool may_pass(const struct lock *lock)
  * the lock waits for a failover. */
 static enum holder acquire(struct lock *lock)
 {
-    int64_t began_us = clock_boot_us();
+    int64_t began_us = clock_boot_us(), warn_us = lock->ttl_us; /* a mere failover is worth no mail from cron */
     for (enum holder holder, former = HOLDER_NONE;; former = holder) {
         holder = try_holding(lock);
         int64_t waited_us = clock_boot_us() - began_us, patience_us = lock->wait_us;
@@ -226,8 +226,12 @@ static enum holder acquire(struct lock *lock)
         }
         if (holder == HOLDER_OTHER && former != holder && isatty(STDERR_FILENO))
             tool_progress("Waiting for the lock %s, which %s holds", lock->name, lock->other);
-        if (holder == HOLDER_UNKNOWN && former != holder && lock->wait_us == CLOCK_NEVER && lock->was_answered)
+        if (holder != HOLDER_UNKNOWN) {
+            warn_us = waited_us + lock->ttl_us;
+        } else if (waited_us >= warn_us) {
             tool_progress("mailraft: warning: still waiting for the lock: %s", lock->tool->err.message);
+            warn_us = CLOCK_NEVER;
+        }
         tool_sleep_ms(holder == HOLDER_NONE ? RETRY_MS : LOOK_EVERY_MS);
     }
 }
