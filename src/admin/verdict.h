@@ -24,7 +24,7 @@ struct inquiry {
     const struct testimony *testimonies[MEMBERS_MAX + 1];
 };
 
-/* Keeps a RESPONSE_DIARY that arrived at arrived_us, and the bytes behind it. The id becomes 0 if they are not valid. */
+/* Keeps a RESPONSE_DIARY that arrived at arrived_us, with its bytes. The id becomes 0 if they are not valid. */
 void testimony_take(struct testimony *testimony, const struct message *response, const struct mailraft_buffer *bytes,
                     int64_t arrived_us);
 void testimony_fini(struct testimony *testimony);

@@ -24,10 +24,24 @@ static bool is_reachable(const struct address *listen)
     return listen->port != 0 && !address_is_loopback(listen);
 }
 
+/* Describes the weakest of the addresses for clients that other machines can reach. */
+static struct guard guard_of_clients(const struct clients_settings *clients)
+{
+    struct guard guard = {.is_reachable = is_reachable(&clients->listen) || is_reachable(&clients->listen_operator),
+                          .requires_tls = clients->port.required};
+    for (int i = 0; i < clients->listen_also.count; i++) {
+        const struct address *address = &clients->listen_also.list[i];
+        guard.is_reachable |= is_reachable(address);
+        guard.requires_tls &= !is_reachable(address) || address->port != clients->plain_port;
+    }
+    guard.requires_tls &= !is_reachable(&clients->listen) || clients->listen.port != clients->plain_port;
+    guard.requires_certificate = guard.requires_tls && clients->port.checks_others;
+    return guard;
+}
+
 struct setup describe_setup(struct config *config)
 {
     const struct node_settings *node = &config->node;
-    const struct clients_settings *clients = &config->service.clients;
     struct memory_limit memory;
     memory_limit_find("", &memory);
     bool memory_fits = config_fit_memory(config, memory.bytes);
@@ -45,9 +59,7 @@ struct setup describe_setup(struct config *config)
         .peers = {.is_reachable = is_reachable(&node->listen),
                   .requires_tls = node->port.required,
                   .requires_certificate = node->port.required},
-        .clients = {.is_reachable = is_reachable(&clients->listen) || is_reachable(&clients->listen_operator),
-                    .requires_tls = clients->port.required,
-                    .requires_certificate = clients->port.required && clients->port.checks_others},
+        .clients = guard_of_clients(&config->service.clients),
         .unlocks_default_user = config->service.sessions.unlocks_default_user,
     };
 }

@@ -1,8 +1,8 @@
 /* changes.c - mailraft add, remove, replace and transfer.
  *
  * The leader decides and carries out each change. This file sends the RAFT command until it has a final answer, and
- * meanwhile watches RAFT MEMBERS over a second connection. It is safe to repeat these commands: the leader lets a second
- * one wait for the same change, or refuses it if the change is complete (base/cargo/admin.h). */
+ * meanwhile watches RAFT MEMBERS over a second connection. It is safe to repeat these commands: the leader lets a
+ * second one wait for the same change, or refuses it if the change is complete (base/cargo/admin.h). */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -29,7 +29,8 @@ struct change {
     int64_t id, leaving_id; /* 0: none. For TRANSFER, id is the successor */
     int64_t old_leader_id;  /* when the change began; 0: not known yet */
 
-    int64_t timeout_us, deadline_us; /* the deadline moves while a node fetches data */
+    int64_t timeout_us, deadline_us; /* the deadline moves while the new node fetches a snapshot, or ... */
+    int64_t lag;                     /* ... lacks fewer entries than these, of the last look */
     bool may_have_begun;             /* a command got no answer, or -UNCERTAIN */
     char shown[LINE_MAX_SIZE];       /* the last line of progress ... */
     int64_t shown_us;                /* ... and its time */
@@ -69,7 +70,9 @@ static void show_progress(struct change *change, const struct json_object *roste
         snprintf(line, sizeof line, "Node %" PRId64 " is %s", change->id,
                  has(joining, "state", "snapshot") ? "fetching a snapshot" : "catching up");
         show(change, line, number_at(joining, "lag"));
-        change->deadline_us = clock_now_us() + change->timeout_us;
+        if (has(joining, "state", "snapshot") || number_at(joining, "lag") < change->lag)
+            change->deadline_us = clock_now_us() + change->timeout_us;
+        change->lag = number_at(joining, "lag");
     } else if (unfit != NULL && (joining != NULL || change->id == 0)) {
         snprintf(line, sizeof line, "Waiting: node %" PRId64 " has the state %s", number_at(unfit, "id"),
                  text_at(unfit, "state"));

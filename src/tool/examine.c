@@ -100,9 +100,12 @@ static struct json_object *ask_survey(struct tool *tool, bool has_leader, char *
     return NULL;
 }
 
-/* Examines the node in use, or the next that answers. *position: gets its place among the contact's addresses. */
-static struct json_object *examine_one(struct tool *tool, int *position)
+/* Examines the node in use, or the next that answers. Returns NULL after an error, or if that node has had its turn.
+ * *position: gets its place among the contact's addresses. */
+static struct json_object *examine_one(struct tool *tool, const bool *is_examined, int *position)
 {
+    if (contact_connect(tool) == NULL || is_examined[tool->contact->current])
+        return NULL;
     struct json_object *roster = roster_ask(tool);
     bool has_leader = roster_leader(roster) != 0;
     const char *info = roster != NULL
@@ -110,8 +113,10 @@ static struct json_object *examine_one(struct tool *tool, int *position)
                            : NULL;
     struct json_object *partial = info != NULL ? piece_together(roster, info) : NULL;
     json_object_put(roster);
-    if (partial == NULL)
+    if (partial == NULL || is_examined[tool->contact->current]) {
+        json_object_put(partial);
         return NULL;
+    }
     char reason[300];
     *position = tool->contact->current;
     struct json_object *survey = ask_survey(tool, has_leader, reason, sizeof reason);
@@ -134,19 +139,19 @@ static int rank_of(const struct json_object *survey)
 
 static struct json_object *examine_best(struct tool *tool)
 {
-    int position, last_position = -1, best_position = 0;
-    struct json_object *best = NULL;
-    for (struct json_object *survey; (survey = examine_one(tool, &position)) != NULL; last_position = position) {
+    bool is_examined[CONTACT_ADDRESSES_MAX] = {false};
+    int position, best_position = 0;
+    struct json_object *best = NULL, *survey;
+    while ((survey = examine_one(tool, is_examined, &position)) != NULL) {
         bool is_better = best == NULL || rank_of(survey) > rank_of(best);
         json_object_put(is_better ? best : survey);
         best = is_better ? survey : best;
         best_position = is_better ? position : best_position;
         if (rank_of(best) == RANK_WHOLE + RANK_LEADER)
             break;
+        is_examined[position] = true;
         if (tool->contact->current == position)
             contact_move_on(tool);
-        if (position <= last_position || contact_connect(tool) == NULL || tool->contact->current <= position)
-            break; /* all have had their turn */
     }
     while (best != NULL && tool->contact->current != best_position)
         contact_move_on(tool);

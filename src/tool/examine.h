@@ -8,7 +8,7 @@
 
 #include "tool/tool.h"
 
-/* Returns a survey for json_object_put(), or NULL after an error. The node that made it is the one to be called next. */
+/* Returns a survey for json_object_put(), or NULL after an error. The node that made it is called next. */
 struct json_object *examine(struct tool *tool);
 
 #endif

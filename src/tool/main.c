@@ -152,8 +152,6 @@ static bool parse(struct tool *tool, char **words)
 static bool check_arguments(struct tool *tool)
 {
     const struct subcommand *command = tool->command;
-    if (command == NULL)
-        return error_raise(&tool->err, &CONFIG_ERROR, "missing command");
     return (tool->count >= command->least && tool->count <= command->most) ||
            error_raise(&tool->err, &CONFIG_ERROR, "%s takes %s", command->name,
                        command->arguments != NULL ? command->arguments : "no arguments");
@@ -171,6 +169,8 @@ static int run(struct tool *tool, char **words)
         return TOOL_DONE;
     }
     tool->json = tool_flag(tool, "json");
+    if (good && tool->command == NULL)
+        return tool_fail(tool, TOOL_USAGE, "missing command; see mailraft --help");
     if (good && check_arguments(tool))
         return tool->command->run(tool);
     return tool_fail(tool, TOOL_USAGE, "%s; see mailraft %s%s--help", tool->err.message,

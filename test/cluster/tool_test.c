@@ -182,6 +182,7 @@ Test(tool, learns_the_outcome_of_a_change_whose_answer_was_lost)
     cluster_start_node(cluster, 4, bad.environment);
     cluster_expect(cluster, 4, "This node is not a member yet");
     bad_machine_arm(&bad);
+    tool_await(cluster, 4, "The change may go on", "mailraft replace 3 4 --config node2.json --timeout 1");
 
     struct process tool = {0};
     tool_start(cluster, &tool, "mailraft replace 3 4 --config node2.json --json");

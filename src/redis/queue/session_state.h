@@ -368,7 +368,7 @@ struct sessions {
     uint64_t news_steps; /* the work for news in this round */
     int64_t backlog_us;  /* when a round last left some; 0: never */
 
-    /* For RAFT WHY and SURVEY: the newest diary of each other member, at its place in the settings. Ours is the last. */
+    /* For RAFT WHY and SURVEY: each other member's newest diary, at its place in the settings. Ours is the last. */
     struct testimony testimonies[MEMBERS_MAX + 1];
     int64_t diaries_asked_us; /* when the server was last asked for them */
     int64_t figures_until_us; /* until then, RAFT SURVEY waits, and they are asked for with figures */

@@ -6,13 +6,15 @@
 #include <unistd.h>
 
 #define LINE_BYTES 1024
-#define PREAMBLE                                                                                                       \
-    "PATH=$(realpath \"${MAILRAFT_TOOL%/*}\"):$PATH; unset REDISCLI_AUTH MAILRAFT_URL; cd \"$1\"; exec 2>&1; "
+
+/* Runs the line $2 in the folder $1. */
+static const char SCRIPT[] = "PATH=$(realpath \"${MAILRAFT_TOOL%/*}\"):$PATH; unset REDISCLI_AUTH MAILRAFT_URL; "
+                             "cd \"$1\"; exec 2>&1; eval \"$2\"";
 
 static void start(struct cluster *cluster, struct process *process, const char *line)
 {
-    process_start(process, "mailraft",
-                  (const char *[]){"bash", "-c", PREAMBLE "eval \"$2\"", "bash", cluster->folder, line, NULL}, NULL);
+    process_start(process, "mailraft", (const char *[]){"bash", "-c", SCRIPT, "bash", cluster->folder, line, NULL},
+                  NULL);
 }
 
 void tool_start(struct cluster *cluster, struct process *process, const char *format, ...)
