@@ -231,9 +231,9 @@ static bool check_history(const struct program_options *options, bool has_more, 
                "write --history DATA_DIR [--key NAME], or --history DATA_DIR --before INDEX|TIME --backup FILE");
 }
 
-static const struct option LONG[] = {{"id", required_argument, NULL, OPTION_ID},
+static const struct option LONG[] = {{"print-config", no_argument, NULL, OPTION_PRINT_CONFIG},
+                                     {"id", required_argument, NULL, OPTION_ID},
                                      {"check", no_argument, NULL, OPTION_CHECK},
-                                     {"print-config", no_argument, NULL, OPTION_PRINT_CONFIG},
                                      {"rejoin-empty", no_argument, NULL, OPTION_REJOIN_EMPTY},
                                      {"reach", required_argument, NULL, OPTION_REACH},
                                      {"verify", required_argument, NULL, OPTION_VERIFY},
@@ -284,15 +284,16 @@ static bool sort_arguments(int count, char **arguments, struct program_options *
                            struct mailraft_error *err)
 {
     bool takes_directives = !mentions_backup(arguments);
+    const struct option *known = takes_directives ? LONG : LONG + 1; /* with --backup, --p means --password-file */
     for (int option = 0, row; option != -1;) {
         int length = takes_directives && optind < count ? redis_conf_flag_length(&arguments[optind]) : 0;
         if (length > 0) {
             leftovers->flags[leftovers->flag_count++] = &arguments[optind];
             optind += length;
-        } else if ((option = getopt_long(count, arguments, "-:hv", LONG, &row)) == 1) {
+        } else if ((option = getopt_long(count, arguments, "-:hv", known, &row)) == 1) {
             add_word(leftovers, optarg);
         } else if (option > OPTION_BACKUP) {
-            options->backup_option = LONG[row].name;
+            options->backup_option = known[row].name;
             if (!parse_backup_option(option, &options->backup, err))
                 return false;
         } else if (option != -1 && !parse_option(option, arguments, options, err)) {
@@ -334,7 +335,7 @@ static bool check_task(struct program_options *options, const struct leftovers *
     int tasks = options->check + (options->verify != NULL) + (options->restore != NULL) + options->force_new_cluster;
     if (options->history.data_dir != NULL || options->history.key != NULL || options->history.before != NULL)
         return check_history(options, tasks > 0 || options->print_config || first != NULL, err);
-    if (options->print_config && (tasks > 0 || options->backup.target != NULL))
+    if (options->print_config && tasks > 0)
         return error_raise(err, &CONFIG_ERROR, "--print-config excludes all other tasks");
     if (tasks > 1)
         return error_raise(err, &CONFIG_ERROR, "use only one of --check, --verify, --restore and --force-new-cluster");
