@@ -28,7 +28,8 @@ static const struct directive DIRECTIVES[] = {
     TRANSLATED("tls-auth-clients", TEXT, "yes", NULL),
     TRANSLATED("tls-protocols", WORDS, "", NULL),
     TRANSLATED("enable-debug-command", TEXT, "no", NULL),
-    REFUSED("user aclfile", WORDS, NULL, USERS_ARE_DATA),
+    REFUSED("user", WORDS, NULL, USERS_ARE_DATA),
+    REFUSED("aclfile", TEXT, "", USERS_ARE_DATA),
     REFUSED("rename-command", WORDS, NULL,
             "commands keep their names. Leave it out, and forbid the command once: ACL SETUSER default -COMMAND"),
     REFUSED("acl-pubsub-default", TEXT, "resetchannels", "a new user has no channels. Add allchannels to its rules"),
@@ -85,7 +86,7 @@ static const struct directive DIRECTIVES[] = {
     TRANSLATED("dbfilename", TEXT, "dump.rdb", NULL),
     TRANSLATED("appendfilename", TEXT, "appendonly.aof", NULL),
     TRANSLATED("appenddirname", TEXT, "appendonlydir", NULL),
-    HARMLESS(WORDS, "save"),
+    HARMLESS(NUMBERS, "save"),
     HARMLESS(YES_NO, "appendonly"),
     HARMLESS(TEXT, "aof-disable-auto-gc aof-load-corrupt-tail-max-size aof-load-truncated "
                    "aof-rewrite-incremental-fsync aof-timestamp-enabled aof-use-rdb-preamble appendfsync "

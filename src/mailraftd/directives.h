@@ -18,12 +18,12 @@ enum value_form {
     VALUE_WORDS,  /* any number of words */
     VALUE_SECRET, /* one word, which no message shows */
     VALUE_YES_NO,
-    VALUE_NUMBER
+    VALUE_NUMBER,
+    VALUE_NUMBERS /* any count of them */
 };
 
 struct directive {
-    const char
-        *names; /* with spaces between them. They are synonyms, unless they are harmless or have no usual value */
+    const char *names; /* with spaces between them. They are synonyms, unless they are harmless */
     enum treatment treatment;
     enum value_form form;
     const char *usual;  /* the value if none is given; NULL: there is none */

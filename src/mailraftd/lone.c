@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include <json-c/json.h>
+#include <sodium.h>
 
 #include "base/memory.h"
 #include "config/address.h"
@@ -102,15 +103,37 @@ static bool put_path(struct translation *work, const char *key, const char *name
 static bool is_usual(const struct given_directive *given)
 {
     const struct directive *directive = given->directive;
-    if (directive->form == VALUE_WORDS && given->value[0] == '\0')
-        return true;
-    return directive->usual != NULL && strcasecmp(given->value, directive->usual) == 0;
+    bool is_empty = directive->form == VALUE_WORDS && given->value[0] == '\0';
+    return directive->usual != NULL && (is_empty || strcasecmp(given->value, directive->usual) == 0);
+}
+
+/* Returns whether this is the line that CONFIG REWRITE adds to each file, and says no more than `requirepass` does. */
+static bool is_usual_user(const struct translation *work, const struct given_directive *given)
+{
+    static const char *const NEEDLESS[] = {" sanitize-payload ", " alldbs "}; /* which only some versions write */
+    const char *password = value_of(work, "requirepass");
+    uint8_t hash[crypto_hash_sha256_BYTES];
+    char login[2 * sizeof hash + 2] = "nopass", usual[200], line[200];
+    if (password[0] != '\0') {
+        crypto_hash_sha256(hash, (const uint8_t *)password, strlen(password));
+        login[0] = '#';
+        sodium_bin2hex(login + 1, sizeof login - 1, hash, sizeof hash);
+    }
+    snprintf(usual, sizeof usual, "default on %s ~* &* +@all", login);
+    snprintf(line, sizeof line, "%s", given->value);
+    for (size_t i = 0; i < sizeof NEEDLESS / sizeof *NEEDLESS; i++) {
+        char *word = strstr(line, NEEDLESS[i]);
+        size_t length = strlen(NEEDLESS[i]) - 1;
+        if (word != NULL)
+            memmove(word, word + length, strlen(word + length) + 1);
+    }
+    return given->directive == directive_find("user") && strcmp(line, usual) == 0;
 }
 
 static bool check_refused(const struct translation *work)
 {
     for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)
-        if (given->directive->treatment == DIRECTIVE_REFUSED && !is_usual(given))
+        if (given->directive->treatment == DIRECTIVE_REFUSED && !is_usual(given) && !is_usual_user(work, given))
             return redis_conf_refuse(given, work->err, "is refused: %s", given->directive->reason);
     return true;
 }

@@ -58,6 +58,11 @@ bool redis_conf_path(const struct redis_conf *conf, const char *text, char path[
            error_raise(err, &CONFIG_ERROR, "the path \"%.80s...\" is too long", text);
 }
 
+static bool adds_up(const struct directive *directive)
+{
+    return directive->treatment == DIRECTIVE_REFUSED && directive->usual == NULL;
+}
+
 bool redis_conf_refuse(const struct given_directive *given, struct mailraft_error *err, const char *format, ...)
 {
     char reason[MAILRAFT_ERROR_MESSAGE_MAX];
@@ -65,20 +70,19 @@ bool redis_conf_refuse(const struct given_directive *given, struct mailraft_erro
     va_start(arguments, format);
     vsnprintf(reason, sizeof reason, format, arguments);
     va_end(arguments);
-    /* The words of a directive that has no usual value may hold a password, as those of `user` do. */
-    const struct directive *directive = given->directive;
-    if (directive->form == VALUE_SECRET || (directive->treatment == DIRECTIVE_REFUSED && directive->usual == NULL))
+    if (given->directive->form == VALUE_SECRET || adds_up(given->directive)) /* `user` may have a password, too */
         return error_raise(err, &CONFIG_ERROR, "%s: %s", given->place, reason);
     return error_raise(err, &CONFIG_ERROR, "%s \"%.200s\": %s", given->place, given->value, reason);
 }
 
 /* ---- One directive ---- */
 
-/* Takes over a directive, in place of an earlier one. */
+/* Takes over a directive, in place of an earlier one. Lines such as those of `user` add up instead, so that a later one
+ * cannot hide an earlier one. */
 static void keep(struct redis_conf *conf, struct given_directive *given)
 {
     struct given_directive **link = &conf->first;
-    while (*link != NULL && (*link)->directive != given->directive)
+    while (*link != NULL && (adds_up(given->directive) || (*link)->directive != given->directive))
         link = &(*link)->next;
     given->next = *link != NULL ? (*link)->next : NULL;
     memory_free(*link);
@@ -113,6 +117,9 @@ static bool check_form(const struct given_directive *given, const struct text *w
             return error_raise(err, &CONFIG_ERROR, "%s: the value has a zero byte", given->place);
     if (form == VALUE_WORDS)
         return true;
+    if (form == VALUE_NUMBERS) /* anything else may be a flag with a password, or a config, that would be lost */
+        return given->value[strspn(given->value, "0123456789 ")] == '\0' ||
+               error_raise(err, &CONFIG_ERROR, "%s: write only numbers, or \"\"", given->place);
     if (count != 1)
         return error_raise(err, &CONFIG_ERROR, "%s: needs one value%s", given->place,
                            count == 0 ? "" : "; put a value with spaces in quotes, and a comment on a line of its own");
@@ -281,8 +288,8 @@ bool redis_conf_recognizes(const char *path)
 {
     struct stat status;
     struct mailraft_error ignored;
-    if (strcmp(path, "-") == 0)
-        return true;
+    if (strcmp(path, "-") == 0) /* a JSON config may have this name */
+        return access(path, F_OK) != 0;
     bool is_conf = ends_with(path, ".conf");
     if (ends_with(path, ".json") || stat(path, &status) != 0 || !S_ISREG(status.st_mode))
         return is_conf;

@@ -197,7 +197,7 @@ def what_cannot_be_honoured_is_refused_by_name() -> None:
     for line, words in (
         ("maxmemory-policy allkeys-lru", 'maxmemory-policy "allkeys-lru": is refused: no key is evicted'),
         ("user bob on >sesame", "user: is refused"), ("rename-command CONFIG sesame", "rename-command: is refused"),
-        ("aclfile users", "aclfile: is refused"), ("replicaof old 6379", 'replicaof "old 6379": is refused'),
+        ("aclfile users", 'aclfile "users": is refused'), ("replicaof old 6379", 'replicaof "old 6379": is refused'),
         ("cluster-enabled YES", "cluster-enabled"), ("loadmodule json.so", "loadmodule"), ("databases 17", "databases"),
         ("tls-key-file-pass sesame", "tls-key-file-pass: is refused"), ("colour red", "unknown directive colour"),
         ("sesame", "unknown directive"), ("requirepass=sesame x", "unknown directive requirepass;"),
@@ -216,6 +216,11 @@ def what_cannot_be_honoured_is_refused_by_name() -> None:
     refused(2, "--requirepass: needs one value", "--requirepass", "--port", "7000")
     refused(2, "unknown option --requirepas;", "--requirepas=sesame")
     refused(2, "no client could connect", "--port", "0")
+    refused(2, "--sentinel: is refused", "--sentinel")
+    refused(2, "input:1: sentinel: is refused", "-", "--sentinel", text="sentinel monitor main 127.0.0.1 6380 2")
+    refused(2, "input:1: user: is refused", "-", text='user default on >sesame\naclfile ""')
+    refused(2, "--save: write only numbers", "--save 60 1 --requirepass sesame")
+    refused(2, "--save: write only numbers", "--save", "", "settings")
 
 
 def a_missing_or_broken_json_config_starts_no_lone_node() -> None:
@@ -235,6 +240,9 @@ def a_missing_or_broken_json_config_starts_no_lone_node() -> None:
     del config["requirepass"]
     Path("json.conf").write_text(json.dumps(config))
     assert "requirepass" not in meaning("json.conf", MAILRAFT_PASSWORD="sesame")
+    Path("json.conf").rename("-")
+    assert meaning("-")["cluster"]["name"] == "c"
+    refused(2, "Couldn't open missing", "--backup", "x", "--node", "127.0.0.1:1", "--p", "missing")
 
 
 def the_stock_files_and_the_defaults_of_three_servers_start_it() -> None:
@@ -251,6 +259,23 @@ def the_stock_files_and_the_defaults_of_three_servers_start_it() -> None:
         server.wait()
         assert len(defaults) > 180
         meaning("-", text="".join(f"{name} {json.dumps(value)}\n" for name, value in defaults.items()))
+
+
+def a_file_that_redis_has_rewritten_starts_it_unless_it_has_users() -> None:
+    for program in REDIS_7, CLIENTS / "redis/bin/redis-server", CLIENTS / "valkey/bin/valkey-server":
+        Path("my.conf").write_text("save 60 1\n")
+        server = start_redis("my.conf", program=str(program))
+        admin = client(single_connection_client=True)
+        assert admin.config_rewrite() and "requirepass" not in meaning("my.conf")
+        assert admin.config_set("requirepass", "sesame") and admin.config_rewrite()
+        assert "\nuser default on" in Path("my.conf").read_text() and "requirepass" in meaning("my.conf")
+        refused(2, "user: is refused", "my.conf", "--requirepass", "")
+        for change, undoing in ("SETUSER alice", "DELUSER alice"), ("SETUSER default -keys", "SETUSER default +@all"):
+            assert admin.execute_command("ACL", *change.split()) and admin.config_rewrite()
+            refused(2, "user: is refused", "my.conf")
+            assert admin.execute_command("ACL", *undoing.split())
+        server.kill()
+        server.wait()
 
 
 # ---- Who may connect ----

@@ -64,5 +64,6 @@ SCRIPTED(each_port_and_socket_takes_only_its_own_clients, )
 SCRIPTED(append_only_data_is_refused_and_the_named_way_works, )
 SCRIPTED(a_lone_node_grows_with_the_config_that_it_prints, )
 SCRIPTED(the_stock_files_and_the_defaults_of_three_servers_start_it, need_newer_servers())
+SCRIPTED(a_file_that_redis_has_rewritten_starts_it_unless_it_has_users, need_newer_servers())
 
 #endif
