@@ -151,3 +151,23 @@ Test(init, a_node_grows_only_with_its_own_folder_and_password)
     process_fini(&node);
     cluster_free(cluster);
 }
+
+/* The call comes before the node's election, unless the machine is busy. */
+Test(init, a_node_with_only_a_socket_grows_right_after_its_start)
+{
+    run_alone("\"$daemon\" --port 0 --unixsocket socket >../log & trap 'kill $!; wait $!' EXIT\n"
+              "until [[ -S socket && -e mailraft-data/identity ]]; do kill -0 $!; sleep 0.01; done\n"
+              "init localhost localhost --grow mailraft-data --url unix://$PWD/socket --dir c\n"
+              "has c/node1 client:localhost:6379,; has c/node1 unix:$PWD/socket,");
+}
+
+Test(init, a_node_with_tls_does_not_lose_it_unnoticed_when_it_grows)
+{
+    run_alone("init localhost --dir old; pem=old/node1/node.pem; grow=(localhost localhost --grow mailraft-data)\n"
+              "\"$daemon\" --port 0 --tls-port $port --tls-{cert,key}-file=$pem --tls-ca-cert-file old/ca.crt "
+              "--unixsocket socket >../log & trap 'kill $!; wait $!' EXIT\n"
+              "until grep -qs 'Ready to accept' ../log; do kill -0 $!; sleep 0.01; done\n"
+              "refuses 2 \"also serves port $port\" \"${grow[@]}\" --url unix://$PWD/socket\n"
+              "init \"${grow[@]}\" --node localhost:$port --tls-ca old/ca.crt --tls-{cert,key}=$pem --dir c >../said\n"
+              "grep 'need NO certificate' ../said; has c/node1 client:localhost:$port,; has c/node1 ca_file:ca.crt},");
+}

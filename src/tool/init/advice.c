@@ -124,6 +124,8 @@ static void advise_growth(struct advice *advice, const struct lone_node *lone)
         tool_say(tool, "They MUST trust the new authority in %s/" SETUP_CLIENT " by then.", advice->setup->folder);
     else
         tool_say(tool, "They may connect with or without TLS, until you remove tls.clients from the configs.");
+    if (lone->has_certificate)
+        tool_say(tool, "They then need NO certificate. To go on requiring one, see tls.client_certificates.");
 }
 
 static void advise_renewal(struct advice *advice)

@@ -6,6 +6,9 @@
 
 #include "tool/contact.h"
 
+#define PAUSE_MS  20
+#define TRIES_MAX 500
+
 /* Asks the node for one of its settings. */
 static bool ask_setting(struct tool *tool, const char *name, char *value, size_t size)
 {
@@ -14,6 +17,20 @@ static bool ask_setting(struct tool *tool, const char *name, char *value, size_t
     if (second != NULL)
         snprintf(value, size, "%.*s", (int)strcspn(second + 1, "\n"), second + 1);
     return lines != NULL;
+}
+
+/* Refuses a call by the Unix socket if the node has a port, too. Such a call does not show whether that needs TLS. */
+static bool find_port(struct tool *tool, struct lone_node *node)
+{
+    char text[8] = "";
+    node->port = tool->contact->settings.address.port;
+    if (node->port != 0)
+        return true;
+    node->port = LAYOUT_CLIENT_PORT;
+    return ask_setting(tool, "port", text, sizeof text) &&
+           (strcmp(text, "0") == 0 ||
+            error_raise(&tool->err, &CONFIG_ERROR,
+                        "the node also serves port %s; call it there with --node, as its clients do", text));
 }
 
 static bool ask_settings(struct tool *tool, struct lone_node *node)
@@ -48,6 +65,17 @@ static bool read_identity(const char *given, struct lone_node *node, struct mail
     return error_prefix(err, "--grow needs the node's data folder, such as mailraft-data");
 }
 
+/* A new node is ready for clients before its first election, but saves the cluster's uuid only after it. */
+static bool await_identity(const char *given, struct lone_node *node, struct mailraft_error *err)
+{
+    for (int tries = 1; read_identity(given, node, err); tries++) {
+        if (!cluster_uuid_is_none(&node->identity.cluster_uuid) || !is_in_use(node->data_dir) || tries == TRIES_MAX)
+            return true;
+        tool_sleep_ms(PAUSE_MS);
+    }
+    return false;
+}
+
 static bool check_node(struct tool *tool, const struct lone_node *node)
 {
     char uuid[ID_TEXT_MAX];
@@ -65,16 +93,16 @@ static bool check_node(struct tool *tool, const struct lone_node *node)
 
 bool lone_node_examine(struct tool *tool, const char *data_dir, struct lone_node *node)
 {
-    if (!read_identity(data_dir, node, &tool->err) || contact_find(tool) == NULL)
+    if (!await_identity(data_dir, node, &tool->err) || contact_find(tool) == NULL)
         return false;
     const struct contact *contact = tool->contact;
     if (contact->settings.user != NULL && strcmp(contact->settings.user, "default") != 0)
         return error_raise(&tool->err, &CONFIG_ERROR, "--grow needs the password of the default user");
-    if (!check_node(tool, node) || !ask_settings(tool, node))
+    if (!check_node(tool, node) || !find_port(tool, node) || !ask_settings(tool, node))
         return false;
-    node->port = contact->settings.address.port != 0 ? contact->settings.address.port : LAYOUT_CLIENT_PORT;
     node->has_password = contact->passwords.count > 0;
     node->has_tls = contact->settings.authorities != NULL;
+    node->has_certificate = contact->settings.certificate != NULL;
     return !node->has_password || strpbrk(contact->passwords.values[0], "\r\n") == NULL ||
            error_raise(&tool->err, &CONFIG_ERROR, "the password has a line end, so no file can hold it");
 }

@@ -13,8 +13,8 @@
 struct lone_node {
     char data_dir[DISK_PATH_MAX]; /* absolute */
     struct identity identity;
-    uint16_t port;                                               /* at which we have called it */
-    bool has_password, has_tls;                                  /* as we have called it */
+    uint16_t port;                                               /* for its clients */
+    bool has_password, has_tls, has_certificate;                 /* as we have called it */
     char max_memory[24], unix_path[DISK_PATH_MAX], unix_mode[8]; /* as CONFIG GET has them */
 };
 
