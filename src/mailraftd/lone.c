@@ -409,6 +409,7 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
         json_object_put(work.object);
         return NULL;
     }
+    config->node.is_lone = true;
     print_warnings(conf);
     return work.object;
 }

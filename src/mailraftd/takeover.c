@@ -17,7 +17,8 @@
 #include "mailraftd/daemon.h"
 #include "mailraftd/ports.h"
 
-#define MOVER "mailraft-move"
+#define MOVER             "mailraft-move"
+#define MOVER_CLIENTS_MAX 16 /* in place of maxclients, which may be too low for it */
 
 /* ---- What the folder holds ---- */
 
@@ -126,6 +127,7 @@ static int run_node(struct config *config, const char *folder, const struct addr
     snprintf(config->node.data_dir, sizeof config->node.data_dir, "%s", folder);
     clients->listen = *client;
     clients->listen_also.count = 0;
+    clients->connections_max = MOVER_CLIENTS_MAX;
     clients->listen_unix[0] = '\0';
     clients->port = (struct tls_port){.tls = NULL};
     config->service.first.has_events = false;

@@ -60,6 +60,10 @@ static bool read_log(struct server *server, const struct snapshot *snapshot, str
         err->class = &DAMAGED_ERROR;
         return error_prefix(err, "data_dir %s", server->settings.data_dir);
     }
+    if (server->settings.is_lone && server->configuration.members.count > 1)
+        return error_raise(err, &LOCKED_ERROR,
+                           "data_dir %s is that of a member of a cluster of %d; start it with its JSON config",
+                           server->settings.data_dir, server->configuration.members.count);
     return check_features(server, err);
 }
 

@@ -17,7 +17,7 @@ struct server_tools {
 };
 
 /* Makes a server from an opened data folder. Takes the log out of `opened`. Returns false if the log contradicts the
- * settings (CONFIG_ERROR) or itself (DAMAGED_ERROR). Then the server must not run. */
+ * settings (CONFIG_ERROR, LOCKED_ERROR) or itself (DAMAGED_ERROR). Then the server must not run. */
 bool server_init(struct server *server, const struct node_settings *settings, const struct server_tools *tools,
                  struct storage_opened *opened, struct mailraft_error *err);
 

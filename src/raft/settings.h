@@ -12,9 +12,9 @@
 struct pile;
 
 enum birth { /* whose votes the very first leader of a cluster needs */
-    BIRTH_MAJORITY,
-    BIRTH_ALL,
-    BIRTH_NEVER /* the cluster exists already, so this node helps to found none */
+             BIRTH_MAJORITY,
+             BIRTH_ALL,
+             BIRTH_NEVER /* the cluster exists already, so this node helps to found none */
 };
 
 struct node_settings {
@@ -55,6 +55,7 @@ struct node_settings {
     int64_t machine_stall_us; /* a leader whose state machine takes this long for one call steps down */
 
     enum birth birth;
+    bool is_lone;        /* no peer can reach this node, so the folder of a larger cluster's member is refused */
     bool rejoin_empty;   /* the cluster may take this node back although its data folder is new */
     bool awaits_threads; /* node_run() leaves no thread behind, however long the disk or the machine hangs */
 

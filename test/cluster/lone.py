@@ -167,6 +167,9 @@ def a_lone_node_grows_with_the_config_that_it_prints() -> None:
     wait_for("its data", lambda: client(6402).get("key") == "kept")
     for node in nodes:
         stop(node)
+    result = run()
+    assert result.returncode == 3 and "is that of a member of a cluster of 2" in result.stderr, result
+    assert "Ready" not in result.stdout, result
 
 
 # ---- Directives ----
@@ -341,9 +344,10 @@ def a_dump_is_taken_over_whole_or_not_at_all() -> None:
     wait_for("the import", lambda: list(Path().glob("mailraft-data*/identity")))
     node.kill()
     node.wait()
-    node = start("--dbfilename", "old.rdb", "--requirepass", "sesame")
-    assert client(password="sesame").dbsize() == 5000 and 0 < client(db=3, password="sesame").ttl("fleeting") <= 100000
-    assert client(password="sesame").delete("key:1") and Path("old.rdb").read_bytes() == dump
+    node = start("--dbfilename", "old.rdb", "--requirepass", "sesame", "--maxclients", "1")
+    only = client(password="sesame")
+    assert only.dbsize() == 5000 and only.delete("key:1") and Path("old.rdb").read_bytes() == dump
+    assert only.execute_command("SELECT 3") and 0 < only.ttl("fleeting") <= 100000
     stop(node)
 
     node = start("--dbfilename", "old.rdb")
