@@ -1,6 +1,6 @@
 # conf/manual/kubernetes.md explains these values.
 
-# The objects are named after the release. A dependency with an alias, or with the value `enabled`, adds its own name.
+# The objects are named after the release. A dependency with the value `enabled` adds its own name, or its alias.
 nameOverride: "" # names them RELEASE-THIS
 fullnameOverride: "" # names them THIS
 

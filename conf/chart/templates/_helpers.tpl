@@ -81,7 +81,7 @@ volumeMounts:
 accessModes: [ReadWriteOnce]
 resources: {requests: {storage: {{ .Values.storage.size }}}}
 {{- with coalesce .Values.storage.className $global.storageClass $global.defaultStorageClass }}
-storageClassName: {{ quote . }}
+storageClassName: {{ ternary "" . (eq . "-") | quote }} {{- /* Other charts write "-" for no class. */}}
 {{- end }}
 {{- end }}
 

@@ -1,16 +1,14 @@
 {{/* The name of the objects. Claims are found by it, so a release that got another name would start without its data.
 
-Version 0.2 named everything after the release, also as a dependency. It refused the value `enabled`, so a dependency
-with that value is newer. One with an alias may be of either time, and the cluster is asked. */}}
+Version 0.2 named everything after the release, also as a dependency with an alias. So only values that it refused may
+give another name. The name never depends on what runs, because `helm template` cannot see that. */}}
 {{- define "mailraft.fullname" -}}
 {{- $name := include "mailraft.name" . }}
-{{- $usual := ternary .Release.Name (printf "%s-%s" .Release.Name $name) (contains $name .Release.Name) }}
 {{- $isDependency := contains "/charts/" .Template.BasePath }}
-{{- $addsName := and $isDependency (or (hasKey .Values "enabled") (ne .Chart.Name "mailraft")) }}
 {{- if .Values.fullnameOverride }}
 {{- .Values.fullnameOverride }}
-{{- else if or .Values.nameOverride (and $addsName (not (include "mailraft.hasNameOfRelease" .))) }}
-{{- $usual }}
+{{- else if or .Values.nameOverride (and $isDependency (hasKey .Values "enabled")) }}
+{{- ternary .Release.Name (printf "%s-%s" .Release.Name $name) (contains $name .Release.Name) }}
 {{- else }}
 {{- .Release.Name }}
 {{- end }}
@@ -19,18 +17,6 @@ with that value is newer. One with an alias may be of either time, and the clust
 {{/* The name of the application. Helm puts an alias into .Chart.Name, and allows capitals and underscores in it. */}}
 {{- define "mailraft.name" -}}
 {{- .Values.nameOverride | default .Chart.Name | lower | replace "_" "-" }}
-{{- end }}
-
-{{/* Prints "yes" if this copy of the chart has objects with the release's name, or has left claims with it. The
-ConfigMap shows that, because a release has no StatefulSet during a recovery. */}}
-{{- define "mailraft.hasNameOfRelease" -}}
-{{- $live := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name }}
-{{- if $live }}
-{{- include "mailraft.owns" (list . $live) }}
-{{- else }}
-{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-1" .Release.Name) }}
-{{- if eq (dig "metadata" "labels" "app" "" $claim) .Release.Name }}yes{{ end }}
-{{- end }}
 {{- end }}
 
 {{/* Prints "yes" if this copy of the chart has made a ConfigMap. The argument is a list of the top context and that.

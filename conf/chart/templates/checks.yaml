@@ -17,6 +17,19 @@
 {{- end }}
 {{- $_ := set .Release (print "mailraft/" $name) true }}
 
+{{- /* The value `enabled` is not meant to rename. The claims show an earlier name even after an uninstall. */}}
+{{- $isChosen := or .Values.nameOverride .Values.fullnameOverride }}
+{{- if not (or $isChosen (eq $name .Release.Name) (lookup "v1" "ConfigMap" .Release.Namespace $name)) }}
+{{- range $id := untilStep 1 (int (add1 $replicas)) 1 }}
+{{- $old := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $.Release.Name $id) }}
+{{- $new := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name $id) }}
+{{- if and (eq (dig "metadata" "labels" "app" "" $old) $.Release.Name) (not $new) }}
+{{- fail (print "With the value enabled, an empty cluster would start beside the claim " $old.metadata.name
+    ". Set fullnameOverride=" $.Release.Name " to keep that data, or fullnameOverride=" $name " for a new cluster.") }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- $hasNoPods := and .Release.IsUpgrade (not $live) }}
 {{- if $hasNoPods }}
 {{- range (lookup "v1" "ConfigMap" .Release.Namespace "").items }}
