@@ -60,15 +60,14 @@ check_lone_node() {
 
 # Runs the tool with the config of the lone node, unless the user names another cluster or needs none.
 run_tool() {
-    case "${1:--} $* " in
-    -* | 'init '* | 'help '* | *' --url'* | *' --config'*) exec /usr/bin/mailraft "$@" ;;
+    words=" $* "
+    case ${words%% -- *} in # the words after -- belong to the command of a lock
+    '  ' | ' init '* | ' help '* | *' --url'* | *' --config'*) exec /usr/bin/mailraft "$@" ;;
     esac
     if [ ! -e $LONE_CONFIG ] || [ -e mailraft.json ] || [ -n "${MAILRAFT_URL:-}" ]; then
         exec /usr/bin/mailraft "$@"
     fi
-    subcommand=$1
-    shift
-    exec /usr/bin/mailraft "$subcommand" --config $LONE_CONFIG "$@"
+    exec /usr/bin/mailraft --config $LONE_CONFIG "$@"
 }
 
 [ "${0##*/}" != mailraft ] || run_tool "$@"

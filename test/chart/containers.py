@@ -58,6 +58,8 @@ def one_line_starts_a_node_that_keeps_its_data_in_the_volume() -> None:
        '-e MAILRAFT_PASSWORD_FILE=/run/secrets/password mailraft --port 7000', WORK)
     expect('GET color', 'blue', PASSWORD)
     await_output(status, 'leader')
+    await_output('docker exec raft mailraft --json status', 'leader')
+    assert '--url' in do('docker exec raft mailraft lock job -- echo --url')
     assert 'Stopped' in do('docker stop raft; docker logs raft')
 
 
@@ -79,7 +81,10 @@ def a_lone_node_never_loses_its_folder_silently() -> None:
     run = 'docker run -d --name raft -p 6379:6379 --user 1000680000 -v raft:/var/lib/mailraft mailraft'
     do(f'{run} --protected-mode no')
     expect('SET color blue', 'OK')
-    do(f"docker rm -f raft; {run} sh -c 'redis-server --protected-mode no'")
+    (WORK / 'redis.conf').write_text('protected-mode no\ndir ./\n')
+    conf = '/usr/local/etc/redis/redis.conf'
+    run = run.replace('-v', f'-v ./redis.conf:{conf} -v')
+    do(f"docker rm -f raft; {run} sh -c 'redis-server {conf}'", WORK)
     expect('GET color', 'blue')
     do('docker rm -f raft')
     is_refused('docker run -v raft:/var/lib/mailraft -v new:/data mailraft', '/var/lib/mailraft has its data')
@@ -129,13 +134,23 @@ def compose_gives_three_nodes_that_outlive_one() -> None:
 
 def start_member(number: int, options: str = '') -> str:
     """Returns the manual's line for a member, with a volume of its own, and with further options of Docker."""
-    line = lines_with('--id 1')[1].replace('-v raft:', f'-v raft{number}:').replace('--id 1', f'--id {number}')
+    line = lines_with('--id 1')[-1].replace('-v raft:', f'-v raft{number}:').replace('--id 1', f'--id {number}')
     return line.replace('docker run', f'docker run {options}')
 
 
 @test(quick=True, needs='image')
+def a_folder_of_mailraft_init_keeps_its_data_in_the_volume() -> None:
+    do('docker run --user 0 -v .:/data mailraft mailraft init raft1 raft2 raft3', WORK)
+    (WORK / 'mailraft-cluster/node1').rename(WORK / 'etc')
+    do('\n'.join([*lines_with('--id 1')[:-1], start_member(1, '-d --name raft1')]), WORK)
+    await_output('docker logs raft1', 'Waiting for all members')
+    assert (STATE / 'volumes/raft1/identity').exists()
+
+
+@test(quick=True, needs='image')
 def members_run_with_a_mounted_config_and_restore_a_backup() -> None:
-    do(f'install -d -m 700 etc; install -m 600 {SOURCE}/conf/mailraft.json etc; {lines_with("--id 1")[0]}', WORK)
+    do(f'install -d -m 700 etc; install -m 600 {SOURCE}/conf/mailraft.json etc', WORK)
+    do('\n'.join(lines_with('--id 1')[:-1]), WORK)
     for number in 1, 2, 3:
         do(start_member(number, f'-d --name raft{number} -p 638{number}:6379'), WORK)
     expect('SET color blue', 'OK', port=6381)
