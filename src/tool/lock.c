@@ -27,6 +27,7 @@
 #define TTL_S          10
 #define SECONDS_MAX    (365 * 24 * 3600)
 #define NAME_MAX_BYTES 1000
+#define DIGITS_MAX     24
 #define LOOK_EVERY_MS  200 /* at a lock that another process holds. A read logs nothing */
 #define RETRY_MS       50
 #define LEARN_EVERY_US 30000000
@@ -44,10 +45,10 @@ enum holder {
 struct lock {
     struct tool *tool;
     const char *name;                                /* the key that names the holder ... */
-    char counter[NAME_MAX_BYTES + sizeof ":number"]; /* ... and the one that counts the holders */
+    char counter[NAME_MAX_BYTES + sizeof ":number"]; /* ... and the one with the last token */
     char own[128], other[128];                       /* our name as a holder; the last one of another process */
     int64_t ttl_us;
-    char ttl_ms[24];
+    char ttl_ms[DIGITS_MAX];
     int64_t wait_us; /* CLOCK_NEVER: without an end */
 
     bool was_answered; /* by any node, at any time */
@@ -151,22 +152,39 @@ static enum holder release(struct lock *lock)
 static enum holder refuse_counter(struct lock *lock)
 {
     release(lock);
-    error_raise(&lock->tool->err, &SERVER_ERROR, "The key %s cannot count the holders of the lock", lock->counter);
+    error_raise(&lock->tool->err, &SERVER_ERROR, "The key %s cannot hold the tokens of the lock", lock->counter);
     return HOLDER_UNKNOWN;
+}
+
+/* Finds the step that raises the counter to the cluster's time in microseconds, and at least by one. So tokens go on
+ * growing after a flush or a restore has set the counter back. */
+static bool choose_step(struct lock *lock, char step[DIGITS_MAX])
+{
+    char *rest;
+    if (ask(lock, (const char *[]){"GET", lock->counter, NULL}) == 0)
+        return false;
+    int64_t last = strtoll(reply_text(lock), NULL, 10);
+    if (ask(lock, (const char *[]){"TIME", NULL}) == 0)
+        return false;
+    int64_t now_us = strtoll(reply_text(lock), &rest, 10) * US_PER_S;
+    now_us += strtoll(rest, NULL, 10);
+    snprintf(step, DIGITS_MAX, "%" PRId64, last >= 0 && last < now_us ? now_us - last : 1);
+    return true;
 }
 
 /* Tries to take a free lock, and then looks at it. So an EXEC whose answer is lost needs no path of its own. If it
  * takes effect late, the next look shows that. If the key has changed by then, its WATCH stops it. */
 static enum holder try_taking(struct lock *lock)
 {
-    if (ask(lock, (const char *[]){"WATCH", lock->name, NULL}) == 0)
+    char step[DIGITS_MAX];
+    if (ask(lock, (const char *[]){"WATCH", lock->name, lock->counter, NULL}) == 0)
         return HOLDER_UNKNOWN;
     enum holder holder = look(lock);
     if (holder != HOLDER_NONE)
         return holder != HOLDER_UNKNOWN && ask(lock, (const char *[]){"UNWATCH", NULL}) != 0 ? holder : HOLDER_UNKNOWN;
-    if (ask(lock, (const char *[]){"MULTI", NULL}) == 0 ||
+    if (!choose_step(lock, step) || ask(lock, (const char *[]){"MULTI", NULL}) == 0 ||
         ask(lock, (const char *[]){"SET", lock->name, lock->own, "NX", "PX", lock->ttl_ms, NULL}) == 0 ||
-        ask(lock, (const char *[]){"INCR", lock->counter, NULL}) == 0)
+        ask(lock, (const char *[]){"INCRBY", lock->counter, step, NULL}) == 0)
         return HOLDER_UNKNOWN;
     char type = ask(lock, (const char *[]){"EXEC", NULL});
     if (type == 0)

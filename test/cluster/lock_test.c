@@ -37,13 +37,25 @@ Test(lock, runs_commands_one_at_a_time_with_growing_tokens)
               "    mailraft lock job -- sh -ec 'mkdir in; echo $MAILRAFT_LOCK_TOKEN >>tokens; sleep 0.1; rmdir in' &\n"
               "    pids[i]=$!\n"
               "done\n"
-              "for each in ${pids[@]}; do ends 0 $each; done; test $(paste -sd , tokens) = 1,2,3,4\n"
+              "for each in ${pids[@]}; do ends 0 $each; done; test $(wc -l <tokens) = 4; sort -nuc tokens\n"
               "test $(cli EXISTS job) = 0; cli SET job somebody EX 1000\n"
               "fails 124 'held by somebody' mailraft lock --no-wait job -- touch ran\n"
               "fails 124 'held by somebody' mailraft lock --timeout 1 job -- touch ran; test ! -e ran\n"
               "mkdir bin; for each in migrate make-report; do echo 'echo $* >>ran' >bin/$each; done\n"
               "chmod +x bin/*; ln -s bin/migrate; sed -n 's/^    mailraft lock/&/p' $manual/locks.md >lines\n"
-              "PATH=$PWD/bin:$PATH; . ./lines; test \"$(paste -sd , ran)\" = '--all,--token 1'");
+              "PATH=$PWD/bin:$PATH; . ./lines\n"
+              "test \"$(paste -sd , ran)\" = \"--all,--token $(cli GET report:number)\"");
+    cluster_free(cluster);
+}
+
+/* An old token in the counter is what a restore leaves. One from the future is what a wrong clock leaves. */
+Test(lock, has_tokens_that_grow_after_a_flush_and_a_restore)
+{
+    struct cluster *cluster = start(1);
+    cluster_shell(cluster, FRAME "take() { mailraft lock job -- printenv MAILRAFT_LOCK_TOKEN >>tokens; }\n"
+                                 "take; take; cli FLUSHALL; take; cli SET job:number $(head -1 tokens); take\n"
+                                 "cli INCR job:number >>tokens; take; sort -nuc tokens\n"
+                                 "cli SET job:number 9000000000000000; take; tail -1 tokens | grep -x '90*1'");
     cluster_free(cluster);
 }
 
@@ -140,7 +152,7 @@ Test(lock, needs_only_the_rights_in_the_manual_and_refuses_what_is_no_lock)
                   "cli MSET data 1 job:number text; cli RPUSH list a\n"
                   "fails 1 'never expires' mailraft lock data -- touch ran; test $(cli GET data) = 1\n"
                   "fails 1 WRONGTYPE mailraft lock list -- touch ran\n"
-                  "fails 1 'cannot count' mailraft lock job -- touch ran; test $(cli EXISTS job) = 0\n"
+                  "fails 1 'cannot hold the tokens' mailraft lock job -- touch ran; test $(cli EXISTS job) = 0\n"
                   "fails 2 'NAME -- COMMAND' mailraft lock job touch ran; fails 2 bytes mailraft lock '' -- touch ran\n"
                   "fails 2 'whole number' mailraft lock --ttl 0 job -- touch ran\n"
                   "kill -9 ${pid[1]}; fails 4 127.0.0.1 mailraft lock job -- touch ran; test ! -e ran");
