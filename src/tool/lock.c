@@ -16,10 +16,9 @@
 
 #include "base/clock.h"
 #include "base/random.h"
-#include "config/address.h"
 #include "resp/number.h"
-#include "tool/contact.h"
 #include "tool/guard.h"
+#include "tool/roster.h"
 
 #define STATUS_BUSY 124 /* as timeout(1) does, we use statuses that commands rarely have */
 #define STATUS_LOST 125
@@ -96,14 +95,15 @@ static void learn_members(struct lock *lock)
     lock->learn_us = is_refused ? CLOCK_NEVER : clock_boot_us() + LEARN_EVERY_US;
     if (is_refused && tool->contact->address_count == 1 && !tool_flag(tool, "node"))
         tool_progress("mailraft: warning: this user may not send INFO, so the lock depends on the one known node");
+    struct json_object *roster = json_object_new_array();
     for (const char *at = reply_text(lock); (at = strstr(at, CLIENT_FIELD)) != NULL;) {
         char text[ADDRESS_TEXT_MAX];
-        struct address address;
         at += strlen(CLIENT_FIELD);
         snprintf(text, sizeof text, "%.*s", (int)strcspn(at, ",\r"), at);
-        if (address_parse(text, &address))
-            contact_learn(tool, &address);
+        add_text(add_item(roster), "client", text);
     }
+    roster_learn(tool, roster);
+    json_object_put(roster);
 }
 
 static enum holder look(struct lock *lock)

@@ -37,12 +37,13 @@ static bool client_of(const struct json_object *member, struct address *address)
 }
 
 /* We may have come through a tunnel, or a container's published port. A loopback address in the list then means another
- * machine than ours, and another cluster may listen there. */
-static void learn_addresses(struct tool *tool, const struct json_object *roster)
+ * machine than ours, and another cluster may listen there. A Unix socket may also lead into a container. But members
+ * that share a loopback interface are hardly in one. */
+void roster_learn(struct tool *tool, const struct json_object *roster)
 {
     const struct address *used = &tool->contact->settings.address;
     struct address address;
-    bool is_beside = false;
+    bool is_beside = used->port == 0 && json_object_array_length(roster) > 1;
     JSON_FOR_EACH (member, roster)
         is_beside |= client_of(member, &address) && address_is_loopback(used) && address.port == used->port;
     JSON_FOR_EACH (member, roster)
@@ -60,7 +61,7 @@ struct json_object *roster_ask(struct tool *tool)
         length = strcspn(text, "\n");
         add_line(roster, (struct text){(const uint8_t *)text, length});
     }
-    learn_addresses(tool, roster);
+    roster_learn(tool, roster);
     return roster;
 }
 

@@ -115,6 +115,24 @@ Test(lock, outlives_the_silence_of_its_node)
     outlive_leader("STOP");
 }
 
+/* A node in a container calls itself 127.0.0.1:6379. On our machine, that may be another server, whose lock is free. */
+Test(lock, is_not_taken_at_another_server_that_has_the_loopback_address_of_ours)
+{
+    struct cluster *cluster = start(1), *other = start(1);
+    cluster_shell(cluster,
+                  "python3 -c 'import json; c = json.load(open(\"node1.json\")); own = c[\"cluster\"][\"members\"][0]\n"
+                  "c.setdefault(\"listen\", {})[\"client\"] = own[\"client\"]; own[\"client\"] = \"127.0.0.1:%d\"\n"
+                  "c[\"data_dir\"] = \"inside\"; json.dump(c, open(\"inside.json\", \"w\"))'",
+                  other->nodes[0].client_port);
+    cluster_stop(cluster, 1);
+    cluster_shell(cluster, FRAME
+                  "mailraftd --id 1 inside.json & node=$!; soon eval 'cli SET job somebody EX 1000 | grep OK'\n"
+                  "mailraft lock --url redis://127.0.0.1:${port[1]} --timeout 4 job -- touch ran &\n"
+                  "soon eval 'cli INFO commandstats | grep cmdstat_pttl'; kill -9 $node; ends 4 $!; test ! -e ran");
+    cluster_free(cluster);
+    cluster_free(other);
+}
+
 Test(lock, that_is_lost_ends_all_descendants)
 {
     struct cluster *cluster = start(1);
