@@ -384,6 +384,13 @@ static void put_cluster(struct translation *work)
     put(work, "cluster.members", members);
 }
 
+/* Lets mailraft undo take a flush back. The size is modest, because the user has not asked for these files. */
+static void put_history(struct translation *work)
+{
+    put(work, "history_ms", json_object_new_int(24 * 3600 * 1000));
+    put(work, "history_bytes", json_object_new_string("1gb"));
+}
+
 /* Puts the place of a directive before an error about its setting. Returns false. */
 static bool blame(const struct redis_conf *conf, struct mailraft_error *err)
 {
@@ -400,6 +407,7 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
 {
     struct translation work = {.conf = conf, .lone = lone, .object = json_object_new_object(), .err = err};
     put_cluster(&work);
+    put_history(&work);
     bool good = check_refused(&work) && translate_dir(&work) && translate_process(&work) && translate_password(&work) &&
                 translate_tls(&work) && translate_addresses(&work) && translate_data(&work) &&
                 (config_take(work.object, NULL, 0, config, err) || blame(conf, err));

@@ -19,6 +19,7 @@ import redis
 
 SOURCE = Path.cwd()
 MAILRAFTD = str(SOURCE / os.environ["MAILRAFTD"])
+MAILRAFT = str(SOURCE / os.environ["MAILRAFT_TOOL"])
 CLIENTS = SOURCE / os.environ["CLIENTS"]
 REDIS_7 = "./redis-server"  # a link to redis-check-rdb, which is the same program
 OTHER_HOST = "192.0.2.1"    # an address of this machine that is not a loopback address
@@ -170,6 +171,20 @@ def a_lone_node_grows_with_the_config_that_it_prints() -> None:
     result = run()
     assert result.returncode == 3 and "is that of a member of a cluster of 2" in result.stderr, result
     assert "Ready" not in result.stdout, result
+
+
+def a_flush_is_taken_back_after_the_log_has_dropped_it() -> None:
+    def undo(*arguments: str) -> str:
+        return subprocess.check_output([MAILRAFT, "undo", *arguments], text=True, timeout=WAIT_S)
+
+    node = start()
+    user = client()
+    assert user.set("key", "kept") and user.flushall()
+    first = min(Path("mailraft-data/log").glob("*.seg"))
+    while first.exists():
+        assert user.set("filler", "x" * 900_000) and user.save()
+    assert "restored=1" in undo(undo().split()[-1], "--yes") and user.get("key") == "kept"
+    stop(node)
 
 
 # ---- Directives ----

@@ -56,6 +56,7 @@ static void need_newer_servers(void)
         cr_skip_test("skipped: this needs Redis and Valkey from conda-forge");
 }
 
+SCRIPTED(a_flush_is_taken_back_after_the_log_has_dropped_it, )
 SCRIPTED(files_and_flags_mean_the_same_in_each_spelling, )
 SCRIPTED(what_cannot_be_honoured_is_refused_by_name, )
 SCRIPTED(a_missing_or_broken_json_config_starts_no_lone_node, )
