@@ -33,8 +33,7 @@ static bool attempt(struct backup_attempts *attempts)
     *client = tool->contact->settings;
     client->timeout_s = (int32_t)attempts->timeout_s;
     attempts->meter.deed = NULL;
-    address_format(&client->address, name, sizeof name);
-    tool_progress("Asking %s for a snapshot", name);
+    tool_progress("Asking %s for a snapshot", transport_name(client, name));
     bool good = backup_fetch(&attempts->settings, &attempts->result, &tool->err);
     report_end_progress();
     if (attempts->result.is_complete)

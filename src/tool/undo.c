@@ -232,7 +232,8 @@ static int list_flushes(struct undo *undo)
         return tool_failed(tool);
     }
     if (undo->flush.moment.index > 0)
-        tool_say(tool, "To take the last flush back, run: mailraft undo %" PRIu64, undo->flush.moment.index);
+        tool_say(tool, "To take the last flush back, %srun: mailraft undo %" PRIu64,
+                 tool->given_count > 0 ? "keep your options, and " : "", undo->flush.moment.index);
     else
         tool_say(tool, "This history holds no flush. The setting history_ms says how far back it reaches.");
     if (json_object_array_length(undo->spans) > 1)

@@ -177,13 +177,15 @@ def a_flush_is_taken_back_after_the_log_has_dropped_it() -> None:
     def undo(*arguments: str) -> str:
         return subprocess.check_output([MAILRAFT, "undo", *arguments], text=True, timeout=WAIT_S)
 
-    node = start()
+    node = start("--unixsocket", "socket")
     user = client()
     assert user.set("key", "kept") and user.flushall()
     first = min(Path("mailraft-data/log").glob("*.seg"))
     while first.exists():
         assert user.set("filler", "x" * 900_000) and user.save()
     assert "restored=1" in undo(undo().split()[-1], "--yes") and user.get("key") == "kept"
+    said = subprocess.check_output([MAILRAFT, "backup", "b.snap", "--json", "--url", f"unix://{Path.cwd()}/socket"])
+    assert json.loads(said)["node"] == f"{Path.cwd()}/socket", said
     stop(node)
 
 

@@ -142,7 +142,7 @@ Test(undo, refuses_what_it_cannot_take_back)
                         "fails 1 'needs the data_dir' mailraft undo --data-dir none\n"
                         "fails 2 --data-dir mailraft undo --url redis://127.0.0.1:${port[1]}\n"
                         "mkdir lone; ln -s ../data1 lone/mailraft-data\n"
-                        "(cd lone; mailraft undo --url redis://127.0.0.1:${port[1]}) | grep \"index=$index flushed\"\n"
+                        "(cd lone; mailraft undo --url redis://127.0.0.1:${port[1]}) | grep \"your options.*undo $index$\"\n"
                         "first=$(echo data1/log/*1.seg); test -e $first\n"
                         "while test -e $first; do cli -r 20 SET a 1 >/dev/null; cli SAVE; done\n"
                         "fails 1 'does not hold the data before' mailraft undo $index --yes\n"
