@@ -125,10 +125,11 @@ Test(lock, is_not_taken_at_another_server_that_has_the_loopback_address_of_ours)
                   "c[\"data_dir\"] = \"inside\"; json.dump(c, open(\"inside.json\", \"w\"))'",
                   other->nodes[0].client_port);
     cluster_stop(cluster, 1);
-    cluster_shell(cluster, FRAME
-                  "mailraftd --id 1 inside.json & node=$!; soon eval 'cli SET job somebody EX 1000 | grep OK'\n"
-                  "mailraft lock --url redis://127.0.0.1:${port[1]} --timeout 4 job -- touch ran &\n"
-                  "soon eval 'cli INFO commandstats | grep cmdstat_pttl'; kill -9 $node; ends 4 $!; test ! -e ran");
+    cluster_shell(cluster,
+                  FRAME "mailraftd --id 1 inside.json & node=$!; soon eval 'cli SET job somebody EX 1000 | grep OK'\n"
+                        "mailraft lock --url redis://127.0.0.1:${port[1]} --ttl 5 job -- touch ran 2>said &\n"
+                        "soon eval 'cli INFO commandstats | grep cmdstat_pttl'; kill -9 $node\n"
+                        "soon eval 'test -e ran || grep still.waiting said'; test ! -e ran");
     cluster_free(cluster);
     cluster_free(other);
 }

@@ -134,19 +134,20 @@ Test(undo, refuses_what_it_cannot_take_back)
 {
     struct cluster *cluster = start(1, STEADY SHORT_LOG), *other = start(1, STEADY);
     cluster_shell(cluster,
-                  PLAIN "cli FLUSHALL; index=$(last_flush); cli SET a 1\n"
-                        "fails 1 'no flush at entry' mailraft undo $((index + 1)) --yes\n"
-                        "fails 1 'has no entry' mailraft undo 99999 --yes; fails 2 'whole number' mailraft undo x\n"
-                        "fails 2 'needs the INDEX' mailraft undo --yes\n"
-                        "fails 1 'another cluster' mailraft undo $index --yes --node 127.0.0.1:%d\n"
-                        "fails 1 'needs the data_dir' mailraft undo --data-dir none\n"
-                        "fails 2 --data-dir mailraft undo --url redis://127.0.0.1:${port[1]}\n"
-                        "mkdir lone; ln -s ../data1 lone/mailraft-data\n"
-                        "(cd lone; mailraft undo --url redis://127.0.0.1:${port[1]}) | grep \"your options.*undo $index$\"\n"
-                        "first=$(echo data1/log/*1.seg); test -e $first\n"
-                        "while test -e $first; do cli -r 20 SET a 1 >/dev/null; cli SAVE; done\n"
-                        "fails 1 'does not hold the data before' mailraft undo $index --yes\n"
-                        "test $(cli DBSIZE) = 1",
+                  PLAIN
+                  "cli FLUSHALL; index=$(last_flush); cli SET a 1\n"
+                  "fails 1 'no flush at entry' mailraft undo $((index + 1)) --yes\n"
+                  "fails 1 'has no entry' mailraft undo 99999 --yes; fails 2 'whole number' mailraft undo x\n"
+                  "fails 2 'needs the INDEX' mailraft undo --yes\n"
+                  "fails 1 'another cluster' mailraft undo $index --yes --node 127.0.0.1:%d\n"
+                  "fails 1 'needs the data_dir' mailraft undo --data-dir none\n"
+                  "fails 2 --data-dir mailraft undo --url redis://127.0.0.1:${port[1]}\n"
+                  "mkdir lone; ln -s ../data1 lone/mailraft-data\n"
+                  "(cd lone; mailraft undo --url redis://127.0.0.1:${port[1]}) | grep \"your options.*undo $index$\"\n"
+                  "first=$(echo data1/log/*1.seg); test -e $first\n"
+                  "while test -e $first; do cli -r 20 SET a 1 >/dev/null; cli SAVE; done\n"
+                  "fails 1 'does not hold the data before' mailraft undo $index --yes\n"
+                  "test $(cli DBSIZE) = 1",
                   other->nodes[0].client_port);
     cluster_shell(other, PLAIN "cli FLUSHALL; cli SET a 1; kill -9 ${pid[1]}\n"
                                "fails 4 'not complete' mailraft undo >out; grep 'flushed db=0' out");
