@@ -127,16 +127,28 @@ static enum holder look(struct lock *lock)
     return HOLDER_UNKNOWN;
 }
 
+/* A cluster whose memory is full refuses SET, but not PEXPIRE. If the key has our name afterwards, it was ours that got
+ * the time. Otherwise the lock of another process may last longer once, but GT never cuts it short. */
+static enum holder prolong(struct lock *lock)
+{
+    if (ask(lock, (const char *[]){"PEXPIRE", lock->name, lock->ttl_ms, "GT", NULL}) == 0)
+        return HOLDER_UNKNOWN;
+    enum holder holder = look(lock);
+    return holder == HOLDER_OTHER ? HOLDER_NONE : holder;
+}
+
 static enum holder renew(struct lock *lock)
 {
     if (contact_connect(lock->tool) == NULL)
         return HOLDER_UNKNOWN;
     int64_t sent_us = clock_boot_us();
     char type = ask(lock, (const char *[]){"SET", lock->name, lock->own, "IFEQ", lock->own, "PX", lock->ttl_ms, NULL});
-    if (type != '+')
-        return type == 0 ? HOLDER_UNKNOWN : HOLDER_NONE;
-    lock->renewed_us = sent_us;
-    return HOLDER_WE;
+    enum holder holder = type == '+' ? HOLDER_WE : type == 0 ? HOLDER_UNKNOWN : HOLDER_NONE;
+    if (holder == HOLDER_UNKNOWN && reply_is_error(&lock->tool->contact->reply, "OOM"))
+        holder = prolong(lock);
+    if (holder == HOLDER_WE)
+        lock->renewed_us = sent_us;
+    return holder;
 }
 
 /* Returns who has held the lock until now. */

@@ -115,6 +115,20 @@ Test(lock, outlives_the_silence_of_its_node)
     outlive_leader("STOP");
 }
 
+/* The command ends when it has seen the lock's time grow. */
+Test(lock, is_renewed_while_the_memory_is_full)
+{
+    struct cluster *cluster = serving_start(1, STEADY ",\"max_memory_bytes\":1048576");
+    serving_await_feature_level(cluster, FEATURE_HIGHEST);
+    cluster_shell(cluster, FRAME
+                  "mailraft lock job -- sh -c 'touch ready; until test -e enough; do sleep 0.1; done' &\n"
+                  "soon test -e ready; n=0\n"
+                  "for at in 100000 1000 0; do until cli SETRANGE k$n $at x | grep OOM; do n=$((n + 1)); done; done\n"
+                  "end=$(cli PEXPIRETIME job); soon eval 'test $(cli PEXPIRETIME job) -gt $((end + 1000))'\n"
+                  "touch enough; ends 0 $!");
+    cluster_free(cluster);
+}
+
 /* A node in a container calls itself 127.0.0.1:6379. On our machine, that may be another server, whose lock is free. */
 Test(lock, is_not_taken_at_another_server_that_has_the_loopback_address_of_ours)
 {
