@@ -68,10 +68,15 @@ static bool choose_id(struct contact *contact, const char *path, int64_t *id, st
     return true;
 }
 
+static bool has_url(const struct tool *tool)
+{
+    return tool_flag(tool, "url") || variable("MAILRAFT_URL") != NULL;
+}
+
 static const char *config_path(const struct tool *tool)
 {
     const char *named = tool_option(tool, "config");
-    if (named != NULL || tool_flag(tool, "url") || variable("MAILRAFT_URL") != NULL)
+    if (named != NULL || has_url(tool))
         return named;
     if (access(NEAR_CONFIG, F_OK) == 0)
         return NEAR_CONFIG;
@@ -207,25 +212,41 @@ static bool find_tls(struct tool *tool, struct contact *contact)
            error_raise(&tool->err, &CONFIG_ERROR, "a client certificate needs --tls-ca, or a URL with rediss://");
 }
 
-/* The config's password is that of the default user. If the config has none, ACL may still have given it one. */
+/* Finds the setting of the default user's password: that of the config, or that of a lone node (mailraftd/lone.h). The
+ * lone node's variables are only for the default address. Otherwise its password would reach a foreign server. */
+static bool find_setting(struct tool *tool, struct config_secret *setting)
+{
+    const char *text = variable("MAILRAFT_PASSWORD"), *file = variable("MAILRAFT_PASSWORD_FILE");
+    if (tool->contact->config != NULL)
+        *setting = tool->contact->config->password;
+    if (tool->contact->config != NULL || has_url(tool) || tool_flag(tool, "node"))
+        return true;
+    snprintf(setting->env, sizeof setting->env, "%s", text != NULL ? "MAILRAFT_PASSWORD" : "");
+    snprintf(setting->file, sizeof setting->file, "%s", file != NULL ? file : "");
+    return text == NULL || file == NULL ||
+           error_raise(&tool->err, &CONFIG_ERROR, "use only one of MAILRAFT_PASSWORD and MAILRAFT_PASSWORD_FILE");
+}
+
+/* If no setting has a password, ACL may still have given the default user one. */
 static bool read_passwords(struct tool *tool, struct contact *contact)
 {
-    struct config_secret source = {.text = ""};
-    const struct config_secret *configured = contact->config != NULL ? &contact->config->password : &source;
+    struct config_secret source = {.text = ""}, configured = {.text = ""};
     const char *file = tool_option(tool, "password-file"), *inherited = variable("REDISCLI_AUTH");
     const char *user = contact->settings.user;
     if (file != NULL)
         return secret_file_read_once("--password-file", file, &contact->passwords, &tool->err);
+    if (!find_setting(tool, &configured))
+        return false;
     if (contact->url.password[0] != '\0')
         strcpy(source.text, contact->url.password);
-    else if (config_secret_is_given(configured) && (user == NULL || strcmp(user, "default") == 0) &&
-             secret_file_read("requirepass", configured, 1, &contact->passwords, &tool->err))
+    else if (config_secret_is_given(&configured) && (user == NULL || strcmp(user, "default") == 0) &&
+             secret_file_read("requirepass", &configured, 1, &contact->passwords, &tool->err))
         return true;
     else if (inherited != NULL)
         snprintf(source.text, sizeof source.text, "%s", inherited);
     else if (user != NULL)
         return error_raise(&tool->err, &CONFIG_ERROR, "a user needs a password; use --password-file or $REDISCLI_AUTH");
-    else if (config_secret_is_given(configured))
+    else if (config_secret_is_given(&configured))
         return false;
     return secret_file_read("password", &source, 1, &contact->passwords, &tool->err);
 }

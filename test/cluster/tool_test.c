@@ -57,6 +57,10 @@ Test(tool, finds_address_password_and_tls_in_a_config_or_in_its_options)
     tool_expect(cluster, 0, "was elected", "REDISCLI_AUTH=" PASSWORD " MAILRAFT_URL=unix://socket1 mailraft why");
     tool_expect(cluster, 1, "WRONGPASS", "echo guess | mailraft status --password-file /dev/stdin %s " WAIT, tls);
     tool_expect(cluster, 1, "needs a password", "mailraft status --url rediss://localhost:%d %s", port, tls);
+    tool_expect(cluster, 1, "needs a password",
+                "sed 's/\"requirepass\":\"[^\"]*\",//' node1.json >open.json; "
+                "MAILRAFT_PASSWORD=" PASSWORD " mailraft status --config open.json %s",
+                tls);
     tool_expect(cluster, 4, "certificate", "mailraft status --url rediss://localhost:%d", port);
 
     tool_expect(cluster, 0, "OK",

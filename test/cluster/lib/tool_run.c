@@ -8,7 +8,8 @@
 #define LINE_BYTES 1024
 
 /* Runs the line $2 in the folder $1. */
-static const char SCRIPT[] = "PATH=$(realpath \"${MAILRAFT_TOOL%/*}\"):$PATH; unset REDISCLI_AUTH MAILRAFT_URL; "
+static const char SCRIPT[] = "PATH=$(realpath \"${MAILRAFT_TOOL%/*}\"):$PATH; "
+                             "unset REDISCLI_AUTH MAILRAFT_URL MAILRAFT_PASSWORD MAILRAFT_PASSWORD_FILE; "
                              "cd \"$1\"; exec 2>&1; eval \"$2\"";
 
 static void start(struct cluster *cluster, struct process *process, const char *line)

@@ -53,3 +53,17 @@ Test(tool_elsewhere, finds_a_lone_node_and_sees_who_can_get_in)
     cr_assert_not_null(strstr(report, "passwords and data that are not encrypted"), "%s", report);
     cluster_free(cluster);
 }
+
+Test(tool_elsewhere, takes_the_password_of_a_lone_node_only_to_the_default_address)
+{
+    struct cluster *cluster = cluster_new(1, NULL);
+    tool_expect(cluster, 0, "statuses: 0 0 1 1 1 2 2\n",
+                "unshare -rmn sh -c 'mount -t tmpfs none /etc && ip link set lo up || exit; "
+                "try() { \"$@\"; all=\"$all $?\"; }; echo k3 >password; export MAILRAFT_PASSWORD=k3; "
+                "setpriv --pdeathsig KILL mailraftd >log & try mailraft status --wait 60; "
+                "try env MAILRAFT_PASSWORD= MAILRAFT_PASSWORD_FILE=password mailraft why; "
+                "try mailraft why --url redis://127.0.0.1; try env MAILRAFT_URL=redis://127.0.0.1 mailraft why; "
+                "try mailraft why --node 127.0.0.1:6379; try env MAILRAFT_PASSWORD_FILE=password mailraft why; "
+                "try env MAILRAFT_PASSWORD= MAILRAFT_PASSWORD_FILE=none mailraft why; echo statuses:$all'");
+    cluster_free(cluster);
+}
