@@ -98,7 +98,7 @@ static void advise_clients(struct advice *advice)
 {
     const struct address *first = &advice->setup->layout.sites[0].member.client;
     tool_say(advice->tool, "\nWhen all run, look at the cluster:");
-    advise_tool(advice, "status");
+    advise_tool(advice, "status --wait 60");
     tool_say(advice->tool, "\nClients need the two files in %s/" SETUP_CLIENT ":", advice->setup->folder);
     advise(advice,
            "REDISCLI_AUTH=$(cat %s/" SETUP_CLIENT "/" SETUP_PASSWORD ") redis-cli -h %s -p %u --tls --cacert "
