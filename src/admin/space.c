@@ -9,6 +9,10 @@
 
 #define PERIOD_US 1000000
 
+/* A new node makes its folder only after our start. So a measurement that fails is repeated sooner at first. */
+#define EARLY_US        10000000
+#define EARLY_PERIOD_US 20000
+
 struct space {
     _Atomic uint64_t bytes;
     struct thread thread;
@@ -33,6 +37,7 @@ static void space_free(struct space *space)
 static void space_main(void *context)
 {
     struct space *space = context;
+    int64_t early_until_us = clock_now_us() + EARLY_US;
     mutex_lock(&space->mutex);
     while (space->state == RESTING) {
         space->state = MEASURING;
@@ -42,7 +47,8 @@ static void space_main(void *context)
         if (space->state == ABANDONED)
             break;
         space->state = RESTING;
-        wake_wait_until(&space->stopped, &space->mutex, clock_now_us() + PERIOD_US);
+        bool is_early = space->bytes == UINT64_MAX && clock_now_us() < early_until_us;
+        wake_wait_until(&space->stopped, &space->mutex, clock_now_us() + (is_early ? EARLY_PERIOD_US : PERIOD_US));
     }
     bool is_abandoned = space->state == ABANDONED;
     mutex_unlock(&space->mutex);
