@@ -4,7 +4,9 @@
 
 #include "tool/contact.h"
 
-#define SILENT_MEMBER "No answer from node " /* begins a line of RAFT WHY */
+/* Parts of the answer to RAFT WHY. */
+#define SILENT_MEMBER "No answer from node " /* begins a line */
+#define NO_RECORD     "No leader"            /* begins the first line */
 
 static int run_why(struct tool *tool)
 {
@@ -14,6 +16,7 @@ static int run_why(struct tool *tool)
     const char *text = contact_query(tool, (const char *[]){"RAFT", "WHY", tool->arguments[0], NULL});
     if (text == NULL)
         return tool_failed(tool);
+    bool is_on_record = strncmp(text, NO_RECORD, strlen(NO_RECORD)) != 0;
     struct json_object *lines = add_list(tool->result, "lines"), *silent = add_list(tool->result, "silent");
     for (size_t length; *text != '\0'; text += length + (text[length] == '\n')) {
         length = strcspn(text, "\n");
@@ -22,7 +25,7 @@ static int run_why(struct tool *tool)
         if (strncmp(text, SILENT_MEMBER, strlen(SILENT_MEMBER)) == 0)
             json_object_array_add(silent, json_object_new_int64(strtol(text + strlen(SILENT_MEMBER), NULL, 10)));
     }
-    return json_object_array_length(silent) == 0 ? TOOL_DONE : TOOL_UNKNOWN;
+    return is_on_record && json_object_array_length(silent) == 0 ? TOOL_DONE : TOOL_UNKNOWN;
 }
 
 const struct subcommand WHY_COMMAND = {
@@ -30,6 +33,6 @@ const struct subcommand WHY_COMMAND = {
     .arguments = "[TERM]",
     .most = 1,
     .summary = "explain the last failover, or the election of a term",
-    .details = "The status is 4 if a member has not told its part.\n",
+    .details = "The status is 4 if a member has not told its part, or if no such election is on record.\n",
     .run = run_why,
 };

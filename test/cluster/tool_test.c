@@ -96,6 +96,7 @@ Test(tool, status_and_why_follow_the_cluster_until_it_is_down)
     serving_make_leader(cluster, 1);
     tool_expect(cluster, 0, "\n1     leader     ok ", "mailraft status --config node1.json " WAIT);
     tool_await(cluster, 0, "iB  " MAILRAFT_VERSION, "mailraft status --config node1.json"); /* the free disk */
+    tool_expect(cluster, 4, "No leader of that term is on record", "mailraft why 999999 --config node1.json");
     cluster_kill(cluster, 1);
     cluster_settle(cluster);
     tool_await(cluster, 3, "test: Node 1 does not answer.\n", "mailraft status --config node1.json");
