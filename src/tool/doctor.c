@@ -131,6 +131,15 @@ static bool lists(const char *names, const char *name)
     return false;
 }
 
+/* --skip may be repeated. */
+static bool is_skipped(const struct tool *tool, const char *check)
+{
+    for (int i = 0; i < tool->given_count; i++)
+        if (strcmp(tool->given[i].name, "skip") == 0 && lists(tool->given[i].value, check))
+            return true;
+    return false;
+}
+
 static bool check_skipped(struct tool *tool, const char *names)
 {
     size_t unknown = names[0] != '\0';
@@ -142,11 +151,11 @@ static bool check_skipped(struct tool *tool, const char *names)
                                        "--skip needs names of checks, each once; see mailraft doctor --help");
 }
 
-static void run_checks(struct tool *tool, struct checkup *checkup, const char *skipped_names)
+static void run_checks(struct tool *tool, struct checkup *checkup)
 {
     struct json_object *passed = add_list(tool->result, "passed"), *skipped = add_list(tool->result, "skipped");
     for (const struct check_rule *rule = CHECK_RULES; rule->name != NULL; rule++) {
-        if (lists(skipped_names, rule->name)) {
+        if (is_skipped(tool, rule->name)) {
             tool_say(tool, "%-8s %s", "skipped", rule->name);
             json_object_array_add(skipped, json_object_new_string(rule->name));
             continue;
@@ -161,15 +170,17 @@ static void run_checks(struct tool *tool, struct checkup *checkup, const char *s
 
 static int run_doctor(struct tool *tool)
 {
-    const char *skipped = tool_flag(tool, "skip") ? tool_option(tool, "skip") : "";
-    struct checkup checkup = {.survey = check_skipped(tool, skipped) ? examine(tool) : NULL};
+    for (int i = 0; i < tool->given_count; i++)
+        if (strcmp(tool->given[i].name, "skip") == 0 && !check_skipped(tool, tool->given[i].value))
+            return tool_failed(tool);
+    struct checkup checkup = {.survey = examine(tool)};
     if (checkup.survey == NULL)
         return tool_failed(tool);
     checkup.acl_guards_default = acl_guards_default(tool, checkup.survey);
     checkup.round_trip_us = field_at(checkup.survey, "leader") != NULL ? measure_round_trip_us(tool) : -1;
     checkup.findings = add_list(tool->result, "findings");
     checkup.unseen = add_list(tool->result, "unseen");
-    run_checks(tool, &checkup, skipped);
+    run_checks(tool, &checkup);
     size_t problems = json_object_array_length(checkup.findings), unseen = json_object_array_length(checkup.unseen);
     if (problems > 0)
         tool_say(tool, "\n%zu problem%s found.", problems, problems == 1 ? " was" : "s were");

@@ -29,7 +29,7 @@ Test(tool, refuses_wrong_arguments_at_once_and_shows_no_password)
         {"add 4 0", "a node's id must be a whole number"},
         {"replace 1", "replace takes OLD NEW"},
         {"remove 1 --learner", "unknown option --learner"},
-        {"doctor --skip ports,colour", "--skip needs names of checks"},
+        {"doctor --skip ports,colour --skip memory", "--skip needs names of checks"},
     };
     struct cluster *cluster = serving_new(1, NULL);
     for (size_t i = 0; i < sizeof WRONG / sizeof *WRONG; i++)
@@ -127,7 +127,8 @@ Test(tool, doctor_finds_what_the_nodes_configs_and_network_hold)
     cluster_start_node(cluster, 1, NULL);
     cluster_start_node(cluster, 2, NULL);
     cluster_settle(cluster);
-    tool_await(cluster, 0, "No problem was found.", "mailraft doctor --config node1.json --skip voters,machines");
+    tool_await(cluster, 0, "No problem was found.",
+               "mailraft doctor --config node1.json --skip voters --skip machines");
     const char *report = tool_expect(cluster, 3, "two voters", "mailraft doctor --config node1.json");
     cr_assert_not_null(strstr(report, "Nodes 1, 2: 2 voters run on the machine of node 1."), "%s", report);
 
