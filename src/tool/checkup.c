@@ -103,7 +103,8 @@ static void check_voters(struct checkup *checkup)
         miss(checkup, 0);
     else if (count < 3)
         find(checkup, 0,
-             "Start nodes on further machines, and give them votes with `mailraft add`, until there are three.",
+             "Give nodes on further machines a vote with `mailraft add`, until there are three. If the node has no "
+             "JSON config, begin with `mailraft init --grow`.",
              "The cluster has %s, so it stops if one machine fails.", count == 1 ? "one voter" : "two voters");
     else if (count % 2 == 0)
         find(checkup, 0, "Add a voter with `mailraft add`, or remove one with `mailraft remove`.",
@@ -230,6 +231,8 @@ static void check_data_size(struct checkup *checkup)
     char used_text[SIZE_TEXT_MAX], limit_text[SIZE_TEXT_MAX];
     const struct json_object *figures = leaders_figures(checkup);
     int64_t used = number_at(figures, "memory_bytes"), limit = number_at(figures, "memory_bytes_max");
+    if (figures == NULL)
+        miss(checkup, 0);
     if (limit > 0 && (double)used > MEMORY_FULL * (double)limit)
         find(checkup, 0, "Delete data, or raise max_memory_bytes on all members.",
              "The data takes %s of %s. At the limit, writes are refused.", size_text((uint64_t)used, used_text),
@@ -260,7 +263,7 @@ static void check_any_history(struct checkup *checkup)
     JSON_FOR_EACH (member, members_of(checkup))
         if (setup_of(member) == NULL || number_at(setup_of(member), "history_wanted_us") > 0)
             return;
-    find(checkup, 0, "Set \"history_ms\": 86400000 for a day, and restart one node at a time.",
+    find(checkup, 0, "Set \"history_ms\": 86400000 in the JSON config for a day, and restart one node at a time.",
          "No node keeps a history, so a FLUSHALL or DEL cannot be undone.");
 }
 
@@ -313,7 +316,7 @@ const struct check_rule CHECK_RULES[] = {
     {"voters", "The number of voters is odd, and at least three.", check_voters, NULL},
     {"machines", "No two voters share a machine.", check_machines, NULL},
     {"timeouts", "The timeouts are longer than a round trip and a slow sync.", check_round_trip, check_timeouts},
-    {"ports", "Other machines need TLS and a password or certificate, or reach no port.", NULL, check_ports},
+    {"ports", "Peers and clients on other machines need TLS and a login, or reach no port.", NULL, check_ports},
     {"certificates", "No certificate expires within 30 days.", NULL, check_certificate},
     {"memory", "The data fits into its limit, and the limit into each node's memory.", check_data_size, check_memory},
     {"history", "A history is kept, and lacks no space.", check_any_history, check_history},

@@ -145,3 +145,10 @@ Test(checkup, the_last_figures_of_a_silent_member_prove_nothing)
     cr_assert_str_eq(report(), "?machines [ 2 ]\n?timeouts [ 2 ]\n?ports [ 2 ]\n?certificates [ 2 ]\n?memory [ 2 ]\n"
                                "?history [ 2 ]\n?versions [ 2 ]\n");
 }
+
+Test(checkup, the_size_of_the_data_is_unseen_without_a_leader)
+{
+    begin(3);
+    set("/leader", "0");
+    cr_assert_str_eq(report(), "?memory [ ]\n");
+}
