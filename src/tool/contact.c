@@ -73,6 +73,12 @@ static bool has_url(const struct tool *tool)
     return tool_flag(tool, "url") || variable("MAILRAFT_URL") != NULL;
 }
 
+/* Call it after read_config(). */
+static bool uses_default_address(const struct tool *tool)
+{
+    return tool->contact->config == NULL && !has_url(tool) && !tool_flag(tool, "node");
+}
+
 static const char *config_path(const struct tool *tool)
 {
     const char *named = tool_option(tool, "config");
@@ -219,7 +225,7 @@ static bool find_setting(struct tool *tool, struct config_secret *setting)
     const char *text = variable("MAILRAFT_PASSWORD"), *file = variable("MAILRAFT_PASSWORD_FILE");
     if (tool->contact->config != NULL)
         *setting = tool->contact->config->password;
-    if (tool->contact->config != NULL || has_url(tool) || tool_flag(tool, "node"))
+    if (!uses_default_address(tool))
         return true;
     snprintf(setting->env, sizeof setting->env, "%s", text != NULL ? "MAILRAFT_PASSWORD" : "");
     snprintf(setting->file, sizeof setting->file, "%s", file != NULL ? file : "");
@@ -337,6 +343,8 @@ struct remote *contact_connect(struct tool *tool)
     if (error_is(&worst, &PROTOCOL_ERROR) && contact->settings.certificate != NULL && !tool_flag(tool, "tls-cert"))
         error_raise(&tool->err, &PROTOCOL_ERROR,
                     "%s; we showed the node's certificate, so try --tls-cert and --tls-key", worst.message);
+    if (uses_default_address(tool) && access(SYSTEM_CONFIG, F_OK) != 0 && errno == EACCES)
+        error_prefix(&tool->err, "You may not read " SYSTEM_CONFIG " without sudo, so the default address was tried");
     if (error_is(&worst, &NETWORK_ERROR) && contact->address_count > 1)
         error_prefix(&tool->err, "None of %d addresses answers", contact->address_count);
     return NULL;

@@ -40,6 +40,15 @@ Test(tool_elsewhere, finds_the_config_and_the_id_of_the_package)
     cluster_free(cluster);
 }
 
+Test(tool_elsewhere, names_sudo_if_the_config_of_the_package_is_hidden)
+{
+    struct cluster *cluster = cluster_new(1, NULL);
+    tool_expect(cluster, 4, "without sudo",
+                "unshare -rmn sh -ec 'mount -t tmpfs none /etc; ip link set lo up; mkdir -m 0 /etc/mailraft; "
+                "setpriv --bounding-set -all --inh-caps -all mailraft status'");
+    cluster_free(cluster);
+}
+
 Test(tool_elsewhere, finds_a_lone_node_and_sees_who_can_get_in)
 {
     struct cluster *cluster = cluster_new(1, NULL);
