@@ -1,4 +1,4 @@
-/* examine.h - gets a survey of the cluster (admin/survey.h), for status and doctor.
+/* examine.h - gets a survey of the cluster (admin/survey.h), for status, why and doctor.
  *
  * A node that has a leader and knows RAFT SURVEY is preferred, so the others are tried until one is found. If no node
  * answers that command, the survey is made here from RAFT MEMBERS and INFO, and judged by the server's own rules. Its

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "tool/contact.h"
+#include "tool/examine.h"
 
 /* Parts of the answer to RAFT WHY. */
 #define SILENT_MEMBER "No answer from node " /* begins a line */
@@ -13,6 +14,9 @@ static int run_why(struct tool *tool)
     int64_t term;
     if (tool->count > 0 && !tool_number(tool, "a term", tool->arguments[0], 1, INT64_MAX, &term))
         return tool_failed(tool);
+    if (contact_connect(tool) == NULL)
+        return tool_failed(tool);
+    json_object_put(examine(tool)); /* chooses a node that has a leader, because one that is cut off knows too little */
     const char *text = contact_query(tool, (const char *[]){"RAFT", "WHY", tool->arguments[0], NULL});
     if (text == NULL)
         return tool_failed(tool);

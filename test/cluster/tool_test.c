@@ -110,6 +110,19 @@ Test(tool, status_and_why_follow_the_cluster_until_it_is_down)
     cluster_free(cluster);
 }
 
+Test(tool, why_looks_beyond_a_node_that_is_cut_off)
+{
+    struct cluster *cluster = serving_new(3, NULL);
+    struct proxy *proxy = proxy_start(cluster, STEADY);
+    for (int id = 1; id <= 3; id++)
+        cluster_start_node(cluster, id, NULL);
+    cluster_settle(cluster);
+    proxy_order(proxy, "cut 1 all");
+    tool_await(cluster, 4, "No answer from node 1.", "mailraft why --config node1.json");
+    proxy_stop(proxy);
+    cluster_free(cluster);
+}
+
 Test(tool, a_stranger_gets_no_survey_but_still_a_status)
 {
     struct cluster *cluster = serving_new(2, STEADY ",\"client_timeout_ms\":300");
