@@ -70,7 +70,7 @@ Test(tool_elsewhere, takes_the_password_of_a_lone_node_only_to_the_default_addre
                 "unshare -rmn sh -c 'mount -t tmpfs none /etc && ip link set lo up || exit; "
                 "try() { \"$@\"; all=\"$all $?\"; }; echo k3 >password; export MAILRAFT_PASSWORD=k3; "
                 "setpriv --pdeathsig KILL mailraftd >log & try mailraft status --wait 60; "
-                "try env MAILRAFT_PASSWORD= MAILRAFT_PASSWORD_FILE=password mailraft why; "
+                "try env MAILRAFT_PASSWORD= MAILRAFT_PASSWORD_FILE=password mailraft transfer 1; "
                 "try mailraft why --url redis://127.0.0.1; try env MAILRAFT_URL=redis://127.0.0.1 mailraft why; "
                 "try mailraft why --node 127.0.0.1:6379; try env MAILRAFT_PASSWORD_FILE=password mailraft why; "
                 "try env MAILRAFT_PASSWORD= MAILRAFT_PASSWORD_FILE=none mailraft why; echo statuses:$all'");
