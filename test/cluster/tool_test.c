@@ -50,10 +50,9 @@ Test(tool, finds_address_password_and_tls_in_a_config_or_in_its_options)
                 "sed 's/^{\"id\":1,/{/' node1.json >mailraft.json; mailraft status --tls-cert client.crt --tls-key "
                 "client.key " WAIT);
     tool_await(cluster, 4, "try --tls-cert and --tls-key", "mailraft why");
-    tool_await(cluster, 0, "was elected", "mailraft why --url rediss://:q7Xr%%40w:2%%2FLp9@localhost:%d %s", port,
-                tls);
+    tool_await(cluster, 0, "was elected", "mailraft why --url rediss://:q7Xr%%40w:2%%2FLp9@localhost:%d %s", port, tls);
     tool_await(cluster, 0, "was elected",
-                "echo " PASSWORD " | mailraft why --password-file - --url unix://$PWD/socket1");
+               "echo " PASSWORD " | mailraft why --password-file - --url unix://$PWD/socket1");
     tool_await(cluster, 0, "was elected", "REDISCLI_AUTH=" PASSWORD " MAILRAFT_URL=unix://socket1 mailraft why");
     tool_expect(cluster, 1, "WRONGPASS", "echo guess | mailraft status --password-file /dev/stdin %s " WAIT, tls);
     tool_expect(cluster, 1, "needs a password", "mailraft status --url rediss://localhost:%d %s", port, tls);
@@ -96,7 +95,8 @@ Test(tool, status_and_why_follow_the_cluster_until_it_is_down)
     serving_make_leader(cluster, 1);
     tool_expect(cluster, 0, "\n1     leader     ok ", "mailraft status --config node1.json " WAIT);
     tool_await(cluster, 0, "iB  " MAILRAFT_VERSION, "mailraft status --config node1.json"); /* the free disk */
-    tool_await(cluster, 4, "No leader of that term is on record.\"],\"silent\":[]", "mailraft why 999999 --json --config node1.json");
+    tool_await(cluster, 4, "No leader of that term is on record.\"],\"silent\":[]",
+               "mailraft why 999999 --json --config node1.json");
     cluster_kill(cluster, 1);
     cluster_settle(cluster);
     tool_await(cluster, 3, "test: Node 1 does not answer.\n", "mailraft status --config node1.json");
