@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/memory.h"
@@ -89,6 +90,16 @@ static const char *config_path(const struct tool *tool)
     return access(SYSTEM_CONFIG, F_OK) == 0 ? SYSTEM_CONFIG : NULL;
 }
 
+/* Returns whether a file belongs to root, to this user, or to the caller of sudo. A config can name any file as its
+ * password, and any host to send that to. */
+static bool is_trusted(const char *path)
+{
+    struct stat file;
+    const char *caller = variable("SUDO_UID");
+    return lstat(path, &file) == 0 && (file.st_uid == 0 || file.st_uid == geteuid() ||
+                                       (caller != NULL && file.st_uid == strtoul(caller, NULL, 10)));
+}
+
 /* Makes tool->contact, and reads the config if there is one. */
 static bool read_config(struct tool *tool)
 {
@@ -101,6 +112,9 @@ static bool read_config(struct tool *tool)
         return false;
     if (path == NULL || contact->config != NULL)
         return true;
+    if (!tool_flag(tool, "config") && strcmp(path, NEAR_CONFIG) == 0 && !is_trusted(path))
+        return error_raise(&tool->err, &CONFIG_ERROR,
+                           "./%s belongs to another user; to trust it, name it with --config", path);
     if (access(path, R_OK) != 0 && errno == EACCES)
         return error_raise(&tool->err, &CONFIG_ERROR, "you may not read %s; use sudo, or --url", path);
     struct config *config = memory_new(sizeof *config);

@@ -1,5 +1,6 @@
 /* The program mailraft with nodes of an earlier release, and with the files and the port that it finds by default. */
 #include <string.h>
+#include <unistd.h>
 
 #include "cluster/lib/serving.h"
 #include "cluster/lib/tool_run.h"
@@ -37,6 +38,18 @@ Test(tool_elsewhere, finds_the_config_and_the_id_of_the_package)
                 "cp node1.json /etc/mailraft/mailraft.json; "
                 "printf \"# --id 7\\nOPTIONS=\\\"--id 2 --rejoin-empty\\\"\\r\\n\" >/etc/default/mailraft; "
                 "mailraft status --json --wait 60'");
+    cluster_free(cluster);
+}
+
+Test(tool_elsewhere, takes_the_config_of_another_user_only_if_it_is_named)
+{
+    if (geteuid() != 0)
+        cr_skip_test("skipped: this needs root");
+    struct cluster *cluster = serving_start(1, STEADY);
+    tool_expect(cluster, 2, "belongs to another user",
+                "cp node1.json mailraft.json; chown 4711 mailraft.json; mailraft status");
+    tool_expect(cluster, 0, "leads", "mailraft status --config mailraft.json --wait 60");
+    tool_expect(cluster, 0, "leads", "SUDO_UID=4711 mailraft status --wait 60");
     cluster_free(cluster);
 }
 
