@@ -170,7 +170,6 @@ static bool take_members(struct contact *contact, struct mailraft_error *err)
         add_candidate(contact, &clients->listen_operator);
     for (int i = 0; i < config->node.members.count; i++)
         add_candidate(contact, &config->node.members.list[i].client);
-    contact->settings.second_port = clients->listen_operator.port;
     return contact->address_count > 0 ||
            error_raise(err, &CONFIG_ERROR, "%s has no address for clients; use --node", config->path);
 }
@@ -283,6 +282,17 @@ static bool find_login(struct tool *tool, struct contact *contact)
     return true;
 }
 
+/* Makes an address the current one. The config's port for operators fits only members with the config's port for
+ * clients. Another member may share the host, and then we would reach the wrong node. */
+static void aim_at(struct contact *contact, int position)
+{
+    const struct service_settings *own = contact->config != NULL ? &contact->config->service : NULL;
+    bool is_alike = own != NULL && contact->addresses[position].port == own->sessions.client.port;
+    contact->current = position;
+    contact->settings.address = contact->addresses[position];
+    contact->settings.second_port = is_alike ? own->clients.listen_operator.port : 0;
+}
+
 struct contact *contact_find(struct tool *tool)
 {
     if (tool->contact != NULL && tool->contact->settings.timeout_s != 0)
@@ -292,7 +302,7 @@ struct contact *contact_find(struct tool *tool)
     struct contact *contact = tool->contact;
     if (!find_addresses(tool, contact) || !find_tls(tool, contact) || !find_login(tool, contact))
         return NULL;
-    contact->settings.address = contact->addresses[0];
+    aim_at(contact, 0);
     contact->settings.connect_s = CONNECT_S;
     contact->settings.timeout_s = SILENCE_S;
     return contact;
@@ -315,8 +325,7 @@ void contact_move_on(struct tool *tool)
     struct contact *contact = tool->contact;
     remote_close(&contact->remote);
     contact->is_connected = false;
-    contact->current = (contact->current + 1) % contact->address_count;
-    contact->settings.address = contact->addresses[contact->current];
+    aim_at(contact, (contact->current + 1) % contact->address_count);
 }
 
 /* Connects to the current node, and checks that it takes commands. A paused process accepts connections, too. */

@@ -1,6 +1,8 @@
 /* The program mailraft with real nodes: finding the cluster, status, why, doctor, and changes of the members. */
 #include <signal.h>
+#include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cluster/lib/bad_machine.h"
 #include "cluster/lib/proxy.h"
@@ -108,6 +110,21 @@ Test(tool, status_and_why_follow_the_cluster_until_it_is_down)
                "mailraft status --json --config node1.json");
     tool_expect(cluster, 4, "Nothing was changed", "mailraft remove 1 --timeout 1 --config node1.json");
     cluster_free(cluster);
+}
+
+Test(tool, does_not_take_its_own_node_for_a_dead_one_on_the_same_host)
+{
+    int holder;
+    char settings[200];
+    struct cluster *cluster = serving_new(2, STEADY);
+    snprintf(settings, sizeof settings, STEADY ",\"listen\":{\"operator\":\"127.0.0.1:%d\"}", port_hold(&holder));
+    cluster_write_config_of(cluster, 1, settings);
+    cluster_start_node(cluster, 1, NULL);
+    cluster_expect(cluster, 1, "Listening for clients");
+    tool_expect(cluster, 4, "Connection refused", "mailraft status --config node1.json --node 127.0.0.1:%d",
+                cluster_node(cluster, 2)->client_port);
+    cluster_free(cluster);
+    close(holder);
 }
 
 Test(tool, why_looks_beyond_a_node_that_is_cut_off)
