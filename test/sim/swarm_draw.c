@@ -145,7 +145,9 @@ static void add_nodes(struct swarm *swarm, const struct timeouts *timeouts, bool
     assert(settings != NULL); /* with birth_all, all votes are needed, so they must not take too long */
     for (raft_id id = 1; id <= swarm->count; id++) {
         sim_configure(settings, id, id <= swarm->founders ? swarm->founders : swarm->count);
-        settings->birth = birth_all || id > swarm->founders ? BIRTH_ALL : BIRTH_MAJORITY;
+        settings->birth = birth_all ? BIRTH_ALL : BIRTH_MAJORITY;
+        if (id > swarm->founders)
+            settings->birth = id % 2 == 0 ? BIRTH_NEVER : BIRTH_ALL;
         settings->disk_stall_us = swarm_draw_times(swarm, 1, 4);
         settings->election_timeout_min_us = timeouts->min_us;
         settings->election_timeout_max_us = timeouts->max_us;
