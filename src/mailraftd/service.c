@@ -65,7 +65,6 @@ struct service *service_new(const struct service_settings *settings)
     limit_clients(service);
     service->settings.clients.bound = service->bound;
     service->settings.sessions.bound = service->bound;
-    service->settings.sessions.first = &service->settings.first;
     service->store = store_new(settings->sessions.memory_bytes_max, settings->feature_highest);
     service->machine = store_machine(service->store);
     service->settings.sessions.store = service->store;

@@ -16,7 +16,6 @@
 struct service_settings {
     struct sessions_settings sessions;
     struct clients_settings clients; /* without an address, it serves no clients */
-    struct first_settings first;
     const char *data_dir;     /* borrowed; the users are kept there (store/users/known_users.h); NULL: they are not */
     size_t admin_files;       /* descriptors that clients must leave to the admin port */
     uint32_t feature_highest; /* the highest feature level that this program knows (store/feature.h) */
