@@ -41,7 +41,7 @@ install: programs install-library
 	ln -sf mailraftd "$(TO)/share/bash-completion/completions/mailraft-move"
 	ln -sf mailraftd "$(TO)/share/bash-completion/completions/mailraft"
 	@$(call manual,mailraft.1,sets up and runs a mailraft cluster,$(TOOL_PAGES),$(TOOL_SECTIONS))
-	@$(call manual,mailraft-move.1,copies data between Redis and mailraft,moving-data,$(MAN1_SECTIONS))
+	@$(call manual,mailraft-move.1,copies data between Redis and mailraft,moving-data moving-live,$(MAN1_SECTIONS))
 	@$(call manual,mailraft.json.5,the config of mailraftd,settings security,$(MAN5_SECTIONS))
 	install -D -m 644 -t "$(TO)/share/man/man1" $(B)/mailraft.1 $(B)/mailraft-move.1
 	install -D -m 644 -t "$(TO)/share/man/man8" $(B)/mailraftd.8
