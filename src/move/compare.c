@@ -129,6 +129,10 @@ static bool compare_spools(const struct plan *plan, const struct spool *source, 
     struct comparer comparison = {.plan = plan, .doubtful_ms = now_ms + plan->tolerance_ms};
     struct choice first = {plan, {&comparison, begin, add_part, end, NULL}, now_ms, .names_lacks = true},
                   second = first;
+    struct plan there;
+    plan_for_target(plan, &there);
+    first.renumbers = true;
+    second.plan = &there;
     bool good = spool_read(source, "Reading the source", &first, err);
     comparison.is_at_target = true;
     good = good && spool_read(target, "Comparing", &second, err);
@@ -150,7 +154,9 @@ static bool compare_spools(const struct plan *plan, const struct spool *source, 
 bool compare(const struct plan *plan, struct mailraft_error *err)
 {
     struct spool source = {.fd = -1}, target = {.fd = -1};
-    bool good = fetch(plan, &plan->source, &source, err) && fetch(plan, &plan->target, &target, err) &&
+    struct plan there;
+    plan_for_target(plan, &there);
+    bool good = fetch(plan, &plan->source, &source, err) && fetch(&there, &plan->target, &target, err) &&
                 compare_spools(plan, &source, &target, err);
     spool_close(&source);
     spool_close(&target);

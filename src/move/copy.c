@@ -16,7 +16,7 @@
 static struct choice choose(const struct plan *plan, struct rdb_sink next)
 {
     bool follows = plan->task != TASK_COPY;
-    return (struct choice){plan, next, .now_ms = follows ? INT64_MIN : clock_wall_us() / 1000};
+    return (struct choice){plan, next, .now_ms = follows ? INT64_MIN : clock_wall_us() / 1000, .renumbers = true};
 }
 
 static void report_copy(const struct choice *choice, const struct spool *spool, uint64_t kept, int64_t began_us)

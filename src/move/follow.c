@@ -296,7 +296,7 @@ static bool may_copy(struct following *following)
                            target->name);
     bool is_empty = !choice_takes_libraries(following->plan) || !libraries_exist(target);
     for (uint64_t database = 0; database < DATABASE_COUNT; database++)
-        is_empty &= !choice_takes_database(following->plan, database) || !fetch_select(target, database);
+        is_empty &= !choice_fills_database(following->plan, database) || !fetch_select(target, database);
     return !target->failed &&
            (is_empty || error_raise(following->err, &SERVER_ERROR,
                                     "--follow needs an empty target, but %s has keys or functions", target->name));
@@ -414,9 +414,7 @@ static void end_attempt(struct following *following)
 bool follow(const struct plan *plan, struct mailraft_error *err)
 {
     struct following following = {.plan = plan, .err = err};
-    struct text pattern = text_from(plan->pattern != NULL ? plan->pattern : "*");
-    snprintf(following.choice, sizeof following.choice, "%" PRIx64,
-             bytes_checksum(pattern.bytes, pattern.size) ^ plan->databases);
+    snprintf(following.choice, sizeof following.choice, "%" PRIx64, choice_checksum(plan));
     snprintf(following.copying, sizeof following.copying, "copying:%d-%" PRId64 ":", (int)getpid(), clock_wall_us());
     for (;;) {
         bool good = attempt(&following);

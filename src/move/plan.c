@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
-#include "data/keyspace.h"
 #include "resp/number.h"
 
 #define TIMEOUT_S    120 /* a Redis that prepares its data sends a sign of life each second */
@@ -20,8 +20,9 @@ const char PLAN_USAGE[] =
     "  --compare                    copy nothing, but list the differences between both sides\n"
     "  --follow                     copy a live Redis into an empty server, and then repeat its writes\n"
     "  --switch                     catch up with the source's last write, and end the following\n"
-    "  --db NUMBER                  take only this database; can be repeated\n"
-    "  --match PATTERN              take only the keys that match, as with KEYS\n"
+    "  --db NUMBER[:NEW]            take only this database, and give it a new number; can be repeated\n"
+    "  --match PATTERN              take only the keys that match, as with KEYS; can be repeated\n"
+    "  --exclude PATTERN            do not take the keys that match; can be repeated\n"
     "  --replace                    replace keys, or a file, that the target has already\n"
     "  --keep                       keep such keys, and list them\n"
     "  --leave-out                  leave out what mailraft cannot hold, such as the values of modules\n"
@@ -48,6 +49,7 @@ static const struct option OPTIONS[] = {{"compare", no_argument, NULL, TASKS + T
                                         {"version", no_argument, NULL, TASKS + TASK_VERSION},
                                         {"db", required_argument, NULL, 'd'},
                                         {"match", required_argument, NULL, 'm'},
+                                        {"exclude", required_argument, NULL, 'x'},
                                         {"replace", no_argument, NULL, 'r'},
                                         {"keep", no_argument, NULL, 'k'},
                                         {"leave-out", no_argument, NULL, 'l'},
@@ -69,7 +71,24 @@ const char *side_name(const struct side *side)
     return side->path != NULL ? side->path : side->name;
 }
 
+void plan_for_target(const struct plan *plan, struct plan *result)
+{
+    *result = *plan;
+    for (uint64_t database = 0; database < DATABASE_COUNT; database++)
+        result->origins[database] = database;
+}
+
 /* ---- A side ---- */
+
+/* Returns whether a text is rather a mistyped URL than a path. Messages show a path, and so would show its password. */
+static bool looks_like_server(const char *text)
+{
+    struct address address;
+    const char *colon = strchr(text, ':');
+    if (strchr(text, '/') == NULL && address_parse(text, &address))
+        return true;
+    return text[0] != '/' && text[0] != '.' && colon != NULL && strchr(colon, '@') != NULL && access(text, F_OK) != 0;
+}
 
 static bool read_passwords(struct side *side, struct config_secret *password, const char *file, const char *variable,
                            struct mailraft_error *err)
@@ -87,7 +106,7 @@ static bool read_passwords(struct side *side, struct config_secret *password, co
            error_raise(err, &CONFIG_ERROR, "the user of %s needs a password", side->name);
 }
 
-static bool read_side(struct side *side, const char *text, const char *const *files, const char *variable,
+static bool read_side(struct side *side, char *text, const char *const *files, const char *variable,
                       struct mailraft_error *err)
 {
     struct config_secret password = {.text = ""};
@@ -98,7 +117,7 @@ static bool read_side(struct side *side, const char *text, const char *const *fi
         return error_raise(err, &CONFIG_ERROR, "a certificate and its key must be given together");
     if (strstr(text, "://") == NULL) {
         side->path = text;
-        if (strchr(text, '/') == NULL && address_parse(text, &side->server.address))
+        if (looks_like_server(text))
             return error_raise(err, &CONFIG_ERROR, "write redis://HOST:PORT for a server, or ./NAME for such a file");
         return true;
     }
@@ -106,6 +125,7 @@ static bool read_side(struct side *side, const char *text, const char *const *fi
         return error_raise(err, &CONFIG_ERROR, "a URL must begin with redis:// or rediss://");
     if (!url_parse(text, &side->url, err))
         return false;
+    url_hide_password(text);
     if (side->url.path[0] != '\0')
         return error_raise(err, &CONFIG_ERROR, "a URL must end behind its port; choose databases with --db");
     side->server =
@@ -127,20 +147,40 @@ static bool read_number(const char *option, int64_t most, int64_t *number, struc
            error_raise(err, &CONFIG_ERROR, "%s needs a number from 0 to %lld", option, (long long)most);
 }
 
+static bool take_database(struct plan *plan, struct mailraft_error *err)
+{
+    const char *colon = strchr(optarg, ':');
+    int64_t origin, number;
+    if (!number_read((struct text){(const uint8_t *)optarg, strcspn(optarg, ":")}, &origin) || origin < 0 ||
+        !number_read(text_from(colon != NULL ? colon + 1 : optarg), &number) || number < 0 || number >= DATABASE_COUNT)
+        return error_raise(err, &CONFIG_ERROR,
+                           "--db needs a number from 0 to %d, or the source's number, a colon and such a number",
+                           DATABASE_COUNT - 1);
+    for (int64_t other = 0; other < DATABASE_COUNT; other++)
+        if ((plan->databases >> other & 1) != 0 && (other == number) != (plan->origins[other] == (uint64_t)origin))
+            return error_raise(err, &CONFIG_ERROR, "--db cannot merge two databases, or copy one twice");
+    plan->databases |= UINT32_C(1) << number;
+    plan->origins[number] = (uint64_t)origin;
+    return true;
+}
+
+static bool take_pattern(struct patterns *patterns, const char *option, struct mailraft_error *err)
+{
+    if (patterns->count == PATTERNS_MAX)
+        return error_raise(err, &CONFIG_ERROR, "%s can be given at most %d times", option, PATTERNS_MAX);
+    patterns->list[patterns->count++] = text_from(optarg);
+    return true;
+}
+
 static bool take_option(struct plan *plan, int option, struct mailraft_error *err)
 {
-    int64_t number;
     switch (option) {
     case 'd':
-        if (!read_number("--db", DATABASE_COUNT - 1, &number, err))
-            return false;
-        plan->databases |= UINT32_C(1) << number;
-        return true;
+        return take_database(plan, err);
     case 'm':
-        if (plan->pattern != NULL)
-            return error_raise(err, &CONFIG_ERROR, "--match can be given only once");
-        plan->pattern = optarg;
-        return true;
+        return take_pattern(&plan->matches, "--match", err);
+    case 'x':
+        return take_pattern(&plan->excludes, "--exclude", err);
     case 'r':
     case 'k':
         if (plan->conflict != CONFLICT_REFUSE)
