@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "data/keyspace.h"
 #include "mailraftd/draft.h"
+#include "move/compare.h"
 #include "move/fetch.h"
 #include "move/libraries.h"
 #include "move/report.h"
@@ -107,6 +108,15 @@ bool copy_all(const struct plan *plan, const struct spool *spool, struct remote 
     return send_keys(plan, spool, target, date_of, clock_now_us());
 }
 
+/* A script may name each shard of a Cluster in turn. Its first run has then copied all of them. */
+static bool was_copied_before(const struct plan *plan, const struct spool *spool)
+{
+    if (!spool->has_shards || plan->conflict != CONFLICT_REFUSE || !compare_finds_all(plan, spool))
+        return false;
+    report_line("Nothing to copy: %s has the keys of all shards already, with the same values", plan->target.name);
+    return true;
+}
+
 static bool copy_to_server(const struct plan *plan, struct spool *spool, struct mailraft_error *err)
 {
     int64_t began_us = clock_now_us();
@@ -117,6 +127,8 @@ static bool copy_to_server(const struct plan *plan, struct spool *spool, struct 
     remote_close(&target);
     if (target.failed || !fetch(plan, &plan->source, spool, err))
         return false;
+    if (was_copied_before(plan, spool))
+        return true;
     remote_open(&target, &plan->target.server, err);
     bool good = check_target(plan, spool, &target) && send_keys(plan, spool, &target, NULL, began_us);
     remote_close(&target);

@@ -20,6 +20,10 @@ const char PLAN_USAGE[] =
     "  --compare                    copy nothing, but list the differences between both sides\n"
     "  --follow                     copy a live Redis into an empty server, and then repeat its writes\n"
     "  --switch                     catch up with the source's last write, and end the following\n"
+    "  --without-source             for --switch: the source is gone, so use the target as it is\n"
+    "  --master NAME                SOURCE is a Sentinel; take the master that has this name\n"
+    "  --one-shard                  of a Redis Cluster, take only the node that is named\n"
+    "  --incomplete                 take a server that may lack data, such as a replica without its primary\n"
     "  --db NUMBER[:NEW]            take only this database, and give it a new number; can be repeated\n"
     "  --match PATTERN              take only the keys that match, as with KEYS; can be repeated\n"
     "  --exclude PATTERN            do not take the keys that match; can be repeated\n"
@@ -55,6 +59,10 @@ static const struct option OPTIONS[] = {{"compare", no_argument, NULL, TASKS + T
                                         {"leave-out", no_argument, NULL, 'l'},
                                         {"for", required_argument, NULL, 'f'},
                                         {"scan", no_argument, NULL, 's'},
+                                        {"without-source", no_argument, NULL, 'W'},
+                                        {"master", required_argument, NULL, 'M'},
+                                        {"one-shard", no_argument, NULL, 'O'},
+                                        {"incomplete", no_argument, NULL, 'I'},
                                         {"tolerance", required_argument, NULL, 't'},
                                         {"source-password-file", required_argument, NULL, SOURCE_FILES + PASSWORD_FILE},
                                         {"source-tls-ca", required_argument, NULL, SOURCE_FILES + TLS_CA},
@@ -195,6 +203,15 @@ static bool take_option(struct plan *plan, int option, struct mailraft_error *er
                error_raise(err, &CONFIG_ERROR, "--for needs redis or valkey");
     case 's':
         return plan->scans = true;
+    case 'W':
+        return plan->lacks_source = true;
+    case 'M':
+        plan->source.master = optarg;
+        return true;
+    case 'O':
+        return plan->takes_one_shard = true;
+    case 'I':
+        return plan->takes_incomplete = true;
     case 't':
         return read_number("--tolerance", INT32_MAX, &plan->tolerance_ms, err);
     default:
@@ -212,6 +229,10 @@ static bool check(const struct plan *plan, struct mailraft_error *err)
         return error_raise(err, &CONFIG_ERROR, "--follow and --switch need two servers");
     if (follows && (plan->scans || plan->conflict == CONFLICT_KEEP))
         return error_raise(err, &CONFIG_ERROR, "--follow and --switch do not work with --scan or --keep");
+    if (plan->lacks_source && plan->task != TASK_SWITCH)
+        return error_raise(err, &CONFIG_ERROR, "--without-source needs --switch");
+    if (plan->source.master != NULL && plan->source.path != NULL)
+        return error_raise(err, &CONFIG_ERROR, "--master needs a Sentinel as the source");
     if (plan->conflict == CONFLICT_KEEP && plan->target.path != NULL)
         return error_raise(err, &CONFIG_ERROR, "--keep needs a server as the target");
     if (plan->dialect != RDB_FOR_ANY && plan->target.path == NULL)

@@ -21,6 +21,7 @@ struct side {
     char name[ADDRESS_TEXT_MAX]; /* of the server, for messages */
     struct url url;
     struct secret_file passwords;
+    const char *master; /* the server is a Sentinel, and this names the side's master; NULL: it is none */
 };
 
 struct patterns {
@@ -38,8 +39,11 @@ struct plan {
     struct patterns matches;          /* a key is chosen if it matches one of these, or if there are none ... */
     struct patterns excludes;         /* ... unless it matches one of these */
 
-    bool leaves_out; /* what mailraft cannot hold is no error */
-    bool scans;      /* PSYNC is not tried */
+    bool leaves_out;       /* what mailraft cannot hold is no error */
+    bool scans;            /* PSYNC is not tried */
+    bool takes_one_shard;  /* a node of a Cluster counts as a lone server */
+    bool takes_incomplete; /* a server that may lack data is no error */
+    bool lacks_source;     /* the switch does not ask the source */
     int64_t tolerance_ms;
     enum rdb_dialect dialect; /* of a target file, if it needs one */
 };

@@ -84,10 +84,8 @@ static bool refill(void *context, struct text *next, struct mailraft_error *err)
     ssize_t got = pread(spool->fd, reading->bytes, sizeof reading->bytes, (off_t)reading->offset);
     if (got < 0)
         return error_raise_os(err, &STORAGE_ERROR, "Couldn't read the data of %s", spool->name);
-    if (meter_show(&reading->meter, reading->offset) && spool->replica != NULL) {
-        mailraft_buffer_put(&spool->replica->out, "\n", 1);
-        remote_flush(spool->replica);
-    }
+    if (meter_show(&reading->meter, reading->offset))
+        remotes_keep_alive(spool->streams);
     reading->offset += (uint64_t)got;
     *next = (struct text){reading->bytes, (size_t)got};
     return true;

@@ -11,7 +11,7 @@
 /* The mover has one thread, so the thread sanitizer could find no race in it. */
 #ifndef CHECK_PLAIN_RUNNER
 
-#define SPARE_PORTS 6
+#define SPARE_PORTS 8
 
 TestSuite(moving, .timeout = 300);
 
@@ -107,6 +107,23 @@ SCRIPTED(redis_8_is_followed_through_failures, 3, need_servers())
 SCRIPTED(bullmq_is_switched_over_from_redis_7, 1, need_bullmq())
 SCRIPTED(bullmq_is_switched_over_from_redis_8, 1, (need_bullmq(), need_servers()))
 SCRIPTED(the_data_of_cadd401_moves_out_of_its_program, 1, need_first_release())
+
+#define LIVE(Name)                                                                                                     \
+    Test(moving, Name)                                                                                                 \
+    {                                                                                                                  \
+        need_servers();                                                                                                \
+        run_script("test/cluster/moving_live.py", #Name, 1);                                                           \
+    }
+
+LIVE(the_mover_is_no_replica_for_wait_failover_and_shutdown)
+LIVE(a_replica_without_its_primary_needs_an_option)
+LIVE(users_with_few_rights_copy_and_follow)
+LIVE(large_values_long_commands_and_a_busy_source_are_followed)
+LIVE(a_target_is_released_without_its_source)
+LIVE(writes_and_expiries_disturb_neither_comparing_nor_a_switch_from_a_replica)
+LIVE(a_master_is_followed_by_its_name_through_a_failover)
+LIVE(a_cluster_of_redis_7_moves_with_all_shards)
+LIVE(a_cluster_of_valkey_9_moves_with_all_shards)
 
 Test(moving, drawn_commands_on_functions_are_answered_as_by_newer_servers)
 {
