@@ -1,5 +1,7 @@
 #include "move/choice.h"
 
+#include <stdio.h>
+
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "lua/library.h"
@@ -85,7 +87,10 @@ static bool lack(void *context, const struct rdb_key *key, const char *what, str
 {
     struct choice *choice = context;
     char name[REPORT_NAME_MAX];
-    (void)err;
+    const struct rdb_sink *next = &choice->next;
+    if (choice->has_begun && next->lack != NULL && !next->lack(next->context, key, what, err))
+        return false;
+    choice->has_begun = false;
     if (key != NULL && (!choice_takes(choice->plan, key->database, key->name) || key->expiry_ms <= choice->now_ms))
         return true;
     choice->lacks++;
@@ -105,8 +110,11 @@ static bool begin(void *context, const struct rdb_key *key, struct mailraft_erro
         choice->key.database = database;
     choice->expired += is_taken && !lives;
     choice->is_chosen = is_taken && lives && database < DATABASE_COUNT;
-    choice->has_begun = false;
-    return database < DATABASE_COUNT || database == RDB_LIBRARIES || lack(choice, key, "a database above 15", err);
+    if (database < DATABASE_COUNT || database == RDB_LIBRARIES)
+        return true;
+    char what[64];
+    snprintf(what, sizeof what, "a %s in a database above 15", rdb_type_name(key->type));
+    return lack(choice, key, what, err);
 }
 
 /* Passes on a whole library, because its name lies in the code, which is borrowed only for this call. */
@@ -140,6 +148,8 @@ static bool pass_part(void *context, const struct rdb_part *part, struct mailraf
     if (part->kind == RDB_ELEMENT && part->time_ms != 0 && (int64_t)part->time_ms <= choice->now_ms)
         return true;
     choice->has_begun = choice->is_chosen;
+    if (part->is_mended && choice->is_chosen && choice->names_lacks)
+        report_key("The stream claims a wrong length, and is taken with all its entries", &choice->key);
     if (!choice->is_chosen || next->part == NULL)
         return true;
     return (!is_first || next->begin(next->context, &choice->key, err)) && next->part(next->context, part, err);
@@ -148,8 +158,10 @@ static bool pass_part(void *context, const struct rdb_part *part, struct mailraf
 static bool end(void *context, struct mailraft_error *err)
 {
     struct choice *choice = context;
-    choice->keys += choice->has_begun;
-    return !choice->has_begun || choice->next.end == NULL || choice->next.end(choice->next.context, err);
+    bool has_begun = choice->has_begun;
+    choice->keys += has_begun;
+    choice->has_begun = false;
+    return !has_begun || choice->next.end == NULL || choice->next.end(choice->next.context, err);
 }
 
 struct rdb_sink choice_sink(struct choice *choice)

@@ -9,10 +9,11 @@
 /* The caller sets the first five fields, and leaves the rest zero. */
 struct choice {
     const struct plan *plan;
-    struct rdb_sink next; /* needs no `lack`; all zeros: the keys are only counted */
-    int64_t now_ms;       /* keys that have expired by then are dropped */
-    bool names_lacks;     /* on standard output */
-    bool renumbers;       /* keys are passed on with the target's database. A spool has the source's numbers */
+    struct rdb_sink
+        next;         /* its `lack` may be NULL, and only forgets a damaged key; all zeros: the keys are only counted */
+    int64_t now_ms;   /* keys that have expired by then are dropped */
+    bool names_lacks; /* on standard output */
+    bool renumbers;   /* keys are passed on with the target's database. A spool has the source's numbers */
 
     uint64_t keys, expired, lacks; /* counts. An empty collection is no key */
 

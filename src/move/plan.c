@@ -15,7 +15,8 @@ const char PLAN_USAGE[] =
     "usage: mailraft-move [OPTION]... SOURCE TARGET\n"
     "\n"
     "Copies all keys. Each side is an RDB file, redis://[USER[:PASSWORD]@]HOST[:PORT], or rediss://... for TLS.\n"
-    "A backup of mailraft can be read, too.\n"
+    "A backup of mailraft and an append-only file or folder can be read, too. Files may be packed with gzip,\n"
+    "and - is standard input.\n"
     "\n"
     "  --compare                    copy nothing, but list the differences between both sides\n"
     "  --follow                     copy a live Redis into an empty server, and then repeat its writes\n"
@@ -29,8 +30,9 @@ const char PLAN_USAGE[] =
     "  --exclude PATTERN            do not take the keys that match; can be repeated\n"
     "  --replace                    replace keys, or a file, that the target has already\n"
     "  --keep                       keep such keys, and list them\n"
-    "  --leave-out                  leave out what mailraft cannot hold, such as the values of modules\n"
-    "  --for redis|valkey           which server will load the file; needed if fields of hashes expire\n"
+    "  --leave-out                  leave out what mailraft cannot hold, such as damaged keys or values of modules\n"
+    "  --for SERVER                 which server will load the file, if that matters: redis, valkey,\n"
+    "                               old-redis (before 8.8) or old-valkey (before 9.1)\n"
     "  --scan                       read a server by SCAN, without trying PSYNC\n"
     "  --tolerance MS               for --compare: expiries may differ by this much (default: 1000)\n"
     "  --source-password-file FILE  the default is $MAILRAFT_SOURCE_PASSWORD\n"
@@ -180,6 +182,15 @@ static bool take_pattern(struct patterns *patterns, const char *option, struct m
     return true;
 }
 
+static bool take_dialect(struct plan *plan, struct mailraft_error *err)
+{
+    plan->has_short_form = !text_begins(text_from(optarg), "old-");
+    const char *server = plan->has_short_form ? optarg : optarg + strlen("old-");
+    plan->dialect = strcmp(server, "redis") == 0 ? RDB_FOR_REDIS : RDB_FOR_VALKEY;
+    return plan->dialect == RDB_FOR_REDIS || strcmp(server, "valkey") == 0 ||
+           error_raise(err, &CONFIG_ERROR, "--for needs redis or valkey, or old-redis or old-valkey");
+}
+
 static bool take_option(struct plan *plan, int option, struct mailraft_error *err)
 {
     switch (option) {
@@ -198,9 +209,7 @@ static bool take_option(struct plan *plan, int option, struct mailraft_error *er
     case 'l':
         return plan->leaves_out = true;
     case 'f':
-        plan->dialect = strcmp(optarg, "redis") == 0 ? RDB_FOR_REDIS : RDB_FOR_VALKEY;
-        return plan->dialect == RDB_FOR_REDIS || strcmp(optarg, "valkey") == 0 ||
-               error_raise(err, &CONFIG_ERROR, "--for needs redis or valkey");
+        return take_dialect(plan, err);
     case 's':
         return plan->scans = true;
     case 'W':

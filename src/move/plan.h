@@ -46,6 +46,7 @@ struct plan {
     bool lacks_source;     /* the switch does not ask the source */
     int64_t tolerance_ms;
     enum rdb_dialect dialect; /* of a target file, if it needs one */
+    bool has_short_form;      /* likewise (rdb/packed.h) */
 };
 
 extern const char PLAN_USAGE[];

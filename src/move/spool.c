@@ -2,8 +2,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -12,6 +14,7 @@
 #include "rdb/rdb_reader.h"
 
 #define STEP_BYTES (256 * 1024)
+#define MARK_BYTES 40
 
 static const char *temporary_folder(void)
 {
@@ -91,12 +94,24 @@ static bool refill(void *context, struct text *next, struct mailraft_error *err)
     return true;
 }
 
+/* Names the bytes behind the RDB part. redis-cli --rdb - leaves the mark there that has ended its transfer. */
+static bool check_rest(const struct spool *spool, uint64_t offset, const struct rdb_sink *sink,
+                       struct mailraft_error *err)
+{
+    char text[100] = "";
+    if (offset >= spool->size || (pread(spool->fd, text, sizeof text - 1, (off_t)offset) == MARK_BYTES &&
+                                  strspn(text, "0123456789abcdef") == MARK_BYTES))
+        return true;
+    snprintf(text, sizeof text, "the %" PRIu64 " bytes behind the end of the RDB data", spool->size - offset);
+    return sink->lack(sink->context, NULL, text, err);
+}
+
 bool spool_read(const struct spool *spool, const char *deed, struct choice *choice, struct mailraft_error *err)
 {
     struct spool_reading reading = {.spool = spool, .meter = meter_begin(deed, spool->size)};
     struct rdb_input input = {.refill = refill, .context = &reading, .unpacked_left = UINT64_MAX, .err = err};
     struct rdb_sink sink = choice_sink(choice);
     if (rdb_read_file(&input, &sink))
-        return true;
+        return check_rest(spool, reading.offset - input.left.size, &sink, err);
     return error_is(err, &DAMAGED_ERROR) && error_prefix(err, "Couldn't read the data of %s", spool->name);
 }
