@@ -1,5 +1,6 @@
 #include "move/fetch.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,6 +10,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "data/keyspace.h"
+#include "move/aof/aof.h"
 #include "move/libraries.h"
 #include "move/names.h"
 #include "move/report.h"
@@ -63,19 +65,29 @@ static bool end_filling(struct filling *filling)
     return !filling->failed;
 }
 
-/* ---- A backup ---- */
+/* ---- Files ---- */
 
-static bool fetch_backup(const struct plan *plan, const char *path, struct spool *spool, struct mailraft_error *err)
+static bool read_backup(void *context, void *bytes, size_t size, size_t *got, struct mailraft_error *err)
 {
+    const struct spool *file = context;
+    ssize_t step = 1;
+    for (*got = 0; *got < size && step > 0; *got += (size_t)step)
+        if ((step = read(file->fd, (uint8_t *)bytes + *got, size - *got)) < 0)
+            return error_raise_os(err, &STORAGE_ERROR, "Couldn't read %s", file->name);
+    return true;
+}
+
+static bool fetch_backup(const struct plan *plan, struct spool *file, struct spool *spool, struct mailraft_error *err)
+{
+    const struct snapshot_source source = {file->name, read_backup, file};
     struct snapshot_reader *reader = memory_new(sizeof *reader);
     struct snapshot head = {.index = 0};
     struct filling filling = {.spool = spool, .err = err};
     const uint8_t *bytes;
     size_t size;
-    begin_filling(&filling, plan, path);
+    begin_filling(&filling, plan, file->name);
     struct exporter *exporter = exporter_new(filling.sink);
-    filling.failed =
-        filling.failed || !snapshot_reader_open_source(reader, &(struct snapshot_source){.path = path}, &head, err);
+    filling.failed = filling.failed || !snapshot_reader_open_source(reader, &source, &head, err);
     for (bool last = false; !filling.failed && !last; drain(&filling, false))
         filling.failed = !snapshot_reader_next(reader, &bytes, &size, &last, err) ||
                          !exporter_read(exporter, bytes, size, last, err);
@@ -86,15 +98,36 @@ static bool fetch_backup(const struct plan *plan, const char *path, struct spool
     return end_filling(&filling);
 }
 
+/* file: is closed if its name is that of a folder. */
+static bool fetch_append_only(const struct plan *plan, const struct spool *file, struct spool *spool,
+                              struct mailraft_error *err)
+{
+    struct filling filling = {.spool = spool, .err = err};
+    begin_filling(&filling, plan, file->name);
+    struct replay *replay = replay_new(filling.sink);
+    filling.failed = filling.failed || !(file->fd < 0 ? aof_read_folder(file->name, replay, err)
+                                                      : aof_read_file(file, plan->leaves_out, replay, err));
+    for (bool last = false; !filling.failed && !last; drain(&filling, false))
+        filling.failed = !replay_show(replay, &last, err);
+    replay_free(replay);
+    return end_filling(&filling);
+}
+
 static bool fetch_file(const struct plan *plan, const char *path, struct spool *spool, struct mailraft_error *err)
 {
     char magic[4];
+    if (aof_is_folder(path))
+        return fetch_append_only(plan, &(struct spool){.name = path, .fd = -1}, spool, err);
     if (!spool_open(spool, path, err))
         return false;
-    if (pread(spool->fd, magic, sizeof magic, 0) != sizeof magic || memcmp(magic, "SNAP", sizeof magic) != 0)
+    bool is_backup =
+        pread(spool->fd, magic, sizeof magic, 0) == sizeof magic && memcmp(magic, "SNAP", sizeof magic) == 0;
+    if (!is_backup && !aof_is_file(spool))
         return true;
-    spool_close(spool);
-    return fetch_backup(plan, path, spool, err);
+    struct spool file = *spool;
+    bool good = is_backup ? fetch_backup(plan, &file, spool, err) : fetch_append_only(plan, &file, spool, err);
+    spool_close(&file);
+    return good;
 }
 
 /* ---- A server, as its replica ---- */

@@ -3,6 +3,7 @@
  *     side             way
  *     an RDB file      is its own spool
  *     a backup         is loaded into memory, and written as RDB
+ *     an AOF           is replayed in memory (aof/aof.h), and written as RDB
  *     a server         sends RDB, as to a new replica (PSYNC). If it refuses, each key is read by SCAN, PTTL and DUMP.
  *                      A server without DUMP is asked with GET
  *     a Cluster        each shard is fetched as a server, and all go into one spool */

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/disk.h"
+#include "mailraftd/inlet.h"
 #include "move/report.h"
 #include "rdb/rdb_reader.h"
 
@@ -33,9 +34,43 @@ bool spool_create(struct spool *spool, const char *name, struct mailraft_error *
     return true;
 }
 
+static bool is_known_beginning(struct text bytes)
+{
+    return text_begins(bytes, "REDIS") || text_begins(bytes, "VALKEY") || text_begins(bytes, "SNAP") ||
+           text_begins(bytes, "*") || text_begins(bytes, "#");
+}
+
+/* Checks the first bytes at once, because a wrong pipe could fill the disk. */
+static bool fill(struct spool *spool, struct inlet *inlet, struct mailraft_error *err)
+{
+    uint8_t bytes[STEP_BYTES];
+    struct meter meter = meter_begin("Reading", inlet_size(inlet));
+    for (size_t got = sizeof bytes; got == sizeof bytes; meter_show(&meter, spool->size)) {
+        if (!inlet_read(inlet, bytes, sizeof bytes, &got, err))
+            return false;
+        if (spool->size == 0 && got > 0 && !is_known_beginning((struct text){bytes, got}))
+            return error_raise(err, &DAMAGED_ERROR, "%s has no RDB file, append-only file or backup", spool->name);
+        if (!spool_append(spool, (struct text){bytes, got}, err))
+            return false;
+    }
+    return true;
+}
+
+static bool open_copy(struct spool *spool, const char *path, struct mailraft_error *err)
+{
+    struct inlet *inlet = spool_create(spool, inlet_name(path), err) ? inlet_open(path, &STORAGE_ERROR, err) : NULL;
+    bool good = inlet != NULL && fill(spool, inlet, err);
+    inlet_close(inlet);
+    if (good)
+        lseek(spool->fd, 0, SEEK_SET);
+    return good;
+}
+
 bool spool_open(struct spool *spool, const char *path, struct mailraft_error *err)
 {
     struct stat status;
+    if (inlet_is_needed(path))
+        return open_copy(spool, path, err);
     *spool = (struct spool){.name = path, .fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)};
     if (spool->fd < 0 || fstat(spool->fd, &status) != 0)
         return error_raise_os(err, &STORAGE_ERROR, "Couldn't open %s", path);

@@ -7,7 +7,7 @@
  *     zipmap     u8                            a size and a name; a size, a gap's size, a value, the gap 0xff
  *     intset     u32 width, u32 count          a number of that width
  *
- * Disputed:  if a listpack's element has 2^14 - 1, 2^21 - 1 or 2^28 - 1 bytes, servers disagree about its backward size.
+ * Disputed:  servers disagree about the backward size of a listpack's element of 2^14 - 1, 2^21 - 1 or 2^28 - 1 bytes.
  *            Redis from 8.8 on and Valkey from 9.1 on have the *short form*. Earlier ones have the *long form*, with a
  *            zero in front. No server reads both, and no other tag can hold such a text.
  * Errors:    all are flaws (input.h). */

@@ -145,7 +145,10 @@ static void read_fields(struct rdb_reading *reading, enum rdb_encoding encoding)
 static void report_lack(const struct rdb_reading *reading, const struct rdb_key *key, const char *what)
 {
     struct rdb_input *input = reading->input;
-    input->failed = input->failed || !reading->sink->lack(reading->sink->context, key, what, input->err);
+    if (reading->sink->lack == NULL)
+        rdb_input_refuse(input, "it has %s", what);
+    else
+        input->failed = input->failed || !reading->sink->lack(reading->sink->context, key, what, input->err);
 }
 
 /* A module writes fields, each behind its kind. The kind 0 ends them. */

@@ -219,6 +219,7 @@ static bool begin(void *context, const struct rdb_key *key, struct mailraft_erro
     (void)err;
     writer->began = writer->out.size;
     writer->is_in_key = true;
+    writer->database_before = writer->database;
     if (key->database == RDB_LIBRARIES) {
         put_number(&writer->out, RDB_FUNCTION, 1);
         writer->type = RDB_STRING;
@@ -283,7 +284,7 @@ static bool forget_key(void *context, const struct rdb_key *key, const char *wha
         return true;
     writer->is_in_key = false;
     writer->out.size = writer->began;
-    writer->database = UINT64_MAX;
+    writer->database = writer->database_before;
     writer->node_length = writer->consumer_count = writer->entries.count = 0;
     buffer_clear(&writer->entries.bytes);
     buffer_clear(&writer->consumers);

@@ -33,6 +33,7 @@ struct rdb_writer {
     bool is_file, is_in_key;
     uint64_t checksum, database; /* of the file so far; that it has selected last */
     size_t began;                /* in `out`: the present key */
+    uint64_t database_before;    /* that key */
     enum rdb_type type;
     bool has_expiring_fields;
     struct rdb_count items; /* elements, or a stream's nodes and then its groups */

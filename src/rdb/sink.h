@@ -59,7 +59,7 @@ struct rdb_sink {
     bool (*end)(void *context, struct mailraft_error *err);
 
     /* Takes the place of the three above for something that mailraft cannot hold, such as "an array".
-     * key: has no type; NULL if the thing is no key. Without this function, a damaged key is an error. */
+     * key: has no type; NULL if the thing is no key. Without this function, such a thing is an error. */
     bool (*lack)(void *context, const struct rdb_key *key, const char *what, struct mailraft_error *err);
 };
 

@@ -46,6 +46,13 @@ static void run_script(const char *path, const char *test, int node_count)
     cluster_free(cluster);
 }
 
+#define OF_FILES(Name, Needs)                                                                                          \
+    Test(moving, Name)                                                                                                 \
+    {                                                                                                                  \
+        Needs;                                                                                                         \
+        run_script("test/cluster/moving_files.py", #Name, 1);                                                          \
+    }
+
 #define SCRIPTED(Name, Nodes, Needs)                                                                                   \
     Test(moving, Name)                                                                                                 \
     {                                                                                                                  \
@@ -67,6 +74,15 @@ SCRIPTED(a_flush_in_a_left_out_database_and_a_far_date_arrive, 1, )
 SCRIPTED(a_save_hides_no_write_from_the_switch, 1, )
 SCRIPTED(a_switch_survives_the_loss_of_its_last_answer, 1, )
 SCRIPTED(two_copies_that_overlap_stop_both_movers, 1, )
+
+OF_FILES(several_patterns_and_new_numbers_choose_the_keys, )
+OF_FILES(no_password_is_shown, )
+OF_FILES(packed_and_piped_files_are_read_whole_or_refused, )
+OF_FILES(damaged_keys_are_named_and_passed_over, )
+OF_FILES(the_append_only_folder_of_redis_7_is_replayed, )
+OF_FILES(old_append_only_files_are_read_as_redis_loads_them, )
+OF_FILES(a_node_of_a_cluster_migrates_keys_to_us, )
+OF_FILES(a_user_with_a_prefix_fills_a_target, )
 
 /* Tests with further programs run once, without a sanitizer. */
 #ifndef CHECK_LEAKS
@@ -124,6 +140,10 @@ LIVE(writes_and_expiries_disturb_neither_comparing_nor_a_switch_from_a_replica)
 LIVE(a_master_is_followed_by_its_name_through_a_failover)
 LIVE(a_cluster_of_redis_7_moves_with_all_shards)
 LIVE(a_cluster_of_valkey_9_moves_with_all_shards)
+
+OF_FILES(the_append_only_folders_of_newer_servers_are_replayed, need_servers())
+OF_FILES(values_at_every_border_of_size_travel_between_all_servers, need_servers())
+OF_FILES(arrays_are_named_and_passed_over, need_servers())
 
 Test(moving, drawn_commands_on_functions_are_answered_as_by_newer_servers)
 {
