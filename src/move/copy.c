@@ -113,6 +113,7 @@ static bool send_keys(const struct plan *plan, const struct spool *spool, struct
     struct sender sender = {.pipeline = &pipeline, .keeps = plan->conflict == CONFLICT_KEEP, .date_of = date_of};
     sender_learn_rights(&sender);
     struct choice choice = choose(plan, sender_sink(&sender));
+    choice.next.lack = sender_forget_key;
     target->failed |= !spool_read(spool, "Copying", &choice, target->err);
     sender_fini(&sender);
     if (!pipeline_finish(&pipeline))

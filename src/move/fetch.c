@@ -576,11 +576,17 @@ static bool end_gathered(void *context, struct mailraft_error *err)
            spool_drain(fetching->filling.spool, writer, false, err);
 }
 
+static bool forget_gathered(void *context, const struct rdb_key *key, const char *what, struct mailraft_error *err)
+{
+    struct rdb_writer *writer = &((struct fetching *)context)->filling.writer;
+    return rdb_writer_sink(writer).lack(writer, key, what, err);
+}
+
 static bool gather_shards(struct fetching *fetching)
 {
     struct filling *filling = &fetching->filling;
     begin_filling(filling, fetching->shards->plan, fetching->shards->side->name);
-    filling->choice.next = (struct rdb_sink){fetching, begin_gathered, gather_part, end_gathered, NULL};
+    filling->choice.next = (struct rdb_sink){fetching, begin_gathered, gather_part, end_gathered, forget_gathered};
     filling->spool->streams = fetching->streams;
     filling->spool->has_shards = true;
     for (size_t i = 0; i < fetching->shards->count && !filling->failed; i++) {

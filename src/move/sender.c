@@ -179,7 +179,7 @@ static bool end(void *context, struct mailraft_error *err)
     return !sender->pipeline->remote->failed;
 }
 
-static bool forget_key(void *context, const struct rdb_key *key, const char *what, struct mailraft_error *err)
+bool sender_forget_key(void *context, const struct rdb_key *key, const char *what, struct mailraft_error *err)
 {
     struct sender *sender = context;
     if (sender->is_large)
@@ -202,7 +202,7 @@ void sender_learn_rights(struct sender *sender)
 
 struct rdb_sink sender_sink(struct sender *sender)
 {
-    return (struct rdb_sink){.context = sender, .begin = begin, .part = take_part, .end = end, .lack = forget_key};
+    return (struct rdb_sink){.context = sender, .begin = begin, .part = take_part, .end = end};
 }
 
 void sender_fini(struct sender *sender)

@@ -23,8 +23,12 @@ struct sender {
     struct mailraft_buffer temporary; /* the name */
 };
 
-void sender_learn_rights(struct sender *sender); /* call it first; it changes no key */
-struct rdb_sink sender_sink(struct sender *sender);
+void sender_learn_rights(struct sender *sender);    /* call it first; it changes no key */
+struct rdb_sink sender_sink(struct sender *sender); /* has no `lack`, so that no key is dropped in silence */
+
+/* Serves as that `lack` for a caller that names the key itself. context: the sender. */
+bool sender_forget_key(void *context, const struct rdb_key *key, const char *what, struct mailraft_error *err);
+
 void sender_fini(struct sender *sender);
 
 #endif

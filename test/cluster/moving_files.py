@@ -29,6 +29,15 @@ def pipe(data: bytes, *arguments: str, status: int = 0) -> str:
     return result.stdout.decode()
 
 
+def checksum(data: bytes) -> bytes:
+    table, rest = list(range(256)), 0
+    for _ in range(8):
+        table = [each >> 1 ^ (each & 1) * 0x95ac9329ac4bc9b5 for each in table]
+    for byte in data:
+        rest = rest >> 8 ^ table[(rest ^ byte) & 0xff]
+    return rest.to_bytes(8, "little")
+
+
 def commands(*lines: str) -> bytes:
     return b"".join(b"".join(node.connection.pack_command(*line.split())) for line in lines)
 
@@ -143,6 +152,26 @@ def damaged_keys_are_named_and_passed_over() -> None:
     assert_holds(node, picture(origin))
     move("--leave-out", path, f"{FOLDER}/{SPARE[-1]}.rdb")
     assert_holds(start_server("redis7", "--sanitize-dump-payload", "yes"), picture(origin))
+
+
+def damaged_keys_of_a_cluster_and_of_a_followed_restore_are_noticed() -> None:
+    shards = []
+    for slots in ((0, 8191), (8192, 16383)):
+        bus = SPARE.pop()
+        shards.append(start_server("redis7", "--cluster-enabled", "yes", "--cluster-port", bus, "--cluster-config-file",
+                                   f"{bus}.conf", "--rdbcompression", "no"))
+        shards[-1]("CLUSTER", "ADDSLOTSRANGE", *slots)
+    first, second = shards  # they have the tags b and a
+    first("CLUSTER", "MEET", "127.0.0.1", second.port, bus)
+    wait_for("the Cluster", lambda: first("SET", "{b}whole", 1) and second("SET", "{a}whole", 2))
+    first("RPUSH", "{b}list", *["x" * 100] * 20000, "LIST")
+    damaged = first("DUMP", "{b}list").replace(b"\x84LIST", b"\xf9LIST")
+    damaged = damaged[:-8] + checksum(damaged[:-8])
+    first("RESTORE", "{b}list", 0, damaged, "REPLACE")
+    mover = start_following(first, "--leave-out")
+    assert sorted(node("KEYS", "{*")) == [b"{a}whole", b"{b}whole"]
+    first("RESTORE", "{b}later", 0, damaged)
+    assert "unknown tag" in await_end(mover, 1)
 
 
 def arrays_are_named_and_passed_over() -> None:

@@ -143,6 +143,7 @@ LIVE(a_cluster_of_valkey_9_moves_with_all_shards)
 
 OF_FILES(the_append_only_folders_of_newer_servers_are_replayed, need_servers())
 OF_FILES(values_at_every_border_of_size_travel_between_all_servers, need_servers())
+OF_FILES(damaged_keys_of_a_cluster_and_of_a_followed_restore_are_noticed, )
 OF_FILES(arrays_are_named_and_passed_over, need_servers())
 
 Test(moving, drawn_commands_on_functions_are_answered_as_by_newer_servers)
