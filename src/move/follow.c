@@ -671,6 +671,8 @@ static bool open_sources(struct following *following)
     struct shards *shards = &following->shards;
     if (!shards_find(shards, following->err))
         return following->plan->task == TASK_SWITCH && !bookmark_is(&following->bookmark, "") &&
+               error_is(following->err, &NETWORK_ERROR) && following->err->os_errno != EACCES &&
+               following->err->os_errno != EBUSY &&
                error_prefix(following->err, "Couldn't switch. If the source is gone for good, add --without-source");
     if (shards->count != following->streams.count)
         make_feeds(following, shards->count);
@@ -692,7 +694,8 @@ static bool open_target(struct following *following)
     bookmark_read(&found, &following->target);
     if (following->target.failed) {
         bookmark_fini(&found);
-        return false;
+        return !error_is(following->err, &NETWORK_ERROR) &&
+               error_prefix(following->err, "Couldn't read the key " BOOKMARK_KEY ", which following needs");
     }
     for (size_t i = 0; i < following->streams.count; i++)
         if (!bookmark_is(&found, following->bookmark.text)) /* we do not know what another mover has applied */

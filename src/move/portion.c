@@ -409,7 +409,7 @@ struct answer portion_apply(const struct portion *portion, struct cut from, stru
 /* These are words of mailraft, which undoes such a script. */
 bool portion_was_too_much(struct answer answer)
 {
-    static const char *const SIGNS[] = {"too large", "took too long", "too much work"};
+    static const char *const SIGNS[] = {"too large", "took too long", "too many keys or elements"};
     for (size_t i = 0; i < sizeof SIGNS / sizeof *SIGNS && answer.type == '-'; i++)
         if (memmem(answer.text.bytes, answer.text.size, SIGNS[i], strlen(SIGNS[i])) != NULL)
             return true;
