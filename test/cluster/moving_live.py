@@ -2,6 +2,7 @@
 Sentinels, Clusters and users with few rights. It is run as moving.py is."""
 import contextlib
 import os
+import socket
 import subprocess
 import threading
 
@@ -87,6 +88,33 @@ def a_replica_without_its_primary_needs_an_option():
     assert "has not reached its primary" in move(newborn.url, node.url, status=1) and node("DBSIZE") == 0
     move("--incomplete", orphan.url, node.url)
     assert values(node) == {(0, "a"): b"1"}
+
+
+def play_proxy(listener):
+    """Counts the keys of two servers, but scans only one of them."""
+    answers = {b"DBSIZE": b":2", b"SCAN": b"*2\r\n$1\r\n0\r\n*1\r\n$1\r\na", b"PTTL": b":-1", b"GET": b"$1\r\n1"}
+    while True:
+        with listener.accept()[0] as connection, connection.makefile("rb") as lines:
+            while head := lines.readline():
+                words = [lines.readline().strip() for _ in range(2 * int(head[1:]))]
+                connection.sendall(answers.get(words[1], b"-ERR unknown command") + b"\r\n")
+
+
+def a_proxy_that_hides_keys_and_a_server_that_loads_are_refused():
+    listener = socket.create_server(("127.0.0.1", 0))
+    threading.Thread(target=play_proxy, args=(listener,), daemon=True).start()
+    url = f"redis://127.0.0.1:{listener.getsockname()[1]}"
+    assert "counts 2 keys in database 0, but SCAN shows only 1" in move(url, node.url, status=1) and node("DBSIZE") == 0
+    move("--incomplete", url, node.url)
+    assert values(node) == {(0, "a"): b"1"}
+
+    origin = start_server("redis7", "--enable-debug-command", "yes", "--key-load-delay", "1000",
+                          "--loading-process-events-interval-bytes", "1024")
+    origin("DEBUG", "POPULATE", 100000)
+    loader = Server(origin.port)
+    loader.connection.send_command("DEBUG", "RELOAD")
+    wait_for("the loading", lambda: info(origin, "loading") == "1")
+    assert "LOADING" in move("--incomplete", "--scan", origin.url, node.url, status=1) and node("DBSIZE") == 1
 
 
 def users_with_few_rights_copy_and_follow():

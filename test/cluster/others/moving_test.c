@@ -133,6 +133,7 @@ SCRIPTED(the_data_of_cadd401_moves_out_of_its_program, 1, need_first_release())
 
 LIVE(the_mover_is_no_replica_for_wait_failover_and_shutdown)
 LIVE(a_replica_without_its_primary_needs_an_option)
+LIVE(a_proxy_that_hides_keys_and_a_server_that_loads_are_refused)
 LIVE(users_with_few_rights_copy_and_follow)
 LIVE(large_values_long_commands_and_a_busy_source_are_followed)
 LIVE(a_target_is_released_without_its_source)
