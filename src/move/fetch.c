@@ -602,7 +602,7 @@ static bool gather_shards(struct fetching *fetching)
     return end_filling(filling);
 }
 
-/* One server that sends RDB shows one moment. Otherwise slots may have moved meanwhile, or a replica has lost its data. */
+/* One RDB shows one moment. Otherwise slots may have moved meanwhile, or a replica may have lost its data. */
 static bool fetch_shards(struct fetching *fetching)
 {
     struct shards *shards = fetching->shards;

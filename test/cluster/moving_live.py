@@ -8,9 +8,9 @@ import threading
 
 import redis
 
-from moving import (BOOKMARK, FAR_MS, FOLDER, SERVERS, SPARE, Gate, Server, assert_holds, await_end, await_followed, draw,
-                    fill, library, codes, main, move, node, picture, start, start_following, start_mover, start_server,
-                    values, wait_for, write)
+from moving import (BOOKMARK, FAR_MS, FOLDER, SERVERS, SPARE, Gate, Server, assert_holds, await_end, await_followed,
+                    codes, draw, fill, library, main, move, node, picture, start, start_following, start_mover,
+                    start_server, step, values, wait_for, write)
 
 KINDS = ("redis7", "redis8", "valkey9")
 
@@ -40,7 +40,8 @@ def meanwhile(deed):
 
     def repeat():
         while not stopped.wait(0.002):
-            deed()
+            with contextlib.suppress(redis.ConnectionError):  # a primary that steps down closes its connections
+                deed()
     thread = threading.Thread(target=repeat, daemon=True)
     thread.start()
     yield
@@ -60,7 +61,8 @@ def the_mover_is_no_replica_for_wait_failover_and_shutdown():
         assert kind == "redis7" or origin("WAITAOF", 0, 1, 1) == [0, 0]
         replica = start_replica(kind, origin)
         origin("FAILOVER")
-        wait_for("the failover", lambda: info(replica, "role") == "master" and info(origin, "master_link_status") == "up")
+        wait_for("the failover", lambda: info(replica, "role") == "master" and
+                 info(origin, "master_link_status") == "up")
         write(replica, "SET later 1")
         wait_for("the new primary's write", lambda: node("EXISTS", "later"))
         shut_down(replica, "NOW")
@@ -84,7 +86,8 @@ def a_replica_without_its_primary_needs_an_option():
     shut_down(primary, "NOW")
     wait_for("the broken link", lambda: info(orphan, "master_link_status") == "down")
     for options in ([], ["--scan"], ["--compare"], ["--follow"]):
-        assert "has lost the link" in (said := move(*options, orphan.url, node.url, status=1)) and "--incomplete" in said
+        said = move(*options, orphan.url, node.url, status=1)
+        assert "has lost the link" in said and "--incomplete" in said, said
     assert "has not reached its primary" in move(newborn.url, node.url, status=1) and node("DBSIZE") == 0
     move("--incomplete", orphan.url, node.url)
     assert values(node) == {(0, "a"): b"1"}
@@ -168,10 +171,14 @@ def large_values_long_commands_and_a_busy_source_are_followed():
     origin("HSET", "hash", *(each for i in range(300) for each in (i, draw.randbytes(1000))))
     origin("RESTORE", "restored", FAR_MS, origin("DUMP", "hash"), "ABSTTL")
     origin("SELECT", 0)
-    origin("EVAL", "local begin = redis.call('TIME')[1] while redis.call('TIME')[1] - begin < 3 do end", 0)
+    origin.connection.send_command("EVAL", "while true do end", 0)
+    step("await the refusal")
+    assert any("BUSY" in line for line in mover.stdout)
+    Server(origin.port)("SCRIPT", "KILL")
+    origin.connection.disconnect()
     await_followed(origin, mover)
     move("--switch", origin.url, node.url)
-    assert "BUSY" in await_end(mover, 0)
+    await_end(mover, 0)
     assert_holds(node, picture(origin))
 
 
@@ -183,7 +190,8 @@ def a_target_is_released_without_its_source():
     shut_down(origin, "NOW")
     assert "add --without-source" in move("--switch", origin.url, node.url, status=1) and node("TTL", "lock") > 600
     history = node("GET", BOOKMARK).decode().split()
-    assert f"replication_id={history[0]} offset={history[1]}" in move("--switch", "--without-source", origin.url, node.url)
+    said = move("--switch", "--without-source", origin.url, node.url)
+    assert f"replication_id={history[0]} offset={history[1]}" in said, said
     await_end(mover, 0)
     assert 0 < node("TTL", "lock") <= 600 and 0 < node("HTTL", "session", "FIELDS", 1, "a")[0] <= 600
     assert node("DBSIZE") == 3
@@ -204,7 +212,8 @@ def writes_and_expiries_disturb_neither_comparing_nor_a_switch_from_a_replica():
             assert 'target: db=0 key="stray"' in (said := move("--compare", origin.url, node.url, status=1))
             assert " differences=1 " in said, said
             node("DEL", "stray")
-            assert f"Clients still write to 127.0.0.1:{primary.port}" in move("--switch", origin.url, node.url, status=1)
+            said = move("--switch", origin.url, node.url, status=1)
+            assert f"Clients still write to 127.0.0.1:{primary.port}" in said, said
         move("--switch", origin.url, node.url)
         await_end(mover, 0)
         assert node("GET", "count") == primary("GET", "count")
@@ -237,7 +246,8 @@ def a_master_is_followed_by_its_name_through_a_failover():
     assert primary("WAIT", 1, 0) == 1
     shut_down(sentinel)
     copies = info(replica, "sync_full")
-    with meanwhile(lambda client=Server(primary.port): client("PUBLISH", "news", 1)):  # takes the mover beyond the replica
+    wait_for("the write", lambda: node("GET", "count") == b"2")
+    with meanwhile(lambda: primary("PUBLISH", "news", 1)):  # takes the mover beyond the replica
         wait_for("the failover", lambda: other("SENTINEL", "FAILOVER", "shop"))
         wait_for("the new primary", lambda: info(replica, "role") == "master")
         write(replica, "INCR count")
