@@ -76,10 +76,21 @@ static bool await_identity(const char *given, struct lone_node *node, struct mai
     return false;
 }
 
+/* Returns INFO raft. A new node reports its uuid a moment after it has saved it. */
+static const char *await_info(struct tool *tool)
+{
+    for (int tries = 1;; tries++) {
+        const char *info = contact_query(tool, (const char *[]){"INFO", "raft", NULL});
+        if (info == NULL || strstr(info, "raft_cluster_uuid:") != NULL || tries == TRIES_MAX)
+            return info;
+        tool_sleep_ms(PAUSE_MS);
+    }
+}
+
 static bool check_node(struct tool *tool, const struct lone_node *node)
 {
     char uuid[ID_TEXT_MAX];
-    const char *info = contact_query(tool, (const char *[]){"INFO", "raft", NULL}), *name = tool->contact->remote.name;
+    const char *info = await_info(tool), *name = tool->contact->remote.name;
     if (info == NULL)
         return false;
     if (strstr(info, id_format(node->identity.cluster_uuid.bytes, uuid)) == NULL || !is_in_use(node->data_dir))
