@@ -75,7 +75,7 @@ struct clients_calls {
 struct clients_settings {
     struct address listen;             /* port 0: none. With no address, the thread only has letters and timers */
     struct addresses listen_also;      /* further addresses like `listen` */
-    bool is_ipv6_only;                 /* for all addresses; see struct endpoint */
+    bool is_ipv6_only;                 /* for all addresses; see stream_listen() */
     struct address listen_operator;    /* a second address, which never refuses; port 0: none */
     char listen_unix[UNIX_PATH_BYTES]; /* a Unix socket, which never refuses either; empty: none */
     unsigned unix_mode;                /* its permissions; 0: the umask decides */

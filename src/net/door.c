@@ -26,9 +26,10 @@ static bool take_socket(struct door *door, struct stream *socket, struct mailraf
            error_raise_os(err, &SERVER_ERROR, "Couldn't wait for connections");
 }
 
-static bool add(struct door *door, const struct endpoint *at, const char *name, struct mailraft_error *err)
+static bool add(struct door *door, const struct endpoint *at, bool is_ipv6_only, const char *name,
+                struct mailraft_error *err)
 {
-    struct stream *socket = stream_listen(at, name, err);
+    struct stream *socket = stream_listen(at, is_ipv6_only, name, err);
     if (socket == NULL)
         return is_elsewhere(err);
     door->local = door->local && endpoint_is_local(at);
@@ -54,11 +55,9 @@ static bool add_host(struct door *door, const struct address *address, bool is_i
         return error_raise(err, &BIND_ERROR, "Couldn't bind to %s: a port has at most %d addresses", name,
                            DOOR_SOCKETS_MAX);
     int count = door->count;
-    for (int i = 0; i < resolved.count; i++) {
-        resolved.list[i].is_ipv6_only = is_ipv6_only;
-        if (!add(door, &resolved.list[i], name, err))
+    for (int i = 0; i < resolved.count; i++)
+        if (!add(door, &resolved.list[i], is_ipv6_only, name, err))
             return false;
-    }
     return door->count > count;
 }
 

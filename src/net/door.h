@@ -30,7 +30,7 @@ bool door_open(struct door *door, const struct address *address, const struct pa
 struct door_plan {
     const struct address *address;
     const struct addresses *also; /* NULL: none */
-    bool is_ipv6_only;            /* see struct endpoint */
+    bool is_ipv6_only;            /* see stream_listen() */
 };
 
 /* Does the same for several addresses. This machine must have each of them. */

@@ -98,7 +98,7 @@ void stream_set_options(int fd)
     set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, USER_TIMEOUT_MS);
 }
 
-struct stream *stream_listen(const struct endpoint *at, const char *name, struct mailraft_error *err)
+struct stream *stream_listen(const struct endpoint *at, bool is_ipv6_only, const char *name, struct mailraft_error *err)
 {
     int fd = socket(at->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0) {
@@ -106,7 +106,7 @@ struct stream *stream_listen(const struct endpoint *at, const char *name, struct
         return NULL;
     }
     set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
-    if (at->is_ipv6_only && at->any.sa_family == AF_INET6)
+    if (is_ipv6_only && at->any.sa_family == AF_INET6)
         set_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1);
     if (bind(fd, &at->any, at->size) == 0 && listen(fd, STREAM_BACKLOG) == 0)
         return stream_new(fd, at);

@@ -30,7 +30,6 @@ struct endpoint { /* an address as the kernel takes it */
         struct sockaddr_in6 v6;
     };
     socklen_t size;
-    bool is_ipv6_only; /* a listener at [::] takes no connections of IPv4 */
 };
 
 #define ENDPOINT_TEXT_MAX 64
@@ -42,8 +41,10 @@ const char *endpoint_format(const struct endpoint *endpoint, char *text, size_t 
 bool endpoint_is_local(const struct endpoint *endpoint);
 
 /* Opens a listening socket. SO_REUSEADDR is set, so that connections of a dead process in TIME_WAIT do not block the
- * port. Returns NULL and BIND_ERROR if that fails. name: what the error calls the address. */
-struct stream *stream_listen(const struct endpoint *at, const char *name, struct mailraft_error *err);
+ * port. Returns NULL and BIND_ERROR if that fails. name: what the error calls the address. is_ipv6_only: a
+ * listener at [::] takes no connections of IPv4. */
+struct stream *stream_listen(const struct endpoint *at, bool is_ipv6_only, const char *name,
+                             struct mailraft_error *err);
 
 #define UNIX_PATH_BYTES 108 /* of a Unix socket's path, with the final zero */
 

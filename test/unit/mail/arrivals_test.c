@@ -38,7 +38,7 @@ static void open_arrivals(void)
     node->log = log_open(node->file, 1, LOG_DEBUG, &err);
     complaints_init(&shared.complaints, node->log);
     arrivals = arrivals_new(&shared);
-    listener = stream_listen(&endpoint, "here", &err);
+    listener = stream_listen(&endpoint, false, "here", &err);
     cr_assert_not_null(listener, "%s", err.message);
 }
 

@@ -18,7 +18,7 @@ static void connect_both(void)
     post_open();
     struct endpoint endpoint;
     endpoint = (struct endpoint){.v4 = loopback(post_port(1)), .size = sizeof endpoint.v4};
-    listener = stream_listen(&endpoint, "here", &err);
+    listener = stream_listen(&endpoint, false, "here", &err);
     cr_assert_not_null(listener, "%s", err.message);
     cr_assert(bell_init(&stop, &err), "%s", err.message);
     caller = stream_connect(&endpoint, CLOCK_NEVER, &stop, &err);

@@ -154,7 +154,7 @@ Test(strangers, cannot_hold_a_caller_beyond_its_deadline)
         flood[i] = HELLO_REQUEST[i % sizeof HELLO_REQUEST];
     use_tls();
     struct endpoint any = {.v4 = loopback(0), .size = sizeof any.v4};
-    struct stream *stream = stream_listen(&any, "any port", &err);
+    struct stream *stream = stream_listen(&any, false, "any port", &err);
     cr_assert_not_null(stream, "%s", err.message);
     count = 2; /* the stream gets one of a pair of sockets, which holds the whole flood at once */
     cr_assert_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);

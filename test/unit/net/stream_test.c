@@ -80,7 +80,7 @@ static void talk_at(const char *host, const char *name)
 {
     struct endpoint at = endpoint_of(host, port);
     char text[6] = "";
-    struct stream *listener = stream_listen(&at, name, &err);
+    struct stream *listener = stream_listen(&at, false, name, &err);
     cr_assert_not_null(listener, "%s", err.message);
     struct stream *calling = stream_connect(&at, soon(), &quiet, &err);
     cr_assert_not_null(calling, "%s", err.message);
@@ -121,7 +121,7 @@ Test(stream, a_port_that_is_taken_is_a_bind_error_that_names_it)
 {
     struct endpoint at = endpoint_of("127.0.0.1", port);
     int taken = plain_listen(port, 1);
-    cr_assert_null(stream_listen(&at, "somewhere:1", &err));
+    cr_assert_null(stream_listen(&at, false, "somewhere:1", &err));
     cr_assert(error_is(&err, &BIND_ERROR));
     cr_assert_eq(err.os_errno, EADDRINUSE);
     cr_assert_str_eq(err.message, "Couldn't bind to somewhere:1: Address already in use");
