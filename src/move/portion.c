@@ -185,7 +185,7 @@ static void put_ranges(struct portion *portion, struct text key, int64_t offset,
 /* Cuts a large command that writes strings. Returns false if it is no such command. */
 static bool put_strings(struct portion *portion, const struct text *words, size_t count)
 {
-    int64_t number;
+    int64_t number = 0;
     bool is_counted = text_is(words[0], "msetex");
     if (count >= 3 && (text_is(words[0], "set") || text_is(words[0], "setnx") || text_is(words[0], "getset"))) {
         put_string(portion, words[1], words[2], words + 3, count - 3);
