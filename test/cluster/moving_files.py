@@ -248,8 +248,12 @@ def replay_folder(kind: str, *options: str) -> None:
         assert server("GETDEL", "a") == b"1.5"
     assert_holds(node, picture(origin))
     assert node("FCALL", "first_f", 0) == b"1" and node("FCALL", "second_f", 0) == b"2"
-    for part in Path(folder).glob("*.2.*"):
-        assert "only a part" in move(str(part), node.url, status=1)
+    for part in list(Path(folder).glob("*.2.*")):
+        packed = Path(f"{part}.gz")
+        packed.write_bytes(gzip.compress(part.read_bytes()))
+        for path in (part, packed):
+            assert "only a part" in move(str(path), node.url, status=1)
+        packed.unlink()
     next(Path(folder).glob("*.2.base.*")).unlink()
     assert "No such file" in move(folder, node.url, status=1)
     node("FLUSHALL")

@@ -203,12 +203,13 @@ bool aof_is_file(const struct spool *file)
            has(head, "aof-preamble\xc0\x01") || has(head, "aof-base\xc0\x01");
 }
 
-/* The files of a folder have names such as appendonly.aof.1.base.rdb, beside appendonly.aof.manifest. */
+/* The files of a folder have names such as appendonly.aof.1.base.rdb, beside appendonly.aof.manifest. Packing adds a
+ * fourth ending. */
 static bool has_manifest(const char *path)
 {
     char name[DISK_PATH_MAX + sizeof MANIFEST];
     snprintf(name, DISK_PATH_MAX, "%s", path);
-    for (int i = 0; i < 3; i++) {
+    for (int left = ends_with(path, ".gz") ? 4 : 3; left > 0; left--) {
         char *dot = strrchr(name, '.');
         if (dot == NULL)
             return false;
