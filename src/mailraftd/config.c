@@ -49,8 +49,8 @@ static const struct config_key LISTEN[] = {
 };
 
 static const struct config_key SLOWLOG[] = {
-    {"slower_than_us", KEY_WHOLE, TO(first.slow_us), -1, INT64_MAX, SLOW_US_USUAL},
-    {"max_len", KEY_WHOLE, TO(first.slow_count_max), 0, SLOW_COUNT_MAX, SLOW_COUNT_USUAL},
+    {"slower_than_us", KEY_WHOLE, TO(service.sessions.first.slow_us), -1, INT64_MAX, SLOW_US_USUAL},
+    {"max_len", KEY_WHOLE, TO(service.sessions.first.slow_count_max), 0, SLOW_COUNT_MAX, SLOW_COUNT_USUAL},
     {.name = NULL},
 };
 
@@ -72,9 +72,9 @@ static const struct config_key TOP[] = {
     {"refuse_without_leader", KEY_FLAG, TO(service.sessions.refuse_without_leader)},
     {"list_all_clients", KEY_FLAG, TO(service.sessions.list_all_clients)},
     {"debug_commands", KEY_FLAG, TO(service.sessions.debug_commands)},
-    {"keyspace_events", KEY_TEXT, TO(first.events), 0, sizeof((struct first_settings){0}).events - 1},
+    {"keyspace_events", KEY_TEXT, TO(service.sessions.first.events), 0, sizeof((struct first_settings){0}).events - 1},
     {"slowlog", KEY_OBJECT, .inner = SLOWLOG},
-    {"latency_threshold_ms", KEY_WHOLE, TO(first.threshold_ms), 0, INT64_MAX},
+    {"latency_threshold_ms", KEY_WHOLE, TO(service.sessions.first.threshold_ms), 0, INT64_MAX},
     {"trusted_network", KEY_FLAG, TO(trusted_network)},
     {"requirepass", KEY_SECRET, TO(password), 1, CONFIG_SECRET_MAX},
     {"unlock_default_user", KEY_FLAG, TO(service.sessions.unlocks_default_user)},
@@ -169,7 +169,7 @@ static bool check_numbers(const struct config *config, struct mailraft_error *er
 
 static bool check_events(const struct config *config, struct mailraft_error *err)
 {
-    return channels_are_events(text_from(config->first.events)) ||
+    return channels_are_events(text_from(config->service.sessions.first.events)) ||
            error_raise(err, &CONFIG_ERROR, "keyspace_events: has an unknown letter; use those of Ag$lshzxeKEtmdn");
 }
 
@@ -212,7 +212,7 @@ static void complete(struct config *config)
     if (sessions->script_timeout_us == 0)
         sessions->script_timeout_us = at_most(SCRIPT_TIMEOUT_US, node->machine_stall_us / 2);
     sessions->id = node->id;
-    sessions->first = &config->first;
+    sessions->first.is_set = true;
     strcpy(sessions->cluster_name, node->cluster_name);
     sessions->members = node->members;
     sessions->client = self->client.port != 0 ? self->client : clients->listen;
@@ -292,7 +292,7 @@ bool config_take(struct json_object *object, const char *path, raft_id id, struc
         !set_paths(object, config, err))
         return false;
     complete(config);
-    config->first.has_events = json_object_object_get_ex(object, "keyspace_events", NULL);
+    config->service.sessions.first.has_events = json_object_object_get_ex(object, "keyspace_events", NULL);
     return check_listen(config, err) && check_numbers(config, err) && check_events(config, err);
 }
 

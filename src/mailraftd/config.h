@@ -18,7 +18,6 @@ struct config {
     struct service_settings service; /* without clients.interrupted and sessions.pid, which are main.c's, too */
     struct address listen_admin;     /* port 0: none */
     char listen_unix[DISK_PATH_MAX]; /* service.clients gets a copy if it is short enough */
-    struct first_settings first;     /* service.sessions points to it */
     int64_t busy_poll_us;            /* for pile_set_busy_poll() */
     bool trusted_network;            /* clients on other machines may be served even if a port is unprotected */
     bool reads_by_lease;             /* otherwise node.lease_us is 0 */

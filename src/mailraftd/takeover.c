@@ -130,7 +130,7 @@ static int run_node(struct config *config, const char *folder, const struct addr
     clients->connections_max = MOVER_CLIENTS_MAX;
     clients->listen_unix[0] = '\0';
     clients->port = (struct tls_port){.tls = NULL};
-    config->first.has_events = false;
+    config->service.sessions.first.has_events = false;
     secret_set_all(config->service.sessions.password, (const char *[]){password->text}, 1);
     unsetenv("NOTIFY_SOCKET");
     return freopen("/dev/null", "w", stdout) != NULL ? run(config) : 1;

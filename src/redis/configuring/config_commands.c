@@ -382,7 +382,7 @@ void run_config_set(struct session *session, const struct text *arguments, size_
 
 static void put_first_events(struct sessions *sessions, struct store_request *request)
 {
-    store_request_op(request, STORE_SET_EVENTS, (struct text[]){text_from(sessions->settings.first->events)}, 1);
+    store_request_op(request, STORE_SET_EVENTS, (struct text[]){text_from(sessions->settings.first.events)}, 1);
 }
 
 static void end_first_events(struct sessions *sessions, struct text answer)
@@ -395,8 +395,8 @@ static void end_first_events(struct sessions *sessions, struct text answer)
 /* The errand is logged before the first command of a client, because that waits for the errand of the users. */
 void config_set_first(struct sessions *sessions)
 {
-    const struct first_settings *first = sessions->settings.first;
-    if (first == NULL)
+    const struct first_settings *first = &sessions->settings.first;
+    if (!first->is_set)
         return;
     set_slow_us(sessions, first->slow_us);
     set_slow_count_max(sessions, first->slow_count_max);

@@ -17,6 +17,7 @@ enum presentation { PRESENT_STANDALONE, PRESENT_REPLICAS, PRESENT_CLUSTER };
 
 /* The values at the start for settings that CONFIG SET can change. */
 struct first_settings {
+    bool is_set;                                   /* otherwise the usual values hold */
     int64_t slow_us, slow_count_max, threshold_ms; /* as in struct latency */
     bool has_events;                               /* otherwise the cluster keeps its notify-keyspace-events */
     char events[64];
@@ -46,9 +47,9 @@ struct sessions_settings {
     uint64_t files_max;        /* that this process may open */
     bool unlocks_default_user; /* the stored rules of the default user do not count at this node */
     bool debug_commands;       /* whether DEBUG is allowed */
+    struct first_settings first;
     int32_t pid;
     uint64_t (*resident_bytes)(void);            /* returns the memory of the process, or 0; NULL: not known */
-    const struct first_settings *first;          /* borrowed; NULL: the usual ones */
     struct client_stats *stats;                  /* borrowed; NULL: none */
     struct shortcut *shortcut;                   /* borrowed; NULL: none */
     struct store *store;                         /* borrowed, only for calls from any thread; NULL: none */
