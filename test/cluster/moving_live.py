@@ -175,7 +175,8 @@ def large_values_long_commands_and_a_busy_source_are_followed():
     step("await the refusal")
     assert any("BUSY" in line for line in mover.stdout)
     Server(origin.port)("SCRIPT", "KILL")
-    origin.connection.disconnect()
+    with contextlib.suppress(redis.ResponseError):  # the script has ended when its error comes
+        origin.connection.read_response()
     await_followed(origin, mover)
     move("--switch", origin.url, node.url)
     await_end(mover, 0)
