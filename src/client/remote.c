@@ -250,6 +250,13 @@ static bool is_past_login(struct answer answer)
            text_begins(answer.text, "LOADING");
 }
 
+/* A server that lacks a command repeats its arguments in the error. Those of AUTH must not be shown. */
+static struct text without_arguments(struct text error)
+{
+    const uint8_t *echo = memmem(error.bytes, error.size, ", with args", strlen(", with args"));
+    return echo != NULL ? (struct text){error.bytes, (size_t)(echo - error.bytes)} : error;
+}
+
 static void log_in(struct remote *remote, const struct client_settings *settings)
 {
     struct answer answer = NO_ANSWER;
@@ -261,9 +268,9 @@ static void log_in(struct remote *remote, const struct client_settings *settings
         answer = remote_ask(remote, (const char *[]){"PING", NULL});
     if (remote->failed || answer.type == '+' || (settings->passwords[0] == NULL && is_past_login(answer)))
         return;
-    remote->failed =
-        !error_raise(remote->err, &NETWORK_ERROR, "%s refused the login: %.*s", remote->name,
-                     answer.text.size < 200 ? (int)answer.text.size : 200, (const char *)answer.text.bytes);
+    struct text reason = answer.type == '-' ? without_arguments(answer.text) : answer.text;
+    remote->failed = !error_raise(remote->err, &NETWORK_ERROR, "%s refused the login: %.*s", remote->name,
+                                  reason.size < 200 ? (int)reason.size : 200, (const char *)reason.bytes);
     if (text_begins(answer.text, "NOAUTH") || text_begins(answer.text, "WRONGPASS") ||
         text_begins(answer.text, "ERR AUTH"))
         remote->err->os_errno = EACCES;

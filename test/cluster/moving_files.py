@@ -80,6 +80,9 @@ def no_password_is_shown() -> None:
     assert b"redis://app:" in line and b"sesame" not in line, line
     for mistake in (place, f"redis:/{place}", f"redis//{place}", f"http://{place}", f"redis://{place}/0"):
         assert "sesame" not in move(mistake, node.url, status=2) + move(node.url, mistake, status=2)
+    echoing = start_server("redis7", "--rename-command", "AUTH", "")
+    said = move(echoing.url.replace("//", "//app:sesame@"), node.url, status=1)
+    assert "refused the login: ERR unknown command" in said and "sesame" not in said, said
 
 
 def a_user_with_a_prefix_fills_a_target() -> None:
