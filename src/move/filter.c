@@ -129,7 +129,7 @@ bool filter_command(const struct plan *plan, struct portion *portion, int64_t da
     int64_t there = (int64_t)choice_target_database(plan, (uint64_t)database);
     if (plan->databases != 0)
         renumber(plan, words, count, digits);
-    if (portion_must_unpack(words, count))
+    if (portion_is_restore(words, count))
         return portion_add_restore(portion, there, words, count, err) ||
                error_prefix(err, "Couldn't follow the source's RESTORE in database %" PRId64, database);
     /* SWAPDB works in any database, but the selected one may not exist in the target. */

@@ -284,11 +284,9 @@ void portion_add(struct portion *portion, int64_t database, struct text *words, 
 
 /* ---- RESTORE as commands ---- */
 
-bool portion_must_unpack(const struct text *words, size_t count)
+bool portion_is_restore(const struct text *words, size_t count)
 {
-    return !holding_is_possible(words, count) ||
-           (count >= 4 && words[3].size > LARGE_BYTES &&
-            (text_is(words[0], "restore") || text_is(words[0], "restore-asking")));
+    return count >= 4 && (text_is(words[0], "restore") || text_is(words[0], "restore-asking"));
 }
 
 /* Adds the commands that a pipeline has recorded. */
@@ -315,7 +313,8 @@ static void add_expiry(struct portion *portion, int64_t database, const struct t
                     (struct text[5]){text_from(is_date ? "PEXPIREAT" : "PEXPIRE"), restore[1], restore[2]}, 3);
 }
 
-bool portion_add_restore(struct portion *portion, int64_t database, struct text *words, size_t count,
+/* Adds nothing if the payload cannot be read. */
+static bool add_unpacked(struct portion *portion, int64_t database, const struct text *words, size_t count,
                          struct mailraft_error *err)
 {
     if (!rdb_is_payload(words[3]))
@@ -335,6 +334,17 @@ bool portion_add_restore(struct portion *portion, int64_t database, struct text 
     }
     remote_close(&recorder);
     return good;
+}
+
+bool portion_add_restore(struct portion *portion, int64_t database, struct text *words, size_t count,
+                         struct mailraft_error *err)
+{
+    struct mailraft_error ignored;
+    if (words[3].size > LARGE_BYTES || !holding_is_possible(words, count))
+        return add_unpacked(portion, database, words, count, err);
+    if (!add_unpacked(portion, database, words, count, &ignored))
+        portion_add(portion, database, words, count); /* the target may know it, as with the value of a module */
+    return true;
 }
 
 /* ---- The whole portion ---- */

@@ -32,11 +32,11 @@ size_t portion_simplify(struct text *words, size_t count);
 /* Adds a command, with its expiry held (holding.h). Changes the list of words, which must have room for two more. */
 void portion_add(struct portion *portion, int64_t database, struct text *words, size_t count);
 
-/* Returns true for a RESTORE whose payload is large, or has fields that expire. It needs portion_add_restore(). */
-bool portion_must_unpack(const struct text *words, size_t count);
+bool portion_is_restore(const struct text *words, size_t count); /* it needs portion_add_restore() */
 
-/* Adds a RESTORE as the commands by which a copy would send its key (sender.h). Raises an error if it cannot be read.
- * words: as for portion_add(). */
+/* Adds a RESTORE as the commands by which a copy would send its key (sender.h), because the target may not know the
+ * payload's version or form. A payload that cannot be read is passed on, but raises an error if it is large or has
+ * fields that expire. words: as for portion_add(). */
 bool portion_add_restore(struct portion *portion, int64_t database, struct text *words, size_t count,
                          struct mailraft_error *err);
 

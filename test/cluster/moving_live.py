@@ -183,6 +183,22 @@ def large_values_long_commands_and_a_busy_source_are_followed():
     assert_holds(node, picture(origin))
 
 
+def a_followed_restore_reaches_a_server_of_another_version_and_form():
+    for kinds in (KINDS[:2], KINDS[1::-1]):
+        origin, target = (start_server(kind, "--sanitize-dump-payload", "yes") for kind in kinds)
+        origin("CONFIG", "SET", "list-max-listpack-size", -5, "hash-max-listpack-value", 99999)
+        disputed = "x" * 16378
+        write(origin, f"RPUSH list a {disputed} b", f"HSET hash a {disputed} b c", f"XADD stream 1 a {disputed} b c")
+        mover = start_mover("--follow", origin.url, target.url)
+        wait_for("the first copy", lambda: b" " in (target("GET", BOOKMARK) or b""))
+        origin("SET", "string", disputed)
+        for key in ("list", "hash", "stream", "string"):
+            origin("RESTORE", key + "2", FAR_MS, origin("DUMP", key), "ABSTTL")
+        move("--switch", origin.url, target.url)
+        await_end(mover, 0)
+        assert_holds(target, picture(origin))
+
+
 def a_target_is_released_without_its_source():
     origin = start_server("redis8")
     write(origin, "SET lock 1 EX 600", "HSETEX session EX 600 FIELDS 1 a 1")
