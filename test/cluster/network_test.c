@@ -173,6 +173,7 @@ Test(network, a_peer_that_sends_a_byte_per_second_delays_nobody)
     cr_assert_eq(atol(serving_ask(context, "INCR a")), 101);
     proxy_slow(proxy, slow, true);
     cluster_start_node(cluster, leader, NULL);
+    cluster_expect(cluster, leader, EVENT_FOLLOWING_LEADER " %d", third);
     cr_assert_geq(atol(serving_ask(context, "INCR a")), 102);
     proxy_slow(proxy, slow, false);
     cluster_settle(cluster);
