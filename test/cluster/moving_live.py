@@ -333,8 +333,9 @@ def move_a_cluster(kind):
              f":{replica.port}@".encode() in b"".join(row for row in second("CLUSTER", "NODES").splitlines()
                                                       if b"master" in row))
     count_up([replica, second])
+    assert "without --one-shard" in move("--switch", "--one-shard", second.url, node.url, status=1)
     move("--switch", second.url, node.url)
-    await_end(mover, 0)
+    assert ("NOREPLICAS" in await_end(mover, 0)) == (kind == "valkey9")
     assert_counts(3)
     write(node, "FLUSHALL", "FUNCTION FLUSH")
 

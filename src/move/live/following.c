@@ -221,6 +221,9 @@ bool following_refuse_layout(struct following *following)
                            "%s follows one server, but %s has several shards. Go on with --one-shard, or begin again "
                            "with --follow --replace",
                            target, source);
+    if (following->shards.topology != TOPOLOGY_CLUSTER)
+        return error_raise(following->err, &SERVER_ERROR,
+                           "%s follows all shards of a Cluster. Name one of its nodes, without --one-shard", target);
     return error_raise(following->err, &SERVER_ERROR,
                        "Slots of %s have moved since %s began to follow it. Begin again with --follow --replace",
                        source, target);
@@ -249,6 +252,11 @@ static void warn(struct following *following, const char *name, struct text info
         report_line("Warning: %s counts the mover for min-replicas-to-write. Raise that by 1 while it is followed",
                     name);
         following->has_warned = true;
+    }
+    if (following->shards.topology == TOPOLOGY_CLUSTER && text_is(remote_info_value(info, "server_name"), "valkey") &&
+        !following->has_warned_of_slots) {
+        report_line("Warning: while a Cluster of Valkey is followed, CLUSTER SETSLOT may fail with NOREPLICAS");
+        following->has_warned_of_slots = true;
     }
     if (text_is(remote_info_value(info, "master_failover_state"), "waiting-for-sync") &&
         remote_info_number(info, "connected_slaves") == 1)

@@ -36,7 +36,7 @@ struct following {
     bool has_begun;        /* the target has had a bookmark of ours, so network errors are overcome */
     bool has_had_position; /* so a missing bookmark means that the following has ended */
     bool has_switched;     /* the bookmark has said "switching" */
-    bool has_warned;
+    bool has_warned, has_warned_of_slots;
     bool is_source_old; /* it cannot let fields expire, so the switch need not look into hashes */
     bool has_changes;   /* the feeds have their counts for the switch */
 
