@@ -67,9 +67,11 @@ def the_mover_is_no_replica_for_wait_failover_and_shutdown():
         wait_for("the new primary's write", lambda: node("EXISTS", "later"))
         shut_down(replica, "NOW")
         write(origin, "REPLICAOF NO ONE", "CONFIG SET min-replicas-to-write 1")
-        wait_for("the mover to count", lambda: origin("SET", "final", 1))
+        wait_for("the mover to count", lambda: origin("SET", "counted", 1))
+        wait_for("the mover to follow again", lambda: node("EXISTS", "counted"))  # a source waits only for that
+        origin("SET", "final", 1)
         shut_down(origin)
-        assert node("EXISTS", "final")
+        assert node("EXISTS", "final"), (mover.kill(), mover.communicate()[0])
         mover.kill()
         assert "counts the mover for min-replicas-to-write" in mover.communicate()[0]
         node("FLUSHALL")
