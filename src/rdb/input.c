@@ -138,11 +138,10 @@ static void unpack(struct rdb_input *input, struct mailraft_buffer *buffer)
         return;
     input->unpacked_left -= size;
     uint8_t *bytes = memory_resize(NULL, size);
-    bool is_valid = lzf_decompress(buffer->bytes, (unsigned)packed_size, bytes, (unsigned)size) == size;
-    if (!is_valid)
-        rdb_input_refuse(rdb_flaws(input), "a packed string is not valid");
+    if (lzf_decompress(buffer->bytes, (unsigned)packed_size, bytes, (unsigned)size) != size)
+        rdb_input_refuse(input, "a packed string is not valid");
     buffer_clear(buffer);
-    mailraft_buffer_put(buffer, bytes, is_valid ? size : 0);
+    mailraft_buffer_put(buffer, bytes, input->failed ? 0 : size);
     memory_free(bytes);
 }
 

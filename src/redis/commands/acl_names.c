@@ -43,6 +43,7 @@ static const char *const LEFT_OUT[] = {
     "pfselftest",
     "psync",
     "replicaof",
+    "restore-asking",
     "script|debug",
     "shutdown",
     "slaveof",
