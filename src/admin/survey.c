@@ -197,7 +197,7 @@ static void take_reports(struct survey *survey, struct board *board)
 
 /* ---- The members ---- */
 
-/* What a survey is made from. */
+/* The inputs of a survey. */
 struct sources {
     raft_id id; /* of this node */
     const char *cluster_name;

@@ -14,7 +14,7 @@
 #define FIXED_CIPHERS  "the ciphers are fixed: those of TLS 1.3, and those of TLS 1.2 with forward secrecy and AEAD"
 
 static const struct directive DIRECTIVES[] = {
-    /* Where clients connect, and who may. */
+    /* The addresses for clients, and their protection. */
     TRANSLATED("bind", WORDS, NULL, NULL),
     TRANSLATED("port", NUMBER, "6379", NULL),
     TRANSLATED("unixsocket", TEXT, "", "listen.unix"),
