@@ -87,6 +87,7 @@ struct store_call {
     struct news *news;            /* may be NULL, like the next one */
     struct collection *ready;     /* see store_wake() */
     struct blocking *blocking;    /* NULL: the command must not wait, as in a transaction or a script */
+    struct text user;             /* as the request's stamp names it; empty if there is none */
 
     struct store_figures *figures; /* NULL: hits and misses are not counted */
     struct leases *leases;         /* NULL except in a query, and in an entry that is applied for good */

@@ -318,6 +318,7 @@ static struct store_call call_for(struct store *store, const struct store_conten
                                .time_us = time_us,
                                .wall_offset_us = store->last.wall_offset_us,
                                .feature_level = store->last.feature_level,
+                               .user = contents->stamp.name,
                                .limit = contents->settled.limit,
                                .random = contents->settled.random};
 }

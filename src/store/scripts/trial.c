@@ -83,10 +83,11 @@ void trial_end_entry(struct trial *trial)
 }
 
 /* A command with WATCH joins only while the data are unchanged, because a trial does not remember the keys that it
- * removes. None joins after much work, because every node repeats all effects as one entry. */
+ * removes. None joins after much work, because every node repeats all effects as one entry. None joins after a change
+ * of users, because their waiters lapse only at the end of the entry. */
 bool trial_join(struct trial *trial, const struct store_contents *command)
 {
-    if ((command->watches > 0 && trial->journal.changes > 0) || trial->worked >= WORK_MAX)
+    if ((command->watches > 0 && trial->journal.changes > 0) || trial->worked >= WORK_MAX || trial->changes_users)
         return false;
     trial->commands++;
     trial->cache_op_count = 0;
@@ -135,6 +136,7 @@ void trial_run(struct trial *trial, enum store_op op, unsigned database, struct 
     if (!check_room(trial, operation, call))
         return;
     trial->tried.watches_all |= operation->all_keys;
+    trial->changes_users |= op == STORE_CHANGE_USER || op == STORE_DELETE_USERS;
     call->ready = &trial->ready;
     call->keyspace = databases_at(trial->databases, database);
     call->index = trial->journal.version;

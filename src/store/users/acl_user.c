@@ -6,6 +6,7 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
+#include "resp/glob.h"
 #include "resp/reply.h"
 
 #define HASH_DIGITS      (2 * crypto_hash_sha256_BYTES)
@@ -85,6 +86,17 @@ static void clear_rules(struct acl_rules *rules)
         memory_free(rules->list[i].text);
     memory_free(rules->list);
     *rules = (struct acl_rules){.list = NULL};
+}
+
+bool acl_rules_match(const struct acl_rules *patterns, struct text name, unsigned access, size_t *steps)
+{
+    for (size_t i = 0; i < patterns->count; i++) {
+        const struct acl_rule *pattern = &patterns->list[i];
+        if ((pattern->bits & access) == access &&
+            (strcmp(pattern->text, "*") == 0 || glob_match(text_from(pattern->text), name, steps)))
+            return true;
+    }
+    return false;
 }
 
 /* ---- The rules of a selector ---- */

@@ -85,6 +85,9 @@ void acl_user_describe(const struct acl_user *user, bool has_login, struct mailr
 /* Appends the rules of one part, each behind a space. */
 void acl_selector_describe(const struct acl_selector *selector, enum acl_part part, struct mailraft_buffer *out);
 
+/* Returns whether one pattern matches the name, and gives all of this access. steps: as for glob_match(). */
+bool acl_rules_match(const struct acl_rules *patterns, struct text name, unsigned access, size_t *steps);
+
 bool acl_user_has_password(const struct acl_user *user, struct text password);
 bool acl_is_word(struct text text); /* it has no space and no zero */
 bool acl_is_name(struct text text); /* it is such a word, and neither empty nor too long */

@@ -6,6 +6,7 @@
 #include "store/users/acl_user.h"
 #include "store/feature.h"
 #include "store/operations.h"
+#include "store/waiting/waiters.h"
 
 #define TEXT_KEY    "users"
 #define VERSION_KEY "users-version"
@@ -220,6 +221,8 @@ static void keep_user(struct store_call *call, const struct key *old, struct tex
                           : is_default ? GENERATION_FIRST
                                        : GENERATION_FIRST + head.version;
     struct user_record record = {generation, head.version, line};
+    if (old != NULL || is_default)
+        waiters_see_user(call, call->arguments[1], line);
     write_record(call->databases, record, call->index);
     bulletin_put_head(head, &bulletin);
     bulletin_put_record(record, &bulletin);
@@ -271,6 +274,7 @@ void store_delete_users(struct store_call *call)
             !keyspace_remove(settings_of(call->databases), key_of(call->arguments[i], &room)))
             continue;
         bulletin_put_record((struct user_record){GENERATION_NONE, head.version, call->arguments[i]}, &bulletin);
+        waiters_see_user(call, call->arguments[i], text_from(""));
         deleted++;
     }
     if (deleted == 0 || !announce(call, head.version, &bulletin))

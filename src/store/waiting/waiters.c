@@ -7,7 +7,8 @@
  *     excerpt  kind, a serial number, 0, the key     entries of that stream            order: how many readers hold it
  *
  * A lease has the format of a line. From FEATURE_QUIET on, the value of each item is the index of the entry that has
- * added it. A reader holds an excerpt if its name stands in the place of the undo. */
+ * added it. A reader holds an excerpt if its name stands in the place of the undo. From FEATURE_OWNERS on, the name
+ * of a WAITING waiter's user follows its fields. */
 #include "store/waiting/waiters.h"
 
 #include "base/buffer.h"
@@ -17,6 +18,7 @@
 #include "store/feature.h"
 #include "store/waiting/leases.h"
 #include "store/waiting/lineup.h"
+#include "store/waiting/waiter_rights.h"
 #include "store/operations.h"
 
 #define PROCESS_BYTES 8
@@ -138,12 +140,19 @@ static void discard(struct waiter *waiter)
     collection_clear(&waiter->arguments);
 }
 
-/* Writes a waiter to its key, and discards the copy. */
+/* Writes a waiter to its key, and discards the copy. Only its own STORE_AWAIT saves a waiter as WAITING, so the call
+ * has its user then. */
 static void save(struct waiter *waiter)
 {
     uint64_t state = waiter->fields[STATE];
-    struct item head = {0, text_from_u64s(waiter->fields, FIELD_COUNT), {waiter->answer.bytes, waiter->answer.size}};
-    collection_splice(&waiter->undo, 0, 0, &head);
+    struct text user = waiter->call->user.size > 0 ? waiter->call->user : text_from(ACL_DEFAULT_NAME);
+    struct mailraft_buffer head = {.bytes = NULL};
+    text_put_u64s(&head, waiter->fields, FIELD_COUNT);
+    if (state == WAITING && waiter->call->feature_level >= FEATURE_OWNERS)
+        mailraft_buffer_put(&head, user.bytes, user.size);
+    collection_splice(&waiter->undo, 0, 0,
+                      &(struct item){0, text_from_buffer(&head), text_from_buffer(&waiter->answer)});
+    buffer_fini(&head);
     waiter->arguments.side = tree_hold(&waiter->undo.items);
     keyspace_put_collection(waiters_keyspace(waiter->call), waiter->id, &waiter->arguments, false, waiter->call->index);
     if (state != WAITING && state != SERVED)
@@ -406,6 +415,10 @@ void store_await(struct store_call *call)
         begin(&waiter, head);
     if (sequence < waiter.fields[SEQUENCE] || waiter.fields[STATE] == CLOSED) {
         store_refuse(call, "the command has ended already");
+        if (waiter.fields[STATE] == WAITING && call->feature_level >= FEATURE_OWNERS) {
+            discard(&waiter); /* the later command may have another user */
+            return;
+        }
     } else if (must_wait(&waiter, text_u64(head, AWAIT_IS_LAST) != 0)) {
         uint8_t answer[1 + sizeof(uint64_t)] = {'W'};
         bytes_put_u64(answer + 1, waiter.fields[TIMEOUT_MS]);
@@ -462,6 +475,50 @@ void store_attend(struct store_call *call)
         take_receipt(call, process, (struct text){call->arguments[1].bytes + (i - 1) * size, size});
     leases_extend(call, KEYSPACE_WAITERS, text_from_u64s(&process, 1));
     reply_put_simple(call->out, "OK");
+}
+
+/* ---- Changes of users ---- */
+
+struct review {
+    struct store_call *call;
+    struct text name;
+    struct acl_user *user; /* NULL: it was deleted */
+};
+
+/* A waiter from below FEATURE_OWNERS has no user, and may belong to any. */
+static bool must_lapse(const struct review *review, const struct collection *stored)
+{
+    struct text head = tree_at(&stored->side, 0).name;
+    enum store_op op = (enum store_op)text_u64(head, OP);
+    if (text_u64(head, STATE) != WAITING || !store_op_blocks(op))
+        return false;
+    if (head.size <= FIELD_COUNT * sizeof(uint64_t))
+        return true;
+    if (!text_equals(text_behind(head, FIELD_COUNT * sizeof(uint64_t)), review->name))
+        return false;
+    struct blocked_command command = {op, &stored->items, text_u64(head, FIRST_KEY), text_u64(head, KEY_COUNT)};
+    return review->user == NULL || !waiter_rights_allow(review->user, command);
+}
+
+static bool review_waiter(void *context, struct key *key)
+{
+    const struct review *review = context;
+    if (key_name(key).size != ID_BYTES)
+        return true;
+    struct collection stored = databases_collection(review->call->databases, TYPE_LIST, key);
+    if (must_lapse(review, &stored))
+        collection_splice(review->call->ready, 0, 0, &(struct item){READY_LAPSE, .name = key_name(key)});
+    collection_clear(&stored);
+    return true;
+}
+
+void waiters_see_user(struct store_call *call, struct text name, struct text line)
+{
+    if (call->feature_level < FEATURE_OWNERS || call->ready == NULL)
+        return;
+    struct review review = {call, name, line.size > 0 ? acl_user_read(line) : NULL};
+    keyspace_walk(waiters_keyspace(call), 0, review_waiter, &review);
+    acl_user_free(review.user);
 }
 
 /* ---- Serving ---- */

@@ -20,6 +20,9 @@
  *            begins in this state. A command that times out also enters it.
  * CLOSED:    a late AWAIT does nothing.
  *
+ * Users:     from FEATURE_OWNERS on, a WAITING waiter lapses in the entry that takes its right away, before that entry
+ *            serves anybody. Its next AWAIT is stale (stored_users.h). The other waiters of that user stay in line.
+ *
  * Readers:   from FEATURE_ANSWERS on, the store keeps no answer of an XREAD, because one large entry may go to
  *            thousands of waiters. The entry that serves such *readers* keeps one *excerpt* of the stream for all of
  *            them, and they lapse. Each AWAIT then reads the excerpt, whatever has become of the stream.
@@ -76,6 +79,10 @@ void waiters_see(struct databases *databases, struct collection *ready, enum key
 
 /* Notes in `ready` that the waiters of a lease (leases.h) must lapse. */
 void waiters_see_lease_end(struct databases *databases, struct collection *ready, const struct key *key);
+
+/* Notes in call->ready that those waiters of a user must lapse which its new rules forbid. line: as in acl_user.h;
+ * empty if the user was deleted. Visits all waiters, because users change far more rarely than clients block. */
+void waiters_see_user(struct store_call *call, struct text name, struct text line);
 
 /* Handles the events that are noted in call->ready. The store calls this at the end of an entry. */
 void waiters_serve(struct store_call *call);

@@ -14,6 +14,8 @@
 
 #define SECOND 1000000
 
+static const char *user; /* with which run_op() stamps its requests; NULL: none */
+
 static const char *run_op(enum store_op op, const struct text *arguments, size_t count)
 {
     struct mailraft_buffer bytes = {.bytes = NULL};
@@ -21,6 +23,8 @@ static const char *run_op(enum store_op op, const struct text *arguments, size_t
     store_request_begin(&request, &bytes, 0);
     store_request_ops(&request);
     store_request_op(&request, op, arguments, count);
+    if (user != NULL)
+        store_request_stamp(&bytes, (struct user_stamp){text_from(user), twins.index});
     twins_run(&bytes);
     buffer_fini(&bytes);
     return twins_answer();
@@ -702,5 +706,75 @@ Test(waiters, a_waiter_that_has_ended_asks_for_one_entry_when_it_is_due)
     run_op(STORE_END_LEASE, &(struct text){NULL, 0}, 1);
     cr_assert_lt(twins.standing.memory_bytes, bytes);
     cr_assert_eq(checks_until_due(LEASE_CHECK_US, 1), 0);
+    twins_close();
+}
+
+/* ---- Users ---- */
+
+static void change_user(const char *name, const char *rule)
+{
+    user = "default";
+    const struct text arguments[] = {text_from(""), text_from(name), text_from("~*"), text_from(rule)};
+    cr_assert_str_eq(run_op(STORE_CHANGE_USER, arguments, 4), "+OK");
+}
+
+static const char *move_as(const char *name, uint64_t sequence)
+{
+    user = name;
+    return ask(1, sequence, STORE_BRPOPLPUSH, "q taken 0");
+}
+
+/* Pushes a job, and returns whether a waiter has taken it. */
+static bool is_job_taken(void)
+{
+    user = "default";
+    run_op(STORE_RPUSH, (struct text[]){text_from("q"), text_from("job")}, 2);
+    return strcmp(run_op(STORE_LLEN, (struct text[]){text_from("q")}, 1), ":0") == 0;
+}
+
+Test(waiters, a_waiter_of_level_6_is_served_at_level_7_but_must_ask_again_after_a_change_of_any_user)
+{
+    for (int changes = 0; changes <= 1; changes++) {
+        twins_open(SECOND);
+        twins.proposal.feature_level = FEATURE_USERS;
+        change_user("bob", "+@all");
+        cr_assert_str_eq(move_as("bob", 1), "W");
+        twins.proposal.feature_level = FEATURE_OWNERS;
+        if (changes)
+            change_user("default", "-get");
+        cr_assert_eq(is_job_taken(), !changes);
+        cr_assert_str_eq(move_as("bob", 1), "A$3 job");
+        twins_close();
+    }
+}
+
+Test(waiters, a_change_of_a_user_ends_no_waiter_at_level_6)
+{
+    twins_open(SECOND);
+    twins.proposal.feature_level = FEATURE_USERS;
+    change_user("bob", "+@all");
+    cr_assert_str_eq(move_as("bob", 1), "W");
+    change_user("bob", "-@all");
+    cr_assert(is_job_taken());
+    twins_close();
+}
+
+Test(waiters, a_waiter_from_before_the_first_user_belongs_to_the_default_user)
+{
+    twins_open(SECOND);
+    cr_assert_str_eq(move_as(NULL, 1), "W");
+    change_user("default", "-@blocking");
+    cr_assert_not(is_job_taken());
+    twins_close();
+}
+
+Test(waiters, a_late_request_of_an_earlier_command_does_not_change_the_user)
+{
+    twins_open(SECOND);
+    change_user("bob", "+@all");
+    cr_assert_str_eq(move_as("bob", 2), "W");
+    cr_assert_str_eq(move_as("default", 1), "-ERR the command has ended already");
+    change_user("bob", "-@all");
+    cr_assert_not(is_job_taken());
     twins_close();
 }
