@@ -16,6 +16,7 @@ enum demand {
     DEMAND_NONE,
     DEMAND_ATTEMPT,    /* the command runs even if no leader answers */
     DEMAND_ANY_LEADER, /* it needs the answer if there is a leader */
+    DEMAND_VERDICT,    /* a login needs the answer, but does not wait for it in an outage */
     DEMAND_LEADER
 };
 
@@ -29,8 +30,9 @@ static enum demand demand_of_login(const struct session *session, struct credent
         return DEMAND_LEADER; /* this node only assumes that any password will do */
     if (credentials.would_succeed)
         return sessions->status.open && accounts->announced > 0 ? DEMAND_ATTEMPT : DEMAND_NONE;
-    bool can_judge = accounts->is_known || (is_default && secret_is_set(sessions->settings.password));
-    return can_judge ? DEMAND_ANY_LEADER : DEMAND_LEADER;
+    if (is_default && accounts->announced == 0 && secret_is_set(sessions->settings.password))
+        return DEMAND_ANY_LEADER; /* without users, this node's config has the only password */
+    return accounts->is_known ? DEMAND_VERDICT : DEMAND_LEADER;
 }
 
 static bool is_open(const struct command *command, const struct text *words, size_t count)
@@ -76,10 +78,15 @@ static bool goes_without(const struct sessions *sessions, enum demand demand)
 
 bool inquiry_allows(struct session *session, const struct command *command, const struct text *words, size_t count)
 {
-    if (session->inquiry != INQUIRY_UNANSWERED)
+    if (session->inquiry == INQUIRY_ANSWERED || (session->inquiry == INQUIRY_NONE && !session->sessions->outage.lasts))
         return true;
     enum demand demand = demand_of(session, command, words, count, &(struct text){NULL, 0});
-    if (demand <= DEMAND_ATTEMPT || (demand == DEMAND_ANY_LEADER && !session->sessions->status.open))
+    if (demand == DEMAND_VERDICT) {
+        login_put_off(session);
+        return false;
+    }
+    if (session->inquiry == INQUIRY_NONE || demand <= DEMAND_ATTEMPT ||
+        (demand == DEMAND_ANY_LEADER && !session->sessions->status.open))
         return true;
     reply_put_error(session_reply(session), "CLUSTERDOWN %s; not executed",
                     session->sessions->accounts->is_known ? "no leader has confirmed this connection's rights"

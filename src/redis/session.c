@@ -111,7 +111,7 @@ static bool is_permitted(struct session *session, const struct command *command,
         login_review(session);
     if (!session->must_log_in || (command->flags & CMD_NO_AUTH) != 0)
         return acl_permits(session, command, words, count);
-    reply_put_error(session_reply(session), "NOAUTH Authentication required.");
+    login_demand(session);
     return false;
 }
 

@@ -401,7 +401,8 @@ static void gathered(void *context)
     }
     sessions->news_steps = 0;
     tracking_send(sessions);
-    monitor_send(sessions);
+    if (monitor_send(sessions))
+        accounts_ask_soon(sessions);
     queue_flush_dismissed(sessions);
     publish(sessions);
     let_gather(sessions);

@@ -4,7 +4,6 @@
 
 #include "base/buffer.h"
 #include "redis/commands/key_specs.h"
-#include "resp/glob.h"
 #include "resp/reply.h"
 #include "store/call.h"
 
@@ -32,17 +31,9 @@ static bool allows_command(const struct acl_selector *selector, const struct com
     return selector->has_all_commands;
 }
 
-/* Returns whether one pattern matches the name, and gives all of this access. */
 static bool has_match(const struct acl_rules *patterns, struct text name, unsigned access)
 {
-    size_t steps = STEPS_MAX;
-    for (size_t i = 0; i < patterns->count; i++) {
-        const struct acl_rule *pattern = &patterns->list[i];
-        if ((pattern->bits & access) == access &&
-            (strcmp(pattern->text, "*") == 0 || glob_match(text_from(pattern->text), name, &steps)))
-            return true;
-    }
-    return false;
+    return acl_rules_match(patterns, name, access, &(size_t){STEPS_MAX});
 }
 
 /* A pattern of PSUBSCRIBE must equal one of the user's, because nobody can tell what else it matches. */
@@ -152,14 +143,6 @@ struct acl_verdict acl_check(const struct acl_user *user, const struct command *
             reported = verdict;
     }
     return reported;
-}
-
-bool acl_allows_channel(const struct acl_user *user, struct text channel, bool is_pattern)
-{
-    for (size_t i = 0; i < user->selector_count; i++)
-        if (allows_channel(&user->selectors[i], channel, is_pattern))
-            return true;
-    return false;
 }
 
 bool acl_allows_reading(const struct acl_user *user, struct text key)

@@ -93,7 +93,7 @@ void run_client_id(struct session *session, const struct text *arguments, size_t
 static const char *flags_of(const struct session *session, char text[12])
 {
     size_t size = 0;
-    if (session->monitor.is_on)
+    if (session->monitor.login != NULL)
         text[size++] = 'O';
     if (session->subscriptions != NULL)
         text[size++] = 'P';

@@ -18,6 +18,7 @@
 #include "base/random.h"
 #include "redis/commands/local_commands.h"
 #include "redis/queue/queue.h"
+#include "redis/users/acl.h"
 #include "resp/number.h"
 #include "store/exporter.h"
 
@@ -166,38 +167,73 @@ void run_raft_backup(struct session *session, const struct text *arguments, size
 
 /* ---- RAFT FETCH transfer offset ---- */
 
-/* bytes: a struct fetch, or NULL if none has come in time. */
+/* Returns whether the client may get a further part. Otherwise puts an error. A client that reads slowly could make a
+ * transfer last for any time, so it ends with its right, and with CLIENT KILL. */
+static bool may_transfer(struct session *session)
+{
+    if (!identity_is_checked(session->current) && !acl_check_again(session->current, session_reply(session)))
+        return false;
+    if (session->is_dismissed)
+        reply_put_error(session_reply(session), "ERR the connection is being closed");
+    return !session->is_dismissed;
+}
+
+/* Returns whether a part may be sent. Otherwise puts an error. fetch: NULL if none has come in time. */
+static bool check_part(struct session *session, const struct fetch *fetch)
+{
+    if (fetch != NULL && fetch->failure == NULL)
+        return may_transfer(session);
+    reply_put_error(session_reply(session), "ERR %s",
+                    fetch != NULL ? fetch->failure->message : "this node's disk does not answer");
+    return false;
+}
+
+/* bytes: a struct fetch, or NULL. */
 static void put_part(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     (void)context, (void)size;
     const struct fetch *fetch = (const void *)bytes;
-    if (fetch == NULL)
-        reply_put_error(session_reply(session), "ERR this node's disk does not answer");
-    else if (fetch->failure != NULL)
-        reply_put_error(session_reply(session), "ERR %s", fetch->failure->message);
-    else
+    if (check_part(session, fetch))
         reply_put_bulk(session_reply(session), fetch->bytes.bytes, fetch->bytes.size);
 }
 
 static finish_function put_rdb_part;
 
-/* Asks for a part once the client has read the earlier ones. Otherwise a pipeline would fill the memory with them.
- * context: a struct fetch. */
-static void ask_keeper(struct session *session, void *context, const uint8_t *bytes, size_t size)
+/* Ends a SYNC whose error is in the reply. After the first part, only a closed connection can report a failure. */
+static void break_off_rdb(struct session *session, const struct fetch *wanted)
 {
-    (void)bytes, (void)size;
+    if (wanted->offset > 0)
+        buffer_clear(session_reply(session));
+    queue_dismiss(session);
+}
+
+static finish_function ask_keeper_again;
+
+/* Asks for a part once the client has read the earlier ones. Otherwise a pipeline would fill the memory with them. */
+static void ask_keeper(struct session *session, struct fetch *wanted)
+{
     session_await_time(session, clock_now_us() + (session->choked ? LOOK_EVERY_US : FETCH_US), NULL);
-    finish_function *put = ((const struct fetch *)context)->converter != NULL ? put_rdb_part : put_part;
-    session->current->then =
-        (struct continuation){.finish = session->choked ? ask_keeper : put, .drop = memory_free, .context = context};
+    finish_function *put = wanted->converter != NULL ? put_rdb_part : put_part;
+    session->current->then = (struct continuation){
+        .finish = session->choked ? ask_keeper_again : put, .drop = memory_free, .context = wanted};
     if (session->choked)
         return;
     struct letter *letter = letter_new(LETTER_FETCH);
     letter->number = session->current->arrival;
-    letter->fetch = *(const struct fetch *)context;
+    letter->fetch = *wanted;
     letter->fetch.client = session->id;
     session->saving.has_fetched = true;
     letter_list_add(&session->sessions->letters, letter);
+}
+
+static void ask_keeper_again(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    (void)bytes, (void)size;
+    struct fetch *wanted = context;
+    if (may_transfer(session))
+        ask_keeper(session, wanted);
+    else if (wanted->converter != NULL)
+        break_off_rdb(session, wanted);
 }
 
 void run_raft_fetch(struct session *session, const struct text *arguments, size_t count)
@@ -215,7 +251,7 @@ void run_raft_fetch(struct session *session, const struct text *arguments, size_
     struct fetch *fetch = memory_new(sizeof *fetch);
     *fetch =
         (struct fetch){.transfer = (uint64_t)transfer, .offset = (uint64_t)offset, .asker = session->sessions->pile};
-    ask_keeper(session, fetch, NULL, 0);
+    ask_keeper(session, fetch);
 }
 
 void saving_take_part(struct sessions *sessions, const struct letter *letter)
@@ -245,15 +281,14 @@ static void put_mark(struct session *session, const struct fetch *wanted)
     buffer_print(session_reply(session), "%020" PRIu64 "%020" PRIu64, wanted->transfer, session->sessions->process_id);
 }
 
-/* After the first part, only a closed connection can report a failure. context: the struct fetch that was asked for. */
+/* context: the struct fetch that was asked for. */
 static void put_rdb_part(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     struct fetch *wanted = context;
     const struct fetch *fetch = (const void *)bytes;
-    if (fetch == NULL || fetch->failure != NULL) {
-        if (wanted->offset == 0)
-            put_part(session, context, bytes, size);
-        queue_dismiss(session);
+    (void)size;
+    if (!check_part(session, fetch)) {
+        break_off_rdb(session, wanted);
         return;
     }
     if (wanted->offset++ == 0) {
@@ -268,7 +303,7 @@ static void put_rdb_part(struct session *session, void *context, const uint8_t *
         return;
     }
     queue_send_ahead(session);
-    ask_keeper(session, wanted, NULL, 0);
+    ask_keeper(session, wanted);
 }
 
 static void begin_rdb(struct session *session)
@@ -277,7 +312,7 @@ static void begin_rdb(struct session *session)
     *fetch = (struct fetch){.asker = session->sessions->pile,
                             .converter = session->saving.wants_only_functions ? &FUNCTIONS_CONVERTER : &RDB_CONVERTER};
     random_bytes(&fetch->transfer, sizeof fetch->transfer);
-    ask_keeper(session, fetch, NULL, 0);
+    ask_keeper(session, fetch);
 }
 
 static void take_turn_of_sync(struct session *session)

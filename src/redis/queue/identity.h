@@ -17,14 +17,16 @@ struct account {
     uint64_t stamp_id;             /* changes with the version, and differs between accounts */
     uint64_t listed_in;            /* the last bulletin with all users that had this one */
     bool is_deleted;
-    size_t references;            /* of the table and of logins */
-    struct session_list sessions; /* whose present login is to this account */
+    size_t references;        /* of the table and of logins */
+    struct login_list logins; /* all that still exist, also those that their sessions have replaced */
 };
 
 enum login_state { LOGIN_UNCONFIRMED, LOGIN_CONFIRMED, LOGIN_FALLEN };
 
 struct login {
     struct account *account; /* a reference */
+    struct session *session;
+    TAILQ_ENTRY(login) in_account;
     enum login_state state;
     size_t references;
     bool is_proven; /* the client has named a user, or has needed a password */
@@ -41,6 +43,14 @@ static inline const struct acl_user *login_user(const struct session *session)
 {
     return session->login->account->user;
 }
+
+/* Lets something that outlasts its command hold a reference to that command's login, in the place of *held, which may
+ * be NULL. Within EXEC, this is the login that gave EXEC. */
+void identity_hold(struct session *session, struct login **held);
+void identity_release(struct login *login); /* NULL is fine */
+
+/* Returns whether something may go on after an account has changed. began, words: its login and its command. */
+typedef bool right_check(const struct account *changed, struct login *began, const struct text *words, size_t count);
 
 /* Returns whether the login of an exchange is as it was when the exchange was last checked. */
 static inline bool identity_is_checked(const struct exchange *exchange)

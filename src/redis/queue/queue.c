@@ -19,6 +19,22 @@
 #define FREE_EXCHANGES_MAX 4096 /* how many are kept to be used again */
 #define FREE_BYTES_MAX     2048 /* a larger buffer is not kept with them */
 
+/* ---- References to logins ---- */
+
+void identity_release(struct login *login)
+{
+    if (login != NULL && --login->references == 0)
+        login->session->sessions->hooks->free_login(login);
+}
+
+void identity_hold(struct session *session, struct login **held)
+{
+    struct login *login = session->current != NULL ? session->current->login : session->login;
+    login->references++;
+    identity_release(*held);
+    *held = login;
+}
+
 /* ---- Exchanges ---- */
 
 void queue_recount(struct exchange *exchange)
@@ -112,8 +128,7 @@ static void pop(struct session *session)
         session->queue.message_bytes -= exchange->counted;
         session->sessions->message_bytes -= exchange->counted;
     }
-    if (--exchange->login->references == 0)
-        session->sessions->hooks->free_login(exchange->login);
+    identity_release(exchange->login);
     free_exchange(session->sessions, exchange);
 }
 
@@ -427,7 +442,7 @@ void queue_flush(struct session *session)
 
 void queue_dismiss(struct session *session)
 {
-    session->closing = true;
+    session->closing = session->is_dismissed = true;
     session->sessions->has_dismissed = true;
 }
 

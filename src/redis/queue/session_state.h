@@ -198,24 +198,25 @@ struct saving_state {
 
 /* monitor.c */
 struct monitor_state {
-    bool is_on;
-    size_t from; /* the bytes of sessions->monitor_lines before this are older than its MONITOR */
+    struct login *login; /* a reference: the one that gave MONITOR; NULL: the session is no monitor */
+    size_t from;         /* the bytes of sessions->monitor_lines before this are older than its MONITOR */
 };
 
 /* ---- A session ---- */
 
 struct session {
     TAILQ_ENTRY(session) in_all, in_holding, in_line, in_monitors; /* lists of struct sessions */
-    TAILQ_ENTRY(session) in_account;                               /* account->sessions */
     struct sessions *sessions;
     struct connection *connection;
     struct resp_reader *reader;
-    struct login *login; /* a reference */
+    struct login *login;        /* a reference */
+    uint64_t followed_revision; /* the last revision of any account for which it was checked (login.c) */
     enum inquiry_state inquiry;
     bool must_log_in;
-    bool is_shut_out;   /* a change of its user has disconnected it (login.h) */
-    bool is_operator;   /* it came by the port for operators or the Unix socket, so an outage does not end it */
-    int early_requests; /* sent while must_log_in was set; 0 after a login */
+    bool is_login_put_off; /* this node could not judge its last attempt to log in */
+    bool is_shut_out;      /* a change of its user has disconnected it (login.h) */
+    bool is_operator;      /* it came by the port for operators or the Unix socket, so an outage does not end it */
+    int early_requests;    /* sent while must_log_in was set; 0 after a login */
 
     /* The command CLIENT reports and sets these. */
     uint64_t id;       /* counts up in the order of connecting, from a start that differs between nodes */
@@ -240,6 +241,7 @@ struct session {
     struct exchange *current;  /* of the command that is being carried out; NULL: it has not asked for anything yet */
     struct exchange *blocking; /* no request behind this one is read until it is answered or goes on; NULL: none */
     bool closing;              /* nothing is read any more; the connection is closed when the queue is empty */
+    bool is_dismissed;         /* it is closing because this node wants that, and not the client */
     bool has_hung_up;          /* the client sends no more than has come already, and may be gone */
     bool paused;               /* its connection is not read from */
     struct session_list *line; /* in which it waits for room: sessions->waiting or ->gathering; or NULL */
@@ -377,7 +379,9 @@ struct sessions {
     uint64_t last_roll_call;
 
     struct session_list monitors;
-    struct mailraft_buffer monitor_lines; /* of this round (monitor.h) */
+    struct mailraft_buffer monitor_lines; /* that have not left (monitor.h) ... */
+    size_t monitor_asked_bytes;           /* ... how many of them are older than the last question for the users ... */
+    size_t monitor_confirmed_bytes;       /* ... and than the last one that was answered */
 
     struct letter_list letters; /* for the server; they leave together at the end of a round */
     struct convoy convoy;

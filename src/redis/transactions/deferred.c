@@ -122,9 +122,9 @@ static void carry_out(struct session *session, const struct deferred_command *fi
     const struct text_list *words = first->words;
     buffer_clear(session_reply(session));
     session->current->protocol = 0; /* HELLO may change it */
-    if (first->command->run == run_subscription &&
+    if ((first->command->run == run_subscription || first->command->run == run_client_tracking) &&
         !acl_permits_deferred(session, first->command, words->list, words->count))
-        return; /* the user has changed since the transaction, and the subscription would outlast that */
+        return; /* the user has changed since the transaction, and the command would outlast that */
     if (!first->has_op)
         first->command->run(session, words->list, words->count);
     else if (first->command->run == run_config_set)

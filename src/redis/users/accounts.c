@@ -9,6 +9,7 @@
 #include "redis/queue/continuation.h"
 #include "redis/queue/errand.h"
 #include "redis/users/login.h"
+#include "redis/waiting/monitor.h"
 #include "store/feature.h"
 #include "store/users/known_users.h"
 #include "store/users/user_bulletin.h"
@@ -73,7 +74,7 @@ static struct account *add_account(struct accounts *accounts, struct text name, 
 {
     struct account *account = memory_new(sizeof *account);
     *account = (struct account){.generation = generation, .stamp_id = ++accounts->last_serial, .references = 1};
-    TAILQ_INIT(&account->sessions);
+    TAILQ_INIT(&account->logins);
     tree_put(&accounts->forest, &accounts->by_name,
              (struct item){0, name, {(const uint8_t *)&account, sizeof(struct account *)}});
     return account;
@@ -215,6 +216,7 @@ static void put_errand(struct sessions *sessions, struct store_request *request)
     store_request_op(request, STORE_GET_USERS, &(struct text){question.bytes, question.size}, 1);
     buffer_fini(&question);
     logins_note_question(sessions);
+    monitor_note_question(sessions);
     sessions->accounts->has_asked = true;
     int64_t entry_due_us = sessions->accounts->entry_due_us;
     sessions->errands[ERRAND_USERS].is_query = entry_due_us == 0 || sessions->status.feature_level < FEATURE_ANSWERS ||
@@ -242,8 +244,10 @@ static void end_errand(struct sessions *sessions, struct text answer)
     accounts->overdue = accounts->announced;
     if (has_users || has_all)
         logins_confirm_asked(sessions, has_all ? NULL : accounts->default_account);
-    if (has_all)
+    if (has_all) {
         note_known(sessions, has_users ? bulletin.version : 0);
+        monitor_confirm_asked(sessions);
+    }
     if (!errand->is_query || !known_users_await_entry(store_users(sessions->settings.store)))
         accounts->entry_due_us = 0;
     if (sessions->awaits_users || (!has_users && !has_all))

@@ -28,11 +28,23 @@ bool acl_permits(struct session *session, const struct command *command, const s
     return acl_user_may_do_all(user) || check(session, user, command, words, count, "NOPERM ", session_reply(session));
 }
 
+/* Returns whether a login still counts. Otherwise puts an error with this beginning. */
+static bool check_login(struct login *login, const char *beginning, struct mailraft_buffer *error)
+{
+    if (login_holds(login->session->sessions, login))
+        return true;
+    reply_put_error(error, "%s%s", beginning,
+                    login->account->is_deleted ? "NOPERM this connection's user was deleted"
+                                               : "NOAUTH Authentication required.");
+    return false;
+}
+
 bool acl_permits_deferred(struct session *session, const struct command *command, const struct text *words,
                           size_t count)
 {
-    return check(session, session->current->login->account->user, command, words, count, "NOPERM ",
-                 session_reply(session));
+    struct login *login = session->current->login;
+    return check_login(login, "", session_reply(session)) &&
+           check(session, login->account->user, command, words, count, "NOPERM ", session_reply(session));
 }
 
 /* ---- Checking again ---- */
@@ -125,12 +137,8 @@ static bool check_request(const struct exchange *exchange, struct mailraft_buffe
 bool acl_check_again(struct exchange *exchange, struct mailraft_buffer *error)
 {
     const struct account *account = exchange->login->account;
-    if (!login_holds(exchange->session->sessions, exchange->login)) {
-        reply_put_error(error, "%s%s", is_exec(exchange) ? EXEC_REFUSAL : "",
-                        account->is_deleted ? "NOPERM this connection's user was deleted"
-                                            : "NOAUTH Authentication required.");
+    if (!check_login(exchange->login, is_exec(exchange) ? EXEC_REFUSAL : "", error))
         return false;
-    }
     if (!acl_user_may_do_all(account->user) && !(check_claims(exchange, error) && check_request(exchange, error)))
         return false;
     exchange->revision = account->revision;

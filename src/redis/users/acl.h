@@ -8,6 +8,7 @@
  *            again.
  * Inquiries: the node asks the leader before a command that shows data or changes the node by itself (inquiry.h).
  * Listeners: messages and invalidations come from this node's log, which has the change before any later entry.
+ *            The lines of a monitor wait for a question to the leader (monitor.h).
  *
  * Scripts:   a request with a script carries the rights of its user, and the leader checks each command of the script.
  * Threads:   the clients' thread. */
@@ -28,7 +29,7 @@ bool acl_permits_deferred(struct session *session, const struct command *command
  * of the store are in the request. */
 void acl_claim(struct exchange *exchange, const struct text *words, size_t count);
 
-/* Checks an exchange that has a request for the leader. Returns false after putting an error. */
+/* Checks an exchange that has a request for the leader, or a claim. Returns false after putting an error. */
 bool acl_check_again(struct exchange *exchange, struct mailraft_buffer *error);
 
 /* Adds the rights and the stamp to the copy of an exchange's request that is sent. */

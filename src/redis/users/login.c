@@ -5,6 +5,7 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
+#include "redis/commands/local_commands.h"
 #include "redis/queue/queue.h"
 #include "redis/users/acl_log.h"
 #include "redis/waiting/blocked.h"
@@ -91,32 +92,22 @@ void logins_confirm_asked(struct sessions *sessions, const struct account *accou
 void login_free(struct login *login)
 {
     settle(login, LOGIN_FALLEN);
+    TAILQ_REMOVE(&login->account->logins, login, in_account);
     account_release(login->account);
     memory_free(login);
 }
 
-static void login_release(struct login *login)
-{
-    if (--login->references == 0)
-        login_free(login);
-}
-
 /* ---- Logging in and out ---- */
 
-/* Gives the session a new login. The session keeps its place in the list of an account that stays the same. */
 static struct login *replace_login(struct session *session, struct account *account)
 {
     struct login *old = session->login, *login = memory_new(sizeof *login);
     bool moves = old == NULL || old->account != account;
-    *login = (struct login){.account = account, .references = 1, .revision = account->revision};
+    *login = (struct login){.account = account, .session = session, .references = 1, .revision = account->revision};
     account->references++;
+    TAILQ_INSERT_TAIL(&account->logins, login, in_account);
     session->login = login;
-    if (old != NULL && moves)
-        TAILQ_REMOVE(&old->account->sessions, session, in_account);
-    if (moves)
-        TAILQ_INSERT_TAIL(&account->sessions, session, in_account);
-    if (old != NULL)
-        login_release(old);
+    identity_release(old);
     if (moves && !acl_user_may_do_all(account->user))
         tracking_invalidate(session);
     return login;
@@ -142,24 +133,48 @@ void login_reset(struct session *session)
 
 void login_end(struct session *session)
 {
-    TAILQ_REMOVE(&session->login->account->sessions, session, in_account);
-    login_release(session->login);
+    identity_release(session->login);
     session->login = NULL;
+}
+
+static void count_failure(struct session *session, const char *reason)
+{
+    struct mailraft_error err;
+    error_raise(&err, &PROTOCOL_ERROR, "%s", reason);
+    complaints_warn(&session->sessions->complaints, &err, "Refused the login of client %s", session->peer);
+    session->sessions->failed_logins++;
 }
 
 static void refuse(struct session *session, struct text name)
 {
-    struct mailraft_error err;
-    error_raise(&err, &PROTOCOL_ERROR, "wrong user or password");
-    complaints_warn(&session->sessions->complaints, &err, "Refused the login of client %s", session->peer);
-    session->sessions->failed_logins++;
+    count_failure(session, "wrong user or password");
     acl_log_add(session, (struct acl_verdict){ACL_DENIED_LOGIN, text_from("AUTH")}, name);
     reply_put_error(session_reply(session), "WRONGPASS invalid username-password pair or user is disabled.");
+}
+
+/* The attempt counts as a failure, because otherwise passwords could be guessed unnoticed. */
+void login_put_off(struct session *session)
+{
+    static const char REASON[] = "this node does not know that user or password, and no leader has answered";
+    count_failure(session, REASON);
+    reply_put_error(session_reply(session), "CLUSTERDOWN %s; not executed", REASON);
+    session->is_login_put_off = true;
+}
+
+/* Libraries take -NOAUTH as final, and log in again only on a new connection. */
+void login_demand(struct session *session)
+{
+    session->closing |= session->is_login_put_off;
+    reply_put_error(session_reply(session), "%s",
+                    session->is_login_put_off
+                        ? "CLUSTERDOWN no leader has confirmed this connection's login; not executed"
+                        : "NOAUTH Authentication required.");
 }
 
 bool login_begin(struct session *session, struct text name, struct text password)
 {
     struct sessions *sessions = session->sessions;
+    session->is_login_put_off = false;
     if (!login_is_accepted(sessions, name, password)) {
         refuse(session, name);
         return false;
@@ -188,7 +203,7 @@ bool login_is_stranger(const struct session *session)
 
 static bool listens(const struct session *session)
 {
-    return session->subscriptions != NULL || session->tracker != NULL || session->monitor.is_on;
+    return session->subscriptions != NULL || session->tracker != NULL || session->monitor.login != NULL;
 }
 
 static void disconnect(struct session *session, const char *reason)
@@ -209,24 +224,36 @@ void login_review(struct session *session)
         login_reset(session);
 }
 
-static bool allows_blocked(const struct session *session, const struct text *words, size_t count)
+/* A command lasts as long as the right of the login that gave it. As in Redis, the session's present user must not
+ * lose a channel or MONITOR either. */
+static bool may_last(const struct account *changed, struct login *began, const struct text *words, size_t count)
 {
-    return acl_check(login_user(session), session->command, words, count).reason == ACL_ALLOWED;
+    const struct session *session = began->session;
+    const struct command *command = command_named(words, count);
+    if (began->account == changed)
+        return login_holds(session->sessions, began) &&
+               acl_check(changed->user, command, words, count).reason == ACL_ALLOWED;
+    return session->login->account != changed || command->run == run_client_tracking ||
+           acl_check(changed->user, command, words, count).reason == ACL_ALLOWED;
 }
 
-static bool allows_monitor(const struct session *session)
+/* A request in flight may still confirm the login of a blocked client. */
+static bool may_block(const struct account *changed, struct login *began, const struct text *words, size_t count)
 {
-    struct text name = text_from("monitor");
-    return !session->monitor.is_on ||
-           acl_check(login_user(session), command_find(name), &name, 1).reason == ACL_ALLOWED;
+    return began->account != changed ||
+           acl_check(changed->user, command_named(words, count), words, count).reason == ACL_ALLOWED;
 }
 
-static bool allows_subscription(const struct session *session, enum subscription_kind kind, struct text name)
+static bool keeps_rights(const struct session *session, const struct account *changed)
 {
-    return acl_allows_channel(login_user(session), name, kind == SUBSCRIPTION_PATTERN);
+    const struct text monitor = text_from("monitor");
+    const struct text tracking[] = {text_from("client"), text_from("tracking"), text_from("on")};
+    return (session->monitor.login == NULL || may_last(changed, session->monitor.login, &monitor, 1)) &&
+           (session->tracker == NULL || may_last(changed, session->tracker->login, tracking, 3)) &&
+           subscriptions_are_allowed(session, changed, may_last) && blocked_is_allowed(session, changed, may_block);
 }
 
-static void follow(struct session *session)
+static void follow_present_user(struct session *session)
 {
     if (session->login->account->is_deleted) {
         disconnect(session, "its user was deleted");
@@ -238,18 +265,28 @@ static void follow(struct session *session)
     }
     if (listens(session)) /* others are reviewed later, because a request in flight may confirm their login */
         login_review(session);
-    if (acl_user_may_do_all(login_user(session)))
+    if (!acl_user_may_do_all(login_user(session)))
+        tracking_invalidate(session);
+}
+
+/* Checks a session once for each revision, however many of its logins belong to the account. */
+static void follow(struct session *session, const struct account *changed)
+{
+    if (session->is_shut_out || session->followed_revision == changed->revision)
         return;
-    tracking_invalidate(session);
-    if (!allows_monitor(session) || !blocked_is_allowed(session, allows_blocked) ||
-        !subscriptions_are_allowed(session, allows_subscription))
+    session->followed_revision = changed->revision;
+    if (session->login->account == changed)
+        follow_present_user(session);
+    if (!keeps_rights(session, changed))
         disconnect(session, "its user has lost a right that it uses");
 }
 
 void logins_follow(struct account *account)
 {
-    struct session *session;
-    TAILQ_FOREACH (session, &account->sessions, in_account)
-        if (!session->is_shut_out)
-            follow(session);
+    for (struct login *login = TAILQ_FIRST(&account->logins), *next; login != NULL; login = next) {
+        login->references++; /* its session may replace it */
+        follow(login->session, account);
+        next = TAILQ_NEXT(login, in_account);
+        identity_release(login);
+    }
 }

@@ -8,10 +8,11 @@
  *        └──> FALLEN ────┘         FALLEN:      newer users refuse it. A request in flight may still confirm it.
  *
  * Fallen:    a client without a password must log in. Any other is disconnected, and so is one that listens.
- * Changes:   a session is disconnected at once if its user is deleted, or may no longer hear one of its channels, or
- *            give the command in which it is blocked or monitors.
+ * Changes:   a session is disconnected at once if its user is deleted. So it is if it subscribes, monitors, tracks or
+ *            is blocked, and the login that gave this command could not give it any more.
  * Default:   requirepass is one of the default user's passwords, and takes the place of nopass.
- * Ownership: a session and each of its exchanges hold a reference, because a pipeline may change the user.
+ * Ownership: a session holds a reference. So do its exchanges, its subscriptions, its monitor and its tracker,
+ *            because the client may log in as another user meanwhile.
  * Threads:   the clients' thread. */
 #ifndef REDIS_LOGIN_H
 #define REDIS_LOGIN_H
@@ -32,6 +33,10 @@ bool login_is_accepted(const struct sessions *sessions, struct text name, struct
 
 /* Returns false after putting an error. A client that was logged in then stays so. */
 bool login_begin(struct session *session, struct text name, struct text password);
+
+/* Answers a login that this node's users refuse, if no leader could say that they are the newest. */
+void login_put_off(struct session *session);
+void login_demand(struct session *session); /* refuses a command of a client that must log in first */
 
 /* Returns whether this node lacks its users, and the client has shown no right to anything. */
 bool login_is_stranger(const struct session *session);

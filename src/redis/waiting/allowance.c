@@ -28,13 +28,13 @@ void allowance_begin(struct node_allowance *allowance, struct text channel, int6
     allowance->costliest = NULL;
 }
 
-static uint64_t shared_of(const struct node_allowance *allowance, const struct account *account)
+static uint64_t shared_of(const struct node_allowance *allowance, const struct step_account *account)
 {
     uint64_t steps = less(account->taken, allowance->unshared);
     return steps < SHARED_STEPS_MAX ? steps : SHARED_STEPS_MAX;
 }
 
-static void share(struct node_allowance *allowance, struct account *account, uint64_t steps)
+static void share(struct node_allowance *allowance, struct step_account *account, uint64_t steps)
 {
     if (account->taken_at != allowance->granted)
         account->taken = 0;
@@ -47,7 +47,7 @@ static void share(struct node_allowance *allowance, struct account *account, uin
         allowance->costliest = account;
 }
 
-bool allowance_match(struct node_allowance *allowance, struct account *account, struct text pattern,
+bool allowance_match(struct node_allowance *allowance, struct step_account *account, struct text pattern,
                      struct text channel, bool *matches)
 {
     uint64_t end = allowance->granted + DEBT_MAX;
@@ -66,7 +66,7 @@ bool allowance_match(struct node_allowance *allowance, struct account *account, 
     return steps > 0;
 }
 
-struct account *allowance_end(struct node_allowance *allowance, int64_t now_us)
+struct step_account *allowance_end(struct node_allowance *allowance, int64_t now_us)
 {
     allowance->matched_us = now_us;
     if (allowance->shared_debt <= DEBT_MAX)

@@ -12,7 +12,7 @@
 #include "resp/text.h"
 
 /* One subscriber. Begins as zeros. */
-struct account {
+struct step_account {
     uint64_t spent;    /* on the scale of allowance.granted. What exceeds that number is the debt */
     uint64_t owed_at;  /* allowance.granted when the subscriber last counted as a debtor */
     uint64_t taken_at; /* allowance.granted when it last took steps */
@@ -29,16 +29,16 @@ struct node_allowance {
 
     uint64_t unshared; /* a subscriber's steps for the present message are shared from this many on */
     uint64_t shared_debt;
-    struct account *costliest; /* for the present message; NULL: nobody has shared steps */
+    struct step_account *costliest; /* for the present message; NULL: nobody has shared steps */
 };
 
 void allowance_begin(struct node_allowance *allowance, struct text channel, int64_t now_us); /* a message */
 
 /* Matches a pattern at a subscriber's expense, and sets *matches. Returns false if its steps run out. */
-bool allowance_match(struct node_allowance *allowance, struct account *account, struct text pattern,
+bool allowance_match(struct node_allowance *allowance, struct step_account *account, struct text pattern,
                      struct text channel, bool *matches);
 
 /* Ends a message. Returns the subscriber that must go because of the shared debt, or NULL. */
-struct account *allowance_end(struct node_allowance *allowance, int64_t now_us);
+struct step_account *allowance_end(struct node_allowance *allowance, int64_t now_us);
 
 #endif

@@ -347,8 +347,7 @@ void blocked_begin(struct session *session, enum store_op op, const struct text 
     await(blocked, NEEDS_TURN, ask);
 }
 
-bool blocked_is_allowed(const struct session *session,
-                        bool (*allows)(const struct session *session, const struct text *words, size_t count))
+bool blocked_is_allowed(const struct session *session, const struct account *changed, right_check *allows)
 {
     const struct blocked *blocked = tree_get_address(&session->sessions->blocked->by_number, session->waiter_number);
     if (blocked == NULL)
@@ -360,18 +359,19 @@ bool blocked_is_allowed(const struct session *session,
     struct text *words = memory_new(contents.arguments_max * sizeof *words);
     store_contents_take_op(&contents, words, &count);
     words[0] = text_from(session->command->name); /* in the place of the head */
-    bool is_allowed = allows(session, words, count);
+    bool is_allowed = allows(changed, blocked->exchange->login, words, count);
     memory_free(words);
     return is_allowed;
 }
 
 /* ---- Waking ---- */
 
-/* Wakes a command, and remembers that, because a REPORT_WAKE may arrive before the store's answer "wait". */
+/* Wakes a command, and remembers that, because a REPORT_WAKE may arrive before the store's answer "wait". The command
+ * of a dismissed client is about to be dropped, and must not take anything before that. */
 static void wake(struct blocked *blocked)
 {
     blocked->is_woken = true;
-    if (blocked->exchange->needs == NEEDS_TIME)
+    if (blocked->exchange->needs == NEEDS_TIME && !blocked->exchange->session->is_dismissed)
         queue_finish(blocked->exchange, NULL, 0);
 }
 

@@ -15,7 +15,7 @@
 #ifndef REDIS_BLOCKED_H
 #define REDIS_BLOCKED_H
 
-#include "redis/queue/session_state.h"
+#include "redis/queue/identity.h"
 
 void blocked_init(struct sessions *sessions);
 void blocked_fini(struct sessions *sessions);
@@ -25,8 +25,7 @@ bool blocked_takes(enum store_op op, const struct text *arguments, size_t count)
 void blocked_begin(struct session *session, enum store_op op, const struct text *arguments, size_t count);
 
 /* Returns whether `allows` holds for the words of the session's blocking command, or there is none. */
-bool blocked_is_allowed(const struct session *session,
-                        bool (*allows)(const struct session *session, const struct text *words, size_t count));
+bool blocked_is_allowed(const struct session *session, const struct account *changed, right_check *allows);
 
 /* Notes that the route to the leader has changed, so that later requests wait for stragglers (precedence.h). */
 void blocked_leave_route(struct sessions *sessions);

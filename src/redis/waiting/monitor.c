@@ -6,10 +6,13 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "redis/commands/local_commands.h"
+#include "redis/queue/identity.h"
 #include "redis/queue/queue.h"
 
 /* A line is cut at about this size, because all clients wait while it is written. */
 #define LINE_BYTES_MAX (64 * 1024)
+
+#define WAITING_BYTES_MAX (64 * 1024 * 1024) /* of all lines that wait for the users */
 
 void run_monitor(struct session *session, const struct text *arguments, size_t count)
 {
@@ -18,19 +21,20 @@ void run_monitor(struct session *session, const struct text *arguments, size_t c
         reply_put_error(session_reply(session), "ERR MONITOR isn't allowed for DENY BLOCKING client");
         return;
     }
-    if (!session->monitor.is_on) {
+    if (session->monitor.login == NULL) {
         TAILQ_INSERT_TAIL(&session->sessions->monitors, session, in_monitors);
-        session->monitor.is_on = true;
         session->monitor.from = session->sessions->monitor_lines.size;
     }
+    identity_hold(session, &session->monitor.login);
     reply_put_simple(session_reply(session), "OK");
 }
 
 void monitor_end(struct session *session)
 {
-    if (session->monitor.is_on)
+    if (session->monitor.login != NULL)
         TAILQ_REMOVE(&session->sessions->monitors, session, in_monitors);
-    session->monitor.is_on = false;
+    identity_release(session->monitor.login);
+    session->monitor.login = NULL;
 }
 
 static void put_byte(struct mailraft_buffer *out, uint8_t byte)
@@ -73,20 +77,58 @@ void monitor_show(const struct session *session, const struct command *command, 
     mailraft_buffer_put(out, "\r\n", 2);
 }
 
-void monitor_send(struct sessions *sessions)
+void monitor_note_question(struct sessions *sessions)
 {
-    struct mailraft_buffer *lines = &sessions->monitor_lines, copy = {.bytes = NULL};
-    if (lines->size == 0)
-        return;
+    sessions->monitor_asked_bytes = sessions->monitor_lines.size;
+}
+
+void monitor_confirm_asked(struct sessions *sessions)
+{
+    sessions->monitor_confirmed_bytes = sessions->monitor_asked_bytes;
+}
+
+/* Returns where an offset is after the first bytes of the lines have left. */
+static size_t shift(size_t offset, size_t size)
+{
+    return offset > size ? offset - size : 0;
+}
+
+static void send_first(struct sessions *sessions, size_t size)
+{
+    struct mailraft_buffer lines = sessions->monitor_lines, copy = {.bytes = NULL};
     struct session *each;
     TAILQ_FOREACH (each, &sessions->monitors, in_monitors) {
         buffer_clear(&copy);
-        mailraft_buffer_put(&copy, lines->bytes + each->monitor.from, lines->size - each->monitor.from);
-        each->monitor.from = 0;
+        mailraft_buffer_put(&copy, lines.bytes + each->monitor.from, shift(size, each->monitor.from));
+        each->monitor.from = shift(each->monitor.from, size);
         if (!each->closing && copy.size > 0 && !queue_push(each, &copy))
             session_disconnect(each, "too many messages wait behind its commands or answers");
     }
+    sessions->monitor_lines = (struct mailraft_buffer){.bytes = NULL};
+    mailraft_buffer_put(&sessions->monitor_lines, lines.bytes + size, lines.size - size);
+    sessions->monitor_asked_bytes = shift(sessions->monitor_asked_bytes, size);
+    sessions->monitor_confirmed_bytes = 0;
     buffer_fini(&copy);
-    buffer_fini(lines);
-    *lines = (struct mailraft_buffer){.bytes = NULL};
+    buffer_fini(&lines);
+}
+
+static void disconnect_all(struct sessions *sessions)
+{
+    struct session *each;
+    TAILQ_FOREACH (each, &sessions->monitors, in_monitors)
+        if (!each->closing)
+            session_disconnect(each, "it monitors, and no leader has confirmed its rights in time");
+}
+
+bool monitor_send(struct sessions *sessions)
+{
+    size_t all = sessions->monitor_lines.size;
+    size_t due = sessions->is_stamping && !sessions->outage.lasts ? sessions->monitor_confirmed_bytes : all;
+    if (all - due > WAITING_BYTES_MAX) {
+        disconnect_all(sessions);
+        due = all;
+    }
+    if (due > 0)
+        send_first(sessions, due);
+    return sessions->monitor_lines.size > sessions->monitor_asked_bytes;
 }

@@ -11,6 +11,7 @@
 #include "redis/waiting/allowance.h"
 #include "redis/waiting/census.h"
 #include "redis/commands/local_commands.h"
+#include "redis/queue/identity.h"
 #include "redis/queue/queue.h"
 #include "redis/waiting/tracking.h"
 
@@ -33,6 +34,7 @@ struct topic {
 struct subscription {
     LIST_ENTRY(subscription) in_topic;
     struct session *session;
+    struct login *login; /* a reference: the one that has subscribed */
     uint64_t ticket; /* logged messages are delivered once this is confirmed (census.h); 0: never (Sentinel's names) */
 };
 
@@ -40,7 +42,7 @@ struct subscription {
 struct subscriptions {
     struct tree names[SUBSCRIPTION_KIND_COUNT]; /* of struct subscription */
     size_t bytes;                               /* an estimate of their memory */
-    struct account account;
+    struct step_account account;
 };
 
 struct audience {
@@ -163,6 +165,7 @@ static void take_out(struct session *session, enum subscription_kind kind, struc
     struct topic *topic = find(&audience->topics[kind], name);
     if (subscription->ticket != 0)
         census_change(session->sessions, kind, name, topic->count, topic->count - 1);
+    identity_release(subscription->login);
     LIST_REMOVE(subscription, in_topic);
     audience->count--;
     session->subscriptions->bytes -= bytes_of(name);
@@ -184,14 +187,15 @@ void subscriptions_forget(struct session *session)
             take_out(session, kind, tree_at(&session->subscriptions->names[kind], 0).name);
 }
 
-bool subscriptions_are_allowed(const struct session *session,
-                               bool (*allows)(const struct session *session, enum subscription_kind kind,
-                                              struct text name))
+bool subscriptions_are_allowed(const struct session *session, const struct account *changed, right_check *allows)
 {
     for (enum subscription_kind kind = 0; kind < SUBSCRIPTION_KIND_COUNT; kind++)
-        for (size_t i = 0; i < subscriptions_count(session, kind); i++)
-            if (!allows(session, kind, tree_at(&session->subscriptions->names[kind], i).name))
+        for (size_t i = 0; i < subscriptions_count(session, kind); i++) {
+            struct item item = tree_at(&session->subscriptions->names[kind], i);
+            const struct subscription *subscription = pointer_of(item);
+            if (!allows(changed, subscription->login, (struct text[]){text_from(WORDS[kind].subscribe), item.name}, 2))
                 return false;
+        }
     return true;
 }
 
@@ -277,6 +281,7 @@ static void subscribe(struct session *session, enum subscription_kind kind, cons
     for (size_t i = 0; i < count; i++) {
         if (subscription_of(session, kind, names[i]) == NULL)
             add(session, kind, names[i]);
+        identity_hold(session, &subscription_of(session, kind, names[i])->login);
         confirm(session, WORDS[kind].subscribe, &names[i], count_with(session, kind));
     }
 }
@@ -429,7 +434,7 @@ static bool deliver_by_pattern(struct node_allowance *allowance, struct item pat
     const struct subscription *payer = LIST_FIRST(&topic->subscriptions);
     bool matches = false;
     for (; payer != NULL; payer = LIST_NEXT(payer, in_topic)) {
-        struct account *account = &payer->session->subscriptions->account;
+        struct step_account *account = &payer->session->subscriptions->account;
         if (allowance_match(allowance, account, pattern.name, delivery->channel, &matches))
             break;
         disconnect_costly(payer->session);
@@ -441,7 +446,7 @@ static bool deliver_by_pattern(struct node_allowance *allowance, struct item pat
 
 /* Disconnects the session with this account, which may be NULL. Ends the subscriptions of all closing sessions, so that
  * the next messages do not meet their patterns. */
-static void shed(struct sessions *sessions, const struct account *costliest)
+static void shed(struct sessions *sessions, const struct step_account *costliest)
 {
     struct session *session;
     TAILQ_FOREACH (session, &sessions->all, in_all) {
@@ -469,7 +474,7 @@ static void deliver(struct sessions *sessions, enum subscription_kind kind, cons
         is_paid &= deliver_by_pattern(allowance, pattern, delivery);
         i = channels_next_pattern(patterns, i, pattern, delivery->channel);
     }
-    const struct account *costliest = allowance_end(allowance, clock_now_us());
+    const struct step_account *costliest = allowance_end(allowance, clock_now_us());
     if (!is_paid || costliest != NULL)
         shed(sessions, costliest);
 }

@@ -16,7 +16,7 @@
 #define REDIS_SUBSCRIPTIONS_H
 
 #include "redis/commands/commands.h"
-#include "redis/queue/session_state.h"
+#include "redis/queue/identity.h"
 #include "store/waiting/channels.h"
 
 void subscriptions_init(struct sessions *sessions);
@@ -30,9 +30,7 @@ void subscriptions_forget(struct session *session); /* ends all of a session's s
 bool subscriptions_name_only_sentinel(const struct text *words, size_t count);
 
 /* Returns whether `allows` holds for each of the session's subscriptions. */
-bool subscriptions_are_allowed(const struct session *session,
-                               bool (*allows)(const struct session *session, enum subscription_kind kind,
-                                              struct text name));
+bool subscriptions_are_allowed(const struct session *session, const struct account *changed, right_check *allows);
 
 /* Returns whether the session may give this command. If not, puts Redis's error into session_reply(). A subscriber with
  * RESP2 may give only few commands, because it could not tell their answers from news. */

@@ -464,6 +464,7 @@ void tracking_begin(struct session *session, struct tracking_options options)
         LIST_INSERT_HEAD(&tracking->all, session->tracker, in_all);
         take_new_number(tracking, session->tracker);
     }
+    identity_hold(session, &session->tracker->login);
     session->tracker->options = options;
     session->tracker->has_lost_target = false;
 }
@@ -498,6 +499,7 @@ void tracking_end(struct session *session)
         LIST_REMOVE(tracker, in_due);
     LIST_REMOVE(tracker, in_all);
     buffer_fini(&tracker->due);
+    identity_release(tracker->login);
     memory_free(tracker->own_indexes);
     memory_free(tracker);
     session->tracker = NULL;

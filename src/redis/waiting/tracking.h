@@ -38,6 +38,7 @@ enum caching { /* the effect of CLIENT CACHING */
 
 struct tracker {
     struct tracking_options options;
+    struct login *login; /* a reference: the one that has turned tracking on */
     enum caching caching;
     bool has_lost_target;
     struct tree prefixes; /* sorted */

@@ -31,6 +31,8 @@ struct era {
     enum { ERA_UNKNOWN, ERA_BEGUN, ERA_VOID } state;
     bool may_inspect;           /* the user may give local commands */
     bool deletes;               /* the change deletes the user first, at FEATURE_USERS */
+    bool ends_waiters;          /* the change was sent at FEATURE_OWNERS */
+    bool has_ended_waiters;     /* the era is over, and only such changes can have ended it */
     bool is_used;               /* a client has had success with it */
     moment over_at, deleted_at; /* 0: not yet */
 };
@@ -175,8 +177,10 @@ static void acknowledge(struct tenants *tenants, struct era *new)
     for (struct era *era = tenants->eras; era < new; era++) {
         if (era->user != new->user || era->state != ERA_BEGUN)
             continue;
-        if (era->over_at == 0)
+        if (era->over_at == 0) {
             era->over_at = tenants->acknowledged;
+            era->has_ended_waiters = era[1].ends_waiters;
+        }
         if (era->deleted_at == 0 && new->deletes)
             era->deleted_at = tenants->acknowledged;
     }
@@ -300,6 +304,9 @@ static void use_era(struct client *client)
         ask(client, use, "EVAL \"return redis.call('GET', ARGV[1])\" 0 " ERA ":0", era);
     } else if (way == 3 && the_sim->queues == NULL && sim_chance(the_sim, 0.3)) { /* their model knows all pops */
         ask(client, use, "BLPOP " ERA ":list %.3f", era, (double)tenants->timeout_us / 1e6);
+    } else if (way == 4 && the_sim->queues == NULL && client->login.user != DEFAULT && sim_chance(the_sim, 0.3)) {
+        ask(client, use, "BLMOVE " ERA ":bait " ERA ":" TRESPASS " LEFT LEFT %.3f", era, era,
+            (double)tenants->timeout_us / 1e6);
     } else {
         ask(client, use, "GET " ERA ":0", era);
     }
@@ -406,6 +413,7 @@ static void send_change(struct client *admin)
     *era = (struct era){.user = locks ? DEFAULT : draw_user(), .may_inspect = sim_flip_coin()};
     bool deletes = era->user == CAROL && sim_chance(the_sim, 0.7);
 
+    era->ends_waiters = the_sim->lineup.feature_level >= FEATURE_OWNERS;
     era->deletes = deletes && the_sim->lineup.feature_level >= FEATURE_USERS;
     if (deletes && sim_chance(the_sim, 0.3)) { /* in this era, nobody has the password */
         era->may_inspect = false;
@@ -436,6 +444,10 @@ static void stir(struct client *admin, enum user user)
     if (the_sim->queues == NULL && sim_chance(the_sim, 0.3)) {
         ask(admin, UNJUDGED, "RPUSH " ERA ":list %d", era, at);
         ask(admin, UNJUDGED, "PEXPIRE " ERA ":list 20", era);
+    }
+    if (the_sim->queues == NULL && admin->tenants->eras[era].has_ended_waiters) {
+        ask(admin, UNJUDGED, "RPUSH " ERA ":bait x", era);
+        ask(admin, UNJUDGED, "PEXPIRE " ERA ":bait 20", era);
     }
 }
 
@@ -547,7 +559,7 @@ static void take_change(struct client *admin, int number, const char *reply)
 static bool is_untouched(const struct client *client, const struct asked *request)
 {
     if (request->verb == LOG_IN)
-        return request->is_due && !has_had_outage(client, request->sent_us);
+        return request->is_due;
     if (client->login.user == ALICE)
         return client->login.era == NO_ERA && (request->verb == COUNT || request->verb == LOOK);
     return client->login.user == ADMIN || (client->login.user == DEFAULT && !client->tenants->locks);

@@ -13,10 +13,11 @@
  * Checked:   - From FEATURE_USERS on, no request succeeds if it was sent when its era was over, or its user deleted.
  *              Nor does any request of a login whose password was old by then. No such client hears a later write
  *              or message.
+ *            - From FEATURE_OWNERS on, no blocked BLMOVE takes the *bait* that is pushed when its era is over.
  *            - In an outage, local commands are exempt. For a stranger, they are so only at a node that may know the
  *              users from before the lock. Tracking that begins then may show keys from before the revocation.
  *            - A change that was aborted or refused gives no right.
- *            - A right that no change has touched is never refused.
+ *            - A right that no change has touched is never refused, not even a login in an outage.
  *            - The counter grows in the order of each pipeline. A stale answer costs no request its place. */
 #ifndef SIM_TENANTS_H
 #define SIM_TENANTS_H

@@ -150,6 +150,51 @@ Test(acl, only_the_clients_that_use_a_lost_right_are_disconnected)
     cr_assert(!client_session(kept)->closing && !client_session(other)->closing);
 }
 
+Test(acl, a_listener_ends_with_the_right_under_which_it_began_even_after_another_login)
+{
+    static const char *const LISTENING[] = {"SUBSCRIBE +sdown\r\n", "PSUBSCRIBE +sdown\r\n", "SSUBSCRIBE +sdown\r\n",
+                                            "MONITOR\r\n", "CLIENT TRACKING ON BCAST\r\n"};
+    static const char *const LOSSES[] = {"", "bob on nopass ~* &* -@all\n"};
+    for (size_t i = 0; i < 2 * (sizeof LISTENING / sizeof *LISTENING); i++) {
+        set_users("bob on nopass ~* &* +@all\n");
+        struct client *stayed = log_in("bob"), *moved = log_in("bob"), *renewed = log_in("bob");
+        struct client *const clients[] = {stayed, moved, renewed};
+        for (size_t k = 0; k < 3; k++) {
+            client_says(clients[k], "HELLO 3\r\n");
+            client_says(clients[k], LISTENING[i / 2]);
+            client_says(clients[k], clients[k] != stayed ? "AUTH default any\r\n" : "PING\r\n");
+        }
+        client_says(renewed, LISTENING[i / 2]);
+        set_users("bob on nopass ~* &+sdown +@all -get\n");
+        cr_assert(!client_session(stayed)->closing && !client_session(moved)->closing, "%s", LISTENING[i / 2]);
+        set_users(LOSSES[i % 2]);
+        cr_assert(client_session(stayed)->closing && client_session(moved)->closing, "%s", LISTENING[i / 2]);
+        cr_assert_not(client_session(renewed)->closing, "%s", LISTENING[i / 2]);
+        for (size_t k = 0; k < 3; k++)
+            client_close(clients[k]);
+    }
+}
+
+Test(acl, a_subscription_ends_if_its_password_was_revoked_already_even_after_another_login)
+{
+    set_users("bob on nopass &* +@all\n");
+    struct client *client = log_in("bob");
+    client_says(client, "HELLO 3\r\nSUBSCRIBE +sdown\r\nAUTH default any\r\n");
+    set_users("bob off &* +@all\n");
+    cr_assert(client_session(client)->closing);
+}
+
+Test(acl, a_subscription_in_a_transaction_belongs_to_the_user_who_gave_exec)
+{
+    set_users("bob on nopass &* +@all\n");
+    struct client *client = log_in("bob");
+    client_says(client, "MULTI\r\nAUTH default any\r\nSUBSCRIBE +sdown\r\nEXEC\r\n");
+    desk_applies(0, "*2\r\n+OK\r\n+OK\r\n");
+    cr_assert_not(client_session(client)->closing);
+    set_users("bob on nopass +@all\n");
+    cr_assert(client_session(client)->closing);
+}
+
 Test(acl, requirepass_is_a_password_of_the_default_user_while_it_is_on)
 {
     struct secret *secret = desk_sessions()->settings.password = secret_new();
@@ -388,6 +433,17 @@ Test(acl, a_deferred_subscription_is_checked_again)
     apply(2, 2, "bob on nopass +@all");
     desk_applies(0, "*2\r\n+OK\r\n+OK\r\n");
     cr_assert_str_eq(client_hears(client), "*2\r\n+OK\r\n-NOPERM No permissions to access a channel\r\n");
+}
+
+Test(acl, deferred_tracking_is_checked_again)
+{
+    apply(1, 2, "bob on nopass +@all");
+    struct client *client = log_in("bob");
+    client_says(client, "MULTI\r\nCLIENT SETNAME n\r\nCLIENT TRACKING ON\r\nEXEC\r\n");
+    apply(2, 2, "bob on nopass +@all -client|tracking");
+    desk_applies(0, "*2\r\n+OK\r\n+OK\r\n");
+    cr_assert_not_null(strstr(client_hears(client), "*2\r\n+OK\r\n-NOPERM "));
+    cr_assert_null(client_session(client)->tracker);
 }
 
 Test(acl, deferred_tracking_empties_the_cache_of_a_client_that_can_hear_it)

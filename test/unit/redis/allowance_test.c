@@ -7,7 +7,7 @@
 #define SUBSCRIBERS 9
 
 static struct node_allowance allowance;
-static struct account accounts[SUBSCRIBERS];
+static struct step_account accounts[SUBSCRIBERS];
 static int patterns[SUBSCRIBERS]; /* how many each subscriber has */
 static int64_t now_us;
 
@@ -21,7 +21,7 @@ static int publish(int count, int64_t pause_us, const char *pattern, struct text
             for (int k = 0; k < patterns[i]; k++)
                 if (!allowance_match(&allowance, &accounts[i], text_from(pattern), channel, &matches))
                     cr_assert_fail("subscriber %d has too much debt of its own", i);
-        const struct account *costliest = allowance_end(&allowance, now_us);
+        const struct step_account *costliest = allowance_end(&allowance, now_us);
         if (costliest != NULL) {
             patterns[costliest - accounts] = 0;
             gone++;

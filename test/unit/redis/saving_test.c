@@ -1,8 +1,11 @@
 /* BGSAVE, SAVE, LASTSAVE, RAFT BACKUP and RAFT FETCH. */
 #include <string.h>
 
+#include "base/buffer.h"
 #include "base/bytes.h"
 #include "redis/operating/saving.h"
+#include "redis/users/accounts.h"
+#include "store/users/user_bulletin.h"
 #include "unit/lib/desk.h"
 
 #define LOOK_US 20000 /* SAVE looks at least this often whether the snapshot is complete */
@@ -158,6 +161,60 @@ Test(saving, the_keeper_learns_that_a_client_has_left_during_sync)
     client_close(client);
     desk_pass(LOOK_US);
     cr_assert_str_eq(desk_asked(), "END OF FETCH");
+}
+
+static void change_default_user(const char *line)
+{
+    struct mailraft_buffer news = {.bytes = NULL};
+    uint64_t base = desk_sessions()->accounts->version;
+    bulletin_put_head((struct bulletin){.kind = BULLETIN_SOME, .version = base + 1, .base = base}, &news);
+    bulletin_put_record((struct user_record){GENERATION_FIRST, base + 1, text_from(line)}, &news);
+    accounts_take_own(desk_sessions(), text_from_buffer(&news));
+    buffer_fini(&news);
+}
+
+/* Lets the keeper bring a part. Returns what the client gets. */
+static const char *bring_part(void)
+{
+    struct letter part = {.number = client_session(client)->blocking->arrival,
+                          .fetch.bytes = {(uint8_t *)"PART", 4, 4}};
+    saving_take_part(desk_sessions(), &part);
+    return client_hears(client);
+}
+
+static void begin_sync(void)
+{
+    client_says(client, "REPLCONF capa eof rdb-only 1\r\nSYNC\r\n");
+    name_index(0, 41);
+    write_snapshot(41);
+    cr_assert_not_null(strstr(bring_part(), "PART"));
+}
+
+Test(saving, sync_ends_with_its_right_and_no_sooner)
+{
+    begin_sync();
+    change_default_user("default on nopass +sync");
+    cr_assert_str_eq(bring_part(), "PART");
+    change_default_user("default on nopass +@all -sync");
+    cr_assert_str_eq(bring_part(), "");
+    cr_assert(client_is_closing(client));
+}
+
+Test(saving, client_kill_ends_the_sync_of_a_client_that_does_not_read)
+{
+    begin_sync();
+    client_reads_nothing(client);
+    bring_part();
+    client_says(client_open(), "CLIENT KILL USER default\r\n");
+    desk_pass(LOOK_US);
+    cr_assert(client_is_closing(client));
+}
+
+Test(saving, raft_fetch_gives_no_part_after_its_right_has_ended)
+{
+    client_says(client, "RAFT FETCH 7 0\r\n");
+    change_default_user("default on nopass +@all -@admin");
+    cr_assert_str_eq(bring_part(), "-NOPERM User default has no permissions to run the 'raft|fetch' command\r\n");
 }
 
 Test(saving, save_is_not_allowed_in_a_transaction)
