@@ -142,7 +142,7 @@ static bool take_name(struct session *session, struct text name)
 {
     if (!session->must_log_in || name.size <= STRANGER_NAME_BYTES_MAX)
         return client_set_name(session, name);
-    reply_put_error(session_reply(session), "NOAUTH Authentication required.");
+    login_demand(session);
     return false;
 }
 
@@ -185,6 +185,10 @@ void run_hello(struct session *session, const struct text *arguments, size_t cou
     struct mailraft_buffer *reply = session_reply(session);
     if (count > 1 && (!check_version(session, arguments[1]) || !take_options(session, arguments + 2, count - 2)))
         return;
+    if (session->must_log_in && session->is_login_put_off) {
+        login_demand(session);
+        return;
+    }
     if (session->must_log_in) {
         reply_put_error(reply, "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO "
                                "AUTH <user> <pass> option can be used to authenticate the client and select the RESP "

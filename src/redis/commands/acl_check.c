@@ -145,6 +145,14 @@ struct acl_verdict acl_check(const struct acl_user *user, const struct command *
     return reported;
 }
 
+bool acl_allows_channel(const struct acl_user *user, struct text channel, bool is_pattern)
+{
+    for (size_t i = 0; i < user->selector_count; i++)
+        if (allows_channel(&user->selectors[i], channel, is_pattern))
+            return true;
+    return false;
+}
+
 bool acl_allows_reading(const struct acl_user *user, struct text key)
 {
     for (size_t i = 0; i < user->selector_count; i++)

@@ -25,6 +25,7 @@ static inline bool acl_user_may_do_all(const struct acl_user *user)
 struct acl_verdict acl_check(const struct acl_user *user, const struct command *command, const struct text *words,
                              size_t count);
 
+bool acl_allows_channel(const struct acl_user *user, struct text channel, bool is_pattern);
 bool acl_allows_reading(const struct acl_user *user, struct text key); /* with whatever command */
 
 /* Appends why a request is refused, in Redis's words. names_object: even if it is a key or a channel. */

@@ -24,7 +24,8 @@
 
 #define LOOK_EVERY_US  10000 /* while a command waits */
 #define LOOKS_PER_SIGN 500
-#define FETCH_US       60000000 /* how long the keeper may take for a part */
+#define AHEAD_BYTES    ((size_t)1024 * 1024) /* no part is fetched while more output than this waits for the client */
+#define FETCH_US       60000000              /* how long the keeper may take for a part */
 
 static const struct snapshot_status *newest(const struct session *session)
 {
@@ -209,14 +210,16 @@ static void break_off_rdb(struct session *session, const struct fetch *wanted)
 
 static finish_function ask_keeper_again;
 
-/* Asks for a part once the client has read the earlier ones. Otherwise a pipeline would fill the memory with them. */
+/* Asks for a part once the client has read the earlier ones. Otherwise a pipeline would fill the memory with them, and
+ * the rest of a transfer would be out of reach of a revocation. */
 static void ask_keeper(struct session *session, struct fetch *wanted)
 {
-    session_await_time(session, clock_now_us() + (session->choked ? LOOK_EVERY_US : FETCH_US), NULL);
+    bool waits = session->choked || session->sessions->connection.load(session->connection).output_bytes > AHEAD_BYTES;
+    session_await_time(session, clock_now_us() + (waits ? LOOK_EVERY_US : FETCH_US), NULL);
     finish_function *put = wanted->converter != NULL ? put_rdb_part : put_part;
-    session->current->then = (struct continuation){
-        .finish = session->choked ? ask_keeper_again : put, .drop = memory_free, .context = wanted};
-    if (session->choked)
+    session->current->then =
+        (struct continuation){.finish = waits ? ask_keeper_again : put, .drop = memory_free, .context = wanted};
+    if (waits)
         return;
     struct letter *letter = letter_new(LETTER_FETCH);
     letter->number = session->current->arrival;
@@ -238,7 +241,6 @@ static void ask_keeper_again(struct session *session, void *context, const uint8
 
 void run_raft_fetch(struct session *session, const struct text *arguments, size_t count)
 {
-    (void)count;
     int64_t transfer, offset;
     if (!number_read(arguments[2], &transfer) || !number_read(arguments[3], &offset) || offset < 0) {
         reply_put_error(session_reply(session), "ERR value is not an integer or out of range");
@@ -248,6 +250,10 @@ void run_raft_fetch(struct session *session, const struct text *arguments, size_
         reply_put_error(session_reply(session), "LOADING this node does not know its users yet");
         return;
     }
+    if (offset == 0 || session->saving.login == NULL)
+        identity_hold(session, &session->saving.login);
+    if (!acl_permits_as(session->saving.login, session->command, arguments, count))
+        return;
     struct fetch *fetch = memory_new(sizeof *fetch);
     *fetch =
         (struct fetch){.transfer = (uint64_t)transfer, .offset = (uint64_t)offset, .asker = session->sessions->pile};
@@ -266,6 +272,7 @@ void saving_take_part(struct sessions *sessions, const struct letter *letter)
 
 void saving_end(struct session *session)
 {
+    identity_release(session->saving.login);
     if (!session->saving.has_fetched)
         return;
     struct letter *letter = letter_new(LETTER_FETCH);

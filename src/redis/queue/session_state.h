@@ -192,8 +192,9 @@ struct saving_state {
     bool knows_marks, wants_only_rdb, wants_only_functions; /* as REPLCONF has said */
     raft_index index;                                       /* the snapshot should hold this entry */
     uint64_t saves_before;                                  /* how many snapshots had ended when it began */
-    unsigned looks;   /* how often it has looked whether the snapshot is written */
-    bool has_fetched; /* it has asked the keeper for a part of a file */
+    unsigned looks;      /* how often it has looked whether the snapshot is written */
+    bool has_fetched;    /* it has asked the keeper for a part of a file */
+    struct login *login; /* a reference: the one that began its last RAFT FETCH transfer; NULL: none */
 };
 
 /* monitor.c */

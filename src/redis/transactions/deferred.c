@@ -123,7 +123,7 @@ static void carry_out(struct session *session, const struct deferred_command *fi
     buffer_clear(session_reply(session));
     session->current->protocol = 0; /* HELLO may change it */
     if ((first->command->run == run_subscription || first->command->run == run_client_tracking) &&
-        !acl_permits_deferred(session, first->command, words->list, words->count))
+        !acl_permits_as(session->current->login, first->command, words->list, words->count))
         return; /* the user has changed since the transaction, and the command would outlast that */
     if (!first->has_op)
         first->command->run(session, words->list, words->count);

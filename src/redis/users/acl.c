@@ -39,10 +39,9 @@ static bool check_login(struct login *login, const char *beginning, struct mailr
     return false;
 }
 
-bool acl_permits_deferred(struct session *session, const struct command *command, const struct text *words,
-                          size_t count)
+bool acl_permits_as(struct login *login, const struct command *command, const struct text *words, size_t count)
 {
-    struct login *login = session->current->login;
+    struct session *session = login->session;
     return check_login(login, "", session_reply(session)) &&
            check(session, login->account->user, command, words, count, "NOPERM ", session_reply(session));
 }

@@ -21,9 +21,8 @@
 /* Returns whether the session's user may give a command. Otherwise puts an error, and notes it for ACL LOG. */
 bool acl_permits(struct session *session, const struct command *command, const struct text *words, size_t count);
 
-/* Does the same for a deferred command, by the user who has given EXEC. */
-bool acl_permits_deferred(struct session *session, const struct command *command, const struct text *words,
-                          size_t count);
+/* Does the same for an earlier login of the session, such as the one that has given EXEC. */
+bool acl_permits_as(struct login *login, const struct command *command, const struct text *words, size_t count);
 
 /* Keeps the words of a command that the session carries out by itself, so that it can be checked again. The commands
  * of the store are in the request. */

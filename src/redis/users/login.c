@@ -224,7 +224,7 @@ void login_review(struct session *session)
         login_reset(session);
 }
 
-/* A command lasts as long as the right of the login that gave it. As in Redis, the session's present user must not
+/* A command lasts as long as the right of the login that gave it. The session's present user must not
  * lose a channel or MONITOR either. */
 static bool may_last(const struct account *changed, struct login *began, const struct text *words, size_t count)
 {
@@ -233,8 +233,11 @@ static bool may_last(const struct account *changed, struct login *began, const s
     if (began->account == changed)
         return login_holds(session->sessions, began) &&
                acl_check(changed->user, command, words, count).reason == ACL_ALLOWED;
-    return session->login->account != changed || command->run == run_client_tracking ||
-           acl_check(changed->user, command, words, count).reason == ACL_ALLOWED;
+    if (session->login->account != changed || command->run == run_client_tracking)
+        return true;
+    if (command->run == run_subscription)
+        return acl_allows_channel(changed->user, words[1], text_is(words[0], "psubscribe"));
+    return acl_check(changed->user, command, words, count).reason == ACL_ALLOWED;
 }
 
 /* A request in flight may still confirm the login of a blocked client. */

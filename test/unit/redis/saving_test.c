@@ -163,7 +163,7 @@ Test(saving, the_keeper_learns_that_a_client_has_left_during_sync)
     cr_assert_str_eq(desk_asked(), "END OF FETCH");
 }
 
-static void change_default_user(const char *line)
+static void change_user(const char *line)
 {
     struct mailraft_buffer news = {.bytes = NULL};
     uint64_t base = desk_sessions()->accounts->version;
@@ -193,9 +193,9 @@ static void begin_sync(void)
 Test(saving, sync_ends_with_its_right_and_no_sooner)
 {
     begin_sync();
-    change_default_user("default on nopass +sync");
+    change_user("default on nopass +sync");
     cr_assert_str_eq(bring_part(), "PART");
-    change_default_user("default on nopass +@all -sync");
+    change_user("default on nopass +@all -sync");
     cr_assert_str_eq(bring_part(), "");
     cr_assert(client_is_closing(client));
 }
@@ -213,8 +213,37 @@ Test(saving, client_kill_ends_the_sync_of_a_client_that_does_not_read)
 Test(saving, raft_fetch_gives_no_part_after_its_right_has_ended)
 {
     client_says(client, "RAFT FETCH 7 0\r\n");
-    change_default_user("default on nopass +@all -@admin");
+    change_user("default on nopass +@all -@admin");
     cr_assert_str_eq(bring_part(), "-NOPERM User default has no permissions to run the 'raft|fetch' command\r\n");
+}
+
+Test(saving, a_transfer_ends_with_the_right_of_the_user_who_began_it)
+{
+    change_user("bob on nopass +@all");
+    client_says(client, "RAFT FETCH 7 0\r\n");
+    bring_part();
+    change_user("default on nopass");
+    client_says(client, "AUTH bob any\r\nRAFT FETCH 7 4\r\n");
+    cr_assert_not_null(strstr(client_hears(client), "+OK\r\n-NOPERM User default "));
+    client_says(client, "RAFT FETCH 8 0\r\n");
+    cr_assert_str_eq(bring_part(), "$4\r\nPART\r\n");
+}
+
+static struct connection_load load_of_slow_client(const struct connection *connection)
+{
+    (void)connection;
+    return (struct connection_load){.room = 30000000, .output_bytes = 2000000};
+}
+
+Test(saving, sync_reads_little_ahead_even_if_the_connection_has_room)
+{
+    begin_sync();
+    desk_pass(LOOK_US);
+    cr_assert_not_null(strstr(desk_asked(), "FETCH 1"));
+    desk_sessions()->connection.load = load_of_slow_client;
+    bring_part();
+    desk_pass(LOOK_US);
+    cr_assert_str_eq(desk_asked(), "");
 }
 
 Test(saving, save_is_not_allowed_in_a_transaction)
