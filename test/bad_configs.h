@@ -103,7 +103,7 @@ static const struct bad_config {
      "log_keep_bytes, history_ms, history_bytes, scrub_interval_ms, disk_stall_ms, machine_stall_ms, busy_poll_us, "
      "script_timeout_ms, feature_level_max, "
      "client_timeout_ms, client_stall_ms, client_output_bytes, tracking_bytes, max_request_bytes, max_clients, "
-     "max_memory_bytes, "
+     "max_memory_bytes, max_memory_policy, "
      "present_as, refuse_without_leader, list_all_clients, debug_commands, keyspace_events, slowlog, "
      "latency_threshold_ms, trusted_network, requirepass, unlock_default_user, tls, log"},
 
@@ -267,6 +267,9 @@ static const struct bad_config {
     {WITH(",'client_output_bytes':1048575"),
      "client_output_bytes: 1048575 is not right; write a whole number from 1048576 to 1099511627776"},
     {WITH(",'max_clients':0"), "max_clients: 0 is not right; write a whole number from 1 to 1000000"},
+    {WITH(",'max_memory_policy':'lru'"), "max_memory_policy: 'lru' is not right; write 'noeviction', 'allkeys-lru', "
+                                         "'allkeys-lfu', 'allkeys-lrm', 'allkeys-random', 'volatile-lru', "
+                                         "'volatile-lfu', 'volatile-lrm', 'volatile-random' or 'volatile-ttl'"},
     {WITH(",'max_memory_bytes':'1.5gb'"), "max_memory_bytes: '1.5gb' " SIZE_RIGHT("1048576 to 1099511627776")},
     {WITH(",'max_clients':'1k'"), "max_clients: '1k' is not right; write a whole number from 1 to 1000000"},
     {WITH(",'max_request_bytes':4095"),

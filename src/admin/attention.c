@@ -183,7 +183,7 @@ static void add_alarms(const struct review *review, struct json_object *member)
     if (field_at(figures, "free_bytes") != NULL && (double)free_bytes < 2 * used + SPARE_DISK_BYTES)
         say(review->troubles, "Node %" PRId64 " has only %s free on its disk.", id,
             size_text((uint64_t)free_bytes, text));
-    if (member == review->leader && limit > 0 && used > 0.9 * limit)
+    if (member == review->leader && limit > 0 && used - (double)number_at(figures, "evictable_bytes") > 0.9 * limit)
         say(review->troubles,
             "The data takes more than 90%% of the memory that it may use. At the limit, writes are refused.");
 }

@@ -1,7 +1,7 @@
 /* client_stats.h - the figures about clients and their commands that a service publishes for operators. The figures of
  * the node itself are on its board (base/board.h).
  *
- * Threads:   the clients' thread writes. Any thread may read. Nobody ever waits. */
+ * Threads:   the clients' thread writes, and the store's for evictions. Any thread may read. Nobody ever waits. */
 #ifndef ADMIN_CLIENT_STATS_H
 #define ADMIN_CLIENT_STATS_H
 
@@ -11,10 +11,19 @@
 
 struct client_stats { /* all zeros at first */
     _Atomic uint64_t clients, connections, failed_logins;
+    _Atomic uint64_t maxmemory; /* 0: not set */
+    _Atomic uint64_t evictable_bytes, evicted_keys;
     struct command_times {
         const char *_Atomic name; /* a constant; NULL: the command was never used */
         struct histogram times;
     } commands[STATS_COMMANDS_MAX];
 };
+
+/* Returns how much memory the data may take. capacity: the least that a member has. */
+static inline uint64_t client_stats_limit(const struct client_stats *stats, uint64_t capacity)
+{
+    uint64_t maxmemory = stats->maxmemory;
+    return maxmemory != 0 && maxmemory < capacity ? maxmemory : capacity;
+}
 
 #endif

@@ -223,7 +223,10 @@ static void put_service(struct mailraft_buffer *out, const struct facts *facts)
     static const char COMMANDS[] = "mailraft_command_duration_seconds";
     const struct client_stats *stats = facts->stats;
     put(out, "mailraft_memory_used_bytes", facts->status->memory_bytes, "Memory of the data.");
-    put(out, "mailraft_memory_max_bytes", facts->status->memory_bytes_max, "How much memory the data may take.");
+    put(out, "mailraft_memory_max_bytes", client_stats_limit(stats, facts->status->memory_bytes_max),
+        "How much memory the data may take.");
+    put(out, "mailraft_memory_evictable_bytes", stats->evictable_bytes, "Memory of the keys that may be evicted.");
+    put(out, "mailraft_evicted_keys_total", stats->evicted_keys, "Keys that the cluster has evicted.");
     put(out, "mailraft_connected_clients", stats->clients, "Clients that are connected to this node.");
     put(out, "mailraft_max_clients", facts->clients_max, "How many clients the config and ulimit -n allow.");
     put(out, "mailraft_connections_received_total", stats->connections, "Connections that clients have opened.");

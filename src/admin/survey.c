@@ -157,7 +157,8 @@ static void put_figures(const void *context, const struct status *status, struct
     add_number(figures, "commit_index", status->commit_index);
     add_number(figures, "memory_bytes", status->memory_bytes);
     if (status->memory_bytes_max != UINT64_MAX)
-        add_number(figures, "memory_bytes_max", status->memory_bytes_max);
+        add_number(figures, "memory_bytes_max", client_stats_limit(facts.stats, status->memory_bytes_max));
+    add_number(figures, "evictable_bytes", facts.stats->evictable_bytes);
     add_number(figures, "disk_bytes", status->vitals.log_bytes + status->snapshot.file_bytes);
     uint64_t free_bytes = space_bytes(facts.space);
     if (free_bytes != UINT64_MAX)

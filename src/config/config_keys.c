@@ -172,8 +172,7 @@ static bool refuse_choice(const char *path, struct json_object *value, const cha
     return refuse(path, value, err, "is not right; write %s", words);
 }
 
-/* Returns the bytes of a size as redis.conf writes it, or -1 if the text is none. */
-static int64_t size_of(const char *text)
+int64_t config_size_of(const char *text)
 {
     static const struct {
         const char *name;
@@ -230,7 +229,7 @@ static bool put_value(const struct config_key *key, struct json_object *value, v
         return text[0] != '\0';
     default:
         if (is_size_text(key, value))
-            number = size_of(text);
+            number = config_size_of(text);
         else if (!json_object_is_type(value, json_type_int))
             return false;
         if (number < key->min || number > key->max)

@@ -62,6 +62,9 @@ struct config_key {
 
 #define KEY_IN(type, field) .offset = offsetof(type, field), .size = sizeof((type *)NULL)->field
 
+/* Returns the bytes of a size as redis.conf writes it, or -1 if the text is none. */
+int64_t config_size_of(const char *text);
+
 struct json_object;
 
 /* Returns the object that a text holds, for json_object_put(). The text has a zero behind its `size` bytes. */

@@ -188,3 +188,30 @@ bool dues_first(const struct dues *dues, int64_t *time_ms, uint64_t *hash)
     *hash = dues->pairs[0].hash;
     return true;
 }
+
+bool dues_next(const struct dues *dues, int64_t *time_ms, uint64_t *hash)
+{
+    if (dues == NULL)
+        return false;
+    unsigned place = place_after(dues, (struct due){*time_ms, *hash});
+    if (dues->is_branch)
+        return dues_next(dues->children[place - 1], time_ms, hash) ||
+               (place < dues->count && dues_first(dues->children[place], time_ms, hash));
+    if (place == dues->count)
+        return false;
+    *time_ms = dues->pairs[place].time_ms;
+    *hash = dues->pairs[place].hash;
+    return true;
+}
+
+size_t dues_draw(const struct dues *dues, uint64_t random, uint64_t *hashes, size_t most)
+{
+    if (dues == NULL)
+        return 0;
+    if (dues->is_branch)
+        return dues_draw(dues->children[random % dues->count], random / dues->count, hashes, most);
+    size_t count = most < dues->count ? most : dues->count;
+    for (size_t i = 0; i < count; i++)
+        hashes[i] = dues->pairs[(random % dues->count + i) % dues->count].hash;
+    return count;
+}

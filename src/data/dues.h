@@ -9,6 +9,7 @@
 #define DATA_DUES_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 struct dues;
@@ -18,5 +19,11 @@ void dues_remove(struct dues **dues, int64_t time_ms, uint64_t hash); /* it must
 
 /* Finds the earliest time, and the lowest hash of that time. Returns false if the set is empty. */
 bool dues_first(const struct dues *dues, int64_t *time_ms, uint64_t *hash);
+
+/* Replaces a pair by the next one in the set. Returns false if there is none. */
+bool dues_next(const struct dues *dues, int64_t *time_ms, uint64_t *hash);
+
+/* Copies the hashes of up to `most` neighbours from a random place, and returns how many. */
+size_t dues_draw(const struct dues *dues, uint64_t random, uint64_t *hashes, size_t most);
 
 #endif

@@ -51,6 +51,33 @@ static void announce(const struct keyspace *keyspace, enum key_event event, cons
         observer->see(observer->context, event, keyspace_number(keyspace), key);
 }
 
+static void add_bytes(struct keyspace *keyspace, const struct key *key)
+{
+    size_t bytes = key_memory_bytes(key);
+    keyspace->bytes += bytes;
+    keyspace->expiring_bytes += key->expires ? bytes : 0;
+}
+
+static void subtract_bytes(struct keyspace *keyspace, const struct key *key)
+{
+    size_t bytes = key_memory_bytes(key);
+    keyspace->bytes -= bytes;
+    keyspace->expiring_bytes -= key->expires ? bytes : 0;
+}
+
+uint64_t keyspace_use_hash(const struct keyspace *keyspace, uint64_t hash)
+{
+    return hash ^ keyspace_number(keyspace) * UINT64_C(0x9e3779b97f4a7c15);
+}
+
+static void count_use(const struct keyspace *keyspace, uint64_t hash, bool is_found)
+{
+    struct use_counter *uses = &keyspace->databases->uses;
+    if (hash != uses->last_hash && (is_found || uses->counts_misses) && keyspace_number(keyspace) < DATABASE_COUNT)
+        sketch_count(uses->sketch, keyspace_use_hash(keyspace, hash));
+    uses->last_hash = hash;
+}
+
 /* Finds the pointer that points to a key: a value of the table, or the `next` of another key. The pointer stays
  * where it is until a key is added or removed. Returns NULL if the key is absent. */
 void **keyspace_find_link(const struct keyspace *keyspace, uint64_t hash, struct text name)
@@ -59,6 +86,8 @@ void **keyspace_find_link(const struct keyspace *keyspace, uint64_t hash, struct
     while (link != NULL && *link != NULL && !text_equals(key_name(*link), name))
         link = &((struct key *)*link)->next;
     bool found = link != NULL && *link != NULL;
+    if (keyspace->databases->uses.sketch != NULL)
+        count_use(keyspace, hash, found);
     const struct journal *journal = keyspace->databases->journal;
     if (journal != NULL && journal->looked_up != NULL)
         journal->looked_up(journal->context, keyspace_number(keyspace), name, hash ^ keyspace_number(keyspace),
@@ -145,7 +174,7 @@ void keyspace_link_key(struct keyspace *keyspace, uint64_t hash, struct key *key
     else
         table_add(&keyspace->keys, hash, key);
     keyspace->count++;
-    keyspace->bytes += key_memory_bytes(key);
+    add_bytes(keyspace, key);
     keyspace->digest += key_fingerprint(key, false);
     link_due(keyspace, hash, key);
     link_field_due(keyspace, hash, key);
@@ -159,25 +188,30 @@ void databases_note_removal(struct databases *databases, struct removal removal)
         mailraft_buffer_put(&databases->journal->removals, &removal, sizeof removal);
 }
 
-/* Takes the key at the link out of the tables, and notes its removal. */
-struct key *keyspace_unlink_key(struct keyspace *keyspace, uint64_t hash, void **link)
+/* Takes the key at the link out of the tables, and notes its removal. event: for a key that is not gone. */
+struct key *keyspace_unlink_as(struct keyspace *keyspace, uint64_t hash, void **link, enum key_event event)
 {
     struct key *key = *link;
     struct databases *databases = keyspace->databases;
     unlink_field_due(keyspace, hash, key);
     unlink_due(keyspace, hash, key);
     keyspace->digest -= key_fingerprint(key, false);
-    keyspace->bytes -= key_memory_bytes(key);
+    subtract_bytes(keyspace, key);
     keyspace->count--;
     if (keyspace_number(keyspace) < DATABASE_COUNT)
         databases_note_removal(
             databases, (struct removal){hash ^ keyspace_number(keyspace), key->version, databases->moment.index});
-    announce(keyspace, key_is_gone(keyspace, key) ? KEY_EXPIRED : KEY_REMOVED, key);
+    announce(keyspace, key_is_gone(keyspace, key) ? KEY_EXPIRED : event, key);
     if (key->next == NULL && link == table_find(&keyspace->keys, hash))
         table_remove(&keyspace->keys, hash);
     else
         *link = key->next;
     return key;
+}
+
+struct key *keyspace_unlink_key(struct keyspace *keyspace, uint64_t hash, void **link)
+{
+    return keyspace_unlink_as(keyspace, hash, link, KEY_REMOVED);
 }
 
 /* ---- Keys that are about to change, and that the walk or the journal still needs ---- */
@@ -437,6 +471,11 @@ size_t keyspace_bytes(const struct keyspace *keyspace)
     return keyspace->bytes;
 }
 
+size_t keyspace_expiring_bytes(const struct keyspace *keyspace)
+{
+    return keyspace->expiring_bytes;
+}
+
 size_t keyspace_bytes_of(size_t name_size, size_t value_size, bool expires)
 {
     return key_bytes_of(name_size, value_size, expires) + HASH_ENTRY_BYTES + (expires ? DUE_ENTRY_BYTES : 0);
@@ -462,6 +501,11 @@ struct key *keyspace_find(const struct keyspace *keyspace, struct text name)
 struct lookups databases_lookups(const struct databases *databases)
 {
     return databases->lookups;
+}
+
+void databases_count_uses(struct databases *databases, struct use_counter counter)
+{
+    databases->uses = counter;
 }
 
 void prefetch_add(struct prefetch *keys, const struct keyspace *keyspace, struct text name)
@@ -587,7 +631,7 @@ static void begin_change(struct keyspace *keyspace, uint64_t hash, void **link)
 {
     struct key *key = *link, *next = key->next;
     keyspace->digest -= key_fingerprint(key, false);
-    keyspace->bytes -= key_memory_bytes(key);
+    subtract_bytes(keyspace, key);
     if (!keep_if_needed(keyspace, hash, key))
         return;
     struct key *copy = key_copy(key, key_name(key));
@@ -600,7 +644,7 @@ static struct key *end_change(struct keyspace *keyspace, void **link, uint64_t i
     struct key *key = *link;
     set_version(keyspace, key, index);
     keyspace->digest += key_fingerprint(key, false);
-    keyspace->bytes += key_memory_bytes(key);
+    add_bytes(keyspace, key);
     announce(keyspace, KEY_CHANGED, key);
     return key;
 }

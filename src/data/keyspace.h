@@ -32,6 +32,7 @@
 #define DATA_KEYSPACE_H
 
 #include "data/key.h"
+#include "data/sketch.h"
 #include "mailraft/buffer.h"
 #include "mailraft/machine.h"
 
@@ -92,7 +93,8 @@ enum key_event {
     KEY_RETYPED, /* ... which is this collection */
     KEY_EXPIRED,
     KEYS_CLEARED, /* the key is NULL */
-    KEY_THINNED   /* a change removes fields that are gone; KEY_CHANGED follows */
+    KEY_THINNED,  /* a change removes fields that are gone; KEY_CHANGED follows */
+    KEY_EVICTED
 };
 
 /* An observer learns when keys are added, changed or removed. `see` must not look up or change keys. */
@@ -136,6 +138,7 @@ size_t keyspace_number(const struct keyspace *keyspace);
 size_t keyspace_count(const struct keyspace *keyspace);                      /* how many keys there are */
 size_t keyspace_expiring(const struct keyspace *keyspace);                   /* how many of them have an expiry */
 size_t keyspace_bytes(const struct keyspace *keyspace);                      /* memory of its keys */
+size_t keyspace_expiring_bytes(const struct keyspace *keyspace);             /* ... and of those with an expiry */
 size_t keyspace_bytes_of(size_t name_size, size_t value_size, bool expires); /* memory that one more key would take */
 
 int64_t keyspace_first_expiry_ms(const struct keyspace *keyspace); /* KEY_STAYS: no key has one */
@@ -153,6 +156,15 @@ struct lookups {
 };
 struct lookups databases_lookups(const struct databases *databases);
 struct key *keyspace_peek(const struct keyspace *keyspace, struct text name); /* finds a key without counting that */
+
+/* Counts look-ups in the databases that are not hidden as uses of their keys. Several in a row count once. */
+struct use_counter {
+    struct use_sketch *sketch; /* borrowed; NULL: nothing is counted */
+    bool counts_misses;
+    uint64_t last_hash;
+};
+void databases_count_uses(struct databases *databases, struct use_counter counter);
+uint64_t keyspace_use_hash(const struct keyspace *keyspace, uint64_t hash); /* a key's hash for the sketch */
 
 /* Returns whether a snapshot or a trial may need a key as it is now. */
 bool keyspace_may_keep(const struct keyspace *keyspace, const struct key *key);

@@ -1,4 +1,4 @@
-/* keyspace_state.h - what keyspace.c, journal.c, walk.c and tidy.c share. No other file includes it. */
+/* keyspace_state.h - what keyspace.c, journal.c, walk.c, tidy.c and candidates.c share. No other file includes it. */
 #ifndef DATA_KEYSPACE_STATE_H
 #define DATA_KEYSPACE_STATE_H
 
@@ -16,7 +16,7 @@ struct keyspace {
     struct table keys;           /* hash -> first struct key with this hash */
     struct dues *dues;           /* when they expire (dues.h) */
     struct dues *field_dues;     /* when the first field of each hash expires */
-    size_t count, expiring, bytes;
+    size_t count, expiring, bytes, expiring_bytes;
     uint64_t expiry_sums[2]; /* of the upper and the lower 32 bits of all expiry times; one sum would overflow */
     uint64_t digest;         /* of the keys (fingerprint.h) */
 };
@@ -63,6 +63,7 @@ struct databases {
     size_t looks;             /* at removals, during the present entry */
     uint64_t digest;          /* of the secret and the removals (fingerprint.h) */
     struct lookups lookups;
+    struct use_counter uses;
 };
 
 /* ---- keyspace.c ---- */
@@ -70,6 +71,7 @@ struct databases {
 void **keyspace_find_link(const struct keyspace *keyspace, uint64_t hash, struct text name);
 void keyspace_link_key(struct keyspace *keyspace, uint64_t hash, struct key *key);
 struct key *keyspace_unlink_key(struct keyspace *keyspace, uint64_t hash, void **link);
+struct key *keyspace_unlink_as(struct keyspace *keyspace, uint64_t hash, void **link, enum key_event event);
 void keyspace_release_key(struct keyspace *keyspace, uint64_t hash, struct key *key);
 void databases_note_removal(struct databases *databases, struct removal removal);
 bool key_has_gone_fields(const struct keyspace *keyspace, const struct key *key);

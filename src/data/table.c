@@ -224,6 +224,22 @@ void *table_next(const struct table *table, uint64_t *hash)
     return ++*hash != 0 ? table_first(table, hash) : NULL;
 }
 
+size_t table_draw(const struct table *table, uint64_t random, uint64_t *hashes, size_t most)
+{
+    if (table->directory == NULL)
+        return 0;
+    const struct table_page *page = page_of(table, random);
+    size_t count = 0, step = random / SLOT_COUNT | 1; /* an odd one meets all slots, and favours none behind a gap */
+    for (size_t i = 0; i < SLOT_COUNT && count < most; i++) {
+        const struct slot *slot = &page->slots[(random + i * step) % SLOT_COUNT];
+        if (slot->value == NULL)
+            continue;
+        __builtin_prefetch(slot->value);
+        hashes[count++] = slot->hash;
+    }
+    return count;
+}
+
 void table_prefetch(const struct table *table, uint64_t hash)
 {
     if (table->directory != NULL)

@@ -17,6 +17,7 @@
 #ifndef DATA_TABLE_H
 #define DATA_TABLE_H
 
+#include <stddef.h>
 #include <stdint.h>
 
 #define TABLE_BYTES_LEAST 1088 /* the memory of a table with one page */
@@ -36,6 +37,9 @@ void table_clear(struct table *table);                           /* removes all 
  * *hash, and return its value. They return NULL if there is none. */
 void *table_first(const struct table *table, uint64_t *hash);
 void *table_next(const struct table *table, uint64_t *hash);
+
+/* Copies up to `most` hashes from a random page, and returns how many. Begins to load what their values point to. */
+size_t table_draw(const struct table *table, uint64_t random, uint64_t *hashes, size_t most);
 
 /* Begins to load the slot of a hash into the processor's cache. */
 void table_prefetch(const struct table *table, uint64_t hash);

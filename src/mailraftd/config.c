@@ -68,6 +68,7 @@ static const struct config_key TOP[] = {
     {"max_request_bytes", KEY_SIZE, TO(service.sessions.request_bytes_max), 4096, 64 * CONFIG_MIB},
     {"max_clients", KEY_WHOLE, TO(service.clients.connections_max), 1, CONFIG_CLIENTS_MAX, 10000},
     {"max_memory_bytes", KEY_SIZE, TO(node.memory_bytes_max), CONFIG_MIB, CONFIG_CACHE_BYTES_MAX},
+    {"max_memory_policy", KEY_CHOICE, TO(service.sessions.first.policy), .choices = POLICY_NAMES},
     {"present_as", KEY_CHOICE, TO(service.sessions.present_as), .choices = PRESENTATIONS},
     {"refuse_without_leader", KEY_FLAG, TO(service.sessions.refuse_without_leader)},
     {"list_all_clients", KEY_FLAG, TO(service.sessions.list_all_clients)},
@@ -215,6 +216,8 @@ static void complete(struct config *config)
         sessions->script_timeout_us = at_most(SCRIPT_TIMEOUT_US, node->machine_stall_us / 2);
     sessions->id = node->id;
     sessions->first.is_set = true;
+    sessions->first.is_alone = node->members.count == 1;
+    sessions->first.needs_maxmemory = sessions->first.is_alone && node->memory_bytes_max == 0;
     strcpy(sessions->cluster_name, node->cluster_name);
     sessions->members = node->members;
     sessions->client = self->client.port != 0 ? self->client : clients->listen;
@@ -295,6 +298,7 @@ bool config_take(struct json_object *object, const char *path, raft_id id, struc
         return false;
     complete(config);
     config->service.sessions.first.has_events = json_object_object_get_ex(object, "keyspace_events", NULL);
+    config->service.sessions.first.has_policy = json_object_object_get_ex(object, "max_memory_policy", NULL);
     return check_listen(config, err) && check_numbers(config, err) && check_events(config, err);
 }
 

@@ -351,6 +351,16 @@ static bool translate_addresses(struct translation *work)
 
 /* ---- The rest ---- */
 
+static bool translate_policy(struct translation *work)
+{
+    if (value_of(work, "maxmemory-policy") == NULL)
+        return true;
+    int policy = choose(work, "maxmemory-policy", POLICY_NAMES);
+    if (policy >= 0)
+        put(work, "max_memory_policy", json_object_new_string(POLICY_NAMES[policy]));
+    return policy >= 0;
+}
+
 static bool translate_data(struct translation *work)
 {
     static const char *const DEBUGGERS[] = {"no", "yes", "local", NULL};
@@ -410,7 +420,7 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
     put_history(&work);
     bool good = check_refused(&work) && translate_dir(&work) && translate_process(&work) && translate_password(&work) &&
                 translate_tls(&work) && translate_addresses(&work) && translate_data(&work) &&
-                (config_take(work.object, NULL, 0, config, err) || blame(conf, err));
+                translate_policy(&work) && (config_take(work.object, NULL, 0, config, err) || blame(conf, err));
     if (good)
         credentials_draw(&config->cluster_secret);
     if (!good || !(credentials_open(config, err) || blame(conf, err))) {

@@ -372,6 +372,7 @@ static void print_changes(void *context, struct rewind_moment moment, struct tex
             enum key_event event = report.body.bytes[1];
             events[report.body.bytes[0]] = event == KEY_REMOVED   ? "deleted"
                                            : event == KEY_EXPIRED ? "expired"
+                                           : event == KEY_EVICTED ? "evicted"
                                                                   : "wrote";
         }
     }

@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "redis/configuring/config_commands.h"
+#include "redis/configuring/evictor.h"
 #include "redis/operating/client_commands.h"
 #include "redis/operating/raft_commands.h"
 #include "redis/operating/saving.h"
@@ -24,6 +25,7 @@
 #include "redis/finding/outage.h"
 #include "redis/queue/precedence.h"
 #include "redis/queue/queue.h"
+#include "redis/queue/throttle.h"
 #include "redis/operating/roll_call.h"
 #include "redis/session.h"
 #include "redis/statistics/statistics.h"
@@ -92,6 +94,7 @@ struct sessions *sessions_new(const struct sessions_settings *settings, const st
     subscriptions_init(sessions);
     tracking_init(sessions);
     sweeper_init(sessions);
+    evictor_init(sessions);
     accounts_init(sessions);
     config_set_first(sessions);
     return sessions;
@@ -128,6 +131,7 @@ void sessions_free(struct sessions *sessions)
     subscriptions_fini(sessions);
     tracking_fini(sessions);
     sweeper_fini(sessions);
+    evictor_fini(sessions);
     accounts_fini(sessions);
     acl_log_free(sessions->denials);
     precedence_fini(sessions);
@@ -324,7 +328,7 @@ static void take_status(struct sessions *sessions, const struct status *status)
 
 static void take_report(struct sessions *sessions, const struct report *report)
 {
-    if (sessions->settings.is_portless)
+    if (sessions->settings.is_portless || report->kind == REPORT_MEMORY) /* that one only begins a round */
         return;
     if (report->kind == REPORT_GAP) {
         blocked_wake_all(sessions);
@@ -408,6 +412,8 @@ static void gathered(void *context)
     let_gather(sessions);
     if (precedence_has_moved(sessions))
         send_held(sessions);
+    throttle_go_on(sessions);
+    evictor_check(sessions);
     errands_send(sessions);
     convoy_send(sessions);
 }
@@ -457,7 +463,7 @@ static int64_t deadline_us(void *context)
     int64_t until_us =
         clock_earlier(clock_earlier(sessions->timers_us, outage_due_us(sessions)), gathering_due_us(sessions));
     until_us = clock_earlier(clock_earlier(until_us, subscriptions_due_us(sessions)), convoy_due_us(sessions));
-    until_us = clock_earlier(until_us, time_out_us(sessions));
+    until_us = clock_earlier(clock_earlier(until_us, time_out_us(sessions)), throttle_due_us(sessions));
     if (sessions->resume_us != 0)
         until_us = clock_earlier(until_us, sessions->resume_us);
     if (sessions->status_asked_us != 0)

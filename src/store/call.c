@@ -169,7 +169,7 @@ static bool has_room_for_arguments(const struct store_call *call)
     size_t bytes = databases_bytes(call->databases);
     for (size_t i = 0; i < call->count; i++)
         bytes += 4 * (call->arguments[i].size + TREE_LEAF_BYTES);
-    return bytes <= call->limit;
+    return bytes <= store_ceiling(call);
 }
 
 struct collection *store_open_in_place(struct store_call *call, enum value_type type)
@@ -520,13 +520,38 @@ uint64_t store_with_reserve(uint64_t limit)
     return limit <= UINT64_MAX - reserve ? limit + reserve : UINT64_MAX;
 }
 
+static uint64_t with_credit(const struct store_call *call, uint64_t limit)
+{
+    return limit <= UINT64_MAX - call->credit_bytes ? limit + call->credit_bytes : UINT64_MAX;
+}
+
+uint64_t store_ceiling(const struct store_call *call)
+{
+    return with_credit(call, maxmemory_limit(&call->maxmemory, call->limit));
+}
+
+void store_lift_limit(struct store_call *call)
+{
+    call->limit = UINT64_MAX;
+    call->maxmemory.bytes = 0;
+}
+
+/* A lowered maxmemory may lie far below the data. So the reserve of workers lies above the capacity. Only its
+ * first quarter, which producers can reach, lies above maxmemory. */
+static uint64_t ceiling_with_reserve(const struct store_call *call)
+{
+    uint64_t base =
+        call->is_spared || call->reserve_quarters > 1 ? call->limit : maxmemory_limit(&call->maxmemory, call->limit);
+    uint64_t reserve = store_with_reserve(base) - base;
+    return with_credit(call, base + (call->is_spared ? reserve : reserve / 4 * call->reserve_quarters));
+}
+
 /* Cleared keyspaces never take room from the data. But both together must fit, too: otherwise one transaction that
  * fills and clears the databases again and again could use up the memory of all nodes. */
 static bool has_room(const struct store_call *call, size_t bytes)
 {
     size_t held = databases_bytes(call->databases);
-    uint64_t reserve = store_with_reserve(call->limit) - call->limit;
-    uint64_t limit = call->limit + (call->is_spared ? reserve : reserve / 4 * call->reserve_quarters);
+    uint64_t limit = ceiling_with_reserve(call);
     if (held > limit || bytes > limit - held)
         return false;
     databases_limit_waste(call->databases, limit - held - bytes);

@@ -71,7 +71,9 @@ struct store_call {
     int64_t time_us;              /* the cluster's time of the entry or the read */
     int64_t wall_offset_us;       /* add it to time_us to get the wall clock's time */
     uint32_t feature_level;       /* the level in force (store/feature.h) */
-    uint64_t limit;               /* databases_bytes() must not grow beyond this */
+    uint64_t limit;               /* databases_bytes() must not grow beyond this capacity ... */
+    struct maxmemory maxmemory;   /* ... nor beyond the limit of these settings, ... */
+    size_t credit_bytes;          /* ... except by this much, which can be evicted afterwards */
     unsigned reserve_quarters;    /* every operation may also use this much of the reserve (store_with_reserve) */
     uint64_t random;              /* random bits. For a log entry they are the same on every node */
     uint64_t visited;             /* the work of this request's reads so far (work.h) */
@@ -90,6 +92,7 @@ struct store_call {
     struct text user;             /* as the request's stamp names it; empty if there is none */
 
     struct store_figures *figures; /* NULL: hits and misses are not counted */
+    struct use_sketch *uses;       /* NULL: the uses of keys are not counted */
     struct leases *leases;         /* NULL except in a query, and in an entry that is applied for good */
 };
 
@@ -256,6 +259,10 @@ bool store_check_disks(enum mailraft_room room, bool grows, size_t size, struct 
 /* Returns a limit plus its *reserve*. Workers must be able to empty a full store, and need a little memory for that. So
  * from FEATURE_ANSWERS on, the reserve is open to the operations that Redis allows at its limit. */
 uint64_t store_with_reserve(uint64_t limit);
+
+/* Returns how large an operation may make the data without any reserve. */
+uint64_t store_ceiling(const struct store_call *call);
+void store_lift_limit(struct store_call *call); /* lets the call use any memory */
 
 /* Checks that the data may grow by this many bytes. The error is Redis's -OOM. */
 bool store_may_grow(struct store_call *call, size_t bytes);

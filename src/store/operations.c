@@ -3,7 +3,17 @@
 #include "base/board.h"
 #include "store/feature.h"
 
-enum { WRITES = 0, READS = 1, GROWS = 2, TRIED = 4, ANY_KEY = 8, PUBLISHES = 16, BLOCKS = 32, FOR_NODE = 64 };
+enum {
+    WRITES = 0,
+    READS = 1,
+    GROWS = 2,
+    TRIED = 4,
+    ANY_KEY = 8,
+    PUBLISHES = 16,
+    BLOCKS = 32,
+    FOR_NODE = 64,
+    PEEKS = 128
+};
 enum { PLAIN = 0 };
 #define TYPE_ANY TYPE_COUNT
 
@@ -21,6 +31,7 @@ const struct store_operation STORE_OPERATIONS[STORE_OP_LAST + 1] = {
                 .all_keys = (ANY_KEY & (kind)) != 0,                                                                   \
                 .publishes = (PUBLISHES & (kind)) != 0,                                                                \
                 .is_for_node = (FOR_NODE & (kind)) != 0,                                                               \
+                .peeks = (PEEKS & (kind)) != 0,                                                                        \
                 .blocks = (BLOCKS & (kind)) != 0},
 #include "store/operations.def"
 };
@@ -67,6 +78,9 @@ void store_run(enum store_op op, struct store_call *call)
     int words = (int)call->count + 1;
     bool is_counted = operation->read && call->figures != NULL;
     struct lookups before = is_counted ? databases_lookups(call->databases) : (struct lookups){0, 0};
+    bool is_use = call->uses != NULL && !operation->peeks && !operation->is_for_node && !operation->script;
+    if (is_use)
+        databases_count_uses(call->databases, (struct use_counter){call->uses, .counts_misses = operation->read});
     call->op = op;
     call->answer_began = call->out->size;
     call->is_read = operation->read;
@@ -80,6 +94,8 @@ void store_run(enum store_op op, struct store_call *call)
         operation->run(call);
     while (call->opened != NULL)
         store_close(call);
+    if (is_use)
+        databases_count_uses(call->databases, (struct use_counter){.sketch = NULL});
     if (is_counted)
         count_lookups(call, before);
 }

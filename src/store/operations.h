@@ -28,6 +28,7 @@ struct store_operation {
     bool publishes; /* PUBLISHES: the operation is an effect of a trial, although it changes no key */
     bool blocks;    /* BLOCKS: the operation may call store_block() */
     bool script;    /* TRIED: only the leader runs the operation, in a trial. It is never logged */
+    bool peeks;     /* PEEKS: the operation only inspects its keys, which is no use of them for eviction */
 
     bool is_for_node; /* FOR_NODE: a node asks for itself, so no user is checked (stored_users.h) */
 };

@@ -223,7 +223,8 @@ static void check_settled(struct store_contents *contents, struct cursor *cursor
 {
     const uint8_t *settled = take(cursor, STORE_SETTLED_BYTES);
     if (settled != NULL)
-        contents->settled = (struct store_settled){bytes_get_u64(settled), bytes_get_u64(settled + 8), settled + 16};
+        contents->settled = (struct store_settled){
+            .limit = bytes_get_u64(settled), .random = bytes_get_u64(settled + 8), .secret = settled + 16};
 }
 
 static void check_tried(struct store_contents *contents, struct cursor *cursor)

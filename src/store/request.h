@@ -24,8 +24,8 @@
  *                00 00 00 00 ...                the rest of the request, as above
  *
  * Tried:     the effects of a trial (trial.h) are a settled transaction with the flag STORE_TRIED. It may use the
- *            keyspaces of scripts. Its limit says how much memory the data may take *before* it runs. STORE_TRIED_BYTES
- *            follow the secret:
+ *            keyspaces of scripts. Its limit says how much memory the data may take *before* it runs. In the place of
+ *            the random bits it has the usual limit, or 0 below FEATURE_EVICTION. STORE_TRIED_BYTES follow the secret:
  *
  *                09 00 00 00 00 00 00 00   u64  the last entry that the trial has seen
  *                (8 bytes)                 i64  the cluster's time of the trial, microseconds
@@ -47,7 +47,11 @@
 #include "store/store.h"
 
 struct store_settled { /* what the leader adds to a request */
-    uint64_t limit, random;
+    uint64_t limit;
+    union {
+        uint64_t random;
+        uint64_t capacity; /* in the effects of a trial */
+    };
     const uint8_t *secret; /* KEYSPACE_SECRET_BYTES */
 };
 

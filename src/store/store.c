@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 #include <string.h>
 
+#include "admin/client_stats.h"
 #include "base/board.h"
 #include "base/buffer.h"
 #include "base/bytes.h"
@@ -16,6 +17,7 @@
 #include "data/tidy.h"
 #include "data/walk.h"
 #include "store/waiting/channels.h"
+#include "store/eviction/eviction.h"
 #include "store/feature.h"
 #include "store/scripts/functions.h"
 #include "store/users/known_users.h"
@@ -36,6 +38,12 @@ struct store {
     atomic_bool reports_changes; /* any thread may write it ... */
     atomic_bool counts_logged;   /* ... and this: store_count_logged_reads() */
     struct store_figures figures;
+    struct client_stats *stats; /* NULL: none */
+    struct {
+        _Atomic enum eviction_policy policy;
+        atomic_bool needs_maxmemory;
+        _Atomic uint64_t bytes, declared, evicted;
+    } shown; /* `maxmemory`, for other threads */
     struct running_function running;
     struct known_users *users;
     struct leases *leases;
@@ -50,7 +58,12 @@ struct store {
     struct load *load;              /* the snapshot that restore() reads; NULL: none */
     struct trial trial;
     struct news news;
-    struct collection ready; /* for waiters.h; empty between entries */
+    struct collection ready;    /* for waiters.h; empty between entries */
+    struct maxmemory maxmemory; /* as of the last entry that was applied for good */
+    bool has_new_settings;      /* KEYSPACE_SETTINGS may have changed since */
+    uint64_t capacity;          /* of the present entry; UINT64_MAX: it has executed no request */
+    uint64_t last_capacity;     /* of the last one that has */
+    struct use_sketch uses;     /* empty unless the policy needs it */
 };
 
 /* Answers a request that could not be read. */
@@ -74,16 +87,19 @@ static struct store_settled settle(const struct store *store, const struct mailr
                                   .secret = atomic_load(&store->has_secret) ? none : proposal->random + 8};
 }
 
-/* Checks the disks and the memory. The commands of scripts are checked one by one, in the trial. */
-static bool check_room(const struct mailraft_proposal *proposal, const struct store_contents *contents,
-                       struct mailraft_buffer *answer)
+/* Checks the disks and the memory. The commands of scripts are checked one by one, in the trial. With a policy,
+ * commands that are not applied yet do not count, because their keys may be evictable. */
+static bool check_room(const struct store *store, const struct mailraft_proposal *proposal,
+                       const struct store_contents *contents, struct mailraft_buffer *answer)
 {
     if ((contents->needs_trial && !contents->changes) || leases_is_end(*contents))
         return true;
     if (!store_check_disks(proposal->room, contents->grows, proposal->size, answer))
         return false;
-    if (!contents->grows || (proposal->memory_bytes <= proposal->memory_bytes_max &&
-                             proposal->size <= proposal->memory_bytes_max - proposal->memory_bytes))
+    struct maxmemory settings = store_maxmemory(store);
+    uint64_t limit = maxmemory_limit(&settings, proposal->memory_bytes_max);
+    uint64_t held = maxmemory_evicts(&settings) ? store->figures.fixed_bytes : proposal->memory_bytes;
+    if (!contents->grows || (held <= limit && proposal->size <= limit - held))
         return true;
     reply_put_error(answer, "OOM command not allowed when used memory > 'maxmemory'.");
     return false;
@@ -126,7 +142,7 @@ static bool prepare(void *context, const struct mailraft_proposal *proposal, str
         mailraft_buffer_put(command, STORE_RENEWED, strlen(STORE_RENEWED));
         return false;
     }
-    if (!check_room(proposal, &contents, command))
+    if (!check_room(store, proposal, &contents, command))
         return false;
     struct store_settled settled = settle(store, proposal);
     store_request_settle(proposal->request, proposal->size, &settled, command);
@@ -227,6 +243,7 @@ static void see_key(void *context, enum key_event event, size_t database, const 
     }
     if (store->news.has_changes && database < DATABASE_COUNT)
         report_change(store, event, database, key);
+    store->has_new_settings |= database == KEYSPACE_SETTINGS;
     if (database == KEYSPACE_SETTINGS && key != NULL)
         known_users_note(store->users, key_name(key));
     if (database >= DATABASE_COUNT && store->last.feature_level >= FEATURE_QUIET && store->trial.databases == NULL)
@@ -238,6 +255,8 @@ static void see_key(void *context, enum key_event event, size_t database, const 
         news_put_event(&store->news, EVENT_NEW, "new", database, key_name(key));
     if (event == KEY_EXPIRED && database < DATABASE_COUNT)
         notify_expired(store, database, key);
+    if (event == KEY_EVICTED)
+        news_put_event(&store->news, EVENT_EVICTED, "evicted", database, key_name(key));
 }
 
 /* Runs all operations. If they are too much work, takes back their changes, their answers, their news, and what they
@@ -320,7 +339,21 @@ static struct store_call call_for(struct store *store, const struct store_conten
                                .feature_level = store->last.feature_level,
                                .user = contents->stamp.name,
                                .limit = contents->settled.limit,
+                               .maxmemory = store->maxmemory,
                                .random = contents->settled.random};
+}
+
+/* Lets a call count hits, misses and uses. */
+static void let_count(struct store *store, struct store_call *call)
+{
+    call->figures = &store->figures;
+    call->uses = policy_counts_uses(store->maxmemory.policy) ? &store->uses : NULL;
+}
+
+static void give_credit(const struct store *store, struct store_call *call, uint64_t capacity)
+{
+    if (maxmemory_evicts(&store->maxmemory))
+        call->credit_bytes = eviction_credit(store->databases, &store->maxmemory, capacity);
 }
 
 /* ---- Trials: on the leader, for requests with scripts ---- */
@@ -345,11 +378,12 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
     struct store_contents contents;
     bool is_valid = store_contents_read(&contents, command, size, true);
     assert(is_valid); /* prepare() has made it */
-    if (!trial_join(&store->trial, &contents))
-        return MAILRAFT_POSTPONED;
     struct store_call call = call_for(store, &contents, store->trial.given.time_us, answer);
+    give_credit(store, &call, call.limit);
+    if (!trial_join(&store->trial, &contents, &call))
+        return MAILRAFT_POSTPONED;
     call.wall_offset_us = store->trial.given.wall_offset_us;
-    call.figures = &store->figures;
+    let_count(store, &call);
     call.scripts = store->scripts;
     trial_serve(&store->trial, call);
     struct trial_mark mark = trial_mark(&store->trial);
@@ -402,7 +436,9 @@ static void repeat_trial(struct store *store, struct store_contents *contents, u
     databases_set_moment(store->databases, (struct moment){index, call.time_us});
     call.index = index;
     call.wall_offset_us = contents->tried.wall_offset_us;
-    call.limit = UINT64_MAX;
+    call.random = 0;
+    store_lift_limit(&call);
+    store->capacity = contents->settled.capacity;
     call.is_repeated = true;
     contents->watches = 0;
     run(store, contents, &call);
@@ -450,7 +486,10 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
         put_read_error(out, &contents);
     } else if ((contents.flags & STORE_TRIED) == 0) {
         struct store_call call = call_for(store, &contents, entry->time_us, out);
-        call.figures = store->counts_logged ? &store->figures : NULL;
+        store->capacity = call.limit;
+        give_credit(store, &call, call.limit);
+        if (store->counts_logged)
+            let_count(store, &call);
         call.leases = store->trial.databases == NULL ? store->leases : NULL;
         call.index = store->news.command_index = entry->index;
         run(store, &contents, &call);
@@ -466,10 +505,13 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
 
 static void serve_waiters(struct store *store, const struct mailraft_entry *entry)
 {
+    if (collection_is_empty(&store->ready))
+        return;
     struct store_call call =
         call_for(store, &(struct store_contents){.settled.limit = UINT64_MAX}, entry->time_us, &store->scratch);
     call.index = entry->index;
     call.ready = &store->ready;
+    give_credit(store, &call, store->capacity);
     waiters_serve(&call);
 }
 
@@ -479,15 +521,55 @@ static bool change_data(struct store *store, const struct mailraft_entry *entry,
 {
     int64_t passed_us = entry->time_us - databases_moment(store->databases).time_us;
     bool is_tried = entry->size > 0 && (*(const uint8_t *)entry->command & STORE_TRIED) != 0;
+    bool evicts = maxmemory_evicts(&store->maxmemory);
+    size_t bytes_before = evicts ? databases_bytes(store->databases) : 0;
+    store->capacity = UINT64_MAX;
     if (is_tried && !execute(store, entry, err))
         return false;
     databases_set_moment(store->databases, (struct moment){entry->index, entry->time_us});
     databases_tidy(store->databases, passed_us);
     bool is_known = entry->command == NULL || is_tried || execute(store, entry, err);
-    if (!collection_is_empty(&store->ready))
-        serve_waiters(store, entry);
+    serve_waiters(store, entry);
+    if (evicts) {
+        eviction_backstop(store->databases, &store->maxmemory, store->capacity, bytes_before);
+        serve_waiters(store, entry); /* an evicted stream ends XREADGROUP */
+    }
     databases_tidy_fields(store->databases, passed_us);
     return is_known;
+}
+
+static void note_evictable(struct store *store, size_t bytes)
+{
+    size_t evictable = eviction_bytes(store->databases, &store->maxmemory), key_count = 0;
+    atomic_store_explicit(&store->figures.evictable_bytes, evictable, memory_order_relaxed);
+    atomic_store_explicit(&store->figures.fixed_bytes, bytes - evictable, memory_order_relaxed);
+    if (store->stats != NULL)
+        atomic_store_explicit(&store->stats->evictable_bytes, evictable, memory_order_relaxed);
+    if (!policy_counts_uses(store->maxmemory.policy))
+        return;
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        key_count += keyspace_count(databases_at(store->databases, i));
+    sketch_fit(&store->uses, key_count);
+}
+
+static void load_maxmemory(struct store *store)
+{
+    struct maxmemory old = store->maxmemory, settings = maxmemory_load(store->databases);
+    store->maxmemory = settings;
+    store->has_new_settings = false;
+    store->shown.policy = settings.policy;
+    store->shown.needs_maxmemory = settings.needs_maxmemory;
+    store->shown.bytes = settings.bytes;
+    store->shown.declared = settings.declared;
+    store->shown.evicted = settings.evicted;
+    if (store->stats != NULL) {
+        store->stats->maxmemory = settings.bytes;
+        store->stats->evicted_keys = settings.evicted;
+    }
+    if (!policy_counts_uses(settings.policy))
+        sketch_fini(&store->uses);
+    if (settings.policy != old.policy || settings.bytes != old.bytes)
+        news_put(&store->news, (struct report){.kind = REPORT_MEMORY});
 }
 
 static bool apply_one(struct store *store, const struct mailraft_entry *entry, struct mailraft_error *err)
@@ -502,6 +584,10 @@ static bool apply_one(struct store *store, const struct mailraft_entry *entry, s
     store->last = (struct snapshot_codec_head){entry->wall_offset_us, entry->feature_level};
     bool is_known = change_data(store, entry, err);
     known_users_follow(store->users, store->databases);
+    if (store->has_new_settings)
+        load_maxmemory(store);
+    if (store->capacity != UINT64_MAX)
+        store->last_capacity = store->capacity;
     return is_known;
 }
 
@@ -529,6 +615,7 @@ static void note_figures(struct store *store, size_t bytes)
                           memory_order_relaxed);
     if (bytes > store->figures.peak_bytes)
         store->figures.peak_bytes = bytes;
+    note_evictable(store, bytes);
 }
 
 static bool apply(void *context, const struct mailraft_entry *const *entries, size_t count,
@@ -550,6 +637,9 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
                                    .snapshot_bytes = databases_walk_bytes(store->databases),
                                    .digest = databases_digest(store->databases)};
     note_figures(store, standing->memory_bytes);
+    if (store->figures.evictable_bytes > 0 && store->counts_logged &&
+        standing->memory_bytes > maxmemory_limit(&store->maxmemory, store->last_capacity))
+        news_put(&(struct news){.out = entries[count - 1]->news}, (struct report){.kind = REPORT_MEMORY});
     return true;
 }
 
@@ -611,7 +701,7 @@ static void read_one(void *context, const void *query, size_t size, int64_t time
         return;
     }
     struct store_call call = call_for(store, &contents, time_us, reply);
-    call.figures = &store->figures;
+    let_count(store, &call);
     call.leases = store->leases;
     call.random = next_random(store);
     run(store, &contents, &call);
@@ -649,6 +739,7 @@ static void replace_databases(struct store *store, struct databases *databases)
     known_users_save(store->users, databases);
     atomic_store(&store->has_secret, databases_secret(databases) != NULL);
     leases_load(store->leases, databases);
+    load_maxmemory(store);
     note_figures(store, databases_bytes(databases));
 }
 
@@ -721,6 +812,17 @@ const struct store_figures *store_figures(const struct store *store)
     return &store->figures;
 }
 
+struct maxmemory store_maxmemory(const struct store *store)
+{
+    return (struct maxmemory){store->shown.policy, store->shown.needs_maxmemory, store->shown.bytes,
+                              store->shown.declared, store->shown.evicted};
+}
+
+void store_publish_to(struct store *store, struct client_stats *stats)
+{
+    store->stats = stats;
+}
+
 void store_count_logged_reads(struct store *store, bool wanted)
 {
     atomic_store(&store->counts_logged, wanted);
@@ -740,6 +842,7 @@ void store_free(struct store *store)
     memory_free(store->arguments);
     buffer_fini(&store->scratch);
     load_abandon(store->load);
+    sketch_fini(&store->uses);
     leases_free(store->leases);
     known_users_free(store->users);
     mutex_fini(&store->running.mutex);

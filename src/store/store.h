@@ -14,14 +14,14 @@
  *            A node on which nobody waits for the answer does not build it, and runs no reads.
  * Memory:    the leader logs a limit with each request: the smallest of all members. An operation that would grow the
  *            data beyond it is answered with -OOM, on every node alike. If the store is full already, the leader does
- *            not log such a request at all.
+ *            not log such a request at all. With a policy, keys are evicted instead (eviction/eviction.h).
  * Levels:    each operation has a feature level (operations.def), and databases other than 0 need FEATURE_DATABASES.
  *            `prepare` refuses a request that needs a higher level than the one in force. If an entry holds something
  *            that this program does not know, `apply` fails, and the node stops.
  * Leases:    the store forgets the waiters and subscribers of a node that is silent for STORE_LEASE_MS (leases.h).
  * Users:     a request whose user has changed since its node checked it is not executed (stored_users.h).
  * Scripts:   a request with a script is not logged. The leader runs it in a trial, and logs what it did (trial.h).
- * Threads:   as machine.h says. `prepare` runs beside the other functions, and shares with them three atomic
+ * Threads:   as machine.h says. `prepare` runs beside the other functions, and shares with them some atomic
  *            variables, the function that runs, and the table of leases. */
 #ifndef STORE_STORE_H
 #define STORE_STORE_H
@@ -29,6 +29,7 @@
 #include "data/keyspace.h"
 #include "lua/interpreter.h"
 #include "mailraft/machine.h"
+#include "store/eviction/maxmemory.h"
 
 #define REDIS_VERSION "7.4.0" /* whose commands clients can expect */
 
@@ -124,10 +125,21 @@ struct store_figures {
     _Atomic uint64_t peak_bytes;      /* the most memory that all data have taken */
     _Atomic uint64_t applied_index;   /* of the last entry that the data hold */
     _Atomic uint64_t lua_bytes;       /* the memory of Lua after the last trial */
+    _Atomic uint64_t evictable_bytes; /* the part of `bytes` that the policy allows to evict ... */
+    _Atomic uint64_t fixed_bytes;     /* ... and the rest */
     struct running_function *running; /* functions.h */
 };
 
 const struct store_figures *store_figures(const struct store *store);
+
+/* Returns the settings as this node has applied them. Any thread may call this. During a change, some fields may be
+ * newer than others. */
+struct maxmemory store_maxmemory(const struct store *store);
+
+struct client_stats; /* admin/client_stats.h */
+
+/* Lets the store publish its figures about evictions. Call it before the node runs. stats: borrowed; NULL: none. */
+void store_publish_to(struct store *store, struct client_stats *stats);
 
 /* Sets whether reads in the log count as hits and misses. Only the leader wants that, because a client's own node runs
  * them, too. Any thread may call this. */

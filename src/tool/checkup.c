@@ -233,7 +233,7 @@ static void check_data_size(struct checkup *checkup)
     int64_t used = number_at(figures, "memory_bytes"), limit = number_at(figures, "memory_bytes_max");
     if (figures == NULL)
         miss(checkup, 0);
-    if (limit > 0 && (double)used > MEMORY_FULL * (double)limit)
+    if (limit > 0 && (double)(used - number_at(figures, "evictable_bytes")) > MEMORY_FULL * (double)limit)
         find(checkup, 0, "Delete data, or raise max_memory_bytes on all members.",
              "The data takes %s of %s. At the limit, writes are refused.", size_text((uint64_t)used, used_text),
              size_text((uint64_t)limit, limit_text));

@@ -44,6 +44,7 @@ static void add_viewer(struct json_object *member, const struct json_object *ros
     add_flag(figures, "leads", leads);
     if (info_number(info, "\nmaxmemory:") > 0) {
         add_number(figures, "memory_bytes", info_number(info, "\nused_memory:"));
+        add_number(figures, "evictable_bytes", info_number(info, "\nmem_evictable:"));
         add_number(figures, "memory_bytes_max", info_number(info, "\nmaxmemory:"));
     }
     JSON_FOR_EACH (line, roster) {

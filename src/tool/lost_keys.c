@@ -112,7 +112,7 @@ bool lost_keys_compare(struct lost_keys *keys, struct rewinding *present)
 
 /* ---- Step 2: the changes since ---- */
 
-/* A key that was written, and then lost in another flush, is missing: nobody has chosen to delete that very key. */
+/* A key that was written, and then evicted or lost in another flush, is missing: nobody has chosen to delete it. */
 void lost_keys_see(struct lost_keys *keys, struct text news)
 {
     struct lost_key lost;

@@ -9,6 +9,8 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
+#include "config/config_keys.h"
+#include "redis/configuring/evictor.h"
 #include "redis/users/acl_log.h"
 #include "redis/statistics/latency.h"
 #include "redis/commands/local_commands.h"
@@ -21,7 +23,11 @@
 
 #define VALUE_BYTES_MAX       320 /* the final zero included */
 #define CLIENT_TIMEOUT_MS_MAX (60 * 60 * 1000)
-#define EVENTS                "notify-keyspace-events" /* the only setting of the whole cluster: the store has it */
+
+/* The settings of the whole cluster. The store has them, and their `set` only checks a value. */
+#define EVENTS    "notify-keyspace-events"
+#define MAXMEMORY "maxmemory"
+#define POLICY    "maxmemory-policy"
 
 struct setting {
     const char *name;
@@ -167,6 +173,31 @@ static const char *check_events(struct sessions *sessions, struct text value)
     return channels_are_events(value) ? NULL : "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
 }
 
+/* Returns -1 if the value is no size. */
+static int64_t size_in(struct text value)
+{
+    char text[32] = "";
+    if (value.size == 0 || value.size >= sizeof text)
+        return -1;
+    memcpy(text, value.bytes, value.size);
+    return strlen(text) == value.size ? config_size_of(text) : -1;
+}
+
+static const char *check_maxmemory(struct sessions *sessions, struct text value)
+{
+    (void)sessions;
+    return size_in(value) >= 0 ? NULL : "argument must be a memory value";
+}
+
+static const char *check_policy(struct sessions *sessions, struct text value)
+{
+    (void)sessions;
+    return policy_named(value) < POLICY_COUNT
+               ? NULL
+               : "argument(s) must be one of the following: volatile-lru, volatile-lfu, volatile-random, volatile-ttl, "
+                 "volatile-lrm, allkeys-lru, allkeys-lfu, allkeys-random, allkeys-lrm, noeviction";
+}
+
 /* Returns false if the cluster's feature level is known to be too low for keyspace notifications. */
 static bool may_have_events(const struct sessions *sessions)
 {
@@ -185,8 +216,8 @@ static const struct setting SETTINGS[] = {
     {"list-all-clients", .get = get_list_all, .set = set_list_all},
     {"loglevel", .get = get_log_level, .set = set_log_level},
     {"maxclients", .size_at = offsetof(struct sessions_settings, connections_max)},
-    {"maxmemory", .size_at = offsetof(struct sessions_settings, memory_bytes_max)},
-    {"maxmemory-policy", .fixed = "noeviction"},
+    {MAXMEMORY, .size_at = offsetof(struct sessions_settings, memory_bytes_max), .set = check_maxmemory},
+    {POLICY, .set = check_policy},
     {EVENTS, .fixed = "", .set = check_events},
     {"port", .get = get_port},
     {"proto-max-bulk-len", .size_at = offsetof(struct sessions_settings, request_bytes_max)},
@@ -234,21 +265,29 @@ static bool matches_one(const struct setting *setting, const struct text *patter
     return false;
 }
 
-/* Answers CONFIG GET. context: a bool for each setting, which says whether it is wanted. bytes: the store's value of
- * EVENTS, or an error if the feature level is too low for it; NULL: the value is not known, and is left out. */
+/* Answers CONFIG GET. context: a bool for each setting, which says whether it is wanted. bytes: the answer to
+ * STORE_GET_SETTINGS or STORE_GET_EVENTS, or an error if the feature level is too low; NULL: EVENTS is left out. */
 static void put_settings(struct session *session, void *context, const uint8_t *bytes, size_t size)
 {
     const bool *is_wanted = context;
     struct mailraft_buffer found = {.bytes = NULL};
     size_t found_count = 0;
+    struct text events = {bytes, size};
+    struct maxmemory memory;
+    memory = evictor_settings(session->sessions, maxmemory_take_answer(&events, &memory) ? &memory : NULL);
     for (size_t i = 0; i < SETTING_COUNT; i++) {
         char text[VALUE_BYTES_MAX];
         bool is_stored = SETTINGS[i].set == check_events && may_have_events(session->sessions);
-        if (!is_wanted[i] || (is_stored && size == 0))
+        if (!is_wanted[i] || (is_stored && events.size == 0))
             continue;
         reply_put_text(&found, SETTINGS[i].name);
-        if (is_stored && bytes[0] == '$')
-            mailraft_buffer_put(&found, bytes, size);
+        snprintf(text, sizeof text, "%" PRIu64, maxmemory_limit(&memory, session->sessions->status.memory_bytes_max));
+        if (is_stored && events.bytes[0] == '$')
+            mailraft_buffer_put(&found, events.bytes, events.size);
+        else if (SETTINGS[i].set == check_policy)
+            reply_put_text(&found, POLICY_NAMES[memory.policy]);
+        else if (SETTINGS[i].set == check_maxmemory && memory.bytes != 0)
+            reply_put_text(&found, text);
         else
             reply_put_text(&found, value_of(&SETTINGS[i], session->sessions, text));
         found_count++;
@@ -262,14 +301,17 @@ static void put_settings(struct session *session, void *context, const uint8_t *
  * able to inspect a node without a leader. */
 void run_config_get(struct session *session, const struct text *arguments, size_t count)
 {
-    bool *is_wanted = memory_new(SETTING_COUNT * sizeof *is_wanted), needs_store = false;
+    bool *is_wanted = memory_new(SETTING_COUNT * sizeof *is_wanted), needs_store = false, needs_memory = false;
     size_t wanted_count = 0;
     for (size_t i = 0; i < SETTING_COUNT; i++) {
         is_wanted[i] = matches_one(&SETTINGS[i], arguments + 2, count - 2);
         wanted_count += is_wanted[i];
         needs_store |= is_wanted[i] && SETTINGS[i].set == check_events && may_have_events(session->sessions);
+        needs_memory |= is_wanted[i] && (SETTINGS[i].set == check_maxmemory || SETTINGS[i].set == check_policy);
     }
-    if (needs_store && wanted_count == 1) {
+    if (needs_memory && session->sessions->status.feature_level >= FEATURE_EVICTION && queue_may_ask(session)) {
+        session_try_store(session, STORE_GET_SETTINGS, NULL, 0, put_settings, memory_free, is_wanted);
+    } else if (needs_store && wanted_count == 1) {
         session_ask_store(session, STORE_GET_EVENTS, NULL, 0, put_settings, memory_free, is_wanted);
     } else if (needs_store && queue_may_ask(session)) {
         session_try_store(session, STORE_GET_EVENTS, NULL, 0, put_settings, memory_free, is_wanted);
@@ -321,11 +363,20 @@ static bool check_pairs(struct session *session, const struct text *pairs, size_
     return true;
 }
 
-/* Passes the store's answer on. In a transaction, EXEC goes on only through such a function. */
-static void put_answer(struct session *session, void *context, const uint8_t *bytes, size_t size)
+static const struct text *value_in(const struct text *words, size_t count, const char *name)
 {
-    (void)context;
-    mailraft_buffer_put(session_reply(session), bytes, size);
+    for (size_t i = 2; i < count; i += 2)
+        if (text_is(words[i], name))
+            return &words[i + 1];
+    return NULL;
+}
+
+/* Returns the number that the store keeps for a value of MAXMEMORY, which may be NULL. CONFIG GET shows 0 as this
+ * node's own limit, and writing that back must change nothing. */
+static uint64_t maxmemory_of(const struct sessions *sessions, const struct text *value)
+{
+    uint64_t bytes = value != NULL ? (uint64_t)size_in(*value) : 0;
+    return bytes != sessions->settings.memory_bytes_max ? bytes : 0;
 }
 
 static bool check_words(struct session *session, const struct text *words, size_t count)
@@ -336,13 +387,33 @@ static bool check_words(struct session *session, const struct text *words, size_
     return false;
 }
 
-/* Returns the value of EVENTS that the store has to keep, or NULL. */
-static const struct text *events_of(const struct sessions *sessions, const struct text *words, size_t count)
+/* The store's part of a CONFIG SET. */
+struct stored_part {
+    enum store_op op; /* 0: it has none */
+    struct text arguments[3];
+    size_t count;
+    uint64_t bytes, policy[2]; /* the arguments point here */
+};
+
+/* Below the level of a setting, its first value can still be set. */
+static void find_stored_part(const struct sessions *sessions, const struct text *words, size_t count,
+                             struct stored_part *part)
 {
-    for (size_t i = 2; i < count; i += 2)
-        if (text_is(words[i], EVENTS) && (words[i + 1].size > 0 || may_have_events(sessions)))
-            return &words[i + 1];
-    return NULL;
+    const struct text *bytes = value_in(words, count, MAXMEMORY), *policy = value_in(words, count, POLICY);
+    const struct text *events = value_in(words, count, EVENTS);
+    *part = (struct stored_part){.bytes = maxmemory_of(sessions, bytes),
+                                 .policy = {policy != NULL ? policy_named(*policy) : POLICY_NOEVICTION,
+                                            sessions->settings.first.needs_maxmemory}};
+    bool may_have_memory = !sessions->status.open || sessions->status.feature_level >= FEATURE_EVICTION;
+    if ((bytes != NULL || policy != NULL) && (may_have_memory || part->bytes != 0 || part->policy[0] != 0)) {
+        part->op = STORE_SET_SETTINGS;
+        part->arguments[part->count++] = text_from_u64s(&part->bytes, bytes != NULL ? 1 : 0);
+        part->arguments[part->count++] = text_from_u64s(part->policy, policy != NULL ? 2 : 0);
+    }
+    if (events != NULL && (events->size > 0 || may_have_events(sessions))) {
+        part->op = part->op != 0 ? part->op : STORE_SET_EVENTS;
+        part->arguments[part->count++] = *events;
+    }
 }
 
 void config_set_locally(struct session *session, const struct text *words, size_t count)
@@ -350,7 +421,7 @@ void config_set_locally(struct session *session, const struct text *words, size_
     for (size_t i = 2; i < count; i += 2) {
         const struct setting *setting = setting_of(words[i]);
         int64_t number;
-        if (setting->set != NULL && setting->set != check_events)
+        if (setting->set != NULL)
             setting->set(session->sessions, words[i + 1]);
         else if (setting->number.set != NULL && number_read(words[i + 1], &number))
             setting->number.set(session->sessions, number);
@@ -359,23 +430,38 @@ void config_set_locally(struct session *session, const struct text *words, size_
 
 bool config_set_put_op(struct session *session, const struct text *words, size_t count, struct store_request *request)
 {
-    const struct text *events = check_words(session, words, count) ? events_of(session->sessions, words, count) : NULL;
+    struct stored_part part = {.op = 0};
+    if (check_words(session, words, count))
+        find_stored_part(session->sessions, words, count, &part);
     buffer_clear(session_reply(session));
-    if (events != NULL)
-        store_request_op(request, STORE_SET_EVENTS, events, 1);
-    return events != NULL;
+    if (part.op != 0)
+        store_request_op(request, part.op, part.arguments, part.count);
+    return part.op != 0;
+}
+
+/* Passes the store's answer on, and sets this node's part unless the store has refused its own. context: the words. */
+static void end_set(struct session *session, void *context, const uint8_t *bytes, size_t size)
+{
+    const struct text_list *words = context;
+    if (text_begins((struct text){bytes, size}, "+"))
+        config_set_locally(session, words->list, words->count);
+    mailraft_buffer_put(session_reply(session), bytes, size);
 }
 
 void run_config_set(struct session *session, const struct text *arguments, size_t count)
 {
+    struct stored_part part;
     if (!check_words(session, arguments, count))
         return;
-    const struct text *events = events_of(session->sessions, arguments, count);
-    config_set_locally(session, arguments, count);
-    if (events != NULL)
-        session_ask_store(session, STORE_SET_EVENTS, events, 1, put_answer, NULL, NULL);
-    else
+    find_stored_part(session->sessions, arguments, count, &part);
+    if (part.op == 0) {
+        config_set_locally(session, arguments, count);
         reply_put_simple(session_reply(session), "OK");
+        return;
+    }
+    session_ask_store(session, part.op, part.arguments, part.count, end_set, memory_free,
+                      text_list_copy(arguments, count));
+    session->blocking = session->current; /* the leader checks the next write by the settings that it has applied */
 }
 
 /* ---- The start ---- */

@@ -13,6 +13,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "redis/configuring/evictor.h"
 #include "redis/transactions/watches.h"
 #include "redis/users/acl_log.h"
 #include "redis/commands/local_commands.h"
@@ -22,6 +23,7 @@
 #include "redis/statistics/statistics.h"
 #include "redis/waiting/subscriptions.h"
 #include "redis/waiting/tracking.h"
+#include "store/feature.h"
 
 struct info_report {
     const struct sessions *sessions;
@@ -31,6 +33,9 @@ struct info_report {
     } databases[DATABASE_COUNT];
     bool knows_scripts;
     uint64_t scripts, script_bytes;
+    struct maxmemory maxmemory; /* these three: the leader's if it has answered, otherwise this node's */
+    uint64_t data_bytes, evictable_bytes;
+    bool knows_evictions; /* the leader has answered, so their count is not stale */
     struct mailraft_buffer text;
 };
 
@@ -138,7 +143,9 @@ static void put_memory(struct info_report *report)
     char text[32];
     const struct status *status = &report->sessions->status;
     const struct memory_figures memory = memory_of(report->session);
-    size_t max = status->memory_bytes_max < SIZE_MAX ? status->memory_bytes_max : 0;
+    uint64_t limit = maxmemory_limit(&report->maxmemory, status->memory_bytes_max);
+    uint64_t excess = report->data_bytes > limit ? report->data_bytes - limit : 0;
+    size_t max = limit < SIZE_MAX ? limit : 0;
     put(report, "used_memory:%" PRIu64, memory.used);
     put(report, "used_memory_human:%s", human(memory.used, text));
     if (memory.resident > 0) {
@@ -159,7 +166,11 @@ static void put_memory(struct info_report *report)
     }
     put(report, "maxmemory:%zu", max);
     put(report, "maxmemory_human:%s", human(max, text));
-    put(report, "maxmemory_policy:noeviction");
+    put(report, "maxmemory_policy:%s", POLICY_NAMES[report->maxmemory.policy]);
+    put(report, "mem_evictable:%" PRIu64, report->evictable_bytes);
+    put(report, "mem_to_evict:%" PRIu64, excess < report->evictable_bytes ? excess : report->evictable_bytes);
+    if (report->knows_evictions) /* mailraft-move needs a count that is never stale and never reset */
+        put(report, "cluster_evicted_keys:%" PRIu64, report->maxmemory.evicted);
     put(report, "mem_not_counted_for_evict:0"); /* all of used_memory counts against the limit */
     put(report, "mem_clients_normal:%" PRIu64, memory.clients);
 }
@@ -216,7 +227,9 @@ static void put_stats(struct info_report *report)
     put(report, "total_net_output_bytes:%" PRIu64, report->sessions->output_bytes);
     put(report, "rejected_connections:%" PRIu64, outer.refused);
     put(report, "expired_keys:%" PRIu64, outer.expired);
-    put(report, "evicted_keys:0");
+    uint64_t evicted = report->maxmemory.evicted;
+    put(report, "evicted_keys:%" PRIu64,
+        evicted > statistics->evicted_before ? evicted - statistics->evicted_before : 0);
     put(report, "keyspace_hits:%" PRIu64, outer.hits);
     put(report, "keyspace_misses:%" PRIu64, outer.misses);
     put(report, "pubsub_channels:%zu", subscriptions_topic_count(report->sessions, SUBSCRIPTION_CHANNEL));
@@ -448,14 +461,33 @@ static bool needs_store(const struct wanted_sections *wanted)
     return false;
 }
 
+/* memory: the last part of the answer to STORE_STATE; empty if there is none. */
+static void take_memory(struct info_report *report, struct text memory)
+{
+    const struct store *store = report->sessions->settings.store;
+    if (memory.size > 0) {
+        report->data_bytes = text_u64(memory, 0);
+        report->evictable_bytes = text_u64(memory, 1);
+        report->maxmemory = maxmemory_read(text_behind(memory, 2 * sizeof(uint64_t)));
+    } else if (store != NULL) {
+        report->data_bytes = store_figures(store)->bytes;
+        report->evictable_bytes = store_figures(store)->evictable_bytes;
+    }
+    report->maxmemory = evictor_settings(report->sessions, memory.size > 0 ? &report->maxmemory : NULL);
+}
+
 /* Takes the store's answer to STORE_STATE. */
 static void take_state(struct info_report *report, const uint8_t *bytes, size_t size)
 {
     const size_t scripts_at = 8 + DATABASE_COUNT * 16, ttls_at = scripts_at + 16;
-    bool knows_ttls = size == ttls_at + 8 * DATABASE_COUNT; /* older leaders end their answers earlier */
+    const size_t memory_at = ttls_at + 8 * DATABASE_COUNT;
+    bool knows_memory = size == memory_at + 16 + MAXMEMORY_RECORD_BYTES;
+    take_memory(report, knows_memory ? (struct text){bytes + memory_at, size - memory_at} : text_from(""));
+    bool knows_ttls = knows_memory || size == memory_at; /* older leaders end their answers earlier */
     report->knows_scripts = knows_ttls || size == ttls_at;
     if (size != scripts_at && !report->knows_scripts)
         return; /* there is no answer, or it is an error */
+    report->knows_evictions = knows_memory || report->sessions->status.feature_level < FEATURE_EVICTION;
     if (report->knows_scripts) {
         report->scripts = bytes_get_u64(bytes + scripts_at);
         report->script_bytes = bytes_get_u64(bytes + scripts_at + 8);
@@ -491,8 +523,10 @@ static void ask_keys(struct session *session, void *context, const uint8_t *byte
     const struct wanted_sections *wanted = context;
     struct exchange *exchange = session->current;
     if (needs_store(context) && queue_may_ask(session)) {
-        session_try_store(session, STORE_STATE, (struct text[]){text_from("scripts"), text_from("ttls")}, 2,
-                          wanted->finish, memory_free, context);
+        const struct text parts[] = {text_from("scripts"), text_from("ttls"), text_from("memory")};
+        session_try_store(session, STORE_STATE, parts,
+                          session->sessions->status.feature_level >= FEATURE_EVICTION ? 3 : 2, wanted->finish,
+                          memory_free, context);
     } else if (needs_store(context) && exchange != STAILQ_FIRST(&session->queue.exchanges)) {
         exchange->then = (struct continuation){.finish = ask_keys, .drop = memory_free, .context = context};
         queue_await(exchange, NEEDS_TURN); /* earlier requests of the client are not sent yet */

@@ -8,6 +8,7 @@
 #include "redis/queue/hooks.h"
 #include "redis/queue/convoy.h"
 #include "redis/queue/precedence.h"
+#include "redis/queue/throttle.h"
 #include "resp/reply.h"
 
 /* A session is not read from while it has more exchanges than EXCHANGES_MAX, or more bytes in them than COUNTED_MAX. It
@@ -312,6 +313,8 @@ void queue_send(struct session *session)
         if (!pipeline_may_send(session, exchange->needs, is_tried, exchange->number) ||
             !pipeline_fits_stamp(exchange) || !precedence_allows(exchange))
             return;
+        if (!pipeline_is_overtaken(exchange) && !throttle_admit(exchange))
+            return;
         if (!pipeline_is_overtaken(exchange))
             send_request(exchange, is_tried);
         else if (!session->is_acting)
@@ -329,6 +332,7 @@ static void land(struct exchange *exchange)
     assert(exchange->state == EXCHANGE_IN_FLIGHT);
     exchange->state = EXCHANGE_WAITING;
     pipeline_land(exchange);
+    throttle_land(exchange);
 }
 
 void queue_note_effect(struct exchange *exchange)

@@ -85,6 +85,7 @@ struct exchange {
     uint64_t flight;              /* IN_FLIGHT: number in sessions->flights */
     struct mailraft_buffer bytes; /* the request as it is sent to the leader; ANSWERED: the answer */
     size_t counted;               /* its share of session->queue.counted and sessions->counted */
+    size_t growth_bytes;          /* its share of sessions->throttle.flight_bytes */
 
     TAILQ_ENTRY(exchange) in_list;
     struct exchange_list *list; /* sessions->unanswered, sessions->timers, or NULL */
@@ -284,6 +285,13 @@ struct convoy {
     int64_t patience_us; /* ... and the patience, as it was then */
 };
 
+/* See throttle.h. */
+struct throttle {
+    size_t flight_bytes; /* by which the requests in flight may grow the data */
+    int64_t full_us;     /* since when the data have exceeded the limit and the slack; 0: they do not */
+    int64_t look_us;     /* when to look for room again; 0: no request waits */
+};
+
 /* See outage.h. */
 struct outage {
     bool lasts;
@@ -313,7 +321,15 @@ struct errand {
     int64_t answered_us;    /* ... and the first answer to a request that was sent after the last one; 0: none yet */
 };
 
-enum { ERRAND_WAITERS, ERRAND_SUBSCRIPTIONS, ERRAND_USERS, ERRAND_LEASES, ERRAND_EVENTS, ERRAND_COUNT };
+enum {
+    ERRAND_WAITERS,
+    ERRAND_SUBSCRIPTIONS,
+    ERRAND_USERS,
+    ERRAND_LEASES,
+    ERRAND_EVENTS,
+    ERRAND_EVICTION,
+    ERRAND_COUNT
+};
 
 struct sessions {
     struct sessions_settings settings;
@@ -360,6 +376,7 @@ struct sessions {
     struct tracking *tracking;       /* tracking.c */
     struct census *census;           /* census.h */
     struct sweeper *sweeper;         /* sweeper.c */
+    struct evictor *evictor;         /* evictor.c */
     struct precedence *precedence;   /* precedence.c */
 
     int64_t flowing_us; /* the last sign of progress, from which client_timeout_us counts (sessions.h); 0: none yet */
@@ -386,6 +403,7 @@ struct sessions {
 
     struct letter_list letters; /* for the server; they leave together at the end of a round */
     struct convoy convoy;
+    struct throttle throttle;
     struct slots flights;     /* of struct flight; a request carries its number, and the reply repeats it */
     size_t counted;           /* bytes of all exchanges and flights; clients are not read from at flight_bytes_max */
     size_t message_bytes;     /* the part of this that is messages */

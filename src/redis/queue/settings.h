@@ -7,6 +7,7 @@
 #include "base/secret.h"
 #include "mailraft/buffer.h"
 #include "net/clients.h"
+#include "store/eviction/maxmemory.h"
 
 /* How the cluster presents itself to clients (roles.h). */
 enum presentation { PRESENT_STANDALONE, PRESENT_REPLICAS, PRESENT_CLUSTER };
@@ -21,6 +22,10 @@ struct first_settings {
     int64_t slow_us, slow_count_max, threshold_ms; /* as in struct latency */
     bool has_events;                               /* otherwise the cluster keeps its notify-keyspace-events */
     char events[64];
+    bool has_policy;
+    enum eviction_policy policy;
+    bool is_alone;        /* the config lists no other member, so even the lack of a policy is declared (maxmemory.h) */
+    bool needs_maxmemory; /* it also has no max_memory_bytes, so its policies rest as with Redis's "maxmemory 0" */
 };
 
 struct sessions_settings {
@@ -32,7 +37,7 @@ struct sessions_settings {
     const char *unix_path;  /* of the Unix socket; NULL or empty: there is none */
     unsigned unix_mode;
     enum presentation present_as;
-    bool is_portless;           /* no client can connect. The sessions log nothing, and only run the sweeper */
+    bool is_portless;           /* no client can connect. The sessions log nothing, and only run errands */
     bool refuse_without_leader; /* see outage.h */
     bool list_all_clients;      /* see roll_call.h */
     int64_t client_timeout_us;

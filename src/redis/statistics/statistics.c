@@ -149,4 +149,6 @@ void statistics_reset(const struct session *session)
     session->sessions->commands = 0;
     session->sessions->failed_logins = 0;
     session->sessions->output_bytes = 0;
+    if (session->sessions->settings.store != NULL)
+        statistics->evicted_before = store_maxmemory(session->sessions->settings.store).evicted;
 }

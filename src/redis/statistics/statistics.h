@@ -30,6 +30,7 @@ struct statistics {
     int64_t second;                  /* of the clock, in which the last command came */
     uint64_t in_second, in_previous; /* the commands of that second, and of the one before */
     struct outer_counts at_reset;
+    uint64_t evicted_before;                                 /* the cluster's count at that time */
     struct command_counts commands[STATISTICS_COMMANDS_MAX]; /* a hash table */
     struct error_count {
         char code[ERROR_CODE_BYTES_MAX];

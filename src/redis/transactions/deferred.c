@@ -127,10 +127,10 @@ static void carry_out(struct session *session, const struct deferred_command *fi
         return; /* the user has changed since the transaction, and the command would outlast that */
     if (!first->has_op)
         first->command->run(session, words->list, words->count);
-    else if (first->command->run == run_config_set)
-        config_set_locally(session, words->list, words->count);
-    else
+    else if (first->command->run != run_config_set)
         acl_change_put_answer(words->list, words->count, reply_take(&rest), session_reply(session));
+    else if (text_begins(rest, "+"))
+        config_set_locally(session, words->list, words->count);
     if (first->command->run == run_client_tracking) /* the transaction's reads were not tracked */
         tracking_invalidate(session);
 }

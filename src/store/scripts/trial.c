@@ -6,9 +6,10 @@
 #include "store/feature.h"
 #include "store/waiting/waiters.h"
 
-#define WATCHES_SHARE 16  /* watches may take this part of an entry. If there are more, all keys count as watched */
-#define HEADS_BYTES   128 /* of the effects and of one more watch and operation, rounded up */
-#define JOURNAL_BYTES (16 * 1024 * 1024) /* the journal may hold this, all old data, and a quarter of the limit */
+#define WATCHES_SHARE   16  /* watches may take this part of an entry. If there are more, all keys count as watched */
+#define OVERSHOOT_SHARE 16  /* a trial ends when it has added this part of the limit to a cache that is too full */
+#define HEADS_BYTES     128 /* of the effects and of one more watch and operation, rounded up */
+#define JOURNAL_BYTES   (16 * 1024 * 1024) /* the journal may hold this, all old data, and a quarter of the limit */
 
 static void add_watch(struct trial *trial, size_t database, struct text name, bool is_there)
 {
@@ -84,15 +85,20 @@ void trial_end_entry(struct trial *trial)
 
 /* A command with WATCH joins only while the data are unchanged, because a trial does not remember the keys that it
  * removes. None joins after much work, because every node repeats all effects as one entry. None joins after a change
- * of users, because their waiters lapse only at the end of the entry. */
-bool trial_join(struct trial *trial, const struct store_contents *command)
+ * of users, because their waiters lapse only at the end of the entry. Evictions come only then, too. */
+bool trial_join(struct trial *trial, const struct store_contents *command, const struct store_call *call)
 {
     if ((command->watches > 0 && trial->journal.changes > 0) || trial->worked >= WORK_MAX || trial->changes_users)
+        return false;
+    uint64_t most = store_with_reserve(maxmemory_limit(&call->maxmemory, call->limit));
+    if (maxmemory_evicts(&call->maxmemory) && trial->bytes_peak > most &&
+        trial->bytes_peak > trial->bytes_before + most / OVERSHOOT_SHARE)
         return false;
     trial->commands++;
     trial->cache_op_count = 0;
     trial->is_full = trial->is_overworked = false;
-    trial->limit = command->settled.limit;
+    trial->limit = store_ceiling(call);
+    trial->capacity = call->feature_level >= FEATURE_EVICTION ? call->limit : 0;
     if (trial->commands == 1 && databases_secret(trial->databases) == NULL) {
         memcpy(trial->secret, command->settled.secret, sizeof trial->secret);
         databases_lend_secret(trial->databases, trial->secret);
@@ -168,10 +174,10 @@ static void take_step(void *context, enum store_op op, unsigned database, const 
     size_t bytes = databases_bytes(trial->databases);
     call.arguments = arguments;
     call.count = count;
-    call.limit = UINT64_MAX;
+    store_lift_limit(&call);
     trial_run(trial, op, database, &call);
     size_t bytes_after = databases_bytes(trial->databases);
-    trial->is_full |= call.out->bytes[0] == '-' || (bytes_after > bytes && bytes_after > serving->call.limit);
+    trial->is_full |= call.out->bytes[0] == '-' || (bytes_after > bytes && bytes_after > store_ceiling(&serving->call));
     buffer_clear(call.out);
     if (trial->is_full)
         trial_undo(trial, mark);
@@ -229,7 +235,8 @@ void trial_end(struct trial *trial, struct mailraft_buffer *effects)
     databases_close_journal(trial->databases);
     collection_clear(&trial->ready);
     if (trial->op_count > 0 || trial->journal.met_expired) {
-        struct store_settled settled = {.limit = limit_before(trial), .secret = trial->secret};
+        struct store_settled settled = {
+            .limit = limit_before(trial), .capacity = trial->capacity, .secret = trial->secret};
         store_request_tried(&settled, &trial->tried, effects);
         put_from(effects, &trial->watch_bytes, trial->watches.watches_at);
         put_from(effects, &trial->op_bytes, trial->ops.ops_at);

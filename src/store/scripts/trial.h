@@ -30,7 +30,7 @@ struct trial {
     /* Only trial.c uses the rest. */
     struct journal journal;
     struct store_tried tried;
-    uint64_t limit;                        /* as settled for the last command */
+    uint64_t limit, capacity;              /* store_ceiling() of the last command, and its capacity for the effects */
     uint8_t secret[KEYSPACE_SECRET_BYTES]; /* as settled for the first one, if the databases have none */
     uint64_t command_version; /* the present command has changed the keys of this version, and of later ones */
     uint64_t worked;          /* by the writes of all commands */
@@ -57,7 +57,7 @@ void trial_begin_entry(struct trial *trial, uint64_t index, struct observer obse
 void trial_end_entry(struct trial *trial);
 
 /* Lets a settled command join the trial. Returns false if it must be the first one of another trial. */
-bool trial_join(struct trial *trial, const struct store_contents *command);
+bool trial_join(struct trial *trial, const struct store_contents *command, const struct store_call *call);
 
 /* Runs an operation in a keyspace, and puts its reply. Sets the call's keyspace and index itself. */
 void trial_run(struct trial *trial, enum store_op op, unsigned database, struct store_call *call);

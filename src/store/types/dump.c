@@ -279,7 +279,7 @@ static bool refuse_lack(void *context, const struct rdb_key *key, const char *wh
 static bool read_options(struct restoring *restoring)
 {
     struct store_call *call = restoring->call;
-    int64_t idle = -1, frequency = -1; /* both are for evicting keys, which never happens here */
+    int64_t idle = -1, frequency = -1; /* both are only checked, because the uses of a key are no data here */
     for (size_t i = 3; i < call->count; i++) {
         struct text word = call->arguments[i];
         bool has_value = i + 1 < call->count;

@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "resp/number.h"
+#include "store/eviction/eviction.h"
 #include "store/feature.h"
 #include "store/types/hashes.h"
 
@@ -279,7 +280,11 @@ static void put_encoding(struct store_call *call, const struct key *key)
 
 static void put_frequency(struct store_call *call, const struct key *key)
 {
-    (void)key;
+    if (policy_is_lfu(call->maxmemory.policy)) {
+        uint64_t hash = keyspace_use_hash(call->keyspace, text_hash(key_name(key), databases_secret(call->databases)));
+        reply_put_integer(call->out, call->uses != NULL ? sketch_estimate(call->uses, hash) : 0);
+        return;
+    }
     reply_put_error(call->out,
                     "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when "
                     "switching between policies at runtime LRU and LFU data will take some time to adjust.");
@@ -413,4 +418,9 @@ void store_state(struct store_call *call)
     put_u64(call, keyspace_bytes(loaded) + keyspace_bytes(evaluated));
     for (size_t i = 0; call->count > 1 && i < DATABASE_COUNT; i++)
         put_u64(call, keyspace_mean_ttl_ms(databases_at(call->databases, i), call->time_us / 1000));
+    if (call->count <= 2)
+        return;
+    put_u64(call, databases_bytes(call->databases));
+    put_u64(call, eviction_bytes(call->databases, &call->maxmemory));
+    maxmemory_put(&call->maxmemory, call->out);
 }

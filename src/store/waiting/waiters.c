@@ -267,7 +267,9 @@ static void run(struct waiter *waiter, uint64_t op, const struct collection *arg
     call.awaited = call.awaited || !is_reader(waiter);
     call.answer_bytes_max = ANSWER_BYTES_MAX;
     call.visited = call.worked = call.taken_bytes = call.dropped_bytes[false] = call.dropped_bytes[true] = 0;
-    call.limit = blocking != NULL ? waiter->fields[LIMIT] : UINT64_MAX;
+    call.limit = waiter->fields[LIMIT];
+    if (blocking == NULL)
+        store_lift_limit(&call);
     call.blocking = blocking;
     if (blocking != NULL ? store_op_blocks((enum store_op)op)
                          : op == STORE_LPUSH || op == STORE_RPUSH || op == STORE_ZADD)
@@ -344,7 +346,7 @@ static bool has_room_for_answer(const struct waiter *waiter)
     if (call->feature_level < FEATURE_ANSWERS ||
         (op != STORE_BLMOVE && op != STORE_BRPOPLPUSH && op != STORE_XREADGROUP))
         return true;
-    return has_room(call, 0) || databases_bytes(call->databases) <= call->limit;
+    return has_room(call, 0) || databases_bytes(call->databases) <= store_ceiling(call);
 }
 
 /* Returns whether the waiter goes on waiting. Otherwise it has its answer. */

@@ -258,6 +258,8 @@ Test(info, sections_have_only_facts_that_redis_has)
         shape_of(client_hears(client), ours, sizeof ours);
         for (char *rest = ours, *name; (name = strtok_r(rest, "\n", &rest));)
             cr_assert(strstr(theirs, name) != NULL || strcmp(name, "mailraft_version") == 0 ||
+                          strcmp(name, "mem_evictable") == 0 || strcmp(name, "mem_to_evict") == 0 ||
+                          strcmp(name, "cluster_evicted_keys") == 0 ||          /* our tools need these three */
                           text_begins(text_from(name), "acl_access_denied_") || /* Redis has these since 7.2 and 7.4 */
                           strcmp(name, "pubsub_clients") == 0 || strcmp(name, "watching_clients") == 0,
                       "%s", name);

@@ -278,7 +278,7 @@ Test(request, any_byte_may_have_any_value)
 
 static void settle(void)
 {
-    struct store_settled settled = {1000, 2000, (const uint8_t *)"sixteen letters!"};
+    struct store_settled settled = {.limit = 1000, .random = 2000, .secret = (const uint8_t *)"sixteen letters!"};
     store_request_settle(request.bytes, request.size, &settled, &command);
 }
 

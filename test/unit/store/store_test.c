@@ -504,7 +504,7 @@ Test(store, an_invalid_entry_is_answered_with_an_error)
 
 Test(store, the_first_request_must_have_a_secret)
 {
-    struct store_settled settled = {LIMIT, 1, (const uint8_t[KEYSPACE_SECRET_BYTES]){0}};
+    struct store_settled settled = {.limit = LIMIT, .random = 1, .secret = (const uint8_t[KEYSPACE_SECRET_BYTES]){0}};
     begin(0);
     store_request_ops(&building);
     add_op(STORE_SET, "a 1");
@@ -531,7 +531,8 @@ Test(store, the_first_secret_in_the_log_counts)
 
 Test(store, the_limit_of_the_leader_counts_on_every_node)
 {
-    struct store_settled settled = {keyspace_bytes_of(1, 1, false), 1, (const uint8_t *)"sixteen letters!"};
+    struct store_settled settled = {
+        .limit = keyspace_bytes_of(1, 1, false), .random = 1, .secret = (const uint8_t *)"sixteen letters!"};
     begin(0);
     store_request_ops(&building);
     add_op(STORE_SET, "a 1");

@@ -23,15 +23,16 @@ static const char BOUNDED[] =
     " zcard zrem zadd zcount zincrby zlexcount zmscore zrank zrevrank zscore geoadd geodist geohash geopos"
     " xlen xack xadd xclaim xdel xsetid xtrim xgroup|create xgroup|createconsumer xgroup|destroy xgroup|setid"
     " spublish pubsub|numsub pubsub|shardnumsub literal versions state peek register set-events get-events "
-    " get-users set-users check-leases end-lease get-index change-user delete-users ";
+    " get-users set-users check-leases end-lease get-index change-user delete-users"
+    " get-settings set-settings declare-policy evict ";
 
 /* These have other limits. Scripts have script_timeout_ms. PUBSUB has a limit of steps, and
- * counts each name. The command of each waiter is a request with a count of its own. */
+ * counts each name. The command of each waiter is a request with a count of its own. Victims have a greatest number. */
 static const char LIMITED_ELSEWHERE[] =
     " eval evalsha eval_ro evalsha_ro script|load script|exists script|flush script|kill"
     " fcall fcall_ro function|load function|delete function|flush function|restore function|list function|dump"
     " function|stats function|kill"
-    " pubsub|channels pubsub|numpat pubsub|shardchannels await attend serve serve-readers ";
+    " pubsub|channels pubsub|numpat pubsub|shardchannels await attend serve serve-readers choose-victims ";
 
 /* The count of these grows with the data of fill(). # stands for their size. */
 static const char *const GROWING[] = {

@@ -1,0 +1,38 @@
+/* sketch.h - estimates how often each key was used lately, in a few bytes per key and outside the keys.
+ *
+ * A hash has four counters of four bits, all in one block of the size of a cache line. Other hashes may share some of
+ * them, so the lowest one is the estimate. It may be too high, but never too low.
+ *
+ * Ageing:    the counters are halved one word at a time, so old uses fade and nobody waits for a whole pass.
+ * Memory:    8 to 16 bytes for each key, and at most 64 MiB. A sketch never shrinks.
+ * Threads:   one at a time.
+ * Source:    Einziger, Friedman and Manes, "TinyLFU: A Highly Efficient Cache Admission Policy" (2017). */
+#ifndef DATA_SKETCH_H
+#define DATA_SKETCH_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#define SKETCH_USES_MAX 15
+
+/* All zeros: an empty sketch. Only sketch.c uses the fields. */
+struct use_sketch {
+    uint64_t *words;
+    size_t word_count;
+    size_t key_count; /* as sketch_fit() was last told */
+    size_t hand;      /* the word that is halved next ... */
+    uint64_t age;     /* ... when this has grown enough */
+};
+
+void sketch_fini(struct use_sketch *sketch); /* leaves an empty sketch */
+
+/* Makes room for this many keys, and keeps the counts. Until the first call, nothing is counted. */
+void sketch_fit(struct use_sketch *sketch, size_t key_count);
+
+void sketch_count(struct use_sketch *sketch, uint64_t hash);
+unsigned sketch_estimate(const struct use_sketch *sketch, uint64_t hash);
+
+/* Lets the counts fade as much as this many uses do. They halve with every 16 uses per key. */
+void sketch_age(struct use_sketch *sketch, size_t uses);
+
+#endif

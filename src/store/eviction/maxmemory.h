@@ -1,0 +1,83 @@
+/* maxmemory.h - the settings maxmemory and maxmemory-policy, as replicated data in KEYSPACE_SETTINGS.
+ *
+ * Limits:    the *capacity* is the least memory that a member has for the data. The leader logs it with each request.
+ *            The *limit* is maxmemory, or the capacity if that is less.
+ * Configs:   a node *declares* the policy of its config when it starts. A declaration changes the policy only if it
+ *            differs from the last one. So a restart does not undo CONFIG SET, but a changed config does.
+ * Time:      a change counts from the end of its entry on.
+ * Format:    numbers are u64, little-endian. The *record* is struct maxmemory. The key "maxmemory" holds it.
+ *
+ * STORE_GET_SETTINGS                      answers 'M', the record, and the answer to STORE_GET_EVENTS.
+ * STORE_SET_SETTINGS bytes policy [events] sets all or nothing. `bytes` is one number, and `policy` is the first two of
+ *                                         the record. Each stays as it is if its argument is empty.
+ * STORE_DECLARE_POLICY numbers            takes `declared` and `needs_maxmemory`. Answers like STORE_GET_SETTINGS. */
+#ifndef STORE_MAXMEMORY_H
+#define STORE_MAXMEMORY_H
+
+#include "data/keyspace.h"
+
+/* The numbers are a wire format. */
+enum eviction_policy {
+    POLICY_NOEVICTION,
+    POLICY_ALLKEYS_LRU,
+    POLICY_ALLKEYS_LFU,
+    POLICY_ALLKEYS_LRM,
+    POLICY_ALLKEYS_RANDOM,
+    POLICY_VOLATILE_LRU,
+    POLICY_VOLATILE_LFU,
+    POLICY_VOLATILE_LRM,
+    POLICY_VOLATILE_RANDOM,
+    POLICY_VOLATILE_TTL,
+    POLICY_COUNT
+};
+
+extern const char *const POLICY_NAMES[POLICY_COUNT + 1]; /* ends with NULL */
+
+enum eviction_policy policy_named(struct text name); /* in any case; POLICY_COUNT: there is none */
+
+static inline bool policy_is_volatile(enum eviction_policy policy)
+{
+    return policy >= POLICY_VOLATILE_LRU;
+}
+
+static inline bool policy_is_lfu(enum eviction_policy policy)
+{
+    return policy == POLICY_ALLKEYS_LFU || policy == POLICY_VOLATILE_LFU;
+}
+
+static inline bool policy_counts_uses(enum eviction_policy policy)
+{
+    return policy_is_lfu(policy) || policy == POLICY_ALLKEYS_LRU || policy == POLICY_VOLATILE_LRU;
+}
+
+/* All zeros in a cluster that has never set anything. */
+struct maxmemory {
+    enum eviction_policy policy;
+    bool needs_maxmemory; /* the policy rests while `bytes` is 0, as in Redis. A lone node without a limit sets this */
+    uint64_t bytes;       /* 0: only the capacity counts */
+    uint64_t declared;    /* 1 plus the policy that was declared last; 0: none */
+    uint64_t evicted;     /* how many keys the cluster has ever evicted */
+};
+
+#define MAXMEMORY_RECORD_BYTES (5 * sizeof(uint64_t))
+
+static inline bool maxmemory_evicts(const struct maxmemory *settings)
+{
+    return settings->policy != POLICY_NOEVICTION && (settings->bytes != 0 || !settings->needs_maxmemory);
+}
+
+static inline uint64_t maxmemory_limit(const struct maxmemory *settings, uint64_t capacity)
+{
+    return settings->bytes != 0 && settings->bytes < capacity ? settings->bytes : capacity;
+}
+
+struct maxmemory maxmemory_read(struct text record); /* any bytes give valid settings */
+void maxmemory_put(const struct maxmemory *settings, struct mailraft_buffer *record);
+
+/* Takes the record from the answer to STORE_GET_SETTINGS. Returns false, and changes nothing, if it is an error. */
+bool maxmemory_take_answer(struct text *answer, struct maxmemory *settings);
+
+struct maxmemory maxmemory_load(const struct databases *databases);
+void maxmemory_save(struct databases *databases, const struct maxmemory *settings, uint64_t index);
+
+#endif

@@ -1,0 +1,168 @@
+/* victims.c - the leader chooses the keys to evict (eviction.h). This is a query, so the rule may change freely.
+ *
+ * The policy gives each key a *worth*. A sample shows which worth the lowest eighth of the keys has at most. Keys are
+ * then drawn a page at a time, and those within that worth become victims. So a choice takes about eight looks for
+ * each victim, and needs no order of all keys.
+ *
+ * LRU and LFU both go by the recent uses of a key, and then by its last change. They differ in how fast uses fade. The
+ * newest eighth of the keys goes last, because a new key has had no time to be used. */
+#include <stdlib.h>
+
+#include "base/buffer.h"
+#include "data/table.h"
+#include "store/eviction/eviction.h"
+
+#define SAMPLE_COUNT   64
+#define SHARE          8    /* one in this many keys counts as lowest, and as newest */
+#define VICTIMS_MAX    4096 /* in one entry, which then takes some milliseconds */
+#define VAIN_DRAWS_MAX 64   /* in a row */
+#define VERSION_BITS   56
+
+/* An eviction lets uses fade as much as this many uses do. So keys that nobody reads any more go, even if clients only
+ * write. Under LRU, uses halve whenever the cache has been replaced four times. */
+#define LRU_AGEING 4
+#define LFU_AGEING 1
+
+struct selection {
+    struct store_call *call;
+    enum eviction_policy policy;
+    size_t key_counts[DATABASE_COUNT], key_count; /* that the policy allows to evict */
+    uint64_t version_max;                         /* keys above it are the newest */
+    uint64_t worth_max;                           /* of a victim */
+    int64_t excess_bytes;                         /* that have yet to be found */
+    size_t count, count_max;                      /* of victims */
+    struct table chosen;                          /* their hashes; the values mean nothing */
+};
+
+struct sampled {
+    struct keyspace *keyspace;
+    struct candidate candidate;
+};
+
+static uint64_t worth_of(const struct selection *selection, const struct keyspace *keyspace, struct candidate candidate)
+{
+    if (selection->policy == POLICY_VOLATILE_TTL)
+        return (uint64_t)key_expiry_ms(candidate.key);
+    uint64_t version = key_version(candidate.key), uses = 0;
+    if (version > selection->version_max)
+        uses = SKETCH_USES_MAX + 1;
+    else if (selection->policy == POLICY_ALLKEYS_RANDOM || selection->policy == POLICY_VOLATILE_RANDOM)
+        return 0;
+    else if (selection->call->uses != NULL)
+        uses = sketch_estimate(selection->call->uses, keyspace_use_hash(keyspace, candidate.hash));
+    return uses << VERSION_BITS | version;
+}
+
+static bool needs_more(const struct selection *selection)
+{
+    return selection->excess_bytes > 0 && selection->count < selection->count_max;
+}
+
+/* Makes a candidate a victim if it is worth little. Returns whether more are needed. */
+static bool offer(void *context, struct keyspace *keyspace, struct candidate candidate)
+{
+    struct selection *selection = context;
+    uint64_t id = keyspace_use_hash(keyspace, candidate.hash);
+    if (needs_more(selection) && worth_of(selection, keyspace, candidate) <= selection->worth_max &&
+        table_find(&selection->chosen, id) == NULL && !eviction_spares(keyspace, candidate.key)) {
+        table_add(&selection->chosen, id, selection);
+        mailraft_buffer_put(selection->call->out, &(uint8_t){(uint8_t)keyspace_number(keyspace)}, 1);
+        buffer_put_u64(selection->call->out, candidate.hash);
+        selection->excess_bytes -= (int64_t)key_memory_bytes(candidate.key);
+        selection->count++;
+    }
+    return needs_more(selection);
+}
+
+/* Draws candidates from one database, which is as likely as it has keys. Returns how many. */
+static size_t draw(const struct selection *selection, struct keyspace **keyspace, struct candidate *drawn, size_t most)
+{
+    struct store_call *call = selection->call;
+    size_t number = 0, rank = store_next_random(&call->random) % selection->key_count;
+    while (rank >= selection->key_counts[number])
+        rank -= selection->key_counts[number++];
+    *keyspace = databases_at(call->databases, number);
+    return candidates_draw(*keyspace, policy_is_volatile(selection->policy), store_next_random(&call->random), drawn,
+                           most);
+}
+
+static int compare_numbers(const void *one, const void *other)
+{
+    uint64_t a = *(const uint64_t *)one, b = *(const uint64_t *)other;
+    return (a > b) - (a < b);
+}
+
+static uint64_t number_at_rank(uint64_t *numbers, size_t count, size_t rank)
+{
+    qsort(numbers, count, sizeof *numbers, compare_numbers);
+    return numbers[rank];
+}
+
+/* Sets the two bounds from a sample, whose lowest keys become the first victims. Returns false if it is empty. */
+static bool take_sample(struct selection *selection)
+{
+    struct sampled sample[SAMPLE_COUNT];
+    uint64_t numbers[SAMPLE_COUNT];
+    size_t count = 0;
+    for (int draws = 0; draws < 4 * SAMPLE_COUNT && count < SAMPLE_COUNT; draws++) {
+        struct sampled *next = &sample[count];
+        if (draw(selection, &next->keyspace, &next->candidate, 1) > 0 &&
+            !eviction_spares(next->keyspace, next->candidate.key))
+            numbers[count++] = key_version(next->candidate.key);
+    }
+    if (count == 0)
+        return false;
+    selection->version_max = number_at_rank(numbers, count, count - 1 - count / SHARE);
+    if (selection->version_max == numbers[count - 1]) /* there are few keys, or one entry has written many */
+        selection->version_max -= numbers[0] < numbers[count - 1];
+    for (size_t i = 0; i < count; i++)
+        numbers[i] = worth_of(selection, sample[i].keyspace, sample[i].candidate);
+    selection->worth_max = number_at_rank(numbers, count, count / SHARE);
+    for (size_t i = 0; i < count; i++)
+        offer(selection, sample[i].keyspace, sample[i].candidate);
+    return true;
+}
+
+static void search(struct selection *selection)
+{
+    for (int vain_draws = 0; vain_draws < VAIN_DRAWS_MAX && needs_more(selection);) {
+        struct candidate drawn[CANDIDATES_DRAWN_MAX];
+        struct keyspace *keyspace;
+        size_t count = draw(selection, &keyspace, drawn, CANDIDATES_DRAWN_MAX), before = selection->count;
+        for (size_t i = 0; i < count; i++)
+            offer(selection, keyspace, drawn[i]);
+        vain_draws = selection->count > before ? 0 : vain_draws + 1;
+    }
+}
+
+static void choose(struct selection *selection)
+{
+    struct store_call *call = selection->call;
+    for (size_t i = 0; i < DATABASE_COUNT; i++) {
+        const struct keyspace *keyspace = databases_at(call->databases, i);
+        selection->key_counts[i] =
+            policy_is_volatile(selection->policy) ? keyspace_expiring(keyspace) : keyspace_count(keyspace);
+        selection->key_count += selection->key_counts[i];
+    }
+    if (selection->key_count == 0)
+        return;
+    if (take_sample(selection))
+        search(selection);
+    else /* nearly all keys are protected, so any other one will do */
+        eviction_walk(call->databases, &call->maxmemory, offer, selection);
+    table_clear(&selection->chosen);
+    if (call->uses != NULL)
+        sketch_age(call->uses, selection->count * (policy_is_lfu(selection->policy) ? LFU_AGEING : LRU_AGEING));
+}
+
+void store_choose_victims(struct store_call *call)
+{
+    uint64_t limit = maxmemory_limit(&call->maxmemory, text_u64(call->arguments[0], 0));
+    uint64_t bytes = databases_bytes(call->databases), fitting = text_u64(call->arguments[0], 1) / VICTIM_BYTES;
+    mailraft_buffer_put(call->out, "V", 1);
+    buffer_put_u64(call->out, databases_moment(call->databases).index);
+    if (maxmemory_evicts(&call->maxmemory) && bytes > limit)
+        choose(&(struct selection){call, call->maxmemory.policy, .worth_max = UINT64_MAX,
+                                   .excess_bytes = (int64_t)(bytes - eviction_target(limit)),
+                                   .count_max = fitting < VICTIMS_MAX ? fitting : VICTIMS_MAX});
+}
