@@ -1,7 +1,9 @@
 #include "move/capacity.h"
 
 #include <inttypes.h>
+#include <time.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "resp/number.h"
 
@@ -9,6 +11,9 @@
 #define PROBE_BYTES_MAX (65 * 1024 * 1024) /* no mailraft takes such a request */
 #define HEAD_BYTES      160                /* for a command's name, a temporary name, and a score or an id */
 #define FRAME_BYTES     16                 /* around a word in RESP */
+
+#define LEADER_PAUSE_NS    50000000
+#define LEADER_PATIENCE_US 10000000
 
 /* ---- Sizes ---- */
 
@@ -87,20 +92,47 @@ const char *capacity_lack_in(struct text error)
 
 /* ---- Evictions ---- */
 
+struct evictions {
+    int64_t count; /* -1: the server does not say */
+    bool are_due;  /* the data exceed the limit, so more will follow */
+};
+
+/* A mailraft node's own count may lag behind, and CONFIG RESETSTAT changes it. So the mover uses the cluster's count,
+ * which INFO has only if the leader has answered. */
+static struct evictions ask_evictions(struct remote *target)
+{
+    for (int64_t began_us = clock_now_us();; nanosleep(&(struct timespec){.tv_nsec = LEADER_PAUSE_NS}, NULL)) {
+        remote_say(target, "INFO");
+        struct answer answer = remote_take(target);
+        if (answer.type == '-' && !text_begins(answer.text, "ERR") && !text_begins(answer.text, "NOPERM"))
+            remote_refuse(target, "INFO", answer.text);
+        int64_t excess_bytes = remote_info_number(answer.text, "mem_to_evict");
+        int64_t count = remote_info_number(answer.text, excess_bytes < 0 ? "evicted_keys" : "cluster_evicted_keys");
+        if (excess_bytes < 0 || count >= 0)
+            return (struct evictions){count, excess_bytes > 0};
+        if (clock_now_us() - began_us > LEADER_PATIENCE_US) {
+            error_raise(target->err, &NETWORK_ERROR, "%s has no leader that could count its evictions", target->name);
+            target->failed = true;
+            return (struct evictions){-1, false};
+        }
+    }
+}
+
 int64_t capacity_evictions(struct remote *target)
 {
-    remote_say(target, "INFO stats");
-    struct answer answer = remote_take(target);
-    if (answer.type == '-' && !text_begins(answer.text, "ERR") && !text_begins(answer.text, "NOPERM"))
-        remote_refuse(target, "INFO", answer.text);
-    return remote_info_number(answer.text, "evicted_keys");
+    return ask_evictions(target).count;
 }
 
 bool capacity_check_evictions(struct remote *target, int64_t before)
 {
-    int64_t count = before < 0 ? 0 : capacity_evictions(target) - before;
-    if (target->failed || count <= 0)
+    if (before < 0)
         return !target->failed;
-    return error_raise(target->err, &SERVER_ERROR, "%s has evicted %" PRId64 " keys meanwhile. " CAPACITY_ADVICE,
-                       target->name, count);
+    struct evictions now = ask_evictions(target);
+    if (target->failed)
+        return false;
+    if (now.count > before)
+        return error_raise(target->err, &SERVER_ERROR, "%s has evicted %" PRId64 " keys meanwhile. " CAPACITY_ADVICE,
+                           target->name, now.count - before);
+    return !now.are_due ||
+           error_raise(target->err, &SERVER_ERROR, "%s is about to evict keys. " CAPACITY_ADVICE, target->name);
 }

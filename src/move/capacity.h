@@ -26,10 +26,12 @@ bool capacity_takes(struct capacity *capacity, size_t bytes);
  * reason, as a clause. Returns NULL for other errors, such as a full memory or a missing right. */
 const char *capacity_lack_in(struct text error);
 
-/* Returns how many keys a server has evicted since its start, or -1 if it does not tell the user. */
+/* Returns how many keys a server has evicted, or -1 if it does not tell the user. A Redis counts from its start, and a
+ * mailraft from the birth of its cluster. If a mailraft stays without a leader, the remote fails with NETWORK_ERROR. */
 int64_t capacity_evictions(struct remote *target);
 
-/* Raises SERVER_ERROR if that count is above an earlier one, unless that was -1. The remote does not fail by this. */
+/* Raises SERVER_ERROR if that count is above an earlier one, or if a mailraft is about to evict. The remote does not
+ * fail by this. Nothing is checked if the earlier count was -1. */
 bool capacity_check_evictions(struct remote *target, int64_t before);
 
 #endif

@@ -172,6 +172,15 @@ bool copy_verify(const struct plan *plan, struct spool *spool, const struct name
                         arrival.lost));
 }
 
+/* evictions: the target's count before the copy (capacity.h). */
+static bool check_arrival(const struct plan *plan, struct spool *spool, struct remote *target, int64_t evictions)
+{
+    if (plan->allows_evictions)
+        return true;
+    return evictions >= 0 ? capacity_check_evictions(target, evictions)
+                          : copy_verify(plan, spool, &spool->lacking, target);
+}
+
 static bool send_keys(const struct plan *plan, struct spool *spool, struct remote *target, int64_t (*date_of)(int64_t),
                       int64_t began_us)
 {
@@ -183,8 +192,7 @@ static bool send_keys(const struct plan *plan, struct spool *spool, struct remot
     choice.next.lack = sender_forget_key;
     target->failed |= !spool_read(spool, "Copying", &choice, target->err);
     sender_fini(&sender);
-    if (!pipeline_finish(&pipeline) || !(evictions >= 0 ? capacity_check_evictions(target, evictions)
-                                                        : copy_verify(plan, spool, &spool->lacking, target)))
+    if (!pipeline_finish(&pipeline) || !check_arrival(plan, spool, target, evictions))
         return error_prefix(target->err, "The copy is not complete");
     report_copy(&choice, spool, pipeline.existing_count, began_us);
     return true;

@@ -32,6 +32,7 @@ const char PLAN_USAGE[] =
     "  --replace                    replace keys, or a file, that the target has already\n"
     "  --keep                       keep such keys, and list them\n"
     "  --leave-out                  leave out what mailraft cannot hold, such as damaged keys or values of modules\n"
+    "  --allow-evictions            the target is a cache, so a copy succeeds even if keys are evicted there\n"
     "  --for SERVER                 which server will load the file, if that matters: redis, valkey,\n"
     "                               old-redis (before 8.8) or old-valkey (before 9.1)\n"
     "  --scan                       read a server by SCAN, without trying PSYNC\n"
@@ -60,6 +61,7 @@ static const struct option OPTIONS[] = {{"compare", no_argument, NULL, TASKS + T
                                         {"replace", no_argument, NULL, 'r'},
                                         {"keep", no_argument, NULL, 'k'},
                                         {"leave-out", no_argument, NULL, 'l'},
+                                        {"allow-evictions", no_argument, NULL, 'e'},
                                         {"for", required_argument, NULL, 'f'},
                                         {"scan", no_argument, NULL, 's'},
                                         {"without-source", no_argument, NULL, 'W'},
@@ -220,6 +222,8 @@ static bool take_option(struct plan *plan, int option, struct mailraft_error *er
         return true;
     case 'l':
         return plan->leaves_out = true;
+    case 'e':
+        return plan->allows_evictions = true;
     case 'f':
         return take_dialect(plan, err);
     case 's':
@@ -252,6 +256,9 @@ static bool check(const struct plan *plan, struct mailraft_error *err)
         return error_raise(err, &CONFIG_ERROR, "--follow and --switch do not work with --scan or --keep");
     if (plan->lacks_source && plan->task != TASK_SWITCH)
         return error_raise(err, &CONFIG_ERROR, "--without-source needs --switch");
+    /* A follower would build a part of a value if it repeated a write to an evicted key. */
+    if (plan->allows_evictions && (plan->task != TASK_COPY || plan->target.path != NULL))
+        return error_raise(err, &CONFIG_ERROR, "--allow-evictions is only for a plain copy into a server");
     if (plan->source.master != NULL && plan->source.path != NULL)
         return error_raise(err, &CONFIG_ERROR, "--master needs a Sentinel as the source");
     if (plan->conflict == CONFLICT_KEEP && plan->target.path != NULL)

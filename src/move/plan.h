@@ -40,6 +40,7 @@ struct plan {
     struct patterns excludes;         /* ... unless it matches one of these */
 
     bool leaves_out;       /* what mailraft cannot hold is no error */
+    bool allows_evictions; /* keys that the target evicts are no error */
     bool scans;            /* PSYNC is not tried */
     bool takes_one_shard;  /* a node of a Cluster counts as a lone server */
     bool takes_incomplete; /* a server that may lack data is no error */

@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "move/capacity.h"
 #include "move/report.h"
 #include "store/news.h"
 #include "tool/contact.h"
@@ -411,8 +412,12 @@ static bool send_keys(struct undo *undo)
     if (!seek_flush(undo) || !ask_cluster(undo)) /* the second call renews a connection that has been idle too long */
         return false;
     const struct key_delivery delivery = {&tool->contact->remote, undo->replaces, note_overtaken, note_sent, undo};
-    return lost_keys_send(&undo->keys, undo->history, &delivery) ||
-           error_prefix(&tool->err, "Not all keys are back. It is safe to repeat the command");
+    int64_t evictions = capacity_evictions(delivery.remote);
+    if (!lost_keys_send(&undo->keys, undo->history, &delivery))
+        return error_prefix(&tool->err, "Not all keys are back. It is safe to repeat the command");
+    if (!capacity_check_evictions(delivery.remote, evictions) && !delivery.remote->failed)
+        tool_warn(tool, "the cluster evicts keys, so some of the restored ones may be gone again");
+    return true;
 }
 
 /* Keys that keep a newer value need attention, unless the user has chosen that: with --keep, or by reading the plan. */
