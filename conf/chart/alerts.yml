@@ -86,16 +86,23 @@ groups:
         annotations:
           summary: "Member {{ $labels.member }} of {{ $labels.job }} does not keep up. Ask RAFT MEMBERS."
 
-      # All nodes hold the same data under the same limit, so one alert stands for the cluster. No key is ever evicted.
+      # All nodes hold the same data under the same limit, so one alert stands for the cluster. Keys that may be
+      # evicted do not count, because a cache is full by design. Nodes of earlier versions lack that metric.
       - alert: MailraftMemoryFills
-        expr: max by (job) (mailraft_memory_used_bytes / mailraft_memory_max_bytes) > 0.8
+        expr: >
+          max by (job) (
+            (mailraft_memory_used_bytes - mailraft_memory_evictable_bytes or mailraft_memory_used_bytes)
+            / mailraft_memory_max_bytes) > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The data of {{ $labels.job }} take {{ $value | humanizePercentage }} of max_memory_bytes."
+          summary: "Data that cannot be evicted fill {{ $value | humanizePercentage }} of {{ $labels.job }}'s memory."
 
       - alert: MailraftMemoryFull
-        expr: max by (job) (mailraft_memory_used_bytes / mailraft_memory_max_bytes) > 0.95
+        expr: >
+          max by (job) (
+            (mailraft_memory_used_bytes - mailraft_memory_evictable_bytes or mailraft_memory_used_bytes)
+            / mailraft_memory_max_bytes) > 0.95
         for: 1m
         labels: {severity: critical}
         annotations:

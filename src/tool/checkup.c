@@ -234,7 +234,8 @@ static void check_data_size(struct checkup *checkup)
     if (figures == NULL)
         miss(checkup, 0);
     if (limit > 0 && (double)(used - number_at(figures, "evictable_bytes")) > MEMORY_FULL * (double)limit)
-        find(checkup, 0, "Delete data, or raise max_memory_bytes on all members.",
+        find(checkup, 0,
+             "Delete data, or raise the limit: max_memory_bytes on all members, and maxmemory if it is set.",
              "The data takes %s of %s. At the limit, writes are refused.", size_text((uint64_t)used, used_text),
              size_text((uint64_t)limit, limit_text));
 }

@@ -116,13 +116,33 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: {job: mailraft, severity: warning}
-            exp_annotations: {summary: "The data of mailraft take 85% of max_memory_bytes."}
+            exp_annotations: {summary: "Data that cannot be evicted fill 85% of mailraft's memory."}
       - {alertname: MailraftMemoryFull, eval_time: 6m, exp_alerts: []}
       - alertname: MailraftMemoryFull
         eval_time: 8m
         exp_alerts:
           - exp_labels: {job: mailraft, severity: critical}
             exp_annotations: {summary: "The memory of mailraft is nearly full. At the limit, writes get -OOM."}
+
+  # A full cache is well, until keys that cannot be evicted take its place.
+  - interval: 1m
+    input_series:
+      - {series: 'mailraft_memory_used_bytes{job="cache",instance="a"}', values: 100x14}
+      - {series: 'mailraft_memory_evictable_bytes{job="cache",instance="a"}', values: 90x6 4x7}
+      - {series: 'mailraft_memory_max_bytes{job="cache",instance="a"}', values: 100x14}
+    alert_rule_test:
+      - {alertname: MailraftMemoryFills, eval_time: 6m, exp_alerts: []}
+      - {alertname: MailraftMemoryFull, eval_time: 6m, exp_alerts: []}
+      - alertname: MailraftMemoryFills
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {job: cache, severity: warning}
+            exp_annotations: {summary: "Data that cannot be evicted fill 96% of cache's memory."}
+      - alertname: MailraftMemoryFull
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {job: cache, severity: critical}
+            exp_annotations: {summary: "The memory of cache is nearly full. At the limit, writes get -OOM."}
 
   - interval: 1m
     input_series:
