@@ -64,7 +64,7 @@ static bool is(const struct translation *work, const char *name, const char *val
  * it is none of them. */
 static int choose(struct translation *work, const char *name, const char *const *choices)
 {
-    char list[100] = "";
+    char list[200] = "";
     for (int i = 0; choices[i] != NULL; i++) {
         if (is(work, name, choices[i]))
             return i;
