@@ -209,6 +209,7 @@ def files_and_flags_mean_the_same_in_each_spelling() -> None:
     assert meaning("--dir=a b", "--port 7000", "--save", "--bind", "127.0.0.1 ::1", "--requirepass",
                    "--sesame") == expected
     Path("my.conf").write_text("port 1\nmaxmemory-policy allkeys-lru\nmaxmemory 0\n")
+    expected["max_memory_policy"] = "noeviction"
     assert meaning("my.conf", *flags, "--maxmemory-policy", "NOEVICTION", "--save", "60", "1") == expected
     assert meaning("--maxmemory-policy", "noeviction", *flags, "my.conf") == expected
     assert "--timeout is ignored" in run("--check", "--timeout", "300").stderr
@@ -216,7 +217,7 @@ def files_and_flags_mean_the_same_in_each_spelling() -> None:
 
 def what_cannot_be_honoured_is_refused_by_name() -> None:
     for line, words in (
-        ("maxmemory-policy allkeys-lru", 'maxmemory-policy "allkeys-lru": is refused: no key is evicted'),
+        ("maxmemory-policy lru", 'maxmemory-policy "lru": write noeviction, allkeys-lru, '),
         ("user bob on >sesame", "user: is refused"), ("rename-command CONFIG sesame", "rename-command: is refused"),
         ("aclfile users", 'aclfile "users": is refused'), ("replicaof old 6379", 'replicaof "old 6379": is refused'),
         ("cluster-enabled YES", "cluster-enabled"), ("loadmodule json.so", "loadmodule"), ("databases 17", "databases"),

@@ -246,4 +246,5 @@ def a_flushed_lock_is_noticed_long_before_its_renewal():
     stop(node)
 
 
-main(globals())
+if __name__ == "__main__":
+    main(globals())

@@ -1,0 +1,426 @@
+"""eviction.py TEST - tests of nodes that evict keys, and of the tools around them. It is run as lone.py is."""
+import itertools
+import json
+import subprocess
+import threading
+import urllib.request
+from pathlib import Path
+
+import redis
+
+from lone import (MAILRAFT, MAILRAFTD, MOVER, WAIT_S, client, main, meaning, refused, run, start, start_redis, stop,
+                  stop_redis, wait_for)
+from slips import start_alone, tool
+
+POLICIES = ["noeviction", "volatile-ttl", *(f"{keys}-{rule}" for keys in ("allkeys", "volatile")
+                                            for rule in ("lru", "lfu", "lrm", "random"))]
+LIMIT = 2 << 20
+VALUE = "v" * 1000
+SOURCE_URL = "redis://127.0.0.1:6379"
+BOOKMARK = "mailraft-move:bookmark"
+serials = itertools.count()
+nodes = {}
+
+
+# ---- Tools ----
+
+def flood(server, count=5000, **options):
+    """Writes new keys, by default more than twice the limit. Any error fails the test."""
+    pipeline = server.pipeline(transaction=False)
+    for _ in range(count):
+        pipeline.set(f"flood:{next(serials)}", VALUE, **options)
+    pipeline.execute()
+
+
+def error_of(call, *arguments, **options):
+    try:
+        call(*arguments, **options)
+    except redis.ResponseError as error:
+        return str(error)
+    raise AssertionError("there was no error")
+
+
+def settled(server):
+    """Waits until the leader has nothing more to evict and this node has applied that. Returns INFO."""
+    wait_for("the evictions", lambda: (info := server.info())["mem_to_evict"] == 0 and
+             info["used_memory"] <= info["maxmemory"])
+    return server.info()
+
+
+def evict_all(server):
+    """Lowers the limit until the keys of all floods are gone."""
+    server.execute_command("CONFIG SET maxmemory-policy allkeys-random maxmemory 1")
+    wait_for("the last eviction", lambda: not server.keys("flood:*"))
+    server.config_set("maxmemory", 0)
+
+
+def policy_of(server):
+    return server.config_get("maxmemory-policy")["maxmemory-policy"]
+
+
+def start_cache(policy, *flags):
+    return start_alone("--maxmemory", str(LIMIT), "--maxmemory-policy", policy, *flags)
+
+
+def start_source():
+    start_redis("--save", "", "--repl-backlog-size", "32mb", "--repl-diskless-sync-delay", "0")
+
+
+def move(*words, status=0):
+    done = subprocess.run([MOVER, *words], capture_output=True, text=True, timeout=WAIT_S)
+    assert done.returncode == status, done
+    return done.stdout + done.stderr
+
+
+# ---- Clusters ----
+
+def member(id, **options):
+    return client(7000 + id, **options)
+
+
+def url(id):
+    return f"redis://127.0.0.1:{7000 + id}"
+
+
+def configure(count, **settings):
+    members = [{"id": id, "peer": f"127.0.0.1:{7100 + id}", "client": f"127.0.0.1:{7000 + id}",
+                "admin": f"127.0.0.1:{7200 + id}"} for id in range(1, count + 1)]
+    for id in range(1, count + 1):
+        Path(f"{id}.json").write_text(json.dumps({
+            "id": id, "data_dir": f"data{id}", "max_memory_bytes": LIMIT, "disk_stall_ms": 60000, "busy_poll_us": 0,
+            "client_timeout_ms": 60000, "election_timeout_ms": {"min": 500, "max": 900},
+            "cluster": {"name": "cache", "secret": "a secret of this cluster", "members": members}} | settings))
+
+
+def run_nodes(*ids):
+    for id in ids:
+        with open(f"log{id}", "w") as log:
+            nodes[id] = subprocess.Popen([MAILRAFTD, f"{id}.json"], stdout=log, stderr=log)
+    for id in ids:
+        wait_for("a node", lambda id=id: nodes[id].poll() is not None or member(id).dbsize() >= 0)
+        assert nodes[id].poll() is None, Path(f"log{id}").read_text()
+
+
+def start_cluster(count, policy):
+    configure(count, max_memory_policy=policy)
+    run_nodes(*range(1, count + 1))
+    wait_for("the policy", lambda: all(f"policy={policy}" in Path(f"log{id}").read_text() for id in nodes))
+
+
+def kill(*ids):
+    for id in ids:
+        nodes[id].kill()
+        nodes.pop(id).wait()
+
+
+def leader():
+    found = []
+    wait_for("a leader", lambda: found.extend(id for id in nodes if member(id).info("raft")["raft_role"] == "LEADER")
+             or found)
+    return found[0]
+
+
+def follower():
+    return min(set(nodes) - {leader()})
+
+
+def page(id, path):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"http://127.0.0.1:{7200 + id}/{path}", timeout=WAIT_S) as answer:
+        return answer.read().decode()
+
+
+def metric(id, name):
+    return next(int(line.split()[1]) for line in page(id, "metrics").splitlines() if line.startswith(name + " "))
+
+
+def await_agreement():
+    """Waits until all nodes have applied the same entries, and have the same data and count of evictions."""
+    def state(id):
+        raft = member(id).info("raft")
+        return str(raft["raft_state_digest"]), raft["raft_applied_index"], metric(id, "mailraft_evicted_keys_total")
+
+    member(leader()).set("barrier", 1)
+    wait_for("equal data", lambda: len({state(id) for id in nodes}) == 1)
+
+
+# ---- Settings ----
+
+def each_policy_is_taken_from_flags_files_and_clients():
+    for policy in POLICIES:
+        assert meaning("--maxmemory-policy", policy.upper())["max_memory_policy"] == policy
+        assert meaning("-", text="maxmemory-policy " + policy)["max_memory_policy"] == policy
+        configure(1, max_memory_policy=policy)
+        assert meaning("1.json")["max_memory_policy"] == policy
+    assert "max_memory_policy" not in meaning("--maxmemory", "2mb")
+    configure(1, max_memory_policy="lru")
+    for words in ["--maxmemory-policy", "lru"], ["1.json"]:
+        refused(2, "policy", *words)
+        assert all(policy in run(*words).stderr for policy in POLICIES), run(*words)
+
+    node = start()
+    assert policy_of(client()) == "noeviction"
+    for policy in POLICIES:
+        assert client().config_set("maxmemory-policy", policy)
+        assert policy_of(client()) == client().info("memory")["maxmemory_policy"] == policy
+    error = error_of(client().config_set, "maxmemory-policy", "lru")
+    assert all(policy in error for policy in POLICIES) and policy_of(client()) == POLICIES[-1]
+    stop(node)
+
+
+def a_restart_keeps_the_policy_of_a_client_unless_the_config_has_changed():
+    def restart(*flags):
+        stop(node)
+        restarted = start("--maxmemory", str(LIMIT), *flags)
+        client().dbsize()  # unlike CONFIG GET, this waits until the node has applied its log
+        return restarted
+
+    node = start_cache("allkeys-lru")
+    assert policy_of(client()) == "allkeys-lru"
+    client().execute_command("CONFIG SET maxmemory-policy volatile-ttl maxmemory 1mb")
+    node = restart("--maxmemory-policy", "allkeys-lru")
+    wait_for("the warning", lambda: "CONFIG SET stays in force" in Path("out").read_text())
+    assert client().config_get("maxmemory*") == {"maxmemory": str(1 << 20), "maxmemory-policy": "volatile-ttl"}
+    node = restart("--maxmemory-policy", "allkeys-lfu")
+    assert client().config_get("maxmemory*") == {"maxmemory": str(1 << 20), "maxmemory-policy": "allkeys-lfu"}
+    flood(client())
+    node = restart()
+    assert policy_of(client()) == "noeviction" and "OOM" in error_of(flood, client())
+    stop(node)
+
+
+def a_lone_node_without_maxmemory_evicts_nothing():
+    for flags in [], ["--maxmemory", "0"]:
+        node = start("--maxmemory-policy", "allkeys-lru", *flags)
+        client().flushall()
+        flood(client())
+        assert client().dbsize() == 5000 and client().info()["mem_evictable"] == 0
+        assert client().config_set("maxmemory", LIMIT) and settled(client())["used_memory"] <= LIMIT
+        assert 0 < client().dbsize() < 2100 and client().config_set("maxmemory", 0)
+        assert client().info()["mem_evictable"] == 0
+        stop(node)
+
+
+def a_lowered_limit_is_reached_while_clients_are_served():
+    configure(3, max_memory_bytes="64mb")
+    run_nodes(1, 2, 3)
+    server, other = member(follower()), member(leader())
+    assert "at most 67108864 bytes" in error_of(server.config_set, "maxmemory", "65mb")
+    assert "memory value" in error_of(server.config_set, "maxmemory", "much")
+    for batch in range(20):
+        server.eval("for i = 1, 5000 do redis.call('SET', ARGV[1] .. ':' .. i, i) end", 0, batch)
+    pipeline = server.pipeline(transaction=False)
+    pipeline.execute_command("CONFIG SET maxmemory-policy allkeys-lru maxmemory 1mb").set("probe", 1).info()
+    assert pipeline.execute()[-1]["mem_to_evict"] > 0, "the write has waited for all evictions"
+    wait_for("the limit", lambda: other.set("probe", 2) and other.info()["mem_to_evict"] == 0)
+    info = settled(server)
+    assert info["maxmemory"] == 1 << 20 and 0.9 < info["used_memory"] / info["maxmemory"] <= 1, info
+    await_agreement()
+    assert all(metric(id, "mailraft_memory_max_bytes") == 1 << 20 for id in nodes)
+    kill(*nodes)
+
+
+# ---- Floods ----
+
+def flood_at(ids, **options):
+    """Floods several nodes at the same time, with plain writes and scripts."""
+    def work(server):
+        flood(server, 2500)
+        for _ in range(10):
+            server.eval("for i = 1, 100 do redis.call('SET', ARGV[1] .. i, ARGV[2]) end", 0, f"{next(serials)}:", VALUE)
+        done.append(server)
+
+    done = []
+    threads = [threading.Thread(target=work, args=[member(id, **options)]) for id in ids]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    assert len(done) == len(threads)
+
+
+def a_flooded_cluster_with_users_takes_all_writes_and_agrees_through_failovers():
+    start_cluster(3, "allkeys-lru")
+    member(1).execute_command("ACL SETUSER app on >secret ~* +@all -@admin")
+    user = {"username": "app", "password": "secret"}
+    for policy in "allkeys-lfu", "allkeys-random":
+        flood_at(nodes, **user)
+        former = leader()
+        kill(former)
+        member(leader()).config_set("maxmemory-policy", policy)
+        flood_at(nodes, **user)
+        for id in nodes:
+            member(id).save()
+        run_nodes(former)
+        await_agreement()
+    before = settled(member(1, **user))
+    assert before["used_memory"] <= LIMIT and before["evicted_keys"] > 30000, before
+    kill(*nodes)
+    run_nodes(1, 2, 3)
+    after = member(1, **user).info()
+    assert all(after[name] == before[name] for name in ("evicted_keys", "db0", "maxmemory_policy")), (before, after)
+    await_agreement()
+    kill(*nodes)
+
+
+def volatile_policies_never_evict_a_key_without_an_expiry():
+    start_cluster(3, "volatile-lru")
+    lasting = {f"job:{i}": VALUE for i in range(500)}
+    server = member(follower())
+    server.mset(lasting)
+    for policy in POLICIES:
+        if policy.startswith("volatile"):
+            before = server.info()["evicted_keys"]
+            server.config_set("maxmemory-policy", policy)
+            flood(server, 2500, ex=9999)
+            assert server.info()["evicted_keys"] > before and server.exists(*lasting) == len(lasting), policy
+    assert "OOM" in error_of(flood, server)
+    assert server.exists(*lasting) == len(lasting) and server.info()["db0"]["expires"] == 0
+    kill(*nodes)
+
+
+# ---- The tools ----
+
+def hold(name):
+    """Runs a command under a lock, until its input ends. Returns the process and its token."""
+    holder = subprocess.Popen([MAILRAFT, "lock", "--ttl", "600", name, "--", "sh", "-c",
+                               "echo $MAILRAFT_LOCK_TOKEN; cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    return holder, int(holder.stdout.readline())
+
+
+def no_policy_evicts_a_lock_or_its_token():
+    node = start_cache("noeviction")
+    assert "/0" in tool("lock", "--url", SOURCE_URL + "/1", "job", "--", "true", status=2)["error"]
+    client().set("tidy:number", 1_500_000_000_000_000, ex=700)
+    holders = {name: hold(name) for name in ("job", "n" * 1000, "job:2:number", "tidy")}
+    tokens = {name: tool("lock", name, "--", "true")["token"] for name in ("free", "f" * 1000)}
+    for policy in POLICIES[1:]:
+        client().config_set("maxmemory-policy", policy)
+        flood(client(), 3000, ex=9999)
+    evict_all(client())
+    for name, (holder, token) in holders.items():
+        tokens[name] = token
+        tool("lock", "--no-wait", name, "--", "true", status=124)
+        holder.stdin.close()
+        assert holder.wait(WAIT_S) == 0
+    flood(client())
+    evict_all(client())
+    for name, token in tokens.items():
+        assert client().get(name + ":number") == str(token), name
+    stop(node)
+
+
+def undo_and_the_history_tell_an_eviction_from_a_deletion():
+    node = start_cache("volatile-ttl")
+    client().mset({"evicted": "old", "deleted": "old"})
+    client().flushall()
+    client().set("evicted", "new", ex=999)
+    client().set("deleted", "new")
+    client().delete("deleted")
+    flood(client(), ex=9999)
+    assert settled(client()) and not client().exists("evicted")
+    for key in "evicted", "deleted":
+        history = run("--history", "mailraft-data", "--key", key).stdout
+        assert [line.split()[2] for line in history.splitlines()][-2] == key, history
+    result = tool("undo", str(tool("undo")["flushes"][-1]["index"]), "--yes", "--keep")
+    assert result["plan"]["missing"] == result["plan"]["deleted"] == 1, result
+    assert client().mget("evicted", "deleted") == ["old", None]
+
+    client().flushall()
+    index = tool("undo")["flushes"][-1]["index"]
+    flood(client(), 1000, ex=9999)
+    assert "may be gone again" in tool("undo", str(index), "--yes")["warnings"][0]
+    stop(node)
+
+
+def only_data_that_cannot_be_evicted_need_attention():
+    def complaints():
+        texts = [str(tool(name, "--config", "1.json", status=None)) for name in ("status", "doctor")]
+        return ["writes are refused" in text for text in (*texts, page(1, "cluster"))]
+
+    start_cluster(1, "volatile-lru")
+    flood(member(1), ex=9999)
+    info = settled(member(1))
+    assert info["evicted_keys"] == 5000 - member(1).dbsize() == metric(1, "mailraft_evicted_keys_total")
+    assert metric(1, "mailraft_memory_evictable_bytes") == info["mem_evictable"] > 0.95 * LIMIT
+    assert complaints() == [False] * 3 and tool("status", "--config", "1.json")
+    member(1).config_resetstat()
+    assert member(1).info()["evicted_keys"] == 0 < metric(1, "mailraft_evicted_keys_total")
+    assert "OOM" in error_of(flood, member(1))
+    wait_for("the complaints", lambda: complaints() == [True] * 3)
+    kill(*nodes)
+
+
+# ---- Moving ----
+
+def a_copy_that_makes_the_target_evict_fails():
+    start_source()
+    start_cluster(3, "allkeys-lru")
+    target = follower()
+    flood(client())
+    assert "The copy is not complete" in move(SOURCE_URL, url(target), status=1)
+    assert "Copied keys=5000 " in move("--allow-evictions", "--replace", SOURCE_URL, url(target))
+    assert "plain copy" in move("--allow-evictions", "--follow", SOURCE_URL, url(target), status=2)
+    for _ in range(5):  # the evictions begin only after the copy's last write
+        client().flushall()
+        client().set("last", "v" * (LIMIT - settled(member(leader()))["used_memory"] + 1000))
+        assert "evict" in move(SOURCE_URL, url(target), status=1)
+        member(target).delete("last")
+    member(target).flushall()
+    assert "Copied keys=1 " in move(SOURCE_URL, url(target))
+    kill(*nodes)
+
+
+def a_switch_fails_after_evictions_whatever_has_happened_to_the_nodes():
+    def follow(*words):
+        mover = subprocess.Popen([MOVER, "--follow", *words, SOURCE_URL, url(1)], stderr=subprocess.PIPE, text=True)
+        wait_for("the first copy", lambda: " " in (member(1).get(BOOKMARK) or ""))
+        return mover
+
+    start_source()
+    start_cluster(3, "allkeys-random")
+    mover = follow()
+    former = leader()
+    kill(former)
+    run_nodes(former)
+    client().set("key", "value")
+    wait_for("the next write", lambda: member(1).exists("key"))
+    flood(client())
+    assert "evict" in mover.communicate(timeout=WAIT_S)[1] and mover.returncode == 1
+    assert member(1).get(BOOKMARK) == "failed"
+
+    client().flushall()
+    client().set("key", "value")
+    mover = follow("--replace")
+    mover.kill()
+    mover.wait()
+    bookmark = member(1).get(BOOKMARK)
+    flood(member(1))
+    evict_all(member(1))
+    former = leader()
+    kill(former)
+    run_nodes(former)
+    assert member(former).get(BOOKMARK) == bookmark
+    member(former).config_resetstat()
+    assert "has evicted" in move("--switch", "--without-source", SOURCE_URL, url(former), status=1)
+    assert "has evicted" in move("--switch", SOURCE_URL, url(former), status=1)
+
+    mover = follow("--replace")  # earlier evictions do not count, at any node
+    assert "Switched" in move("--switch", SOURCE_URL, url(follower())) and mover.wait(WAIT_S) == 0
+    assert member(1).keys() == ["key"]
+    kill(*nodes)
+
+
+def a_policy_acts_only_after_a_whole_dump_is_taken_over():
+    server = start_redis()
+    flood(client(), 3000)
+    stop_redis(server)
+    refused(3, "was not taken over", "--maxmemory", "2mb", "--maxmemory-policy", "allkeys-lru")
+    node = start("--maxmemory", "4mb", "--maxmemory-policy", "allkeys-lru")
+    assert client().dbsize() == 3000 and client().info()["evicted_keys"] == 0
+    flood(client())
+    assert client().info()["evicted_keys"] > 0
+    stop(node)
+
+
+main(globals())

@@ -1,0 +1,24 @@
+/* Tests of nodes that evict keys, and of the tools around them. test/cluster/eviction.py has a function for each. */
+#include "check.h"
+#include "cluster/lib/isolated.h"
+
+TestSuite(eviction, .timeout = 300);
+
+#define SCRIPTED(Name)                                                                                                 \
+    Test(eviction, Name)                                                                                               \
+    {                                                                                                                  \
+        isolated_run("test/cluster/eviction.py", #Name);                                                               \
+    }
+
+SCRIPTED(each_policy_is_taken_from_flags_files_and_clients)
+SCRIPTED(a_restart_keeps_the_policy_of_a_client_unless_the_config_has_changed)
+SCRIPTED(a_lone_node_without_maxmemory_evicts_nothing)
+SCRIPTED(a_lowered_limit_is_reached_while_clients_are_served)
+SCRIPTED(a_flooded_cluster_with_users_takes_all_writes_and_agrees_through_failovers)
+SCRIPTED(volatile_policies_never_evict_a_key_without_an_expiry)
+SCRIPTED(no_policy_evicts_a_lock_or_its_token)
+SCRIPTED(undo_and_the_history_tell_an_eviction_from_a_deletion)
+SCRIPTED(only_data_that_cannot_be_evicted_need_attention)
+SCRIPTED(a_copy_that_makes_the_target_evict_fails)
+SCRIPTED(a_switch_fails_after_evictions_whatever_has_happened_to_the_nodes)
+SCRIPTED(a_policy_acts_only_after_a_whole_dump_is_taken_over)
