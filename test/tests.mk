@@ -371,5 +371,7 @@ help-tests:
 	@echo '                          COSTS=1: only large jobs. RELEASED=1: only a comparison with the last release.'
 	@echo '                          NO_LOADS=1 with RELEASED=1: only failover and memory.'
 	@echo '                          MOVES=1: only mailraft-move. PEERS=1: only test/bench/peers.md, which it writes.'
+	@echo '                          EVICTION=1: only eviction. With it, ONLY=hits, full or baseline selects one table.'
+	@echo '                          BASELINE=commit: RELEASED and EVICTION compare with it, not with the last release.'
 
 -include test/fuzz/fuzz.mk test/bench/bench.mk

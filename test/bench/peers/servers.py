@@ -97,9 +97,9 @@ class Server:
 
 
 class Mailraft(Server):
-    def __init__(self, build, settings=None, **conditions):
+    def __init__(self, build, settings=None, program=None, **conditions):
         super().__init__(build, **conditions)
-        self.settings = settings or {}
+        self.settings, self.program = settings or {}, program or f'{build}/mailraftd'
 
     def start(self):
         peers, ports = ({node: free_port() for node in NODES} for _ in range(2))
@@ -111,7 +111,7 @@ class Mailraft(Server):
                            'cluster': {'name': 'bench', 'members': members}, **self.settings}, file)
             routes = [word for other in NODES if self.delayed and other != node
                       for word in ('--reach', f'{other}={self.route(node, other, peers[other])}')]
-            self.spawn(f'{self.build}/mailraftd', *routes, f'{node}.json')
+            self.spawn(self.program, *routes, f'{node}.json')
             self.clients[ports[node]] = redis.Redis('127.0.0.1', ports[node])
 
     def leader_port(self):

@@ -1,0 +1,110 @@
+"""Measures mailraft as a cache, and prints the tables of eviction.md. That page describes the method."""
+import argparse
+import os
+import signal
+import sys
+from collections.abc import Callable
+from functools import partial
+from statistics import median
+
+import hit_rates
+import loads
+import page
+from main import GET_PIPELINED, SET_1, SET_50, SET_PIPELINED, Bench, Row, Turn, version_of
+from page import OURS
+from servers import Mailraft, Redis, wait_for
+
+PARTS = ('hits', 'full', 'baseline')
+POLICIES = ('allkeys-lru', 'allkeys-lfu')
+ROOM = 20000  # keys, for the hit rates
+KEYS = 100000  # in the full cache, and beside the baseline
+NEW_KEYS = 10 ** 9  # a key that is drawn from this many is almost always new
+PAIRS = 21  # odd, so that one is in the middle
+PATIENT = {'election_timeout_ms': {'min': 1000, 'max': 2000}}  # an election would spoil a turn, or lose the use counts
+WRITES = (SET_50, SET_PIPELINED._replace(requests=160000))
+READS = (Row('`GET`, 50 clients', 'get', 50, 1, 25000, 0), GET_PIPELINED)
+OTHER = 'other'
+LAST_COLUMNS = ('middle half', 'ratio of processor time')
+
+
+def hits_table(bench: Bench) -> str:
+    def measure(with_scans: bool) -> dict[str, hit_rates.Outcome]:
+        print('bench: hit rates', 'with' if with_scans else 'without', 'scans', file=sys.stderr)
+        ours = {f'mailraft `{policy}`': (Mailraft(bench.build, PATIENT), policy) for policy in POLICIES}
+        theirs = {f'Redis `{policy}`': (Redis(bench.build, bench.programs['Redis'], 0), policy) for policy in POLICIES}
+        return hit_rates.measure(ours | theirs, ROOM // bench.divisor, with_scans)
+
+    plain, scanned = measure(False), measure(True)
+    return page.table(['', 'Zipf: hits, %', 'keys held', 'with scans: hits, %', 'keys held'],
+                      ([name, *(cell for outcome in (plain[name], scanned[name])
+                                for cell in (f'{outcome.percent:.2f}', f'{outcome.keys:,.0f}'))] for name in plain))
+
+
+def compare(bench: Bench, row: Row, ours: Callable[[Row], Turn], other: Callable[[Row], Turn]) -> list[str]:
+    """Takes pairs of turns, in which the sides alternate in going first. Returns a row of a table."""
+    sides, turns = [(OURS, ours), (OTHER, other)], {OURS: {}, OTHER: {}}
+    print(f'bench: {row.name}', file=sys.stderr)
+    for pair in range(1 if bench.quick else PAIRS):
+        for name, take_turn in sides[::-1] if pair % 2 else sides:
+            turns[name][pair] = take_turn(row)
+    low, middle, high = page.quartiles(turns, OTHER)
+    cpu = median(turn.cpu_seconds / turns[OTHER][pair].cpu_seconds for pair, turn in turns[OURS].items())
+    return [row.name, page.rate(turns, OTHER), page.rate(turns, OURS), f'{middle:.2f}', f'{low:.2f} to {high:.2f}',
+            f'{cpu:.2f}']
+
+
+def full_table(bench: Bench) -> str:
+    with Mailraft(bench.build, PATIENT) as full, Mailraft(bench.build, PATIENT) as empty:
+        full_client, empty_client = (hit_rates.set_policy(cluster, POLICIES[0]) for cluster in (full, empty))
+        loads.fill(bench.tools, wait_for(full.leader_port), KEYS // bench.divisor)
+        wait_for(full.is_quiet)
+        hit_rates.limit_to_present_size(full_client)
+
+        def empty_turn(row: Row) -> Turn:
+            turn = bench.turn(empty, row, NEW_KEYS)
+            empty_client.flushall()
+            wait_for(empty.is_quiet)
+            return turn
+
+        rows = [compare(bench, row, partial(bench.turn, full, keys=NEW_KEYS), empty_turn) for row in WRITES]
+        if not full_client.info()['evicted_keys'] or empty_client.info()['evicted_keys']:
+            sys.exit('bench: the full cache has evicted nothing, or the empty one has evicted keys')
+    return page.table(['per second', 'empty', 'full', 'full / empty', *LAST_COLUMNS], rows)
+
+
+def baseline_table(bench: Bench, program: str) -> str:
+    keys, name = KEYS // bench.divisor, os.path.basename(os.path.dirname(program))
+    with Mailraft(bench.build, PATIENT) as present, Mailraft(bench.build, PATIENT, program) as baseline:
+        for cluster in (present, baseline):
+            loads.fill(bench.tools, wait_for(cluster.leader_port), keys)
+            wait_for(cluster.is_quiet)
+        rows = [compare(bench, row, partial(bench.turn, present, keys=keys), partial(bench.turn, baseline, keys=keys))
+                for row in (SET_1, *WRITES, *READS)]
+    return page.table(['per second', name, 'present', f'present / {name}', *LAST_COLUMNS], rows)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument('--quick', action='store_true', help='take fewer samples; the results are not exact')
+    parser.add_argument('--only', choices=PARTS, help='measure only this part')
+    parser.add_argument('build', type=os.path.abspath, help='the folder with mailraftd; it gets the data')
+    parser.add_argument('clients', type=os.path.abspath, help='the folder that test/cluster/clients/install has filled')
+    parser.add_argument('baseline', type=os.path.abspath, help='the mailraftd to compare with; its folder names it')
+    options = parser.parse_args()
+    parts = [options.only] if options.only else PARTS
+    if 'baseline' in parts and not os.access(options.baseline, os.X_OK):
+        sys.exit(f'bench: missing {options.baseline}')
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the servers are stopped
+    bench = Bench(options.build, options.clients, options.quick)
+    print(page.wrap(f'Redis {version_of(bench.programs["Redis"])} and all other programs shared '
+                    f'{page.describe_machine(bench.build)}.'), flush=True)
+    if 'hits' in parts:
+        print('\n## Hit rates\n', hits_table(bench), sep='\n', flush=True)
+    if 'full' in parts:
+        print('\n## Writes to a full cache\n', full_table(bench), sep='\n', flush=True)
+    if 'baseline' in parts:
+        print('\n## Without eviction\n', baseline_table(bench, options.baseline), sep='\n', flush=True)
+
+
+if __name__ == '__main__':
+    main()
