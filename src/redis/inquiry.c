@@ -6,6 +6,7 @@
 #include "redis/operating/info.h"
 #include "redis/session_commands.h"
 #include "redis/users/login.h"
+#include "redis/queue/precedence.h"
 #include "redis/queue/queue.h"
 #include "redis/waiting/subscriptions.h"
 #include "redis/transactions/transaction.h"
@@ -145,6 +146,8 @@ bool inquiry_begin(struct session *session, const struct command *command, const
         mailraft_buffer_put(&question->name, name.bytes, name.size);
     session->inquiry = INQUIRY_UNANSWERED;
     exchange->silent = exchange->is_inquiry = true;
+    if (command->run == run_subscription)
+        precedence_add_applicant(exchange);
     if (sessions->status.open || sessions->outage.lasts) {
         ask(session, question, NULL, 0);
     } else {

@@ -13,6 +13,7 @@
 #include "redis/statistics/latency.h"
 #include "redis/commands/local_commands.h"
 #include "redis/waiting/monitor.h"
+#include "redis/queue/precedence.h"
 #include "redis/queue/queue.h"
 #include "redis/statistics/statistics.h"
 #include "redis/waiting/subscriptions.h"
@@ -70,6 +71,7 @@ void session_free(struct session *session)
     forest_sweep(&session->sessions->forest, SIZE_MAX);
     stand_in(session, NULL);
     queue_clear(session);
+    precedence_remove_applicant(session);
     transaction_forget(session);
     subscriptions_forget(session);
     tracking_end(session);
@@ -191,6 +193,7 @@ static bool take_request(struct session *session, const struct text *arguments, 
     }
     carry_out(session, command, arguments, count);
     session->inquiry = INQUIRY_NONE;
+    precedence_remove_applicant(session);
     queue_end_step(session);
     queue_flush(session);
     pass_reply_mode(session);

@@ -163,6 +163,27 @@ Test(messages, a_publish_does_not_overtake_a_subscribe_at_the_same_node)
     }
 }
 
+Test(messages, a_publish_does_not_overtake_a_subscribe_at_a_node_that_does_not_know_its_users)
+{
+    struct sim *sim = served_cluster_patient(1, 3, 5 * SECOND);
+    raft_id node = a_follower(sim);
+    sim_kill(sim, node);
+    sim_disk_empty(sim, node);
+    sim_isolate(sim, node);
+    sim_restart(sim, node);
+    sim_run_us(sim, 10 * MS);
+    struct caller *publisher = caller_open(sim, node), *subscriber = caller_open(sim, node);
+    caller_say(subscriber, "SUBSCRIBE c");
+    sim_run_us(sim, 10 * MS);
+    caller_say(publisher, "PUBLISH c 1");
+    sim_run_us(sim, 10 * MS);
+    sim_heal(sim);
+    cr_assert_str_eq(caller_wait(publisher), "1");
+    cr_assert_str_eq(caller_wait(subscriber), CONFIRMED);
+    cr_assert_eq(hear(subscriber), 1);
+    finish(sim, publisher, subscriber);
+}
+
 Test(messages, an_xadd_does_not_overtake_a_read_from_now_on_at_the_same_node)
 {
     for (int round = 0; round < 60; round++) {

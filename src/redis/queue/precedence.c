@@ -17,13 +17,15 @@ struct precedence {
     uint64_t settled;       /* nothing waits for tickets up to this one */
     struct tree stragglers; /* the order of each item is an arrival */
     struct forest forest;
+    size_t applicant_count;
+    uint64_t applied_for; /* the newest ticket when the last applicant was removed */
     bool has_moved;
 };
 
 /* The changes and stragglers that a request could notice. */
 struct dependence {
     uint64_t ticket;
-    bool on_stragglers;
+    bool on_stragglers, on_applicants;
 };
 
 void precedence_init(struct sessions *sessions)
@@ -104,6 +106,24 @@ void precedence_remove_straggler(const struct exchange *exchange)
     precedence->has_moved = true;
 }
 
+void precedence_add_applicant(const struct exchange *inquiry)
+{
+    struct session *session = inquiry->session;
+    session->is_applicant = !session->choked && inquiry == STAILQ_FIRST(&session->queue.exchanges);
+    session->sessions->precedence->applicant_count += session->is_applicant;
+}
+
+void precedence_remove_applicant(struct session *session)
+{
+    struct precedence *precedence = session->sessions->precedence;
+    if (!session->is_applicant)
+        return;
+    session->is_applicant = false;
+    precedence->applicant_count--;
+    precedence->applied_for = precedence->any;
+    precedence->has_moved = true;
+}
+
 void precedence_note_answer(const struct session *session)
 {
     struct sessions *sessions = session->sessions;
@@ -146,10 +166,10 @@ static uint64_t ticket_for(const struct precedence *precedence, enum store_op op
 static struct dependence dependence_of(const struct exchange *exchange)
 {
     const struct precedence *precedence = exchange->session->sessions->precedence;
-    struct dependence dependence = {0, false};
+    struct dependence dependence = {0, false, false};
     struct store_contents contents;
     if (exchange->has_script)
-        return (struct dependence){precedence->any, true};
+        return (struct dependence){precedence->any, true, true};
     if ((exchange->needs != NEEDS_COMMAND && exchange->needs != NEEDS_QUERY) ||
         !store_contents_read(&contents, exchange->bytes.bytes, exchange->bytes.size, false))
         return dependence;
@@ -158,6 +178,7 @@ static struct dependence dependence_of(const struct exchange *exchange)
         enum store_op op = store_contents_take_op(&contents, arguments, &count);
         dependence.ticket = later(dependence.ticket, ticket_for(precedence, op, arguments, count));
         dependence.on_stragglers |= op == STORE_XADD;
+        dependence.on_applicants |= op == STORE_PUBLISH || op == STORE_SPUBLISH;
     }
     memory_free(arguments);
     return dependence;
@@ -177,6 +198,7 @@ static bool follows_straggler(const struct precedence *precedence, const struct 
 bool precedence_allows(const struct exchange *exchange)
 {
     const struct precedence *precedence = exchange->session->sessions->precedence;
-    return exchange->ticket <= precedence->settled &&
+    bool has_applicants = precedence->applicant_count > 0 || precedence->applied_for > precedence->settled;
+    return exchange->ticket <= precedence->settled && (!has_applicants || !dependence_of(exchange).on_applicants) &&
            (!follows_straggler(precedence, exchange) || !dependence_of(exchange).on_stragglers);
 }

@@ -374,6 +374,7 @@ struct exchange *queue_end_flight(struct sessions *sessions, uint64_t number)
 static void choke(struct session *session)
 {
     session->choked = true;
+    precedence_remove_applicant(session);
     if (session->blocking != NULL)
         precedence_remove_straggler(session->blocking);
 }
