@@ -80,7 +80,7 @@ static bool end_declaration(struct sessions *sessions, struct text answer)
         log_warn(sessions->log, "The policy of CONFIG SET stays in force policy=%s config=%s",
                  POLICY_NAMES[settings.policy], POLICY_NAMES[first->policy]);
     if (!evictor->has_declared && !evictor->was_refused && first->policy != POLICY_NOEVICTION) {
-        struct text reason = text_take_until(&answer, '\r');
+        struct text line = text_take_until(&answer, '\r'), reason = text_behind(line, text_begins(line, "-"));
         log_warn(sessions->log, "Couldn't set max_memory_policy yet: %.*s", QUOTED(reason));
     }
     evictor->was_refused = !evictor->has_declared;

@@ -5,9 +5,9 @@
 #include "store/call.h"
 #include "store/request.h"
 
-#define PATIENCE_US 100000
-#define LOOK_US     1000 /* no letter says that this node has applied an eviction */
-#define KEY_BYTES   100  /* about what a new key takes beside its name and its value */
+#define PATIENCE_SHARE 6    /* of the timeouts; 100 ms by default */
+#define LOOK_US        1000 /* no letter says that this node has applied an eviction */
+#define KEY_BYTES      100  /* about what a new key takes beside its name and its value */
 
 static bool may_grow(const struct exchange *exchange)
 {
@@ -22,14 +22,19 @@ static bool has_room(struct sessions *sessions, const struct maxmemory *settings
 {
     struct throttle *throttle = &sessions->throttle;
     uint64_t limit = maxmemory_limit(settings, sessions->status.memory_bytes_max), most = store_with_reserve(limit);
-    uint64_t slack = (most - limit) / 4, bytes = store_figures(sessions->settings.store)->bytes;
+    const struct store_figures *figures = store_figures(sessions->settings.store);
+    uint64_t slack = (most - limit) / 4, bytes = figures->bytes;
     if (bytes <= limit + slack) {
         throttle->full_us = 0;
         return bytes + throttle->flight_bytes <= limit + slack;
     }
     if (throttle->full_us == 0)
         throttle->full_us = clock_now_us();
-    return (bytes > most || clock_now_us() - throttle->full_us >= PATIENCE_US) && throttle->flight_bytes <= slack;
+    int64_t patience_us =
+        clock_earlier(sessions->settings.leader_timeout_us, sessions->settings.client_timeout_us) / PATIENCE_SHARE;
+    bool is_in_vain =
+        bytes > most || figures->evictable_bytes == 0 || clock_now_us() - throttle->full_us >= patience_us;
+    return is_in_vain && throttle->flight_bytes <= slack;
 }
 
 bool throttle_admit(struct exchange *exchange)

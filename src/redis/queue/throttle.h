@@ -4,8 +4,8 @@
  * (store/eviction/eviction.h). So a request that may grow the data is held while this node's data and such requests in
  * flight exceed the limit by some *slack*. The later requests of its connection wait behind it, and all others go on.
  *
- * Patience:  if the data stay too large, the limit was lowered, or this node is behind. Writes then go on, with only
- *            the slack in flight.
+ * Patience:  if the data stay too large, the limit was lowered, nothing can be evicted, or this node is behind. Writes
+ *            then go on, with only the slack in flight.
  * Fairness:  once a request waits, the sessions take turns.
  * Threads:   the clients' thread. */
 #ifndef REDIS_THROTTLE_H
