@@ -229,11 +229,14 @@ static void node_main(void *context)
 }
 
 /* Returns the highest level that the operator allows in the whole run. Some keep the way back to version 0.2 or 0.3
- * open. The seed's hash decides, because that is the same for all lives, and independent of all else. */
+ * open. The seed's hash decides, because that is the same for all lives, and independent of all else.
+ * Evictions need the newest level. */
 static uint32_t level_held(const struct sim *sim)
 {
     uint8_t seed[8];
 
+    if (sim->evictions != NULL)
+        return FEATURE_HIGHEST;
     bytes_put_u64(seed, sim->seed);
     uint64_t lot = bytes_checksum(seed, sizeof seed) % 6;
     return lot == 0 ? FEATURE_ANSWERS : lot == 1 ? FEATURE_QUIET : FEATURE_HIGHEST;

@@ -6,7 +6,9 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
+#include "sim/checks/evictions.h"
 #include "sim/checks/queues.h"
+#include "sim/clients/flooder.h"
 #include "sim/faults/shortage.h"
 #include "sim/checks/twin.h"
 #include "store/waiting/leases.h"
@@ -160,17 +162,27 @@ static bool apply_one(const struct mailraft_machine *store, const struct mailraf
                       struct mailraft_standing *standing, struct mailraft_error *err)
 {
     bool is_new = the_sim->twin != NULL && entry->index > twin_index(the_sim->twin);
-    struct mailraft_buffer reply = {.bytes = NULL};
+    struct mailraft_buffer reply = {.bytes = NULL}, *all_news = entry->news;
     struct mailraft_entry copy = *entry;
+    size_t older_news = all_news->size; /* of the entries before it */
 
     if (is_new && copy.reply == NULL)
         copy.reply = &reply;
     entry = &copy;
+    if (the_sim->evictions != NULL)
+        store_report_changes(store->context, true);
     bool is_applied = the_sim->queues != NULL ? queues_apply(the_sim->queues, store, entry, standing, err)
                                               : store->apply(store->context, &entry, 1, standing, err);
 
+    struct mailraft_buffer own_news = {.bytes = NULL};
+
+    if (all_news->size > older_news)
+        own_news = (struct mailraft_buffer){.bytes = all_news->bytes + older_news, .size = all_news->size - older_news};
+    copy.news = &own_news;
     if (is_new && is_applied && entry->index > twin_index(the_sim->twin)) /* another node may have been faster */
         twin_note_entry(the_sim->twin, entry, standing->memory_bytes);
+    if (is_applied && the_sim->evictions != NULL)
+        evictions_check_entry(the_sim->evictions, store, entry);
     buffer_fini(&reply);
     return is_applied;
 }
@@ -366,6 +378,8 @@ void serving_begin(struct life *life)
         guide_clients(node);
     configure(&settings, node);
     settings.data_dir = node->data_dir;
+    if (the_sim->evictions != NULL && sim_flip_coin())
+        settings.sessions.first = (struct first_settings){.has_policy = true, .policy = flooder_draw_policy(the_sim)};
     life->service = service_new(&settings);
     if (the_sim->work_max != 0)
         store_limit_work(model_of(life)->context, the_sim->work_max);

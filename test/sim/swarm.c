@@ -11,6 +11,8 @@
 #include "sim/faults/operators.h"
 #include "sim/faults/rot.h"
 #include "sim/checks/check_archive.h"
+#include "sim/checks/evictions.h"
+#include "sim/clients/speech.h"
 #include "sim/faults/survivor.h"
 #include "sim/swarm_draw.h"
 #include "sim/checks/twin.h"
@@ -129,6 +131,8 @@ static void proposal_fire(struct event *event)
             cachers_call(swarm->cachers);
         if (swarm->tenants != NULL)
             tenants_call(swarm->tenants);
+        if (swarm->has.evictions)
+            flooder_call(&swarm->flooder);
         if (swarm->has.little_memory)
             squeeze_memory(swarm);
         swarm->proposal_due_us = next_proposal_us(swarm);
@@ -718,6 +722,19 @@ static void check_liveness(struct swarm *swarm)
 /* Longer than any key lives. */
 #define EXPIRED_US 3000000
 
+static void note_evicted(struct history *history)
+{
+    char name[SIM_KEY_TEXT_MAX];
+
+    for (int group = 0; group < USERS_GROUPS; group++) {
+        for (int key = 0; key < MODEL_KEYS; key++) {
+            speech_key_name(group, key, name);
+            if (evictions_have_hit(the_sim->evictions, (size_t)group % SIM_DATABASES, name))
+                history_note_evicted(history, group, key);
+        }
+    }
+}
+
 /* Without faults, all nodes must answer, and all keys must have expired whose time is over. All clocks are set forward,
  * which must not matter to keys that expire at a date. */
 static void check_reads(struct swarm *swarm)
@@ -740,6 +757,8 @@ static void check_reads(struct swarm *swarm)
                  "%zu calls were uncertain, %zu refused",
                  after.lost - before.lost, after.gave_up - before.gave_up, after.uncertain - before.uncertain,
                  after.refused - before.refused);
+    if (swarm->has.evictions)
+        note_evicted(users_history(swarm->users));
     if (!history_check(users_history(swarm->users), calm_us))
         sim_fail("the results that clients got are not linearizable");
     sim_trace(
@@ -814,6 +833,8 @@ static void check_after_faults(struct swarm *swarm)
     check_liveness(swarm);
     if (swarm->users != NULL)
         check_reads(swarm);
+    if (swarm->has.evictions)
+        flooder_check(&swarm->flooder, agreement_us(swarm));
     if (swarm->restorer != NULL)
         restorer_check(swarm->restorer, swarm->left_out);
     if (swarm->broadcast != NULL)
@@ -855,6 +876,8 @@ void swarm_run_plan(uint64_t seed, const struct plan *plan, FILE *trace, struct 
     tenants_free(swarm->tenants);
     ambush_free(swarm->ambush);
     squeeze_end(&swarm->squeeze);
+    flooder_end(&swarm->flooder);
+    evictions_free(swarm->sim->evictions);
     broadcast_free(swarm->broadcast);
     workers_free(swarm->workers);
     free(swarm->sim->queues);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "sim/faults/operators.h"
+#include "sim/checks/evictions.h"
 #include "sim/checks/queues.h"
 #include "store/feature.h"
 
@@ -21,6 +22,7 @@
 #define CACHERS_BYTES_MAX  2000
 #define RESTORER_BYTES_MAX 6000
 #define TENANTS_BYTES_MAX  6000
+#define FLOODER_BYTES_MAX  10000
 
 #define SMALL_CACHE_BYTES_MAX 2000
 #define WORK_LIMIT_MAX        40 /* items (store/work.h) */
@@ -97,8 +99,8 @@ void swarm_propose(struct swarm *swarm, raft_id id, int64_t count)
     }
 }
 
-/* Three traits depend on the seed's number, so that mutants/run can select their seeds. They are independent all the
- * same, because 2, 5 and 7 have no common divisor. */
+/* Four traits depend on the seed's number, so that mutants/run can select their seeds. They are independent all the
+ * same, because 2, 5, 7 and 13 have no common divisor. */
 static struct traits draw_traits(struct sim *sim)
 {
     struct traits has = {.serves = sim->seed % 2 == 0, .leases = sim->seed % 7 < 2};
@@ -126,6 +128,9 @@ static struct traits draw_traits(struct sim *sim)
     has.large = sim_chance(sim, 0.4);
     has.little_memory = sim_chance(sim, 0.4);
     has.little_work = sim_chance(sim, 0.15);
+    has.evictions = sim->seed % 13 < 3;
+    has.little_memory |= has.evictions;
+    has.restorer &= !has.evictions; /* it knows what its keys hold */
     return has;
 }
 
@@ -204,6 +209,9 @@ static void draw_clients(struct swarm *swarm)
         swarm->restorer = restorer_new(sim, 20 * swarm->delay_mended_us + 5 * swarm->timeout_us);
     if (has->cachers)
         swarm->cachers = cachers_new(sim, swarm->timeout_us);
+    if (has->evictions)
+        sim->evictions = evictions_new();
+    sim->evicts_all = !has->workers && !has->broadcast && !has->tenants; /* these rely on keys without an expiry */
 }
 
 /* Each life of a node has another memory limit. Clients reach it by themselves, or when it is squeezed. */
@@ -213,7 +221,7 @@ static void limit_memory(struct swarm *swarm)
     struct sim *sim = swarm->sim;
     int64_t more_max = has->rovers * ROVERS_BYTES_MAX + has->workers * WORKERS_BYTES_MAX +
                        has->cachers * CACHERS_BYTES_MAX + has->restorer * RESTORER_BYTES_MAX +
-                       has->tenants * TENANTS_BYTES_MAX;
+                       has->tenants * TENANTS_BYTES_MAX + has->evictions * FLOODER_BYTES_MAX;
     size_t more_bytes = (size_t)sim_draw(sim, 0, more_max) + (has->rovers ? rovers_large_bytes(swarm->rovers) : 0);
 
     users_expect_little_memory(swarm->users);
@@ -226,11 +234,11 @@ static void trace_traits(struct sim *sim, const struct traits *has)
     sim_trace(sim,
               "seed=%llu leases=%d changes=%d packed=%d history=%d scrub=%d small_cache=%d old_programs=%d recovery=%d"
               " scripts=%d rovers=%d workers=%d broadcast=%d cachers=%d restorer=%d"
-              " large=%d little_memory=%d little_work=%d tenants=%d locked=%d",
+              " large=%d little_memory=%d little_work=%d tenants=%d locked=%d evictions=%d",
               (unsigned long long)sim->seed, has->leases, has->changes, has->packed, has->history, has->scrub,
               has->small_cache, has->old_programs, has->recovery, has->scripts, has->rovers, has->workers,
               has->broadcast, has->cachers, has->restorer, has->large, has->little_memory, has->little_work,
-              has->tenants, has->locked);
+              has->tenants, has->locked, has->evictions);
 }
 
 static void trace_swarm(const struct swarm *swarm)

@@ -5,6 +5,7 @@
 #include "sim/faults/ambush.h"
 #include "sim/clients/broadcast.h"
 #include "sim/clients/cachers.h"
+#include "sim/clients/flooder.h"
 #include "sim/faults/faults.h"
 #include "sim/clients/restorer.h"
 #include "sim/clients/rovers.h"
@@ -17,7 +18,8 @@
 
 #define LENGTH(array) ((int64_t)(sizeof(array) / sizeof *(array)))
 
-/* The traits of a run. swarm_draw.c draws each by itself, so that all of them meet. Only `locked` excludes others. */
+/* The traits of a run. swarm_draw.c draws each by itself, so that all of them meet. Only `locked` and `evictions`
+ * exclude others. */
 struct traits {
     bool serves;       /* the state machine is the key-value service; otherwise a counter */
     bool leases;       /* each life of a node allows a lease */
@@ -34,6 +36,7 @@ struct traits {
     bool large;                                                  /* rovers have a large collection */
     bool little_memory, little_work;                             /* limits of the stores */
     bool tenants;                                                /* clients log in, and their users change */
+    bool evictions;                                              /* a client floods the store, and policies are set */
     bool locked; /* the default user is locked, so tenants are the only clients */
 };
 
@@ -46,6 +49,7 @@ struct swarm {
     struct traits has;
     struct faults *faults;
     struct squeeze squeeze;      /* used only with little memory */
+    struct flooder flooder;      /* used only with evictions */
     struct ambush *ambush;       /* NULL: there are no users */
     struct users *users;         /* NULL: the state machine is a counter, and the test proposes directly */
     struct workers *workers;     /* NULL: no client uses lists */

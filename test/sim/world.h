@@ -402,12 +402,14 @@ struct sim {
     bool suspends;             /* a pause stops the monotonic clock */
     /* Each life of a node draws its memory limit from this range. 0: no node has a limit. */
     size_t memory_bytes_min, memory_bytes_max;
-    uint64_t work_max;          /* of all stores (store/work.h); 0: the usual limit, which no run reaches */
-    uint32_t feature_level_max; /* as in the manual; 0: all nodes always run the newest program */
-    bool stays_packed;          /* no node allows aligned frames, so none heals (storage/segment.h) */
-    struct queues *queues;      /* the checker for lists (queues.h); NULL: no client uses any */
-    struct twin *twin;          /* the checker for rovers (twin.h); NULL: there are none */
-    struct cable *cables;       /* connections of clients to nodes */
+    uint64_t work_max;           /* of all stores (store/work.h); 0: the usual limit, which no run reaches */
+    uint32_t feature_level_max;  /* as in the manual; 0: all nodes always run the newest program */
+    bool stays_packed;           /* no node allows aligned frames, so none heals (storage/segment.h) */
+    struct queues *queues;       /* the checker for lists (queues.h); NULL: no client uses any */
+    struct twin *twin;           /* the checker for rovers (twin.h); NULL: there are none */
+    struct evictions *evictions; /* their checker (evictions.h); NULL: no policy is ever set */
+    bool evicts_all;             /* the allkeys policies may be set, too */
+    struct cable *cables;        /* connections of clients to nodes */
     /* Proposal n is "add n", and nothing else adds. So the checker can match committed entries with proposals. */
     bool telling;
 

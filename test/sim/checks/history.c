@@ -17,8 +17,9 @@
 struct group {
     struct history_record **list;
     size_t count, room;
-    size_t open; /* calls without a result so far */
-    size_t lost; /* calls whose result will never be known, and that may have changed something */
+    size_t open;      /* calls without a result so far */
+    size_t lost;      /* calls whose result will never be known, and that may have changed something */
+    unsigned evicted; /* as in struct model_history */
 };
 
 struct history {
@@ -77,6 +78,11 @@ struct history_record *history_add(struct history *history, int group, int64_t c
     into->list[into->count++] = record;
     into->open++;
     return record;
+}
+
+void history_note_evicted(struct history *history, int group, int key)
+{
+    history->groups[group].evicted |= 1u << key;
 }
 
 size_t history_count(const struct history *history)
@@ -266,7 +272,7 @@ static bool group_check(const struct group *group, int number, int64_t calm_us)
     size_t stuck;
 
     checked_init(&checked, group, calm_us);
-    told = (struct model_history){checked.calls, checked.count};
+    told = (struct model_history){checked.calls, checked.count, group->evicted};
     model = store_model(&told);
     verdict = linearizable_check(&model, checked.operations, checked.count, TRIES_MAX, &stuck);
     if (verdict != LINEARIZABLE)

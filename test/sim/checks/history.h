@@ -36,6 +36,7 @@ struct history_record *history_add(struct history *history, int group, int64_t c
 /* Reports that a call has got its result, or that its result will never be known. */
 void history_end(struct history *history, const struct history_record *record);
 void history_lose(struct history *history, const struct history_record *record);
+void history_note_evicted(struct history *history, int group, int key); /* lets the key vanish at any time */
 size_t history_count(const struct history *history);
 
 /* Returns true if a group has so many calls, or so many with an unknown result, that the check would take too long.

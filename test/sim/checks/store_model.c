@@ -299,16 +299,17 @@ static bool is_about(const struct model_call *call, int key)
     return false;
 }
 
-/* Lets time pass before a call. way: the keys whose bits are set have expired by now, and this makes a difference.
- * Returns false if that is impossible. */
-static bool let_time_pass(struct model_state *store, const struct model_call *call, unsigned way)
+/* Lets time pass before a call. way: the keys whose bits are set have expired or were evicted by now, and this makes a
+ * difference. Returns false if that is impossible. */
+static bool let_time_pass(struct model_state *store, const struct model_call *call, unsigned way, unsigned evicted)
 {
     for (int i = 0; i < MODEL_KEYS; i++) {
         struct model_key *key = &store->keys[i];
         bool gone = (way >> i & 1) != 0;
         bool expires = key->gone_from_us > 0 && key->gone_from_us != MODEL_NEVER && is_about(call, i);
+        bool may_vanish = (evicted >> i & 1) != 0 && key->present && is_about(call, i);
 
-        if (gone && (!expires || call->returned_us < key->gone_from_us))
+        if (gone && !may_vanish && (!expires || call->returned_us < key->gone_from_us))
             return false;
         if (!gone && expires && call->called_us > key->gone_by_us)
             return false;
@@ -320,10 +321,11 @@ static bool let_time_pass(struct model_state *store, const struct model_call *ca
 
 static bool step(void *context, void *state, size_t operation, unsigned way)
 {
-    const struct model_call *call = ((const struct model_history *)context)->calls[operation];
+    const struct model_history *history = context;
+    const struct model_call *call = history->calls[operation];
     struct model_state *store = state;
 
-    if (!let_time_pass(store, call, way))
+    if (!let_time_pass(store, call, way, history->evicted))
         return false;
     switch (call->kind) {
     case MODEL_WATCH:

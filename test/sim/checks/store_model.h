@@ -5,6 +5,7 @@
  *           deadline, and it must be gone when all clocks have.
  * Dates:    clients name dates that are so far away that no such key expires during the test. The time that is left
  *           until then is fixed when the call is logged, so it makes no difference if somebody sets the clocks later.
+ * Evicted:  a key that the store has ever evicted may vanish before any call. It never comes back with an old value.
  * Memory:   a deed that needs memory may be refused at any time. Then it has no effect.
  * Scripts:  a script does one deed, perhaps under a condition. In a call with a script, each change may be refused
  *           separately if the disks are full.
@@ -114,6 +115,7 @@ struct model_call {
 struct model_history {
     const struct model_call *const *calls;
     size_t count;
+    unsigned evicted; /* the keys whose bits are set may vanish */
 };
 
 /* Returns the model. Operation i is call i of the history, which is borrowed. */

@@ -39,6 +39,8 @@ struct act {
     uint64_t hash;   /* of the request; 0: the twin does not follow it, and the next three are empty */
     char *request, *answer;
     size_t request_size;
+    char *evicted; /* the reports of an entry that has evicted keys; otherwise NULL */
+    size_t evicted_size;
 };
 
 /* An answer that a client has got from a trial whose entry no node had applied yet. */
@@ -176,6 +178,17 @@ static bool is_spared(const struct mailraft_entry *entry, struct store_contents 
     return op == STORE_AWAIT || op == STORE_ATTEND || op == STORE_REGISTER;
 }
 
+static bool take_eviction(struct text *news, struct text *name)
+{
+    for (struct report report; news_take(news, &report);) {
+        if (report.kind == REPORT_CHANGED && report.body.bytes[0] == 0 && report.body.bytes[1] == KEY_EVICTED) {
+            *name = report.subject;
+            return true;
+        }
+    }
+    return false;
+}
+
 void twin_note_entry(struct twin *twin, const struct mailraft_entry *entry, size_t memory_bytes)
 {
     struct act act = {.index = entry->index,
@@ -185,6 +198,10 @@ void twin_note_entry(struct twin *twin, const struct mailraft_entry *entry, size
                       .feature_level = entry->feature_level};
     struct store_contents contents;
 
+    if (take_eviction(&(struct text){entry->news->bytes, entry->news->size}, &(struct text){NULL, 0})) {
+        act.evicted = copy_of(entry->news->bytes, entry->news->size);
+        act.evicted_size = entry->news->size;
+    }
     twin->index = entry->index;
     add_act(twin, act, (struct text){entry->command, entry->size}, entry->reply);
     if (entry->command != NULL && store_contents_read(&contents, entry->command, entry->size, true)) {
@@ -197,7 +214,7 @@ void twin_note_entry(struct twin *twin, const struct mailraft_entry *entry, size
         if (is_tried)
             limit =
                 entry->reply->size == 0 ? place_trial(twin, contents.tried.moment, entry->index, BEFORE_ENTRY, 0) : 0;
-        if (!is_spared(entry, contents))
+        if (the_sim->evictions == NULL && !is_spared(entry, contents))
             check_growth(twin, memory_bytes, has_reserve ? store_with_reserve(limit) : limit);
     }
     twin->memory_bytes = memory_bytes;
@@ -438,6 +455,14 @@ static void run_request(struct replay *replay)
     }
 }
 
+static void remove_evicted(struct replay *replay)
+{
+    struct text news = {(const uint8_t *)replay->act->evicted, replay->act->evicted_size};
+
+    for (struct text name; take_eviction(&news, &name);)
+        keyspace_remove(databases_at(replay->databases, 0), name);
+}
+
 static int compare_places(const void *left, const void *right)
 {
     const struct act *a = left, *b = right;
@@ -474,6 +499,7 @@ void twin_replay(struct twin *twin)
         replay.act = act;
         if (act->hash != 0)
             run_request(&replay);
+        remove_evicted(&replay);
         /* Fields that are gone would otherwise count for the size at which a hash is hashed. */
         if (act->stage == AT_ENTRY)
             databases_tidy_fields(replay.databases, INT32_MAX);
@@ -501,6 +527,7 @@ void twin_free(struct twin *twin)
     for (size_t i = 0; i < twin->count; i++) {
         free(twin->acts[i].request);
         free(twin->acts[i].answer);
+        free(twin->acts[i].evicted);
     }
     for (struct claim *claim; (claim = twin->claims) != NULL; free(claim))
         twin->claims = claim->earlier;

@@ -14,6 +14,8 @@
  *           requests, which must stay within the limit. So a transaction must not go on behind a write that is refused.
  * Memory:   no entry of any client may grow the data beyond the limit and its reserve. A single command that Redis
  *           refuses at its limit has no reserve. Entries for blocked clients, subscribers and users are exempt.
+ * Evicted:  the twin removes the keys that the real store reports as evicted, at the end of their entry. So no such key
+ *           may go earlier, or come back. In such runs, evictions.h checks the memory.
  * Errors:   a function that finds a violation calls sim_fail(). */
 #ifndef SIM_TWIN_H
 #define SIM_TWIN_H

@@ -31,7 +31,7 @@ void speech_put_words(struct mailraft_buffer *out, int count, ...)
 }
 
 /* Groups of keys take turns with the databases. So the databases have keys with the same names. */
-static void key_name(int group, int key, char name[SIM_KEY_TEXT_MAX])
+void speech_key_name(int group, int key, char name[SIM_KEY_TEXT_MAX])
 {
     sim_key_name(group / SIM_DATABASES * MODEL_KEYS + key, name);
 }
@@ -48,8 +48,8 @@ void speech_put_deed(struct mailraft_buffer *out, const struct model_deed *deed,
                                                            : deed->word;
     int count = deed->verb == MODEL_SET && (deed->dated || deed->span_us > 0) ? 5 : 3;
 
-    key_name(group, deed->key, key);
-    key_name(group, 1 - deed->key, other);
+    speech_key_name(group, deed->key, key);
+    speech_key_name(group, 1 - deed->key, other);
     snprintf(time, sizeof time, "%" PRId64, (deed->dated ? clock_wall_us() + DATE_US : deed->span_us) / 1000);
     count -= word[0] == '\0';
     if (script == NULL)
@@ -65,7 +65,7 @@ void speech_put_watch(struct mailraft_buffer *out, const struct model_call *call
 
     for (int i = 0; i < MODEL_KEYS; i++)
         if ((call->watched >> i & 1) != 0)
-            key_name(group, i, keys[count++]);
+            speech_key_name(group, i, keys[count++]);
     if (count == 1)
         speech_put_words(out, 2, "WATCH", keys[0]);
     else

@@ -5,9 +5,11 @@
 
 #include "base/buffer.h"
 #include "sim/checks/store_model.h"
+#include "sim/sim.h"
 
 /* ---- Writing requests ---- */
 
+void speech_key_name(int group, int key, char name[SIM_KEY_TEXT_MAX]);
 void speech_put_words(struct mailraft_buffer *out, int count, ...); /* each word is a C string */
 
 /* Puts the command of a deed. script: NULL, or the text or SHA-1 of a script that gets the command as arguments. */

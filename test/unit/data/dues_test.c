@@ -56,3 +56,17 @@ Test(dues, are_ordered_by_time_and_then_by_hash_while_they_come_and_go)
     cr_assert_null(dues);
     cr_assert_not(dues_first(dues, &(int64_t){0}, &(uint64_t){0}));
 }
+
+Test(dues, next_goes_through_all_pairs_in_their_order)
+{
+    int64_t time_ms = INT64_MIN;
+    uint64_t hash = 0;
+    bool is_right = true;
+    for (size_t i = 0; i < COUNT; i += 3)
+        set(i, true);
+    for (size_t i = 0; i < COUNT; i += 3)
+        is_right &= dues_next(dues, &time_ms, &hash) && time_ms == time_of(i) && hash == hash_of(i);
+    cr_assert(is_right);
+    cr_assert_not(dues_next(dues, &time_ms, &hash));
+    take_until(COUNT);
+}

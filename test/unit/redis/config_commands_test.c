@@ -1,3 +1,4 @@
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -72,6 +73,21 @@ Test(config_commands, the_client_timeout_can_be_changed)
     check("CONFIG SET client-timeout-ms x\r\n",
           "-ERR CONFIG SET failed (possibly related to argument 'client-timeout-ms') "
           "- argument couldn't be parsed into an integer\r\n");
+}
+
+Test(config_commands, a_wrong_maxmemory_or_policy_is_refused_with_what_would_be_right)
+{
+    static const char *const SIZES[] = {"-1", "1x", "1.5gb", "\"\"", "\"1\\x002\"", "99999999999999999999gb"};
+    for (size_t i = 0; i < sizeof SIZES / sizeof *SIZES; i++) {
+        char line[80];
+        snprintf(line, sizeof line, "CONFIG SET maxmemory %s\r\n", SIZES[i]);
+        check(
+            line,
+            "-ERR CONFIG SET failed (possibly related to argument 'maxmemory') - argument must be a memory value\r\n");
+    }
+    const char *answer = desk_answers("CONFIG SET maxmemory-policy lru\r\n");
+    for (size_t i = 0; i < POLICY_COUNT; i++)
+        cr_assert_not_null(strstr(answer, POLICY_NAMES[i]), "%s", answer);
 }
 
 Test(config_commands, config_set_changes_all_settings_or_none)

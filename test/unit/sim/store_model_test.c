@@ -8,7 +8,7 @@
 #define UNKNOWN LINEARIZABLE_UNKNOWN
 
 static const struct model_call *calls[1];
-static struct model_history history = {calls, 1};
+static struct model_history history = {.calls = calls, .count = 1};
 static struct linearizable_model model;
 static void *state;
 static int64_t now_us;
@@ -100,6 +100,18 @@ Test(store_model, a_key_holds_what_was_set)
     CANNOT(MODEL_GET, 0, "", text("ab"));
     HAPPENS(MODEL_GET, 0, "", text("a"));
     HAPPENS(MODEL_GET, 1, "", NIL);
+}
+
+Test(store_model, only_an_evicted_key_may_vanish_and_it_never_comes_back)
+{
+    HAPPENS(MODEL_SET, 0, "a", FINE);
+    struct model_call miss = plain(MODEL_GET, 0, "", NIL);
+
+    history.evicted = 2;
+    cr_assert_not(happens_when(&miss, 1));
+    history.evicted = 1;
+    cr_assert(happens_when(&miss, 1));
+    CANNOT(MODEL_GET, 0, "", text("a"));
 }
 
 Test(store_model, setnx_sets_what_is_absent)

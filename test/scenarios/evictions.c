@@ -1,0 +1,175 @@
+/* Scenarios about what clients see of evictions. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "check.h"
+#include "scenarios/caller.h"
+#include "scenarios/served.h"
+
+#define LIMIT 30000
+#define KEYS  1500 /* of which a few dozen fit */
+
+static struct sim *sim;
+static raft_id follower;
+static struct caller *admin, *client; /* both at the follower */
+
+static void begin(void)
+{
+    sim = sim_new(1);
+    sim_serve(sim, 5 * SECOND);
+    for (raft_id id = 1; id <= 3; id++) {
+        struct node_settings settings;
+        sim_configure(&settings, id, 3);
+        settings.snapshot_log_bytes = 20000;
+        sim_add_node(sim, &settings);
+    }
+    served_settle(sim);
+    follower = sim_leader(sim) % 3 + 1;
+    admin = caller_open(sim, follower);
+    client = caller_open(sim, follower);
+}
+
+static void finish(void)
+{
+    caller_close(admin);
+    caller_close(client);
+    sim_free(sim);
+}
+
+TestSuite(evictions, .init = begin, .fini = finish, .timeout = 120);
+
+static long info_number(struct caller *caller, const char *name)
+{
+    const char *found = strstr(caller_ask(caller, "INFO memory"), name);
+    cr_assert_not_null(found, "%s", name);
+    return strtol(found + strlen(name), NULL, 10);
+}
+
+static void await_room(struct caller *caller)
+{
+    int64_t deadline_us = sim_now_us(sim) + SECOND;
+    while (info_number(caller, "mem_to_evict:") > 0)
+        cr_assert_lt(sim_now_us(sim), deadline_us, "the data stay above their limit");
+}
+
+static void evict_all(void)
+{
+    cr_assert_str_eq(caller_ask(admin, "CONFIG SET maxmemory 1 maxmemory-policy allkeys-lru"), "OK");
+    await_room(admin);
+    cr_assert_str_eq(caller_ask(admin, "CONFIG SET maxmemory 0"), "OK");
+}
+
+/* Sends all writes in one pipeline. */
+static void send_flood(struct caller *caller, const char *prefix)
+{
+    for (int i = 0; i < KEYS; i++)
+        caller_say(caller, "SET %s%d %0150d", prefix, i, i);
+}
+
+static void await_flood(struct caller *caller)
+{
+    for (int i = 0; i < KEYS; i++)
+        cr_assert_str_eq(caller_wait(caller), "OK");
+}
+
+static void set_policy(void)
+{
+    cr_assert_str_eq(caller_ask(admin, "CONFIG SET maxmemory %d maxmemory-policy allkeys-lru", LIMIT), "OK");
+}
+
+static void assert_exec_fails(void)
+{
+    caller_ask(client, "MULTI");
+    caller_ask(client, "GET key");
+    cr_assert_str_eq(caller_ask(client, "EXEC"), "nil", "the eviction has not failed the WATCH");
+}
+
+Test(evictions, an_eviction_fails_a_watch_even_if_the_key_was_absent_at_first)
+{
+    caller_ask(admin, "SET key v");
+    caller_ask(client, "WATCH key");
+    evict_all();
+    assert_exec_fails();
+    caller_ask(client, "WATCH key");
+    caller_ask(admin, "SET key v");
+    evict_all();
+    assert_exec_fails();
+}
+
+Test(evictions, an_eviction_invalidates_a_tracked_key_and_sends_its_event)
+{
+    struct caller *tracker = caller_open(sim, follower);
+    caller_ask(admin, "SET key v");
+    caller_ask(admin, "CONFIG SET notify-keyspace-events Eeg");
+    cr_assert_str_eq(caller_ask(tracker, "CLIENT TRACKING ON REDIRECT %ld", atol(caller_ask(client, "CLIENT ID"))),
+                     "OK");
+    caller_ask(client, "SUBSCRIBE __redis__:invalidate");
+    caller_ask(client, "PSUBSCRIBE __keyevent*");
+    caller_ask(tracker, "GET key");
+    evict_all();
+    cr_assert_str_eq(caller_listen(client), "[\"pmessage\", \"__keyevent*\", \"__keyevent@0__:evicted\", \"key\"]");
+    sim_run_us(sim, 100 * MS);
+    cr_assert(caller_has_answer(client), "the evicted key is not invalidated");
+    cr_assert_str_eq(caller_listen(client), "[\"message\", \"__redis__:invalidate\", [\"key\"]]");
+    caller_close(tracker);
+}
+
+Test(evictions, an_evicted_stream_ends_a_blocked_xreadgroup)
+{
+    caller_ask(admin, "XGROUP CREATE key g $ MKSTREAM");
+    caller_say(client, "XREADGROUP GROUP g c BLOCK 0 STREAMS key >");
+    sim_run_us(sim, 100 * MS);
+    evict_all();
+    cr_assert_eq(caller_wait(client)[0], '-');
+}
+
+Test(evictions, a_node_that_needs_a_snapshot_goes_on_evicting_as_the_leader)
+{
+    raft_id late = follower % 3 + 1 != sim_leader(sim) ? follower % 3 + 1 : sim_leader(sim) % 3 + 1;
+    sim_log_keep(sim);
+    sim_kill(sim, late);
+    set_policy();
+    send_flood(client, "a");
+    await_flood(client);
+    sim_restart(sim, late);
+    served_settle(sim);
+    cr_assert(sim_log_has(sim, late, "Got a snapshot of the leader"));
+    long evicted = info_number(admin, "cluster_evicted_keys:");
+    cr_assert_str_eq(caller_ask(admin, "RAFT TRANSFER %d", late), "OK");
+    send_flood(client, "b");
+    await_flood(client);
+    await_room(admin);
+    cr_assert_eq(sim_leader(sim), late);
+    cr_assert_geq(info_number(admin, "cluster_evicted_keys:"), evicted + KEYS - 20);
+    cr_assert_eq(info_number(admin, "cluster_evicted_keys:") + atol(caller_ask(client, "DBSIZE")), 2 * KEYS);
+}
+
+Test(evictions, a_flood_through_a_failover_gets_no_error_in_a_cluster_with_users)
+{
+    cr_assert_str_eq(caller_ask(admin, "ACL SETUSER app on >secret ~* +@all"), "OK");
+    cr_assert_str_eq(caller_ask(client, "AUTH app secret"), "OK");
+    set_policy();
+    send_flood(client, "k");
+    while (info_number(admin, "cluster_evicted_keys:") == 0)
+        cr_assert_lt(sim_now_us(sim), 10 * SECOND);
+    sim_kill(sim, sim_leader(sim));
+    await_flood(client);
+    await_room(admin);
+    cr_assert_str_eq(caller_ask(client, "STRLEN k%d", KEYS - 1), "150");
+}
+
+/* The backstop would evict these keys as readily as any others. */
+Test(evictions, a_flood_waits_for_the_leaders_victims_so_that_keys_in_use_stay)
+{
+    set_policy();
+    for (int i = 0; i < 50 * 12; i++)
+        caller_ask(admin, i < 50 ? "SET hot%d v" : "GET hot%d", i % 50);
+    for (int i = 0; i < 200; i++)
+        caller_say(client, "SET k%d %0400d", i, i);
+    while (caller_waits(client) > 0)
+        cr_assert_str_eq(caller_wait(client), "OK");
+    int left = 0;
+    for (int i = 0; i < 50; i++)
+        left += atoi(caller_ask(admin, "EXISTS hot%d", i));
+    cr_assert_geq(left, 48, "only %d keys in use are left", left);
+}

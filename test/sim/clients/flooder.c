@@ -1,0 +1,167 @@
+#include "sim/clients/flooder.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+
+#include "sim/checks/evictions.h"
+#include "store/feature.h"
+
+#define KEYS            100
+#define VALUE_BYTES_MAX 300
+#define BURST_MAX       12
+#define AWAITED_MAX     30   /* with more, the flooder tries another connection */
+#define ROOM_BYTES      1500 /* for one write of the flooder, and for the protected keys */
+#define LONG_MS         "100000000"
+
+#define WRITE_SCRIPT "\"return redis.call('SET', KEYS[1], unpack(ARGV))\""
+#define LOCK_SCRIPT                                                                                                    \
+    "\"redis.call('SET', KEYS[2], '1800000000000000') return redis.call('SET', KEYS[1], 'a', 'PX', " LONG_MS ")\""
+
+__attribute__((format(printf, 3, 4))) static void say(struct flooder *flooder, raft_id node, const char *format, ...)
+{
+    char line[BALLAST_BYTES_MAX];
+    va_list arguments;
+
+    va_start(arguments, format);
+    vsnprintf(line, sizeof line, format, arguments);
+    va_end(arguments);
+    ballast_send(&flooder->ballast, node, line);
+}
+
+enum eviction_policy flooder_draw_policy(struct sim *sim)
+{
+    if (sim_chance(sim, 0.1))
+        return POLICY_NOEVICTION;
+    return (enum eviction_policy)sim_draw(sim, sim->evicts_all ? POLICY_ALLKEYS_LRU : POLICY_VOLATILE_LRU,
+                                          POLICY_COUNT);
+}
+
+/* Only a tenth of the keys can lack an expiry, so that a volatile policy has something to evict. */
+static void send_write(struct flooder *flooder, raft_id node)
+{
+    int key = (int)sim_draw(the_sim, 0, KEYS), bytes = (int)sim_draw(the_sim, 1, VALUE_BYTES_MAX);
+    const char *expiry = key < KEYS / 10 && sim_flip_coin() ? "" : sim_chance(the_sim, 0.1) ? "PX 50" : "PX " LONG_MS;
+
+    say(flooder, node, "%s flood:%d %0*d %s\r\n", sim_chance(the_sim, 0.3) ? "EVAL " WRITE_SCRIPT " 1" : "SET", key,
+        bytes, 0, expiry);
+}
+
+static const struct store *store_of(raft_id node)
+{
+    return service_machine(sim_machine(the_sim, node)->life->service)->context;
+}
+
+/* Draws a limit near the size of the data, so that evictions begin soon, however large the other clients' data are. */
+static int64_t draw_limit(raft_id leader)
+{
+    int64_t least = (int64_t)the_sim->memory_bytes_min, bytes = (int64_t)store_figures(store_of(leader))->bytes;
+
+    bytes = sim_draw(the_sim, bytes - bytes / 8, bytes + ROOM_BYTES);
+    return bytes < least ? bytes : least;
+}
+
+static void send_setting(struct flooder *flooder, raft_id node)
+{
+    raft_id leader = sim_leader(the_sim);
+    const char *policy = POLICY_NAMES[flooder_draw_policy(the_sim)];
+
+    if (leader == NO_ONE || sim_chance(the_sim, 0.3))
+        say(flooder, node, "CONFIG SET maxmemory-policy %s\r\n", policy);
+    else
+        say(flooder, node, "CONFIG SET maxmemory %" PRId64 " maxmemory-policy %s\r\n",
+            sim_chance(the_sim, 0.1) ? 0 : draw_limit(leader), policy);
+}
+
+static void send_one(struct flooder *flooder, raft_id node)
+{
+    switch (sim_draw(the_sim, 0, 20)) {
+    case 0:
+        send_setting(flooder, node);
+        break;
+    case 1:
+        say(flooder, node, "EVAL " LOCK_SCRIPT " 2 " EVICTIONS_LOCK " " EVICTIONS_COUNTER "\r\n");
+        break;
+    case 2:
+        say(flooder, node, "SET " EVICTIONS_BOOKMARK " here\r\n");
+        break;
+    case 3:
+        say(flooder, node, "PERSIST flood:%d\r\n", (int)sim_draw(the_sim, 0, KEYS / 10));
+        break;
+    case 4:
+        say(flooder, node, "STRLEN flood:%d\r\n", (int)sim_draw(the_sim, 0, KEYS));
+        break;
+    default:
+        send_write(flooder, node);
+    }
+}
+
+void flooder_call(struct flooder *flooder)
+{
+    struct ballast *ballast = &flooder->ballast;
+    raft_id node = ballast->node;
+
+    if (ballast->cable == NULL || ballast->awaited > AWAITED_MAX || sim_chance(the_sim, 0.05)) {
+        ballast_hang_up(ballast);
+        node = the_sim->machines[sim_draw(the_sim, 0, the_sim->machine_count)]->id;
+    }
+    for (int64_t count = sim_chance(the_sim, 0.2) ? sim_draw(the_sim, 2, BURST_MAX) : 1; count > 0; count--)
+        send_one(flooder, node);
+}
+
+/* ---- After the faults ---- */
+
+static bool is_answered(struct sim *sim, void *flooder)
+{
+    (void)sim;
+    return ((const struct flooder *)flooder)->ballast.awaited == 0;
+}
+
+static const char *await_answer(struct flooder *flooder, int64_t within_us)
+{
+    if (!sim_run_until(the_sim, within_us, is_answered, flooder))
+        sim_fail("without a fault, the flooder gets no answer");
+    return flooder->ballast.line;
+}
+
+static uint64_t limit_at(raft_id node)
+{
+    struct maxmemory settings = store_maxmemory(store_of(node));
+
+    return maxmemory_limit(&settings, configuration_memory(&sim_server(the_sim, node)->configuration));
+}
+
+static bool is_within_limit(struct sim *sim, void *context)
+{
+    const struct store_figures *figures = store_figures(store_of(sim_leader(sim)));
+
+    (void)context;
+    return figures->bytes <= limit_at(sim_leader(sim)) || figures->evictable_bytes <= EVICTIONS_PROTECTED_BYTES;
+}
+
+void flooder_check(struct flooder *flooder, int64_t within_us)
+{
+    raft_id leader = sim_leader(the_sim);
+
+    flooder_end(flooder);
+    if (the_sim->lineup.feature_level < FEATURE_EVICTION)
+        return;
+    say(flooder, leader, "CONFIG SET maxmemory-policy %s\r\n", the_sim->evicts_all ? "allkeys-lru" : "volatile-lru");
+    if (!cable_begins(await_answer(flooder, within_us), "+OK"))
+        sim_fail("without a fault, the policy cannot be set: %s", flooder->ballast.line);
+    for (int i = 0; i < KEYS / 2; i++) {
+        bool has_room = store_figures(store_of(leader))->fixed_bytes + ROOM_BYTES < limit_at(leader);
+
+        send_write(flooder, leader);
+        if (cable_begins(await_answer(flooder, within_us), "-OOM") && has_room)
+            sim_fail("a write is refused, although evictions could make room for it");
+    }
+    if (!sim_run_until(the_sim, within_us, is_within_limit, NULL))
+        sim_fail("without a fault, the data stay above their limit, although there are keys to evict");
+    sim_trace(the_sim, "%" PRIu64 " keys were evicted", evictions_count(the_sim->evictions));
+    flooder_end(flooder);
+}
+
+void flooder_end(struct flooder *flooder)
+{
+    ballast_hang_up(&flooder->ballast);
+}

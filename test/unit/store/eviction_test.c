@@ -1,0 +1,361 @@
+/* Tests store/eviction/ on the stores of a leader and a follower. The tests play the leader's errand. */
+#include "store/eviction/eviction.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "check.h"
+#include "store/feature.h"
+#include "store/request.h"
+#include "unit/lib/twin_stores.h"
+
+#define LIMIT      200000
+#define KEYS_FIT   900 /* about so many of fill()'s keys */
+#define TEN        "0123456789"
+#define VALUE      TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN
+#define EXPIRING   "|ex|1000"
+#define OOM        "-OOM command not allowed when used memory > 'maxmemory'."
+#define WRITE_MANY "eval|for i = 1, ARGV[1] do redis.call('set', 'own' .. i, '" VALUE "') end"
+#define COUNT_OWN  "for i = 1, ARGV[1] do n = n + redis.call('exists', 'own' .. i) end return n"
+
+static struct mailraft_buffer request, victims;
+
+static void open_stores(void)
+{
+    twins_open(10000000);
+    store_count_logged_reads(twins.leader.context, true);
+}
+
+static void close_stores(void)
+{
+    twins_close();
+    buffer_fini(&request);
+    buffer_fini(&victims);
+}
+
+TestSuite(eviction, .init = open_stores, .fini = close_stores, .timeout = 120);
+
+__attribute__((format(printf, 1, 2))) static const char *ask(const char *format, ...)
+{
+    char line[1000];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(line, sizeof line, format, arguments);
+    va_end(arguments);
+    return twins_ask(line);
+}
+
+static const struct mailraft_buffer *request_of(enum store_op op, const struct text *arguments, size_t count)
+{
+    struct store_request building;
+    buffer_clear(&request);
+    store_request_begin(&building, &request, 0);
+    store_request_ops(&building);
+    store_request_op(&building, op, arguments, count);
+    return &request;
+}
+
+static const char *set_settings(uint64_t bytes, enum eviction_policy policy, bool needs_maxmemory)
+{
+    uint64_t numbers[] = {policy, needs_maxmemory};
+    twins_run(
+        request_of(STORE_SET_SETTINGS, (struct text[]){text_from_u64s(&bytes, 1), text_from_u64s(numbers, 2)}, 2));
+    return twins_answer();
+}
+
+static void set_policy(enum eviction_policy policy)
+{
+    cr_assert_str_eq(set_settings(LIMIT, policy, false), "+OK");
+}
+
+static struct maxmemory settings(void)
+{
+    return store_maxmemory(twins.follower.context);
+}
+
+/* Returns whether there are any victims. */
+static bool choose(void)
+{
+    uint64_t numbers[] = {twins.proposal.memory_bytes_max, STORE_SHORT_BYTES_MAX};
+    request_of(STORE_CHOOSE_VICTIMS, (struct text[]){text_from_u64s(numbers, 2)}, 1);
+    buffer_clear(&victims);
+    twins.leader.read(twins.leader.context, request.bytes, request.size, twins.proposal.time_us, &victims);
+    return victims.size > 1 + sizeof(uint64_t);
+}
+
+static const char *evict(void)
+{
+    twins_run(request_of(STORE_EVICT, (struct text[]){text_behind(text_from_buffer(&victims), 1)}, 1));
+    return twins_answer();
+}
+
+static void make_room(void)
+{
+    while (choose())
+        cr_assert_str_neq(evict(), ":0");
+}
+
+/* Writes keys without the leader's evictions. options: of SET. */
+static void write_keys(const char *prefix, int first, int count, const char *options)
+{
+    for (int i = first; i < first + count; i++)
+        cr_assert_str_eq(ask("set|%s%d|" VALUE "%s", prefix, i, options), "+OK");
+}
+
+static void fill(const char *prefix, int count, const char *options)
+{
+    for (int i = 0; i < count; i++) {
+        write_keys(prefix, i, 1, options);
+        make_room();
+    }
+}
+
+static int count_keys(const char *prefix, int count)
+{
+    int found = 0;
+    for (int i = 0; i < count; i++)
+        found += strcmp(ask("exists|%s%d", prefix, i), ":1") == 0;
+    return found;
+}
+
+static void read_keys(const char *prefix, int count, int times)
+{
+    for (int i = 0; i < count * times; i++)
+        ask("strlen|%s%d", prefix, i % count);
+}
+
+/* ---- The settings ---- */
+
+Test(eviction, maxmemory_without_a_policy_refuses_writes)
+{
+    set_policy(POLICY_NOEVICTION);
+    int count = 0;
+    while (strcmp(ask("set|k%d|" VALUE, count), "+OK") == 0)
+        count++;
+    cr_assert_str_eq(twins_answer(), OOM);
+    cr_assert_leq(twins.standing.memory_bytes, LIMIT);
+    cr_assert_not(choose());
+    cr_assert_eq(count_keys("k", count), count);
+}
+
+Test(eviction, a_maxmemory_beyond_the_members_memory_changes_nothing)
+{
+    const char *answer = set_settings(twins.proposal.memory_bytes_max + 1, POLICY_ALLKEYS_LRU, false);
+    cr_assert_not_null(strstr(answer, "the members can hold at most 67108864 bytes"), "%s", answer);
+    cr_assert_eq(settings().policy, POLICY_NOEVICTION);
+}
+
+Test(eviction, a_policy_that_needs_maxmemory_rests_without_it)
+{
+    twins.proposal.memory_bytes_max = LIMIT;
+    set_settings(0, POLICY_ALLKEYS_LRU, true);
+    for (int i = 0; i < 2 * KEYS_FIT; i++)
+        ask("set|k%d|" VALUE, i);
+    cr_assert_str_eq(twins_answer(), OOM);
+    cr_assert_eq(settings().evicted, 0);
+    cr_assert_str_eq(set_settings(LIMIT / 2, POLICY_ALLKEYS_LRU, true), "+OK");
+    make_room();
+    cr_assert_leq(twins.standing.memory_bytes, LIMIT / 2);
+}
+
+static enum eviction_policy declare(uint64_t declared)
+{
+    twins_run(request_of(STORE_DECLARE_POLICY, (struct text[]){text_from_u64s((uint64_t[]){declared, false}, 2)}, 1));
+    return settings().policy;
+}
+
+Test(eviction, only_a_changed_config_undoes_config_set)
+{
+    cr_assert_eq(declare(1 + POLICY_ALLKEYS_LRU), POLICY_ALLKEYS_LRU);
+    set_policy(POLICY_VOLATILE_TTL);
+    cr_assert_eq(declare(1 + POLICY_ALLKEYS_LRU), POLICY_VOLATILE_TTL);
+    cr_assert_eq(declare(1 + POLICY_ALLKEYS_LFU), POLICY_ALLKEYS_LFU);
+    cr_assert_eq(declare(0), POLICY_NOEVICTION);
+}
+
+Test(eviction, a_policy_needs_its_feature_level)
+{
+    twins.proposal.feature_level = FEATURE_EVICTION - 1;
+    cr_assert_not_null(strstr(set_settings(LIMIT, POLICY_ALLKEYS_LRU, false), "needs feature level 7"));
+}
+
+/* ---- The leader's choice ---- */
+
+Test(eviction, every_policy_makes_room_for_every_write)
+{
+    for (enum eviction_policy policy = POLICY_ALLKEYS_LRU; policy < POLICY_COUNT; policy++) {
+        uint64_t before = settings().evicted;
+        ask("flushall");
+        set_policy(policy);
+        fill("k", 2 * KEYS_FIT, EXPIRING);
+        cr_assert_leq(twins.standing.memory_bytes, LIMIT, "%s", POLICY_NAMES[policy]);
+        cr_assert_gt(twins.standing.memory_bytes, LIMIT - LIMIT / 32, "%s", POLICY_NAMES[policy]);
+        cr_assert_eq(settings().evicted - before, (uint64_t)(2 * KEYS_FIT - count_keys("k", 2 * KEYS_FIT)));
+    }
+}
+
+Test(eviction, a_volatile_policy_refuses_writes_before_it_evicts_a_key_without_an_expiry)
+{
+    for (enum eviction_policy policy = POLICY_VOLATILE_LRU; policy < POLICY_COUNT; policy++) {
+        ask("flushall");
+        set_policy(policy);
+        fill("due", KEYS_FIT, EXPIRING);
+        int count = 0;
+        for (; strcmp(ask("set|stay%d|" VALUE, count), "+OK") == 0; count++)
+            make_room();
+        cr_assert_str_eq(twins_answer(), OOM);
+        cr_assert_eq(count_keys("stay", count), count, "%s", POLICY_NAMES[policy]);
+        cr_assert_lt(count_keys("due", KEYS_FIT), 2, "%s", POLICY_NAMES[policy]);
+    }
+}
+
+Test(eviction, keys_that_are_read_outlast_a_scan_under_lru_and_lfu)
+{
+    for (enum eviction_policy policy = POLICY_ALLKEYS_LRU; policy <= POLICY_ALLKEYS_LRM; policy++) {
+        ask("flushall");
+        set_policy(policy);
+        fill("hot", 100, "");
+        read_keys("hot", 100, 12);
+        fill(POLICY_NAMES[policy], 2 * KEYS_FIT, "");
+        int left = count_keys("hot", 100);
+        cr_assert(policy == POLICY_ALLKEYS_LRM ? left < 5 : left > 95, "%s: %d", POLICY_NAMES[policy], left);
+    }
+}
+
+Test(eviction, a_new_key_lives_until_its_first_read_even_if_all_others_are_read_often)
+{
+    set_policy(POLICY_ALLKEYS_LFU);
+    fill("hot", 2 * KEYS_FIT, "");
+    read_keys("hot", 2 * KEYS_FIT, 4);
+    for (int i = 0; i < 300; i++) {
+        write_keys("new", i, 1, "");
+        make_room();
+        cr_assert_str_eq(ask("exists|new%d", i), ":1");
+    }
+}
+
+Test(eviction, volatile_ttl_keeps_the_keys_that_expire_last)
+{
+    set_policy(POLICY_VOLATILE_TTL);
+    fill("late", 100, "|ex|5000");
+    fill("soon", 2 * KEYS_FIT, EXPIRING);
+    cr_assert_gt(count_keys("late", 100), 95);
+}
+
+Test(eviction, object_freq_counts_uses_but_no_inspections)
+{
+    set_policy(POLICY_ALLKEYS_LFU);
+    ask("set|k0|v");
+    ask("exists|k0\tttl|k0\ttype|k0");
+    cr_assert_str_eq(ask("object|freq|k0"), ":0");
+    read_keys("k", 1, 3);
+    cr_assert_str_eq(ask("object|freq|k0"), ":3");
+}
+
+/* ---- Logged victims ---- */
+
+Test(eviction, a_victim_stays_if_it_has_changed_since_the_choice)
+{
+    write_keys("k", 0, KEYS_FIT + 100, EXPIRING);
+    set_policy(POLICY_ALLKEYS_RANDOM);
+    cr_assert(choose());
+    write_keys("k", 0, KEYS_FIT + 100, EXPIRING);
+    cr_assert_str_eq(evict(), ":0");
+}
+
+Test(eviction, victims_stay_if_the_settings_have_changed_since_the_choice)
+{
+    write_keys("k", 0, 2 * KEYS_FIT, "");
+    set_policy(POLICY_ALLKEYS_RANDOM);
+    cr_assert(choose());
+    set_policy(POLICY_NOEVICTION);
+    cr_assert_str_eq(evict(), ":0");
+    set_policy(POLICY_VOLATILE_RANDOM);
+    cr_assert_str_eq(evict(), ":0");
+    set_settings(4 * LIMIT, POLICY_ALLKEYS_RANDOM, false);
+    cr_assert_str_eq(evict(), ":0");
+    set_policy(POLICY_ALLKEYS_RANDOM);
+    cr_assert_str_neq(evict(), ":0");
+}
+
+Test(eviction, a_lowered_limit_is_reached_in_portions_even_if_the_disks_are_short)
+{
+    cr_assert_str_eq(ask(WRITE_MANY "|0|5000"), "$-1");
+    write_keys("k", 0, 5000, "");
+    set_policy(POLICY_ALLKEYS_LRU);
+    write_keys("one", 0, 1, "");
+    cr_assert_leq(settings().evicted, 2, "a write pays only for itself");
+    twins.proposal.room = MAILRAFT_ROOM_SHORT;
+    cr_assert(choose());
+    cr_assert_str_eq(evict(), ":4096");
+    make_room();
+    cr_assert_leq(twins.standing.memory_bytes, LIMIT);
+}
+
+/* ---- The backstop ---- */
+
+Test(eviction, without_the_leaders_victims_the_data_stay_within_the_reserve)
+{
+    set_policy(POLICY_VOLATILE_LRU);
+    write_keys("stay", 0, 100, "");
+    for (int i = 0; i < 3 * KEYS_FIT; i++) {
+        write_keys("k", i, 1, EXPIRING);
+        cr_assert_leq(twins.standing.memory_bytes, store_with_reserve(LIMIT));
+        cr_assert_str_eq(ask("exists|k%d", i), ":1");
+    }
+    cr_assert_eq(count_keys("stay", 100), 100);
+}
+
+Test(eviction, no_key_goes_within_a_script_and_its_own_keys_go_last)
+{
+    set_policy(POLICY_ALLKEYS_LRU);
+    fill("k", 2 * KEYS_FIT, "");
+    cr_assert_str_eq(ask(WRITE_MANY " local n = 0 " COUNT_OWN "|0|600"), ":600");
+    cr_assert_leq(twins.standing.memory_bytes, store_with_reserve(LIMIT));
+    cr_assert_eq(count_keys("own", 601), 600);
+}
+
+Test(eviction, a_value_that_can_never_fit_is_refused_and_evicts_nothing)
+{
+    set_policy(POLICY_ALLKEYS_LRU);
+    fill("k", 100, "");
+    cr_assert_str_eq(ask("setrange|big|%d|x", LIMIT + 10000), OOM);
+    cr_assert_str_eq(ask("eval|return redis.pcall('setrange', 'big', %d, 'x')|0", LIMIT + 10000), OOM);
+    make_room();
+    cr_assert_eq(count_keys("k", 100), 100);
+}
+
+/* ---- Protected keys ---- */
+
+Test(eviction, no_policy_evicts_a_lock_its_token_or_a_key_of_the_mover)
+{
+    ask("set|held|a|px|900000\tset|held:number|7\tset|free:number|1800000000000000\tset|mailraft-move:x|1|px|900000");
+    ask("set|tidy|a|px|900000\tset|tidy:number|1800000000000000|px|900000");
+    for (enum eviction_policy policy = POLICY_ALLKEYS_LRU; policy < POLICY_COUNT; policy++) {
+        set_policy(policy);
+        write_keys("k", 0, 2 * KEYS_FIT, EXPIRING);
+        set_settings(1, policy, false);
+        make_room();
+        cr_assert_str_eq(ask("dbsize"), ":6", "%s", POLICY_NAMES[policy]);
+        cr_assert_str_eq(ask("exists|held|held:number|free:number|mailraft-move:x|tidy|tidy:number"), ":6");
+    }
+}
+
+Test(eviction, keys_that_only_resemble_a_lock_are_evicted)
+{
+    ask("set|card:number|4111111111111111\tset|a|v|px|900000\tset|a:number|text\tset|b|v\tset|b:number|7");
+    set_settings(1, POLICY_ALLKEYS_LRU, false);
+    make_room();
+    cr_assert_str_eq(ask("dbsize"), ":0");
+}
+
+Test(eviction, protected_keys_cannot_grow_beyond_the_reserve)
+{
+    set_policy(POLICY_ALLKEYS_LRU);
+    for (int i = 0; i < 3 * KEYS_FIT; i++)
+        ask("set|mailraft-move:%d|" VALUE, i);
+    cr_assert_str_eq(twins_answer(), OOM);
+    cr_assert_leq(twins.standing.memory_bytes, store_with_reserve(LIMIT) + 1000);
+}
