@@ -172,10 +172,13 @@ bool copy_verify(const struct plan *plan, struct spool *spool, const struct name
                         arrival.lost));
 }
 
-/* evictions: the target's count before the copy (capacity.h). */
-static bool check_arrival(const struct plan *plan, struct spool *spool, struct remote *target, int64_t evictions)
+/* Even a cache must not evict a large key while that is built, or the key would arrive without its beginning. Only
+ * mailraft protects the usual temporary names. evictions: the target's count before the copy (capacity.h). */
+static bool check_arrival(const struct plan *plan, struct spool *spool, const struct sender *sender, int64_t evictions)
 {
-    if (plan->allows_evictions)
+    struct remote *target = sender->pipeline->remote;
+    if (plan->allows_evictions &&
+        (!sender->has_built || (!sender->lacks_names && remote_info(target, "memory", "mem_to_evict:") >= 0)))
         return true;
     return evictions >= 0 ? capacity_check_evictions(target, evictions)
                           : copy_verify(plan, spool, &spool->lacking, target);
@@ -191,8 +194,10 @@ static bool send_keys(const struct plan *plan, struct spool *spool, struct remot
     struct choice choice = choose(plan, spool, sender_sink(&sender));
     choice.next.lack = sender_forget_key;
     target->failed |= !spool_read(spool, "Copying", &choice, target->err);
+    bool has_arrived = pipeline_finish(&pipeline) && check_arrival(plan, spool, &sender, evictions);
+    sender_clean_up(&sender);
     sender_fini(&sender);
-    if (!pipeline_finish(&pipeline) || !check_arrival(plan, spool, target, evictions))
+    if (!has_arrived)
         return error_prefix(target->err, "The copy is not complete");
     report_copy(&choice, spool, pipeline.existing_count, began_us);
     return true;

@@ -28,7 +28,7 @@ static struct text begin_large(struct sender *sender)
         mailraft_buffer_put(&sender->temporary, name.bytes, name.size);
     if (!sender->builds_in_place)
         buffer_print(&sender->temporary, PART_PREFIX "%016" PRIx64, bytes_checksum(name.bytes, name.size));
-    sender->is_large = true;
+    sender->is_large = sender->has_built = true;
     put(sender, MEANS_NOTHING, (struct text[]){WORD("DEL"), text_from_buffer(&sender->temporary)}, 2);
     return text_from_buffer(&sender->temporary);
 }
@@ -217,6 +217,23 @@ void sender_learn_rights(struct sender *sender)
 struct rdb_sink sender_sink(struct sender *sender)
 {
     return (struct rdb_sink){.context = sender, .begin = begin, .part = take_part, .end = end};
+}
+
+/* Uses the same connection, so that the deletion comes behind all commands that are under way. */
+void sender_clean_up(struct sender *sender)
+{
+    struct remote *remote = sender->pipeline->remote;
+    struct mailraft_error refusal = *remote->err;
+    if (!remote->failed || !error_is(&refusal, &SERVER_ERROR) || !sender->is_large)
+        return;
+    remote->failed = false;
+    buffer_clear(&remote->out);
+    remote_say(remote, "SELECT %" PRIu64, sender->key.database);
+    remote_put(remote, (struct text[]){WORD("DEL"), text_from_buffer(&sender->temporary)}, 2);
+    remote_say(remote, "QUIT");
+    while (!remote->failed)
+        remote_take(remote);
+    *remote->err = refusal;
 }
 
 void sender_fini(struct sender *sender)

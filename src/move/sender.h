@@ -21,6 +21,7 @@ struct sender {
     struct rdb_key key;
     struct rdb_writer writer;
     bool is_large, is_disputed, has_payload;
+    bool has_built;                   /* any key was large */
     struct mailraft_buffer temporary; /* the name */
 };
 
@@ -29,6 +30,10 @@ struct rdb_sink sender_sink(struct sender *sender); /* has no `lack`, so that no
 
 /* Serves as that `lack` for a caller that names the key itself. context: the sender. */
 bool sender_forget_key(void *context, const struct rdb_key *key, const char *what, struct mailraft_error *err);
+
+/* Deletes the key that was being built when the server refused a command, because mailraft never evicts that one. The
+ * connection ends, and its error stays. */
+void sender_clean_up(struct sender *sender);
 
 void sender_fini(struct sender *sender);
 
