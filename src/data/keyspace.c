@@ -55,14 +55,14 @@ static void add_bytes(struct keyspace *keyspace, const struct key *key)
 {
     size_t bytes = key_memory_bytes(key);
     keyspace->bytes += bytes;
-    keyspace->expiring_bytes += key->expires ? bytes : 0;
+    keyspace->unpinned_bytes[key->expires] += key_is_pinned(keyspace, key) ? 0 : bytes;
 }
 
 static void subtract_bytes(struct keyspace *keyspace, const struct key *key)
 {
     size_t bytes = key_memory_bytes(key);
     keyspace->bytes -= bytes;
-    keyspace->expiring_bytes -= key->expires ? bytes : 0;
+    keyspace->unpinned_bytes[key->expires] -= key_is_pinned(keyspace, key) ? 0 : bytes;
 }
 
 uint64_t keyspace_use_hash(const struct keyspace *keyspace, uint64_t hash)
@@ -471,11 +471,6 @@ size_t keyspace_bytes(const struct keyspace *keyspace)
     return keyspace->bytes;
 }
 
-size_t keyspace_expiring_bytes(const struct keyspace *keyspace)
-{
-    return keyspace->expiring_bytes;
-}
-
 size_t keyspace_bytes_of(size_t name_size, size_t value_size, bool expires)
 {
     return key_bytes_of(name_size, value_size, expires) + HASH_ENTRY_BYTES + (expires ? DUE_ENTRY_BYTES : 0);
@@ -510,11 +505,15 @@ void databases_count_uses(struct databases *databases, struct use_counter counte
 
 void prefetch_add(struct prefetch *keys, const struct keyspace *keyspace, struct text name)
 {
-    if (name.size > PREFETCH_NAME_BYTES)
-        return;
+    if (name.size <= PREFETCH_NAME_BYTES)
+        prefetch_add_hash(keys, keyspace, hash_of(keyspace, name));
+}
+
+void prefetch_add_hash(struct prefetch *keys, const struct keyspace *keyspace, uint64_t hash)
+{
     assert(keys->count < MAILRAFT_PREFETCH_MAX);
     keys->keyspaces[keys->count] = keyspace;
-    keys->hashes[keys->count] = hash_of(keyspace, name);
+    keys->hashes[keys->count] = hash;
     table_prefetch(&keyspace->keys, keys->hashes[keys->count++]);
 }
 

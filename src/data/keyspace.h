@@ -138,7 +138,6 @@ size_t keyspace_number(const struct keyspace *keyspace);
 size_t keyspace_count(const struct keyspace *keyspace);                      /* how many keys there are */
 size_t keyspace_expiring(const struct keyspace *keyspace);                   /* how many of them have an expiry */
 size_t keyspace_bytes(const struct keyspace *keyspace);                      /* memory of its keys */
-size_t keyspace_expiring_bytes(const struct keyspace *keyspace);             /* ... and of those with an expiry */
 size_t keyspace_bytes_of(size_t name_size, size_t value_size, bool expires); /* memory that one more key would take */
 
 int64_t keyspace_first_expiry_ms(const struct keyspace *keyspace); /* KEY_STAYS: no key has one */
@@ -178,6 +177,7 @@ struct prefetch {
 };
 
 void prefetch_add(struct prefetch *keys, const struct keyspace *keyspace, struct text name);
+void prefetch_add_hash(struct prefetch *keys, const struct keyspace *keyspace, uint64_t hash);
 void prefetch_finish(const struct prefetch *keys);
 
 size_t key_memory_bytes(const struct key *key); /* its share of keyspace_bytes(); 0 for NULL */

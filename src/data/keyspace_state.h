@@ -16,9 +16,10 @@ struct keyspace {
     struct table keys;           /* hash -> first struct key with this hash */
     struct dues *dues;           /* when they expire (dues.h) */
     struct dues *field_dues;     /* when the first field of each hash expires */
-    size_t count, expiring, bytes, expiring_bytes;
-    uint64_t expiry_sums[2]; /* of the upper and the lower 32 bits of all expiry times; one sum would overflow */
-    uint64_t digest;         /* of the keys (fingerprint.h) */
+    size_t count, expiring, bytes;
+    size_t unpinned_bytes[2]; /* of the keys without and with an expiry (candidates.h) */
+    uint64_t expiry_sums[2];  /* of the upper and the lower 32 bits of all expiry times; one sum would overflow */
+    uint64_t digest;          /* of the keys (fingerprint.h) */
 };
 
 /* How far the walk is: it has visited all databases before this one, and here all hashes below this one. */
@@ -65,6 +66,10 @@ struct databases {
     struct lookups lookups;
     struct use_counter uses;
 };
+
+/* ---- candidates.c ---- */
+
+bool key_is_pinned(const struct keyspace *keyspace, const struct key *key);
 
 /* ---- keyspace.c ---- */
 

@@ -298,6 +298,7 @@ bool config_take(struct json_object *object, const char *path, raft_id id, struc
         return false;
     complete(config);
     config->service.sessions.first.has_events = json_object_object_get_ex(object, "keyspace_events", NULL);
+    config->service.sessions.first.has_maxmemory = json_object_object_get_ex(object, "max_memory_bytes", NULL);
     config->service.sessions.first.has_policy = json_object_object_get_ex(object, "max_memory_policy", NULL);
     return check_listen(config, err) && check_numbers(config, err) && check_events(config, err);
 }

@@ -428,6 +428,7 @@ struct json_object *lone_configure(const struct redis_conf *conf, struct lone *l
         return NULL;
     }
     config->node.is_lone = true;
+    config->service.sessions.first.has_maxmemory = redis_conf_find(conf, "maxmemory") != NULL;
     print_warnings(conf);
     return work.object;
 }

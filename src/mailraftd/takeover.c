@@ -186,8 +186,8 @@ static bool fill(const char *folder, const char *dump, struct config *config, in
     kill(node.pid, SIGTERM);
     return (daemon_await(node.pid) == 0 && is_copied) ||
            error_raise(err, &DAMAGED_ERROR,
-                       "%s was not taken over, for the reason above. To copy a part of it, start mailraftd with "
-                       "another --dir, and see " MOVER " --help",
+                       "%s was not taken over, for the reason above. If it does not fit, raise maxmemory. To copy a "
+                       "part of it, start mailraftd with another --dir, and see " MOVER " --help",
                        dump);
 }
 

@@ -180,9 +180,9 @@ def a_restart_keeps_the_policy_of_a_client_unless_the_config_has_changed():
     client().execute_command("CONFIG SET maxmemory-policy volatile-ttl maxmemory 1mb")
     node = restart("--maxmemory-policy", "allkeys-lru")
     wait_for("the warning", lambda: "CONFIG SET stays in force" in Path("out").read_text())
-    assert client().config_get("maxmemory*") == {"maxmemory": str(1 << 20), "maxmemory-policy": "volatile-ttl"}
+    assert client().config_get("maxmemory*") == {"maxmemory": str(LIMIT), "maxmemory-policy": "volatile-ttl"}
     node = restart("--maxmemory-policy", "allkeys-lfu")
-    assert client().config_get("maxmemory*") == {"maxmemory": str(1 << 20), "maxmemory-policy": "allkeys-lfu"}
+    assert client().config_get("maxmemory*") == {"maxmemory": str(LIMIT), "maxmemory-policy": "allkeys-lfu"}
     flood(client())
     node = restart()
     assert policy_of(client()) == "noeviction" and "OOM" in error_of(flood, client())
@@ -199,6 +199,22 @@ def a_lone_node_without_maxmemory_evicts_nothing():
         assert 0 < client().dbsize() < 2100 and client().config_set("maxmemory", 0)
         assert client().info()["mem_evictable"] == 0
         stop(node)
+
+
+def only_a_config_that_names_maxmemory_undoes_that_of_a_client():
+    node = start()
+    client().execute_command("CONFIG SET maxmemory-policy allkeys-lru maxmemory", LIMIT)
+    stop(node)
+    node = start()
+    flood(client())
+    assert settled(client())["maxmemory"] == LIMIT and client().flushall()
+    stop(node)
+    node = start("--maxmemory", "0")
+    wait_for("the declaration", lambda: client().dbsize() == 0 and client().info()["maxmemory"] > LIMIT)
+    flood(client())
+    assert client().dbsize() == 5000
+    assert client().config_set("maxmemory", LIMIT) and settled(client())["maxmemory"] == LIMIT
+    stop(node)
 
 
 def a_lowered_limit_is_reached_while_clients_are_served():
@@ -361,6 +377,11 @@ def a_copy_that_makes_the_target_evict_fails():
     assert "The copy is not complete" in move(SOURCE_URL, url(target), status=1)
     assert "Copied keys=5000 " in move("--allow-evictions", "--replace", SOURCE_URL, url(target))
     assert "plain copy" in move("--allow-evictions", "--follow", SOURCE_URL, url(target), status=2)
+    client().flushall()
+    client().rpush("large", *[VALUE] * 5000)
+    assert "OOM" in move("--allow-evictions", "--replace", SOURCE_URL, url(target), status=1)
+    assert not member(target).keys("mailraft-move:*"), "the unfinished key would fill the cache for ever"
+    flood(member(target))
     for _ in range(5):  # the evictions begin only after the copy's last write
         client().flushall()
         client().set("last", "v" * (LIMIT - settled(member(leader()))["used_memory"] + 1000))

@@ -371,14 +371,6 @@ static const struct text *value_in(const struct text *words, size_t count, const
     return NULL;
 }
 
-/* Returns the number that the store keeps for a value of MAXMEMORY, which may be NULL. CONFIG GET shows 0 as this
- * node's own limit, and writing that back must change nothing. */
-static uint64_t maxmemory_of(const struct sessions *sessions, const struct text *value)
-{
-    uint64_t bytes = value != NULL ? (uint64_t)size_in(*value) : 0;
-    return bytes != sessions->settings.memory_bytes_max ? bytes : 0;
-}
-
 static bool check_words(struct session *session, const struct text *words, size_t count)
 {
     if (count % 2 == 0)
@@ -392,22 +384,25 @@ struct stored_part {
     enum store_op op; /* 0: it has none */
     struct text arguments[3];
     size_t count;
-    uint64_t bytes, policy[2]; /* the arguments point here */
+    uint64_t bytes[2], policy[2]; /* the arguments point here */
 };
 
 /* Below the level of a setting, its first value can still be set. */
-static void find_stored_part(const struct sessions *sessions, const struct text *words, size_t count,
+static void find_stored_part(struct sessions *sessions, const struct text *words, size_t count,
                              struct stored_part *part)
 {
     const struct text *bytes = value_in(words, count, MAXMEMORY), *policy = value_in(words, count, POLICY);
     const struct text *events = value_in(words, count, EVENTS);
-    *part = (struct stored_part){.bytes = maxmemory_of(sessions, bytes),
-                                 .policy = {policy != NULL ? policy_named(*policy) : POLICY_NOEVICTION,
-                                            sessions->settings.first.needs_maxmemory}};
+    *part = (struct stored_part){
+        .bytes = {bytes != NULL ? (uint64_t)size_in(*bytes) : 0, sessions->settings.memory_bytes_max},
+        .policy = {policy != NULL ? policy_named(*policy) : POLICY_NOEVICTION,
+                   sessions->settings.first.needs_maxmemory}};
+    sessions->settings.first.has_maxmemory &= bytes == NULL; /* otherwise the evictor would undo this command */
     bool may_have_memory = !sessions->status.open || sessions->status.feature_level >= FEATURE_EVICTION;
-    if ((bytes != NULL || policy != NULL) && (may_have_memory || part->bytes != 0 || part->policy[0] != 0)) {
+    bool is_first = (part->bytes[0] == 0 || part->bytes[0] == part->bytes[1]) && part->policy[0] == POLICY_NOEVICTION;
+    if ((bytes != NULL || policy != NULL) && (may_have_memory || !is_first)) {
         part->op = STORE_SET_SETTINGS;
-        part->arguments[part->count++] = text_from_u64s(&part->bytes, bytes != NULL ? 1 : 0);
+        part->arguments[part->count++] = text_from_u64s(part->bytes, bytes != NULL ? 2 : 0);
         part->arguments[part->count++] = text_from_u64s(part->policy, policy != NULL ? 2 : 0);
     }
     if (events != NULL && (events->size > 0 || may_have_events(sessions))) {

@@ -26,6 +26,11 @@ static uint64_t own_declaration(const struct sessions *sessions)
     return first->has_policy ? 1 + first->policy : 0;
 }
 
+static bool is_alone(const struct sessions *sessions)
+{
+    return sessions->settings.first.is_alone && sessions->settings.members.count == 1;
+}
+
 /* A node without a policy logs nothing, unless its config had one before, or has gained or lost its limit. */
 static bool must_declare(const struct sessions *sessions, const struct maxmemory *settings)
 {
@@ -33,9 +38,9 @@ static bool must_declare(const struct sessions *sessions, const struct maxmemory
     const struct evictor *evictor = sessions->evictor;
     if (evictor->has_declared || (evictor->was_refused && sessions->status.feature_level < FEATURE_EVICTION))
         return false;
-    bool has_changed = settings->declared != 0 ||
+    bool has_changed = settings->declared != 0 || (settings->bytes != 0 && first->has_maxmemory) ||
                        (settings->policy != POLICY_NOEVICTION && settings->needs_maxmemory != first->needs_maxmemory);
-    return first->has_policy || (first->is_alone && sessions->settings.members.count == 1 && has_changed);
+    return first->has_policy || (is_alone(sessions) && has_changed);
 }
 
 struct maxmemory evictor_settings(const struct sessions *sessions, const struct maxmemory *leaders)
@@ -55,9 +60,11 @@ static void put_errand(struct sessions *sessions, struct store_request *request)
     struct evictor *evictor = sessions->evictor;
     struct maxmemory settings = store_maxmemory(sessions->settings.store);
     if (must_declare(sessions, &settings)) {
-        uint64_t numbers[] = {own_declaration(sessions), sessions->settings.first.needs_maxmemory};
+        const struct first_settings *first = &sessions->settings.first;
+        uint64_t numbers[] = {own_declaration(sessions), first->needs_maxmemory,
+                              is_alone(sessions) && first->has_maxmemory};
         evictor->step = STEP_DECLARE;
-        store_request_op(request, STORE_DECLARE_POLICY, (struct text[]){text_from_u64s(numbers, 2)}, 1);
+        store_request_op(request, STORE_DECLARE_POLICY, (struct text[]){text_from_u64s(numbers, 3)}, 1);
     } else if (evictor->victims.size == 0) {
         uint64_t numbers[] = {sessions->status.memory_bytes_max, sessions->settings.request_bytes_max};
         evictor->step = STEP_CHOOSE;

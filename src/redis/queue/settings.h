@@ -24,6 +24,7 @@ struct first_settings {
     char events[64];
     bool has_policy;
     enum eviction_policy policy;
+    bool has_maxmemory;   /* the config names a limit, or 0. At a lone node, this replaces that of CONFIG SET */
     bool is_alone;        /* the config lists no other member, so even the lack of a policy is declared (maxmemory.h) */
     bool needs_maxmemory; /* it also has no max_memory_bytes, so its policies rest as with Redis's "maxmemory 0" */
 };

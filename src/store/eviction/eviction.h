@@ -1,7 +1,7 @@
 /* eviction.h - keeps the data within their limit (maxmemory.h) by removing keys, the same ones on every node.
  *
- * A write is never refused while evictions can make room for it. It runs first, and the room is made afterwards. The
- * further the data exceed the limit, the harsher the means. The *reserve* is that of store_with_reserve().
+ * A write that evictions can make room for runs first, on *credit*, and the room is made afterwards. The further the
+ * data exceed the limit, the harsher the means. The *reserve* is that of store_with_reserve().
  *
  *     above the limit                  the leader chooses *victims* by their use, and logs them (victims.c)
  *     by a quarter of the reserve      each node lets the writes of its clients wait (redis/queue/throttle.h)
@@ -11,7 +11,7 @@
  *            is part of FEATURE_EVICTION. Uses are no data, so the backstop cannot know them. It takes the keys that
  *            expire first under a volatile policy, and random ones under any other.
  * Order:     no key is evicted within a transaction or a script.
- * Protected: the keys of mailraft lock and of mailraft-move are never evicted, and neither are hidden keyspaces.
+ * Protected: the keys of locks and of the mover are never evicted (data/candidates.h), nor are hidden keyspaces.
  * Format:    numbers are u64, little-endian. A *list* of victims is the index of the last entry that the leader has
  *            seen, and then a database (u8) and a hash (data/candidates.h) for each.
  *
@@ -32,13 +32,11 @@ static inline uint64_t eviction_target(uint64_t limit)
     return limit - limit / 64;
 }
 
-/* Returns the memory of the keys that the policy allows to evict. Protected keys count, too. */
+/* Returns the memory of the keys that the policy allows to evict, as candidates_bytes() counts it. */
 size_t eviction_bytes(const struct databases *databases, const struct maxmemory *settings);
 
 /* Returns by how much the next request may exceed the limit. */
-size_t eviction_credit(struct databases *databases, const struct maxmemory *settings, uint64_t capacity);
-
-bool eviction_spares(const struct keyspace *keyspace, const struct key *key); /* the key is protected */
+size_t eviction_credit(const struct databases *databases, const struct maxmemory *settings, uint64_t capacity);
 
 /* Shows the candidates that the policy allows and that are not protected to `each`, until that returns false. The order
  * is the same on all nodes. The walk gives up after very many protected keys. */

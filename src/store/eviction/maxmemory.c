@@ -89,9 +89,11 @@ static bool check_bytes(uint64_t bytes, uint64_t capacity, struct mailraft_buffe
 void store_set_settings(struct store_call *call)
 {
     struct text bytes = call->arguments[0], policy = call->arguments[1];
+    struct maxmemory settings = maxmemory_load(call->databases);
+    if (settings.bytes == 0 && text_u64(bytes, 0) == text_u64(bytes, 1))
+        bytes = text_from(""); /* the client writes back what CONFIG GET has shown */
     if (!check_bytes(text_u64(bytes, 0), call->limit, call->out))
         return;
-    struct maxmemory settings = maxmemory_load(call->databases);
     if (bytes.size > 0)
         settings.bytes = text_u64(bytes, 0);
     if (policy.size > 0) {
@@ -115,6 +117,8 @@ void store_declare_policy(struct store_call *call)
         settings.policy = declared > 0 ? policy_numbered(declared - 1) : POLICY_NOEVICTION;
     settings.declared = declared;
     settings.needs_maxmemory = text_u64(call->arguments[0], 1) != 0;
+    if (text_u64(call->arguments[0], 2) != 0)
+        settings.bytes = 0;
     maxmemory_save(call->databases, &settings, call->index);
     store_get_settings(call);
 }

@@ -3,14 +3,17 @@
  * Limits:    the *capacity* is the least memory that a member has for the data. The leader logs it with each request.
  *            The *limit* is maxmemory, or the capacity if that is less.
  * Configs:   a node *declares* the policy of its config when it starts. A declaration changes the policy only if it
- *            differs from the last one. So a restart does not undo CONFIG SET, but a changed config does.
+ *            differs from the last one. So a restart does not undo CONFIG SET, but a changed config does. A lone node
+ *            whose config has a limit also removes the maxmemory of CONFIG SET at each start, as Redis does.
  * Time:      a change counts from the end of its entry on.
  * Format:    numbers are u64, little-endian. The *record* is struct maxmemory. The key "maxmemory" holds it.
  *
  * STORE_GET_SETTINGS                      answers 'M', the record, and the answer to STORE_GET_EVENTS.
- * STORE_SET_SETTINGS bytes policy [events] sets all or nothing. `bytes` is one number, and `policy` is the first two of
- *                                         the record. Each stays as it is if its argument is empty.
- * STORE_DECLARE_POLICY numbers            takes `declared` and `needs_maxmemory`. Answers like STORE_GET_SETTINGS. */
+ * STORE_SET_SETTINGS bytes policy [events] sets all or nothing. `policy` is the first two numbers of the record.
+ *                                         `bytes` is maxmemory, and what the client's node shows while that is 0. Each
+ *                                         stays as it is if its argument is empty.
+ * STORE_DECLARE_POLICY numbers            takes `declared`, `needs_maxmemory`, and whether to set `bytes` to 0.
+ *                                         Answers like STORE_GET_SETTINGS. */
 #ifndef STORE_MAXMEMORY_H
 #define STORE_MAXMEMORY_H
 

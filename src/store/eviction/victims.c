@@ -64,7 +64,7 @@ static bool offer(void *context, struct keyspace *keyspace, struct candidate can
     struct selection *selection = context;
     uint64_t id = keyspace_use_hash(keyspace, candidate.hash);
     if (needs_more(selection) && worth_of(selection, keyspace, candidate) <= selection->worth_max &&
-        table_find(&selection->chosen, id) == NULL && !eviction_spares(keyspace, candidate.key)) {
+        table_find(&selection->chosen, id) == NULL && !candidates_spare(keyspace, candidate.key)) {
         table_add(&selection->chosen, id, selection);
         mailraft_buffer_put(selection->call->out, &(uint8_t){(uint8_t)keyspace_number(keyspace)}, 1);
         buffer_put_u64(selection->call->out, candidate.hash);
@@ -107,7 +107,7 @@ static bool take_sample(struct selection *selection)
     for (int draws = 0; draws < 4 * SAMPLE_COUNT && count < SAMPLE_COUNT; draws++) {
         struct sampled *next = &sample[count];
         if (draw(selection, &next->keyspace, &next->candidate, 1) > 0 &&
-            !eviction_spares(next->keyspace, next->candidate.key))
+            !candidates_spare(next->keyspace, next->candidate.key))
             numbers[count++] = key_version(next->candidate.key);
     }
     if (count == 0)

@@ -147,6 +147,19 @@ Test(eviction, a_maxmemory_beyond_the_members_memory_changes_nothing)
     cr_assert_eq(settings().policy, POLICY_NOEVICTION);
 }
 
+Test(eviction, writing_back_the_nodes_own_limit_changes_nothing_and_removes_no_limit)
+{
+    uint64_t own = 2 * twins.proposal.memory_bytes_max, bytes[] = {own, own};
+    const struct text arguments[] = {text_from_u64s(bytes, 2), text_from("")};
+    twins_run(request_of(STORE_SET_SETTINGS, arguments, 2));
+    cr_assert_str_eq(twins_answer(), "+OK");
+    cr_assert_eq(settings().bytes, 0);
+    set_policy(POLICY_NOEVICTION);
+    twins_run(request_of(STORE_SET_SETTINGS, arguments, 2));
+    cr_assert_eq(twins_answer()[0], '-');
+    cr_assert_eq(settings().bytes, LIMIT);
+}
+
 Test(eviction, a_policy_that_needs_maxmemory_rests_without_it)
 {
     twins.proposal.memory_bytes_max = LIMIT;
@@ -327,11 +340,22 @@ Test(eviction, a_value_that_can_never_fit_is_refused_and_evicts_nothing)
     cr_assert_eq(count_keys("k", 100), 100);
 }
 
+Test(eviction, one_request_adds_only_so_much_to_a_full_store)
+{
+    twins.proposal.memory_bytes_max = 80 << 20;
+    set_settings(0, POLICY_ALLKEYS_LRU, false);
+    for (int i = 0; i < 78; i++)
+        ask("setrange|k%d|1040000|x", i);
+    cr_assert_str_eq(ask("setrange|big|%d|x", 70 << 20), OOM);
+    cr_assert_eq(ask("setrange|big|%d|x", 40 << 20)[0], ':');
+}
+
 /* ---- Protected keys ---- */
 
 Test(eviction, no_policy_evicts_a_lock_its_token_or_a_key_of_the_mover)
 {
-    ask("set|held|a|px|900000\tset|held:number|7\tset|free:number|1800000000000000\tset|mailraft-move:x|1|px|900000");
+    ask("set|held|a|px|900000\tset|held:number|9000000000000000\tset|free:number|1800000000000000\tset|mailraft-move:x|"
+        "1|px|900000");
     ask("set|tidy|a|px|900000\tset|tidy:number|1800000000000000|px|900000");
     for (enum eviction_policy policy = POLICY_ALLKEYS_LRU; policy < POLICY_COUNT; policy++) {
         set_policy(policy);
@@ -345,17 +369,20 @@ Test(eviction, no_policy_evicts_a_lock_its_token_or_a_key_of_the_mover)
 
 Test(eviction, keys_that_only_resemble_a_lock_are_evicted)
 {
-    ask("set|card:number|4111111111111111\tset|a|v|px|900000\tset|a:number|text\tset|b|v\tset|b:number|7");
+    ask("set|card:number|4111111111111111\tset|a|v|px|900000\tset|a:number|7\tset|b|v\tset|b:number|7");
     set_settings(1, POLICY_ALLKEYS_LRU, false);
     make_room();
     cr_assert_str_eq(ask("dbsize"), ":0");
 }
 
-Test(eviction, protected_keys_cannot_grow_beyond_the_reserve)
+Test(eviction, protected_keys_do_not_count_as_evictable)
 {
     set_policy(POLICY_ALLKEYS_LRU);
     for (int i = 0; i < 3 * KEYS_FIT; i++)
         ask("set|mailraft-move:%d|" VALUE, i);
     cr_assert_str_eq(twins_answer(), OOM);
-    cr_assert_leq(twins.standing.memory_bytes, store_with_reserve(LIMIT) + 1000);
+    for (int i = 0; i < 10; i++)
+        ask("set|%d:number|1800000000000000", i);
+    cr_assert_leq(twins.standing.memory_bytes, LIMIT);
+    cr_assert_eq(store_figures(twins.follower.context)->evictable_bytes, 0);
 }
