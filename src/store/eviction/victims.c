@@ -19,8 +19,8 @@
 #define VERSION_BITS   56
 
 /* An eviction lets uses fade as much as this many uses do. So keys that nobody reads any more go, even if clients only
- * write. Under LRU, uses halve whenever the cache has been replaced four times. */
-#define LRU_AGEING 4
+ * write. Under LRU, uses halve whenever the cache has been replaced about five times. */
+#define LRU_AGEING 3
 #define LFU_AGEING 1
 
 struct selection {

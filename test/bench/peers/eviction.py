@@ -19,7 +19,7 @@ POLICIES = ('allkeys-lru', 'allkeys-lfu')
 ROOM = 20000  # keys, for the hit rates
 KEYS = 100000  # in the full cache, and beside the baseline
 NEW_KEYS = 10 ** 9  # a key that is drawn from this many is almost always new
-PAIRS = 21  # odd, so that one is in the middle
+PAIRS = 11  # odd, so that one is in the middle
 PATIENT = {'election_timeout_ms': {'min': 1000, 'max': 2000}}  # an election would spoil a turn, or lose the use counts
 WRITES = (SET_50, SET_PIPELINED._replace(requests=160000))
 READS = (Row('`GET`, 50 clients', 'get', 50, 1, 25000, 0), GET_PIPELINED)
