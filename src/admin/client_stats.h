@@ -9,10 +9,21 @@
 
 #define STATS_COMMANDS_MAX 512
 
+#define STATS_DATABASES 16
+
+/* A database, as a cache (store/eviction/pools.h). Hits and misses are counted only while this node leads. */
+struct cache_stats {
+    _Atomic uint64_t budget_bytes; /* 0: the database is no cache, and the other figures mean nothing */
+    _Atomic uint64_t bytes, keys;
+    _Atomic uint64_t hits, misses;
+    _Atomic uint64_t evicted_keys; /* by the whole cluster */
+};
+
 struct client_stats { /* all zeros at first */
     _Atomic uint64_t clients, connections, failed_logins;
     _Atomic uint64_t maxmemory; /* 0: not set */
     _Atomic uint64_t evictable_bytes, evicted_keys;
+    struct cache_stats caches[STATS_DATABASES];
     struct command_times {
         const char *_Atomic name; /* a constant; NULL: the command was never used */
         struct histogram times;

@@ -172,7 +172,8 @@ static bool refuse_choice(const char *path, struct json_object *value, const cha
     return refuse(path, value, err, "is not right; write %s", words);
 }
 
-int64_t config_size_of(const char *text)
+/* Returns the bytes of a size as redis.conf writes it, or -1 if the text is none. */
+static int64_t size_of(const char *text)
 {
     static const struct {
         const char *name;
@@ -185,6 +186,15 @@ int64_t config_size_of(const char *text)
         if (strcasecmp(text + digits, UNITS[i].name) == 0 && number <= INT64_MAX / UNITS[i].bytes)
             return number * UNITS[i].bytes;
     return -1;
+}
+
+int64_t config_size_of(const void *text, size_t size)
+{
+    char copy[32] = "";
+    if (size == 0 || size >= sizeof copy)
+        return -1;
+    memcpy(copy, text, size);
+    return strlen(copy) == size ? size_of(copy) : -1;
 }
 
 static bool is_size_text(const struct config_key *key, struct json_object *value)
@@ -229,7 +239,7 @@ static bool put_value(const struct config_key *key, struct json_object *value, v
         return text[0] != '\0';
     default:
         if (is_size_text(key, value))
-            number = config_size_of(text);
+            number = size_of(text);
         else if (!json_object_is_type(value, json_type_int))
             return false;
         if (number < key->min || number > key->max)

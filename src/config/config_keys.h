@@ -63,7 +63,7 @@ struct config_key {
 #define KEY_IN(type, field) .offset = offsetof(type, field), .size = sizeof((type *)NULL)->field
 
 /* Returns the bytes of a size as redis.conf writes it, or -1 if the text is none. */
-int64_t config_size_of(const char *text);
+int64_t config_size_of(const void *text, size_t size);
 
 struct json_object;
 

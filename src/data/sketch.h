@@ -4,14 +4,16 @@
  * them, so the lowest one is the estimate. It may be too high, but never too low.
  *
  * Ageing:    the counters are halved one word at a time, so old uses fade and nobody waits for a whole pass.
+ * News:      let another node's sketch follow this one. They are how much the counts have faded (u64), and then a hash
+ *            (u64) and its count (u8) for a sample of the uses. A key that was used only once is never among them.
  * Memory:    8 to 16 bytes for each key, and at most 64 MiB. A sketch never shrinks.
  * Threads:   one at a time.
  * Source:    Einziger, Friedman and Manes, "TinyLFU: A Highly Efficient Cache Admission Policy" (2017). */
 #ifndef DATA_SKETCH_H
 #define DATA_SKETCH_H
 
-#include <stddef.h>
-#include <stdint.h>
+#include "mailraft/buffer.h"
+#include "resp/text.h"
 
 #define SKETCH_USES_MAX 15
 
@@ -19,9 +21,12 @@
 struct use_sketch {
     uint64_t *words;
     size_t word_count;
-    size_t key_count; /* as sketch_fit() was last told */
-    size_t hand;      /* the word that is halved next ... */
-    uint64_t age;     /* ... when this has grown enough */
+    size_t key_count;               /* as sketch_fit() was last told */
+    size_t hand;                    /* the word that is halved next ... */
+    uint64_t age;                   /* ... when this has grown enough */
+    struct mailraft_buffer samples; /* for the next news, ... */
+    uint64_t faded_uses;            /* ... like this */
+    unsigned often_count;           /* uses of keys that are used often */
 };
 
 void sketch_fini(struct use_sketch *sketch); /* leaves an empty sketch */
@@ -34,5 +39,9 @@ unsigned sketch_estimate(const struct use_sketch *sketch, uint64_t hash);
 
 /* Lets the counts fade as much as this many uses do. They halve with every 16 uses per key. */
 void sketch_age(struct use_sketch *sketch, size_t uses);
+
+/* Appends news of at most bytes_max, unless there are no samples. */
+void sketch_take_news(struct use_sketch *sketch, size_t bytes_max, struct mailraft_buffer *news);
+void sketch_learn(struct use_sketch *sketch, struct text news); /* any bytes are valid */
 
 #endif

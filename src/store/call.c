@@ -11,9 +11,11 @@
 #include "data/fields.h"
 #include "data/tidy.h"
 #include "resp/number.h"
+#include "store/eviction/eviction.h"
 #include "store/feature.h"
 
 /* The reserve is this part of the limit. If that is less than the least, it is up to a quarter of the limit. */
+#define ALL_QUARTERS        4
 #define RESERVE_SHARE       16
 #define RESERVE_BYTES_LEAST (16 * 1024 * 1024)
 
@@ -520,30 +522,42 @@ uint64_t store_with_reserve(uint64_t limit)
     return limit <= UINT64_MAX - reserve ? limit + reserve : UINT64_MAX;
 }
 
-static uint64_t with_credit(const struct store_call *call, uint64_t limit)
+uint64_t store_with_quarters(uint64_t limit, unsigned quarters)
 {
-    return limit <= UINT64_MAX - call->credit_bytes ? limit + call->credit_bytes : UINT64_MAX;
+    uint64_t reserve = store_with_reserve(limit) - limit;
+    return limit + (quarters < ALL_QUARTERS ? reserve / ALL_QUARTERS * quarters : reserve);
+}
+
+/* A lowered maxmemory may lie far below the data. So the reserve of workers lies above the capacity. Only its
+ * first quarter, which producers can reach, lies above maxmemory. */
+static uint64_t ceiling_for(const struct store_call *call, unsigned quarters, uint64_t wanted_bytes)
+{
+    if (call->maxmemory == NULL)
+        return store_with_quarters(call->limit, quarters);
+    uint64_t room = quarters > 1 ? call->limit : maxmemory_limit(call->maxmemory, call->limit);
+    return eviction_ceiling(call, room, quarters, wanted_bytes);
 }
 
 uint64_t store_ceiling(const struct store_call *call)
 {
-    return with_credit(call, maxmemory_limit(&call->maxmemory, call->limit));
+    return ceiling_for(call, 0, UINT64_MAX);
 }
 
 void store_lift_limit(struct store_call *call)
 {
     call->limit = UINT64_MAX;
-    call->maxmemory.bytes = 0;
+    call->maxmemory = NULL;
 }
 
-/* A lowered maxmemory may lie far below the data. So the reserve of workers lies above the capacity. Only its
- * first quarter, which producers can reach, lies above maxmemory. */
-static uint64_t ceiling_with_reserve(const struct store_call *call)
+void store_count_lookups(const struct store_call *call, struct lookups lookups)
 {
-    uint64_t base =
-        call->is_spared || call->reserve_quarters > 1 ? call->limit : maxmemory_limit(&call->maxmemory, call->limit);
-    uint64_t reserve = store_with_reserve(base) - base;
-    return with_credit(call, base + (call->is_spared ? reserve : reserve / 4 * call->reserve_quarters));
+    size_t pool = pool_of(call->maxmemory, keyspace_number(call->keyspace));
+    figure_add(&call->figures->hits, lookups.hits);
+    figure_add(&call->figures->misses, lookups.misses);
+    if (pool == POOL_COMMON)
+        return;
+    figure_add(&call->figures->memory->caches[pool].hits, lookups.hits);
+    figure_add(&call->figures->memory->caches[pool].misses, lookups.misses);
 }
 
 /* Cleared keyspaces never take room from the data. But both together must fit, too: otherwise one transaction that
@@ -551,7 +565,7 @@ static uint64_t ceiling_with_reserve(const struct store_call *call)
 static bool has_room(const struct store_call *call, size_t bytes)
 {
     size_t held = databases_bytes(call->databases);
-    uint64_t limit = ceiling_with_reserve(call);
+    uint64_t limit = ceiling_for(call, call->is_spared ? ALL_QUARTERS : call->reserve_quarters, bytes);
     if (held > limit || bytes > limit - held)
         return false;
     databases_limit_waste(call->databases, limit - held - bytes);

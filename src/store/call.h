@@ -72,28 +72,29 @@ struct store_call {
     int64_t wall_offset_us;       /* add it to time_us to get the wall clock's time */
     uint32_t feature_level;       /* the level in force (store/feature.h) */
     uint64_t limit;               /* databases_bytes() must not grow beyond this capacity ... */
-    struct maxmemory maxmemory;   /* ... nor beyond the limit of these settings, ... */
-    size_t credit_bytes;          /* ... except by this much, which can be evicted afterwards */
-    unsigned reserve_quarters;    /* every operation may also use this much of the reserve (store_with_reserve) */
-    uint64_t random;              /* random bits. For a log entry they are the same on every node */
-    uint64_t visited;             /* the work of this request's reads so far (work.h) */
-    uint64_t worked;              /* likewise for its other operations. Only this number is the same on all nodes */
-    uint64_t work_max;            /* the limit for each of these two */
-    bool *gave_way;               /* NULL, or the operation must be short. It sets this instead of being long */
-    bool is_overworked;           /* a write was refused as too much work, so the whole request must be undone */
-    bool is_read;                 /* the operation is a read */
-    bool is_scripted;             /* a script or a function has called the operation */
-    bool is_spared;               /* the operation may use the whole reserve */
-    bool is_repeated;             /* a trial has run the operation, and its client has got that answer */
-    struct opened *opened;        /* the collections of store_open(), the newest first */
-    struct news *news;            /* may be NULL, like the next one */
-    struct collection *ready;     /* see store_wake() */
-    struct blocking *blocking;    /* NULL: the command must not wait, as in a transaction or a script */
-    struct text user;             /* as the request's stamp names it; empty if there is none */
+    const struct maxmemory *maxmemory; /* ... nor beyond what these settings allow; NULL: there are none */
+    size_t start_bytes;                /* databases_bytes() before the request; valid with `maxmemory` */
+    unsigned reserve_quarters;         /* every operation may also use this much of the reserve (store_with_reserve) */
+    uint64_t random;                   /* random bits. For a log entry they are the same on every node */
+    uint64_t visited;                  /* the work of this request's reads so far (work.h) */
+    uint64_t worked;           /* likewise for its other operations. Only this number is the same on all nodes */
+    uint64_t work_max;         /* the limit for each of these two */
+    bool *gave_way;            /* NULL, or the operation must be short. It sets this instead of being long */
+    bool is_overworked;        /* a write was refused as too much work, so the whole request must be undone */
+    bool is_read;              /* the operation is a read */
+    bool is_scripted;          /* a script or a function has called the operation */
+    bool is_spared;            /* the operation may use the whole reserve */
+    bool is_repeated;          /* a trial has run the operation, and its client has got that answer */
+    struct opened *opened;     /* the collections of store_open(), the newest first */
+    struct news *news;         /* may be NULL, like the next one */
+    struct collection *ready;  /* see store_wake() */
+    struct blocking *blocking; /* NULL: the command must not wait, as in a transaction or a script */
+    struct text user;          /* as the request's stamp names it; empty if there is none */
 
-    struct store_figures *figures; /* NULL: hits and misses are not counted */
-    struct use_sketch *uses;       /* NULL: the uses of keys are not counted */
-    struct leases *leases;         /* NULL except in a query, and in an entry that is applied for good */
+    struct store_figures *figures;     /* NULL: hits and misses are not counted */
+    struct use_sketch *uses;           /* NULL: the uses of keys are not counted */
+    struct use_sketch *followers_uses; /* gets the leader's uses from an entry; NULL: this node leads */
+    struct leases *leases;             /* NULL except in a query, and in an entry that is applied for good */
 };
 
 /* The functions of all operations. */
@@ -259,10 +260,13 @@ bool store_check_disks(enum mailraft_room room, bool grows, size_t size, struct 
 /* Returns a limit plus its *reserve*. Workers must be able to empty a full store, and need a little memory for that. So
  * from FEATURE_ANSWERS on, the reserve is open to the operations that Redis allows at its limit. */
 uint64_t store_with_reserve(uint64_t limit);
+uint64_t store_with_quarters(uint64_t limit, unsigned quarters); /* with this much of the reserve */
 
 /* Returns how large an operation may make the data without any reserve. */
 uint64_t store_ceiling(const struct store_call *call);
 void store_lift_limit(struct store_call *call); /* lets the call use any memory */
+
+void store_count_lookups(const struct store_call *call, struct lookups lookups); /* as hits and misses */
 
 /* Checks that the data may grow by this many bytes. The error is Redis's -OOM. */
 bool store_may_grow(struct store_call *call, size_t bytes);

@@ -20,7 +20,7 @@ enum report_kind {
     REPORT_GAP,           /* a snapshot has skipped reports; never in a row */
     REPORT_USERS,         /* body: a bulletin with changed users (user_bulletin.h); empty: see known_users.h */
     REPORT_WAKE,          /* subject: the id of a waiter that should ask again (waiters.h) */
-    REPORT_MEMORY,        /* maxmemory or its policy has changed, or this leader has to evict */
+    REPORT_MEMORY,        /* the settings of the memory have changed, or this leader has to evict */
 
     /* Only after store_report_changes(). body: the number of the database (u8), an enum key_event (u8), and the index
      * of the entry (u64). That is 0 unless one client's command has made the change by itself. */

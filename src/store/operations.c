@@ -68,8 +68,7 @@ static void count_lookups(const struct store_call *call, struct lookups before)
     if (call->op == STORE_VERSIONS || call->blocking != NULL)
         return;
     struct lookups after = databases_lookups(call->databases);
-    figure_add(&call->figures->hits, after.hits - before.hits);
-    figure_add(&call->figures->misses, after.misses - before.misses);
+    store_count_lookups(call, (struct lookups){after.hits - before.hits, after.misses - before.misses});
 }
 
 void store_run(enum store_op op, struct store_call *call)
@@ -78,7 +77,8 @@ void store_run(enum store_op op, struct store_call *call)
     int words = (int)call->count + 1;
     bool is_counted = operation->read && call->figures != NULL;
     struct lookups before = is_counted ? databases_lookups(call->databases) : (struct lookups){0, 0};
-    bool is_use = call->uses != NULL && !operation->peeks && !operation->is_for_node && !operation->script;
+    bool is_use = call->uses != NULL && !operation->peeks && !operation->is_for_node && !operation->script &&
+                  policy_counts_uses(pool_policy(call->maxmemory, keyspace_number(call->keyspace)));
     if (is_use)
         databases_count_uses(call->databases, (struct use_counter){call->uses, .counts_misses = operation->read});
     call->op = op;

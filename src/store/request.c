@@ -205,6 +205,8 @@ static void check_op(struct store_contents *contents, struct cursor *cursor)
     contents->grows |= operation->grows;
     contents->is_costly |= store_op_is_costly((enum store_op)op);
     contents->changes |= !operation->read && !operation->script;
+    if (operation->grows || operation->script)
+        contents->growing_database = head[2];
     if (operation->script)
         contents->script = (enum store_op)op;
     if (count > contents->arguments_max)

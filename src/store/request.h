@@ -77,6 +77,7 @@ struct store_contents {
     struct user_stamp stamp;         /* with STORE_STAMPED; otherwise zeros */
     bool is_for_user;                /* a client has asked for it, and not a node for itself */
     unsigned database;               /* of the watch or operation that was taken last */
+    unsigned growing_database;       /* of the last operation that may need memory, or is a script */
     const uint8_t *watch_at, *op_at; /* the next watch and operation to be taken */
     const char *unknown;             /* "flag", "operation" or "database": only a newer program knows ... */
     unsigned unknown_number;         /* ... the one with this number. NULL: there is none */

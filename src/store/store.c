@@ -5,7 +5,6 @@
 #include <stdatomic.h>
 #include <string.h>
 
-#include "admin/client_stats.h"
 #include "base/board.h"
 #include "base/buffer.h"
 #include "base/bytes.h"
@@ -38,12 +37,7 @@ struct store {
     atomic_bool reports_changes; /* any thread may write it ... */
     atomic_bool counts_logged;   /* ... and this: store_count_logged_reads() */
     struct store_figures figures;
-    struct client_stats *stats; /* NULL: none */
-    struct {
-        _Atomic enum eviction_policy policy;
-        atomic_bool needs_maxmemory;
-        _Atomic uint64_t bytes, declared, evicted;
-    } shown; /* `maxmemory`, for other threads */
+    struct memory_publisher memory;
     struct running_function running;
     struct known_users *users;
     struct leases *leases;
@@ -60,6 +54,7 @@ struct store {
     struct news news;
     struct collection ready;    /* for waiters.h; empty between entries */
     struct maxmemory maxmemory; /* as of the last entry that was applied for good */
+    bool has_settings;          /* it is not all zeros */
     bool has_new_settings;      /* KEYSPACE_SETTINGS may have changed since */
     uint64_t capacity;          /* of the present entry; UINT64_MAX: it has executed no request */
     uint64_t last_capacity;     /* of the last one that has */
@@ -87,8 +82,8 @@ static struct store_settled settle(const struct store *store, const struct mailr
                                   .secret = atomic_load(&store->has_secret) ? none : proposal->random + 8};
 }
 
-/* Checks the disks and the memory. The commands of scripts are checked one by one, in the trial. With a policy,
- * commands that are not applied yet do not count, because their keys may be evictable. */
+/* Checks the disks and the memory. The commands of scripts are checked one by one, in the trial. If keys are
+ * evicted, commands that are not applied yet do not count, because their keys may be evictable. */
 static bool check_room(const struct store *store, const struct mailraft_proposal *proposal,
                        const struct store_contents *contents, struct mailraft_buffer *answer)
 {
@@ -96,9 +91,9 @@ static bool check_room(const struct store *store, const struct mailraft_proposal
         return true;
     if (!store_check_disks(proposal->room, contents->grows, proposal->size, answer))
         return false;
-    struct maxmemory settings = store_maxmemory(store);
-    uint64_t limit = maxmemory_limit(&settings, proposal->memory_bytes_max);
-    uint64_t held = maxmemory_evicts(&settings) ? store->figures.fixed_bytes : proposal->memory_bytes;
+    uint64_t limit = store->memory.maxmemory;
+    limit = limit != 0 && limit < proposal->memory_bytes_max ? limit : proposal->memory_bytes_max;
+    uint64_t held = store->memory.evicts ? store->memory.fixed_bytes : proposal->memory_bytes;
     if (!contents->grows || (held <= limit && proposal->size <= limit - held))
         return true;
     reply_put_error(answer, "OOM command not allowed when used memory > 'maxmemory'.");
@@ -339,7 +334,8 @@ static struct store_call call_for(struct store *store, const struct store_conten
                                .feature_level = store->last.feature_level,
                                .user = contents->stamp.name,
                                .limit = contents->settled.limit,
-                               .maxmemory = store->maxmemory,
+                               .maxmemory = store->has_settings ? &store->maxmemory : NULL,
+                               .start_bytes = store->has_settings ? databases_bytes(store->databases) : 0,
                                .random = contents->settled.random};
 }
 
@@ -347,13 +343,7 @@ static struct store_call call_for(struct store *store, const struct store_conten
 static void let_count(struct store *store, struct store_call *call)
 {
     call->figures = &store->figures;
-    call->uses = policy_counts_uses(store->maxmemory.policy) ? &store->uses : NULL;
-}
-
-static void give_credit(const struct store *store, struct store_call *call, uint64_t capacity)
-{
-    if (maxmemory_evicts(&store->maxmemory))
-        call->credit_bytes = eviction_credit(store->databases, &store->maxmemory, capacity);
+    call->uses = maxmemory_counts_uses(&store->maxmemory) ? &store->uses : NULL;
 }
 
 /* ---- Trials: on the leader, for requests with scripts ---- */
@@ -379,7 +369,6 @@ static enum mailraft_verdict try_command(void *context, const void *command, siz
     bool is_valid = store_contents_read(&contents, command, size, true);
     assert(is_valid); /* prepare() has made it */
     struct store_call call = call_for(store, &contents, store->trial.given.time_us, answer);
-    give_credit(store, &call, call.limit);
     if (!trial_join(&store->trial, &contents, &call))
         return MAILRAFT_POSTPONED;
     call.wall_offset_us = store->trial.given.wall_offset_us;
@@ -487,9 +476,10 @@ static bool execute(struct store *store, const struct mailraft_entry *entry, str
     } else if ((contents.flags & STORE_TRIED) == 0) {
         struct store_call call = call_for(store, &contents, entry->time_us, out);
         store->capacity = call.limit;
-        give_credit(store, &call, call.limit);
         if (store->counts_logged)
             let_count(store, &call);
+        else
+            call.followers_uses = &store->uses;
         call.leases = store->trial.databases == NULL ? store->leases : NULL;
         call.index = store->news.command_index = entry->index;
         run(store, &contents, &call);
@@ -511,7 +501,6 @@ static void serve_waiters(struct store *store, const struct mailraft_entry *entr
         call_for(store, &(struct store_contents){.settled.limit = UINT64_MAX}, entry->time_us, &store->scratch);
     call.index = entry->index;
     call.ready = &store->ready;
-    give_credit(store, &call, store->capacity);
     waiters_serve(&call);
 }
 
@@ -522,7 +511,9 @@ static bool change_data(struct store *store, const struct mailraft_entry *entry,
     int64_t passed_us = entry->time_us - databases_moment(store->databases).time_us;
     bool is_tried = entry->size > 0 && (*(const uint8_t *)entry->command & STORE_TRIED) != 0;
     bool evicts = maxmemory_evicts(&store->maxmemory);
-    size_t bytes_before = evicts ? databases_bytes(store->databases) : 0;
+    struct pools before;
+    if (evicts)
+        pools_measure(&before, store->databases, &store->maxmemory);
     store->capacity = UINT64_MAX;
     if (is_tried && !execute(store, entry, err))
         return false;
@@ -531,45 +522,36 @@ static bool change_data(struct store *store, const struct mailraft_entry *entry,
     bool is_known = entry->command == NULL || is_tried || execute(store, entry, err);
     serve_waiters(store, entry);
     if (evicts) {
-        eviction_backstop(store->databases, &store->maxmemory, store->capacity, bytes_before);
+        eviction_backstop(store->databases, &store->maxmemory, store->capacity, &before);
         serve_waiters(store, entry); /* an evicted stream ends XREADGROUP */
     }
     databases_tidy_fields(store->databases, passed_us);
     return is_known;
 }
 
-static void note_evictable(struct store *store, size_t bytes)
+static void note_pools(struct store *store)
 {
-    size_t evictable = eviction_bytes(store->databases, &store->maxmemory), key_count = 0;
-    atomic_store_explicit(&store->figures.evictable_bytes, evictable, memory_order_relaxed);
-    atomic_store_explicit(&store->figures.fixed_bytes, bytes - evictable, memory_order_relaxed);
-    if (store->stats != NULL)
-        atomic_store_explicit(&store->stats->evictable_bytes, evictable, memory_order_relaxed);
-    if (!policy_counts_uses(store->maxmemory.policy))
-        return;
+    size_t key_count = 0;
+    memory_publish(&store->memory, store->databases, &store->maxmemory);
     for (size_t i = 0; i < DATABASE_COUNT; i++)
-        key_count += keyspace_count(databases_at(store->databases, i));
-    sketch_fit(&store->uses, key_count);
+        if (policy_counts_uses(pool_policy(&store->maxmemory, i)))
+            key_count += keyspace_count(databases_at(store->databases, i));
+    if (maxmemory_counts_uses(&store->maxmemory))
+        sketch_fit(&store->uses, key_count);
+    else
+        sketch_fini(&store->uses);
 }
 
 static void load_maxmemory(struct store *store)
 {
-    struct maxmemory old = store->maxmemory, settings = maxmemory_load(store->databases);
-    store->maxmemory = settings;
-    store->has_new_settings = false;
-    store->shown.policy = settings.policy;
-    store->shown.needs_maxmemory = settings.needs_maxmemory;
-    store->shown.bytes = settings.bytes;
-    store->shown.declared = settings.declared;
-    store->shown.evicted = settings.evicted;
-    if (store->stats != NULL) {
-        store->stats->maxmemory = settings.bytes;
-        store->stats->evicted_keys = settings.evicted;
-    }
-    if (!policy_counts_uses(settings.policy))
-        sketch_fini(&store->uses);
-    if (settings.policy != old.policy || settings.bytes != old.bytes)
+    struct maxmemory settings = maxmemory_load(store->databases), *old = &store->maxmemory;
+    if (settings.policy != old->policy || settings.bytes != old->bytes ||
+        memcmp(settings.budgets, old->budgets, sizeof settings.budgets) != 0)
         news_put(&store->news, (struct report){.kind = REPORT_MEMORY});
+    store->maxmemory = settings;
+    store->has_settings = settings.policy != POLICY_NOEVICTION || settings.bytes != 0 || settings.budget_sum != 0;
+    store->has_new_settings = false;
+    note_pools(store);
 }
 
 static bool apply_one(struct store *store, const struct mailraft_entry *entry, struct mailraft_error *err)
@@ -615,7 +597,8 @@ static void note_figures(struct store *store, size_t bytes)
                           memory_order_relaxed);
     if (bytes > store->figures.peak_bytes)
         store->figures.peak_bytes = bytes;
-    note_evictable(store, bytes);
+    if (maxmemory_evicts(&store->maxmemory))
+        note_pools(store);
 }
 
 static bool apply(void *context, const struct mailraft_entry *const *entries, size_t count,
@@ -637,8 +620,8 @@ static bool apply(void *context, const struct mailraft_entry *const *entries, si
                                    .snapshot_bytes = databases_walk_bytes(store->databases),
                                    .digest = databases_digest(store->databases)};
     note_figures(store, standing->memory_bytes);
-    if (store->figures.evictable_bytes > 0 && store->counts_logged &&
-        standing->memory_bytes > maxmemory_limit(&store->maxmemory, store->last_capacity))
+    if (maxmemory_evicts(&store->maxmemory) && store->counts_logged &&
+        pools_excess_bytes(&store->memory.view.pools, &store->maxmemory, store->last_capacity) > 0)
         news_put(&(struct news){.out = entries[count - 1]->news}, (struct report){.kind = REPORT_MEMORY});
     return true;
 }
@@ -780,6 +763,8 @@ struct store *store_new(size_t memory_bytes_max, uint32_t feature_highest)
     atomic_init(&store->has_secret, false);
     mutex_init(&store->running.mutex);
     store->figures.running = &store->running;
+    memory_publisher_init(&store->memory);
+    store->figures.memory = &store->memory;
     store->users = known_users_new();
     store->leases = leases_new();
     replace_databases(store, databases_new());
@@ -812,15 +797,11 @@ const struct store_figures *store_figures(const struct store *store)
     return &store->figures;
 }
 
-struct maxmemory store_maxmemory(const struct store *store)
-{
-    return (struct maxmemory){store->shown.policy, store->shown.needs_maxmemory, store->shown.bytes,
-                              store->shown.declared, store->shown.evicted};
-}
-
 void store_publish_to(struct store *store, struct client_stats *stats)
 {
-    store->stats = stats;
+    store->memory.stats = stats;
+    if (stats != NULL)
+        store->memory.caches = stats->caches;
 }
 
 void store_count_logged_reads(struct store *store, bool wanted)
@@ -843,6 +824,7 @@ void store_free(struct store *store)
     buffer_fini(&store->scratch);
     load_abandon(store->load);
     sketch_fini(&store->uses);
+    memory_publisher_fini(&store->memory);
     leases_free(store->leases);
     known_users_free(store->users);
     mutex_fini(&store->running.mutex);

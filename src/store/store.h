@@ -29,7 +29,7 @@
 #include "data/keyspace.h"
 #include "lua/interpreter.h"
 #include "mailraft/machine.h"
-#include "store/eviction/maxmemory.h"
+#include "store/eviction/view.h"
 
 #define REDIS_VERSION "7.4.0" /* whose commands clients can expect */
 
@@ -125,18 +125,11 @@ struct store_figures {
     _Atomic uint64_t peak_bytes;      /* the most memory that all data have taken */
     _Atomic uint64_t applied_index;   /* of the last entry that the data hold */
     _Atomic uint64_t lua_bytes;       /* the memory of Lua after the last trial */
-    _Atomic uint64_t evictable_bytes; /* the part of `bytes` that the policy allows to evict ... */
-    _Atomic uint64_t fixed_bytes;     /* ... and the rest */
+    struct memory_publisher *memory;  /* eviction/view.h */
     struct running_function *running; /* functions.h */
 };
 
 const struct store_figures *store_figures(const struct store *store);
-
-/* Returns the settings as this node has applied them. Any thread may call this. During a change, some fields may be
- * newer than others. */
-struct maxmemory store_maxmemory(const struct store *store);
-
-struct client_stats; /* admin/client_stats.h */
 
 /* Lets the store publish its figures about evictions. Call it before the node runs. stats: borrowed; NULL: none. */
 void store_publish_to(struct store *store, struct client_stats *stats);

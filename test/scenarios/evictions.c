@@ -173,3 +173,59 @@ Test(evictions, a_flood_waits_for_the_leaders_victims_so_that_keys_in_use_stay)
         left += atoi(caller_ask(admin, "EXISTS hot%d", i));
     cr_assert_geq(left, 48, "only %d keys in use are left", left);
 }
+
+/* ---- Budgets ---- */
+
+static void select_cache(int budget)
+{
+    cr_assert_str_eq(caller_ask(admin, "CONFIG SET cache-databases 1=%d", budget), "OK");
+    cr_assert_str_eq(caller_ask(client, "SELECT 1"), "OK");
+    sim_run_us(sim, 100 * MS);
+}
+
+Test(evictions, writes_to_a_full_cache_wait_in_their_order_while_other_databases_go_on)
+{
+    select_cache(3000);
+    for (int i = 1; i <= 100; i++) {
+        caller_say(client, "SET k%d %0400d", i, i);
+        caller_say(client, "INCR mailraft-move:count");
+    }
+    sim_run_us(sim, 5 * MS);
+    for (int i = 0; i < 100; i++)
+        caller_say(admin, "SET job%d %0400d", i, i);
+    while (caller_waits(admin) > 0)
+        cr_assert_str_eq(caller_wait(admin), "OK");
+    int waiting = 0;
+    for (int i = 1; i <= 100; i++) {
+        waiting += !caller_has_answer(client);
+        cr_assert_str_eq(caller_wait(client), "OK");
+        cr_assert_eq(atoi(caller_wait(client)), i);
+    }
+    cr_assert_gt(waiting, 20, "the writes to database 0 have waited for the cache");
+}
+
+Test(evictions, keys_that_were_read_often_stay_in_a_cache_after_a_failover)
+{
+    select_cache(LIMIT);
+    for (int i = 0; i < 50 * 12; i++)
+        caller_ask(client, i < 50 ? "SET hot%d v" : "GET hot%d", i % 50);
+    sim_run_us(sim, SECOND);
+    sim_kill(sim, sim_leader(sim));
+    for (int i = 0; i < 300; i++)
+        cr_assert_str_eq(caller_ask(client, "SET k%d %0400d", i, i), "OK");
+    int left = 0;
+    for (int i = 0; i < 50; i++)
+        left += atoi(caller_ask(client, "EXISTS hot%d", i));
+    cr_assert_geq(left, 48, "only %d keys in use are left", left);
+}
+
+Test(evictions, an_idle_cache_logs_nothing)
+{
+    select_cache(LIMIT);
+    for (int i = 0; i < 12; i++)
+        caller_ask(client, "GET hot");
+    sim_run_us(sim, SECOND);
+    raft_index index = sim_server(sim, follower)->commit_index;
+    sim_run_us(sim, 5 * SECOND);
+    cr_assert_eq(sim_server(sim, follower)->commit_index, index);
+}

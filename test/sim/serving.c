@@ -380,6 +380,9 @@ void serving_begin(struct life *life)
     settings.data_dir = node->data_dir;
     if (the_sim->evictions != NULL && sim_flip_coin())
         settings.sessions.first = (struct first_settings){.has_policy = true, .policy = flooder_draw_policy(the_sim)};
+    settings.sessions.first.has_budgets = the_sim->evictions != NULL && sim_flip_coin();
+    if (settings.sessions.first.has_budgets)
+        flooder_draw_budgets(the_sim, settings.sessions.first.budgets);
     life->service = service_new(&settings);
     if (the_sim->work_max != 0)
         store_limit_work(model_of(life)->context, the_sim->work_max);

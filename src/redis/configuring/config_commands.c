@@ -27,6 +27,7 @@
 /* The settings of the whole cluster. The store has them, and their `set` only checks a value. */
 #define EVENTS    "notify-keyspace-events"
 #define MAXMEMORY "maxmemory"
+#define CACHES    "cache-databases"
 #define POLICY    "maxmemory-policy"
 
 struct setting {
@@ -173,20 +174,10 @@ static const char *check_events(struct sessions *sessions, struct text value)
     return channels_are_events(value) ? NULL : "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
 }
 
-/* Returns -1 if the value is no size. */
-static int64_t size_in(struct text value)
-{
-    char text[32] = "";
-    if (value.size == 0 || value.size >= sizeof text)
-        return -1;
-    memcpy(text, value.bytes, value.size);
-    return strlen(text) == value.size ? config_size_of(text) : -1;
-}
-
 static const char *check_maxmemory(struct sessions *sessions, struct text value)
 {
     (void)sessions;
-    return size_in(value) >= 0 ? NULL : "argument must be a memory value";
+    return config_size_of(value.bytes, value.size) >= 0 ? NULL : "argument must be a memory value";
 }
 
 static const char *check_policy(struct sessions *sessions, struct text value)
@@ -196,6 +187,12 @@ static const char *check_policy(struct sessions *sessions, struct text value)
                ? NULL
                : "argument(s) must be one of the following: volatile-lru, volatile-lfu, volatile-random, volatile-ttl, "
                  "volatile-lrm, allkeys-lru, allkeys-lfu, allkeys-random, allkeys-lrm, noeviction";
+}
+
+static const char *check_caches(struct sessions *sessions, struct text value)
+{
+    (void)sessions;
+    return budgets_read(value, (uint64_t[DATABASE_COUNT]){0});
 }
 
 /* Returns false if the cluster's feature level is known to be too low for keyspace notifications. */
@@ -208,6 +205,7 @@ static const struct setting SETTINGS[] = {
     {"appendfsync", .fixed = "always"},
     {"appendonly", .fixed = "yes"},
     {"bind", .get = get_bind},
+    {CACHES, .set = check_caches},
     {"client-timeout-ms", .get = get_client_timeout, .number = {set_client_timeout, 1, CLIENT_TIMEOUT_MS_MAX}},
     {"cluster-enabled", .get = get_cluster},
     {"databases", .fixed = "16"},
@@ -285,7 +283,9 @@ static void put_settings(struct session *session, void *context, const uint8_t *
         if (is_stored && events.bytes[0] == '$')
             mailraft_buffer_put(&found, events.bytes, events.size);
         else if (SETTINGS[i].set == check_policy)
-            reply_put_text(&found, POLICY_NAMES[memory.policy]);
+            reply_put_text(&found, POLICY_NAMES[maxmemory_policy_in(&memory, session->database)]);
+        else if (SETTINGS[i].set == check_caches)
+            reply_put_text(&found, budgets_text(memory.budgets, (char[BUDGETS_TEXT_MAX]){0}));
         else if (SETTINGS[i].set == check_maxmemory && memory.bytes != 0)
             reply_put_text(&found, text);
         else
@@ -307,7 +307,8 @@ void run_config_get(struct session *session, const struct text *arguments, size_
         is_wanted[i] = matches_one(&SETTINGS[i], arguments + 2, count - 2);
         wanted_count += is_wanted[i];
         needs_store |= is_wanted[i] && SETTINGS[i].set == check_events && may_have_events(session->sessions);
-        needs_memory |= is_wanted[i] && (SETTINGS[i].set == check_maxmemory || SETTINGS[i].set == check_policy);
+        needs_memory |= is_wanted[i] && (SETTINGS[i].set == check_maxmemory || SETTINGS[i].set == check_policy ||
+                                         SETTINGS[i].set == check_caches);
     }
     if (needs_memory && session->sessions->status.feature_level >= FEATURE_EVICTION && queue_may_ask(session)) {
         session_try_store(session, STORE_GET_SETTINGS, NULL, 0, put_settings, memory_free, is_wanted);
@@ -382,9 +383,9 @@ static bool check_words(struct session *session, const struct text *words, size_
 /* The store's part of a CONFIG SET. */
 struct stored_part {
     enum store_op op; /* 0: it has none */
-    struct text arguments[3];
+    struct text arguments[4];
     size_t count;
-    uint64_t bytes[2], policy[2]; /* the arguments point here */
+    uint64_t bytes[2], policy[2], budgets[DATABASE_COUNT]; /* the arguments point here */
 };
 
 /* Below the level of a setting, its first value can still be set. */
@@ -392,18 +393,22 @@ static void find_stored_part(struct sessions *sessions, const struct text *words
                              struct stored_part *part)
 {
     const struct text *bytes = value_in(words, count, MAXMEMORY), *policy = value_in(words, count, POLICY);
-    const struct text *events = value_in(words, count, EVENTS);
-    *part = (struct stored_part){
-        .bytes = {bytes != NULL ? (uint64_t)size_in(*bytes) : 0, sessions->settings.memory_bytes_max},
-        .policy = {policy != NULL ? policy_named(*policy) : POLICY_NOEVICTION,
-                   sessions->settings.first.needs_maxmemory}};
+    const struct text *events = value_in(words, count, EVENTS), *caches = value_in(words, count, CACHES);
+    *part = (struct stored_part){.bytes = {bytes != NULL ? (uint64_t)config_size_of(bytes->bytes, bytes->size) : 0,
+                                           sessions->settings.memory_bytes_max},
+                                 .policy = {policy != NULL ? policy_named(*policy) : POLICY_NOEVICTION,
+                                            sessions->settings.first.needs_maxmemory}};
+    if (caches != NULL)
+        budgets_read(*caches, part->budgets);
     sessions->settings.first.has_maxmemory &= bytes == NULL; /* otherwise the evictor would undo this command */
     bool may_have_memory = !sessions->status.open || sessions->status.feature_level >= FEATURE_EVICTION;
-    bool is_first = (part->bytes[0] == 0 || part->bytes[0] == part->bytes[1]) && part->policy[0] == POLICY_NOEVICTION;
-    if ((bytes != NULL || policy != NULL) && (may_have_memory || !is_first)) {
+    bool is_first = (part->bytes[0] == 0 || part->bytes[0] == part->bytes[1]) && part->policy[0] == POLICY_NOEVICTION &&
+                    budgets_sum(part->budgets) == 0;
+    if ((bytes != NULL || policy != NULL || caches != NULL) && (may_have_memory || !is_first)) {
         part->op = STORE_SET_SETTINGS;
         part->arguments[part->count++] = text_from_u64s(part->bytes, bytes != NULL ? 2 : 0);
         part->arguments[part->count++] = text_from_u64s(part->policy, policy != NULL ? 2 : 0);
+        part->arguments[part->count++] = text_from_u64s(part->budgets, caches != NULL ? DATABASE_COUNT : 0);
     }
     if (events != NULL && (events->size > 0 || may_have_events(sessions))) {
         part->op = part->op != 0 ? part->op : STORE_SET_EVENTS;

@@ -1,23 +1,29 @@
 #include "redis/configuring/evictor.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "redis/queue/errand.h"
+#include "redis/queue/throttle.h"
 #include "store/eviction/eviction.h"
 #include "store/feature.h"
 
-#define PAUSE_US 50000 /* after a step that has achieved nothing */
+#define PAUSE_US       50000       /* after steps that have achieved nothing */
+#define USES_US        250000      /* between two lists that have only uses, unless they are long */
+#define LIST_BYTES_MAX (60 * 1024) /* the store takes this much even if the disks are nearly full */
 
 struct evictor {
     enum { STEP_DECLARE, STEP_CHOOSE, STEP_EVICT } step; /* that was sent last */
     bool has_declared;
-    bool was_refused;               /* a declaration was */
-    int64_t resume_us;              /* no step leaves earlier */
-    struct mailraft_buffer victims; /* the list for the next step; empty: there is none */
-    struct maxmemory logged;        /* the settings that the state log has named last */
+    bool was_refused;            /* a declaration was */
+    unsigned vain_steps;         /* since the last one that has achieved something */
+    int64_t resume_us;           /* no step leaves earlier */
+    int64_t uses_us;             /* when the next uses are due */
+    struct mailraft_buffer list; /* for the next step; empty: there is none */
+    struct maxmemory logged;     /* the settings that the state log has named last */
 };
 
 static uint64_t own_declaration(const struct sessions *sessions)
@@ -31,50 +37,87 @@ static bool is_alone(const struct sessions *sessions)
     return sessions->settings.first.is_alone && sessions->settings.members.count == 1;
 }
 
-/* A node without a policy logs nothing, unless its config had one before, or has gained or lost its limit. */
+/* A node without a policy or budgets logs nothing, unless it is alone and its config has changed. */
 static bool must_declare(const struct sessions *sessions, const struct maxmemory *settings)
 {
     const struct first_settings *first = &sessions->settings.first;
     const struct evictor *evictor = sessions->evictor;
     if (evictor->has_declared || (evictor->was_refused && sessions->status.feature_level < FEATURE_EVICTION))
         return false;
-    bool has_changed = settings->declared != 0 || (settings->bytes != 0 && first->has_maxmemory) ||
+    bool has_changed = settings->declared != 0 || settings->declared_budgets != 0 ||
+                       (settings->bytes != 0 && first->has_maxmemory) ||
                        (settings->policy != POLICY_NOEVICTION && settings->needs_maxmemory != first->needs_maxmemory);
-    return first->has_policy || (is_alone(sessions) && has_changed);
+    return first->has_policy || first->has_budgets || (is_alone(sessions) && has_changed);
 }
 
-struct maxmemory evictor_settings(const struct sessions *sessions, const struct maxmemory *leaders)
+/* A config that lacks a setting declares its first value only at a lone node. */
+static bool declares(const struct sessions *sessions, bool has_setting)
 {
-    if (sessions->settings.store == NULL)
-        return leaders != NULL ? *leaders : (struct maxmemory){.policy = POLICY_NOEVICTION};
-    struct maxmemory settings = leaders != NULL ? *leaders : store_maxmemory(sessions->settings.store);
-    if (must_declare(sessions, &settings) && settings.declared != own_declaration(sessions))
-        settings.policy = sessions->settings.first.policy;
+    return has_setting || is_alone(sessions);
+}
+
+struct maxmemory evictor_settings(struct sessions *sessions, const struct maxmemory *leaders)
+{
+    const struct first_settings *first = &sessions->settings.first;
+    struct maxmemory settings = leaders != NULL ? *leaders : throttle_memory(sessions)->settings;
+    if (sessions->settings.store == NULL || !must_declare(sessions, &settings))
+        return settings;
+    if (declares(sessions, first->has_policy) && settings.declared != own_declaration(sessions))
+        settings.policy = first->policy;
+    if (declares(sessions, first->has_budgets) && settings.declared_budgets != budgets_checksum(first->budgets)) {
+        memcpy(settings.budgets, first->budgets, sizeof settings.budgets);
+        settings.budget_sum = budgets_sum(settings.budgets);
+    }
     return settings;
 }
 
 /* ---- The errand ---- */
 
+static size_t list_bytes_max(const struct sessions *sessions)
+{
+    size_t most = sessions->settings.request_bytes_max;
+    return most < LIST_BYTES_MAX ? most : LIST_BYTES_MAX;
+}
+
+static void put_declaration(const struct sessions *sessions, struct store_request *request)
+{
+    const struct first_settings *first = &sessions->settings.first;
+    uint64_t policy[] = {own_declaration(sessions), first->needs_maxmemory, is_alone(sessions) && first->has_maxmemory};
+    uint64_t budgets[DATABASE_COUNT];
+    memcpy(budgets, first->budgets, sizeof budgets);
+    struct text arguments[] = {text_from_u64s(policy, declares(sessions, first->has_policy) ? 3 : 0),
+                               text_from_u64s(budgets, declares(sessions, first->has_budgets) ? DATABASE_COUNT : 0)};
+    store_request_op(request, STORE_DECLARE_POLICY, arguments, 2);
+}
+
 static void put_errand(struct sessions *sessions, struct store_request *request)
 {
     struct evictor *evictor = sessions->evictor;
-    struct maxmemory settings = store_maxmemory(sessions->settings.store);
-    if (must_declare(sessions, &settings)) {
-        const struct first_settings *first = &sessions->settings.first;
-        uint64_t numbers[] = {own_declaration(sessions), first->needs_maxmemory,
-                              is_alone(sessions) && first->has_maxmemory};
+    if (must_declare(sessions, &throttle_memory(sessions)->settings)) {
         evictor->step = STEP_DECLARE;
-        store_request_op(request, STORE_DECLARE_POLICY, (struct text[]){text_from_u64s(numbers, 3)}, 1);
-    } else if (evictor->victims.size == 0) {
-        uint64_t numbers[] = {sessions->status.memory_bytes_max, sessions->settings.request_bytes_max};
+        put_declaration(sessions, request);
+    } else if (evictor->list.size == 0) {
+        uint64_t numbers[] = {sessions->status.memory_bytes_max, list_bytes_max(sessions)};
         evictor->step = STEP_CHOOSE;
         store_request_op(request, STORE_CHOOSE_VICTIMS, (struct text[]){text_from_u64s(numbers, 2)}, 1);
     } else {
         evictor->step = STEP_EVICT;
-        store_request_op(request, STORE_EVICT, (struct text[]){text_from_buffer(&evictor->victims)}, 1);
+        store_request_op(request, STORE_EVICT, (struct text[]){text_from_buffer(&evictor->list)}, 1);
     }
-    buffer_clear(&evictor->victims);
+    buffer_clear(&evictor->list);
     sessions->errands[ERRAND_EVICTION].is_query = evictor->step == STEP_CHOOSE;
+}
+
+static void warn_of_differences(const struct sessions *sessions, const struct maxmemory *settings)
+{
+    const struct first_settings *first = &sessions->settings.first;
+    char saved[BUDGETS_TEXT_MAX], own[BUDGETS_TEXT_MAX];
+    if (first->has_policy && settings->policy != first->policy)
+        log_warn(sessions->log, "The policy of CONFIG SET stays in force policy=%s config=%s",
+                 POLICY_NAMES[settings->policy], POLICY_NAMES[first->policy]);
+    if (first->has_budgets && memcmp(settings->budgets, first->budgets, sizeof first->budgets) != 0)
+        log_warn(sessions->log, "The caches of CONFIG SET stay in force caches=\"%s\" config=\"%s\"",
+                 budgets_text(settings->budgets, saved), budgets_text(first->budgets, own));
 }
 
 static bool end_declaration(struct sessions *sessions, struct text answer)
@@ -83,66 +126,84 @@ static bool end_declaration(struct sessions *sessions, struct text answer)
     struct evictor *evictor = sessions->evictor;
     struct maxmemory settings;
     evictor->has_declared = maxmemory_take_answer(&answer, &settings);
-    if (evictor->has_declared && first->has_policy && settings.policy != first->policy)
-        log_warn(sessions->log, "The policy of CONFIG SET stays in force policy=%s config=%s",
-                 POLICY_NAMES[settings.policy], POLICY_NAMES[first->policy]);
-    if (!evictor->has_declared && !evictor->was_refused && first->policy != POLICY_NOEVICTION) {
+    if (evictor->has_declared) {
+        warn_of_differences(sessions, &settings);
+    } else if (!evictor->was_refused && (first->policy != POLICY_NOEVICTION || budgets_sum(first->budgets) > 0)) {
         struct text line = text_take_until(&answer, '\r'), reason = text_behind(line, text_begins(line, "-"));
-        log_warn(sessions->log, "Couldn't set max_memory_policy yet: %.*s", QUOTED(reason));
+        log_warn(sessions->log, "Couldn't set max_memory_policy or cache_databases yet: %.*s", QUOTED(reason));
     }
     evictor->was_refused = !evictor->has_declared;
     return evictor->has_declared;
 }
 
+/* Many uses in a list mean that more are waiting. */
+static bool end_choice(struct sessions *sessions, struct text answer)
+{
+    struct evictor *evictor = sessions->evictor;
+    bool has_list = text_begins(answer, "V") && answer.size > 1 + LIST_HEAD_BYTES;
+    if (has_list)
+        mailraft_buffer_put(&evictor->list, answer.bytes + 1, answer.size - 1);
+    bool has_many_uses = text_u64(text_from_buffer(&evictor->list), 1) > list_bytes_max(sessions) / 4;
+    evictor->uses_us = clock_now_us() + (has_many_uses ? 0 : USES_US);
+    return has_list;
+}
+
 /* Returns whether the step has achieved something. */
 static bool end_step(struct sessions *sessions, struct text answer)
 {
-    struct evictor *evictor = sessions->evictor;
-    if (evictor->step == STEP_DECLARE)
+    if (sessions->evictor->step == STEP_DECLARE)
         return end_declaration(sessions, answer);
-    if (evictor->step == STEP_EVICT)
-        return text_begins(answer, ":") && !text_begins(answer, ":0");
-    if (text_begins(answer, "V") && answer.size >= 1 + sizeof(uint64_t) + VICTIM_BYTES)
-        mailraft_buffer_put(&evictor->victims, answer.bytes + 1, answer.size - 1);
-    return evictor->victims.size > 0;
+    if (sessions->evictor->step == STEP_CHOOSE)
+        return end_choice(sessions, answer);
+    return text_begins(answer, ":") && !text_begins(answer, ":0");
 }
 
-static bool must_evict(const struct sessions *sessions, const struct maxmemory *settings)
+static bool must_evict(const struct sessions *sessions, const struct memory_view *memory)
 {
-    const struct store_figures *figures = store_figures(sessions->settings.store);
-    return figures->evictable_bytes > 0 &&
-           figures->bytes > maxmemory_limit(settings, sessions->status.memory_bytes_max);
+    return maxmemory_evicts(&memory->settings) &&
+           pools_excess_bytes(&memory->pools, &memory->settings, sessions->status.memory_bytes_max) > 0;
 }
 
+/* One step in vain is no reason for a pause, because the pool may have filled up only after the choice. */
 static void take_answer(struct sessions *sessions, struct text answer)
 {
-    struct maxmemory settings = store_maxmemory(sessions->settings.store);
-    bool is_stuck =
-        !end_step(sessions, answer) && (must_evict(sessions, &settings) || must_declare(sessions, &settings));
-    sessions->evictor->resume_us = is_stuck ? clock_now_us() + PAUSE_US : 0;
+    struct evictor *evictor = sessions->evictor;
+    const struct memory_view *memory = throttle_memory(sessions);
+    bool has_work = must_evict(sessions, memory) || must_declare(sessions, &memory->settings);
+    bool is_vain = !end_step(sessions, answer) && has_work;
+    if (evictor->list.size > 0) /* the next step shows what this one is worth */
+        return;
+    evictor->vain_steps = is_vain ? evictor->vain_steps + 1 : 0;
+    evictor->resume_us = evictor->vain_steps > 1 ? clock_now_us() + PAUSE_US : 0;
 }
 
 static void log_change(struct sessions *sessions, const struct maxmemory *settings)
 {
     struct maxmemory *logged = &sessions->evictor->logged;
-    if (settings->policy != logged->policy || settings->bytes != logged->bytes ||
-        maxmemory_evicts(settings) != maxmemory_evicts(logged))
-        log_info(sessions->log, "Memory settings maxmemory=%" PRIu64 " policy=%s evicts=%s",
-                 maxmemory_limit(settings, sessions->status.memory_bytes_max), POLICY_NAMES[settings->policy],
-                 maxmemory_evicts(settings) ? "yes" : "no");
+    char budgets[BUDGETS_TEXT_MAX];
+    if (settings->policy == logged->policy && settings->bytes == logged->bytes &&
+        maxmemory_has_policy(settings) == maxmemory_has_policy(logged) &&
+        memcmp(settings->budgets, logged->budgets, sizeof settings->budgets) == 0)
+        return;
+    log_info(sessions->log, "Memory settings maxmemory=%" PRIu64 " policy=%s evicts=%s caches=\"%s\"",
+             maxmemory_limit(settings, sessions->status.memory_bytes_max), POLICY_NAMES[settings->policy],
+             maxmemory_has_policy(settings) ? "yes" : "no", budgets_text(settings->budgets, budgets));
     *logged = *settings;
 }
 
 void evictor_check(struct sessions *sessions)
 {
     struct errand *errand = &sessions->errands[ERRAND_EVICTION];
+    const struct evictor *evictor = sessions->evictor;
     if (sessions->settings.store == NULL || !sessions->status.open || errand->is_in_flight)
         return;
-    struct maxmemory settings = store_maxmemory(sessions->settings.store);
-    log_change(sessions, &settings);
-    errand->is_for_leader = !must_declare(sessions, &settings);
-    if (!errand->is_for_leader || sessions->evictor->victims.size > 0 || must_evict(sessions, &settings))
-        errand_want(errand, sessions->evictor->resume_us);
+    const struct memory_view *memory = throttle_memory(sessions);
+    log_change(sessions, &memory->settings);
+    errand->is_for_leader = !must_declare(sessions, &memory->settings);
+    if (!errand->is_for_leader || evictor->list.size > 0 || must_evict(sessions, memory))
+        errand_want(errand, evictor->resume_us);
+    else if (maxmemory_counts_uses(&memory->settings))
+        errand_want(errand, evictor->uses_us);
 }
 
 void evictor_init(struct sessions *sessions)
@@ -153,6 +214,6 @@ void evictor_init(struct sessions *sessions)
 
 void evictor_fini(struct sessions *sessions)
 {
-    buffer_fini(&sessions->evictor->victims);
+    buffer_fini(&sessions->evictor->list);
     memory_free(sessions->evictor);
 }

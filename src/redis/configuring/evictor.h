@@ -1,7 +1,8 @@
-/* evictor.h - the errand for maxmemory and its policy (store/eviction/eviction.h).
+/* evictor.h - the errand for maxmemory, its policy and the budgets (store/eviction/eviction.h).
  *
- * The evictor first declares the policy of this node's config. After that, it works only while this node leads and the
- * data exceed their limit: it asks the store for victims, and logs them. Victims whose outcome is unknown are dropped.
+ * The evictor first declares the settings of this node's config. After that, it works only while this node leads: it
+ * asks the store for victims and for the news of its sketch, and logs them if there are any. It does so at once if a
+ * pool exceeds its limit, and otherwise a few times a second. A list whose outcome is unknown is dropped.
  *
  * Threads:   the clients' thread. */
 #ifndef REDIS_EVICTOR_H
@@ -17,6 +18,6 @@ void evictor_check(struct sessions *sessions);
 
 /* Returns the settings to show to a client. A declaration that is under way counts already.
  * leaders: as the leader has just named them; NULL: it has not, so this node's own count. */
-struct maxmemory evictor_settings(const struct sessions *sessions, const struct maxmemory *leaders);
+struct maxmemory evictor_settings(struct sessions *sessions, const struct maxmemory *leaders);
 
 #endif

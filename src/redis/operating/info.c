@@ -19,11 +19,14 @@
 #include "redis/commands/local_commands.h"
 #include "redis/users/login.h"
 #include "redis/queue/queue.h"
+#include "redis/queue/throttle.h"
 #include "redis/finding/roles.h"
 #include "redis/statistics/statistics.h"
 #include "redis/waiting/subscriptions.h"
 #include "redis/waiting/tracking.h"
 #include "store/feature.h"
+
+#define POOL_FIGURES 4 /* in the answer to STORE_STATE */
 
 struct info_report {
     const struct sessions *sessions;
@@ -33,9 +36,10 @@ struct info_report {
     } databases[DATABASE_COUNT];
     bool knows_scripts;
     uint64_t scripts, script_bytes;
-    struct maxmemory maxmemory; /* these three: the leader's if it has answered, otherwise this node's */
-    uint64_t data_bytes, evictable_bytes;
-    bool knows_evictions; /* the leader has answered, so their count is not stale */
+    struct maxmemory maxmemory; /* these two: the leader's if it has answered, otherwise this node's */
+    struct pools pools;
+    struct lookups lookups[POOL_COUNT]; /* the leader's */
+    bool knows_evictions;               /* the leader has answered, so their count is not stale */
     struct mailraft_buffer text;
 };
 
@@ -138,13 +142,26 @@ static struct memory_figures memory_of(const struct session *session)
                                    .resident = settings->resident_bytes != NULL ? settings->resident_bytes() : 0};
 }
 
+static void put_caches(struct info_report *report)
+{
+    const struct maxmemory *settings = &report->maxmemory;
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        if (settings->budgets[i] != 0)
+            put(report,
+                "cache_db%zu:budget=%" PRIu64 ",limit=%" PRIu64 ",used=%" PRIu64 ",keys=%" PRIu64 ",hits=%" PRIu64
+                ",misses=%" PRIu64 ",evicted=%" PRIu64,
+                i, settings->budgets[i],
+                pool_limit(&report->pools, settings, report->sessions->status.memory_bytes_max, i),
+                report->pools.list[i].bytes, report->databases[i].keys, report->lookups[i].hits,
+                report->lookups[i].misses, settings->evicted[i]);
+}
+
 static void put_memory(struct info_report *report)
 {
     char text[32];
     const struct status *status = &report->sessions->status;
     const struct memory_figures memory = memory_of(report->session);
     uint64_t limit = maxmemory_limit(&report->maxmemory, status->memory_bytes_max);
-    uint64_t excess = report->data_bytes > limit ? report->data_bytes - limit : 0;
     size_t max = limit < SIZE_MAX ? limit : 0;
     put(report, "used_memory:%" PRIu64, memory.used);
     put(report, "used_memory_human:%s", human(memory.used, text));
@@ -166,13 +183,16 @@ static void put_memory(struct info_report *report)
     }
     put(report, "maxmemory:%zu", max);
     put(report, "maxmemory_human:%s", human(max, text));
-    put(report, "maxmemory_policy:%s", POLICY_NAMES[report->maxmemory.policy]);
-    put(report, "mem_evictable:%" PRIu64, report->evictable_bytes);
-    put(report, "mem_to_evict:%" PRIu64, excess < report->evictable_bytes ? excess : report->evictable_bytes);
+    put(report, "maxmemory_policy:%s",
+        POLICY_NAMES[maxmemory_policy_in(&report->maxmemory, report->session->database)]);
+    put(report, "mem_evictable:%" PRIu64, pools_evictable_bytes(&report->pools));
+    put(report, "mem_to_evict:%" PRIu64,
+        pools_excess_bytes(&report->pools, &report->maxmemory, status->memory_bytes_max));
     if (report->knows_evictions) /* mailraft-move needs a count that is never stale and never reset */
-        put(report, "cluster_evicted_keys:%" PRIu64, report->maxmemory.evicted);
+        put(report, "cluster_evicted_keys:%" PRIu64, maxmemory_evicted(&report->maxmemory));
     put(report, "mem_not_counted_for_evict:0"); /* all of used_memory counts against the limit */
     put(report, "mem_clients_normal:%" PRIu64, memory.clients);
+    put_caches(report);
 }
 
 /* Returns how much room a member's disk has for the log, as far as this node knows. */
@@ -227,7 +247,7 @@ static void put_stats(struct info_report *report)
     put(report, "total_net_output_bytes:%" PRIu64, report->sessions->output_bytes);
     put(report, "rejected_connections:%" PRIu64, outer.refused);
     put(report, "expired_keys:%" PRIu64, outer.expired);
-    uint64_t evicted = report->maxmemory.evicted;
+    uint64_t evicted = maxmemory_evicted(&report->maxmemory);
     put(report, "evicted_keys:%" PRIu64,
         evicted > statistics->evicted_before ? evicted - statistics->evicted_before : 0);
     put(report, "keyspace_hits:%" PRIu64, outer.hits);
@@ -464,16 +484,19 @@ static bool needs_store(const struct wanted_sections *wanted)
 /* memory: the last part of the answer to STORE_STATE; empty if there is none. */
 static void take_memory(struct info_report *report, struct text memory)
 {
-    const struct store *store = report->sessions->settings.store;
-    if (memory.size > 0) {
-        report->data_bytes = text_u64(memory, 0);
-        report->evictable_bytes = text_u64(memory, 1);
-        report->maxmemory = maxmemory_read(text_behind(memory, 2 * sizeof(uint64_t)));
-    } else if (store != NULL) {
-        report->data_bytes = store_figures(store)->bytes;
-        report->evictable_bytes = store_figures(store)->evictable_bytes;
+    struct sessions *sessions = report->session->sessions;
+    if (memory.size == 0) {
+        report->pools = throttle_memory(sessions)->pools;
+        report->maxmemory = evictor_settings(sessions, NULL);
+        return;
     }
-    report->maxmemory = evictor_settings(report->sessions, memory.size > 0 ? &report->maxmemory : NULL);
+    struct maxmemory leaders = maxmemory_read(memory);
+    struct text figures = text_behind(memory, MAXMEMORY_RECORD_BYTES);
+    report->maxmemory = evictor_settings(sessions, &leaders);
+    for (size_t i = 0, at = 0; i < POOL_COUNT; i++, at += POOL_FIGURES) {
+        report->pools.list[i] = (struct pool){text_u64(figures, at), text_u64(figures, at + 1)};
+        report->lookups[i] = (struct lookups){text_u64(figures, at + 2), text_u64(figures, at + 3)};
+    }
 }
 
 /* Takes the store's answer to STORE_STATE. */
@@ -481,7 +504,8 @@ static void take_state(struct info_report *report, const uint8_t *bytes, size_t 
 {
     const size_t scripts_at = 8 + DATABASE_COUNT * 16, ttls_at = scripts_at + 16;
     const size_t memory_at = ttls_at + 8 * DATABASE_COUNT;
-    bool knows_memory = size == memory_at + 16 + MAXMEMORY_RECORD_BYTES;
+    bool knows_memory =
+        size == memory_at + MAXMEMORY_RECORD_BYTES + (size_t)POOL_COUNT * POOL_FIGURES * sizeof(uint64_t);
     take_memory(report, knows_memory ? (struct text){bytes + memory_at, size - memory_at} : text_from(""));
     bool knows_ttls = knows_memory || size == memory_at; /* older leaders end their answers earlier */
     report->knows_scripts = knows_ttls || size == ttls_at;

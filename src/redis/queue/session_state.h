@@ -85,7 +85,8 @@ struct exchange {
     uint64_t flight;              /* IN_FLIGHT: number in sessions->flights */
     struct mailraft_buffer bytes; /* the request as it is sent to the leader; ANSWERED: the answer */
     size_t counted;               /* its share of session->queue.counted and sessions->counted */
-    size_t growth_bytes;          /* its share of sessions->throttle.flight_bytes */
+    size_t growth_bytes;          /* its share of the flight_bytes of ... */
+    size_t pool;                  /* ... this pool's throttle */
 
     TAILQ_ENTRY(exchange) in_list;
     struct exchange_list *list; /* sessions->unanswered, sessions->timers, or NULL */
@@ -286,11 +287,11 @@ struct convoy {
     int64_t patience_us; /* ... and the patience, as it was then */
 };
 
-/* See throttle.h. */
+/* Each pool has one. See throttle.h. */
 struct throttle {
     size_t flight_bytes; /* by which the requests in flight may grow the data */
-    int64_t full_us;     /* since when the data have exceeded the limit and the slack; 0: they do not */
-    int64_t look_us;     /* when to look for room again; 0: no request waits */
+    int64_t full_us;     /* since when the pool has exceeded its limit and the slack; 0: it does not */
+    bool holds;          /* a request waits */
 };
 
 /* See outage.h. */
@@ -404,7 +405,9 @@ struct sessions {
 
     struct letter_list letters; /* for the server; they leave together at the end of a round */
     struct convoy convoy;
-    struct throttle throttle;
+    struct memory_view memory; /* see throttle_memory() */
+    struct throttle throttles[POOL_COUNT];
+    int64_t throttle_us;      /* when to look for room again; 0: no throttle holds */
     struct slots flights;     /* of struct flight; a request carries its number, and the reply repeats it */
     size_t counted;           /* bytes of all exchanges and flights; clients are not read from at flight_bytes_max */
     size_t message_bytes;     /* the part of this that is messages */

@@ -7,7 +7,7 @@
 #include "base/secret.h"
 #include "mailraft/buffer.h"
 #include "net/clients.h"
-#include "store/eviction/maxmemory.h"
+#include "store/eviction/view.h"
 
 /* How the cluster presents itself to clients (roles.h). */
 enum presentation { PRESENT_STANDALONE, PRESENT_REPLICAS, PRESENT_CLUSTER };
@@ -24,6 +24,8 @@ struct first_settings {
     char events[64];
     bool has_policy;
     enum eviction_policy policy;
+    bool has_budgets;
+    uint64_t budgets[DATABASE_COUNT]; /* of cache-databases, in bytes; 0: the database is no cache */
     bool has_maxmemory;   /* the config names a limit, or 0. At a lone node, this replaces that of CONFIG SET */
     bool is_alone;        /* the config lists no other member, so even the lack of a policy is declared (maxmemory.h) */
     bool needs_maxmemory; /* it also has no max_memory_bytes, so its policies rest as with Redis's "maxmemory 0" */

@@ -9,47 +9,58 @@
 #define LOOK_US        1000 /* no letter says that this node has applied an eviction */
 #define KEY_BYTES      100  /* about what a new key takes beside its name and its value */
 
-static bool may_grow(const struct exchange *exchange)
+const struct memory_view *throttle_memory(struct sessions *sessions)
+{
+    if (sessions->settings.store != NULL)
+        memory_follow(store_figures(sessions->settings.store)->memory, &sessions->memory);
+    return &sessions->memory;
+}
+
+/* Finds the pool that a request may grow. Returns false if there is none, or if that pool does not evict. */
+static bool find_pool(const struct exchange *exchange, const struct maxmemory *settings, size_t *pool)
 {
     struct store_contents contents;
-    return store_contents_read(&contents, exchange->bytes.bytes, exchange->bytes.size, false) &&
+    if (!maxmemory_evicts(settings) ||
+        !store_contents_read(&contents, exchange->bytes.bytes, exchange->bytes.size, false))
+        return false;
+    *pool = pool_of(settings, contents.growing_database);
+    return pool_policy(settings, *pool) != POLICY_NOEVICTION &&
            (contents.grows || contents.script == STORE_EVAL || contents.script == STORE_EVALSHA ||
             contents.script == STORE_FCALL);
 }
 
 /* The size of the next request does not count. Otherwise small requests could keep a large one waiting for ever. */
-static bool has_room(struct sessions *sessions, const struct maxmemory *settings)
+static bool has_room(struct sessions *sessions, size_t number)
 {
-    struct throttle *throttle = &sessions->throttle;
-    uint64_t limit = maxmemory_limit(settings, sessions->status.memory_bytes_max), most = store_with_reserve(limit);
-    const struct store_figures *figures = store_figures(sessions->settings.store);
-    uint64_t slack = (most - limit) / 4, bytes = figures->bytes;
-    if (bytes <= limit + slack) {
+    const struct memory_view *memory = &sessions->memory;
+    const struct pool *pool = &memory->pools.list[number];
+    struct throttle *throttle = &sessions->throttles[number];
+    uint64_t limit = pool_limit(&memory->pools, &memory->settings, sessions->status.memory_bytes_max, number);
+    uint64_t most = store_with_reserve(limit), slack = (most - limit) / 4;
+    if (pool->bytes <= limit + slack) {
         throttle->full_us = 0;
-        return bytes + throttle->flight_bytes <= limit + slack;
+        return pool->bytes + throttle->flight_bytes <= limit + slack;
     }
     if (throttle->full_us == 0)
         throttle->full_us = clock_now_us();
     int64_t patience_us =
         clock_earlier(sessions->settings.leader_timeout_us, sessions->settings.client_timeout_us) / PATIENCE_SHARE;
     bool is_in_vain =
-        bytes > most || figures->evictable_bytes == 0 || clock_now_us() - throttle->full_us >= patience_us;
+        pool->bytes > most || pool->evictable_bytes == 0 || clock_now_us() - throttle->full_us >= patience_us;
     return is_in_vain && throttle->flight_bytes <= slack;
 }
 
 bool throttle_admit(struct exchange *exchange)
 {
     struct sessions *sessions = exchange->session->sessions;
-    struct throttle *throttle = &sessions->throttle;
-    if (exchange->needs != NEEDS_COMMAND || sessions->settings.store == NULL)
+    if (exchange->needs != NEEDS_COMMAND || !find_pool(exchange, &throttle_memory(sessions)->settings, &exchange->pool))
         return true;
-    struct maxmemory settings = store_maxmemory(sessions->settings.store);
-    if (!maxmemory_evicts(&settings) || !may_grow(exchange))
-        return true;
-    if (throttle->look_us == 0 && !has_room(sessions, &settings))
-        throttle->look_us = clock_now_us() + LOOK_US;
-    if (throttle->look_us != 0)
+    struct throttle *throttle = &sessions->throttles[exchange->pool];
+    if (throttle->holds || !has_room(sessions, exchange->pool)) {
+        throttle->holds = true;
+        sessions->throttle_us = clock_now_us() + LOOK_US;
         return false;
+    }
     exchange->growth_bytes = exchange->bytes.size + KEY_BYTES;
     throttle->flight_bytes += exchange->growth_bytes;
     return true;
@@ -57,30 +68,47 @@ bool throttle_admit(struct exchange *exchange)
 
 void throttle_land(struct exchange *exchange)
 {
-    exchange->session->sessions->throttle.flight_bytes -= exchange->growth_bytes;
+    exchange->session->sessions->throttles[exchange->pool].flight_bytes -= exchange->growth_bytes;
     exchange->growth_bytes = 0;
 }
 
+/* Opens the throttles whose pools have room. Returns whether there are any. */
+static bool open_throttles(struct sessions *sessions)
+{
+    const struct maxmemory *settings = &throttle_memory(sessions)->settings;
+    bool has_opened = false;
+    sessions->throttle_us = 0;
+    for (size_t i = 0; i < POOL_COUNT; i++) {
+        struct throttle *throttle = &sessions->throttles[i];
+        if (!throttle->holds)
+            continue;
+        throttle->holds =
+            pool_of(settings, i) == i && pool_policy(settings, i) != POLICY_NOEVICTION && !has_room(sessions, i);
+        has_opened |= !throttle->holds;
+        if (throttle->holds)
+            sessions->throttle_us = clock_now_us() + LOOK_US;
+    }
+    return has_opened;
+}
+
+/* A session that has sent something goes to the end of the line. So it may come again, but then finds no room. */
 void throttle_go_on(struct sessions *sessions)
 {
-    struct throttle *throttle = &sessions->throttle;
-    if (throttle->look_us == 0)
+    if (sessions->throttle_us == 0 || !open_throttles(sessions))
         return;
-    throttle->look_us = 0;
-    struct maxmemory settings = store_maxmemory(sessions->settings.store);
-    struct session *first;
-    for (size_t left = sessions->count; left > 0 && (first = TAILQ_FIRST(&sessions->holding)) != NULL; left--) {
-        if (throttle->look_us != 0 || (maxmemory_evicts(&settings) && !has_room(sessions, &settings))) {
-            throttle->look_us = clock_now_us() + LOOK_US;
-            return;
+    struct session *session = TAILQ_FIRST(&sessions->holding), *next;
+    for (; session != NULL; session = next) {
+        next = TAILQ_NEXT(session, in_holding);
+        uint64_t first = session->queue.unsent->number;
+        queue_send(session);
+        if (session->queue.unsent != NULL && session->queue.unsent->number != first) {
+            TAILQ_REMOVE(&sessions->holding, session, in_holding);
+            TAILQ_INSERT_TAIL(&sessions->holding, session, in_holding);
         }
-        TAILQ_REMOVE(&sessions->holding, first, in_holding);
-        TAILQ_INSERT_TAIL(&sessions->holding, first, in_holding);
-        queue_send(first);
     }
 }
 
 int64_t throttle_due_us(const struct sessions *sessions)
 {
-    return sessions->throttle.look_us != 0 ? sessions->throttle.look_us : CLOCK_NEVER;
+    return sessions->throttle_us != 0 ? sessions->throttle_us : CLOCK_NEVER;
 }

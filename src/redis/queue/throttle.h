@@ -1,8 +1,9 @@
 /* throttle.h - lets the writes of this node's clients wait while the leader's evictions lag behind them.
  *
  * No write needs this to succeed. But if writes ran ahead, the backstop would evict keys without regard to their use
- * (store/eviction/eviction.h). So a request that may grow the data is held while this node's data and such requests in
- * flight exceed the limit by some *slack*. The later requests of its connection wait behind it, and all others go on.
+ * (store/eviction/eviction.h). So a request that may grow a pool is held while its pool and the requests in flight for
+ * it exceed the pool's limit by some *slack*. The later requests of its connection wait behind it. All others go on,
+ * and so do the writes to other pools.
  *
  * Patience:  if the data stay too large, the limit was lowered, nothing can be evicted, or this node is behind. Writes
  *            then go on, with only the slack in flight.
@@ -12,6 +13,9 @@
 #define REDIS_THROTTLE_H
 
 #include "redis/queue/session_state.h"
+
+/* Returns the settings and the pools as this node has applied them. They are valid until the next call. */
+const struct memory_view *throttle_memory(struct sessions *sessions);
 
 /* Returns whether an exchange may be sent now. If so, it counts as in flight until throttle_land(). */
 bool throttle_admit(struct exchange *exchange);

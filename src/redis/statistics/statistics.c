@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "redis/queue/throttle.h"
 
 /* ---- Commands ---- */
 
@@ -149,6 +150,5 @@ void statistics_reset(const struct session *session)
     session->sessions->commands = 0;
     session->sessions->failed_logins = 0;
     session->sessions->output_bytes = 0;
-    if (session->sessions->settings.store != NULL)
-        statistics->evicted_before = store_maxmemory(session->sessions->settings.store).evicted;
+    statistics->evicted_before = maxmemory_evicted(&throttle_memory(session->sessions)->settings);
 }

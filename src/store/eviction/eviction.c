@@ -3,22 +3,63 @@
 #include "base/bytes.h"
 
 #define SPARED_MAX      4096               /* protected keys that one walk passes */
-#define OVERSHOOT_SHARE 8                  /* one request may add this part of the limit to a full store, ... */
-#define OVERSHOOT_LEAST (64 * 1024 * 1024) /* ... or as much as the largest request holds */
+#define OVERSHOOT_SHARE 8                  /* one request may add this part of the limit to a full pool, ... */
+#define OVERSHOOT_LEAST (64 * 1024 * 1024) /* ... or as much as the largest request holds, up to the whole limit */
+
+static uint64_t least(uint64_t one, uint64_t other)
+{
+    return one < other ? one : other;
+}
+
+static uint64_t most(uint64_t one, uint64_t other)
+{
+    return one > other ? one : other;
+}
+
+static uint64_t sum(uint64_t one, uint64_t other)
+{
+    return one + least(other, UINT64_MAX - one);
+}
+
+/* ---- Credit ---- */
+
+/* The key that an operation grows makes no room for itself. So no value outgrows its pool. */
+static uint64_t own_evictable_bytes(const struct store_call *call, enum eviction_policy policy)
+{
+    const struct key *key =
+        call->count > 0 && call->keyspace != NULL ? keyspace_peek(call->keyspace, call->arguments[0]) : NULL;
+    return key != NULL && (key_expires(key) || !policy_is_volatile(policy)) ? key_memory_bytes(key) : 0;
+}
+
+/* The bound on the overshoot keeps the real memory, and the work of the backstop, in proportion. */
+uint64_t eviction_ceiling(const struct store_call *call, uint64_t common_room, unsigned reserve_quarters,
+                          uint64_t wanted_bytes)
+{
+    const struct maxmemory *settings = call->maxmemory;
+    struct pools pools;
+    pools_measure(&pools, call->databases, settings);
+    size_t number = call->keyspace != NULL ? pool_of(settings, keyspace_number(call->keyspace)) : POOL_COMMON;
+    const struct pool *pool = &pools.list[number];
+    uint64_t room = number == POOL_COMMON ? common_room : pool_limit(&pools, settings, call->limit, number);
+    uint64_t bytes = databases_bytes(call->databases);
+    uint64_t plain = sum(bytes - pool->bytes, store_with_quarters(room, reserve_quarters));
+    if (pool->evictable_bytes == 0 || sum(bytes, wanted_bytes) <= plain)
+        return plain;
+    uint64_t own = own_evictable_bytes(call, pool_policy(settings, number));
+    uint64_t limit = maxmemory_limit(settings, call->limit);
+    uint64_t overshoot = least(limit, most(limit / OVERSHOOT_SHARE, OVERSHOOT_LEAST));
+    uint64_t credit = pool->evictable_bytes - least(own, pool->evictable_bytes);
+    return most(plain, least(sum(plain, credit), sum(call->start_bytes, overshoot)));
+}
 
 /* ---- Walking ---- */
 
-static size_t bytes_in(const struct keyspace *keyspace, enum eviction_policy policy)
+static size_t evictable_in(const struct databases *databases, const struct maxmemory *settings, size_t pool,
+                           size_t database)
 {
-    return candidates_bytes(keyspace, policy_is_volatile(policy));
-}
-
-size_t eviction_bytes(const struct databases *databases, const struct maxmemory *settings)
-{
-    size_t bytes = 0;
-    for (size_t i = 0; i < DATABASE_COUNT && maxmemory_evicts(settings); i++)
-        bytes += bytes_in(databases_at(databases, i), settings->policy);
-    return bytes;
+    if (pool_of(settings, database) != pool)
+        return 0;
+    return candidates_bytes(databases_at(databases, database), policy_is_volatile(pool_policy(settings, pool)));
 }
 
 struct victim_walk {
@@ -39,57 +80,53 @@ static bool visit_unless_spared(void *context, struct candidate candidate)
 }
 
 /* Begins with the largest database, so that a small one is not emptied for the sake of a large one. */
-void eviction_walk(struct databases *databases, const struct maxmemory *settings, victim_visitor *each, void *context)
+void eviction_walk(struct databases *databases, const struct maxmemory *settings, size_t pool, victim_visitor *each,
+                   void *context)
 {
-    enum eviction_policy policy = settings->policy;
+    bool must_expire = policy_is_volatile(pool_policy(settings, pool));
     size_t largest = 0;
     for (size_t i = 1; i < DATABASE_COUNT; i++)
-        if (bytes_in(databases_at(databases, i), policy) > bytes_in(databases_at(databases, largest), policy))
+        if (evictable_in(databases, settings, pool, i) > evictable_in(databases, settings, pool, largest))
             largest = i;
     uint64_t first_hash = store_next_random(&(uint64_t){databases_moment(databases).index});
     struct victim_walk walk = {.each = each, .context = context, .goes_on = true};
     for (size_t i = 0; i < DATABASE_COUNT && walk.goes_on; i++) {
-        walk.keyspace = databases_at(databases, (largest + i) % DATABASE_COUNT);
-        if (bytes_in(walk.keyspace, policy) > 0)
-            candidates_walk(walk.keyspace, policy_is_volatile(policy), first_hash, visit_unless_spared, &walk);
+        size_t database = (largest + i) % DATABASE_COUNT;
+        walk.keyspace = databases_at(databases, database);
+        if (evictable_in(databases, settings, pool, database) > 0)
+            candidates_walk(walk.keyspace, must_expire, first_hash, visit_unless_spared, &walk);
     }
-}
-
-/* The bound keeps the real memory, and the work of the backstop, in proportion. */
-size_t eviction_credit(const struct databases *databases, const struct maxmemory *settings, uint64_t capacity)
-{
-    uint64_t limit = maxmemory_limit(settings, capacity), bytes = databases_bytes(databases);
-    uint64_t most = limit / OVERSHOOT_SHARE > OVERSHOOT_LEAST ? limit / OVERSHOOT_SHARE : OVERSHOOT_LEAST;
-    most += bytes > limit ? bytes - limit : 0;
-    size_t evictable = eviction_bytes(databases, settings);
-    return evictable < most ? evictable : most;
 }
 
 /* ---- Evicting ---- */
 
 struct purge {
-    uint64_t version_max;      /* newer keys stay */
-    int64_t excess_bytes;      /* that have yet to go */
-    uint64_t removed, evicted; /* the second leaves out keys that had expired */
+    const struct maxmemory *settings;
+    uint64_t version_max;             /* newer keys stay */
+    int64_t excess_bytes[POOL_COUNT]; /* that have yet to go */
+    uint64_t removed;
+    uint64_t evicted[DATABASE_COUNT]; /* leaves out keys that had expired */
 };
 
 static bool evict(void *context, struct keyspace *keyspace, struct candidate candidate)
 {
     struct purge *purge = context;
-    if (key_version(candidate.key) > purge->version_max)
-        return true;
-    purge->excess_bytes -= (int64_t)key_memory_bytes(candidate.key);
-    purge->removed++;
-    purge->evicted += candidates_evict(keyspace, candidate.hash);
-    return purge->excess_bytes > 0;
+    int64_t *excess_bytes = &purge->excess_bytes[pool_of(purge->settings, keyspace_number(keyspace))];
+    if (*excess_bytes > 0 && key_version(candidate.key) <= purge->version_max) {
+        *excess_bytes -= (int64_t)key_memory_bytes(candidate.key);
+        purge->removed++;
+        purge->evicted[keyspace_number(keyspace)] += candidates_evict(keyspace, candidate.hash);
+    }
+    return *excess_bytes > 0;
 }
 
 static void count_evicted(struct databases *databases, const struct purge *purge, uint64_t index)
 {
-    if (purge->evicted == 0)
+    if (purge->removed == 0)
         return;
     struct maxmemory settings = maxmemory_load(databases);
-    settings.evicted += purge->evicted;
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        settings.evicted[i] += purge->evicted[i];
     maxmemory_save(databases, &settings, index);
 }
 
@@ -99,46 +136,74 @@ static struct keyspace *keyspace_of(const struct store_call *call, const uint8_t
 }
 
 /* Loads the next victims into the processor's cache together, because they lie all over the memory. */
-static void prefetch_victims(const struct store_call *call, struct text list)
+static void prefetch_victims(const struct store_call *call, struct text victims)
 {
     struct prefetch keys = {.count = 0};
-    for (size_t at = 0; at + VICTIM_BYTES <= list.size && keys.count < MAILRAFT_PREFETCH_MAX; at += VICTIM_BYTES)
-        prefetch_add_hash(&keys, keyspace_of(call, list.bytes + at), bytes_get_u64(list.bytes + at + 1));
+    for (size_t at = 0; at + VICTIM_BYTES <= victims.size && keys.count < MAILRAFT_PREFETCH_MAX; at += VICTIM_BYTES)
+        prefetch_add_hash(&keys, keyspace_of(call, victims.bytes + at), bytes_get_u64(victims.bytes + at + 1));
     prefetch_finish(&keys);
 }
 
-/* The leader has left out protected keys. Taking a lock changes both of its keys, so their versions protect it here. */
-void store_evict(struct store_call *call)
+int64_t eviction_excess_bytes(const struct pools *pools, const struct maxmemory *settings, uint64_t capacity,
+                              size_t pool)
 {
-    struct text list = call->arguments[0];
-    uint64_t bytes = databases_bytes(call->databases), limit = maxmemory_limit(&call->maxmemory, call->limit);
-    struct purge purge = {.version_max = text_u64(list, 0)};
-    if (maxmemory_evicts(&call->maxmemory) && bytes > limit && call->scripts == NULL)
-        purge.excess_bytes = (int64_t)(bytes - eviction_target(limit));
-    for (size_t at = sizeof(uint64_t); at + VICTIM_BYTES <= list.size && purge.excess_bytes > 0; at += VICTIM_BYTES) {
+    uint64_t bytes = pools->list[pool].bytes, limit = pool_limit(pools, settings, capacity, pool);
+    return pools->list[pool].evictable_bytes > 0 && bytes > limit ? (int64_t)(bytes - (limit - limit / 64)) : 0;
+}
+
+/* The leader has left out protected keys. Taking a lock changes both of its keys, so their versions protect it here. */
+static uint64_t evict_victims(struct store_call *call, uint64_t chosen_index, struct text victims)
+{
+    struct purge purge = {call->maxmemory, chosen_index, .removed = 0};
+    struct pools pools;
+    pools_measure(&pools, call->databases, call->maxmemory);
+    for (size_t i = 0; i < POOL_COUNT; i++)
+        purge.excess_bytes[i] = eviction_excess_bytes(&pools, call->maxmemory, call->limit, i);
+    for (size_t at = 0; at + VICTIM_BYTES <= victims.size; at += VICTIM_BYTES) {
         if (at / VICTIM_BYTES % MAILRAFT_PREFETCH_MAX == 0)
-            prefetch_victims(call, text_behind(list, at));
-        struct keyspace *keyspace = keyspace_of(call, list.bytes + at);
-        uint64_t hash = bytes_get_u64(list.bytes + at + 1);
+            prefetch_victims(call, text_behind(victims, at));
+        struct keyspace *keyspace = keyspace_of(call, victims.bytes + at);
+        uint64_t hash = bytes_get_u64(victims.bytes + at + 1);
         const struct key *key = candidates_find(keyspace, hash);
-        if (key != NULL && (key_expires(key) || !policy_is_volatile(call->maxmemory.policy)))
+        if (key != NULL &&
+            (key_expires(key) || !policy_is_volatile(pool_policy(call->maxmemory, keyspace_number(keyspace)))))
             evict(&purge, keyspace, (struct candidate){hash, key});
     }
     count_evicted(call->databases, &purge, call->index);
-    reply_put_integer(call->out, (int64_t)purge.removed);
+    return purge.removed;
 }
 
-/* The entry pays only for its own growth, so a lowered limit stalls nobody. Its own keys go last. */
-void eviction_backstop(struct databases *databases, const struct maxmemory *settings, uint64_t capacity,
-                       size_t bytes_before)
+void store_evict(struct store_call *call)
 {
-    uint64_t bytes = databases_bytes(databases), most = store_with_reserve(maxmemory_limit(settings, capacity));
-    most = most > bytes_before ? most : bytes_before;
-    if (bytes <= most)
-        return;
-    uint64_t index = databases_moment(databases).index;
-    struct purge purge = {.version_max = index - 1, .excess_bytes = (int64_t)(bytes - most)};
-    for (; purge.version_max <= index && purge.excess_bytes > 0; purge.version_max++)
-        eviction_walk(databases, settings, evict, &purge);
+    struct text list = call->arguments[0], rest = text_behind(list, least(list.size, LIST_HEAD_BYTES));
+    struct text uses = {rest.bytes, least(rest.size, text_u64(list, 1))};
+    if (call->followers_uses != NULL)
+        sketch_learn(call->followers_uses, uses);
+    bool may_evict = call->maxmemory != NULL && call->scripts == NULL;
+    reply_put_integer(call->out,
+                      may_evict ? (int64_t)evict_victims(call, text_u64(list, 0), text_behind(rest, uses.size)) : 0);
+}
+
+/* An entry pays only for its own growth, so a lowered limit stalls nobody. A cache also gives up the room that the
+ * entry's fixed data have taken from it. The entry's own keys go last. */
+void eviction_backstop(struct databases *databases, const struct maxmemory *settings, uint64_t capacity,
+                       const struct pools *before)
+{
+    struct pools pools;
+    pools_measure(&pools, databases, settings);
+    uint64_t index = databases_moment(databases).index, fixed = pools_fixed_bytes(&pools);
+    uint64_t taken = fixed - least(fixed, pools_fixed_bytes(before));
+    struct purge purge = {.settings = settings};
+    for (size_t i = 0; i < POOL_COUNT; i++) {
+        uint64_t bytes = pools.list[i].bytes, kept = before->list[i].bytes;
+        kept -= i != POOL_COMMON ? least(kept, taken) : 0;
+        if (bytes <= kept || pools.list[i].evictable_bytes == 0)
+            continue;
+        kept = most(kept, store_with_reserve(pool_limit(&pools, settings, capacity, i)));
+        purge.excess_bytes[i] = (int64_t)(bytes - least(bytes, kept));
+        for (purge.version_max = index - 1; purge.version_max <= index && purge.excess_bytes[i] > 0;
+             purge.version_max++)
+            eviction_walk(databases, settings, i, evict, &purge);
+    }
     count_evicted(databases, &purge, index);
 }

@@ -1,7 +1,7 @@
-/* eviction.h - keeps the data within their limit (maxmemory.h) by removing keys, the same ones on every node.
+/* eviction.h - keeps each pool (pools.h) within its limit by removing keys, the same ones on every node.
  *
- * A write that evictions can make room for runs first, on *credit*, and the room is made afterwards. The further the
- * data exceed the limit, the harsher the means. The *reserve* is that of store_with_reserve().
+ * A write that evictions can make room for runs first, on *credit*, and the room is made afterwards. The further a
+ * pool exceeds its limit, the harsher the means. The *reserve* is that of store_with_reserve().
  *
  *     above the limit                  the leader chooses *victims* by their use, and logs them (victims.c)
  *     by a quarter of the reserve      each node lets the writes of its clients wait (redis/queue/throttle.h)
@@ -12,8 +12,10 @@
  *            expire first under a volatile policy, and random ones under any other.
  * Order:     no key is evicted within a transaction or a script.
  * Protected: the keys of locks and of the mover are never evicted (data/candidates.h), nor are hidden keyspaces.
- * Format:    numbers are u64, little-endian. A *list* of victims is the index of the last entry that the leader has
- *            seen, and then a database (u8) and a hash (data/candidates.h) for each.
+ * Uses:      only the leader sees reads. It logs the news of its sketch with the victims, so that its successor knows
+ *            which keys are in use. No data depend on a follower's sketch.
+ * Format:    numbers are u64, little-endian. A *list* has the index of the last entry that the leader has seen, the
+ *            size of the sketch's news, these news (data/sketch.h), and a database (u8) and a hash for each victim.
  *
  * STORE_CHOOSE_VICTIMS numbers  takes the capacity, and how many bytes the list may have. Answers 'V' and a list.
  * STORE_EVICT list              evicts the victims that have not changed since, as far as that is still needed and
@@ -24,27 +26,27 @@
 #include "data/candidates.h"
 #include "store/call.h"
 
-#define VICTIM_BYTES (1 + sizeof(uint64_t)) /* in a list */
+#define LIST_HEAD_BYTES (2 * sizeof(uint64_t))
+#define VICTIM_BYTES    (1 + sizeof(uint64_t))
 
-/* Returns how far the leader evicts. That is a little below the limit, so that one entry makes room for many writes. */
-static inline uint64_t eviction_target(uint64_t limit)
-{
-    return limit - limit / 64;
-}
+/* Returns how large an operation may make all data, with the credit of its pool. The credit is left out if
+ * wanted_bytes fit without it. common_room: what the common pool may hold without its reserve. */
+uint64_t eviction_ceiling(const struct store_call *call, uint64_t common_room, unsigned reserve_quarters,
+                          uint64_t wanted_bytes);
 
-/* Returns the memory of the keys that the policy allows to evict, as candidates_bytes() counts it. */
-size_t eviction_bytes(const struct databases *databases, const struct maxmemory *settings);
+/* Returns how much the leader evicts from a pool. It goes a little below the limit, so that one entry makes room for
+ * many writes. */
+int64_t eviction_excess_bytes(const struct pools *pools, const struct maxmemory *settings, uint64_t capacity,
+                              size_t pool);
 
-/* Returns by how much the next request may exceed the limit. */
-size_t eviction_credit(const struct databases *databases, const struct maxmemory *settings, uint64_t capacity);
-
-/* Shows the candidates that the policy allows and that are not protected to `each`, until that returns false. The order
- * is the same on all nodes. The walk gives up after very many protected keys. */
+/* Shows the candidates of a pool to `each`, until that returns false. Protected keys are left out. The order is the
+ * same on all nodes. The walk gives up after very many protected keys. */
 typedef bool victim_visitor(void *context, struct keyspace *keyspace, struct candidate candidate);
-void eviction_walk(struct databases *databases, const struct maxmemory *settings, victim_visitor *each, void *context);
+void eviction_walk(struct databases *databases, const struct maxmemory *settings, size_t pool, victim_visitor *each,
+                   void *context);
 
-/* Runs the backstop at the end of an entry. bytes_before: the memory of the data before that entry. */
+/* Runs the backstop at the end of an entry. before: the pools at its beginning. */
 void eviction_backstop(struct databases *databases, const struct maxmemory *settings, uint64_t capacity,
-                       size_t bytes_before);
+                       const struct pools *before);
 
 #endif

@@ -5,7 +5,9 @@
 #include "base/buffer.h"
 #include "store/call.h"
 
-#define RECORD_KEY "maxmemory"
+#define RECORD_KEY   "maxmemory"
+#define SCALAR_COUNT 5 /* in the record */
+#define SET_FAILED   "ERR CONFIG SET failed (possibly related to argument '%s') - "
 
 const char *const POLICY_NAMES[POLICY_COUNT + 1] = {
     "noeviction",   "allkeys-lru",     "allkeys-lfu",  "allkeys-lrm", "allkeys-random", "volatile-lru", "volatile-lfu",
@@ -26,18 +28,47 @@ static enum eviction_policy policy_numbered(uint64_t number)
 
 /* ---- The record ---- */
 
+static void read_budgets(struct maxmemory *settings, struct text numbers, size_t first)
+{
+    for (size_t i = 0; i < DATABASE_COUNT; i++) {
+        uint64_t bytes = text_u64(numbers, first + i);
+        settings->budgets[i] = bytes < BUDGET_BYTES_MAX ? bytes : BUDGET_BYTES_MAX;
+    }
+    settings->budget_sum = budgets_sum(settings->budgets);
+}
+
 struct maxmemory maxmemory_read(struct text record)
 {
-    return (struct maxmemory){policy_numbered(text_u64(record, 0)), text_u64(record, 1) != 0, text_u64(record, 2),
-                              text_u64(record, 3), text_u64(record, 4)};
+    struct maxmemory settings = {.policy = policy_numbered(text_u64(record, 0)),
+                                 .needs_maxmemory = text_u64(record, 1) != 0,
+                                 .bytes = text_u64(record, 2),
+                                 .declared = text_u64(record, 3),
+                                 .declared_budgets = text_u64(record, 4)};
+    read_budgets(&settings, record, SCALAR_COUNT);
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        settings.evicted[i] = text_u64(record, SCALAR_COUNT + DATABASE_COUNT + i);
+    return settings;
 }
 
 void maxmemory_put(const struct maxmemory *settings, struct mailraft_buffer *record)
 {
-    uint64_t numbers[] = {settings->policy, settings->needs_maxmemory, settings->bytes, settings->declared,
-                          settings->evicted};
-    _Static_assert(sizeof numbers == MAXMEMORY_RECORD_BYTES, "the header has the size");
-    text_put_u64s(record, numbers, sizeof numbers / sizeof *numbers);
+    uint64_t numbers[SCALAR_COUNT] = {settings->policy, settings->needs_maxmemory, settings->bytes, settings->declared,
+                                      settings->declared_budgets};
+    _Static_assert(sizeof numbers + sizeof settings->budgets + sizeof settings->evicted == MAXMEMORY_RECORD_BYTES,
+                   "the header has the size");
+    text_put_u64s(record, numbers, SCALAR_COUNT);
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        buffer_put_u64(record, settings->budgets[i]);
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        buffer_put_u64(record, settings->evicted[i]);
+}
+
+uint64_t maxmemory_evicted(const struct maxmemory *settings)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        count += settings->evicted[i];
+    return count;
 }
 
 bool maxmemory_take_answer(struct text *answer, struct maxmemory *settings)
@@ -79,20 +110,44 @@ static bool check_bytes(uint64_t bytes, uint64_t capacity, struct mailraft_buffe
 {
     if (bytes > capacity)
         reply_put_error(error,
-                        "ERR CONFIG SET failed (possibly related to argument 'maxmemory') - the members can hold at "
-                        "most %" PRIu64 " bytes. For more, raise max_memory_bytes in their configs, or the maxmemory "
-                        "with which a lone node starts",
-                        capacity);
+                        SET_FAILED "the members can hold at most %" PRIu64
+                                   " bytes. For more, raise max_memory_bytes in their configs, or the maxmemory "
+                                   "with which a lone node starts",
+                        "maxmemory", capacity);
     return bytes <= capacity;
+}
+
+static bool check_budgets(const struct maxmemory *settings, uint64_t capacity, struct mailraft_buffer *error)
+{
+    uint64_t most = budgets_sum_max(maxmemory_limit(settings, capacity));
+    if (settings->budget_sum > most)
+        reply_put_error(
+            error, SET_FAILED "the budgets together may take three quarters of maxmemory, which is %" PRIu64 " bytes",
+            "cache-databases", most);
+    return settings->budget_sum <= most;
+}
+
+/* A client of a cache is shown POLICY_OF_CACHES. Writing that back would let all other databases evict. */
+static bool check_database(const struct store_call *call, const struct maxmemory *settings)
+{
+    size_t database = keyspace_number(call->keyspace);
+    if (pool_of(settings, database) == POOL_COMMON)
+        return true;
+    reply_put_error(call->out,
+                    SET_FAILED "database %zu has a budget and its own policy. To set the policy of the other "
+                               "databases, select one of them",
+                    "maxmemory-policy", database);
+    return false;
 }
 
 void store_set_settings(struct store_call *call)
 {
-    struct text bytes = call->arguments[0], policy = call->arguments[1];
+    struct text bytes = call->arguments[0], policy = call->arguments[1], budgets = call->arguments[2];
     struct maxmemory settings = maxmemory_load(call->databases);
     if (settings.bytes == 0 && text_u64(bytes, 0) == text_u64(bytes, 1))
         bytes = text_from(""); /* the client writes back what CONFIG GET has shown */
-    if (!check_bytes(text_u64(bytes, 0), call->limit, call->out))
+    if (!check_bytes(text_u64(bytes, 0), call->limit, call->out) ||
+        (policy.size > 0 && !check_database(call, &settings)))
         return;
     if (bytes.size > 0)
         settings.bytes = text_u64(bytes, 0);
@@ -100,25 +155,48 @@ void store_set_settings(struct store_call *call)
         settings.policy = policy_numbered(text_u64(policy, 0));
         settings.needs_maxmemory = text_u64(policy, 1) != 0;
     }
+    if (budgets.size > 0)
+        read_budgets(&settings, budgets, 0);
+    if (budgets.size > 0 && !check_budgets(&settings, call->limit, call->out))
+        return;
     maxmemory_save(call->databases, &settings, call->index);
     struct store_call events = *call;
-    events.arguments += 2;
-    if (call->count > 2)
+    events.arguments += 3;
+    if (call->count > 3)
         store_set_events(&events);
     else
         reply_put_simple(call->out, "OK");
 }
 
+static void declare_policy(struct maxmemory *settings, struct text numbers)
+{
+    uint64_t declared = text_u64(numbers, 0);
+    if (declared != settings->declared)
+        settings->policy = declared > 0 ? policy_numbered(declared - 1) : POLICY_NOEVICTION;
+    settings->declared = declared;
+    settings->needs_maxmemory = text_u64(numbers, 1) != 0;
+    if (text_u64(numbers, 2) != 0)
+        settings->bytes = 0;
+}
+
+/* Budgets that are too large for the smallest member shrink (pools.h), because nobody is there to take a refusal. */
+static void declare_budgets(struct maxmemory *settings, struct text numbers)
+{
+    struct maxmemory declared = *settings;
+    read_budgets(&declared, numbers, 0);
+    declared.declared_budgets = budgets_checksum(declared.budgets);
+    if (declared.declared_budgets != settings->declared_budgets)
+        *settings = declared;
+}
+
 void store_declare_policy(struct store_call *call)
 {
     struct maxmemory settings = maxmemory_load(call->databases);
-    uint64_t declared = text_u64(call->arguments[0], 0);
-    if (declared != settings.declared)
-        settings.policy = declared > 0 ? policy_numbered(declared - 1) : POLICY_NOEVICTION;
-    settings.declared = declared;
-    settings.needs_maxmemory = text_u64(call->arguments[0], 1) != 0;
-    if (text_u64(call->arguments[0], 2) != 0)
-        settings.bytes = 0;
+    if (call->arguments[0].size > 0)
+        declare_policy(&settings, call->arguments[0]);
+    if (call->arguments[1].size > 0)
+        declare_budgets(&settings, call->arguments[1]);
     maxmemory_save(call->databases, &settings, call->index);
+    call->must_answer = true;
     store_get_settings(call);
 }

@@ -1,23 +1,23 @@
-/* maxmemory.h - the settings maxmemory and maxmemory-policy, as replicated data in KEYSPACE_SETTINGS.
+/* maxmemory.h - maxmemory, maxmemory-policy and cache-databases, as replicated data in KEYSPACE_SETTINGS.
  *
  * Limits:    the *capacity* is the least memory that a member has for the data. The leader logs it with each request.
  *            The *limit* is maxmemory, or the capacity if that is less.
- * Configs:   a node *declares* the policy of its config when it starts. A declaration changes the policy only if it
- *            differs from the last one. So a restart does not undo CONFIG SET, but a changed config does. A lone node
- *            whose config has a limit also removes the maxmemory of CONFIG SET at each start, as Redis does.
+ * Configs:   a node *declares* the policy and the budgets of its config when it starts. A declaration counts only if
+ *            it differs from the last one. So a restart does not undo CONFIG SET, but a changed config does. A lone
+ *            node whose config has a limit also removes the maxmemory of CONFIG SET at each start, as Redis does.
  * Time:      a change counts from the end of its entry on.
- * Format:    numbers are u64, little-endian. The *record* is struct maxmemory. The key "maxmemory" holds it.
+ * Format:    numbers are u64, little-endian. The *record* is struct maxmemory without its last field. The key
+ *            "maxmemory" holds it. An empty argument leaves its setting as it is.
  *
- * STORE_GET_SETTINGS                      answers 'M', the record, and the answer to STORE_GET_EVENTS.
- * STORE_SET_SETTINGS bytes policy [events] sets all or nothing. `policy` is the first two numbers of the record.
- *                                         `bytes` is maxmemory, and what the client's node shows while that is 0. Each
- *                                         stays as it is if its argument is empty.
- * STORE_DECLARE_POLICY numbers            takes `declared`, `needs_maxmemory`, and whether to set `bytes` to 0.
- *                                         Answers like STORE_GET_SETTINGS. */
+ * STORE_GET_SETTINGS                               answers 'M', the record, and the answer to STORE_GET_EVENTS.
+ * STORE_SET_SETTINGS bytes policy budgets [events] sets all or nothing. `bytes` is maxmemory, and what the client's
+ *                                                  node shows while that is 0. `policy` is the record's first two.
+ * STORE_DECLARE_POLICY policy budgets              `policy` is `declared`, `needs_maxmemory`, and whether to set
+ *                                                  `bytes` to 0. Answers like STORE_GET_SETTINGS. */
 #ifndef STORE_MAXMEMORY_H
 #define STORE_MAXMEMORY_H
 
-#include "data/keyspace.h"
+#include "store/eviction/budgets.h"
 
 /* The numbers are a wire format. */
 enum eviction_policy {
@@ -33,6 +33,8 @@ enum eviction_policy {
     POLICY_VOLATILE_TTL,
     POLICY_COUNT
 };
+
+#define POLICY_OF_CACHES POLICY_ALLKEYS_LFU
 
 extern const char *const POLICY_NAMES[POLICY_COUNT + 1]; /* ends with NULL */
 
@@ -59,19 +61,44 @@ struct maxmemory {
     bool needs_maxmemory; /* the policy rests while `bytes` is 0, as in Redis. A lone node without a limit sets this */
     uint64_t bytes;       /* 0: only the capacity counts */
     uint64_t declared;    /* 1 plus the policy that was declared last; 0: none */
-    uint64_t evicted;     /* how many keys the cluster has ever evicted */
+    uint64_t declared_budgets; /* budgets_checksum() of those that were declared last */
+    uint64_t budgets[DATABASE_COUNT];
+    uint64_t evicted[DATABASE_COUNT]; /* how many keys the cluster has ever evicted from each database */
+    uint64_t budget_sum;
 };
 
-#define MAXMEMORY_RECORD_BYTES (5 * sizeof(uint64_t))
+#define MAXMEMORY_RECORD_BYTES ((5 + 2 * DATABASE_COUNT) * sizeof(uint64_t))
 
-static inline bool maxmemory_evicts(const struct maxmemory *settings)
+/* Returns whether maxmemory-policy acts. */
+static inline bool maxmemory_has_policy(const struct maxmemory *settings)
 {
     return settings->policy != POLICY_NOEVICTION && (settings->bytes != 0 || !settings->needs_maxmemory);
 }
 
+static inline bool maxmemory_evicts(const struct maxmemory *settings)
+{
+    return maxmemory_has_policy(settings) || settings->budget_sum > 0;
+}
+
+static inline bool maxmemory_counts_uses(const struct maxmemory *settings)
+{
+    return settings->budget_sum > 0 || (maxmemory_has_policy(settings) && policy_counts_uses(settings->policy));
+}
+
+/* Returns the policy that a client of this database is shown, even if it rests. settings: may be NULL. */
+static inline enum eviction_policy maxmemory_policy_in(const struct maxmemory *settings, size_t database)
+{
+    if (settings == NULL)
+        return POLICY_NOEVICTION;
+    return database < DATABASE_COUNT && settings->budgets[database] != 0 ? POLICY_OF_CACHES : settings->policy;
+}
+
+uint64_t maxmemory_evicted(const struct maxmemory *settings); /* from all databases */
+
+/* settings: may be NULL. */
 static inline uint64_t maxmemory_limit(const struct maxmemory *settings, uint64_t capacity)
 {
-    return settings->bytes != 0 && settings->bytes < capacity ? settings->bytes : capacity;
+    return settings != NULL && settings->bytes != 0 && settings->bytes < capacity ? settings->bytes : capacity;
 }
 
 struct maxmemory maxmemory_read(struct text record); /* any bytes give valid settings */

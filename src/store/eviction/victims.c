@@ -16,6 +16,7 @@
 #define SHARE          8    /* one in this many keys counts as lowest, and as newest */
 #define VICTIMS_MAX    4096 /* in one entry, which then takes some milliseconds */
 #define VAIN_DRAWS_MAX 64   /* in a row */
+#define USES_SHARE     3    /* the news of the sketch may take this part of a list */
 #define VERSION_BITS   56
 
 /* An eviction lets uses fade as much as this many uses do. So keys that nobody reads any more go, even if clients only
@@ -25,6 +26,7 @@
 
 struct selection {
     struct store_call *call;
+    size_t pool;
     enum eviction_policy policy;
     size_t key_counts[DATABASE_COUNT], key_count; /* that the policy allows to evict */
     uint64_t version_max;                         /* keys above it are the newest */
@@ -48,7 +50,7 @@ static uint64_t worth_of(const struct selection *selection, const struct keyspac
         uses = SKETCH_USES_MAX + 1;
     else if (selection->policy == POLICY_ALLKEYS_RANDOM || selection->policy == POLICY_VOLATILE_RANDOM)
         return 0;
-    else if (selection->call->uses != NULL)
+    else if (selection->call->uses != NULL && policy_counts_uses(selection->policy))
         uses = sketch_estimate(selection->call->uses, keyspace_use_hash(keyspace, candidate.hash));
     return uses << VERSION_BITS | version;
 }
@@ -140,8 +142,9 @@ static void choose(struct selection *selection)
     struct store_call *call = selection->call;
     for (size_t i = 0; i < DATABASE_COUNT; i++) {
         const struct keyspace *keyspace = databases_at(call->databases, i);
-        selection->key_counts[i] =
-            policy_is_volatile(selection->policy) ? keyspace_expiring(keyspace) : keyspace_count(keyspace);
+        if (pool_of(call->maxmemory, i) == selection->pool)
+            selection->key_counts[i] =
+                policy_is_volatile(selection->policy) ? keyspace_expiring(keyspace) : keyspace_count(keyspace);
         selection->key_count += selection->key_counts[i];
     }
     if (selection->key_count == 0)
@@ -149,20 +152,41 @@ static void choose(struct selection *selection)
     if (take_sample(selection))
         search(selection);
     else /* nearly all keys are protected, so any other one will do */
-        eviction_walk(call->databases, &call->maxmemory, offer, selection);
+        eviction_walk(call->databases, call->maxmemory, selection->pool, offer, selection);
     table_clear(&selection->chosen);
-    if (call->uses != NULL)
+    if (call->uses != NULL && policy_counts_uses(selection->policy))
         sketch_age(call->uses, selection->count * (policy_is_lfu(selection->policy) ? LFU_AGEING : LRU_AGEING));
+}
+
+/* The pools that are too full get equal parts of the list, so that a flooded one cannot hold up the others. */
+static void choose_in_pools(struct store_call *call, uint64_t capacity, size_t count_max)
+{
+    struct pools pools;
+    int64_t excess_bytes[POOL_COUNT];
+    size_t full_count = 0;
+    pools_measure(&pools, call->databases, call->maxmemory);
+    for (size_t i = 0; i < POOL_COUNT; i++) {
+        excess_bytes[i] = eviction_excess_bytes(&pools, call->maxmemory, capacity, i);
+        full_count += excess_bytes[i] > 0;
+    }
+    for (size_t i = 0; i < POOL_COUNT && full_count > 0; i++)
+        if (excess_bytes[i] > 0)
+            choose(&(struct selection){call, i, pool_policy(call->maxmemory, i), .worth_max = UINT64_MAX,
+                                       .excess_bytes = excess_bytes[i], .count_max = count_max / full_count});
 }
 
 void store_choose_victims(struct store_call *call)
 {
-    uint64_t limit = maxmemory_limit(&call->maxmemory, text_u64(call->arguments[0], 0));
-    uint64_t bytes = databases_bytes(call->databases), fitting = text_u64(call->arguments[0], 1) / VICTIM_BYTES;
+    uint64_t list_bytes_max = text_u64(call->arguments[0], 1), uses_bytes_max = list_bytes_max / USES_SHARE;
+    uint64_t fitting = (list_bytes_max - uses_bytes_max) / VICTIM_BYTES;
+    struct mailraft_buffer uses = {.bytes = NULL};
+    if (call->uses != NULL)
+        sketch_take_news(call->uses, uses_bytes_max, &uses);
     mailraft_buffer_put(call->out, "V", 1);
     buffer_put_u64(call->out, databases_moment(call->databases).index);
-    if (maxmemory_evicts(&call->maxmemory) && bytes > limit)
-        choose(&(struct selection){call, call->maxmemory.policy, .worth_max = UINT64_MAX,
-                                   .excess_bytes = (int64_t)(bytes - eviction_target(limit)),
-                                   .count_max = fitting < VICTIMS_MAX ? fitting : VICTIMS_MAX});
+    buffer_put_u64(call->out, uses.size);
+    mailraft_buffer_put(call->out, uses.bytes, uses.size);
+    buffer_fini(&uses);
+    if (call->maxmemory != NULL)
+        choose_in_pools(call, text_u64(call->arguments[0], 0), fitting < VICTIMS_MAX ? fitting : VICTIMS_MAX);
 }

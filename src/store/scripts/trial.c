@@ -90,9 +90,9 @@ bool trial_join(struct trial *trial, const struct store_contents *command, const
 {
     if ((command->watches > 0 && trial->journal.changes > 0) || trial->worked >= WORK_MAX || trial->changes_users)
         return false;
-    uint64_t most = store_with_reserve(maxmemory_limit(&call->maxmemory, call->limit));
-    if (maxmemory_evicts(&call->maxmemory) && trial->bytes_peak > most &&
-        trial->bytes_peak > trial->bytes_before + most / OVERSHOOT_SHARE)
+    uint64_t most = store_with_reserve(maxmemory_limit(call->maxmemory, call->limit));
+    trial->evicts = call->maxmemory != NULL && maxmemory_evicts(call->maxmemory);
+    if (trial->evicts && trial->bytes_peak > most && trial->bytes_peak > trial->bytes_before + most / OVERSHOOT_SHARE)
         return false;
     trial->commands++;
     trial->cache_op_count = 0;
@@ -221,7 +221,8 @@ static uint64_t limit_before(const struct trial *trial)
         return UINT64_MAX;
     size_t growth = trial->bytes_peak - trial->bytes_before;
     uint64_t limit = trial->bytes_peak > trial->limit ? store_with_reserve(trial->limit) : trial->limit;
-    return growth < limit ? limit - growth : 0;
+    uint64_t before = growth < limit ? limit - growth : 0;
+    return trial->evicts && before < trial->bytes_before ? trial->bytes_before : before; /* a cache has its own room */
 }
 
 static void put_from(struct mailraft_buffer *effects, const struct mailraft_buffer *bytes, size_t offset)

@@ -35,6 +35,7 @@ struct trial {
     uint64_t command_version; /* the present command has changed the keys of this version, and of later ones */
     uint64_t worked;          /* by the writes of all commands */
     bool changes_users;
+    bool evicts; /* any pool does */
     size_t tree_bytes_before, journal_bytes_before;
     size_t bytes_before, bytes_peak;              /* of the data */
     struct table watched;                         /* the ids of the watched keys; the values mean nothing */

@@ -51,13 +51,13 @@ static void put_databases(const struct store_call *call, struct mailraft_buffer 
 void store_script_info(struct store_call *call)
 {
     struct mailraft_buffer text = {.bytes = NULL};
-    uint64_t limit = maxmemory_limit(&call->maxmemory, call->limit);
+    uint64_t limit = maxmemory_limit(call->maxmemory, call->limit);
     if (begin_section(call, &text, "Server"))
         buffer_print(&text, "redis_version:" REDIS_VERSION "\r\nmailraft_version:" MAILRAFT_VERSION "\r\n");
     if (begin_section(call, &text, "Memory"))
         buffer_print(&text, "used_memory:%zu\r\nmaxmemory:%" PRIu64 "\r\nmaxmemory_policy:%s\r\n",
                      databases_bytes(call->databases), limit < SIZE_MAX ? limit : 0,
-                     POLICY_NAMES[call->maxmemory.policy]);
+                     POLICY_NAMES[maxmemory_policy_in(call->maxmemory, keyspace_number(call->keyspace))]);
     if (begin_section(call, &text, "Replication"))
         buffer_print(&text, "role:master\r\n");
     if (begin_section(call, &text, "Keyspace"))

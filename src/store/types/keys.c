@@ -8,7 +8,6 @@
 
 #include "base/bytes.h"
 #include "resp/number.h"
-#include "store/eviction/eviction.h"
 #include "store/feature.h"
 #include "store/types/hashes.h"
 
@@ -195,6 +194,11 @@ void store_move(struct store_call *call)
     struct text name = call->arguments[0];
     const struct key *from = keyspace_find(call->keyspace, name);
     bool moved = from != NULL && keyspace_find(to.keyspace, name) == NULL;
+    bool changes_pool = pool_of(call->maxmemory, keyspace_number(call->keyspace)) !=
+                        pool_of(call->maxmemory, keyspace_number(to.keyspace));
+    to.is_spared = false; /* the reserve is for emptying a pool */
+    if (moved && changes_pool && !may_copy(&to, from, name, false))
+        return;
     if (moved) {
         keyspace_rename(call->keyspace, name, to.keyspace, name, call->index);
         store_notify(call, EVENT_GENERIC, "move_from", name);
@@ -280,7 +284,7 @@ static void put_encoding(struct store_call *call, const struct key *key)
 
 static void put_frequency(struct store_call *call, const struct key *key)
 {
-    if (policy_is_lfu(call->maxmemory.policy)) {
+    if (policy_is_lfu(maxmemory_policy_in(call->maxmemory, keyspace_number(call->keyspace)))) {
         uint64_t hash = keyspace_use_hash(call->keyspace, text_hash(key_name(key), databases_secret(call->databases)));
         reply_put_integer(call->out, call->uses != NULL ? sketch_estimate(call->uses, hash) : 0);
         return;
@@ -420,7 +424,15 @@ void store_state(struct store_call *call)
         put_u64(call, keyspace_mean_ttl_ms(databases_at(call->databases, i), call->time_us / 1000));
     if (call->count <= 2)
         return;
-    put_u64(call, databases_bytes(call->databases));
-    put_u64(call, eviction_bytes(call->databases, &call->maxmemory));
-    maxmemory_put(&call->maxmemory, call->out);
+    struct maxmemory settings = maxmemory_load(call->databases);
+    struct pools pools;
+    pools_measure(&pools, call->databases, &settings);
+    maxmemory_put(&settings, call->out);
+    for (size_t i = 0; i < POOL_COUNT; i++) {
+        bool is_counted = i != POOL_COMMON && call->figures != NULL;
+        put_u64(call, pools.list[i].bytes);
+        put_u64(call, pools.list[i].evictable_bytes);
+        put_u64(call, is_counted ? call->figures->memory->caches[i].hits : 0);
+        put_u64(call, is_counted ? call->figures->memory->caches[i].misses : 0);
+    }
 }

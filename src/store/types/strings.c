@@ -156,8 +156,10 @@ void store_get(struct store_call *call)
 /* Works like find_string(), for a write that returns the value. As in Redis, this counts as a hit or a miss. */
 static bool read_string(struct store_call *call, struct key **key)
 {
-    if (call->figures != NULL)
-        figure_add(find(call) != NULL ? &call->figures->hits : &call->figures->misses, 1);
+    if (call->figures != NULL) {
+        bool is_hit = find(call) != NULL;
+        store_count_lookups(call, (struct lookups){is_hit, !is_hit});
+    }
     return find_string(call, key);
 }
 

@@ -21,9 +21,8 @@ struct known_key {
 
 struct evictions {
     struct known_key *keys;
-    raft_index index; /* the last entry that was checked. The next two are as of its end */
-    struct maxmemory settings;
-    uint64_t bytes;
+    raft_index index; /* the last entry that was checked. The next field is as of its end */
+    struct memory_view memory;
     uint64_t count;
 };
 
@@ -84,7 +83,7 @@ static struct occasion occasion_of(const struct evictions *evictions, const stru
     bool is_tried = (contents.flags & STORE_TRIED) != 0;
 
     occasion.limit =
-        maxmemory_limit(&evictions->settings, is_tried ? contents.settled.capacity : contents.settled.limit);
+        maxmemory_limit(&evictions->memory.settings, is_tried ? contents.settled.capacity : contents.settled.limit);
     if ((contents.flags & STORE_TRANSACTION) == 0 && contents.arguments_max == 1 &&
         store_contents_take_op(&contents, &list, &count) == STORE_EVICT)
         occasion.chosen_index = text_u64(list, 0);
@@ -97,18 +96,34 @@ static bool is_protected(const struct known_key *key)
                                   strcmp(key->name, EVICTIONS_BOOKMARK) == 0);
 }
 
+/* Returns whether a pool was certainly within its limit before the entry. */
+static bool had_room(const struct memory_view *memory, uint64_t limit, size_t database)
+{
+    const struct pool *common = &memory->pools.list[POOL_COMMON];
+    uint64_t budget = memory->settings.budgets[database], sum = memory->settings.budget_sum;
+
+    if (budget == 0)
+        return common->bytes + sum <= limit;
+    return memory->pools.list[database].bytes <= budget && sum <= limit / 4 * 3 &&
+           common->bytes - common->evictable_bytes + sum <= limit;
+}
+
 /* Returns why a key must not be evicted, or NULL. The expiry of a key that the same entry has changed is not known. */
 static const char *objection(const struct evictions *evictions, struct occasion occasion, const struct known_key *key)
 {
-    if (!maxmemory_evicts(&evictions->settings))
-        return "there is no policy";
+    const struct maxmemory *settings = &evictions->memory.settings;
+    bool is_cached = settings->budgets[key->database] != 0;
+
+    if (!is_cached && settings->policy == POLICY_NOEVICTION)
+        return "its database has neither a policy nor a budget";
     if (is_protected(key))
         return "it is protected";
-    if (policy_is_volatile(evictions->settings.policy) && !key->expires && key->changed_index < occasion.entry->index)
+    if (!is_cached && policy_is_volatile(settings->policy) && !key->expires &&
+        key->changed_index < occasion.entry->index)
         return "it has no expiry";
     if (occasion.chosen_index != 0 && key->changed_index > occasion.chosen_index)
         return "it has changed since it was chosen";
-    if (occasion.chosen_index != 0 && evictions->bytes <= occasion.limit)
+    if (occasion.chosen_index != 0 && had_room(&evictions->memory, occasion.limit, key->database))
         return "the data are within their limit";
     return NULL;
 }
@@ -143,13 +158,22 @@ static void follow_changes(struct evictions *evictions, const struct mailraft_ma
     }
 }
 
-static void check_growth(const struct evictions *evictions, struct occasion occasion,
-                         const struct store_figures *figures)
+static void check_growth(const struct memory_view *before, const struct memory_view *after, struct occasion occasion)
 {
-    if (maxmemory_evicts(&evictions->settings) && figures->bytes > evictions->bytes &&
-        figures->bytes > store_with_reserve(occasion.limit) && figures->evictable_bytes > EVICTIONS_PROTECTED_BYTES)
-        sim_fail("entry %" PRIu64 " grows the data to %" PRIu64 " bytes, although it could evict keys",
-                 occasion.entry->index, (uint64_t)figures->bytes);
+    for (size_t i = 0; i < POOL_COUNT; i++) {
+        const struct pool *pool = &after->pools.list[i];
+        uint64_t limit = i == POOL_COMMON ? occasion.limit : before->settings.budgets[i];
+
+        if (pool->bytes > before->pools.list[i].bytes && pool->bytes > store_with_reserve(limit) &&
+            pool->evictable_bytes > EVICTIONS_PROTECTED_BYTES)
+            sim_fail("entry %" PRIu64 " grows %s to %" PRIu64 " bytes, although it could evict keys",
+                     occasion.entry->index, i == POOL_COMMON ? "the data" : "a cache", pool->bytes);
+    }
+}
+
+static bool have_same_pools(const struct maxmemory *one, const struct maxmemory *other)
+{
+    return one->policy == other->policy && memcmp(one->budgets, other->budgets, sizeof one->budgets) == 0;
 }
 
 void evictions_check_entry(struct evictions *evictions, const struct mailraft_machine *store,
@@ -158,17 +182,21 @@ void evictions_check_entry(struct evictions *evictions, const struct mailraft_ma
     if (entry->index <= evictions->index)
         return;
     struct occasion occasion = occasion_of(evictions, entry);
-    struct maxmemory settings = store_maxmemory(store->context);
+    const struct memory_view *memory = evictions_view(store->context);
 
     follow_changes(evictions, store, occasion);
-    if (settings.evicted != evictions->count)
+    if (maxmemory_evicted(&memory->settings) != evictions->count)
         sim_fail("the store counts %" PRIu64 " evictions after entry %" PRIu64 ", but has reported %" PRIu64,
-                 settings.evicted, entry->index, evictions->count);
-    if (settings.policy == evictions->settings.policy) /* otherwise other keys count as evictable now */
-        check_growth(evictions, occasion, store_figures(store->context));
+                 maxmemory_evicted(&memory->settings), entry->index, evictions->count);
+    if (have_same_pools(&memory->settings, &evictions->memory.settings))
+        check_growth(&evictions->memory, memory, occasion);
     evictions->index = entry->index;
-    evictions->settings = settings;
-    evictions->bytes = store_figures(store->context)->bytes;
+    evictions->memory = *memory;
+}
+
+const struct memory_view *evictions_view(const struct store *store)
+{
+    return &store_figures(store)->memory->view;
 }
 
 bool evictions_have_hit(const struct evictions *evictions, size_t database, const char *name)

@@ -3,10 +3,11 @@
  * The checker keeps its own record of all keys, from the store's reports of changes. The other nodes need no check,
  * because all states are compared (check_machine.c).
  *
- * - No key is evicted without a policy, and a volatile policy evicts no key without an expiry.
+ * - No key is evicted without a policy or a budget, and a volatile policy evicts no key without an expiry.
  * - No key of a lock or of the mover is evicted.
  * - The leader's victims go only while the data exceed the limit, and only if they have not changed since the choice.
- * - No entry grows the data beyond the limit and its reserve, as long as there are keys to evict.
+ * - No entry grows the data beyond the limit and its reserve, or a cache beyond its budget and that reserve, as long as
+ *   there are keys to evict.
  * - Each eviction is reported and counted once.
  *
  * A function that finds a violation calls sim_fail(). */
@@ -29,6 +30,8 @@ void evictions_free(struct evictions *evictions); /* NULL is fine */
 /* Checks an entry that the store has just applied, unless another node was faster. The store must report changes. */
 void evictions_check_entry(struct evictions *evictions, const struct mailraft_machine *store,
                            const struct mailraft_entry *entry);
+
+const struct memory_view *evictions_view(const struct store *store); /* needs no lock in the simulator */
 
 bool evictions_have_hit(const struct evictions *evictions, size_t database, const char *name); /* at any time */
 uint64_t evictions_count(const struct evictions *evictions);

@@ -11,6 +11,8 @@
 #define BURST_MAX       12
 #define AWAITED_MAX     30   /* with more, the flooder tries another connection */
 #define ROOM_BYTES      1500 /* for one write of the flooder, and for the protected keys */
+#define OWN_DATABASE    2
+#define CACHE_BYTES_MAX 2500
 #define LONG_MS         "100000000"
 
 #define WRITE_SCRIPT "\"return redis.call('SET', KEYS[1], unpack(ARGV))\""
@@ -34,6 +36,18 @@ enum eviction_policy flooder_draw_policy(struct sim *sim)
         return POLICY_NOEVICTION;
     return (enum eviction_policy)sim_draw(sim, sim->evicts_all ? POLICY_ALLKEYS_LRU : POLICY_VOLATILE_LRU,
                                           POLICY_COUNT);
+}
+
+/* Database 1 has keys of the model, and database 9 those of the cachers. */
+void flooder_draw_budgets(struct sim *sim, uint64_t budgets[DATABASE_COUNT])
+{
+    static const double CHANCES[DATABASE_COUNT] = {0.1, [1] = 0.3, [OWN_DATABASE] = 0.6, [9] = 0.3};
+
+    for (size_t i = 0; i < DATABASE_COUNT; i++) {
+        bool is_cache = (i != 0 || sim->evicts_all) && sim_chance(sim, CHANCES[i]);
+
+        budgets[i] = is_cache ? (uint64_t)sim_draw(sim, VALUE_BYTES_MAX, CACHE_BYTES_MAX) : 0;
+    }
 }
 
 /* Only a tenth of the keys can lack an expiry, so that a volatile policy has something to evict. */
@@ -72,9 +86,18 @@ static void send_setting(struct flooder *flooder, raft_id node)
             sim_chance(the_sim, 0.1) ? 0 : draw_limit(leader), policy);
 }
 
+static void send_budgets(struct flooder *flooder, raft_id node)
+{
+    uint64_t budgets[DATABASE_COUNT];
+    char text[BUDGETS_TEXT_MAX];
+
+    flooder_draw_budgets(the_sim, budgets);
+    say(flooder, node, "CONFIG SET cache-databases \"%s\"\r\n", budgets_text(budgets, text));
+}
+
 static void send_one(struct flooder *flooder, raft_id node)
 {
-    switch (sim_draw(the_sim, 0, 20)) {
+    switch (sim_draw(the_sim, 0, 24)) {
     case 0:
         send_setting(flooder, node);
         break;
@@ -89,6 +112,16 @@ static void send_one(struct flooder *flooder, raft_id node)
         break;
     case 4:
         say(flooder, node, "STRLEN flood:%d\r\n", (int)sim_draw(the_sim, 0, KEYS));
+        break;
+    case 5:
+        send_budgets(flooder, node);
+        break;
+    case 6:
+    case 7:
+        say(flooder, node, "SELECT %d\r\n", sim_flip_coin() ? 0 : OWN_DATABASE);
+        break;
+    case 8:
+        say(flooder, node, "MOVE flood:%d %d\r\n", (int)sim_draw(the_sim, 0, KEYS), sim_flip_coin() ? 0 : OWN_DATABASE);
         break;
     default:
         send_write(flooder, node);
@@ -125,17 +158,46 @@ static const char *await_answer(struct flooder *flooder, int64_t within_us)
 
 static uint64_t limit_at(raft_id node)
 {
-    struct maxmemory settings = store_maxmemory(store_of(node));
-
-    return maxmemory_limit(&settings, configuration_memory(&sim_server(the_sim, node)->configuration));
+    return maxmemory_limit(&evictions_view(store_of(node))->settings,
+                           configuration_memory(&sim_server(the_sim, node)->configuration));
 }
 
 static bool is_within_limit(struct sim *sim, void *context)
 {
-    const struct store_figures *figures = store_figures(store_of(sim_leader(sim)));
+    const struct store *store = store_of(sim_leader(sim));
+    const struct memory_view *memory = evictions_view(store);
 
     (void)context;
-    return figures->bytes <= limit_at(sim_leader(sim)) || figures->evictable_bytes <= EVICTIONS_PROTECTED_BYTES;
+    for (size_t i = 0; i < DATABASE_COUNT; i++)
+        if (memory->pools.list[i].bytes > memory->settings.budgets[i] &&
+            memory->pools.list[i].evictable_bytes > EVICTIONS_PROTECTED_BYTES)
+            return false;
+    return store_figures(store)->bytes <= limit_at(sim_leader(sim)) ||
+           pools_evictable_bytes(&memory->pools) <= EVICTIONS_PROTECTED_BYTES;
+}
+
+static void await_ok(struct flooder *flooder, int64_t within_us)
+{
+    if (!cable_begins(await_answer(flooder, within_us), "+OK"))
+        sim_fail("without a fault, the settings of the memory cannot be changed: %s", flooder->ballast.line);
+}
+
+/* A write has room if it fits beside the data that cannot be evicted, and into its cache. */
+static void flood(struct flooder *flooder, raft_id leader, size_t database, int64_t within_us)
+{
+    const struct memory_view *memory = evictions_view(store_of(leader));
+
+    say(flooder, leader, "SELECT %zu\r\n", database);
+    await_ok(flooder, within_us);
+    for (int i = 0; i < KEYS / 2; i++) {
+        bool has_room = pools_fixed_bytes(&memory->pools) + ROOM_BYTES < limit_at(leader);
+
+        send_write(flooder, leader);
+        if (cable_begins(await_answer(flooder, within_us), "-OOM") && has_room)
+            sim_fail("a write to database %zu is refused, although evictions could make room for it", database);
+    }
+    if (!sim_run_until(the_sim, within_us, is_within_limit, NULL))
+        sim_fail("without a fault, the data stay above their limit, although there are keys to evict");
 }
 
 void flooder_check(struct flooder *flooder, int64_t within_us)
@@ -145,18 +207,17 @@ void flooder_check(struct flooder *flooder, int64_t within_us)
     flooder_end(flooder);
     if (the_sim->lineup.feature_level < FEATURE_EVICTION)
         return;
+    say(flooder, leader, "CONFIG SET cache-databases \"\"\r\n");
     say(flooder, leader, "CONFIG SET maxmemory-policy %s\r\n", the_sim->evicts_all ? "allkeys-lru" : "volatile-lru");
-    if (!cable_begins(await_answer(flooder, within_us), "+OK"))
-        sim_fail("without a fault, the policy cannot be set: %s", flooder->ballast.line);
-    for (int i = 0; i < KEYS / 2; i++) {
-        bool has_room = store_figures(store_of(leader))->fixed_bytes + ROOM_BYTES < limit_at(leader);
-
-        send_write(flooder, leader);
-        if (cable_begins(await_answer(flooder, within_us), "-OOM") && has_room)
-            sim_fail("a write is refused, although evictions could make room for it");
-    }
-    if (!sim_run_until(the_sim, within_us, is_within_limit, NULL))
-        sim_fail("without a fault, the data stay above their limit, although there are keys to evict");
+    await_ok(flooder, within_us);
+    flood(flooder, leader, 0, within_us);
+    for (int i = 0; i < KEYS; i++)
+        say(flooder, leader, "DEL flood:%d\r\n", i);
+    say(flooder, leader, "CONFIG SET maxmemory-policy noeviction cache-databases %d=%" PRIu64 "\r\n", OWN_DATABASE,
+        limit_at(leader) / 2);
+    await_ok(flooder, within_us);
+    flood(flooder, leader, OWN_DATABASE, within_us);
+    flood(flooder, leader, 0, within_us);
     sim_trace(the_sim, "%" PRIu64 " keys were evicted", evictions_count(the_sim->evictions));
     flooder_end(flooder);
 }

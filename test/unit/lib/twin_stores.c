@@ -135,6 +135,7 @@ static const struct mailraft_buffer *request_of(const char *line)
     line += joins;
     buffer_clear(&request);
     store_request_begin(&building, &request, strchr(line, '\t') != NULL ? STORE_TRANSACTION : 0);
+    building.database = twins.database;
     store_request_ops(&building);
     do {
         words[count] = (struct text){(const uint8_t *)line, strcspn(line, "|\t")};

@@ -12,6 +12,7 @@ struct twins {
     struct mailraft_proposal proposal; /* tests may change its time, room, level and limit */
     struct mailraft_standing standing; /* after the last entry */
     uint64_t index;                    /* of that entry */
+    unsigned database;                 /* of the next commands; tests may change it */
     struct mailraft_buffer effects;    /* of the last trial */
     struct mailraft_buffer answer;     /* the last one, in RESP */
     struct mailraft_buffer *news;      /* tests may set it to get the leader's news */

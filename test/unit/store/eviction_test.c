@@ -52,6 +52,7 @@ static const struct mailraft_buffer *request_of(enum store_op op, const struct t
     struct store_request building;
     buffer_clear(&request);
     store_request_begin(&building, &request, 0);
+    building.database = twins.database;
     store_request_ops(&building);
     store_request_op(&building, op, arguments, count);
     return &request;
@@ -60,8 +61,8 @@ static const struct mailraft_buffer *request_of(enum store_op op, const struct t
 static const char *set_settings(uint64_t bytes, enum eviction_policy policy, bool needs_maxmemory)
 {
     uint64_t numbers[] = {policy, needs_maxmemory};
-    twins_run(
-        request_of(STORE_SET_SETTINGS, (struct text[]){text_from_u64s(&bytes, 1), text_from_u64s(numbers, 2)}, 2));
+    twins_run(request_of(STORE_SET_SETTINGS,
+                         (struct text[]){text_from_u64s(&bytes, 1), text_from_u64s(numbers, 2), text_from("")}, 3));
     return twins_answer();
 }
 
@@ -70,9 +71,22 @@ static void set_policy(enum eviction_policy policy)
     cr_assert_str_eq(set_settings(LIMIT, policy, false), "+OK");
 }
 
+static struct memory_view view(void)
+{
+    struct memory_view copy = {.version = 0};
+    memory_follow(store_figures(twins.follower.context)->memory, &copy);
+    return copy;
+}
+
 static struct maxmemory settings(void)
 {
-    return store_maxmemory(twins.follower.context);
+    return view().settings;
+}
+
+static uint64_t evicted(void)
+{
+    struct maxmemory now = settings();
+    return maxmemory_evicted(&now);
 }
 
 /* Returns whether there are any victims. */
@@ -82,7 +96,7 @@ static bool choose(void)
     request_of(STORE_CHOOSE_VICTIMS, (struct text[]){text_from_u64s(numbers, 2)}, 1);
     buffer_clear(&victims);
     twins.leader.read(twins.leader.context, request.bytes, request.size, twins.proposal.time_us, &victims);
-    return victims.size > 1 + sizeof(uint64_t);
+    return victims.size > 1 + LIST_HEAD_BYTES + text_u64(text_behind(text_from_buffer(&victims), 1), 1);
 }
 
 static const char *evict(void)
@@ -150,12 +164,12 @@ Test(eviction, a_maxmemory_beyond_the_members_memory_changes_nothing)
 Test(eviction, writing_back_the_nodes_own_limit_changes_nothing_and_removes_no_limit)
 {
     uint64_t own = 2 * twins.proposal.memory_bytes_max, bytes[] = {own, own};
-    const struct text arguments[] = {text_from_u64s(bytes, 2), text_from("")};
-    twins_run(request_of(STORE_SET_SETTINGS, arguments, 2));
+    const struct text arguments[] = {text_from_u64s(bytes, 2), text_from(""), text_from("")};
+    twins_run(request_of(STORE_SET_SETTINGS, arguments, 3));
     cr_assert_str_eq(twins_answer(), "+OK");
     cr_assert_eq(settings().bytes, 0);
     set_policy(POLICY_NOEVICTION);
-    twins_run(request_of(STORE_SET_SETTINGS, arguments, 2));
+    twins_run(request_of(STORE_SET_SETTINGS, arguments, 3));
     cr_assert_eq(twins_answer()[0], '-');
     cr_assert_eq(settings().bytes, LIMIT);
 }
@@ -167,7 +181,7 @@ Test(eviction, a_policy_that_needs_maxmemory_rests_without_it)
     for (int i = 0; i < 2 * KEYS_FIT; i++)
         ask("set|k%d|" VALUE, i);
     cr_assert_str_eq(twins_answer(), OOM);
-    cr_assert_eq(settings().evicted, 0);
+    cr_assert_eq(evicted(), 0);
     cr_assert_str_eq(set_settings(LIMIT / 2, POLICY_ALLKEYS_LRU, true), "+OK");
     make_room();
     cr_assert_leq(twins.standing.memory_bytes, LIMIT / 2);
@@ -175,7 +189,8 @@ Test(eviction, a_policy_that_needs_maxmemory_rests_without_it)
 
 static enum eviction_policy declare(uint64_t declared)
 {
-    twins_run(request_of(STORE_DECLARE_POLICY, (struct text[]){text_from_u64s((uint64_t[]){declared, false}, 2)}, 1));
+    twins_run(request_of(STORE_DECLARE_POLICY,
+                         (struct text[]){text_from_u64s((uint64_t[]){declared, false}, 2), text_from("")}, 2));
     return settings().policy;
 }
 
@@ -199,13 +214,13 @@ Test(eviction, a_policy_needs_its_feature_level)
 Test(eviction, every_policy_makes_room_for_every_write)
 {
     for (enum eviction_policy policy = POLICY_ALLKEYS_LRU; policy < POLICY_COUNT; policy++) {
-        uint64_t before = settings().evicted;
+        uint64_t before = evicted();
         ask("flushall");
         set_policy(policy);
         fill("k", 2 * KEYS_FIT, EXPIRING);
         cr_assert_leq(twins.standing.memory_bytes, LIMIT, "%s", POLICY_NAMES[policy]);
         cr_assert_gt(twins.standing.memory_bytes, LIMIT - LIMIT / 32, "%s", POLICY_NAMES[policy]);
-        cr_assert_eq(settings().evicted - before, (uint64_t)(2 * KEYS_FIT - count_keys("k", 2 * KEYS_FIT)));
+        cr_assert_eq(evicted() - before, (uint64_t)(2 * KEYS_FIT - count_keys("k", 2 * KEYS_FIT)));
     }
 }
 
@@ -299,7 +314,7 @@ Test(eviction, a_lowered_limit_is_reached_in_portions_even_if_the_disks_are_shor
     write_keys("k", 0, 5000, "");
     set_policy(POLICY_ALLKEYS_LRU);
     write_keys("one", 0, 1, "");
-    cr_assert_leq(settings().evicted, 2, "a write pays only for itself");
+    cr_assert_leq(evicted(), 2, "a write pays only for itself");
     twins.proposal.room = MAILRAFT_ROOM_SHORT;
     cr_assert(choose());
     cr_assert_str_eq(evict(), ":4096");
@@ -384,5 +399,150 @@ Test(eviction, protected_keys_do_not_count_as_evictable)
     for (int i = 0; i < 10; i++)
         ask("set|%d:number|1800000000000000", i);
     cr_assert_leq(twins.standing.memory_bytes, LIMIT);
-    cr_assert_eq(store_figures(twins.follower.context)->evictable_bytes, 0);
+    cr_assert_eq(view().pools.list[POOL_COMMON].evictable_bytes, 0);
+}
+
+/* ---- Budgets ---- */
+
+#define BUDGET (LIMIT / 2)
+
+static const char *set_budgets(const char *value)
+{
+    uint64_t bytes = LIMIT, budgets[DATABASE_COUNT];
+    cr_assert_null(budgets_read(text_from(value), budgets));
+    twins_run(request_of(
+        STORE_SET_SETTINGS,
+        (struct text[]){text_from_u64s(&bytes, 1), text_from(""), text_from_u64s(budgets, DATABASE_COUNT)}, 3));
+    return twins_answer();
+}
+
+static void fill_cache(unsigned database)
+{
+    twins.database = database;
+    fill("cached", 2 * KEYS_FIT, "");
+    twins.database = 0;
+}
+
+/* Writes to the present database until that is refused, and returns how many keys fit. */
+static int fill_up(void)
+{
+    int count = 0;
+    while (strcmp(ask("set|job%d|" VALUE, count), "+OK") == 0)
+        count++;
+    cr_assert_str_eq(twins_answer(), OOM);
+    return count;
+}
+
+Test(eviction, a_value_of_budgets_is_read_and_written_again)
+{
+    static const char *const WRONG[] = {"1",      "=1mb", "1=",          "1=0",      "16=1mb",
+                                        "-1=1mb", "1=1x", "1=1mb 1=2mb", "1=2000gb", "a=1"};
+    uint64_t budgets[DATABASE_COUNT];
+    char text[BUDGETS_TEXT_MAX];
+    cr_assert_null(budgets_read(text_from(" 15=1KB,  0=512mb "), budgets));
+    cr_assert_str_eq(budgets_text(budgets, text), "0=536870912 15=1024");
+    for (size_t i = 0; i < sizeof WRONG / sizeof *WRONG; i++)
+        cr_assert_not_null(budgets_read(text_from(WRONG[i]), budgets), "%s", WRONG[i]);
+}
+
+Test(eviction, budgets_above_three_quarters_of_the_limit_change_nothing)
+{
+    cr_assert_not_null(strstr(set_budgets("1=100000 2=50001"), "which is 150000 bytes"));
+    cr_assert_eq(settings().bytes, 0);
+    cr_assert_eq(settings().budget_sum, 0);
+    cr_assert_str_eq(set_budgets("1=100000 2=50000"), "+OK");
+}
+
+Test(eviction, a_cache_cannot_set_the_policy_of_the_other_databases)
+{
+    set_budgets("1=100000");
+    twins.database = 1;
+    cr_assert_not_null(strstr(set_settings(LIMIT, POLICY_OF_CACHES, false), "database 1 has a budget"));
+    cr_assert_eq(settings().policy, POLICY_NOEVICTION);
+}
+
+Test(eviction, each_cache_evicts_only_its_own_keys)
+{
+    set_budgets("1=100000 2=20000");
+    write_keys("job", 0, 100, EXPIRING);
+    fill_cache(2);
+    uint64_t other_bytes = view().pools.list[2].bytes;
+    fill_cache(1);
+    cr_assert_eq(count_keys("job", 100), 100);
+    cr_assert(other_bytes > 19000 && other_bytes <= 20000 && view().pools.list[2].bytes == other_bytes);
+    cr_assert(view().pools.list[1].bytes > BUDGET - BUDGET / 32 && view().pools.list[1].bytes <= BUDGET);
+}
+
+Test(eviction, a_full_cache_gives_way_to_other_data_even_without_the_leaders_victims)
+{
+    set_budgets("1=150000");
+    int count = fill_up();
+    ask("flushall");
+    fill_cache(1);
+    cr_assert_eq(fill_up(), count);
+    cr_assert_leq(twins.standing.memory_bytes, store_with_reserve(LIMIT));
+    twins.database = 1;
+    cr_assert_str_eq(ask("set|new|" VALUE VALUE), OOM);
+}
+
+Test(eviction, scripts_write_to_a_cache_that_is_above_its_budget_beside_data_at_their_limit)
+{
+    set_budgets("1=20000");
+    write_keys("job", 0, KEYS_FIT - 150, "");
+    twins.database = 1;
+    for (int i = 0; i < 3; i++)
+        cr_assert_str_eq(ask(WRITE_MANY "|0|500"), "$-1");
+    cr_assert_leq(view().pools.list[1].bytes, store_with_reserve(20000));
+}
+
+Test(eviction, a_policy_leaves_the_caches_their_budgets)
+{
+    set_budgets("1=100000");
+    set_policy(POLICY_ALLKEYS_LRU);
+    fill_cache(1);
+    uint64_t cache_bytes = view().pools.list[1].bytes;
+    fill("k", 2 * KEYS_FIT, "");
+    cr_assert_eq(view().pools.list[1].bytes, cache_bytes);
+    cr_assert_leq(twins.standing.memory_bytes, LIMIT);
+}
+
+Test(eviction, no_value_outgrows_its_cache)
+{
+    set_budgets("1=20000");
+    ask("setrange|large|30000|x");
+    cr_assert_str_eq(ask("move|large|1"), OOM);
+    cr_assert_str_eq(ask("copy|large|large|db|1"), OOM);
+    twins.database = 1;
+    cr_assert_str_eq(ask("setrange|large|30000|x"), OOM);
+    for (int i = 0; i < 2; i++) {
+        for (int pushed = 0; ask("%s|growing|" VALUE, i == 0 ? "append" : "rpush")[0] == ':'; pushed++) {
+            cr_assert_lt(pushed, 20000 / 130);
+            make_room();
+        }
+        cr_assert_str_eq(twins_answer(), OOM);
+        cr_assert_str_eq(ask("del|growing"), ":1");
+    }
+}
+
+Test(eviction, a_key_cannot_move_from_a_cache_into_data_that_are_full)
+{
+    set_budgets("1=20000");
+    twins.database = 1;
+    ask("setrange|large|10000|x");
+    twins.proposal.memory_bytes_max = 12000; /* the leader has yet to evict for that */
+    cr_assert_str_eq(ask("move|large|0"), OOM);
+}
+
+Test(eviction, a_follower_learns_from_the_log_which_keys_are_read_often)
+{
+    set_budgets("1=100000");
+    twins.database = 1;
+    write_keys("hot", 0, 1, "");
+    read_keys("hot", 1, 8);
+    choose();
+    evict();
+    request_of(STORE_OBJECT, (struct text[]){text_from("freq"), text_from("hot0")}, 2);
+    buffer_clear(&twins.answer);
+    twins.follower.read(twins.follower.context, request.bytes, request.size, twins.proposal.time_us, &twins.answer);
+    cr_assert_str_eq(twins_answer(), ":8");
 }

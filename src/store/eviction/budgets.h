@@ -1,0 +1,25 @@
+/* budgets.h - reads and writes the value of cache-databases, such as "1=512mb 2=64mb".
+ *
+ * A *budget* is a number of bytes for each database. 0 means that the database is no cache. */
+#ifndef STORE_BUDGETS_H
+#define STORE_BUDGETS_H
+
+#include "data/keyspace.h"
+
+#define BUDGET_BYTES_MAX (INT64_C(1) << 40)
+#define BUDGETS_TEXT_MAX (DATABASE_COUNT * sizeof "15=1099511627776") /* the final zero included */
+
+/* Reads a value, whose parts are separated by spaces or commas. Returns NULL, or a constant that says what is wrong. */
+const char *budgets_read(struct text value, uint64_t budgets[DATABASE_COUNT]);
+
+const char *budgets_text(const uint64_t budgets[DATABASE_COUNT], char text[BUDGETS_TEXT_MAX]); /* returns text */
+uint64_t budgets_sum(const uint64_t budgets[DATABASE_COUNT]);
+uint64_t budgets_checksum(const uint64_t budgets[DATABASE_COUNT]); /* 0 if there is no cache */
+
+/* Returns how much of a limit all budgets together may take. */
+static inline uint64_t budgets_sum_max(uint64_t limit)
+{
+    return limit - limit / 4;
+}
+
+#endif
