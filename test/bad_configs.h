@@ -103,7 +103,7 @@ static const struct bad_config {
      "log_keep_bytes, history_ms, history_bytes, scrub_interval_ms, disk_stall_ms, machine_stall_ms, busy_poll_us, "
      "script_timeout_ms, feature_level_max, "
      "client_timeout_ms, client_stall_ms, client_output_bytes, tracking_bytes, max_request_bytes, max_clients, "
-     "max_memory_bytes, max_memory_policy, "
+     "max_memory_bytes, max_memory_policy, cache_databases, "
      "present_as, refuse_without_leader, list_all_clients, debug_commands, keyspace_events, slowlog, "
      "latency_threshold_ms, trusted_network, requirepass, unlock_default_user, tls, log"},
 
@@ -270,6 +270,13 @@ static const struct bad_config {
     {WITH(",'max_memory_policy':'lru'"), "max_memory_policy: 'lru' is not right; write 'noeviction', 'allkeys-lru', "
                                          "'allkeys-lfu', 'allkeys-lrm', 'allkeys-random', 'volatile-lru', "
                                          "'volatile-lfu', 'volatile-lrm', 'volatile-random' or 'volatile-ttl'"},
+    {WITH(",'cache_databases':'512mb'"),
+     "cache_databases: write DATABASE=SIZE for each cache, such as '1=512mb 2=64mb'"},
+    {WITH(",'cache_databases':'16=1mb'"), "cache_databases: a database is a number from 0 to 15"},
+    {WITH(",'cache_databases':'1=1mb 1=2mb'"), "cache_databases: a database is named twice"},
+    {WITH(",'cache_databases':'1=2mb 2=1048577','max_memory_bytes':'4mb'"),
+     "cache_databases: the budgets take 3145729 bytes together, but may take only 3145728, which is three quarters of "
+     "the limit of this node; lower them, or raise max_memory_bytes"},
     {WITH(",'max_memory_bytes':'1.5gb'"), "max_memory_bytes: '1.5gb' " SIZE_RIGHT("1048576 to 1099511627776")},
     {WITH(",'max_clients':'1k'"), "max_clients: '1k' is not right; write a whole number from 1 to 1000000"},
     {WITH(",'max_request_bytes':4095"),

@@ -15,6 +15,7 @@ storage: {size: 2Gi, className: ""} # for each pod. Kubernetes refuses a later c
 settings:
   history_ms: 86400000
   refuse_without_leader: true
+  # cache_databases: "1=128mb" # makes database 1 a cache of that size: conf/manual/caches.md
 
 secretName: "" # a Secret with the keys "password" and "secret". Default: the name of the objects.
 tls:

@@ -1,6 +1,7 @@
 /* metrics.c - the page /metrics, in Prometheus's text format.
  * https://prometheus.io/docs/instrumenting/exposition_formats */
 #include <inttypes.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -218,6 +219,38 @@ static void put_damage(struct mailraft_buffer *out, const struct vitals *vitals)
     put_seconds(out, "mailraft_scrub_pass_seconds", vitals->scrub_took_us, "How long that pass took.");
 }
 
+static const struct cache_metric {
+    const char *name;
+    size_t offset; /* in struct cache_stats */
+    const char *help;
+} CACHE_METRICS[] = {
+    {"mailraft_cache_budget_bytes", offsetof(struct cache_stats, budget_bytes), "The budget of the cache."},
+    {"mailraft_cache_used_bytes", offsetof(struct cache_stats, bytes), "Memory of the cache's keys."},
+    {"mailraft_cache_keys", offsetof(struct cache_stats, keys), "Keys in the cache."},
+    {"mailraft_cache_hits_total", offsetof(struct cache_stats, hits),
+     "Reads that found their key while this node led. Add up all nodes."},
+    {"mailraft_cache_misses_total", offsetof(struct cache_stats, misses),
+     "Reads that found no key while this node led. Add up all nodes."},
+    {"mailraft_cache_evicted_keys_total", offsetof(struct cache_stats, evicted_keys),
+     "Keys that the cluster has evicted from the cache."},
+};
+
+/* Lists the databases that have a budget. Without one, even the head is left out. */
+static void put_caches(struct mailraft_buffer *out, const struct client_stats *stats, const struct cache_metric *metric)
+{
+    bool has_head = false;
+    for (int database = 0; database < STATS_DATABASES; database++) {
+        const struct cache_stats *cache = &stats->caches[database];
+        if (cache->budget_bytes == 0)
+            continue;
+        if (!has_head)
+            put_head(out, metric->name, metric->help);
+        has_head = true;
+        uint64_t value = *(const _Atomic uint64_t *)((const char *)cache + metric->offset);
+        buffer_print(out, "%s{db=\"%d\"} %" PRIu64 "\n", metric->name, database, value);
+    }
+}
+
 static void put_service(struct mailraft_buffer *out, const struct facts *facts)
 {
     static const char COMMANDS[] = "mailraft_command_duration_seconds";
@@ -227,6 +260,8 @@ static void put_service(struct mailraft_buffer *out, const struct facts *facts)
         "How much memory the data may take.");
     put(out, "mailraft_memory_evictable_bytes", stats->evictable_bytes, "Memory of the keys that may be evicted.");
     put(out, "mailraft_evicted_keys_total", stats->evicted_keys, "Keys that the cluster has evicted.");
+    for (size_t i = 0; i < sizeof CACHE_METRICS / sizeof *CACHE_METRICS; i++)
+        put_caches(out, stats, &CACHE_METRICS[i]);
     put(out, "mailraft_connected_clients", stats->clients, "Clients that are connected to this node.");
     put(out, "mailraft_max_clients", facts->clients_max, "How many clients the config and ulimit -n allow.");
     put(out, "mailraft_connections_received_total", stats->connections, "Connections that clients have opened.");

@@ -5,8 +5,10 @@
 
 /**
  * @typedef {{id: number, state: string, lag?: number, round_trip_us?: number}} View
+ * @typedef {{database: number, budget_bytes: number, memory_bytes: number, keys: number, hits: number,
+ *     misses: number, evicted_keys: number}} CacheFigures
  * @typedef {{commit_index: number, memory_bytes: number, memory_bytes_max?: number, disk_bytes: number,
- *     free_bytes?: number, command_times: number[]}} Figures
+ *     free_bytes?: number, command_times: number[], caches?: CacheFigures[]}} Figures
  * @typedef {{at: number, role: string}} Change
  * @typedef {{id: number, answers: boolean, voter?: boolean, peer?: string, admin?: string, heard?: number,
  *     term?: number, figures?: Figures, roles?: Change[], role: string, view?: View}} Member
@@ -222,6 +224,13 @@ function showTiles(cluster) {
     ]);
 }
 
+/** @type {(cells: Record<string, Child>) => HTMLElement} */
+const row = cells => make('tr', '', ...Object.entries(cells).map(([label, content]) => {
+    const cell = make('td', '', content);
+    cell.dataset.label = label;
+    return cell;
+}));
+
 /** @type {(cluster: Cluster, member: Member) => HTMLElement} */
 function memberRow(cluster, member) {
     const {view, role} = member, figures = figuresOf(member), isLeader = member === leaderOf(cluster);
@@ -237,11 +246,25 @@ function memberRow(cluster, member) {
         'Memory': size(figures?.memory_bytes),
         'Disk free': size(figures?.free_bytes),
     };
-    return make('tr', '', ...Object.entries(cells).map(([label, content]) => {
-        const cell = make('td', '', content);
-        cell.dataset.label = label;
-        return cell;
-    }));
+    return row(cells);
+}
+
+/** Shows the leader's figures, because only a leader counts hits and misses.
+ * @type {(cluster: Cluster) => void} */
+function showCaches(cluster) {
+    const caches = leaderOf(cluster)?.figures?.caches ?? [];
+    byId('caches').hidden = caches.length === 0;
+    fill('cache-rows', caches.map(cache => row({
+        'Database': make('div', '', make('b', '', `Database ${cache.database}`),
+                         gauge(cache.memory_bytes, cache.budget_bytes)),
+        'Size': size(cache.memory_bytes),
+        'Budget': size(cache.budget_bytes),
+        'Keys': rounded(cache.keys),
+        'Hits': rounded(cache.hits),
+        'Misses': rounded(cache.misses),
+        'Hit rate': cache.hits + cache.misses > 0 ? `${rounded(100 * cache.hits / (cache.hits + cache.misses))}%` : '–',
+        'Evicted': rounded(cache.evicted_keys),
+    })));
 }
 
 // ---- The timeline ----
@@ -350,6 +373,7 @@ function show(cluster) {
     showSummary(cluster.summary.tone, cluster.summary.headline, cluster.summary.lines.map(line => [line]));
     showTiles(cluster);
     fill('members', cluster.members.map(member => memberRow(cluster, member)));
+    showCaches(cluster);
     showTimeline(cluster);
 }
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "admin/attention.h"
+#include "admin/cache_figures.h"
 #include "admin/json_fields.h"
 #include "admin/space.h"
 #include "base/clock.h"
@@ -159,6 +160,7 @@ static void put_figures(const void *context, const struct status *status, struct
     if (status->memory_bytes_max != UINT64_MAX)
         add_number(figures, "memory_bytes_max", client_stats_limit(facts.stats, status->memory_bytes_max));
     add_number(figures, "evictable_bytes", facts.stats->evictable_bytes);
+    cache_figures_add(figures, facts.stats);
     add_number(figures, "disk_bytes", status->vitals.log_bytes + status->snapshot.file_bytes);
     uint64_t free_bytes = space_bytes(facts.space);
     if (free_bytes != UINT64_MAX)

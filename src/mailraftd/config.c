@@ -1,5 +1,6 @@
 #include "mailraftd/config.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -9,6 +10,7 @@
 #include "config/address.h"
 #include "mailraftd/words.h"
 #include "raft/members/configuration.h"
+#include "store/eviction/budgets.h"
 #include "store/feature.h"
 #include "store/waiting/channels.h"
 
@@ -69,6 +71,7 @@ static const struct config_key TOP[] = {
     {"max_clients", KEY_WHOLE, TO(service.clients.connections_max), 1, CONFIG_CLIENTS_MAX, 10000},
     {"max_memory_bytes", KEY_SIZE, TO(node.memory_bytes_max), CONFIG_MIB, CONFIG_CACHE_BYTES_MAX},
     {"max_memory_policy", KEY_CHOICE, TO(service.sessions.first.policy), .choices = POLICY_NAMES},
+    {"cache_databases", KEY_TEXT, TO(cache_databases), 0, CONFIG_BUDGETS_MAX},
     {"present_as", KEY_CHOICE, TO(service.sessions.present_as), .choices = PRESENTATIONS},
     {"refuse_without_leader", KEY_FLAG, TO(service.sessions.refuse_without_leader)},
     {"list_all_clients", KEY_FLAG, TO(service.sessions.list_all_clients)},
@@ -241,20 +244,57 @@ static uint64_t buffer_bytes(const struct config *config)
            (uint64_t)config->node.members.count * config->service.sessions.flight_bytes_max;
 }
 
+static uint64_t beside_buffers(const struct config *config, uint64_t available)
+{
+    uint64_t buffers = buffer_bytes(config);
+    return available > buffers ? available - buffers : 0;
+}
+
 /* By default, the data may take two fifths of what the buffers leave. If clients keep setting and deleting values of
  * different sizes, the gaps between values take as much memory again. The last fifth is for large answers: it
  * is half of output_excess_max, beyond which reads wait (net/clients.h). The other half is for pops, which free as much
  * of the data as they add to the output. */
+static uint64_t usual_limit(const struct config *config, uint64_t available)
+{
+    return at_least(at_least(CONFIG_MIB, available / 8), beside_buffers(config, available) / 5 * 2);
+}
+
 bool config_fit_memory(struct config *config, uint64_t available)
 {
     size_t *max = &config->node.memory_bytes_max;
-    uint64_t buffers = buffer_bytes(config), rest = available > buffers ? available - buffers : 0;
-    uint64_t usual = at_least(at_least(CONFIG_MIB, available / 8), rest / 5 * 2);
+    uint64_t rest = beside_buffers(config, available), usual = usual_limit(config, available);
     if (*max == 0)
         *max = usual;
     config->service.sessions.memory_bytes_max = *max;
     config->service.clients.output_excess_max = *max;
     return *max <= at_least(usual, rest / 2) || *max + LARGE_VALUES_BYTES <= rest;
+}
+
+static bool check_budgets(const struct config *config, uint64_t limit, struct mailraft_error *err)
+{
+    uint64_t sum = budgets_sum(config->service.sessions.first.budgets);
+    return sum <= budgets_sum_max(limit) ||
+           error_raise(err, &CONFIG_ERROR,
+                       "cache_databases: the budgets take %" PRIu64 " bytes together, but may take only %" PRIu64
+                       ", which is three quarters of the %slimit of this node; lower them, or raise %s",
+                       sum, budgets_sum_max(limit), config->node.memory_bytes_max == 0 ? "default " : "",
+                       config->path != NULL ? "max_memory_bytes" : "maxmemory");
+}
+
+bool config_check_budgets(const struct config *config, uint64_t available, struct mailraft_error *err)
+{
+    size_t limit = config->node.memory_bytes_max;
+    return check_budgets(config, limit != 0 ? limit : usual_limit(config, available), err);
+}
+
+static bool set_budgets(struct json_object *object, struct config *config, struct mailraft_error *err)
+{
+    struct first_settings *first = &config->service.sessions.first;
+    first->has_budgets = json_object_object_get_ex(object, "cache_databases", NULL);
+    const char *mistake = budgets_read(text_from(config->cache_databases), first->budgets);
+    if (mistake != NULL)
+        return error_raise(err, &CONFIG_ERROR, "cache_databases: %s", mistake);
+    return config->node.memory_bytes_max == 0 || check_budgets(config, config->node.memory_bytes_max, err);
 }
 
 /* ---- The file ---- */
@@ -300,7 +340,8 @@ bool config_take(struct json_object *object, const char *path, raft_id id, struc
     config->service.sessions.first.has_events = json_object_object_get_ex(object, "keyspace_events", NULL);
     config->service.sessions.first.has_maxmemory = json_object_object_get_ex(object, "max_memory_bytes", NULL);
     config->service.sessions.first.has_policy = json_object_object_get_ex(object, "max_memory_policy", NULL);
-    return check_listen(config, err) && check_numbers(config, err) && check_events(config, err);
+    return check_listen(config, err) && check_numbers(config, err) && check_events(config, err) &&
+           set_budgets(object, config, err);
 }
 
 bool config_read(const char *path, raft_id id, struct config *config, struct mailraft_error *err)

@@ -11,6 +11,7 @@
 
 #define CONFIG_CLIENT_MS_MAX 3600000
 #define CONFIG_CLIENTS_MAX   1000000
+#define CONFIG_BUDGETS_MAX   500 /* bytes of the text of cache_databases */
 
 struct config {
     const char *path;          /* of its file; borrowed. NULL: it is that of a lone node (lone.h) */
@@ -21,6 +22,7 @@ struct config {
     int64_t busy_poll_us;            /* for pile_set_busy_poll() */
     bool trusted_network;            /* clients on other machines may be served even if a port is unprotected */
     bool reads_by_lease;             /* otherwise node.lease_us is 0 */
+    char cache_databases[CONFIG_BUDGETS_MAX + 1]; /* as it was written; service.sessions.first has the budgets */
     enum log_level log_level;
     struct config_paths paths; /* has the warning about paths */
 
@@ -46,6 +48,10 @@ void config_hide_secrets(struct json_object *object);
 /* Completes a config that was read: if it has no max_memory_bytes, chooses one that fits into the memory that this
  * process can have. Returns false if the config has one that does not fit. */
 bool config_fit_memory(struct config *config, uint64_t available);
+
+/* Refuses budgets that are too large for the limit that config_fit_memory() would choose. Reading a config checks them
+ * only against a max_memory_bytes that it names, because the reader may have other memory than the node. */
+bool config_check_budgets(const struct config *config, uint64_t available, struct mailraft_error *err);
 
 /* Returns whether other machines can reach a peer address, and need neither a certificate nor a secret there. */
 bool config_peers_exposed(const struct config *config);

@@ -100,6 +100,7 @@ static const struct directive DIRECTIVES[] = {
     TRANSLATED("maxmemory", TEXT, "0", "max_memory_bytes"),
     TRANSLATED("notify-keyspace-events", TEXT, NULL, "keyspace_events"),
     TRANSLATED("maxmemory-policy", TEXT, NULL, "max_memory_policy"),
+    TRANSLATED("cache-databases", WORDS, NULL, "cache_databases"), /* mailraft's own */
     REFUSED("import-mode", YES_NO, "no", "keys always expire. mailraft-move --follow holds the dates by itself"),
     WARNED("busy-reply-threshold lua-time-limit", NUMBER, "5000",
            "a script is undone after 5 seconds, unless a JSON config sets script_timeout_ms"),

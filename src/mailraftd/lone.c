@@ -375,6 +375,8 @@ static bool translate_data(struct translation *work)
         put(work, "debug_commands", json_object_new_boolean(true));
     if (memory[0] != '0' || strtoll(memory, NULL, 10) != 0)
         put(work, "max_memory_bytes", json_object_new_string(memory));
+    if (value_of(work, "cache-databases") != NULL)
+        put(work, "cache_databases", json_object_new_string(value_of(work, "cache-databases")));
     if (value_of(work, "notify-keyspace-events") != NULL)
         put(work, "keyspace_events", json_object_new_string(value_of(work, "notify-keyspace-events")));
     for (const struct given_directive *given = work->conf->first; given != NULL; given = given->next)

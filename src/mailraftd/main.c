@@ -222,6 +222,14 @@ static void fit_memory(struct config *config, const struct memory_limit *memory)
     config->node.warnings[1] = warning;
 }
 
+static bool check_budgets(const struct config *config, struct mailraft_error *err)
+{
+    struct memory_limit memory;
+    memory_limit_find("", &memory);
+    return config_check_budgets(config, memory.bytes, err) ||
+           (config->path != NULL && error_prefix(err, "%s", config->path));
+}
+
 /* Adds what the file does not say: facts about this process. */
 static void complete_config(struct config *config)
 {
@@ -303,6 +311,8 @@ static int serve_alone(const struct program_options *options, struct config *con
     if (options->print_config)
         return print_config(object);
     json_object_put(object);
+    if (!check_budgets(config, &err))
+        return die_of(&err);
     if (options->check)
         return credentials_check(config, &err) ? check(config, options->path != NULL ? options->path : "flags")
                                                : die_of(&err);
@@ -358,12 +368,13 @@ int main(int count, char **arguments)
     if (config.paths.warning[0] != '\0' && (options.check || options.restore != NULL || options.force_new_cluster))
         fprintf(stderr, "mailraftd: warning: %s\n", config.paths.warning); /* there is no state log */
     if (options.check)
-        return credentials_check(&config, &err) ? check(&config, options.path) : die_of(&err);
+        return check_budgets(&config, &err) && credentials_check(&config, &err) ? check(&config, options.path)
+                                                                                : die_of(&err);
     config.node.rejoin_empty = options.rejoin_empty;
     if (options.restore != NULL || options.force_new_cluster) {
         complete_config(&config);
         bool only_plans = options.force_new_cluster && !options.yes;
         return new_cluster(&config, options.restore, only_plans, &err) ? end_of_answer() : die_of(&err);
     }
-    return serve(&config);
+    return check_budgets(&config, &err) ? serve(&config) : die_of(&err);
 }

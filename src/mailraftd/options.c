@@ -38,6 +38,7 @@ const char OPTIONS_USAGE[] =
     "A lone node serves 127.0.0.1:6379, and keeps its data in the folder mailraft-data. The usual directives are\n"
     "--port, --bind, --dir, --requirepass, --maxmemory, --unixsocket, --tls-port and --daemonize. The password may\n"
     "also be in $MAILRAFT_PASSWORD, or in the file $MAILRAFT_PASSWORD_FILE.\n"
+    "--cache-databases 1=512mb makes database 1 a cache of that size, which evicts only its own keys.\n"
     "\n"
     "Options of --backup:\n"
     "  --node HOST:PORT      the node's address for clients\n"

@@ -133,6 +133,8 @@ static int run_node(struct config *config, const char *folder, const struct addr
     clients->port = (struct tls_port){.tls = NULL};
     config->service.sessions.first.has_events = false;
     config->service.sessions.first.has_policy = false; /* a dump that does not fit must fail */
+    config->service.sessions.first.has_budgets = false;
+    memset(config->service.sessions.first.budgets, 0, sizeof config->service.sessions.first.budgets);
     secret_set_all(config->service.sessions.password, (const char *[]){password->text}, 1);
     unsetenv("NOTIFY_SOCKET");
     return freopen("/dev/null", "w", stdout) != NULL ? run(config) : 1;

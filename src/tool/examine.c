@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "admin/attention.h"
+#include "admin/cache_figures.h"
 #include "tool/roster.h"
 
 /* A survey takes at most a second. But a node that does not know its users lets the command wait for a leader. */
@@ -47,6 +48,7 @@ static void add_viewer(struct json_object *member, const struct json_object *ros
         add_number(figures, "evictable_bytes", info_number(info, "\nmem_evictable:"));
         add_number(figures, "memory_bytes_max", info_number(info, "\nmaxmemory:"));
     }
+    cache_figures_add_from_info(figures, info);
     JSON_FOR_EACH (line, roster) {
         struct json_object *view = add_item(views), *round_trip = field_at(line, "round_trip_ms");
         copy_field(view, line, "id");

@@ -54,10 +54,11 @@ static void add_unseen(struct json_object *list, const struct json_object *surve
 static void fill_result(struct json_object *result, const struct json_object *survey)
 {
     const struct json_object *summary = field_at(survey, "summary"), *members = field_at(survey, "members");
+    const struct json_object *leader = item_of(members, number_at(survey, "leader"));
     keep(result, "cluster", survey, "cluster");
     keep(result, "asked", survey, "id");
     keep(result, "leader", survey, "leader");
-    keep(result, "term", item_of(members, number_at(survey, "leader")), "term");
+    keep(result, "term", leader, "term");
     keep(result, "health", summary, "tone");
     keep(result, "headline", summary, "headline");
     keep(result, "details", summary, "lines");
@@ -69,6 +70,7 @@ static void fill_result(struct json_object *result, const struct json_object *su
     struct json_object *list = add_list(result, "members");
     JSON_FOR_EACH (member, members)
         add_member(list, member);
+    keep(result, "caches", field_at(leader, "figures"), "caches");
 }
 
 /* ---- Printing ---- */
@@ -96,6 +98,25 @@ static void print_members(struct tool *tool)
                  plain_cell(row, "lag"), round_trip, size_cell(row, "memory_bytes", memory),
                  size_cell(row, "free_disk_bytes", disk), plain_cell(row, "version"), plain_cell(row, "client"),
                  field_at(row, "change") != NULL ? ", " : "", text_at(row, "change"));
+    }
+#undef ROW
+}
+
+static void print_caches(struct tool *tool)
+{
+#define ROW "%-5s %10s %10s %11s %13s %13s %9s %13s"
+    const struct json_object *caches = field_at(tool->result, "caches");
+    if (item_at(caches, 0) != NULL)
+        tool_say(tool, "\n" ROW, "CACHE", "SIZE", "BUDGET", "KEYS", "HITS", "MISSES", "HIT RATE", "EVICTED");
+    JSON_FOR_EACH (row, caches) {
+        char name[CELL_MAX], rate[CELL_MAX] = "-", size[SIZE_TEXT_MAX], budget[SIZE_TEXT_MAX];
+        double hits = (double)number_at(row, "hits"), reads = hits + (double)number_at(row, "misses");
+        snprintf(name, sizeof name, "db%" PRId64, number_at(row, "database"));
+        if (reads > 0)
+            snprintf(rate, sizeof rate, "%.1f%%", 100 * hits / reads);
+        tool_say(tool, ROW, name, size_cell(row, "memory_bytes", size), size_cell(row, "budget_bytes", budget),
+                 plain_cell(row, "keys"), plain_cell(row, "hits"), plain_cell(row, "misses"), rate,
+                 plain_cell(row, "evicted_keys"));
     }
 #undef ROW
 }
@@ -133,6 +154,7 @@ static int run_status(struct tool *tool)
     JSON_FOR_EACH (line, field_at(result, "unseen"))
         tool_say(tool, "Not seen: %s", json_object_get_string(line));
     print_members(tool);
+    print_caches(tool);
     const char *health = text_at(result, "health");
     return strcmp(health, "good") == 0 ? TOOL_DONE : strcmp(health, "unknown") == 0 ? TOOL_UNKNOWN : TOOL_ATTENTION;
 }

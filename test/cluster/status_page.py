@@ -225,6 +225,26 @@ def check_looks(browser):
     assert "hidden-" not in browser.value("JSON.stringify(newest)")
 
 
+def watch_a_cache(browser, cluster, home):
+    """Ends without a cache, as it has begun."""
+    def is_shown():
+        return browser.value("document.querySelector('#caches').offsetHeight > 0")
+    assert not is_shown()
+    with redis.Redis.from_url(f"redis://{cluster.members[home]['client']}/1") as cache:
+        cache.config_set("cache-databases", "1=1mb 2=4mb")
+        for i in range(30):
+            cache.set(f"hidden-{i}", "x" * 50000)
+        cache.set("hidden-hit", 1)
+        cache.mget("hidden-hit", "hidden-hit", "hidden-hit", "hidden-miss")
+        browser.expect("#caches td", r"^Database 1\|[\d.,]+ .iB\|1 MiB\|\d+\|3\|1\|75%\|[1-9]\d*\|"
+                                     r"Database 2\|[\d.,]+ .?i?B\|4 MiB\|0\|0\|0\|–\|0$")
+        assert is_shown()
+        browser.picture("caches")
+        browser.picture("phone-caches", 375)
+        cache.config_set("cache-databases", "")
+    wait_for(lambda: not is_shown(), lambda: "a page without caches")
+
+
 def lose_the_node(browser, cluster, home):
     cluster.type(f"kill {home}")
     browser.expect("#summary", f"This page has lost node {home}")
@@ -279,6 +299,7 @@ def main():
         home, leader = open_at_a_follower(browser, cluster)
         choose_elections(browser, watch_a_failover(browser, cluster, home, leader))
         check_looks(browser)
+        watch_a_cache(browser, cluster, home)
         lose_the_node(browser, cluster, home)
         show_markup_as_text(browser)
         check_conduct(browser, cluster.members[home]["admin"])

@@ -77,6 +77,21 @@ Test(pages, metrics_show_the_history_if_there_is_one)
     check_page(page_metrics, 200, "\nmailraft_history_seconds 770");
 }
 
+Test(pages, metrics_show_the_databases_that_have_a_budget)
+{
+    stats.caches[0].bytes = 9;
+    check_page(page_metrics, 200, "\nmailraft_evicted_keys_total 0\n# HELP mailraft_connected_clients");
+    stats.caches[1] =
+        (struct cache_stats){.budget_bytes = 1, .bytes = 2, .keys = 3, .hits = 4, .misses = 5, .evicted_keys = 6};
+    stats.caches[15].budget_bytes = 7;
+    check_page(page_metrics, 200, "_budget_bytes{db=\"1\"} 1\nmailraft_cache_budget_bytes{db=\"15\"} 7\n");
+    check_page(page_metrics, 200, "gauge\nmailraft_cache_used_bytes{db=\"1\"} 2\n");
+    check_page(page_metrics, 200, "gauge\nmailraft_cache_keys{db=\"1\"} 3\n");
+    check_page(page_metrics, 200, "counter\nmailraft_cache_hits_total{db=\"1\"} 4\n");
+    check_page(page_metrics, 200, "counter\nmailraft_cache_misses_total{db=\"1\"} 5\n");
+    check_page(page_metrics, 200, "counter\nmailraft_cache_evicted_keys_total{db=\"1\"} 6\n");
+}
+
 Test(pages, a_node_without_a_leader_reports_only_the_unfit_members)
 {
     status = (struct status){.view = 1, .role = "CANDIDATE", .member_count = 3};

@@ -134,6 +134,28 @@ Test(config, a_limit_that_is_too_high_for_the_node_is_noticed)
     cr_assert_eq(memory_of(WITH(",'max_memory_bytes':70000000000"), 64 * 1024 * MIB, false), 70000000000);
 }
 
+Test(config, budgets_are_declared_only_if_the_config_names_them)
+{
+    const struct first_settings *first = &read_good(WITH(""), 0)->service.sessions.first;
+    cr_assert_not(first->has_budgets);
+    first = &read_good(WITH(",'cache_databases':''"), 0)->service.sessions.first;
+    cr_assert(first->has_budgets);
+    cr_assert_arr_eq(first->budgets, (uint64_t[DATABASE_COUNT]){0}, sizeof first->budgets);
+    first = &read_good(WITH(",'cache_databases':'1=2mb 15=1mb','max_memory_bytes':'4mb'"), 0)->service.sessions.first;
+    const uint64_t expected[DATABASE_COUNT] = {[1] = 2 * MIB, [15] = MIB};
+    cr_assert(first->has_budgets);
+    cr_assert_arr_eq(first->budgets, expected, sizeof expected);
+}
+
+Test(config, budgets_may_take_three_quarters_of_the_default_limit)
+{
+    struct mailraft_error err = {0};
+    const struct config *config = read_good(WITH(",'cache_databases':'1=24mb'"), 0);
+    cr_assert(config_check_budgets(config, 256 * MIB, &err), "%s", err.message);
+    cr_assert_not(config_check_budgets(config, 255 * MIB, &err));
+    cr_assert_not_null(strstr(err.message, "three quarters of the default limit"), "%s", err.message);
+}
+
 Test(config, every_setting_is_taken)
 {
     struct config *config = read_good(
