@@ -15,6 +15,7 @@
 #include "redis/waiting/monitor.h"
 #include "redis/queue/precedence.h"
 #include "redis/queue/queue.h"
+#include "redis/queue/throttle.h"
 #include "redis/statistics/statistics.h"
 #include "redis/waiting/subscriptions.h"
 #include "redis/waiting/tracking.h"
@@ -243,7 +244,7 @@ static bool may_read(struct session *session)
         return false;
     }
     bool has_turn = session->has_turn || TAILQ_EMPTY(&sessions->waiting);
-    if (!has_turn || sessions->counted >= sessions->settings.flight_bytes_max) {
+    if (!has_turn || throttle_counted(sessions) >= sessions->settings.flight_bytes_max) {
         pause(session);
         session->has_turn = false;
         stand_in(session, &sessions->waiting);

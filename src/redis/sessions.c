@@ -171,7 +171,7 @@ static void let_gather(struct sessions *sessions)
 /* Lets sessions go on that wait for room for their requests. */
 static void let_go_on(struct sessions *sessions)
 {
-    give_turns(&sessions->waiting, sessions->counted, sessions->settings.flight_bytes_max);
+    give_turns(&sessions->waiting, throttle_counted(sessions), sessions->settings.flight_bytes_max);
 }
 
 /* ---- Clients ---- */
@@ -413,6 +413,8 @@ static void gathered(void *context)
     if (precedence_has_moved(sessions))
         send_held(sessions);
     throttle_go_on(sessions);
+    if (sessions->throttled_bytes > 0)
+        let_go_on(sessions);
     evictor_check(sessions);
     errands_send(sessions);
     convoy_send(sessions);

@@ -191,17 +191,17 @@ Test(evictions, writes_to_a_full_cache_wait_in_their_order_while_other_databases
         caller_say(client, "INCR mailraft-move:count");
     }
     sim_run_us(sim, 5 * MS);
+    int64_t began_us = sim_now_us(sim);
     for (int i = 0; i < 100; i++)
         caller_say(admin, "SET job%d %0400d", i, i);
     while (caller_waits(admin) > 0)
         cr_assert_str_eq(caller_wait(admin), "OK");
-    int waiting = 0;
+    int64_t others_us = sim_now_us(sim) - began_us;
     for (int i = 1; i <= 100; i++) {
-        waiting += !caller_has_answer(client);
         cr_assert_str_eq(caller_wait(client), "OK");
         cr_assert_eq(atoi(caller_wait(client)), i);
     }
-    cr_assert_gt(waiting, 20, "the writes to database 0 have waited for the cache");
+    cr_assert_lt(5 * others_us, sim_now_us(sim) - began_us, "the writes to database 0 have waited for the cache");
 }
 
 Test(evictions, keys_that_were_read_often_stay_in_a_cache_after_a_failover)

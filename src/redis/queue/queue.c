@@ -159,6 +159,7 @@ static void release(const struct exchange *exchange)
     struct session *session = exchange->session;
     if (session->queue.unsent != exchange)
         return;
+    throttle_release(session);
     struct exchange *next = STAILQ_NEXT(exchange, in_queue);
     while (next != NULL && next->state != EXCHANGE_HELD)
         next = STAILQ_NEXT(next, in_queue);
@@ -400,7 +401,7 @@ static void send_answer(struct session *session, bool silent, struct mailraft_bu
 bool queue_is_full(const struct session *session)
 {
     return session->blocking != NULL || session->queue.exchange_count >= EXCHANGES_MAX ||
-           session->queue.counted >= COUNTED_MAX;
+           session->queue.counted >= COUNTED_MAX || session->queue.throttled_bytes > 0;
 }
 
 static void read_on(struct session *session)

@@ -139,6 +139,7 @@ struct queue_state {
     uint64_t last_number;    /* of the newest exchange */
     size_t exchange_count;
     size_t counted;                   /* bytes of all its exchanges */
+    size_t throttled_bytes;           /* `counted` when a throttle last held `unsent`; 0: none holds it */
     size_t kept_bytes, message_bytes; /* the parts of this that are answers and messages */
     int64_t script_due_us;            /* the script that was sent last may run until this time */
 };
@@ -407,6 +408,7 @@ struct sessions {
     struct convoy convoy;
     struct memory_view memory; /* see throttle_memory() */
     struct throttle throttles[POOL_COUNT];
+    size_t throttled_bytes;   /* of all sessions */
     int64_t throttle_us;      /* when to look for room again; 0: no throttle holds */
     struct slots flights;     /* of struct flight; a request carries its number, and the reply repeats it */
     size_t counted;           /* bytes of all exchanges and flights; clients are not read from at flight_bytes_max */

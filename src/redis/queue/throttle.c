@@ -50,6 +50,12 @@ static bool has_room(struct sessions *sessions, size_t number)
     return is_in_vain && throttle->flight_bytes <= slack;
 }
 
+static void set_throttled(struct session *session, size_t bytes)
+{
+    session->sessions->throttled_bytes += bytes - session->queue.throttled_bytes;
+    session->queue.throttled_bytes = bytes;
+}
+
 bool throttle_admit(struct exchange *exchange)
 {
     struct sessions *sessions = exchange->session->sessions;
@@ -59,6 +65,7 @@ bool throttle_admit(struct exchange *exchange)
     if (throttle->holds || !has_room(sessions, exchange->pool)) {
         throttle->holds = true;
         sessions->throttle_us = clock_now_us() + LOOK_US;
+        set_throttled(exchange->session, exchange->session->queue.counted);
         return false;
     }
     exchange->growth_bytes = exchange->bytes.size + KEY_BYTES;
@@ -70,6 +77,18 @@ void throttle_land(struct exchange *exchange)
 {
     exchange->session->sessions->throttles[exchange->pool].flight_bytes -= exchange->growth_bytes;
     exchange->growth_bytes = 0;
+}
+
+void throttle_release(struct session *session)
+{
+    set_throttled(session, 0);
+}
+
+size_t throttle_counted(const struct sessions *sessions)
+{
+    size_t most = sessions->settings.flight_bytes_max;
+    size_t spared = sessions->throttled_bytes < most ? sessions->throttled_bytes : most;
+    return sessions->counted > spared ? sessions->counted - spared : 0;
 }
 
 /* Opens the throttles whose pools have room. Returns whether there are any. */

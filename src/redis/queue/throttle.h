@@ -7,6 +7,8 @@
  *
  * Patience:  if the data stay too large, the limit was lowered, nothing can be evicted, or this node is behind. Writes
  *            then go on, with only the slack in flight.
+ * Room:      a session that is held is not read from. Its requests do not count against flight_bytes_max, until they
+ *            take as much again. Otherwise a flood would keep the node from reading any other client.
  * Fairness:  once a request waits, the sessions take turns.
  * Threads:   the clients' thread. */
 #ifndef REDIS_THROTTLE_H
@@ -20,6 +22,10 @@ const struct memory_view *throttle_memory(struct sessions *sessions);
 /* Returns whether an exchange may be sent now. If so, it counts as in flight until throttle_land(). */
 bool throttle_admit(struct exchange *exchange);
 void throttle_land(struct exchange *exchange);
+void throttle_release(struct session *session); /* its first held request is sent or answered */
+
+/* Returns the bytes that count against flight_bytes_max. */
+size_t throttle_counted(const struct sessions *sessions);
 
 void throttle_go_on(struct sessions *sessions); /* sends what has room now; at the end of a round */
 int64_t throttle_due_us(const struct sessions *sessions);
