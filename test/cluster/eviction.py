@@ -444,4 +444,5 @@ def a_policy_acts_only_after_a_whole_dump_is_taken_over():
     stop(node)
 
 
-main(globals())
+if __name__ == "__main__":
+    main(globals())

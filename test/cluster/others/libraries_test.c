@@ -487,4 +487,130 @@ Test(libraries, an_imitation_of_spring_session_hears_of_each_expiry_once_through
     run_jobs(&NODE, "ioredis", JOBS, EXACTLY_ONCE);
 }
 
+/* ---- Jobs beside a cache ----
+ *
+ * BullMQ and Sidekiq work in database 0, as above. All the time, django-redis floods database 1 through the workers'
+ * node (cluster/clients/flood.py). Both libraries write their warning about eviction to their standard error, like any
+ * error. So end_role() would notice it. */
+
+#define MEMORY_BYTES   (8 << 20)
+#define BUDGET_BYTES   (4 << 20)
+#define JOBS_PER_ROUND 200
+
+static const struct queue_library {
+    const struct language *language;
+    const char *name, *warning;
+} QUEUES[] = {
+    {&NODE, "bullmq", "Eviction policy is allkeys-lru"},
+    {&RUBY, "ruby-sidekiq", "will evict Sidekiq data"},
+};
+
+#define QUEUE_COUNT (sizeof QUEUES / sizeof QUEUES[0])
+
+static struct cluster *start_with_budget(int count)
+{
+    char settings[256];
+    for (size_t i = 0; i < QUEUE_COUNT; i++)
+        skip_without(QUEUES[i].language, QUEUES[i].name);
+    snprintf(settings, sizeof settings, STEADY ",\"client_timeout_ms\":60000,\"max_memory_bytes\":%d", MEMORY_BYTES);
+    struct cluster *cluster = serving_start(count, settings);
+    assert_answer_of(cluster, 1, "OK", "CONFIG SET cache-databases 1=%d", BUDGET_BYTES);
+    return cluster;
+}
+
+/* Returns a figure of database 1 from a node's INFO. */
+static uint64_t cache_figure(struct cluster *cluster, int id, const char *name)
+{
+    redisContext *context = serving_connect(cluster, id);
+    redisReply *info = redisCommand(context, "INFO memory");
+    cr_assert(info != NULL && info->type == REDIS_REPLY_STRING);
+    const char *line = strstr(info->str, "cache_db1:"), *figure = line != NULL ? strstr(line, name) : NULL;
+    cr_assert_not_null(figure, "%s", info->str);
+    uint64_t number = strtoull(figure + strlen(name), NULL, 10);
+    freeReplyObject(info);
+    redisFree(context);
+    return number;
+}
+
+static bool caches_are_within_budget(struct cluster *cluster, void *context)
+{
+    (void)context;
+    for (int id = 1; id <= cluster->count; id++)
+        if (cache_figure(cluster, id, "evicted=") == 0 || cache_figure(cluster, id, "used=") > BUDGET_BYTES)
+            return false;
+    return true;
+}
+
+/* Waits until the flood has stored this many bytes since its start. */
+static void await_flood(struct process *flood, long bytes)
+{
+    for (long stored = 0; stored < bytes;)
+        cr_assert_eq(sscanf(process_expect(flood, "stored "), "stored %ld", &stored), 1);
+}
+
+/* Lets all queues advance together, and leaves their producers busy. */
+static void await_queues(struct jobs *queues, struct cluster *cluster, int count)
+{
+    while (queues[0].finished < count || queues[1].finished < count) {
+        struct jobs *slower = &queues[queues[1].finished < queues[0].finished];
+        await_jobs(slower, cluster, slower->finished + 1);
+    }
+    for (size_t i = 0; i < QUEUE_COUNT; i++)
+        order_jobs(&queues[i]);
+}
+
+Test(libraries, bullmq_and_sidekiq_do_each_job_once_beside_a_flooded_cache_through_three_failovers)
+{
+    static struct jobs queues[QUEUE_COUNT];
+    struct process flood = {0};
+    int victim = 3, count = (KILLS + 1) * JOBS_PER_ROUND;
+    skip_without(&PYTHON, "django_redis");
+    struct cluster *cluster = start_with_budget(3);
+    start_client(&flood, "flood", &PYTHON, SOURCES "flood.py", "django_redis", cluster_node(cluster, 1), NULL, NULL);
+    for (size_t i = 0; i < QUEUE_COUNT; i++) {
+        const struct queue_library *library = &QUEUES[i];
+        queues[i] = (struct jobs){.promise = EXACTLY_ONCE, .count = count};
+        start_role(&queues[i].worker, "worker", library->language, library->name, cluster_node(cluster, 1),
+                   EXACTLY_ONCE);
+        start_role(&queues[i].producer, "producer", library->language, library->name, cluster_node(cluster, 2),
+                   EXACTLY_ONCE);
+    }
+    for (int round = 1; round <= KILLS; round++) {
+        cluster_wait(cluster, "a transfer", takes_the_lead, &victim);
+        await_flood(&flood, (long)round * MEMORY_BYTES);
+        await_queues(queues, cluster, round * JOBS_PER_ROUND);
+        cluster_kill(cluster, victim);
+        cluster_settle(cluster);
+        cluster_start_node(cluster, victim, NULL);
+    }
+    await_queues(queues, cluster, count);
+    for (struct jobs *jobs = queues; jobs < queues + QUEUE_COUNT; jobs++) {
+        end_role(&jobs->producer, EXACTLY_ONCE);
+        end_role(&jobs->worker, EXACTLY_ONCE);
+        count_jobs(jobs);
+        process_fini(&jobs->producer);
+        process_fini(&jobs->worker);
+    }
+    end_role(&flood, EXACTLY_ONCE);
+    process_fini(&flood);
+    cluster_settle(cluster);
+    serving_await_applied(cluster);
+    cluster_wait(cluster, "evictions down to the budget", caches_are_within_budget, NULL);
+    cr_assert_gt(cache_figure(cluster, 1, "used="), BUDGET_BYTES / 2);
+    cluster_free(cluster);
+}
+
+Test(libraries, bullmq_and_sidekiq_warn_if_their_own_database_evicts)
+{
+    struct cluster *cluster = start_with_budget(1);
+    assert_answer_of(cluster, 1, "OK", "CONFIG SET maxmemory-policy allkeys-lru");
+    for (const struct queue_library *library = QUEUES; library < QUEUES + QUEUE_COUNT; library++) {
+        struct process worker = {0};
+        start_role(&worker, "worker", library->language, library->name, cluster_node(cluster, 1), EXACTLY_ONCE);
+        process_expect_error(&worker, library->warning);
+        process_fini(&worker);
+    }
+    cluster_free(cluster);
+}
+
 #endif

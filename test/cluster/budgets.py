@@ -1,0 +1,327 @@
+"""budgets.py TEST - tests of databases with a budget (cache-databases). It is run as lone.py is."""
+import contextlib
+import re
+import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import redis
+
+from eviction import (VALUE, await_agreement, configure, error_of, flood, follower, kill, leader, member, metric,
+                      nodes, policy_of, run_nodes)
+from lone import MAILRAFT, WAIT_S, client, main, meaning, refused, start, stop, wait_for
+from slips import tool
+
+LIMIT = 8 << 20
+BUDGET = 1 << 20
+
+
+# ---- Tools ----
+
+def figures(server, database=1):
+    return server.info("memory")[f"cache_db{database}"]
+
+
+def settled(server):
+    """Waits until database 1 is within its limit. Returns its figures."""
+    server.dbsize()  # unlike INFO, this waits until the node has applied its log
+    wait_for("the evictions", lambda: (cache := figures(server))["used"] <= cache["limit"])
+    return figures(server)
+
+
+def budgets_of(server):
+    return server.config_get("cache-databases")["cache-databases"]
+
+
+def start_cluster(budget=BUDGET, limit=LIMIT):
+    configure(3, max_memory_bytes=limit)
+    run_nodes(1, 2, 3)
+    assert member(1).config_set("cache-databases", f"1={budget}")
+    await_agreement()
+
+
+def start_alone(budget=BUDGET):
+    node = start("--maxmemory", str(LIMIT))
+    assert client().dbsize() == 0 and client().config_set("cache-databases", f"1={budget}")
+    return node
+
+
+@contextlib.contextmanager
+def flooding(id):
+    """Floods database 1 at a node with two connections. The block begins when the cache evicts."""
+    def work():
+        while not ended.is_set():
+            flood(member(id, db=1), 2000)
+
+    ended = threading.Event()
+    with ThreadPoolExecutor() as pool:
+        floods = [pool.submit(work) for _ in range(2)]
+        try:
+            wait_for("an eviction", lambda: figures(member(id))["evicted"] > 0)
+            yield
+        finally:
+            ended.set()
+    assert [each.result() for each in floods] == [None, None]
+
+
+def await_turnover(server, meanwhile):
+    """Calls a function again and again, until the cache has evicted ten times as many keys as it can hold."""
+    goal = figures(server)["evicted"] + 10 * BUDGET // len(VALUE)
+    errors = []
+
+    def has_turned_over():
+        try:
+            meanwhile()
+        except redis.RedisError as error:  # wait_for() would hide it
+            errors.append(error)
+        return errors or figures(server)["evicted"] >= goal
+
+    wait_for("the flood", has_turned_over)
+    assert not errors, errors
+
+
+# ---- Settings ----
+
+def a_wrong_or_too_large_budget_is_refused_and_changes_nothing():
+    start_cluster()
+    server = member(follower())
+    for value, words in [("1", "DATABASE=SIZE"), ("512mb", "DATABASE=SIZE"), ("16=1mb", "0 to 15"),
+                         ("-1=1mb", "0 to 15"), ("=1mb", "0 to 15"), ("1=", "size"), ("1=0", "size"),
+                         ("1=-1", "size"), ("1=much", "size"), (f"1={1 << 64}", "size"), ("2=1mb 3=x", "size"),
+                         ("1=1mb 1=2mb", "twice"), (f"1={LIMIT * 3 // 4 + 1}", "three quarters"),
+                         ("1=4mb 2=3mb", "three quarters")]:
+        error = error_of(server.execute_command, "CONFIG SET maxmemory-policy volatile-ttl cache-databases", value)
+        assert words in error, (value, error)
+    await_agreement()
+    for id in nodes:
+        assert budgets_of(member(id)) == f"1={BUDGET}" and policy_of(member(id)) == "noeviction"
+    assert server.config_set("cache-databases", "15=2mb 1=4MB")
+    assert budgets_of(server) == f"1={4 << 20} 15={2 << 20}"
+    assert server.config_set("cache-databases", "") and budgets_of(server) == ""
+    assert "cache_db1" not in server.info("memory") and "OOM" in error_of(flood, member(leader(), db=1), 10000)
+    kill(*nodes)
+
+
+def each_database_shows_its_own_policy_and_a_cache_cannot_set_that_of_the_others():
+    node = start_alone()
+    jobs, cache = client(), client(db=1)
+    for policy in "noeviction", "volatile-ttl":
+        assert jobs.config_set("maxmemory-policy", policy)
+        assert policy_of(cache) == cache.info()["maxmemory_policy"] == "allkeys-lfu"
+        assert "budget" in error_of(cache.config_set, "maxmemory-policy", "allkeys-lfu")
+        assert policy_of(jobs) == jobs.info()["maxmemory_policy"] == policy_of(client(db=2)) == policy
+    assert cache.config_set("cache-databases", "") and policy_of(cache) == "volatile-ttl"
+    stop(node)
+
+
+def budgets_are_taken_from_flags_and_files():
+    assert meaning("--cache-databases", "1=1mb 2=2mb") == meaning("-", text='cache-databases "1=1mb 2=2mb"')
+    refused(2, "0 to 15", "--cache-databases", "16=1mb")
+    refused(2, "three quarters", "--maxmemory", "8mb", "--cache-databases", "1=7mb")
+    configure(3, max_memory_bytes=LIMIT, cache_databases="1=much")
+    refused(2, "cache_databases", "1.json")
+    configure(3, max_memory_bytes=LIMIT, cache_databases="1=1mb")
+    run_nodes(1, 2, 3)
+    flood(member(follower(), db=1), 10000)
+    await_agreement()
+    assert all(settled(member(id))["budget"] == BUDGET for id in nodes)
+    kill(*nodes)
+
+
+def a_restart_keeps_the_budgets_of_a_client_unless_the_config_has_changed():
+    def restart(*flags):
+        stop(node)
+        restarted = start("--maxmemory", str(LIMIT), *flags)
+        client().dbsize()  # unlike CONFIG GET, this waits until the node has applied its log
+        return restarted
+
+    node = start("--maxmemory", str(LIMIT), "--cache-databases", "1=1mb")
+    flood(client(db=1))
+    evicted = settled(client())["evicted"]
+    assert budgets_of(client()) == f"1={BUDGET}" and client().config_set("cache-databases", "1=2mb")
+    node = restart("--cache-databases", "1=1mb")
+    assert budgets_of(client()) == f"1={2 << 20}" and figures(client())["evicted"] >= evicted > 0
+    node = restart("--cache-databases", "1=3mb")
+    assert budgets_of(client()) == f"1={3 << 20}"
+    node = restart()
+    assert budgets_of(client()) == "" and "OOM" in error_of(flood, client(db=1), 10000)
+    stop(node)
+
+
+def a_much_lowered_budget_is_reached_while_clients_are_served():
+    start_cluster(48 << 20, 64 << 20)
+    cache, jobs = member(follower(), db=1), member(follower())
+    for batch in range(20):
+        cache.eval("for i = 1, 5000 do redis.call('SET', ARGV[1] .. ':' .. i, i) end", 0, batch)
+    assert figures(cache)["evicted"] == 0
+    pipeline = jobs.pipeline(transaction=False)
+    pipeline.config_set("cache-databases", "1=256kb").rpush("jobs", "first").info("memory")
+    assert pipeline.execute()[-1]["cache_db1"]["used"] > BUDGET, "the job has waited for all evictions"
+    assert cache.set("page", VALUE) and cache.get("page") == VALUE
+    now = settled(cache)
+    assert now["budget"] == 256 << 10 and now["used"] > 0.8 * now["budget"], now
+    await_agreement()
+    assert jobs.lrange("jobs", 0, -1) == ["first"] and figures(cache)["evicted"] + cache.dbsize() == 100001
+    kill(*nodes)
+
+
+# ---- What a cache keeps ----
+
+def store_hot_keys():
+    """Writes keys that are older than all others in the cache. Returns those that get many reads, and the others."""
+    hot, cold = ([f"{kind}:{i}" for i in range(50)] for kind in ("hot", "cold"))
+    member(leader(), db=1).mset(dict.fromkeys(hot + cold, VALUE))
+    return hot, cold
+
+
+def read_often(server, keys):
+    pipeline = server.pipeline(transaction=False)
+    for key in keys * 20:
+        pipeline.get(key)
+    return pipeline.execute()
+
+
+def keys_that_are_read_often_at_a_follower_stay_through_a_flood():
+    start_cluster()
+    hot, cold = store_hot_keys()
+    reader, writer = member(follower(), db=1), member(leader(), db=1)
+    for _ in range(30):
+        assert all(read_often(reader, hot))
+        flood(writer, 200)
+    assert reader.exists(*hot) == len(hot)
+    assert reader.exists(*cold) < len(cold) / 2
+    kill(*nodes)
+
+
+def keys_that_were_read_often_stay_through_a_flood_after_a_failover():
+    def last_index():
+        return member(former).info("raft")["raft_last_index"]
+
+    start_cluster()
+    hot, cold = store_hot_keys()
+    former, reader = leader(), member(follower(), db=1)
+    for _ in range(3):
+        before = last_index()
+        assert all(read_often(reader, hot))
+        wait_for("a sample of the uses in the log", lambda before=before: last_index() > before)
+    await_agreement()
+    kill(former)
+    cache = member(leader(), db=1)
+    for _ in range(15):
+        flood(cache, 200)
+    assert cache.exists(*hot) == len(hot)
+    assert cache.exists(*cold) < len(cold) / 2
+    kill(*nodes)
+
+
+def a_value_that_is_larger_than_the_budget_is_refused():
+    node = start_alone()
+    cache, large = client(db=1), "v" * (BUDGET + 1)
+    assert cache.set("text", "short") and cache.rpush("list", "short")
+    for write, key in (cache.set, "new"), (cache.set, "text"), (cache.append, "text"), (cache.rpush, "list"):
+        assert "OOM" in error_of(write, key, large)
+    assert "OOM" in error_of(cache.setrange, "text", BUDGET, "v")
+    assert cache.mget("new", "text") == [None, "short"] and cache.lrange("list", 0, -1) == ["short"]
+    assert figures(cache)["evicted"] == 0 and client().set("new", large)
+    flood(cache)
+    assert cache.set("half", large[:BUDGET // 2]) and settled(cache)["used"] <= BUDGET
+    stop(node)
+
+
+# ---- The other clients ----
+
+def a_pipeline_that_floods_a_cache_keeps_its_order_while_other_connections_go_on():
+    def send_pipeline():
+        """Each write to the cache is followed by one to database 0 and by a read, which have no need to wait."""
+        pipeline = member(id).pipeline(transaction=False)
+        for i in range(count):
+            pipeline.select(1).set(f"page:{i}", VALUE * 4).copy(f"page:{i}", "last", destination_db=2, replace=True)
+            pipeline.select(0).incr("pages").get("pages")
+        return pipeline.execute()
+
+    start_cluster()
+    count, id = 3000, follower()
+    other, seen = member(id), set()
+    with ThreadPoolExecutor() as pool:
+        sent = pool.submit(send_pipeline)
+        while not sent.done():
+            seen.add(int(other.pipeline().incr("jobs").get("pages").execute()[1] or 0))
+    assert sent.result() == [answer for i in range(1, count + 1) for answer in (True, True, True, True, i, str(i))]
+    assert len({pages for pages in seen if 2 * BUDGET // len(VALUE * 4) < pages < count}) >= 3, seen
+    assert settled(other)["evicted"] > 0.9 * count
+    kill(*nodes)
+
+
+def a_blocked_client_and_a_subscriber_at_a_flooded_node_keep_working():
+    def deliver():
+        popped = pool.submit(worker.blpop, "jobs", WAIT_S)
+        assert sender.publish("news", "next") == 1 and subscriber.get_message(timeout=WAIT_S)["data"] == "next"
+        assert sender.rpush("jobs", "next") and popped.result() == ("jobs", "next")
+
+    start_cluster()
+    id = follower()
+    worker, subscriber, sender = member(id), member(id).pubsub(), member(leader())
+    subscriber.subscribe("news")
+    assert subscriber.get_message(timeout=WAIT_S)["type"] == "subscribe"
+    with ThreadPoolExecutor() as pool:
+        patient = pool.submit(member(id).blpop, "late", WAIT_S)
+        wait_for("the blocked client", lambda: member(id).info("clients")["blocked_clients"] == 1)
+        with flooding(id):
+            await_turnover(sender, deliver)
+            assert sender.rpush("late", "last") and patient.result() == ("late", "last")
+    kill(*nodes)
+
+
+def a_full_cache_leaves_database_0_as_much_room_as_an_empty_one():
+    def fill():
+        pipeline = client().pipeline(transaction=False)
+        for i in range(2 * LIMIT // len(VALUE * 4)):
+            pipeline.set(f"job:{i}", VALUE * 4)
+        answers = pipeline.execute(raise_on_error=False)
+        stored = answers.count(True)
+        assert all(answer is True for answer in answers[:stored]) and "OOM" in str(answers[-1])
+        assert client().dbsize() == stored and client().flushdb()
+        return stored
+
+    node = start_alone(LIMIT * 3 // 4)
+    alone = fill()
+    flood(client(db=1), 8000)
+    assert settled(client())["used"] > LIMIT / 2
+    assert fill() >= alone > 0.9 * LIMIT / len(VALUE * 4)
+    flood(client(db=1), 8000)
+    assert settled(client())["used"] > LIMIT / 2, "the cache has not got its room back"
+    stop(node)
+
+
+# ---- Figures ----
+
+def info_the_metrics_and_the_tool_show_the_figures_of_a_cache_at_every_node():
+    def metrics(id, *names):
+        return [metric(id, f'mailraft_cache_{name}{{db="1"}}') for name in names]
+
+    start_cluster()
+    cache = member(follower(), db=1)
+    flood(cache, 3000)
+    assert cache.set("page", VALUE) and member(1).set("job", VALUE)
+    assert cache.mget("page", "page", "page", "job", "other") == [VALUE] * 3 + [None] * 2
+    assert member(1).mget("job", "page") == [VALUE, None]
+    used, keys = settled(cache)["used"], cache.dbsize()
+    evicted = 3001 - keys
+    assert keys * len(VALUE) < used and 0.9 * BUDGET < used <= BUDGET
+    await_agreement()
+    for id in nodes:
+        shown = {name: line for name, line in member(id).info().items() if name.startswith("cache_db")}
+        assert shown == {"cache_db1": {"budget": BUDGET, "limit": BUDGET, "used": used, "keys": keys, "hits": 3,
+                                       "misses": 2, "evicted": evicted}}, shown
+        assert metrics(id, "budget_bytes", "used_bytes", "keys", "evicted_keys_total") == [BUDGET, used, keys, evicted]
+        assert metrics(id, "hits_total", "misses_total") == ([3, 2] if id == leader() else [0, 0])
+        shown = tool("status", "--config", f"{id}.json", status=None)["caches"]
+        assert shown == [{"database": 1, "budget_bytes": BUDGET, "memory_bytes": used, "keys": keys, "hits": 3,
+                          "misses": 2, "evicted_keys": evicted}], shown
+    text = subprocess.run([MAILRAFT, "status", "--config", "1.json"], capture_output=True, text=True, timeout=WAIT_S)
+    assert re.search(rf"^db1 .* {keys} +3 +2 +60.0% +{evicted}$", text.stdout, re.MULTILINE), text
+    kill(*nodes)
+
+
+if __name__ == "__main__":
+    main(globals())
