@@ -576,7 +576,9 @@ bool store_may_grow(struct store_call *call, size_t bytes)
 {
     if (has_room(call, bytes))
         return true;
-    reply_put_error(call->out, "OOM command not allowed when used memory > 'maxmemory'.");
+    bool is_cache = call->keyspace != NULL && pool_of(call->maxmemory, keyspace_number(call->keyspace)) != POOL_COMMON;
+    reply_put_error(call->out, "OOM command not allowed when used memory > 'maxmemory'.%s",
+                    is_cache ? " The write does not fit into this database's share of cache-databases." : "");
     return false;
 }
 

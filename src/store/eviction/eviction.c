@@ -31,6 +31,14 @@ static uint64_t own_evictable_bytes(const struct store_call *call, enum eviction
     return key != NULL && (key_expires(key) || !policy_is_volatile(policy)) ? key_memory_bytes(key) : 0;
 }
 
+static bool has_larger_argument(const struct store_call *call, uint64_t bytes)
+{
+    for (size_t i = 0; i < call->count; i++)
+        if (call->arguments[i].size > bytes)
+            return true;
+    return false;
+}
+
 /* The bound on the overshoot keeps the real memory, and the work of the backstop, in proportion. */
 uint64_t eviction_ceiling(const struct store_call *call, uint64_t common_room, unsigned reserve_quarters,
                           uint64_t wanted_bytes)
@@ -43,7 +51,7 @@ uint64_t eviction_ceiling(const struct store_call *call, uint64_t common_room, u
     uint64_t room = number == POOL_COMMON ? common_room : pool_limit(&pools, settings, call->limit, number);
     uint64_t bytes = databases_bytes(call->databases);
     uint64_t plain = sum(bytes - pool->bytes, store_with_quarters(room, reserve_quarters));
-    if (pool->evictable_bytes == 0 || sum(bytes, wanted_bytes) <= plain)
+    if (pool->evictable_bytes == 0 || sum(bytes, wanted_bytes) <= plain || has_larger_argument(call, room))
         return plain;
     uint64_t own = own_evictable_bytes(call, pool_policy(settings, number));
     uint64_t limit = maxmemory_limit(settings, call->limit);
@@ -185,14 +193,14 @@ void store_evict(struct store_call *call)
 }
 
 /* An entry pays only for its own growth, so a lowered limit stalls nobody. A cache also gives up the room that the
- * entry's fixed data have taken from it. The entry's own keys go last. */
+ * entry has added to the common pool. The entry's own keys go last. */
 void eviction_backstop(struct databases *databases, const struct maxmemory *settings, uint64_t capacity,
                        const struct pools *before)
 {
     struct pools pools;
     pools_measure(&pools, databases, settings);
-    uint64_t index = databases_moment(databases).index, fixed = pools_fixed_bytes(&pools);
-    uint64_t taken = fixed - least(fixed, pools_fixed_bytes(before));
+    uint64_t index = databases_moment(databases).index, common = pools.list[POOL_COMMON].bytes;
+    uint64_t taken = common - least(common, before->list[POOL_COMMON].bytes);
     struct purge purge = {.settings = settings};
     for (size_t i = 0; i < POOL_COUNT; i++) {
         uint64_t bytes = pools.list[i].bytes, kept = before->list[i].bytes;

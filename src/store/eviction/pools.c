@@ -33,8 +33,8 @@ uint64_t pool_limit(const struct pools *pools, const struct maxmemory *settings,
 {
     uint64_t limit = maxmemory_limit(settings, capacity), share = least(settings->budget_sum, budgets_sum_max(limit));
     if (pool == POOL_COMMON)
-        return limit - share;
-    share = least(share, limit - least(limit, pools_fixed_bytes(pools)));
+        return limit;
+    share = least(share, limit - least(limit, pools->list[POOL_COMMON].bytes));
     if (share == settings->budget_sum)
         return settings->budgets[pool];
     return settings->budgets[pool] * ((share << SCALE_BITS) / settings->budget_sum) >> SCALE_BITS;

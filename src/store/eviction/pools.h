@@ -1,11 +1,10 @@
 /* pools.h - divides the memory among the caches and all other data.
  *
  * A *pool* is the data that share a limit and a policy. Each database with a budget is a pool, and is called a *cache*.
- * The *common* pool has the other databases and the hidden keyspaces. Its data that cannot be evicted are *fixed*.
+ * The *common* pool has the other databases and the hidden keyspaces.
  *
- * - Fixed data may take the whole limit (maxmemory.h), whatever the caches hold. So no cache causes -OOM elsewhere.
- * - The caches share what the fixed data leave, and at most budgets_sum_max(). Budgets shrink in proportion to fit.
- * - If the common pool has a policy, it evicts down to the limit less the budgets. Otherwise it would displace them.
+ * The common pool may take the whole limit (maxmemory.h), whatever the caches hold. So no cache causes an eviction or
+ * -OOM elsewhere. The caches share what is left, and at most budgets_sum_max(). Budgets shrink in proportion to fit.
  *
  * These rules are part of FEATURE_EVICTION. */
 #ifndef STORE_POOLS_H
@@ -45,7 +44,7 @@ void pools_measure(struct pools *pools, const struct databases *databases, const
 /* Returns the size above which a pool evicts. */
 uint64_t pool_limit(const struct pools *pools, const struct maxmemory *settings, uint64_t capacity, size_t pool);
 
-uint64_t pools_fixed_bytes(const struct pools *pools);
+uint64_t pools_fixed_bytes(const struct pools *pools); /* of the common pool, which cannot be evicted */
 uint64_t pools_evictable_bytes(const struct pools *pools);
 uint64_t pools_excess_bytes(const struct pools *pools, const struct maxmemory *settings,
                             uint64_t capacity); /* that are to be evicted */

@@ -103,9 +103,8 @@ static bool had_room(const struct memory_view *memory, uint64_t limit, size_t da
     uint64_t budget = memory->settings.budgets[database], sum = memory->settings.budget_sum;
 
     if (budget == 0)
-        return common->bytes + sum <= limit;
-    return memory->pools.list[database].bytes <= budget && sum <= limit / 4 * 3 &&
-           common->bytes - common->evictable_bytes + sum <= limit;
+        return common->bytes <= limit;
+    return memory->pools.list[database].bytes <= budget && sum <= limit / 4 * 3 && common->bytes + sum <= limit;
 }
 
 /* Returns why a key must not be evicted, or NULL. The expiry of a key that the same entry has changed is not known. */

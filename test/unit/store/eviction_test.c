@@ -404,7 +404,8 @@ Test(eviction, protected_keys_do_not_count_as_evictable)
 
 /* ---- Budgets ---- */
 
-#define BUDGET (LIMIT / 2)
+#define BUDGET   (LIMIT / 2)
+#define NO_SHARE OOM " The write does not fit into this database's share of cache-databases."
 
 static const char *set_budgets(const char *value)
 {
@@ -495,14 +496,13 @@ Test(eviction, scripts_write_to_a_cache_that_is_above_its_budget_beside_data_at_
     cr_assert_leq(view().pools.list[1].bytes, store_with_reserve(20000));
 }
 
-Test(eviction, a_policy_leaves_the_caches_their_budgets)
+Test(eviction, a_policy_evicts_no_key_for_the_sake_of_a_cache)
 {
-    set_budgets("1=100000");
+    set_budgets("1=150000");
     set_policy(POLICY_ALLKEYS_LRU);
+    fill("k", KEYS_FIT / 2, "");
     fill_cache(1);
-    uint64_t cache_bytes = view().pools.list[1].bytes;
-    fill("k", 2 * KEYS_FIT, "");
-    cr_assert_eq(view().pools.list[1].bytes, cache_bytes);
+    cr_assert_eq(count_keys("k", KEYS_FIT / 2), KEYS_FIT / 2);
     cr_assert_leq(twins.standing.memory_bytes, LIMIT);
 }
 
@@ -510,16 +510,20 @@ Test(eviction, no_value_outgrows_its_cache)
 {
     set_budgets("1=20000");
     ask("setrange|large|30000|x");
-    cr_assert_str_eq(ask("move|large|1"), OOM);
-    cr_assert_str_eq(ask("copy|large|large|db|1"), OOM);
+    cr_assert_str_eq(ask("move|large|1"), NO_SHARE);
+    cr_assert_str_eq(ask("copy|large|large|db|1"), NO_SHARE);
     twins.database = 1;
-    cr_assert_str_eq(ask("setrange|large|30000|x"), OOM);
+    cr_assert_str_eq(ask("setrange|large|30000|x"), NO_SHARE);
+    set_budgets("1=500");
+    ask("set|large|" VALUE);
+    cr_assert_str_eq(ask("mset|a|1|large|" VALUE VALUE VALUE VALUE), NO_SHARE);
+    set_budgets("1=20000");
     for (int i = 0; i < 2; i++) {
         for (int pushed = 0; ask("%s|growing|" VALUE, i == 0 ? "append" : "rpush")[0] == ':'; pushed++) {
             cr_assert_lt(pushed, 20000 / 130);
             make_room();
         }
-        cr_assert_str_eq(twins_answer(), OOM);
+        cr_assert_str_eq(twins_answer(), NO_SHARE);
         cr_assert_str_eq(ask("del|growing"), ":1");
     }
 }
