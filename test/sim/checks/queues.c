@@ -55,6 +55,7 @@ struct call {
     raft_index lined_index; /* the entry at which it has last begun to wait */
     int64_t lined_ms;       /* the time of that entry */
     bool must_lapse;        /* in the present entry */
+    bool has_owner;         /* it has waited at FEATURE_OWNERS. Otherwise a change of any user may let it lapse */
     TAILQ_ENTRY(call) in_line;
 };
 
@@ -75,8 +76,10 @@ struct queues {
     struct sim *sim;
     raft_index index; /* of the model's last entry */
     int64_t time_us;
-    bool is_quiet;   /* leases end only by STORE_END_LEASE ... */
-    bool ends_lease; /* ... and the store has answered the present entry as if one has ended */
+    bool has_owners;    /* the level is FEATURE_OWNERS or higher */
+    bool changes_users; /* the present entry may */
+    bool is_quiet;      /* leases end only by STORE_END_LEASE ... */
+    bool ends_lease;    /* ... and the store has answered the present entry as if one has ended */
     struct list lists[QUEUES_LISTS];
     TAILQ_HEAD(, call) line; /* blocking calls, from their first entry to their receipt */
     struct call calls[CALLS_MAX];
@@ -230,6 +233,12 @@ static bool is_leased(const struct call *call)
     return call->stage == WAITING || call->stage == SERVED;
 }
 
+static bool may_lapse(const struct queues *queues, const struct call *call)
+{
+    return (call->must_lapse && is_leased(call)) ||
+           (queues->has_owners && queues->changes_users && call->stage == WAITING && !call->has_owner);
+}
+
 /* Lets the calls of silent nodes lapse. Their order is not promised, so it is taken from the store's news. */
 static void lapse(struct queues *queues, struct text news)
 {
@@ -237,7 +246,7 @@ static void lapse(struct queues *queues, struct text news)
 
     for (struct report report; news_take(&news, &report);)
         TAILQ_FOREACH (call, &queues->line, in_line)
-            if (call->must_lapse && is_leased(call) && call->id.process == text_u64(report.subject, AWAIT_PROCESS) &&
+            if (may_lapse(queues, call) && call->id.process == text_u64(report.subject, AWAIT_PROCESS) &&
                 call->id.number == text_u64(report.subject, AWAIT_NUMBER)) {
                 give_back(queues, call);
                 call->stage = LAPSED;
@@ -383,6 +392,7 @@ static void follow_await(struct queues *queues, struct text head, struct text ti
         strcpy(call->answer, "*-1\r\n");
     } else if (call->stage == WAITING) {
         renew_lease(queues, id.process);
+        call->has_owner = queues->has_owners;
     }
     check_refusal(queues, call);
 }
@@ -453,6 +463,7 @@ static void follow_request(struct queues *queues, struct store_contents *request
     for (size_t i = 0, count; i < request->ops; i++) {
         enum store_op op = store_contents_take_op(request, arguments, &count);
 
+        queues->changes_users |= op == STORE_CHANGE_USER || op == STORE_DELETE_USERS;
         if (count > 0 && text_begins(arguments[0], TWIN_PREFIX))
             continue;
         if (op == STORE_RPUSH)
@@ -476,6 +487,8 @@ static void follow_time(struct queues *queues, const struct mailraft_entry *entr
     struct call *call;
 
     queues->time_us = entry->time_us;
+    queues->has_owners = entry->feature_level >= FEATURE_OWNERS;
+    queues->changes_users = false;
     queues->is_quiet = entry->feature_level >= FEATURE_QUIET;
     if (entry->feature_level >= FEATURE_ANSWERS && passed_us >= PAUSE_LEAST_US)
         TAILQ_FOREACH (call, &queues->line, in_line)
