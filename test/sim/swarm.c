@@ -12,7 +12,6 @@
 #include "sim/faults/rot.h"
 #include "sim/checks/check_archive.h"
 #include "sim/checks/evictions.h"
-#include "sim/clients/speech.h"
 #include "sim/faults/survivor.h"
 #include "sim/swarm_draw.h"
 #include "sim/checks/twin.h"
@@ -722,19 +721,6 @@ static void check_liveness(struct swarm *swarm)
 /* Longer than any key lives. */
 #define EXPIRED_US 3000000
 
-static void note_evicted(struct history *history)
-{
-    char name[SIM_KEY_TEXT_MAX];
-
-    for (int group = 0; group < USERS_GROUPS; group++) {
-        for (int key = 0; key < MODEL_KEYS; key++) {
-            speech_key_name(group, key, name);
-            if (evictions_have_hit(the_sim->evictions, (size_t)group % SIM_DATABASES, name))
-                history_note_evicted(history, group, key);
-        }
-    }
-}
-
 /* Without faults, all nodes must answer, and all keys must have expired whose time is over. All clocks are set forward,
  * which must not matter to keys that expire at a date. */
 static void check_reads(struct swarm *swarm)
@@ -758,7 +744,7 @@ static void check_reads(struct swarm *swarm)
                  after.lost - before.lost, after.gave_up - before.gave_up, after.uncertain - before.uncertain,
                  after.refused - before.refused);
     if (swarm->has.evictions)
-        note_evicted(users_history(swarm->users));
+        evictions_note_in(sim->evictions, users_history(swarm->users));
     if (!history_check(users_history(swarm->users), calm_us))
         sim_fail("the results that clients got are not linearizable");
     sim_trace(

@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "sim/clients/speech.h"
+#include "sim/clients/users.h"
 #include "sim/world.h"
 #include "store/call.h"
 #include "store/request.h"
@@ -26,7 +28,7 @@ struct evictions {
     uint64_t count;
 };
 
-/* What an entry means for evictions. */
+/* An occasion is an entry, with the facts by which its evictions are judged. */
 struct occasion {
     const struct mailraft_entry *entry;
     uint64_t limit;
@@ -198,11 +200,19 @@ const struct memory_view *evictions_view(const struct store *store)
     return &store_figures(store)->memory->view;
 }
 
-bool evictions_have_hit(const struct evictions *evictions, size_t database, const char *name)
+void evictions_note_in(const struct evictions *evictions, struct history *history)
 {
-    const struct known_key *key = find_key(evictions, database, text_from(name));
+    char name[SIM_KEY_TEXT_MAX];
 
-    return key != NULL && key->was_evicted;
+    for (int group = 0; group < USERS_GROUPS; group++) {
+        for (int i = 0; i < MODEL_KEYS; i++) {
+            speech_key_name(group, i, name);
+            const struct known_key *key = find_key(evictions, (size_t)group % SIM_DATABASES, text_from(name));
+
+            if (key != NULL && key->was_evicted)
+                history_note_evicted(history, group, i);
+        }
+    }
 }
 
 uint64_t evictions_count(const struct evictions *evictions)

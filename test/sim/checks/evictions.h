@@ -14,6 +14,7 @@
 #ifndef SIM_EVICTIONS_H
 #define SIM_EVICTIONS_H
 
+#include "sim/checks/history.h"
 #include "store/store.h"
 
 /* The keys in database 0 that must never be evicted, and the memory that they take at most. */
@@ -33,7 +34,8 @@ void evictions_check_entry(struct evictions *evictions, const struct mailraft_ma
 
 const struct memory_view *evictions_view(const struct store *store); /* needs no lock in the simulator */
 
-bool evictions_have_hit(const struct evictions *evictions, size_t database, const char *name); /* at any time */
+/* Lets the keys that were ever evicted vanish from the history of the clients in users.h. */
+void evictions_note_in(const struct evictions *evictions, struct history *history);
 uint64_t evictions_count(const struct evictions *evictions);
 
 #endif
