@@ -234,7 +234,7 @@ size_t table_draw(const struct table *table, uint64_t random, uint64_t *hashes, 
         const struct slot *slot = &page->slots[(random + i * step) % SLOT_COUNT];
         if (slot->value == NULL)
             continue;
-        __builtin_prefetch(slot->value);
+        memory_prefetch(slot->value, 1);
         hashes[count++] = slot->hash;
     }
     return count;

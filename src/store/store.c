@@ -54,7 +54,6 @@ struct store {
     struct news news;
     struct collection ready;    /* for waiters.h; empty between entries */
     struct maxmemory maxmemory; /* as of the last entry that was applied for good */
-    bool has_settings;          /* it is not all zeros */
     bool has_new_settings;      /* KEYSPACE_SETTINGS may have changed since */
     uint64_t capacity;          /* of the present entry; UINT64_MAX: it has executed no request */
     uint64_t last_capacity;     /* of the last one that has */
@@ -320,6 +319,8 @@ static void run(struct store *store, struct store_contents *contents, struct sto
 static struct store_call call_for(struct store *store, const struct store_contents *contents, int64_t time_us,
                                   struct mailraft_buffer *out)
 {
+    const struct maxmemory *settings = &store->maxmemory;
+    bool has_settings = settings->policy != POLICY_NOEVICTION || settings->bytes != 0 || settings->budget_sum != 0;
     return (struct store_call){.databases = store->databases,
                                .out = out,
                                .news = &store->news,
@@ -334,8 +335,8 @@ static struct store_call call_for(struct store *store, const struct store_conten
                                .feature_level = store->last.feature_level,
                                .user = contents->stamp.name,
                                .limit = contents->settled.limit,
-                               .maxmemory = store->has_settings ? &store->maxmemory : NULL,
-                               .start_bytes = store->has_settings ? databases_bytes(store->databases) : 0,
+                               .maxmemory = has_settings ? settings : NULL,
+                               .start_bytes = has_settings ? databases_bytes(store->databases) : 0,
                                .random = contents->settled.random};
 }
 
@@ -549,7 +550,6 @@ static void load_maxmemory(struct store *store)
         memcmp(settings.budgets, old->budgets, sizeof settings.budgets) != 0)
         news_put(&store->news, (struct report){.kind = REPORT_MEMORY});
     store->maxmemory = settings;
-    store->has_settings = settings.policy != POLICY_NOEVICTION || settings.bytes != 0 || settings.budget_sum != 0;
     store->has_new_settings = false;
     note_pools(store);
 }

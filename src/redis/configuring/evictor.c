@@ -11,9 +11,8 @@
 #include "store/eviction/eviction.h"
 #include "store/feature.h"
 
-#define PAUSE_US       50000       /* after steps that have achieved nothing */
-#define USES_US        250000      /* between two lists that have only uses, unless they are long */
-#define LIST_BYTES_MAX (60 * 1024) /* the store takes this much even if the disks are nearly full */
+#define PAUSE_US 50000  /* after steps that have achieved nothing */
+#define USES_US  250000 /* between two lists that have only uses, unless they are long */
 
 struct evictor {
     enum { STEP_DECLARE, STEP_CHOOSE, STEP_EVICT } step; /* that was sent last */
@@ -73,12 +72,6 @@ struct maxmemory evictor_settings(struct sessions *sessions, const struct maxmem
 
 /* ---- The errand ---- */
 
-static size_t list_bytes_max(const struct sessions *sessions)
-{
-    size_t most = sessions->settings.request_bytes_max;
-    return most < LIST_BYTES_MAX ? most : LIST_BYTES_MAX;
-}
-
 static void put_declaration(const struct sessions *sessions, struct store_request *request)
 {
     const struct first_settings *first = &sessions->settings.first;
@@ -87,7 +80,7 @@ static void put_declaration(const struct sessions *sessions, struct store_reques
     memcpy(budgets, first->budgets, sizeof budgets);
     struct text arguments[] = {text_from_u64s(policy, declares(sessions, first->has_policy) ? 3 : 0),
                                text_from_u64s(budgets, declares(sessions, first->has_budgets) ? DATABASE_COUNT : 0)};
-    store_request_op(request, STORE_DECLARE_POLICY, arguments, 2);
+    store_request_op(request, STORE_DECLARE_SETTINGS, arguments, 2);
 }
 
 static void put_errand(struct sessions *sessions, struct store_request *request)
@@ -97,7 +90,7 @@ static void put_errand(struct sessions *sessions, struct store_request *request)
         evictor->step = STEP_DECLARE;
         put_declaration(sessions, request);
     } else if (evictor->list.size == 0) {
-        uint64_t numbers[] = {sessions->status.memory_bytes_max, list_bytes_max(sessions)};
+        uint64_t numbers[] = {sessions->status.memory_bytes_max, errand_bytes_max(sessions)};
         evictor->step = STEP_CHOOSE;
         store_request_op(request, STORE_CHOOSE_VICTIMS, (struct text[]){text_from_u64s(numbers, 2)}, 1);
     } else {
@@ -143,7 +136,7 @@ static bool end_choice(struct sessions *sessions, struct text answer)
     bool has_list = text_begins(answer, "V") && answer.size > 1 + LIST_HEAD_BYTES;
     if (has_list)
         mailraft_buffer_put(&evictor->list, answer.bytes + 1, answer.size - 1);
-    bool has_many_uses = text_u64(text_from_buffer(&evictor->list), 1) > list_bytes_max(sessions) / 4;
+    bool has_many_uses = text_u64(text_from_buffer(&evictor->list), 1) > errand_bytes_max(sessions) / 4;
     evictor->uses_us = clock_now_us() + (has_many_uses ? 0 : USES_US);
     return has_list;
 }

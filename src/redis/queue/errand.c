@@ -9,6 +9,12 @@
  * plus ERRAND_COUNT for a reminder. No flight has such a number (base/slots.c). */
 #define FIRST_PLACE (UINT32_MAX - 2 * ERRAND_COUNT)
 
+size_t errand_bytes_max(const struct sessions *sessions)
+{
+    size_t most = sessions->settings.request_bytes_max;
+    return most < ERRAND_BYTES_MAX ? most : ERRAND_BYTES_MAX;
+}
+
 void errand_want(struct errand *errand, int64_t due_us)
 {
     if (!errand->is_wanted || due_us < errand->due_us)

@@ -13,6 +13,9 @@
 #include "redis/queue/session_state.h"
 
 #define ERRAND_RENEWAL_US (STORE_LEASE_MS * 1000 / 4)
+#define ERRAND_BYTES_MAX  (60 * 1024) /* the store takes this much even if the disks are nearly full */
+
+size_t errand_bytes_max(const struct sessions *sessions); /* that, or the limit of requests if it is less */
 
 /* Schedules an errand for due_us; 0: for this round. The errand is not sent until there is a route to the leader, and
  * its previous request has ended. */

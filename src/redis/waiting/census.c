@@ -10,9 +10,8 @@
 #include "redis/waiting/tracking.h"
 #include "store/waiting/leases.h"
 
-#define ERRAND_BYTES_MAX (60 * 1024) /* the store takes this much even if the disks are nearly full */
-#define HEADS_BYTES      64          /* of an errand without changes, rounded up */
-#define CHANGE_BYTES     24          /* of a change in an errand, without its name */
+#define HEADS_BYTES  64 /* of an errand without changes, rounded up */
+#define CHANGE_BYTES 24 /* of a change in an errand, without its name */
 
 /* A command that waits for a ticket. The bytes of its exchange are its answer. */
 struct confirmation {
@@ -164,12 +163,6 @@ void census_take_report(struct sessions *sessions, struct text subject)
 }
 
 /* ---- Changes ---- */
-
-static size_t errand_bytes_max(const struct sessions *sessions)
-{
-    size_t most = sessions->settings.request_bytes_max;
-    return most < ERRAND_BYTES_MAX ? most : ERRAND_BYTES_MAX;
-}
 
 size_t census_name_bytes_max(const struct sessions *sessions)
 {

@@ -189,7 +189,7 @@ static void declare_budgets(struct maxmemory *settings, struct text numbers)
         *settings = declared;
 }
 
-void store_declare_policy(struct store_call *call)
+void store_declare_settings(struct store_call *call)
 {
     struct maxmemory settings = maxmemory_load(call->databases);
     if (call->arguments[0].size > 0)

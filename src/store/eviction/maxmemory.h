@@ -12,7 +12,7 @@
  * STORE_GET_SETTINGS                               answers 'M', the record, and the answer to STORE_GET_EVENTS.
  * STORE_SET_SETTINGS bytes policy budgets [events] sets all or nothing. `bytes` is maxmemory, and what the client's
  *                                                  node shows while that is 0. `policy` is the record's first two.
- * STORE_DECLARE_POLICY policy budgets              `policy` is `declared`, `needs_maxmemory`, and whether to set
+ * STORE_DECLARE_SETTINGS policy budgets            `policy` is `declared`, `needs_maxmemory`, and whether to set
  *                                                  `bytes` to 0. Answers like STORE_GET_SETTINGS. */
 #ifndef STORE_MAXMEMORY_H
 #define STORE_MAXMEMORY_H

@@ -7,7 +7,7 @@
 #include "store/waiting/waiters.h"
 
 #define WATCHES_SHARE   16  /* watches may take this part of an entry. If there are more, all keys count as watched */
-#define OVERSHOOT_SHARE 16  /* a trial ends when it has added this part of the limit to a cache that is too full */
+#define EXPANSION_SHARE 16  /* a trial ends when it has added this part of the limit to a cache that is too full */
 #define HEADS_BYTES     128 /* of the effects and of one more watch and operation, rounded up */
 #define JOURNAL_BYTES   (16 * 1024 * 1024) /* the journal may hold this, all old data, and a quarter of the limit */
 
@@ -92,7 +92,7 @@ bool trial_join(struct trial *trial, const struct store_contents *command, const
         return false;
     uint64_t most = store_with_reserve(maxmemory_limit(call->maxmemory, call->limit));
     trial->evicts = call->maxmemory != NULL && maxmemory_evicts(call->maxmemory);
-    if (trial->evicts && trial->bytes_peak > most && trial->bytes_peak > trial->bytes_before + most / OVERSHOOT_SHARE)
+    if (trial->evicts && trial->bytes_peak > most && trial->bytes_peak > trial->bytes_before + most / EXPANSION_SHARE)
         return false;
     trial->commands++;
     trial->cache_op_count = 0;

@@ -189,7 +189,7 @@ Test(eviction, a_policy_that_needs_maxmemory_rests_without_it)
 
 static enum eviction_policy declare(uint64_t declared)
 {
-    twins_run(request_of(STORE_DECLARE_POLICY,
+    twins_run(request_of(STORE_DECLARE_SETTINGS,
                          (struct text[]){text_from_u64s((uint64_t[]){declared, false}, 2), text_from("")}, 2));
     return settings().policy;
 }
