@@ -223,7 +223,9 @@ static bool copy_to_server(const struct plan *plan, struct spool *spool, struct 
     struct remote target;
     remote_open(&target, &plan->target.server, err); /* at once, because fetching can take long */
     remote_say(&target, "PING");
-    remote_expect(&target);
+    struct answer answer = remote_take(&target);
+    if (answer.type == '-' && !text_begins(answer.text, "MASTERDOWN")) /* all other commands wait for a leader */
+        remote_refuse(&target, "a command", answer.text);
     remote_close(&target);
     if (target.failed || !fetch(plan, &plan->source, spool, err))
         return false;

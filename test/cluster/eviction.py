@@ -432,6 +432,26 @@ def a_switch_fails_after_evictions_whatever_has_happened_to_the_nodes():
     kill(*nodes)
 
 
+def a_copy_waits_for_a_target_that_is_slow_to_elect_its_first_leader():
+    def is_down():
+        try:
+            return not member(1).ping()
+        except redis.RedisError as error:
+            return "MASTERDOWN" in str(error)
+
+    start_source()
+    client().set("key", "value")
+    configure(3)
+    nodes[1] = subprocess.Popen([MAILRAFTD, "1.json"], stdout=subprocess.DEVNULL)  # run_nodes() waits for a leader
+    wait_for("the outage", is_down)
+    mover = subprocess.Popen([MOVER, SOURCE_URL, url(1)], stderr=subprocess.PIPE, text=True)
+    wait_for("the fetch", lambda: mover.poll() is not None or client().info()["sync_full"] > 0)
+    run_nodes(2, 3)
+    assert mover.wait(WAIT_S) == 0, mover.stderr.read()
+    assert member(1).get("key") == "value"
+    kill(*nodes)
+
+
 def a_policy_acts_only_after_a_whole_dump_is_taken_over():
     server = start_redis()
     flood(client(), 3000)
