@@ -1,13 +1,13 @@
 # install.mk - the part of the Makefile that installs mailraft, and builds its Debian packages.
 
-.PHONY: install install-library deb
+.PHONY: install install-library install-documents deb
 
 DEB_PACKAGES  := $(RUN_PACKAGES) build-essential debhelper
 
 TO            = $(DESTDIR)$(PREFIX)
-TOOL_PAGES    = tool install backup-and-restore history locks
+TOOL_PAGES    = tool production install backup-and-restore history locks
 DATA_SECTIONS = Making a backup|Restoring a backup|Undoing a flush|Running a command under a lock
-TOOL_SECTIONS = The tool mailraft|The folders of mailraft init|$(DATA_SECTIONS)
+TOOL_SECTIONS = The tool mailraft|The checklist|The folders of mailraft init|$(DATA_SECTIONS)
 MAN1_SECTIONS = Copying|Append-only files|Following a live Redis|The options of the mover
 MAN8_PAGES    = command-line redis-server install upgrading
 MAN8_SECTIONS = Command line|A lone node|The directives|The data of a Redis|The service|Stopping and upgrading
@@ -17,20 +17,23 @@ manual = awk -f bin/manual.awk -v page=$(1) -v summary='$(2)' -v sections='$(4)'
              -v guide='$(PREFIX)/share/doc/mailraft/conf/manual' $(3:%=conf/manual/%.md) >$(B)/$(1)
 
 # The documents keep their folders, because they link to each other.
-DOCUMENTS = README.md LICENSE src/embedding.md src/library/examples/* include/mailraft/*.h test/counter.c \
+TEST_DOCUMENTS = test/*.md test/bench/*.md test/bench/*.svg test/known_faults.tsv test/counter.c
+DOCUMENTS = README.md LICENSE src/*.md src/library/examples/* include/mailraft/*.h $(TEST_DOCUMENTS) conf/Dockerfile \
             $$(find conf -path conf/debian -prune -o -regex '.*\.\(md\|json\|png\|cfg\|ya?ml\|tpl\|txt\)' -print)
 
 # Lua is the only library that is linked statically. Its header ends with its licence.
 LUA_NOTICE = $(CC) -E -C -P -include lua5.1/lua.h -x c /dev/null | \
              sed -n '/^\* Copyright.*Lua\.org/,/^\*\*\*/{/^\*\*\*/d; s/^\* \?//p}' | grep -A99 Copyright
 
-install-library: library
+install-documents:
+	for file in $(DOCUMENTS); do install -D -m 644 $$file "$(TO)/share/doc/mailraft/$$file" || exit; done
+
+install-library: library install-documents
 	install -D -m 644 -t "$(TO)/include/mailraft" include/mailraft/*.h
 	install -D -m 644 -t "$(DESTDIR)$(LIBDIR)" $(B)/lib/libmailraft.a $(B)/lib/$(SONAME)
 	ln -sf $(SONAME) "$(DESTDIR)$(LIBDIR)/libmailraft.so"
 	sed 's|@PREFIX@|$(PREFIX)|; s|@LIBDIR@|$(LIBDIR)|; s|@VERSION@|$(VERSION)|; s|@LIBS@|$(PUBLIC_LIBS)|' \
 	    src/library/mailraft.pc.in | install -D -m 644 /dev/stdin "$(DESTDIR)$(LIBDIR)/pkgconfig/mailraft.pc"
-	for file in $(DOCUMENTS); do install -D -m 644 $$file "$(TO)/share/doc/mailraft/$$file" || exit; done
 
 install: programs install-library
 	install -D -m 755 -t "$(TO)/bin" $(PROGRAMS)
@@ -56,7 +59,7 @@ deb:
 	rm -rf .build/deb
 	mkdir -p $(DEB_TREE)
 	cp -r Makefile README.md LICENSE bin conf conf/debian include src $(DEB_TREE)
-	cp --parents test/counter.c $(DEB_TREE)
+	cp --parents $(TEST_DOCUMENTS) $(DEB_TREE)
 	cat LICENSE $(wildcard /usr/share/doc/liblua5.1-0-dev/copyright) >$(DEB_TREE)/debian/copyright
 	sed -i 's/@PACKAGES@/$(addsuffix $(comma),$(RUN_PACKAGES))/' $(DEB_TREE)/debian/control
 	printf 'mailraft ($(VERSION)) unstable; urgency=medium\n\n  * Built from the source.\n\n -- %s  %s\n' \

@@ -8,5 +8,5 @@ const struct wording MAILRAFTD_WORDING = {
     .cancel = "RAFT CANCEL",
     .recovery = "see \"Two of three machines lost\" in the manual",
     .trial = "script",
-    .old_log = "copy the data out of the old program with mailraft-move, see moving-data.md in the manual",
+    .old_log = "copy the data out of the old program with mailraft-move, see upgrading.md in the manual",
 };

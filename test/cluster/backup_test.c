@@ -35,7 +35,7 @@ Test(backup, the_lines_of_the_manual_work_with_tls_and_a_password)
     cluster_shell(cluster,
                   "echo \"$REDISCLI_AUTH\" >password; unset REDISCLI_AUTH; mkdir nightly\n"
                   "touch -d '20 days ago' nightly/old.snap\n"
-                  "sed -n '/^## Making a backup/,/^## Restore/s/^    //p' $manual/backup-and-restore.md |\n"
+                  "sed -n '/^## Making a backup/,/^## Checking/s/^    //p' $manual/backup-and-restore.md |\n"
                   "    sed 's/^15 3 . . . mailraft //; s, /backup, nightly,g;"
                   "s/raft1:6379/localhost:%d/; s/raft2:6379/127.0.0.1:%d/' >lines\n"
                   "test $(grep -c 'mailraft backup' lines) = 3; cp node1.json mailraft.json; . ./lines\n"

@@ -9,7 +9,7 @@ SUBJECTS = {
     "client_table": ["conf/manual/client-libraries.md"],
     "crowd": ["src/net/clients.*"],
     "embedded": ["src/library/*"],
-    "first_pages": ["README.md", "conf/manual/install.md"],
+    "first_pages": ["conf/manual/install.md", "conf/manual/members.md", "conf/manual/security.md"],
     "half_broken": ["src/raft/heartbeat.*", "src/raft/progress.*"],
     "http": ["src/admin/*"],
     "installed": ["include/*", "src/library/*", "conf/install.mk"],

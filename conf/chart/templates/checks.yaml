@@ -66,7 +66,7 @@
 {{- $before := dig "spec" "replicas" 0 $live | int }}
 {{- if and (or $further (and $before (ne $before $replicas))) (ne (int .Values.resizeTo) $replicas) }}
 {{- fail (printf "The cluster has pods or volumes for another number of members than %d. %s Confirm with resizeTo=%d."
-    $replicas "Send RAFT REMOVE before you take pods away, and RAFT ADD after you add some." $replicas) }}
+    $replicas "Run mailraft remove before you take pods away, and mailraft add after you add some." $replicas) }}
 {{- end }}
 
 {{- /* A pod that was removed from the cluster is not ready. */}}

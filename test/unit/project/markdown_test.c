@@ -1,8 +1,9 @@
-/* Follows the relative links of all Markdown files. Must run in the top folder, as with `make test`. */
+/* Checks the links, tables and wording of the Markdown files. Must run in the top folder, as with `make test`. */
 #include "check.h"
 
 #include <ctype.h>
 #include <glob.h>
+#include <regex.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -76,17 +77,113 @@ static int follow_links(const char *path)
     return count;
 }
 
-Test(markdown, every_relative_link_leads_to_a_file_and_its_heading)
+#define ALL_PAGES "{,*/,*/*/,*/*/*/}*.md"
+#define MANUAL    "{README.md,conf/manual/*.md}"
+
+/* Calls a function for each page that matches, and returns the sum of its results. */
+static int sum_over(const char *pattern, int (*function)(const char *path))
 {
     glob_t pages;
-    cr_assert_eq(glob("*.md", 0, NULL, &pages), 0, "tests run from the top folder");
-    cr_assert_eq(glob("*/*.md", GLOB_APPEND, NULL, &pages), 0);
-    cr_assert_eq(glob("*/*/*.md", GLOB_APPEND, NULL, &pages), 0);
-    int status = glob("*/*/*/*.md", GLOB_APPEND, NULL, &pages);
-    cr_assert(status == 0 || status == GLOB_NOMATCH);
-    int count = 0;
+    cr_assert_eq(glob(pattern, GLOB_BRACE, NULL, &pages), 0, "tests run from the top folder");
+    int sum = 0;
     for (size_t i = 0; i < pages.gl_pathc; i++)
-        count += follow_links(pages.gl_pathv[i]);
+        sum += function(pages.gl_pathv[i]);
     globfree(&pages);
-    cr_assert_geq(count, 200, "only %d links were found", count);
+    return sum;
+}
+
+Test(markdown, every_relative_link_leads_to_a_file_and_its_heading)
+{
+    cr_assert_geq(sum_over(ALL_PAGES, follow_links), 200);
+}
+
+Test(markdown, every_link_of_the_installed_pages_leads_to_an_installed_file)
+{
+    char prefix[] = "/tmp/mailraft-documents-XXXXXX", line[256];
+    cr_assert_not_null(mkdtemp(prefix));
+    snprintf(line, sizeof line, "MAKEFLAGS= make -s -f conf/install.mk install-documents DESTDIR= PREFIX=%s", prefix);
+    cr_assert_eq(system(line), 0, "%s", line);
+    snprintf(line, sizeof line, "%s/share/doc/mailraft/" ALL_PAGES, prefix);
+    cr_assert_geq(sum_over(line, follow_links), 200);
+    snprintf(line, sizeof line, "rm -r %s", prefix);
+    cr_assert_eq(system(line), 0);
+}
+
+/* Returns how many cells a row has, or 0 if the line is no row. Even within code, only a backslash protects a bar. */
+static int count_cells(const char *line)
+{
+    if (line[0] != '|')
+        return 0;
+    int count = 0;
+    for (const char *at = line + 1; *at != '\0'; at++)
+        count += *at == '|' && at[-1] != '\\';
+    return count;
+}
+
+/* Checks that each table of a page has a head, a rule, rows of the same width, and empty lines around it. Returns how
+ * many tables there are. */
+static int check_tables(const char *path)
+{
+    FILE *page = fopen(path, "r");
+    cr_assert_not_null(page, "cannot read %s", path);
+    char *line = NULL;
+    size_t capacity = 0;
+    int count = 0, rows = 0, width = 0;
+    bool follows_empty_line = true;
+    for (int number = 1; getline(&line, &capacity, page) > 0; number++) {
+        int cells = count_cells(line);
+        if (cells == 0) {
+            cr_assert(rows == 0 || (rows > 2 && line[0] == '\n'), "%s:%d: the table above ends wrongly", path, number);
+            rows = 0;
+        } else if (++rows == 1) {
+            cr_assert(follows_empty_line, "%s:%d: a table needs an empty line before it", path, number);
+            width = cells;
+            count++;
+        } else {
+            bool is_rule = line[strspn(line, "|-:")] == '\n';
+            cr_assert_eq(is_rule, rows == 2, "%s:%d: a table's second line must be its only rule", path, number);
+            cr_assert_eq(cells, width, "%s:%d: %d cells in a table of %d", path, number, cells, width);
+        }
+        follows_empty_line = line[0] == '\n';
+    }
+    cr_assert(rows == 0 || rows > 2, "%s ends in half a table", path);
+    free(line);
+    fclose(page);
+    return count;
+}
+
+Test(markdown, every_table_is_a_table)
+{
+    cr_assert_geq(sum_over(ALL_PAGES, check_tables), 50);
+}
+
+/* Returns how many lines of a page speak of commits, feature levels, formats or older versions. Fails at the first such
+ * line, unless the page is that on upgrading. */
+static int count_lines_on_versions(const char *path)
+{
+    regex_t words;
+    cr_assert_eq(regcomp(&words,
+                         "feature level|(level|format) [0-9]|version 0\\.|\\<[0-9]*[a-f][a-f]*[0-9][0-9a-f]{3,}\\>",
+                         REG_EXTENDED | REG_NOSUB),
+                 0);
+    FILE *page = fopen(path, "r");
+    cr_assert_not_null(page, "cannot read %s", path);
+    char *line = NULL;
+    size_t capacity = 0;
+    int count = 0;
+    while (getline(&line, &capacity, page) > 0) {
+        if (regexec(&words, line, 0, NULL, 0) != 0 || strstr(line, "`Raising the feature level") != NULL)
+            continue;
+        cr_assert_str_eq(path, "conf/manual/upgrading.md", "%s speaks of versions: %s", path, line);
+        count++;
+    }
+    free(line);
+    fclose(page);
+    regfree(&words);
+    return count;
+}
+
+Test(markdown, only_the_page_on_upgrading_speaks_of_commits_levels_and_formats)
+{
+    cr_assert_geq(sum_over(MANUAL, count_lines_on_versions), 5);
 }
